@@ -485,7 +485,12 @@ fn a_leader_with_a_full_disk_transfers_leadership() {
 
 /// Starts a node for each disk. Changed state of 8 MiB reaches the limit of backpressure.
 fn start_with_resp(disks: &[Quota]) -> Cluster {
-    let adjust = |config: &mut Config| {
+    start_with_resp_and(disks, |_| {})
+}
+
+fn start_with_resp_and(disks: &[Quota], configure: fn(&mut Config)) -> Cluster {
+    let adjust = move |config: &mut Config| {
+        configure(config);
         with_resp(config);
         config.log.reserve_bytes = RESERVE;
         (config.checkpoint.dirty_bytes, config.checkpoint.dirty_bytes_max) = (4 * MIB, 8 * MIB);
@@ -566,7 +571,7 @@ fn a_flush_needs_less_space_than_the_values() {
 #[test]
 fn a_deletion_ends_the_wait_of_checkpoints_that_do_not_fit() {
     let disks = [(); 3].map(|()| Quota::new(PLENTY));
-    let mut cluster = start_with_resp(&disks);
+    let mut cluster = start_with_resp_and(&disks, crate::support::with_stable_leader);
     until_reply(&cluster, 1, &["SET before 1"], "OK");
     let leader = cluster.leader();
     let followers: Vec<u64> = (1..=3).filter(|id| *id != leader).collect();
