@@ -45,7 +45,7 @@ The nodes inherit the environment, so MILLSTREAM_ENGINE selects their storage en
   --only-failover   measures only the pauses after a failure
   --offload         instead compares a stream whose old entries are in SeaweedFS with a local one; takes no other options
   --versions PROGRAM
-                    instead compares this version with the packaged millstream-node of another one
+                    instead compares this version with the packaged millstream-node of another one; can be repeated
 TEXT
 }
 
@@ -54,7 +54,7 @@ rounds=5
 limit=1800
 # The sections that are measured.
 appends=true mixed=true values=true storage=true failover=true
-other_node=
+other_nodes=()
 parent=${TMPDIR:-/tmp}
 while (($# > 0)); do
   case $1 in
@@ -76,7 +76,8 @@ while (($# > 0)); do
     --offload) exec "$here/../../client/interop/archive/run.sh" --measure offload ;;
     --versions)
       [[ -f ${2:-} && -x $2 ]] || servers_fail "--versions needs a program" || exit 2
-      other_node=$(realpath "$2") appends=false mixed=false values=false storage=false failover=false
+      other_nodes+=("$(realpath "$2")")
+      appends=false mixed=false values=false storage=false failover=false
       shift
       ;;
     -h | --help)
@@ -90,7 +91,7 @@ while (($# > 0)); do
   esac
   shift
 done
-$appends || $mixed || $values || $storage || $failover || [[ -n $other_node ]] ||
+$appends || $mixed || $values || $storage || $failover || [[ -n ${other_nodes[*]} ]] ||
   servers_fail "the --only options exclude each other" || exit 2
 
 create_servers_dir "$parent"
@@ -490,7 +491,7 @@ etcd=false
 if { $appends || $failover; } && servers_install etcd-server etcd && servers_install etcd-client etcdctl; then etcd=true; fi
 nats=false
 if { $appends || $failover; } && servers_install nats-server nats-server; then nats=true; fi
-if $values || [[ -n $other_node ]]; then install_bullmq; fi
+if $values || [[ -n ${other_nodes[*]} ]]; then install_bullmq; fi
 build_with_load
 millstream=$(cluster_binary millstream) load=$(cluster_binary millstream-bench-load)
 
@@ -505,7 +506,7 @@ if $mixed; then measure_mixed; fi
 if $values; then measure_values; fi
 if $storage; then measure_storage; fi
 if $failover; then measure_failover; fi
-if [[ -n $other_node ]]; then measure_versions; fi
+if [[ -n ${other_nodes[*]} ]]; then measure_versions; fi
 for name in rate p50 cpu leader_cpu; do keep_medians "$name"; done
 
 if $appends; then print_appends; fi
@@ -513,6 +514,6 @@ if $mixed; then print_mixed; fi
 if $values; then print_values; fi
 if $storage; then print_storage; fi
 if $failover; then print_failover; fi
-if [[ -n $other_node ]]; then print_versions; fi
+if [[ -n ${other_nodes[*]} ]]; then print_versions; fi
 printf '\nA second CPU time is that of the leader alone.\nMedians of %d rounds of %d s, %d cores for servers and clients, load %s; %s.\n' "$rounds" "$seconds" "$(nproc)" \
   "$(cut -d ' ' -f 2 /proc/loadavg)" "$(versions | paste -sd, | sed 's/,/, /g')"

@@ -1,10 +1,11 @@
 # shellcheck shell=bash disable=SC2154
-# Compares this version with another one. Sourced by compare.sh, whose variables and functions it uses.
+# Compares this version with other ones. Sourced by compare.sh, whose variables and functions it uses.
 
 # The loads: workload, clients, description.
 version_loads() {
   cat <<'TEXT'
 append:1:XADD, 1 client
+append:16:XADD, 16 clients
 append:256:XADD, 256 clients
 pipeline:16:pipelines of 16 XADD, 16 clients
 streams-pipeline:16:the same over 100,000 streams
@@ -21,11 +22,16 @@ values-bullmq:50:BullMQ jobs, added and processed, 50 concurrent
 TEXT
 }
 
-# Starts three nodes with the program `other_node`, as the server `other`.
-start_other_version() {
-  SERVERS_NODE=$other_node servers_start_nodes other 3
-  find_leader other
-  add_server other 3 xadd "$leader"
+# Starts three nodes with each program of `other_nodes`, and lists these servers in `others`.
+start_other_versions() {
+  local i
+  others=()
+  for i in "${!other_nodes[@]}"; do
+    SERVERS_NODE=${other_nodes[i]} servers_start_nodes "other$i" 3
+    find_leader "other$i"
+    add_server "other$i" 3 xadd "$leader"
+    others+=("other$i")
+  done
 }
 
 # Gives server $1 a group with enough entries for all rounds of `values-group`.
@@ -42,14 +48,14 @@ measure_versions() {
   for load_line in "${loads[@]}"; do
     IFS=: read -r workload clients _ <<<"$load_line"
     replace_servers
-    start_other_version
+    start_other_versions
     if [[ $workload == values-group ]]; then
-      for server in redis replicas other three; do fill_group "$server"; done
+      for server in redis replicas "${others[@]}" three; do fill_group "$server"; done
     elif [[ $workload == values-get ]]; then
-      for server in redis replicas other three; do fill_values "$server"; done
+      for server in redis replicas "${others[@]}" three; do fill_values "$server"; done
     fi
     for ((round = 0; round < rounds; round++)); do
-      for server in redis replicas other three; do
+      for server in redis replicas "${others[@]}" three; do
         before=$(disk_bytes)
         measure "$server" "$workload" "$clients"
         # Checkpoints that lag behind count as written bytes, and must not slow down the next server.
@@ -67,12 +73,14 @@ bytes_per_append() {
 }
 
 print_versions() {
-  local workload clients name
+  local workload clients name program
   printf '\nOperations/s of Redis, ratios to that, and (µs of CPU time per operation):\n\n'
-  printf '| load | Redis | 2 replicas | %s | %s |\n|---|--:|--:|--:|--:|\n' "$("$other_node" --version)" "$("$SERVERS_NODE" --version)"
+  printf '| load | Redis | 2 replicas |'
+  for program in "${other_nodes[@]}" "$SERVERS_NODE"; do printf ' %s |' "$("$program" --version)"; done
+  printf '\n|---|--:|--:|--:|%s\n' "$(printf -- '--:|%.0s' "${others[@]}")"
   while IFS=: read -r workload clients name; do
-    printf '| %s |%s\n' "$name" "$(cells "$workload" "$clients" replicas other three)"
+    printf '| %s |%s\n' "$name" "$(cells "$workload" "$clients" replicas "${others[@]}" three)"
   done < <(version_loads)
-  printf '\nBytes at the device for an append of one client: %s for Redis; for each node, %s with the other version and %s with this one.\n' \
-    "$(bytes_per_append redis 1)" "$(bytes_per_append other 3)" "$(bytes_per_append three 3)"
+  printf '\nBytes at the device for an append of one client: %s for Redis; for each node, %s with the first version and %s with this one.\n' \
+    "$(bytes_per_append redis 1)" "$(bytes_per_append other0 3)" "$(bytes_per_append three 3)"
 }
