@@ -34,7 +34,7 @@ rows=()
 # Prints the path of a script that runs the program $2 under callgrind, with profiles named $1.
 under_callgrind() {
   printf '#!/usr/bin/env bash\nexec valgrind --quiet --tool=callgrind --instr-atstart=no --callgrind-out-file=%q %q "$@"\n' \
-    "$profiles/$1" "$2" >"$SERVERS_DIR/$1.sh"
+    "$profiles/$1.out" "$2" >"$SERVERS_DIR/$1.sh"
   chmod +x "$SERVERS_DIR/$1.sh"
   echo "$SERVERS_DIR/$1.sh"
 }
@@ -53,7 +53,7 @@ count() {
     callgrind_control --zero "$2" &>/dev/null
     timeout 300 redis-benchmark "${server[@]}" -q -c 1 -P "$pipeline" -n "$requests" -r $names "${words[@]}" >/dev/null
     callgrind_control --dump "$2" &>/dev/null
-    rows[row]+=" $(grouped "$(sed -n 's/^totals: //p' "$profiles/$1.$((row + 1))") / $requests") |"
+    rows[row]+=" $(grouped "$(sed -n 's/^totals: //p' "$profiles/$1.out.$((row + 1))") / $requests") |"
   done
   callgrind_control --instr=off "$2" &>/dev/null
   servers_stop
