@@ -15,6 +15,8 @@ impl LoadedSegments {
     pub(super) fn note(&mut self, proposal: &Bytes) {
         if let Ok(Proposal { command: Command::Offload(Offload::Load(segment, blocks)), .. }) =
             Proposal::decode(proposal)
+            // The command has no blocks if the segment is loaded already.
+            && !blocks.is_empty()
         {
             let blocks = blocks.iter().filter_map(|bytes| Block::decode(bytes.into()).ok());
             self.0.insert(segment.id, blocks.map(|block| block.len()).sum());
