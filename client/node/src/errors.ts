@@ -1,0 +1,65 @@
+// The errors of the library.
+
+import type { ErrorReason } from './gen/millstream/v1/errors_pb.js';
+
+/** Why a node refused a call, such as 'GUARD_FAILED'. errors.proto explains each reason and its metadata. */
+export type Reason = keyof typeof ErrorReason;
+
+/** The base of all errors. `reason` is 'UNSPECIFIED' if no node gave one. */
+export class MillstreamError extends Error {
+  constructor(message: string, readonly reason: Reason = 'UNSPECIFIED', readonly metadata: Readonly<Record<string, string>> = {}) {
+    super(message);
+    this.name = new.target.name;
+  }
+}
+
+/** The call changed nothing, and a retry would not help. */
+export class RefusedError extends MillstreamError {}
+/** An argument is invalid or exceeds a limit. */
+export class InvalidArgumentError extends RefusedError {}
+/** The stream or group does not exist. */
+export class NotFoundError extends RefusedError {}
+/** The stream has another last id than `ifLastId`, or the request key belongs to another request. */
+export class ConflictError extends RefusedError {}
+/** The user or password is wrong, or the user lacks a permission. */
+export class AccessDeniedError extends RefusedError {}
+/** No node served the call in time. The call changed nothing. */
+export class UnavailableError extends MillstreamError {}
+/** The write may or may not have been applied. */
+export class OutcomeUnknownError extends MillstreamError {}
+/** The client or producer is closed. The call changed nothing. */
+export class ClosedError extends MillstreamError {}
+/** Too many entries of a producer have no result yet. The entry was not queued. */
+export class QueueFullError extends MillstreamError {}
+
+/** The signal of the call aborted; `cause` is its reason. A write that had begun may still be applied. */
+export class AbortError extends MillstreamError {
+  // Programs recognise an abort by this name, so it must survive a minifier.
+  override name = 'AbortError';
+
+  constructor(cause: unknown) {
+    super('the call was aborted');
+    this.cause = cause;
+  }
+}
+
+const REFUSALS: Partial<Record<Reason, typeof RefusedError>> = {
+  INVALID_ARGUMENT: InvalidArgumentError,
+  LIMIT_EXCEEDED: InvalidArgumentError,
+  STREAM_NOT_FOUND: NotFoundError,
+  GROUP_NOT_FOUND: NotFoundError,
+  GUARD_FAILED: ConflictError,
+  IDEMPOTENCY_CONFLICT: ConflictError,
+  UNAUTHENTICATED: AccessDeniedError,
+  PERMISSION_DENIED: AccessDeniedError,
+};
+
+/** Returns the most specific error for a reason. */
+export function refusal(message: string, reason: Reason, metadata: Record<string, string>): RefusedError {
+  return new (REFUSALS[reason] ?? RefusedError)(message, reason, metadata);
+}
+
+/** Returns the error that a node gives for an invalid field. */
+export function invalid(field: string, problem: string): InvalidArgumentError {
+  return new InvalidArgumentError(`${field}: ${problem}`, 'INVALID_ARGUMENT', { field, problem });
+}

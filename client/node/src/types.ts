@@ -1,0 +1,150 @@
+// The arguments and results of calls. Durations are whole milliseconds.
+
+/** The id of an entry as `ms-seq`, such as '1767225600000-0'. Each part has 64 bits. '0-0' precedes all entries. */
+export type EntryId = string;
+/** A string is stored as UTF-8, and a finite number as its text. */
+export type Value = string | number | bigint | Uint8Array;
+/** At least one field: an object, or pairs of name and value, as in a Map. Pairs can repeat a name. */
+export type Fields = Readonly<Record<string, Value>> | Iterable<readonly [string | Uint8Array, Value]>;
+
+export interface CallOptions {
+  /** Ends the call with an AbortError. */
+  signal?: AbortSignal;
+}
+
+export interface WriteOptions extends CallOptions {
+  /**
+   * A request key of 1 to 1,024 bytes. For at least 5 minutes, the same request of this user with this key returns the first result.
+   * Another request with the key fails with a ConflictError.
+   */
+  key?: string;
+}
+
+export interface AppendOptions extends WriteOptions {
+  /** Trims the stream to this number of entries after the append, also if a group has not read the others. */
+  maxLength?: number;
+  /** Fails with a ConflictError unless this is the last id of the stream. '0-0': the stream has never had an entry. */
+  ifLastId?: EntryId;
+}
+
+export interface ListOptions extends CallOptions {
+  /** The smallest id, inclusive. Default: from the first. */
+  start?: EntryId;
+  /** The maximum number of results, at least 1. Default: all. */
+  count?: number;
+}
+
+export interface RangeOptions extends ListOptions {
+  /** The greatest id, inclusive. Default: to the last. */
+  end?: EntryId;
+  /** Begins with the greatest id. */
+  reverse?: boolean;
+}
+
+/** Keep the newest `maxLength` entries, or those from `minId` on. */
+export type Threshold = { maxLength: number; minId?: never } | { minId: EntryId; maxLength?: never };
+/** When a scheduled entry is appended: at most ten years from now. */
+export type Due = { delayMs: number; at?: never } | { at: Date; delayMs?: never };
+
+export interface StreamInfo {
+  /** The number of entries. */
+  length: number;
+  /** The size of all entries. */
+  bytes: number;
+  /** The id of the last append, also if that entry was deleted. */
+  lastId: EntryId;
+  /** The number of entries ever appended. */
+  entriesAdded: number;
+  /** The number of groups. */
+  groups: number;
+}
+
+export interface GroupInfo {
+  name: string;
+  /** The number of consumers. */
+  consumers: number;
+  /** The number of entries that were read but not acknowledged. */
+  pending: number;
+  lastDeliveredId: EntryId;
+  /** The number of entries not yet delivered. Deletions can make it unknown. */
+  lag?: number;
+}
+
+export interface ConsumerInfo {
+  name: string;
+  /** The number of its pending entries. */
+  pending: number;
+  /** The time since it last tried to read. */
+  idleMs: number;
+}
+
+export interface PendingEntry {
+  id: EntryId;
+  /** Undefined while the entry waits for its next delivery. */
+  consumer?: string;
+  /** The time since the last delivery, if a consumer has the entry. */
+  idleMs?: number;
+  deliveryCount: number;
+}
+
+/** One test of the first field with the name `field`. */
+export type Condition = { field: string } & ({ equals: Value } | { oneOf: readonly Value[] } | { prefix: Value } | { exists: true });
+
+/** How the server retries, limits and orders the deliveries of a group. Numbers are at least 1, and durations at most 30 days. */
+export interface Policy {
+  /** A delivery fails if it is neither settled nor extended for this time. `consume` requires it. */
+  leaseMs?: number;
+  /** The pause after a failed delivery. It doubles from `minMs` to `maxMs`. */
+  backoff?: { minMs: number; maxMs: number };
+  /** Shortens each backoff by up to this percentage. */
+  jitterPercent?: number;
+  /** An entry becomes a dead letter when this many deliveries have failed. Requires `deadLetterStream`. */
+  maxDeliveries?: number;
+  deadLetterStream?: string;
+  /** Entries with the same value in this field are delivered in order, one at a time. */
+  orderingKey?: string;
+  /** The maximum number of entries that all consumers have together. */
+  maxInFlight?: number;
+  maxInFlightPerConsumer?: number;
+  /** After this many failures in a row, the group delivers one entry per pause until one succeeds. */
+  circuitBreaker?: { failures: number; pauseMs: number };
+  /** Entries that miss one of these conditions count as acknowledged. */
+  filter?: readonly Condition[];
+  /** Deliveries per period, for the group or for each value of `field`. `burst` entries may be delivered at once. */
+  rateLimit?: { entries: number; periodMs: number; field?: string; burst?: number };
+  /** Entries with a greater number in this field are delivered first. */
+  priorityField?: string;
+  /** The values of this field take turns. */
+  fairnessField?: string;
+  /** How many entries of one key or value may wait as pending entries: at most 1,000, which is the default. */
+  lookahead?: number;
+}
+
+/** Options to set. null removes an option. */
+export type PolicyChanges = { [Name in keyof Policy]?: Policy[Name] | null };
+
+export interface PolicyInfo {
+  /** Values in its filter are strings, or buffers if they are not UTF-8. */
+  policy?: Policy;
+  paused: boolean;
+  circuitOpen: boolean;
+  /** The rate limit holds entries back. */
+  rateLimited: boolean;
+  /** Entries that consumers have. */
+  inFlight: number;
+  /** Pending entries that the next reader gets. */
+  ready: number;
+  inBackoff: number;
+  /** Entries that wait for an earlier one with the same ordering key. */
+  held: number;
+  /** Entries that wait for their append to the dead-letter stream. */
+  dead: number;
+  /** Entries beyond the lookahead, which the group will read later. */
+  deferred: number;
+  /** Failed deliveries. This and the following counters are totals since the group got a policy. */
+  failed: number;
+  leasesExpired: number;
+  deadLettered: number;
+  redriven: number;
+  filtered: number;
+}
