@@ -1,0 +1,75 @@
+// Classifies the failure of one attempt by the annotations in errors.proto.
+
+import { fromBinary, getOption } from '@bufbuild/protobuf';
+import { anyUnpack, durationMs } from '@bufbuild/protobuf/wkt';
+import { status, type StatusObject } from '@grpc/grpc-js';
+import { OutcomeUnknownError, refusal, UnavailableError, type MillstreamError, type Reason } from './errors.js';
+import { ErrorReasonSchema, traits } from './gen/millstream/v1/errors_pb.js';
+import { ErrorInfoSchema, RetryInfoSchema, StatusSchema, type ErrorInfo, type RetryInfo } from './gen/status_pb.js';
+
+const TRAITS = new Map(ErrorReasonSchema.values.slice(1).map((value) => [value.localName, getOption(value, traits)]));
+/** Status codes without a reason that prove that the call was not executed. */
+const NOT_EXECUTED = new Set([
+  status.INVALID_ARGUMENT, status.NOT_FOUND, status.ALREADY_EXISTS, status.PERMISSION_DENIED, status.UNAUTHENTICATED,
+  status.FAILED_PRECONDITION, status.UNIMPLEMENTED,
+]);
+/** A node gives these refusals without looking up the result of an earlier attempt. */
+const INCONCLUSIVE = new Set<Reason>([
+  'UNSPECIFIED', 'INVALID_ARGUMENT', 'LIMIT_EXCEEDED', 'SESSION_NOT_FOUND', 'SEQUENCE_OUT_OF_WINDOW', 'SEQUENCE_REUSED',
+  'UNAUTHENTICATED', 'PERMISSION_DENIED',
+]);
+/** Only the text tells that grpc-js had no connection. If it changes, more outcomes count as unknown. */
+const NOT_CONNECTED = /^(No connection established|Name resolution failed)/;
+
+/** A failed attempt; by default one that was not sent. It does not leave the library: `toError` converts it. */
+export class Failure extends Error {
+  reason: Reason = 'UNSPECIFIED';
+  metadata: Record<string, string> = {};
+  retryable = true;
+  noSideEffects = true;
+  retryDelayMs = 0;
+
+  static of(address: string, ended: StatusObject): Failure {
+    const { info, retry } = detailsOf(ended);
+    const known = info?.domain === 'millstream' && TRAITS.get(info.reason);
+    const failure = new Failure(known ? ended.details : `${address}: ${status[ended.code]}: ${ended.details}`);
+    if (known) {
+      failure.reason = info.reason as Reason;
+      failure.metadata = info.metadata;
+      failure.retryable = known.retryable;
+      failure.noSideEffects = known.noSideEffects;
+      failure.retryDelayMs = retry?.retryDelay ? durationMs(retry.retryDelay) : 0;
+    } else {
+      failure.retryable = !NOT_EXECUTED.has(ended.code);
+      failure.noSideEffects = !failure.retryable || NOT_CONNECTED.test(ended.details);
+    }
+    return failure;
+  }
+
+  /** Returns the error of a call that ends with this attempt. `maybeApplied`: any attempt may have changed data. */
+  toError(maybeApplied: boolean): MillstreamError {
+    const { message, reason, metadata, retryable } = this;
+    if (maybeApplied && (retryable || INCONCLUSIVE.has(reason))) return new OutcomeUnknownError(message, reason, metadata);
+    return retryable ? new UnavailableError(message, reason, metadata) : refusal(message, reason, metadata);
+  }
+
+  /** The pause before the next attempt. It is random, so that clients do not retry together, and shorter than an election. */
+  pauseMs(earlierFailures: number): number {
+    return Math.max(this.retryDelayMs, (Math.min(10 * 2 ** earlierFailures, 200) * (1 + Math.random())) / 2);
+  }
+}
+
+function detailsOf({ metadata }: StatusObject): { info?: ErrorInfo; retry?: RetryInfo } {
+  const [trailer] = metadata.get('grpc-status-details-bin');
+  if (!Buffer.isBuffer(trailer)) return {};
+  try {
+    const { details } = fromBinary(StatusSchema, trailer);
+    return {
+      info: details.map((detail) => anyUnpack(detail, ErrorInfoSchema)).find(Boolean),
+      retry: details.map((detail) => anyUnpack(detail, RetryInfoSchema)).find(Boolean),
+    };
+  } catch {
+    // The trailer does not come from a node.
+    return {};
+  }
+}

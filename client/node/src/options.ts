@@ -1,0 +1,98 @@
+// How a client connects to a cluster.
+
+import { readFileSync } from 'node:fs';
+import { createSecureContext, type SecureContext } from 'node:tls';
+import * as check from './check.js';
+import { invalid } from './errors.js';
+
+/** The contents of PEM files. Without `ca`, the roots of Node.js are trusted. `cert` and `key` identify the client. */
+export interface TlsOptions {
+  ca?: string | Buffer;
+  cert?: string | Buffer;
+  key?: string | Buffer;
+}
+
+export interface ClientOptions {
+  /** All nodes as `host[:port]`, in an array or separated by commas. Default: 127.0.0.1:7420. */
+  endpoints?: string | readonly string[];
+  user?: string;
+  password?: string;
+  /** Default: no encryption. */
+  tls?: TlsOptions;
+  /** The time limit of a call with all its retries, or of each page. It should exceed a failover. Default: 10,000. */
+  timeoutMs?: number;
+}
+
+/** The options after their check. */
+export interface Settings {
+  addresses: string[];
+  authorization?: string;
+  tls?: SecureContext;
+  timeoutMs: number;
+}
+
+const DEFAULT_PORT = 7420;
+const ADDRESS = /^([\w.-]{1,253}|\[[\da-f:.]{2,45}\])(?::(\d{1,5}))?$/i;
+
+/** Reads MILLSTREAM_ENDPOINTS, _USER, _PASSWORD, _PASSWORD_FILE and _TLS_*. Throws InvalidArgumentError for an unreadable file. */
+export function optionsFromEnv(): ClientOptions {
+  const variable = (name: string): string | undefined => process.env[`MILLSTREAM_${name}`] || undefined;
+  const file = (name: string): string | undefined => {
+    const path = variable(name);
+    try {
+      return path && readFileSync(path, 'utf8');
+    } catch (error) {
+      throw invalid(`MILLSTREAM_${name}`, (error as Error).message);
+    }
+  };
+  const user = variable('USER');
+  const line = user && file('PASSWORD_FILE')?.replace(/[\r\n]+$/, '');
+  if (line && /[\r\n]/.test(line)) throw invalid('MILLSTREAM_PASSWORD_FILE', 'the file has more than one line');
+  const tls = { ca: file('TLS_CA'), cert: file('TLS_CERT'), key: file('TLS_KEY') };
+  return {
+    endpoints: variable('ENDPOINTS'),
+    user,
+    password: user && (line ?? variable('PASSWORD')),
+    tls: Object.values(tls).some((pem) => pem !== undefined) ? tls : undefined,
+  };
+}
+
+export function toSettings(options: ClientOptions): Settings {
+  check.object('options', options, ['endpoints', 'user', 'password', 'tls', 'timeoutMs']);
+  const { endpoints = '127.0.0.1', tls, timeoutMs = 10_000 } = options;
+  const listed = typeof endpoints === 'string' ? endpoints.split(',') : check.list('endpoints', endpoints);
+  if (listed.length === 0) throw invalid('endpoints', 'at least one is needed');
+  return {
+    addresses: [...new Set(listed.map(toAddress))],
+    authorization: toAuthorization(options),
+    tls: tls === undefined ? undefined : toSecureContext(tls),
+    timeoutMs: check.integer('timeoutMs', timeoutMs, 1, check.TIMER_MS_MAX),
+  };
+}
+
+function toAddress(endpoint: string, index: number): string {
+  const match = ADDRESS.exec(check.text('endpoints', endpoint).trim());
+  const port = Number(match?.[2] ?? DEFAULT_PORT);
+  // The text is not repeated, because a URL can contain a password.
+  if (!match || port < 1 || port > 65_535) throw invalid('endpoints', `number ${index + 1} is not host or host:port`);
+  return `${match[1]}:${port}`;
+}
+
+function toAuthorization({ user, password }: ClientOptions): string | undefined {
+  if ((user === undefined) !== (password === undefined)) throw invalid('user', 'user and password must be given together');
+  if (user === undefined) return undefined;
+  if (check.text('user', user).includes(':')) throw invalid('user', 'must not contain a colon');
+  return `Basic ${Buffer.from(`${user}:${check.text('password', password)}`).toString('base64')}`;
+}
+
+function toSecureContext(tls: TlsOptions): SecureContext {
+  for (const [name, pem] of Object.entries(check.object('tls', tls, ['ca', 'cert', 'key']))) {
+    if (pem !== undefined && !String(pem).includes('-----BEGIN ')) throw invalid(`tls.${name}`, 'must be the content of a PEM file');
+  }
+  if ((tls.cert === undefined) !== (tls.key === undefined)) throw invalid('tls', 'cert and key must be given together');
+  try {
+    return createSecureContext(tls);
+  } catch (error) {
+    throw invalid('tls', (error as Error).message);
+  }
+}

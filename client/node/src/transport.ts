@@ -1,0 +1,105 @@
+// The choice of a node, and single attempts of calls.
+
+import type { DescMethod } from '@bufbuild/protobuf';
+import { Metadata, type ClientDuplexStream } from '@grpc/grpc-js';
+import { Connection } from './connection.js';
+import { asBuffer } from './convert.js';
+import { ClosedError } from './errors.js';
+import { Failure } from './failure.js';
+import type { Settings } from './options.js';
+import { onAbort, throwIfAborted } from './signals.js';
+
+/** How long a node that failed is not preferred as the leader. The client may reach it only through the others. */
+const AVOID_MS = 30_000;
+
+export type Duplex = ClientDuplexStream<Uint8Array, Buffer>;
+
+export class Transport {
+  /** The node that gets the next attempt. */
+  current: Connection;
+  readonly #nodes: Connection[];
+  readonly #avoidedUntil = new Map<Connection, number>();
+  readonly #metadata = new Metadata();
+  readonly #closed = new AbortController();
+
+  constructor({ addresses, tls, authorization }: Settings) {
+    this.#nodes = addresses.map((address) => new Connection(address, tls));
+    this.current = this.#nodes[0]!;
+    if (authorization) this.#metadata.set('authorization', authorization);
+  }
+
+  /** Selects the leader or the next node after a retryable failure, unless another call has already left the node. */
+  moveOn(failed: Connection, { reason, metadata }: Failure): void {
+    if (this.current !== failed || reason === 'OVERLOADED' || reason === 'DISK_FULL') return;
+    if (reason === 'UNSPECIFIED') this.#avoidedUntil.set(failed, performance.now() + AVOID_MS);
+    this.current = this.#nodes[(this.#nodes.indexOf(failed) + 1) % this.#nodes.length]!;
+    this.#prefer(metadata.leader_address);
+  }
+
+  /** Makes one attempt until `deadline`, a time of `performance.now`. Throws Failure; before sending, also as `checkActive`. */
+  async unary(node: Connection, method: DescMethod, request: Uint8Array, deadline: number, signal?: AbortSignal): Promise<Buffer> {
+    this.checkActive(signal);
+    const client = await node.ready(deadline, signal);
+    this.checkActive(signal);
+    const leftMs = deadline - performance.now();
+    if (leftMs <= 0) throw new Failure('the time limit passed before the call was sent');
+    return new Promise((resolve, reject) => {
+      const options = { deadline: Date.now() + Math.ceil(leftMs) };
+      const call = client.makeUnaryRequest(pathOf(method), asBuffer, asBuffer, request, this.#metadata, options, (error, response) => {
+        unsubscribe();
+        if (error) reject(Failure.of(node.address, error));
+        else resolve(response!);
+      });
+      const unsubscribe = this.#onEnd(signal, () => call.cancel());
+      // A follower that has forwarded the call names the leader, where calls are faster.
+      call.on('metadata', (headers: Metadata) => this.#prefer(headers.get('millstream-leader')[0]));
+    });
+  }
+
+  /** Starts a bidirectional call. `deadline` applies only to the connection. Throws as `unary`. */
+  async duplex(node: Connection, method: DescMethod, deadline: number, signal: AbortSignal): Promise<Duplex> {
+    this.checkActive(signal);
+    const client = await node.ready(deadline, signal);
+    this.checkActive(signal);
+    const call = client.makeBidiStreamRequest(pathOf(method), asBuffer, asBuffer, this.#metadata);
+    // The status repeats the error.
+    return call.on('error', () => {}).on('status', this.#onEnd(signal, () => call.cancel()));
+  }
+
+  /** Waits between attempts. Returns early after an abort or `close`. */
+  async pause(ms: number, signal: AbortSignal | undefined): Promise<void> {
+    let timer: NodeJS.Timeout | undefined;
+    let unsubscribe: (() => void) | undefined;
+    await new Promise<void>((resolve) => {
+      timer = setTimeout(resolve, ms);
+      unsubscribe = this.#onEnd(signal, resolve);
+    });
+    clearTimeout(timer);
+    unsubscribe?.();
+  }
+
+  /** Throws AbortError or ClosedError if a call must end. */
+  checkActive(signal: AbortSignal | undefined): void {
+    throwIfAborted(signal);
+    if (this.#closed.signal.aborted) throw new ClosedError('the client is closed');
+  }
+
+  close(): void {
+    this.#closed.abort();
+    for (const node of this.#nodes) node.close();
+  }
+
+  #onEnd(signal: AbortSignal | undefined, callback: () => void): () => void {
+    const subscriptions = [onAbort(signal, callback), onAbort(this.#closed.signal, callback)];
+    return () => subscriptions.forEach((unsubscribe) => unsubscribe());
+  }
+
+  #prefer(leaderAddress: unknown): void {
+    const leader = this.#nodes.find((node) => node.address === leaderAddress);
+    if (leader && (this.#avoidedUntil.get(leader) ?? 0) <= performance.now()) this.current = leader;
+  }
+}
+
+function pathOf(method: DescMethod): string {
+  return `/${method.parent.typeName}/${method.name}`;
+}
