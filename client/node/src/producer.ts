@@ -1,0 +1,171 @@
+import { setImmediate } from 'node:timers/promises';
+import type { Operation } from './batch.js';
+import { Calls } from './calls.js';
+import * as check from './check.js';
+import { fromId, toFields } from './convert.js';
+import { ClosedError, invalid, InvalidArgumentError, OutcomeUnknownError, QueueFullError, refusal, type Reason } from './errors.js';
+import { BatchMode, BatchService } from './gen/millstream/v1/batch_service_pb.js';
+import { ErrorReason } from './gen/millstream/v1/errors_pb.js';
+import { abortable, throwIfAborted } from './signals.js';
+import type { Transport } from './transport.js';
+import type { CallOptions, EntryId, Fields } from './types.js';
+
+const BATCH_ENTRIES_MAX = 1000;
+/** Well below the 4 MiB that a node accepts in a request. A larger entry is sent alone. */
+const BATCH_BYTES_MAX = 1 << 20;
+/** The tags and lengths of an encoded field. */
+const FIELD_OVERHEAD_BYTES = 12;
+
+export interface ProducerOptions {
+  /** The maximum number of entries without a result. Default: 100,000. */
+  maxEntries?: number;
+  /** Their maximum size; a single entry can exceed it. Default: 32 MiB. */
+  maxBytes?: number;
+  /** The time limit of a batch with all its retries. Default: 60,000. */
+  timeoutMs?: number;
+}
+
+interface Prepared {
+  operation: Operation;
+  bytes: number;
+}
+
+interface Queued extends Prepared {
+  resolve(id: EntryId): void;
+  reject(error: unknown): void;
+}
+
+/**
+ * Appends entries to one stream in the order of the calls, each at most once, also across a failover. One batch is in progress at a
+ * time, and the entries that arrive meanwhile form the next one. A failed entry does not stop later ones.
+ */
+export class Producer {
+  readonly #calls: Calls;
+  readonly #stream: string;
+  readonly #maxEntries: number;
+  readonly #maxBytes: number;
+  /** The entries without a result, beginning with those of the batch in progress. */
+  readonly #queue: Queued[] = [];
+  #bytes = 0;
+  /** The batch in progress. There is one whenever the queue is not empty. */
+  #sending?: Promise<void>;
+  #closed = false;
+
+  /** @internal */
+  constructor(transport: Transport, stream: string, options: ProducerOptions) {
+    check.object('options', options, ['maxEntries', 'maxBytes', 'timeoutMs']);
+    const { maxEntries = 100_000, maxBytes = 32 << 20, timeoutMs = 60_000 } = options;
+    this.#stream = check.text('stream', stream);
+    this.#maxEntries = check.integer('maxEntries', maxEntries, 1);
+    this.#maxBytes = check.integer('maxBytes', maxBytes, 1);
+    // In a session of its own, each batch declares all earlier ones complete. The server then refuses a late attempt of an abandoned
+    // batch, which would break the order.
+    this.#calls = new Calls(transport, check.integer('timeoutMs', timeoutMs, 1, check.TIMER_MS_MAX));
+  }
+
+  /** Returns the id when the entry is stored. Fails as `Client.append`, or with QueueFullError. After an abort, the entry stays queued. */
+  async append(fields: Fields, options?: CallOptions): Promise<EntryId> {
+    const signal = options === undefined ? undefined : check.options(options).signal;
+    throwIfAborted(signal);
+    const entry = this.#prepare(fields);
+    if (!this.#hasRoom(entry)) throw new QueueFullError(`${this.#queue.length} entries have no result yet; await them, or use appendAll`);
+    return abortable(this.#enqueue(entry), signal);
+  }
+
+  /**
+   * Appends all entries, and returns their number when they are stored. It reads at most 2,000 entries ahead. After an error it reads no
+   * further ones, waits for those that it has queued, and fails with that error; the other entries stay appended.
+   */
+  async appendAll(entries: Iterable<Fields> | AsyncIterable<Fields>, options: CallOptions = {}): Promise<number> {
+    const { signal } = check.options(options);
+    if (!(Symbol.iterator in Object(entries) || Symbol.asyncIterator in Object(entries))) throw invalid('entries', 'must be iterable');
+    return abortable(this.#appendAll(entries, signal), signal);
+  }
+
+  /** Refuses further entries, waits for the results of the queued ones, and closes the session. */
+  async close(): Promise<void> {
+    this.#closed = true;
+    while (this.#sending) await this.#sending;
+    await this.#calls.close();
+  }
+
+  async #appendAll(entries: Iterable<Fields> | AsyncIterable<Fields>, signal: AbortSignal | undefined): Promise<number> {
+    const errors: unknown[] = [];
+    let queued = 0;
+    let stored = 0;
+    let last: Promise<unknown> | undefined;
+    try {
+      for await (const fields of entries) {
+        const entry = this.#prepare(fields);
+        while (errors.length === 0 && (!this.#hasRoom(entry) || queued - stored >= 2 * BATCH_ENTRIES_MAX)) await this.#sending;
+        throwIfAborted(signal);
+        if (errors.length > 0) break;
+        last = this.#enqueue(entry).then(() => stored++, (error) => errors.push(error));
+        queued++;
+      }
+    } finally {
+      await last;
+    }
+    if (errors.length > 0) throw errors[0];
+    return stored;
+  }
+
+  #prepare(given: Fields): Prepared {
+    const fields = toFields(given);
+    const bytes = fields.reduce((sum, { name, value }) => sum + name.length + value.length + FIELD_OVERHEAD_BYTES, this.#stream.length);
+    return { operation: { operation: { case: 'append', value: { stream: this.#stream, fields } } }, bytes };
+  }
+
+  #hasRoom({ bytes }: Prepared): boolean {
+    return this.#queue.length === 0 || (this.#queue.length < this.#maxEntries && this.#bytes + bytes <= this.#maxBytes);
+  }
+
+  #enqueue({ operation, bytes }: Prepared): Promise<EntryId> {
+    if (this.#closed) throw new ClosedError('the producer is closed');
+    return new Promise((resolve, reject) => {
+      this.#queue.push({ operation, bytes, resolve, reject });
+      this.#bytes += bytes;
+      this.#sending ??= this.#sendNextBatch();
+    });
+  }
+
+  async #sendNextBatch(): Promise<void> {
+    // The other entries of this turn of the event loop join the batch.
+    await setImmediate();
+    const batch: Queued[] = [];
+    let bytes = 0;
+    for (const entry of this.#queue) {
+      if (batch.length === BATCH_ENTRIES_MAX || (batch.length > 0 && bytes + entry.bytes > BATCH_BYTES_MAX)) break;
+      batch.push(entry);
+      bytes += entry.bytes;
+    }
+    const outcomes = await this.#send(batch.map((entry) => entry.operation));
+    this.#queue.splice(0, batch.length);
+    this.#bytes -= bytes;
+    for (const [index, entry] of batch.entries()) {
+      const outcome = outcomes[index];
+      if (typeof outcome === 'string') entry.resolve(outcome);
+      else entry.reject(outcome);
+    }
+    this.#sending = this.#queue.length > 0 ? this.#sendNextBatch() : undefined;
+  }
+
+  /** Returns one outcome for each operation. */
+  async #send(operations: Operation[]): Promise<(EntryId | Error)[]> {
+    try {
+      const { results } = await this.#calls.write(BatchService.method.batch, { operations, mode: BatchMode.CONTINUE_ON_ERROR }, {});
+      return operations.map((_, index) => {
+        const result = results[index]?.result;
+        if (result?.case === 'append') return fromId(result.value.id);
+        if (result?.case !== 'error') return new OutcomeUnknownError('the response has no result for the entry');
+        const { message, reason, metadata } = result.value;
+        return refusal(message, (ErrorReason[reason] ?? 'UNSPECIFIED') as Reason, metadata);
+      });
+    } catch (error) {
+      if (!(error instanceof InvalidArgumentError) || operations.length === 1) return operations.map(() => error as Error);
+      // One malformed entry makes the node refuse the whole batch. Halving finds that entry.
+      const half = operations.length >> 1;
+      return [...(await this.#send(operations.slice(0, half))), ...(await this.#send(operations.slice(half)))];
+    }
+  }
+}
