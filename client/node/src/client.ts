@@ -1,0 +1,213 @@
+import { Batch, fromResult } from './batch.js';
+import { Calls } from './calls.js';
+import * as check from './check.js';
+import { fromId, toAppend, toGroup, toId, toIds, toSchedule, toStream, toTrim } from './convert.js';
+import type { Entry } from './entry.js';
+import { invalid, RefusedError } from './errors.js';
+import { BatchService } from './gen/millstream/v1/batch_service_pb.js';
+import { ConsumerGroupService, type GroupPosition } from './gen/millstream/v1/consumer_group_service_pb.js';
+import { DeliveryService } from './gen/millstream/v1/delivery_service_pb.js';
+import { StreamService } from './gen/millstream/v1/stream_service_pb.js';
+import type { ConsumeOptions, Handler } from './handler.js';
+import { optionsFromEnv, toSettings, type ClientOptions } from './options.js';
+import * as pages from './pages.js';
+import { fromPolicyInfo, toPolicy, toUpdate } from './policy.js';
+import { Producer, type ProducerOptions } from './producer.js';
+import { Transport } from './transport.js';
+import type {
+  AppendOptions, CallOptions, ConsumerInfo, Due, EntryId, Fields, GroupInfo, ListOptions, PendingEntry, Policy, PolicyChanges,
+  PolicyInfo, RangeOptions, StreamInfo, Threshold, WriteOptions,
+} from './types.js';
+import { Worker } from './worker.js';
+
+/**
+ * A client of one cluster, which a whole program can share. It connects with the first call.
+ *
+ * A call is retried at the other nodes until `timeoutMs`, and a write is applied at most once. Each call can fail with RefusedError,
+ * UnavailableError, AbortError or ClosedError, and a write also with OutcomeUnknownError.
+ */
+export class Client {
+  readonly #calls: Calls;
+
+  /** Without an argument, it uses `optionsFromEnv`. Throws InvalidArgumentError. */
+  constructor(options: ClientOptions = optionsFromEnv()) {
+    const settings = toSettings(options);
+    this.#calls = new Calls(new Transport(settings), settings.timeoutMs);
+  }
+
+  /** Closes the session and the connections, and ends all calls. Stop workers and close producers first. */
+  async close(): Promise<void> {
+    await this.#calls.close();
+    this.#calls.transport.close();
+  }
+
+  /** Appends an entry, and creates a missing stream. Concurrent calls have no order; a producer keeps it, and is faster. */
+  async append(stream: string, fields: Fields, options: AppendOptions = {}): Promise<EntryId> {
+    const { maxLength, ifLastId, ...write } = check.options(options, 'maxLength', 'ifLastId', 'key');
+    if (ifLastId !== undefined) {
+      const [id] = await this.commit(new Batch().ifLastId(stream, ifLastId).append(stream, fields, { maxLength }), write);
+      return id as EntryId;
+    }
+    return fromId((await this.#calls.write(StreamService.method.append, toAppend(stream, fields, maxLength), write)).id);
+  }
+
+  /** Returns a producer, which appends to a stream in batches. Keep it for many entries: each producer opens a session. */
+  producer(stream: string, options: ProducerOptions = {}): Producer {
+    return new Producer(this.#calls.transport, stream, options);
+  }
+
+  /** Applies a batch, and returns one result for each operation. In a refusal, `metadata.operation` is the index of its cause. */
+  async commit(batch: Batch, options: WriteOptions = {}): Promise<(EntryId | number | boolean)[]> {
+    if (!(batch instanceof Batch)) throw invalid('batch', 'must be a Batch');
+    const request = { operations: [...batch.operations], guards: [...batch.guards] };
+    return (await this.#calls.write(BatchService.method.batch, request, options)).results.map(fromResult);
+  }
+
+  /** Yields the entries between two ids. A missing stream has none. */
+  range(stream: string, options: RangeOptions = {}): AsyncGenerator<Entry, void> {
+    return pages.range(this.#calls, stream, options);
+  }
+
+  /**
+   * Yields the entries after the id `after`, and waits for further ones. By default it starts at the end that the stream has when the
+   * iteration begins. Once a node has answered, it reconnects without a time limit.
+   */
+  tail(stream: string, options: CallOptions & { after?: EntryId } = {}): AsyncGenerator<Entry, void> {
+    return pages.tail(this.#calls, stream, options);
+  }
+
+  /** Describes a stream. Fails with NotFoundError if it is missing. */
+  async info(stream: string, options: CallOptions = {}): Promise<StreamInfo> {
+    const info = await this.#calls.read(StreamService.method.getStream, toStream(stream), options);
+    return {
+      length: Number(info.length),
+      bytes: Number(info.bytes),
+      lastId: fromId(info.lastId),
+      entriesAdded: Number(info.entriesAdded),
+      groups: Number(info.groups),
+    };
+  }
+
+  /** Deletes the oldest entries, also if a group has not read them. Returns their number. */
+  async trim(stream: string, threshold: Threshold, options: WriteOptions = {}): Promise<number> {
+    const request = { ...toStream(stream), policy: toTrim(threshold) };
+    return Number((await this.#calls.write(StreamService.method.trim, request, options)).trimmed);
+  }
+
+  /** Deletes a stream with its groups. Returns false if it did not exist. */
+  async deleteStream(stream: string, options: WriteOptions = {}): Promise<boolean> {
+    return (await this.#calls.write(StreamService.method.deleteStream, toStream(stream), options)).deleted;
+  }
+
+  /**
+   * Creates a group, and a missing stream. The group reads the entries after the id `after`: by default all, and with '$' only new ones.
+   * Returns false, and changes nothing, if the group exists.
+   */
+  async createGroup(stream: string, group: string, options: WriteOptions & { after?: EntryId } = {}): Promise<boolean> {
+    const { after = '0-0', ...write } = check.options(options, 'after', 'key');
+    const position: GroupPosition['position'] =
+      after === '$' ? { case: 'end', value: true } : { case: 'after', value: toId('after', after) };
+    const request = { ...toGroup(stream, group), position: { position }, createStream: true };
+    try {
+      await this.#calls.write(ConsumerGroupService.method.createGroup, request, write);
+      return true;
+    } catch (error) {
+      if (error instanceof RefusedError && error.reason === 'GROUP_EXISTS') return false;
+      throw error;
+    }
+  }
+
+  /** Deletes a group with its pending entries. Returns false if it did not exist. */
+  async deleteGroup(stream: string, group: string, options: WriteOptions = {}): Promise<boolean> {
+    return (await this.#calls.write(ConsumerGroupService.method.deleteGroup, toGroup(stream, group), options)).deleted;
+  }
+
+  /**
+   * Runs a worker: passes the entries of a group to a handler until `options.signal` aborts. The group needs a policy with a lease.
+   *
+   * Fails with UnavailableError if the first connection takes `timeoutMs`; later it reconnects without a limit. Fails with RefusedError
+   * if a node refuses it, as after the deletion of the group, and with OutcomeUnknownError if results remain unconfirmed after a stop.
+   */
+  async consume(stream: string, group: string, handler: Handler, options: ConsumeOptions = {}): Promise<void> {
+    await new Worker(this.#calls, stream, group, handler, options).run(options.signal);
+  }
+
+  /** Yields the groups of a stream. Fails with NotFoundError if it is missing. */
+  groups(stream: string, options: CallOptions = {}): AsyncGenerator<GroupInfo, void> {
+    return pages.groups(this.#calls, stream, options);
+  }
+
+  /** Yields the consumers of a group. Fails with NotFoundError if it is missing. */
+  consumers(stream: string, group: string, options: CallOptions = {}): AsyncGenerator<ConsumerInfo, void> {
+    return pages.consumers(this.#calls, stream, group, options);
+  }
+
+  /** Yields the entries that a group has read but not acknowledged, the oldest first. */
+  pending(stream: string, group: string, options: ListOptions = {}): AsyncGenerator<PendingEntry, void> {
+    return pages.pending(this.#calls, stream, group, options);
+  }
+
+  /** Acknowledges 1 to 10,000 entries, whichever consumer has them. Returns the number of those that were pending. */
+  async ack(stream: string, group: string, ids: readonly EntryId[], options: WriteOptions = {}): Promise<number> {
+    const request = { ...toGroup(stream, group), ids: toIds('ids', ids) };
+    return Number((await this.#calls.write(ConsumerGroupService.method.ack, request, options)).acknowledged);
+  }
+
+  /** Replaces the whole policy of a group. null removes it. */
+  async setPolicy(stream: string, group: string, policy: Policy | null, options: WriteOptions = {}): Promise<void> {
+    const request = { ...toGroup(stream, group), policy: policy === null ? undefined : toPolicy(policy) };
+    await this.#calls.write(DeliveryService.method.setPolicy, request, options);
+  }
+
+  /** Sets the given options of a policy, removes those that are null, and keeps the others. */
+  async updatePolicy(stream: string, group: string, changes: PolicyChanges, options: WriteOptions = {}): Promise<void> {
+    await this.#calls.write(DeliveryService.method.setPolicy, { ...toGroup(stream, group), ...toUpdate(changes) }, options);
+  }
+
+  /** Returns the policy of a group with its counters. */
+  async getPolicy(stream: string, group: string, options: CallOptions = {}): Promise<PolicyInfo> {
+    return fromPolicyInfo(await this.#calls.read(DeliveryService.method.getPolicy, toGroup(stream, group), options));
+  }
+
+  /** Stops the deliveries of a group. Returns false if it was paused already. */
+  async pauseGroup(stream: string, group: string, options: WriteOptions = {}): Promise<boolean> {
+    return (await this.#calls.write(DeliveryService.method.pauseGroup, toGroup(stream, group), options)).changed;
+  }
+
+  /** Continues the deliveries of a group, and closes its circuit breaker. Returns false if it was not paused. */
+  async resumeGroup(stream: string, group: string, options: WriteOptions = {}): Promise<boolean> {
+    return (await this.#calls.write(DeliveryService.method.resumeGroup, toGroup(stream, group), options)).changed;
+  }
+
+  /**
+   * Returns the group's dead letters to it: all that exist now, or those from `start` to `end`. `skipped` counts those that must stay,
+   * such as pending ones. Each 1,000 dead letters are one command, so an error can leave a part of them returned.
+   */
+  redrive(
+    stream: string, group: string, deadLetterStream: string, options: Pick<RangeOptions, 'start' | 'end' | 'signal'> = {},
+  ): Promise<{ redriven: number; skipped: number }> {
+    return pages.redrive(this.#calls, stream, group, deadLetterStream, options);
+  }
+
+  /** Stores an entry that the server appends when it is due. Returns a ticket, which identifies the entry until then. */
+  async schedule(stream: string, fields: Fields, due: Due, options: WriteOptions = {}): Promise<EntryId> {
+    return fromId((await this.#calls.write(DeliveryService.method.schedule, toSchedule(stream, fields, due), options)).ticket);
+  }
+
+  /** Yields the scheduled entries in the order in which they are due. Each id is a ticket. */
+  scheduled(stream: string, options: ListOptions = {}): AsyncGenerator<Entry, void> {
+    return pages.scheduled(this.#calls, stream, options);
+  }
+
+  /** Appends 1 to 10,000 scheduled entries now, and returns their ids. Unknown tickets are ignored. */
+  async runScheduled(stream: string, tickets: readonly EntryId[], options: WriteOptions = {}): Promise<EntryId[]> {
+    const request = { ...toStream(stream), tickets: toIds('tickets', tickets) };
+    return (await this.#calls.write(DeliveryService.method.runScheduled, request, options)).ids.map(fromId);
+  }
+
+  /** Deletes 1 to 10,000 scheduled entries. Returns the number of those that were not appended yet. */
+  async cancelScheduled(stream: string, tickets: readonly EntryId[], options: WriteOptions = {}): Promise<number> {
+    const request = { ...toStream(stream), tickets: toIds('tickets', tickets) };
+    return Number((await this.#calls.write(DeliveryService.method.cancelScheduled, request, options)).cancelled);
+  }
+}

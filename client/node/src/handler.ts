@@ -1,0 +1,73 @@
+// What the handler of a worker receives, returns and throws.
+
+import { Entry } from './entry.js';
+import { invalid } from './errors.js';
+import type { LeasedEntry } from './gen/millstream/v1/delivery_service_pb.js';
+
+const DELAY_MS_MAX = 30 * 86_400_000;
+
+/**
+ * Processes an entry, and may be async. If it returns, the entry is acknowledged: atomically with the result if that is a `Batch`, while
+ * other results are ignored. If it throws, the delivery fails, and the group's policy decides about a retry.
+ */
+export type Handler = (delivery: Delivery) => unknown;
+
+export interface ConsumeOptions {
+  /** How many handlers run at a time: 1 to 10,000. Default: 1. */
+  concurrency?: number;
+  /** Stops the worker: it releases waiting entries, lets running handlers finish, and returns. */
+  signal?: AbortSignal;
+  /** How long handlers may run after a stop. Then their signals abort, and their leases are left to expire. Default: 30,000. */
+  graceMs?: number;
+  /** The name of the consumer. The default is unique, and contains the host name and the process id. */
+  name?: string;
+  /** How many entries the worker holds, including those that wait for a handler: 1 to 10,000. Default: twice `concurrency`. */
+  maxEntries?: number;
+  /** The size of the entries that the worker holds. The last entry can exceed it. Default: 16 MiB. */
+  maxBytes?: number;
+  /** Gets lost connections and leases, refused batches, and errors of handlers except Reject and Retry. Default: `console.error`. */
+  onError?: (error: unknown, delivery?: Delivery) => unknown;
+}
+
+/** An entry that a worker has until its handler ends. */
+export class Delivery extends Entry {
+  /** The number of deliveries of the entry, including this one. */
+  readonly deliveryCount: number;
+  // Created on demand, because few handlers use it.
+  #controller?: AbortController;
+
+  /** @internal */
+  constructor({ entry, deliveryCount }: LeasedEntry) {
+    super(entry?.id, entry?.fields ?? []);
+    this.deliveryCount = Number(deliveryCount);
+  }
+
+  /** Aborts when the handler's result can no longer count: a node has reported the lease as lost, or `graceMs` has passed. */
+  get signal(): AbortSignal {
+    return (this.#controller ??= new AbortController()).signal;
+  }
+
+  /** @internal */
+  abort(reason: Error): void {
+    (this.#controller ??= new AbortController()).abort(reason);
+  }
+}
+
+/** A handler throws this for an entry that must not be delivered again. The message becomes the reason of the dead letter. */
+export class Reject extends Error {
+  override name = 'Reject';
+}
+
+/** A handler throws this to fail a delivery, and to have the entry wait `delayMs` instead of its backoff. */
+export class Retry extends Error {
+  override name = 'Retry';
+  /** Limited to the range from 0 to 30 days. */
+  readonly delayMs: number;
+
+  constructor(delayMs: number, message?: string) {
+    super(message);
+    if (typeof delayMs !== 'number' || Number.isNaN(delayMs)) throw invalid('delayMs', 'must be a number');
+    // The delay often comes from another service, and a refused settlement would end the worker.
+    this.delayMs = Math.ceil(Math.min(Math.max(delayMs, 0), DELAY_MS_MAX));
+  }
+}

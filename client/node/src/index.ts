@@ -1,0 +1,12 @@
+export { Batch } from './batch.js';
+export { Client } from './client.js';
+export { Entry } from './entry.js';
+export {
+  AbortError, AccessDeniedError, ClosedError, ConflictError, InvalidArgumentError, MillstreamError, NotFoundError,
+  OutcomeUnknownError, QueueFullError, RefusedError, UnavailableError, type Reason,
+} from './errors.js';
+export { Delivery, Reject, Retry, type ConsumeOptions, type Handler } from './handler.js';
+export { optionsFromEnv, type ClientOptions, type TlsOptions } from './options.js';
+export type { Producer, ProducerOptions } from './producer.js';
+export { shutdownSignal } from './signals.js';
+export type * from './types.js';

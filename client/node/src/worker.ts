@@ -1,0 +1,228 @@
+// Runs the handlers of `Client.consume`, and stops them gracefully.
+
+import { randomBytes } from 'node:crypto';
+import { hostname } from 'node:os';
+import { inspect } from 'node:util';
+import { isGeneratorFunction } from 'node:util/types';
+import { create } from '@bufbuild/protobuf';
+import { Batch, type Operation } from './batch.js';
+import type { Calls } from './calls.js';
+import * as check from './check.js';
+import { toGroup } from './convert.js';
+import { ConflictError, invalid, MillstreamError, OutcomeUnknownError, UnavailableError } from './errors.js';
+import { BatchService } from './gen/millstream/v1/batch_service_pb.js';
+import { ConsumeStartSchema, SettleAction, type ConsumeStart, type LeasedEntry } from './gen/millstream/v1/delivery_service_pb.js';
+import { Delivery, Reject, Retry, type ConsumeOptions, type Handler } from './handler.js';
+import { onAbort, within } from './signals.js';
+import { Subscription, toSettlement, type Outcome } from './subscription.js';
+
+const WINDOW_ENTRIES_MAX = 10_000;
+const REASON_LENGTH_MAX = 1024;
+/** After this time, handlers that never wait for I/O give way to the event loop, which sends results and extends leases. */
+const TURN_MS = 10;
+const LEASE_LOST = 'the lease is lost; the entry may be processed again';
+
+export class Worker {
+  readonly #start: ConsumeStart;
+  readonly #subscription: Subscription;
+  readonly #concurrency: number;
+  readonly #graceMs: number;
+  readonly #onError: NonNullable<ConsumeOptions['onError']>;
+  readonly #waiting: LeasedEntry[] = [];
+  readonly #running = new Map<LeasedEntry, Delivery>();
+  /** Deliveries whose handler has returned a batch. They count against the concurrency, so that 1 keeps the results in order. */
+  readonly #committing = new Set<LeasedEntry>();
+  readonly #ended = new AbortController();
+  #stopping = false;
+  #turnEnd?: number;
+  /** Checks the condition that `run` waits for. */
+  #progressed = (): void => {};
+
+  constructor(private readonly calls: Calls, stream: string, group: string, private readonly handler: Handler, options: ConsumeOptions) {
+    check.options(options, 'concurrency', 'graceMs', 'name', 'maxEntries', 'maxBytes', 'onError');
+    const { concurrency = 1, graceMs = 30_000, maxEntries, maxBytes = 16 << 20, name = defaultName(), onError = print } = options;
+    // The body of a generator would never run, and all entries would be acknowledged.
+    if (typeof handler !== 'function' || isGeneratorFunction(handler)) throw invalid('handler', 'must be a plain or an async function');
+    if (typeof onError !== 'function') throw invalid('onError', 'must be a function');
+    this.#onError = onError;
+    this.#concurrency = check.integer('concurrency', concurrency, 1, WINDOW_ENTRIES_MAX);
+    this.#graceMs = check.integer('graceMs', graceMs, 0, check.TIMER_MS_MAX);
+    this.#start = create(ConsumeStartSchema, {
+      ...toGroup(stream, group),
+      consumer: check.text('name', name),
+      maxEntries: check.integer('maxEntries', maxEntries ?? Math.min(2 * concurrency, WINDOW_ENTRIES_MAX), 1, WINDOW_ENTRIES_MAX),
+      maxBytes: BigInt(check.integer('maxBytes', maxBytes, 1)),
+    });
+    this.#subscription = new Subscription(calls.transport, this.#start, {
+      delivered: (entries) => {
+        this.#waiting.push(...entries);
+        this.#startHandlers();
+      },
+      leaseLost: (entry) => {
+        // The server refills the window, so lost entries would accumulate behind a handler that hangs.
+        const index = this.#waiting.indexOf(entry);
+        if (index >= 0) this.#waiting.splice(index, 1);
+        this.#abandon(entry, LEASE_LOST);
+      },
+      disconnected: (error) => {
+        // The next call has an empty window, so waiting entries would accumulate. Their leases may also expire meanwhile.
+        this.#releaseWaiting();
+        void this.#report(error);
+      },
+      progressed: () => this.#progressed(),
+    });
+  }
+
+  async run(signal: AbortSignal | undefined): Promise<void> {
+    if (signal?.aborted) return;
+    const subscription = this.#subscription;
+    let failure: Error | undefined;
+    const unsubscribe = onAbort(signal, () => this.#stop());
+    const connection = subscription.run(this.calls.timeoutMs, this.#ended.signal).catch((error: Error) => {
+      failure = error;
+      this.#stop();
+    });
+    try {
+      await this.#until(() => this.#stopping);
+      await within(this.#graceMs, this.#until(() => this.#running.size === 0));
+      for (const entry of this.#running.keys()) this.#abandon(entry, 'the handler did not finish within graceMs');
+      await within(this.calls.timeoutMs, this.#until(() => this.#committing.size === 0 && (!!failure || subscription.isSettled)));
+      if (failure) throw failure;
+      const unconfirmed = subscription.unconfirmedResults + this.#committing.size;
+      if (unconfirmed > 0) throw new OutcomeUnknownError(`no node confirmed the results of ${unconfirmed} deliveries`);
+    } finally {
+      unsubscribe();
+      this.#ended.abort();
+      await connection;
+    }
+  }
+
+  #until(condition: () => boolean): Promise<void> {
+    return new Promise((resolve) => {
+      this.#progressed = () => {
+        if (condition()) resolve();
+      };
+      this.#progressed();
+    });
+  }
+
+  #stop(): void {
+    this.#stopping = true;
+    this.#subscription.drain();
+    this.#releaseWaiting();
+    this.#progressed();
+  }
+
+  #releaseWaiting(): void {
+    for (const entry of this.#waiting.splice(0)) this.#subscription.settle(entry, { action: SettleAction.RELEASE });
+  }
+
+  #abandon(entry: LeasedEntry, why: string): void {
+    const delivery = this.#running.get(entry);
+    if (!delivery) return;
+    const error = new MillstreamError(why);
+    this.#subscription.forget(entry);
+    delivery.abort(error);
+    void this.#report(error, delivery);
+  }
+
+  #startHandlers(): void {
+    if (this.#stopping) this.#releaseWaiting();
+    while (this.#waiting.length > 0 && this.#running.size + this.#committing.size < this.#concurrency && this.#hasTimeInTurn()) {
+      void this.#process(this.#waiting.shift()!);
+    }
+  }
+
+  #hasTimeInTurn(): boolean {
+    if (this.#turnEnd !== undefined) return performance.now() < this.#turnEnd;
+    this.#turnEnd = performance.now() + TURN_MS;
+    setImmediate(() => {
+      this.#turnEnd = undefined;
+      this.#startHandlers();
+    });
+    return true;
+  }
+
+  async #process(entry: LeasedEntry): Promise<void> {
+    const delivery = new Delivery(entry);
+    const { handler } = this;
+    this.#running.set(entry, delivery);
+    try {
+      // The promise defers a synchronous exception, so that `#startHandlers` does not recurse.
+      const result = await new Promise((resolve) => resolve(handler(delivery)));
+      if (result instanceof Batch) void this.#commit(entry, delivery, result);
+      else this.#subscription.settle(entry, { action: SettleAction.ACK });
+    } catch (error) {
+      this.#fail(entry, delivery, error);
+    }
+    this.#running.delete(entry);
+    this.#startHandlers();
+    this.#progressed();
+  }
+
+  /** Applies a batch together with the acknowledgement. The lease is extended meanwhile. */
+  async #commit(entry: LeasedEntry, delivery: Delivery, batch: Batch): Promise<void> {
+    const { stream, group, consumer } = this.#start;
+    const settlements = [toSettlement(entry, { action: SettleAction.ACK })];
+    // It is last, so that an error has the index that the operation has in the handler's batch.
+    const settle: Operation = { operation: { case: 'settle', value: { stream, group, consumer, settlements } } };
+    const request = { operations: [...batch.operations, settle], guards: [...batch.guards] };
+    this.#committing.add(entry);
+    while (this.#subscription.holds(entry)) {
+      try {
+        await this.calls.write(BatchService.method.batch, request, { signal: this.#ended.signal });
+        this.#subscription.forget(entry);
+      } catch (error) {
+        if (this.#ended.signal.aborted) break;
+        if (error instanceof UnavailableError || error instanceof OutcomeUnknownError) {
+          // An outage is no failure of the entry. The token lets only one of the attempts succeed.
+          void this.#report(error, delivery);
+        } else if (error instanceof ConflictError && 'operation' in error.metadata) {
+          this.#subscription.forget(entry);
+          void this.#report(new MillstreamError(LEASE_LOST, error.reason, error.metadata), delivery);
+        } else {
+          this.#fail(entry, delivery, error);
+        }
+      }
+    }
+    this.#committing.delete(entry);
+    this.#startHandlers();
+    this.#progressed();
+  }
+
+  #fail(entry: LeasedEntry, delivery: Delivery, error: unknown): void {
+    // The loss was reported, and is the likely cause of the error.
+    if (!this.#subscription.holds(entry)) return;
+    const outcome: Outcome = { action: SettleAction.FAIL, reason: reasonOf(error) };
+    if (error instanceof Reject) outcome.action = SettleAction.REJECT;
+    else if (error instanceof Retry) outcome.delayMs = BigInt(error.delayMs);
+    else void this.#report(error, delivery);
+    this.#subscription.settle(entry, outcome);
+  }
+
+  async #report(error: unknown, delivery?: Delivery): Promise<void> {
+    try {
+      await this.#onError(error, delivery);
+    } catch (thrown) {
+      print(thrown, delivery);
+    }
+  }
+}
+
+function defaultName(): string {
+  return `${hostname()}-${process.pid}-${randomBytes(3).toString('hex')}`;
+}
+
+function print(error: unknown, delivery?: Delivery): void {
+  console.error(delivery ? `millstream: delivery ${delivery.deliveryCount} of entry ${delivery.id}:` : 'millstream: reconnecting:', error);
+}
+
+function reasonOf(error: unknown): string {
+  try {
+    const isDeliberate = error instanceof Reject || error instanceof Retry;
+    const text = error instanceof Error || typeof error === 'string' ? String(error) : inspect(error);
+    return ((isDeliberate && error.message) || text).slice(0, REASON_LENGTH_MAX).toWellFormed();
+  } catch {
+    return 'the handler threw a value that has no text';
+  }
+}
