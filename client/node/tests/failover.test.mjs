@@ -1,0 +1,126 @@
+import assert from 'node:assert/strict';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { Batch, optionsFromEnv, OutcomeUnknownError, UnavailableError } from 'millstream-client';
+import { Calls } from './node_modules/millstream-client/dist/calls.js';
+import { SessionService } from './node_modules/millstream-client/dist/gen/millstream/v1/session_service_pb.js';
+import { toSettings } from './node_modules/millstream-client/dist/options.js';
+import { Transport } from './node_modules/millstream-client/dist/transport.js';
+import { frozen, gate, killed, leader, proxy, scenario, startingAt, until, upTo } from './support.mjs';
+
+// The library has no public call that closes the session of another client.
+async function closeLatestSession() {
+  const calls = new Calls(new Transport(toSettings(optionsFromEnv())), 40_000);
+  let { sessionId } = await calls.read(SessionService.method.openSession, {}, {});
+  await until(async () => (await calls.read(SessionService.method.closeSession, { sessionId: --sessionId }, {})).closed);
+  calls.transport.close();
+}
+
+for (const fault of [killed, frozen]) {
+  scenario(`each entry is stored, read and processed once while the leader is ${fault.name}`, async (fixture) => {
+    const { t, connect, stream, other, policy, consume, finished, numbers } = fixture;
+    await policy({ leaseMs: 2000 });
+    const node = await leader();
+    const client = connect({ endpoints: startingAt(node) });
+    const producer = client.producer(stream);
+    let [sent, handled, longestMs, producing] = [0, 0, 0, true];
+    const worker = consume(({ fields }) => ++handled && new Batch().append(other, fields), { concurrency: 20 }, client);
+    const tailed = [];
+    (async () => {
+      for await (const { fields } of client.tail(stream, { after: '0-0' })) tailed.push(Number(fields.n));
+    })().catch((error) => assert.equal(error.name, 'ClosedError'));
+    const produced = (async () => {
+      while (producing) {
+        const began = performance.now();
+        await Promise.all(upTo(5).map(() => producer.append({ n: sent++ })));
+        longestMs = Math.max(longestMs, performance.now() - began);
+      }
+    })();
+    await until(() => handled > 50);
+    await fault(node, async () => {
+      const goal = sent + 100;
+      // A new client must not wait for the handshake of a frozen node either.
+      await Promise.all([connect({ endpoints: startingAt(node) }).info(stream), until(() => handled > goal && tailed.length > goal)]);
+      producing = false;
+      await produced;
+    });
+    await finished();
+    await worker.stop();
+    await until(() => tailed.length >= sent);
+    assert.deepEqual([await numbers(), tailed, (await numbers(other)).sort((a, b) => a - b)], Array(3).fill(upTo(sent)));
+    t.diagnostic(`longest append: ${Math.round(longestMs)} ms`);
+  });
+}
+
+// What happens after a write was applied and its response was lost, and the error that the caller then gets.
+for (const [event, cause, name] of [
+  ['a new connection', ({ link }) => link.reset()],
+  ['an abort', ({ controller }) => controller.abort(), 'AbortError'],
+  ['a close', ({ client }) => client.close(), 'OutcomeUnknownError'],
+  ['the loss of the session', ({ link }) => closeLatestSession().then(() => link.reset()), 'OutcomeUnknownError'],
+]) {
+  scenario(`a lost response and ${event} give ${name ?? 'the first result'}`, async ({ t, connect, stream, numbers }) => {
+    const [link, controller] = [await proxy(t), new AbortController()];
+    const client = connect({ endpoints: link.endpoints });
+    await client.append(stream, { n: 0 });
+    link.drop = 'responses';
+    const result = client.append(stream, { n: 1 }, { signal: controller.signal }).catch((error) => error);
+    await until(async () => (await numbers()).length === 2);
+    await cause({ link, controller, client });
+    if (name) assert.equal((await result).name, name);
+    else assert.equal(await result, (await client.info(stream)).lastId);
+    assert.deepEqual(await numbers(), [0, 1]);
+    link.reset();
+  });
+}
+
+scenario('an expired session is replaced', async ({ client, stream, numbers }) => {
+  await closeLatestSession();
+  await client.append(stream, { n: 0 });
+  assert.deepEqual(await numbers(), [0]);
+});
+
+scenario('without a connection, calls are unavailable or aborted', async ({ t, connect, stream, consume }) => {
+  const link = await proxy(t);
+  for (const state of [{ down: true }, { down: false, drop: 'responses' }]) {
+    Object.assign(link, state);
+    const [hasty, patient] = [200, 1e9].map((timeoutMs) => connect({ endpoints: link.endpoints, timeoutMs }));
+    const calls = [hasty.append(stream, { n: 0 }), hasty.append(stream, { n: 0 }, { key: 'k' }), hasty.tail(stream).next()];
+    await Promise.all([...calls, consume(() => {}, {}, hasty).done].map((call) => assert.rejects(call, UnavailableError)));
+    await assert.rejects(patient.append(stream, { n: 0 }, { signal: AbortSignal.timeout(50) }), { name: 'AbortError' });
+    await consume(() => {}, { signal: AbortSignal.timeout(50) }, patient).done;
+  }
+});
+
+scenario('a worker repeats its results after an outage that exceeds timeoutMs', async (fixture) => {
+  const { t, connect, other, policy, fill, consume, finished, counters, numbers } = fixture;
+  await policy();
+  await fill(2);
+  const [link, proceed, seen] = [await proxy(t), gate(), []];
+  const worker = consume(async ({ fields }) => {
+    seen.push(fields.n);
+    await proceed;
+    return fields.n === '1' && new Batch().append(other, fields);
+  }, { concurrency: 2 }, connect({ endpoints: link.endpoints, timeoutMs: 2000 }));
+  await until(() => seen.length === 2);
+  link.drop = 'requests';
+  proceed.open();
+  await sleep(20);
+  link.reset({ down: true });
+  // The lost connection, and the time limit of the batch.
+  await until(() => worker.errors.length >= 2);
+  link.reset();
+  await finished();
+  assert.deepEqual([seen, await numbers(other), (await counters()).failed], [['0', '1'], [1], 0]);
+});
+
+scenario('a write and a stop without a confirmation have an unknown outcome', async ({ t, connect, other, policy, fill, consume }) => {
+  await policy();
+  await fill(1);
+  const link = await proxy(t);
+  const client = connect({ endpoints: link.endpoints, timeoutMs: 2000 });
+  const worker = consume(() => (link.drop = 'responses'), {}, client);
+  await until(() => link.drop);
+  await Promise.all(
+    [worker.stop(), client.append(other, { n: 0 }, { key: other })].map((call) => assert.rejects(call, OutcomeUnknownError)),
+  );
+});

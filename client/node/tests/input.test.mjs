@@ -1,0 +1,57 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { inspect } from 'node:util';
+import { Batch, Client, InvalidArgumentError, Retry } from 'millstream-client';
+import { all, scenario } from './support.mjs';
+
+async function refused(call, ...values) {
+  for (const value of values) {
+    await assert.rejects(async () => call(value), (error) => {
+      assert.ok(error instanceof InvalidArgumentError, `${call} with ${inspect(value)}: ${error}`);
+      return true;
+    }, `${call} with ${inspect(value)}`);
+  }
+}
+
+test('invalid settings are refused without showing a password', async () => {
+  await refused((endpoints) => new Client({ endpoints }), '', [], [1], 7420, 'a:0', 'a:65536', 'a,,b', 'http://a');
+  await refused((options) => new Client(options), null, 'a:1', { endpoint: 'a' }, { user: 'a' }, { user: 'a:b', password: '' });
+  await refused((timeoutMs) => new Client({ timeoutMs }), 0, NaN, Infinity, '5', 2 ** 31);
+  const pem = '-----BEGIN X';
+  await refused((tls) => new Client({ tls }), true, { ca: 'ca.pem' }, { cert: pem }, { cert: pem, key: pem });
+  assert.throws(() => new Client({ endpoints: 'shop:secret@a' }), (error) => !inspect(error).includes('secret'));
+  assert.equal(inspect(new Client({ user: 'shop', password: 'secret' })), 'Client {}');
+});
+
+scenario('invalid arguments are refused and change nothing', async ({ client, stream, policy, counters }) => {
+  await policy();
+  await client.append(stream, { n: 0 });
+  const state = async () => [await client.info(stream), await counters(), await all(client.scheduled(stream))];
+  const [before, n] = [await state(), { n: 1 }];
+  await refused((name) => client.append(name, n), undefined, 5, '', 'x'.repeat(1025), '\ud800');
+  await refused((fields) => client.append(stream, fields), undefined, null, 'ab', {}, [], ['ab', 'cd'], Buffer.of(1), Promise.resolve(n));
+  await refused((value) => client.append(stream, { value }), undefined, null, true, NaN, {}, [1], new Date(), Symbol(), '\ud800');
+  await refused((bytes) => client.append(stream, { value: Buffer.alloc(bytes) }), 2 << 20, 9 << 20);
+  await refused((ifLastId) => client.append(stream, n, { ifLastId }), null, 5, '', '5', '-1-0', '1-1\n', '18446744073709551616-0');
+  await refused((key) => client.append(stream, n, { key }), '', null, 17, 'k'.repeat(1025));
+  await refused((options) => client.append(stream, n, options), null, AbortSignal.abort(), { ifLastID: '0-0' }, { signal: {} });
+  await refused((maxLength) => client.append(stream, n, { maxLength }), null, -1, 1.5, '1');
+  await refused((threshold) => client.trim(stream, threshold), undefined, {}, { maxLength: null }, { maxLength: 0, minId: '1-1' });
+  await refused((due) => client.schedule(stream, n, due), 5, {}, { delay: 5 }, { delayMs: -1 }, { at: 5 }, { at: new Date(NaN) });
+  await refused((options) => all(client.range(stream, options)), { count: 0 }, { start: '-' }, { reverse: 'false' });
+  await refused((group) => client.createGroup(stream, group), undefined, {});
+  await refused((ids) => client.ack(stream, 'g', ids), '1-1', [], [1], Array(1));
+  await refused((batch) => client.commit(batch), [], new Batch());
+  await refused(
+    (value) => client.setPolicy(stream, 'g', value), undefined, { lease: 1 }, { leaseMs: 0 }, { backoff: 5 }, { maxDeliveries: 1 },
+  );
+  await refused(
+    (test) => policy({ filter: [{ field: 'a', ...test }] }), {}, { equals: undefined }, { exists: false }, { equals: 1, prefix: 1 },
+  );
+  await refused((changes) => client.updatePolicy(stream, 'g', changes), {}, { leaseMs: undefined }, { lease: null });
+  await refused((handler) => client.consume(stream, 'g', handler), undefined, function* () {}, async function* () {});
+  await refused((options) => client.consume(stream, 'g', () => {}, options), { concurrency: 0 }, { maxEntries: 10_001 }, { onError: 1 });
+  await refused((entries) => client.producer(stream).appendAll(entries), undefined, n, 'text');
+  await refused((delayMs) => new Retry(delayMs), NaN, '5');
+  assert.deepEqual(await state(), before);
+});

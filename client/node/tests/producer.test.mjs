@@ -1,0 +1,52 @@
+import assert from 'node:assert/strict';
+import { ClosedError, InvalidArgumentError, QueueFullError } from 'millstream-client';
+import { all, cli, numbered, scenario, upTo } from './support.mjs';
+
+// Only the server refuses this.
+const LONG_NAME = { ['x'.repeat(70_000)]: 1 };
+
+scenario('a producer keeps the order, and close waits for its entries', async ({ client, stream }) => {
+  const producer = client.producer(stream);
+  const ids = numbered(2500).map((fields) => producer.append(fields));
+  await producer.close();
+  assert.deepEqual((await all(client.range(stream))).map(({ id }) => id), await Promise.all(ids));
+  await assert.rejects(producer.append({ n: 0 }), ClosedError);
+});
+
+scenario('large entries are split into batches, and their buffer can be reused', async ({ client, stream }) => {
+  const [producer, data] = [client.producer(stream), Buffer.alloc(400_000)];
+  await Promise.all(upTo(12).map((n) => producer.append({ data: data.fill(n) })));
+  assert.deepEqual((await all(client.range(stream))).map((entry) => entry.buffer('data')[0]), upTo(12));
+});
+
+scenario('a refused entry fails alone', async ({ client, stream, numbers }) => {
+  const producer = client.producer(stream);
+  const results = await Promise.allSettled([{ n: 0 }, LONG_NAME, { n: 1 }, { n: 2 }].map((fields) => producer.append(fields)));
+  assert.deepEqual(results.map(({ reason }) => reason?.name), [undefined, 'InvalidArgumentError', undefined, undefined]);
+  assert.deepEqual(await numbers(), [0, 1, 2]);
+  await cli('append', stream, '--id', '18446744073709551615-18446744073709551615', 'n=0');
+  await assert.rejects(producer.append({ n: 3 }), { name: 'RefusedError', reason: 'ID_EXHAUSTED' });
+});
+
+for (const limit of ['maxEntries', 'maxBytes']) {
+  scenario(`at ${limit}, append fails and appendAll waits`, async ({ client, stream, numbers }) => {
+    const producer = client.producer(stream, { [limit]: 1 });
+    const first = producer.append({ n: 9 });
+    await assert.rejects(producer.append({ n: 8 }), QueueFullError);
+    assert.equal(await producer.appendAll(numbered(3)), 3);
+    await first;
+    assert.deepEqual(await numbers(), [9, 0, 1, 2]);
+  });
+}
+
+scenario('appendAll leaves an endless source after an error or an abort', async ({ client, stream }) => {
+  let read = 0;
+  function* endless(first) {
+    for (yield first; ; ) yield { n: read++ };
+  }
+  const producer = client.producer(stream);
+  await assert.rejects(producer.appendAll(endless(LONG_NAME)), InvalidArgumentError);
+  assert.ok(read <= 2000, `${read}`);
+  await assert.rejects(producer.appendAll(endless({ n: 0 }), { signal: AbortSignal.timeout(50) }), { name: 'AbortError' });
+  await producer.close();
+});

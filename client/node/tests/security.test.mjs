@@ -1,0 +1,43 @@
+// All tests use TLS, a client certificate and a user. These ones vary them.
+import assert from 'node:assert/strict';
+import { writeFileSync } from 'node:fs';
+import { optionsFromEnv, UnavailableError } from 'millstream-client';
+import { cli, ENDPOINTS, proxy, run, scenario, start } from './support.mjs';
+
+scenario('a user needs its password and permissions', async ({ connect, stream, other, policy, consume, numbers }) => {
+  await policy();
+  writeFileSync('password', 'pass:wörd\n', { mode: 0o600 });
+  await cli('users', 'set', '--add-password-file', 'password', 'shop', 'on', `~${stream}`, '+xadd');
+  const env = { ...process.env, MILLSTREAM_USER: 'shop', MILLSTREAM_PASSWORD_FILE: 'password' };
+  const append = () => run('node', ['-e', `new (require('millstream-client').Client)().append('${stream}', { n: 0 })`], { env });
+  await append();
+  writeFileSync('password', 'one\ntwo\n');
+  await assert.rejects(append(), /more than one line/);
+  const shop = connect({ user: 'shop', password: 'pass:wörd' });
+  const name = 'AccessDeniedError';
+  await assert.rejects(shop.append(other, { n: 1 }), { name, reason: 'PERMISSION_DENIED' });
+  await assert.rejects(consume(() => {}, {}, shop).done, { name, reason: 'PERMISSION_DENIED' });
+  for (const login of [{ user: 'shop', password: 'wrong' }, { user: undefined, password: undefined }]) {
+    await assert.rejects(connect(login).append(stream, { n: 1 }), { name, reason: 'UNAUTHENTICATED' });
+  }
+  assert.deepEqual(await numbers(), [0]);
+});
+
+scenario('both sides check the certificate of the other', async ({ t, connect, stream }) => {
+  const { ca, cert, key } = optionsFromEnv().tls;
+  const info = (options) => connect({ endpoints: ENDPOINTS[0], timeoutMs: 2000, ...options }).info(stream);
+  const unnamed = await proxy(t, '127.0.0.2');
+  await Promise.all([
+    assert.rejects(info({ tls: { cert, key } }), /UnavailableError.*certificate/),
+    assert.rejects(info({ endpoints: unnamed.endpoints }), /UnavailableError.*127.0.0.2 is not in the cert's list/),
+    assert.rejects(info({ tls: { ca } }), UnavailableError),
+    assert.rejects(info({ tls: undefined }), UnavailableError),
+  ]);
+});
+
+scenario('a client waits for a starting node without TLS and users', async ({ t, connect }) => {
+  const [endpoints, peer, resp] = [30, 31, 32].map((offset) => ENDPOINTS[0].replace(/\d+$/, (port) => Number(port) + offset));
+  const flags = ['--data-dir', 'plain', '--listen', endpoints, '--peer-listen', peer, '--resp-listen', resp];
+  start(t, [`${process.env.PROGRAMS}/millstream-node`, ...flags], { env: {} });
+  assert.match(await connect({ endpoints, tls: undefined, user: undefined, password: undefined }).append('a', { n: 0 }), /^\d+-0$/);
+});

@@ -1,0 +1,156 @@
+import assert from 'node:assert/strict';
+import { once } from 'node:events';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { Batch, ClosedError, InvalidArgumentError, NotFoundError, Reject, Retry } from 'millstream-client';
+import { all, gate, scenario, until, upTo } from './support.mjs';
+
+const block = (ms) => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms);
+
+scenario('a stop lets handlers finish and releases waiting entries', async ({ policy, fill, consume, counters, finished }) => {
+  await policy();
+  await fill(20);
+  const [proceed, seen] = [gate(), []];
+  const handler = ({ fields, deliveryCount }) => seen.push([Number(fields.n), deliveryCount]) && proceed;
+  const worker = consume(handler, { concurrency: 3 });
+  await until(async () => seen.length === 3 && (await counters()).inFlight === 6);
+  const stopped = worker.stop();
+  await until(async () => (await counters()).inFlight === 3);
+  proceed.open();
+  await stopped;
+  assert.deepEqual([seen.length, (await counters()).inFlight, worker.errors], [3, 0, []]);
+  consume(handler);
+  await finished();
+  assert.deepEqual(seen, upTo(20).map((n) => [n, 1]));
+});
+
+scenario('failures become dead letters, which redrive returns', async ({ client, stream, dead, policy, fill, consume, finished }) => {
+  await policy({ maxDeliveries: 2, deadLetterStream: dead });
+  const thrown = [new TypeError('wrong'), new Reject('never'), new Retry(-5, 'busy'), undefined, { code: 7 }, 'x'.repeat(5 << 20)];
+  await fill(thrown.length);
+  const worker = consume(({ fields }) => {
+    if (fields.n in thrown) throw thrown[fields.n];
+  });
+  await finished();
+  const letters = (await all(client.range(dead)))
+    .map(({ fields: f }) => `${f.n} ${f['dead-letter-deliveries']} ${f['dead-letter-reason']}`);
+  assert.deepEqual(
+    letters.sort(), ['0 2 TypeError: wrong', '1 1 never', '2 2 busy', '3 2 undefined', '4 2 { code: 7 }', `5 2 ${'x'.repeat(1024)}`],
+  );
+  assert.equal(worker.errors.length, 8);
+  thrown.length = 0;
+  assert.deepEqual(await client.redrive(stream, 'g', dead), { redriven: 6, skipped: 0 });
+  await finished();
+  assert.deepEqual(await all(client.range(dead)), []);
+});
+
+scenario('Retry delays entries, which stay pending', async ({ client, stream, policy, fill, consume, counters }) => {
+  await policy();
+  await fill(1100);
+  consume(() => Promise.reject(new Retry(Infinity)), { concurrency: 2000, name: 'one' });
+  await until(async () => (await counters()).inBackoff === 1100);
+  const pending = await all(client.pending(stream, 'g'));
+  assert.deepEqual(pending.map(({ deliveryCount }) => deliveryCount), Array(1100).fill(1));
+  assert.deepEqual((await all(client.consumers(stream, 'g'))).map(({ name }) => name), ['one']);
+  assert.equal(await client.ack(stream, 'g', pending.map(({ id }) => id)), 1100);
+});
+
+scenario('a filter matches text', async ({ client, stream, policy, consume, finished }) => {
+  await policy({ filter: [{ field: 'type', equals: 'payment' }] });
+  for (const type of ['refund', 'payment']) await client.append(stream, { type });
+  const seen = [];
+  consume(({ fields }) => seen.push(fields.type));
+  await finished();
+  assert.deepEqual(seen, ['payment']);
+});
+
+scenario('leases are extended for a slow handler and for entries behind busy ones', async (fixture) => {
+  const { policy, fill, consume, counters, finished } = fixture;
+  await policy({ leaseMs: 3000 });
+  await fill(41);
+  const last = gate();
+  consume(({ fields: { n } }) => (n === '0' ? last : n === '40' ? last.open() : block(100)), { concurrency: 2, maxEntries: 50 });
+  await finished();
+  assert.equal((await counters()).failed, 0);
+});
+
+scenario('after graceMs a handler is aborted, and its result is ignored', async ({ policy, fill, consume, counters, other, numbers }) => {
+  await policy();
+  await fill(1);
+  const began = gate();
+  const worker = consume(async ({ signal }) => {
+    began.open(signal);
+    await once(signal, 'abort');
+    return new Batch().append(other, { n: 0 });
+  }, { graceMs: 10 });
+  const signal = await began;
+  await worker.stop();
+  assert.match(signal.reason.message, /graceMs/);
+  assert.deepEqual([(await counters()).inFlight, await numbers(other)], [1, []]);
+});
+
+scenario('a lost delivery aborts its handler', async ({ client, stream, policy, fill, consume }) => {
+  await policy({ leaseMs: 1000 });
+  await fill(1);
+  const aborted = gate();
+  consume(async ({ id, signal }) => {
+    await client.ack(stream, 'g', [id]);
+    await sleep(60_000, null, { signal }).catch(() => {});
+    aborted.open(signal.reason);
+  });
+  assert.match((await aborted).message, /lease is lost/);
+});
+
+scenario('the batch of an expired delivery is not applied', async ({ policy, fill, consume, finished, other, numbers }) => {
+  await policy({ leaseMs: 300 });
+  await fill(1);
+  let deliveries;
+  const worker = consume(({ deliveryCount }) => {
+    deliveries = deliveryCount;
+    if (deliveryCount === 1) block(1500);
+    return new Batch().append(other, { n: deliveryCount });
+  });
+  await finished();
+  await worker.stop();
+  assert.ok(deliveries > 1);
+  assert.deepEqual(await numbers(other), [deliveries]);
+});
+
+scenario('batches free the window, and a refused one fails its delivery', async (fixture) => {
+  const { policy, fill, consume, finished, other, dead, numbers } = fixture;
+  await policy({ maxDeliveries: 1, deadLetterStream: dead });
+  await fill(30);
+  const worker = consume(({ fields }) => {
+    const batch = new Batch().append(other, fields);
+    return fields.n === '29' ? batch.ifLastId(other, '1-1') : batch;
+  }, { maxEntries: 1 });
+  await finished();
+  await worker.stop();
+  assert.deepEqual([await numbers(other), await numbers(dead), worker.errors.map(({ name }) => name)], [upTo(29), [29], ['ConflictError']]);
+});
+
+scenario('with a concurrency of 1, batches are applied in the order of the entries', async (fixture) => {
+  const { client, policy, fill, consume, finished, other } = fixture;
+  await policy();
+  await fill(10);
+  const stored = [];
+  consume(async ({ fields }) => {
+    stored.push((await all(client.range(other))).length);
+    return new Batch().append(other, fields);
+  });
+  await finished();
+  assert.deepEqual(stored, upTo(10));
+});
+
+scenario('a worker ends without a lease, its client or its group', async ({ client, connect, stream, policy, fill, consume, finished }) => {
+  await assert.rejects(consume(() => {}).done, InvalidArgumentError);
+  await policy();
+  const closing = connect();
+  const cases = [[closing, () => closing.close(), ClosedError], [client, () => client.deleteGroup(stream, 'g'), NotFoundError]];
+  for (const [by, end, expected] of cases) {
+    const worker = consume(() => {}, {}, by);
+    await fill(1);
+    await finished();
+    await end();
+    await assert.rejects(worker.done, expected);
+  }
+});
