@@ -49,6 +49,8 @@ install_test() {
 
 "$here/package.sh" "$work"
 (cd "$work" && sha256sum --check --quiet SHA256SUMS)
+# client/node/test.sh tests the same file with nodes.
+tar --list --file "$work"/millstream-client-*.tgz package/dist/index.{js,mjs,d.ts} >/dev/null
 cp "$here/package/install-test.sh" "$work"
 # The clean Debian has no network, so the dependencies of the client library are downloaded here.
 # shellcheck source=SCRIPTDIR/../client/python/tools.sh

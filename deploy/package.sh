@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # Builds packages of both programs for the architecture of this machine: a tarball, a Debian package, a Python wheel, and
-# their checksums; also the wheel of the Python client library. Needs binutils, cargo, dpkg-deb, and python3 with venv. The
-# build tool of the library is installed from PyPI into the user's cache folder. The programs have the cargo profile `dist`.
+# their checksums; also the client libraries for Python and Node.js. Needs binutils, cargo, dpkg-deb, and python3 with venv.
+# The build tools of the libraries, and Node.js if it is missing, are installed into the user's cache folder.
+# The programs have the cargo profile `dist`.
 #
 # Usage: deploy/package.sh [DIRECTORY]    [default: target/packages]
 set -euo pipefail
@@ -11,6 +12,10 @@ here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 source "$here/local/cluster.sh"
 # shellcheck source=SCRIPTDIR/../client/python/tools.sh
 source "$here/../client/python/tools.sh"
+# shellcheck source=SCRIPTDIR/../client/node/tools.sh
+source "$here/../client/node/tools.sh"
+# shellcheck source=SCRIPTDIR/../client/interop/redis/install.sh
+source "$here/../client/interop/redis/install.sh"
 
 if (($# > 1)) || [[ ${1:-} == -* ]]; then
   cluster_fail "usage: deploy/package.sh [DIRECTORY]" || exit 2
@@ -58,6 +63,9 @@ tar --create --directory="$work" --sort=name --mtime="@$SOURCE_DATE_EPOCH" --own
 
 python3 "$here/package/wheel.py" "$tree" "$version" "manylinux_${glibc/./_}_$machine" "$work/packages"
 build_python_wheel "$work/packages"
+# find_node reads requirements-node.txt in that folder.
+here=$here/../client/interop/redis find_node
+build_node_package "$work/packages"
 
 deb=$work/deb
 mkdir -p "$deb/DEBIAN" "$deb/etc/millstream"
