@@ -1,6 +1,7 @@
 # mypy: ignore-errors
 from millstream.v1 import common_pb2 as _common_pb2
 from millstream.v1 import consumer_group_service_pb2 as _consumer_group_service_pb2
+from millstream.v1 import delivery_service_pb2 as _delivery_service_pb2
 from millstream.v1 import errors_pb2 as _errors_pb2
 from millstream.v1 import stream_service_pb2 as _stream_service_pb2
 from google.protobuf.internal import containers as _containers
@@ -21,17 +22,19 @@ BATCH_MODE_ALL_OR_NOTHING: BatchMode
 BATCH_MODE_CONTINUE_ON_ERROR: BatchMode
 
 class Guard(_message.Message):
-    __slots__ = ("stream", "last_change_index", "absent")
+    __slots__ = ("stream", "last_change_index", "absent", "last_id")
     STREAM_FIELD_NUMBER: _ClassVar[int]
     LAST_CHANGE_INDEX_FIELD_NUMBER: _ClassVar[int]
     ABSENT_FIELD_NUMBER: _ClassVar[int]
+    LAST_ID_FIELD_NUMBER: _ClassVar[int]
     stream: str
     last_change_index: int
     absent: bool
-    def __init__(self, stream: _Optional[str] = ..., last_change_index: _Optional[int] = ..., absent: bool = ...) -> None: ...
+    last_id: _common_pb2.EntryId
+    def __init__(self, stream: _Optional[str] = ..., last_change_index: _Optional[int] = ..., absent: bool = ..., last_id: _Optional[_Union[_common_pb2.EntryId, _Mapping]] = ...) -> None: ...
 
 class BatchOperation(_message.Message):
-    __slots__ = ("append", "delete_entries", "trim", "delete_stream", "delete_all", "set_last_id", "configure_stream", "record_idempotency", "create_group", "set_group_position", "delete_group", "create_consumer", "delete_consumer", "read_group", "ack", "ack_and_delete", "nack", "claim", "auto_claim", "range", "read", "get_stream", "inspect_stream", "get_pending", "list_pending", "list_groups", "list_consumers")
+    __slots__ = ("append", "delete_entries", "trim", "delete_stream", "delete_all", "set_last_id", "configure_stream", "record_idempotency", "create_group", "set_group_position", "delete_group", "create_consumer", "delete_consumer", "read_group", "ack", "ack_and_delete", "nack", "claim", "auto_claim", "range", "read", "get_stream", "inspect_stream", "get_pending", "list_pending", "list_groups", "list_consumers", "settle", "schedule", "cancel_scheduled")
     APPEND_FIELD_NUMBER: _ClassVar[int]
     DELETE_ENTRIES_FIELD_NUMBER: _ClassVar[int]
     TRIM_FIELD_NUMBER: _ClassVar[int]
@@ -59,6 +62,9 @@ class BatchOperation(_message.Message):
     LIST_PENDING_FIELD_NUMBER: _ClassVar[int]
     LIST_GROUPS_FIELD_NUMBER: _ClassVar[int]
     LIST_CONSUMERS_FIELD_NUMBER: _ClassVar[int]
+    SETTLE_FIELD_NUMBER: _ClassVar[int]
+    SCHEDULE_FIELD_NUMBER: _ClassVar[int]
+    CANCEL_SCHEDULED_FIELD_NUMBER: _ClassVar[int]
     append: _stream_service_pb2.AppendRequest
     delete_entries: _stream_service_pb2.DeleteEntriesRequest
     trim: _stream_service_pb2.TrimRequest
@@ -86,7 +92,10 @@ class BatchOperation(_message.Message):
     list_pending: _consumer_group_service_pb2.ListPendingRequest
     list_groups: _consumer_group_service_pb2.ListGroupsRequest
     list_consumers: _consumer_group_service_pb2.ListConsumersRequest
-    def __init__(self, append: _Optional[_Union[_stream_service_pb2.AppendRequest, _Mapping]] = ..., delete_entries: _Optional[_Union[_stream_service_pb2.DeleteEntriesRequest, _Mapping]] = ..., trim: _Optional[_Union[_stream_service_pb2.TrimRequest, _Mapping]] = ..., delete_stream: _Optional[_Union[_stream_service_pb2.DeleteStreamRequest, _Mapping]] = ..., delete_all: _Optional[_Union[_stream_service_pb2.DeleteAllRequest, _Mapping]] = ..., set_last_id: _Optional[_Union[_stream_service_pb2.SetLastIdRequest, _Mapping]] = ..., configure_stream: _Optional[_Union[_stream_service_pb2.ConfigureStreamRequest, _Mapping]] = ..., record_idempotency: _Optional[_Union[_stream_service_pb2.RecordIdempotencyRequest, _Mapping]] = ..., create_group: _Optional[_Union[_consumer_group_service_pb2.CreateGroupRequest, _Mapping]] = ..., set_group_position: _Optional[_Union[_consumer_group_service_pb2.SetGroupPositionRequest, _Mapping]] = ..., delete_group: _Optional[_Union[_consumer_group_service_pb2.DeleteGroupRequest, _Mapping]] = ..., create_consumer: _Optional[_Union[_consumer_group_service_pb2.CreateConsumerRequest, _Mapping]] = ..., delete_consumer: _Optional[_Union[_consumer_group_service_pb2.DeleteConsumerRequest, _Mapping]] = ..., read_group: _Optional[_Union[_consumer_group_service_pb2.ReadGroupRequest, _Mapping]] = ..., ack: _Optional[_Union[_consumer_group_service_pb2.AckRequest, _Mapping]] = ..., ack_and_delete: _Optional[_Union[_consumer_group_service_pb2.AckAndDeleteRequest, _Mapping]] = ..., nack: _Optional[_Union[_consumer_group_service_pb2.NackRequest, _Mapping]] = ..., claim: _Optional[_Union[_consumer_group_service_pb2.ClaimRequest, _Mapping]] = ..., auto_claim: _Optional[_Union[_consumer_group_service_pb2.AutoClaimRequest, _Mapping]] = ..., range: _Optional[_Union[_stream_service_pb2.RangeRequest, _Mapping]] = ..., read: _Optional[_Union[_stream_service_pb2.ReadRequest, _Mapping]] = ..., get_stream: _Optional[_Union[_stream_service_pb2.GetStreamRequest, _Mapping]] = ..., inspect_stream: _Optional[_Union[_stream_service_pb2.InspectStreamRequest, _Mapping]] = ..., get_pending: _Optional[_Union[_consumer_group_service_pb2.GetPendingRequest, _Mapping]] = ..., list_pending: _Optional[_Union[_consumer_group_service_pb2.ListPendingRequest, _Mapping]] = ..., list_groups: _Optional[_Union[_consumer_group_service_pb2.ListGroupsRequest, _Mapping]] = ..., list_consumers: _Optional[_Union[_consumer_group_service_pb2.ListConsumersRequest, _Mapping]] = ...) -> None: ...
+    settle: _delivery_service_pb2.SettleRequest
+    schedule: _delivery_service_pb2.ScheduleRequest
+    cancel_scheduled: _delivery_service_pb2.CancelScheduledRequest
+    def __init__(self, append: _Optional[_Union[_stream_service_pb2.AppendRequest, _Mapping]] = ..., delete_entries: _Optional[_Union[_stream_service_pb2.DeleteEntriesRequest, _Mapping]] = ..., trim: _Optional[_Union[_stream_service_pb2.TrimRequest, _Mapping]] = ..., delete_stream: _Optional[_Union[_stream_service_pb2.DeleteStreamRequest, _Mapping]] = ..., delete_all: _Optional[_Union[_stream_service_pb2.DeleteAllRequest, _Mapping]] = ..., set_last_id: _Optional[_Union[_stream_service_pb2.SetLastIdRequest, _Mapping]] = ..., configure_stream: _Optional[_Union[_stream_service_pb2.ConfigureStreamRequest, _Mapping]] = ..., record_idempotency: _Optional[_Union[_stream_service_pb2.RecordIdempotencyRequest, _Mapping]] = ..., create_group: _Optional[_Union[_consumer_group_service_pb2.CreateGroupRequest, _Mapping]] = ..., set_group_position: _Optional[_Union[_consumer_group_service_pb2.SetGroupPositionRequest, _Mapping]] = ..., delete_group: _Optional[_Union[_consumer_group_service_pb2.DeleteGroupRequest, _Mapping]] = ..., create_consumer: _Optional[_Union[_consumer_group_service_pb2.CreateConsumerRequest, _Mapping]] = ..., delete_consumer: _Optional[_Union[_consumer_group_service_pb2.DeleteConsumerRequest, _Mapping]] = ..., read_group: _Optional[_Union[_consumer_group_service_pb2.ReadGroupRequest, _Mapping]] = ..., ack: _Optional[_Union[_consumer_group_service_pb2.AckRequest, _Mapping]] = ..., ack_and_delete: _Optional[_Union[_consumer_group_service_pb2.AckAndDeleteRequest, _Mapping]] = ..., nack: _Optional[_Union[_consumer_group_service_pb2.NackRequest, _Mapping]] = ..., claim: _Optional[_Union[_consumer_group_service_pb2.ClaimRequest, _Mapping]] = ..., auto_claim: _Optional[_Union[_consumer_group_service_pb2.AutoClaimRequest, _Mapping]] = ..., range: _Optional[_Union[_stream_service_pb2.RangeRequest, _Mapping]] = ..., read: _Optional[_Union[_stream_service_pb2.ReadRequest, _Mapping]] = ..., get_stream: _Optional[_Union[_stream_service_pb2.GetStreamRequest, _Mapping]] = ..., inspect_stream: _Optional[_Union[_stream_service_pb2.InspectStreamRequest, _Mapping]] = ..., get_pending: _Optional[_Union[_consumer_group_service_pb2.GetPendingRequest, _Mapping]] = ..., list_pending: _Optional[_Union[_consumer_group_service_pb2.ListPendingRequest, _Mapping]] = ..., list_groups: _Optional[_Union[_consumer_group_service_pb2.ListGroupsRequest, _Mapping]] = ..., list_consumers: _Optional[_Union[_consumer_group_service_pb2.ListConsumersRequest, _Mapping]] = ..., settle: _Optional[_Union[_delivery_service_pb2.SettleRequest, _Mapping]] = ..., schedule: _Optional[_Union[_delivery_service_pb2.ScheduleRequest, _Mapping]] = ..., cancel_scheduled: _Optional[_Union[_delivery_service_pb2.CancelScheduledRequest, _Mapping]] = ...) -> None: ...
 
 class BatchRequest(_message.Message):
     __slots__ = ("operations", "guards", "mode", "request")
@@ -118,7 +127,7 @@ class OperationError(_message.Message):
     def __init__(self, reason: _Optional[_Union[_errors_pb2.ErrorReason, str]] = ..., message: _Optional[str] = ..., metadata: _Optional[_Mapping[str, str]] = ...) -> None: ...
 
 class BatchResult(_message.Message):
-    __slots__ = ("append", "delete_entries", "trim", "delete_stream", "delete_all", "set_last_id", "configure_stream", "record_idempotency", "create_group", "set_group_position", "delete_group", "create_consumer", "delete_consumer", "read_group", "ack", "ack_and_delete", "nack", "claim", "auto_claim", "range", "read", "get_stream", "inspect_stream", "get_pending", "list_pending", "list_groups", "list_consumers", "error")
+    __slots__ = ("append", "delete_entries", "trim", "delete_stream", "delete_all", "set_last_id", "configure_stream", "record_idempotency", "create_group", "set_group_position", "delete_group", "create_consumer", "delete_consumer", "read_group", "ack", "ack_and_delete", "nack", "claim", "auto_claim", "range", "read", "get_stream", "inspect_stream", "get_pending", "list_pending", "list_groups", "list_consumers", "error", "settle", "schedule", "cancel_scheduled")
     APPEND_FIELD_NUMBER: _ClassVar[int]
     DELETE_ENTRIES_FIELD_NUMBER: _ClassVar[int]
     TRIM_FIELD_NUMBER: _ClassVar[int]
@@ -147,6 +156,9 @@ class BatchResult(_message.Message):
     LIST_GROUPS_FIELD_NUMBER: _ClassVar[int]
     LIST_CONSUMERS_FIELD_NUMBER: _ClassVar[int]
     ERROR_FIELD_NUMBER: _ClassVar[int]
+    SETTLE_FIELD_NUMBER: _ClassVar[int]
+    SCHEDULE_FIELD_NUMBER: _ClassVar[int]
+    CANCEL_SCHEDULED_FIELD_NUMBER: _ClassVar[int]
     append: _stream_service_pb2.AppendResponse
     delete_entries: _stream_service_pb2.DeleteEntriesResponse
     trim: _stream_service_pb2.TrimResponse
@@ -175,7 +187,10 @@ class BatchResult(_message.Message):
     list_groups: _consumer_group_service_pb2.ListGroupsResponse
     list_consumers: _consumer_group_service_pb2.ListConsumersResponse
     error: OperationError
-    def __init__(self, append: _Optional[_Union[_stream_service_pb2.AppendResponse, _Mapping]] = ..., delete_entries: _Optional[_Union[_stream_service_pb2.DeleteEntriesResponse, _Mapping]] = ..., trim: _Optional[_Union[_stream_service_pb2.TrimResponse, _Mapping]] = ..., delete_stream: _Optional[_Union[_stream_service_pb2.DeleteStreamResponse, _Mapping]] = ..., delete_all: _Optional[_Union[_stream_service_pb2.DeleteAllResponse, _Mapping]] = ..., set_last_id: _Optional[_Union[_stream_service_pb2.SetLastIdResponse, _Mapping]] = ..., configure_stream: _Optional[_Union[_stream_service_pb2.ConfigureStreamResponse, _Mapping]] = ..., record_idempotency: _Optional[_Union[_stream_service_pb2.RecordIdempotencyResponse, _Mapping]] = ..., create_group: _Optional[_Union[_consumer_group_service_pb2.CreateGroupResponse, _Mapping]] = ..., set_group_position: _Optional[_Union[_consumer_group_service_pb2.SetGroupPositionResponse, _Mapping]] = ..., delete_group: _Optional[_Union[_consumer_group_service_pb2.DeleteGroupResponse, _Mapping]] = ..., create_consumer: _Optional[_Union[_consumer_group_service_pb2.CreateConsumerResponse, _Mapping]] = ..., delete_consumer: _Optional[_Union[_consumer_group_service_pb2.DeleteConsumerResponse, _Mapping]] = ..., read_group: _Optional[_Union[_consumer_group_service_pb2.ReadGroupResponse, _Mapping]] = ..., ack: _Optional[_Union[_consumer_group_service_pb2.AckResponse, _Mapping]] = ..., ack_and_delete: _Optional[_Union[_consumer_group_service_pb2.AckAndDeleteResponse, _Mapping]] = ..., nack: _Optional[_Union[_consumer_group_service_pb2.NackResponse, _Mapping]] = ..., claim: _Optional[_Union[_consumer_group_service_pb2.ClaimResponse, _Mapping]] = ..., auto_claim: _Optional[_Union[_consumer_group_service_pb2.AutoClaimResponse, _Mapping]] = ..., range: _Optional[_Union[_stream_service_pb2.RangeResponse, _Mapping]] = ..., read: _Optional[_Union[_stream_service_pb2.ReadResponse, _Mapping]] = ..., get_stream: _Optional[_Union[_stream_service_pb2.GetStreamResponse, _Mapping]] = ..., inspect_stream: _Optional[_Union[_stream_service_pb2.InspectStreamResponse, _Mapping]] = ..., get_pending: _Optional[_Union[_consumer_group_service_pb2.GetPendingResponse, _Mapping]] = ..., list_pending: _Optional[_Union[_consumer_group_service_pb2.ListPendingResponse, _Mapping]] = ..., list_groups: _Optional[_Union[_consumer_group_service_pb2.ListGroupsResponse, _Mapping]] = ..., list_consumers: _Optional[_Union[_consumer_group_service_pb2.ListConsumersResponse, _Mapping]] = ..., error: _Optional[_Union[OperationError, _Mapping]] = ...) -> None: ...
+    settle: _delivery_service_pb2.SettleResponse
+    schedule: _delivery_service_pb2.ScheduleResponse
+    cancel_scheduled: _delivery_service_pb2.CancelScheduledResponse
+    def __init__(self, append: _Optional[_Union[_stream_service_pb2.AppendResponse, _Mapping]] = ..., delete_entries: _Optional[_Union[_stream_service_pb2.DeleteEntriesResponse, _Mapping]] = ..., trim: _Optional[_Union[_stream_service_pb2.TrimResponse, _Mapping]] = ..., delete_stream: _Optional[_Union[_stream_service_pb2.DeleteStreamResponse, _Mapping]] = ..., delete_all: _Optional[_Union[_stream_service_pb2.DeleteAllResponse, _Mapping]] = ..., set_last_id: _Optional[_Union[_stream_service_pb2.SetLastIdResponse, _Mapping]] = ..., configure_stream: _Optional[_Union[_stream_service_pb2.ConfigureStreamResponse, _Mapping]] = ..., record_idempotency: _Optional[_Union[_stream_service_pb2.RecordIdempotencyResponse, _Mapping]] = ..., create_group: _Optional[_Union[_consumer_group_service_pb2.CreateGroupResponse, _Mapping]] = ..., set_group_position: _Optional[_Union[_consumer_group_service_pb2.SetGroupPositionResponse, _Mapping]] = ..., delete_group: _Optional[_Union[_consumer_group_service_pb2.DeleteGroupResponse, _Mapping]] = ..., create_consumer: _Optional[_Union[_consumer_group_service_pb2.CreateConsumerResponse, _Mapping]] = ..., delete_consumer: _Optional[_Union[_consumer_group_service_pb2.DeleteConsumerResponse, _Mapping]] = ..., read_group: _Optional[_Union[_consumer_group_service_pb2.ReadGroupResponse, _Mapping]] = ..., ack: _Optional[_Union[_consumer_group_service_pb2.AckResponse, _Mapping]] = ..., ack_and_delete: _Optional[_Union[_consumer_group_service_pb2.AckAndDeleteResponse, _Mapping]] = ..., nack: _Optional[_Union[_consumer_group_service_pb2.NackResponse, _Mapping]] = ..., claim: _Optional[_Union[_consumer_group_service_pb2.ClaimResponse, _Mapping]] = ..., auto_claim: _Optional[_Union[_consumer_group_service_pb2.AutoClaimResponse, _Mapping]] = ..., range: _Optional[_Union[_stream_service_pb2.RangeResponse, _Mapping]] = ..., read: _Optional[_Union[_stream_service_pb2.ReadResponse, _Mapping]] = ..., get_stream: _Optional[_Union[_stream_service_pb2.GetStreamResponse, _Mapping]] = ..., inspect_stream: _Optional[_Union[_stream_service_pb2.InspectStreamResponse, _Mapping]] = ..., get_pending: _Optional[_Union[_consumer_group_service_pb2.GetPendingResponse, _Mapping]] = ..., list_pending: _Optional[_Union[_consumer_group_service_pb2.ListPendingResponse, _Mapping]] = ..., list_groups: _Optional[_Union[_consumer_group_service_pb2.ListGroupsResponse, _Mapping]] = ..., list_consumers: _Optional[_Union[_consumer_group_service_pb2.ListConsumersResponse, _Mapping]] = ..., error: _Optional[_Union[OperationError, _Mapping]] = ..., settle: _Optional[_Union[_delivery_service_pb2.SettleResponse, _Mapping]] = ..., schedule: _Optional[_Union[_delivery_service_pb2.ScheduleResponse, _Mapping]] = ..., cancel_scheduled: _Optional[_Union[_delivery_service_pb2.CancelScheduledResponse, _Mapping]] = ...) -> None: ...
 
 class BatchResponse(_message.Message):
     __slots__ = ("header", "results", "receipt")

@@ -118,14 +118,16 @@ class Receipt(_message.Message):
     def __init__(self, log_index: _Optional[int] = ..., term: _Optional[int] = ..., group_id: _Optional[int] = ...) -> None: ...
 
 class RequestIdentity(_message.Message):
-    __slots__ = ("session_id", "sequence", "completed_below")
+    __slots__ = ("session_id", "sequence", "completed_below", "key")
     SESSION_ID_FIELD_NUMBER: _ClassVar[int]
     SEQUENCE_FIELD_NUMBER: _ClassVar[int]
     COMPLETED_BELOW_FIELD_NUMBER: _ClassVar[int]
+    KEY_FIELD_NUMBER: _ClassVar[int]
     session_id: int
     sequence: int
     completed_below: int
-    def __init__(self, session_id: _Optional[int] = ..., sequence: _Optional[int] = ..., completed_below: _Optional[int] = ...) -> None: ...
+    key: str
+    def __init__(self, session_id: _Optional[int] = ..., sequence: _Optional[int] = ..., completed_below: _Optional[int] = ..., key: _Optional[str] = ...) -> None: ...
 
 class ReadOptions(_message.Message):
     __slots__ = ("consistency", "min_applied_index")

@@ -173,14 +173,18 @@ class ReadGroupRequest(_message.Message):
     def __init__(self, group: _Optional[str] = ..., consumer: _Optional[str] = ..., streams: _Optional[_Iterable[_Union[GroupReadPosition, _Mapping]]] = ..., count: _Optional[int] = ..., wait: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., no_ack: bool = ..., request: _Optional[_Union[_common_pb2.RequestIdentity, _Mapping]] = ..., claim_min_idle_ms: _Optional[int] = ..., total_count: _Optional[int] = ..., max_bytes: _Optional[int] = ...) -> None: ...
 
 class DeliveredEntry(_message.Message):
-    __slots__ = ("entry", "deleted", "redelivery")
+    __slots__ = ("entry", "deleted", "redelivery", "token", "delivery_count")
     ENTRY_FIELD_NUMBER: _ClassVar[int]
     DELETED_FIELD_NUMBER: _ClassVar[int]
     REDELIVERY_FIELD_NUMBER: _ClassVar[int]
+    TOKEN_FIELD_NUMBER: _ClassVar[int]
+    DELIVERY_COUNT_FIELD_NUMBER: _ClassVar[int]
     entry: _common_pb2.Entry
     deleted: bool
     redelivery: Redelivery
-    def __init__(self, entry: _Optional[_Union[_common_pb2.Entry, _Mapping]] = ..., deleted: bool = ..., redelivery: _Optional[_Union[Redelivery, _Mapping]] = ...) -> None: ...
+    token: int
+    delivery_count: int
+    def __init__(self, entry: _Optional[_Union[_common_pb2.Entry, _Mapping]] = ..., deleted: bool = ..., redelivery: _Optional[_Union[Redelivery, _Mapping]] = ..., token: _Optional[int] = ..., delivery_count: _Optional[int] = ...) -> None: ...
 
 class Redelivery(_message.Message):
     __slots__ = ("idle_ms", "delivery_count")

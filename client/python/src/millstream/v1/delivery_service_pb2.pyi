@@ -447,18 +447,20 @@ class ConsumeRequest(_message.Message):
     def __init__(self, start: _Optional[_Union[ConsumeStart, _Mapping]] = ..., settle: _Optional[_Union[Settlements, _Mapping]] = ..., drain: bool = ...) -> None: ...
 
 class ConsumeStart(_message.Message):
-    __slots__ = ("stream", "group", "consumer", "max_entries", "max_bytes")
+    __slots__ = ("stream", "group", "consumer", "max_entries", "max_bytes", "max_processing_ms")
     STREAM_FIELD_NUMBER: _ClassVar[int]
     GROUP_FIELD_NUMBER: _ClassVar[int]
     CONSUMER_FIELD_NUMBER: _ClassVar[int]
     MAX_ENTRIES_FIELD_NUMBER: _ClassVar[int]
     MAX_BYTES_FIELD_NUMBER: _ClassVar[int]
+    MAX_PROCESSING_MS_FIELD_NUMBER: _ClassVar[int]
     stream: str
     group: str
     consumer: str
     max_entries: int
     max_bytes: int
-    def __init__(self, stream: _Optional[str] = ..., group: _Optional[str] = ..., consumer: _Optional[str] = ..., max_entries: _Optional[int] = ..., max_bytes: _Optional[int] = ...) -> None: ...
+    max_processing_ms: int
+    def __init__(self, stream: _Optional[str] = ..., group: _Optional[str] = ..., consumer: _Optional[str] = ..., max_entries: _Optional[int] = ..., max_bytes: _Optional[int] = ..., max_processing_ms: _Optional[int] = ...) -> None: ...
 
 class Settlements(_message.Message):
     __slots__ = ("settlements",)
@@ -479,12 +481,14 @@ class ConsumeResponse(_message.Message):
     def __init__(self, started: _Optional[_Union[ConsumeStarted, _Mapping]] = ..., entries: _Optional[_Union[LeasedEntries, _Mapping]] = ..., settled: _Optional[_Union[SettlementResults, _Mapping]] = ..., drained: bool = ...) -> None: ...
 
 class ConsumeStarted(_message.Message):
-    __slots__ = ("header", "lease_ms")
+    __slots__ = ("header", "lease_ms", "max_processing_ms")
     HEADER_FIELD_NUMBER: _ClassVar[int]
     LEASE_MS_FIELD_NUMBER: _ClassVar[int]
+    MAX_PROCESSING_MS_FIELD_NUMBER: _ClassVar[int]
     header: _common_pb2.ResponseHeader
     lease_ms: int
-    def __init__(self, header: _Optional[_Union[_common_pb2.ResponseHeader, _Mapping]] = ..., lease_ms: _Optional[int] = ...) -> None: ...
+    max_processing_ms: int
+    def __init__(self, header: _Optional[_Union[_common_pb2.ResponseHeader, _Mapping]] = ..., lease_ms: _Optional[int] = ..., max_processing_ms: _Optional[int] = ...) -> None: ...
 
 class LeasedEntries(_message.Message):
     __slots__ = ("entries", "lease_ms")

@@ -15,13 +15,14 @@ _sym_db = _symbol_database.Default()
 from millstream.v1 import common_pb2 as millstream_dot_v1_dot_common__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n#millstream/v1/session_service.proto\x12\rmillstream.v1\x1a\x1amillstream/v1/common.proto\"\x14\n\x12OpenSessionRequest\"m\n\x13OpenSessionResponse\x12-\n\x06header\x18\x01 \x01(\x0b\x32\x1d.millstream.v1.ResponseHeader\x12\x12\n\nsession_id\x18\x02 \x01(\x04\x12\x13\n\x0bidle_ms_max\x18\x03 \x01(\x04\")\n\x13\x43loseSessionRequest\x12\x12\n\nsession_id\x18\x01 \x01(\x04\"U\n\x14\x43loseSessionResponse\x12-\n\x06header\x18\x01 \x01(\x0b\x32\x1d.millstream.v1.ResponseHeader\x12\x0e\n\x06\x63losed\x18\x02 \x01(\x08\x32\xbf\x01\n\x0eSessionService\x12T\n\x0bOpenSession\x12!.millstream.v1.OpenSessionRequest\x1a\".millstream.v1.OpenSessionResponse\x12W\n\x0c\x43loseSession\x12\".millstream.v1.CloseSessionRequest\x1a#.millstream.v1.CloseSessionResponseb\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n#millstream/v1/session_service.proto\x12\rmillstream.v1\x1a\x1amillstream/v1/common.proto\"\x14\n\x12OpenSessionRequest\"m\n\x13OpenSessionResponse\x12-\n\x06header\x18\x01 \x01(\x0b\x32\x1d.millstream.v1.ResponseHeader\x12\x12\n\nsession_id\x18\x02 \x01(\x04\x12\x13\n\x0bidle_ms_max\x18\x03 \x01(\x04\")\n\x13\x43loseSessionRequest\x12\x12\n\nsession_id\x18\x01 \x01(\x04\"U\n\x14\x43loseSessionResponse\x12-\n\x06header\x18\x01 \x01(\x0b\x32\x1d.millstream.v1.ResponseHeader\x12\x0e\n\x06\x63losed\x18\x02 \x01(\x08\x32\xbf\x01\n\x0eSessionService\x12T\n\x0bOpenSession\x12!.millstream.v1.OpenSessionRequest\x1a\".millstream.v1.OpenSessionResponse\x12W\n\x0c\x43loseSession\x12\".millstream.v1.CloseSessionRequest\x1a#.millstream.v1.CloseSessionResponseB\x0fZ\rmillstream/pbb\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
 _builder.BuildTopDescriptorsAndMessages(DESCRIPTOR, 'millstream.v1.session_service_pb2', _globals)
 if _descriptor._USE_C_DESCRIPTORS == False:
-  DESCRIPTOR._options = None
+  _globals['DESCRIPTOR']._options = None
+  _globals['DESCRIPTOR']._serialized_options = b'Z\rmillstream/pb'
   _globals['_OPENSESSIONREQUEST']._serialized_start=82
   _globals['_OPENSESSIONREQUEST']._serialized_end=102
   _globals['_OPENSESSIONRESPONSE']._serialized_start=104

@@ -14,13 +14,14 @@ _sym_db = _symbol_database.Default()
 
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n&millstream/admin/v1/user_service.proto\x12\x13millstream.admin.v1\"-\n\x0eSetUserRequest\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\r\n\x05rules\x18\x02 \x03(\t\":\n\x0fSetUserResponse\x12\'\n\x04user\x18\x01 \x01(\x0b\x32\x19.millstream.admin.v1.User\"#\n\x12\x44\x65leteUsersRequest\x12\r\n\x05names\x18\x01 \x03(\t\"&\n\x13\x44\x65leteUsersResponse\x12\x0f\n\x07\x64\x65leted\x18\x01 \x01(\x04\"\x12\n\x10ListUsersRequest\"=\n\x11ListUsersResponse\x12(\n\x05users\x18\x01 \x03(\x0b\x32\x19.millstream.admin.v1.User\"p\n\x04User\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x0f\n\x07\x65nabled\x18\x02 \x01(\x08\x12\x13\n\x0bno_password\x18\x03 \x01(\x08\x12\x11\n\tpasswords\x18\x04 \x01(\r\x12\x10\n\x08\x63ommands\x18\x05 \x01(\t\x12\x0f\n\x07streams\x18\x06 \x01(\t2\xa1\x02\n\x0bUserService\x12T\n\x07SetUser\x12#.millstream.admin.v1.SetUserRequest\x1a$.millstream.admin.v1.SetUserResponse\x12`\n\x0b\x44\x65leteUsers\x12\'.millstream.admin.v1.DeleteUsersRequest\x1a(.millstream.admin.v1.DeleteUsersResponse\x12Z\n\tListUsers\x12%.millstream.admin.v1.ListUsersRequest\x1a&.millstream.admin.v1.ListUsersResponseb\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n&millstream/admin/v1/user_service.proto\x12\x13millstream.admin.v1\"-\n\x0eSetUserRequest\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\r\n\x05rules\x18\x02 \x03(\t\":\n\x0fSetUserResponse\x12\'\n\x04user\x18\x01 \x01(\x0b\x32\x19.millstream.admin.v1.User\"#\n\x12\x44\x65leteUsersRequest\x12\r\n\x05names\x18\x01 \x03(\t\"&\n\x13\x44\x65leteUsersResponse\x12\x0f\n\x07\x64\x65leted\x18\x01 \x01(\x04\"\x12\n\x10ListUsersRequest\"=\n\x11ListUsersResponse\x12(\n\x05users\x18\x01 \x03(\x0b\x32\x19.millstream.admin.v1.User\"p\n\x04User\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x0f\n\x07\x65nabled\x18\x02 \x01(\x08\x12\x13\n\x0bno_password\x18\x03 \x01(\x08\x12\x11\n\tpasswords\x18\x04 \x01(\r\x12\x10\n\x08\x63ommands\x18\x05 \x01(\t\x12\x0f\n\x07streams\x18\x06 \x01(\t2\xa1\x02\n\x0bUserService\x12T\n\x07SetUser\x12#.millstream.admin.v1.SetUserRequest\x1a$.millstream.admin.v1.SetUserResponse\x12`\n\x0b\x44\x65leteUsers\x12\'.millstream.admin.v1.DeleteUsersRequest\x1a(.millstream.admin.v1.DeleteUsersResponse\x12Z\n\tListUsers\x12%.millstream.admin.v1.ListUsersRequest\x1a&.millstream.admin.v1.ListUsersResponseB\x14Z\x12millstream/adminpbb\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
 _builder.BuildTopDescriptorsAndMessages(DESCRIPTOR, 'millstream.admin.v1.user_service_pb2', _globals)
 if _descriptor._USE_C_DESCRIPTORS == False:
-  DESCRIPTOR._options = None
+  _globals['DESCRIPTOR']._options = None
+  _globals['DESCRIPTOR']._serialized_options = b'Z\022millstream/adminpb'
   _globals['_SETUSERREQUEST']._serialized_start=63
   _globals['_SETUSERREQUEST']._serialized_end=108
   _globals['_SETUSERRESPONSE']._serialized_start=110
