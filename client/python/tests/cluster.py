@@ -4,6 +4,7 @@ import asyncio
 import logging
 import os
 import signal
+import socket
 import subprocess
 import time
 import unittest
@@ -35,6 +36,11 @@ def until(condition):
 
 async def eventually(condition):
     return await asyncio.to_thread(until, condition)
+
+
+def unused_address():
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        return f"127.0.0.1:{listener.getsockname()[1]}"
 
 
 def leader_known_to(node):

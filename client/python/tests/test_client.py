@@ -1,6 +1,5 @@
 import asyncio
 import re
-import socket
 import subprocess
 import tempfile
 from datetime import datetime, timezone
@@ -9,16 +8,11 @@ from pathlib import Path
 from unittest import mock
 
 import millstream as m
-from cluster import ENDPOINTS, PROGRAMS, ROOT, Case, until
+from cluster import ENDPOINTS, PROGRAMS, ROOT, Case, until, unused_address
 from millstream.v1 import consumer_group_service_pb2 as groups
 from millstream.v1 import errors_pb2
 from millstream.v1 import session_service_pb2 as sessions
 from millstream.v1 import stream_service_pb2 as streams
-
-
-def unused_address():
-    with socket.create_server(("127.0.0.1", 0)) as listener:
-        return f"127.0.0.1:{listener.getsockname()[1]}"
 
 
 class Package(Case):
@@ -144,7 +138,7 @@ class Calls(Case):
 
     def test_invalid_input_is_refused_and_changes_nothing(self):
         client, stream = self.client, self.stream
-        bad_fields = [{}, None, "ab", ["ab"], {"n": 1}, {"n": "\ud800"}, [("a", "b", "c")], {"n": bytes(5 << 20)}]
+        bad_fields = [{}, None, "ab", ["ab"], {"n": None}, {"n": "\ud800"}, [("a", "b", "c")], {"n": bytes(5 << 20)}]
         bad_endpoints = ["", [], "host:0", "host:65536", "a,,b", "https://user:secret@host", 7, [7]]
         calls = [
             *(lambda fields=fields: client.append(stream, fields) for fields in bad_fields),
@@ -154,7 +148,7 @@ class Calls(Case):
             *(lambda text=text: m.EntryId.parse(text) for text in ["", "1", "1-x", f"{2**64}-0", "١-١"]),
             lambda: self.set_policy(max_deliveries=3),
             lambda: self.set_policy(max_in_flight=-1),
-            lambda: client.range(stream, "0-1"),
+            lambda: client.range(stream, "0-x"),
             lambda: client.range(stream, count=0),
             lambda: client.schedule(stream, {"n": "0"}),
             lambda: client.cancel_scheduled(stream, [m.EntryId(-1)]),

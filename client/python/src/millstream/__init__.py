@@ -11,6 +11,7 @@ from ._errors import (
     AccessDeniedError,
     AlreadyExistsError,
     ClosedError,
+    ConflictError,
     InvalidArgumentError,
     MillstreamError,
     NotFoundError,
@@ -21,6 +22,7 @@ from ._errors import (
 )
 from ._options import Options, Tls
 from ._producer import AsyncProducer
+from ._result import Result
 from ._types import (
     Action,
     Backoff,
@@ -30,12 +32,15 @@ from ._types import (
     Entry,
     EntryId,
     Fields,
+    GroupInfo,
+    PendingEntry,
     Policy,
     PolicyInfo,
     RateLimit,
     Redriven,
     Scheduled,
     Settlement,
+    StreamInfo,
 )
 
 __all__ = [
@@ -50,16 +55,19 @@ __all__ = [
     "Client",
     "ClosedError",
     "Condition",
+    "ConflictError",
     "Consumer",
     "Delivery",
     "Entry",
     "EntryId",
     "Fields",
+    "GroupInfo",
     "InvalidArgumentError",
     "MillstreamError",
     "NotFoundError",
     "Options",
     "OutcomeUnknownError",
+    "PendingEntry",
     "Policy",
     "PolicyInfo",
     "Producer",
@@ -68,9 +76,11 @@ __all__ = [
     "Redriven",
     "RefusedError",
     "Reject",
+    "Result",
     "Retry",
     "Scheduled",
     "Settlement",
+    "StreamInfo",
     "Tls",
     "UnavailableError",
 ]

@@ -19,7 +19,7 @@ from ._errors import invalid
 from ._options import Options
 from ._producer import AsyncProducer
 from ._threads import Workers, background_loop, wait
-from ._types import Delivery, EntryId, Fields
+from ._types import Delivery, Entry, EntryId, Fields
 
 P = ParamSpec("P")
 T = TypeVar("T")
@@ -53,12 +53,25 @@ class Client:
         """See `AsyncClient.call`."""
         return wait(self._inner.call(request, response_type, timeout=timeout))
 
+    def tail(self, stream: str, after: EntryId | str | None = None) -> Iterator[Entry]:
+        """See `AsyncClient.tail`. If another thread closes the client, the iterator raises ClosedError."""
+        entries, last_id = wait(self._inner._start_tail(stream, after))
+        while True:
+            yield from entries
+            entries, last_id = wait(self._inner._continue_tail(stream, last_id))
+
     close = _blocking(AsyncClient.close)
     append = _blocking(AsyncClient.append)
     range = _blocking(AsyncClient.range)
+    read = _blocking(AsyncClient.read)
+    trim = _blocking(AsyncClient.trim)
+    info = _blocking(AsyncClient.info)
     delete_stream = _blocking(AsyncClient.delete_stream)
     create_group = _blocking(AsyncClient.create_group)
     delete_group = _blocking(AsyncClient.delete_group)
+    read_group = _blocking(AsyncClient.read_group)
+    ack = _blocking(AsyncClient.ack)
+    pending = _blocking(AsyncClient.pending)
     set_policy = _blocking(AsyncClient.set_policy)
     update_policy = _blocking(AsyncClient.update_policy)
     get_policy = _blocking(AsyncClient.get_policy)
@@ -87,9 +100,12 @@ class Producer:
     def __exit__(self, *exception: object) -> None:
         self.close()
 
-    def send(self, fields: Fields) -> Future[EntryId]:
-        """Queues an entry, and blocks while the queue is full. Returns the future of its id, whose callbacks must not block."""
-        return wait(self._inner._enqueue(fields))
+    def send(self, fields: Fields, *, key: str | None = None) -> Future[EntryId]:
+        """Queues an entry, and blocks while the queue is full. Returns the future of its id, whose callbacks must not block.
+
+        See `AsyncProducer.send` for `key`.
+        """
+        return wait(self._inner._enqueue(fields, key))
 
     def flush(self) -> None:
         """Waits for the results of all entries sent before. Raises the first error of an entry since the last flush."""
@@ -122,11 +138,12 @@ class Consumer:
         if not callable(handler) or inspect.iscoroutinefunction(handler):
             raise invalid("handler", "must be a blocking function; AsyncConsumer takes a coroutine function")
 
-        def handle(delivery: Delivery) -> None:
+        def handle(delivery: Delivery) -> object:
             # The entry must not be acknowledged if the work was never started.
             if inspect.iscoroutine(result := handler(delivery)):
                 result.close()
                 raise TypeError("the handler returned a coroutine; use AsyncConsumer")
+            return result
 
         self._workers: Workers
         self._inner = AsyncConsumer(

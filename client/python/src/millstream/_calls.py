@@ -1,6 +1,7 @@
 """Unary calls with retries, and the sessions that make the retry of a write safe."""
 
 import asyncio
+import copy
 import os
 import time
 from contextlib import suppress
@@ -28,6 +29,10 @@ SESSION_WINDOW = 4096
 # A server that forgets each new session must not cause endless retries.
 SESSIONS_LOST_MAX = 3
 CLOSE_SECONDS = 1.0
+# The server keeps a request key for 5 minutes. A later retry could be applied again.
+KEY_RETRY_SECONDS_MAX = 240.0
+
+WaitingRequest = stream_service_pb2.ReadRequest | consumer_group_service_pb2.ReadGroupRequest
 
 # Imported by name, because bundlers such as PyInstaller find only such imports.
 _SERVICE_MODULES = (
@@ -47,6 +52,17 @@ _METHODS = {
 }
 
 
+def wait_of(request: Message) -> float:
+    """Returns the seconds for which a request may wait for entries."""
+    return max(0, request.wait.ToMilliseconds()) / 1000 if isinstance(request, WaitingRequest) else 0
+
+
+def _with_wait(request: WaitingRequest, seconds: float) -> Message:
+    changed = copy.deepcopy(request)
+    changed.wait.FromMilliseconds(max(0, round(seconds * 1000)))
+    return changed
+
+
 async def _exchange(transport: Transport, request: Message, deadline: float, *, writes: bool) -> bytes:
     """Repeats a request until it succeeds, is refused, or the deadline (of `time.monotonic`) passes."""
     method = _METHODS[request.DESCRIPTOR.full_name]
@@ -54,6 +70,7 @@ async def _exchange(transport: Transport, request: Message, deadline: float, *, 
     if time.monotonic() >= deadline:
         raise UnavailableError("the time limit passed before the call was sent")
     maybe_applied, delays = False, pauses()
+    wait_end = time.monotonic() + wait_of(request)
     while True:
         address = transport.address
         try:
@@ -70,6 +87,9 @@ async def _exchange(transport: Transport, request: Message, deadline: float, *, 
             if not failure.retryable or time.monotonic() + pause >= deadline:
                 raise failure.error(maybe_applied) from None
         await asyncio.sleep(pause)
+        if isinstance(request, WaitingRequest):
+            # A retry that began the whole wait again would exceed the deadline.
+            body = _with_wait(request, wait_end - time.monotonic()).SerializeToString()
 
 
 class _Session:
@@ -86,7 +106,7 @@ class _Session:
 
 
 class Calls:
-    """Executes calls. Its writes share a session, which is opened with the first one."""
+    """Executes calls. Its writes without a request key share a session, which is opened with the first one."""
 
     def __init__(self, transport: Transport) -> None:
         self._transport = transport
@@ -115,6 +135,8 @@ class Calls:
         request = type(original)()
         request.CopyFrom(original)
         identity: RequestIdentity = getattr(request, "request")  # noqa: B009 (Message does not declare the field)
+        if identity.key:
+            return await _exchange(self._transport, request, min(deadline, time.monotonic() + KEY_RETRY_SECONDS_MAX), writes=True)
         lost = 0
         while True:
             session = await self._usable_session(deadline)

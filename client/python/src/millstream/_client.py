@@ -1,22 +1,52 @@
 """The asyncio client. The blocking client wraps it."""
 
-from collections.abc import Iterable, Sequence
+import asyncio
+import logging
+import time
+from collections.abc import AsyncIterator, Iterable, Iterator, Sequence
 from datetime import datetime
 
 from google.protobuf.message import Message
 
 from . import _convert as convert
-from ._calls import Calls, Response
+from ._calls import Calls, Response, wait_of
 from ._errors import AlreadyExistsError, OutcomeUnknownError, Reason, RefusedError, UnavailableError, encoding, invalid
+from ._failure import pauses
 from ._options import Options
 from ._transport import Transport
-from ._types import Entry, EntryId, Fields, Policy, PolicyInfo, Redriven, Scheduled, Settlement
+from ._types import (
+    Delivery,
+    Entry,
+    EntryId,
+    Fields,
+    Ids,
+    PendingEntry,
+    Policy,
+    PolicyInfo,
+    Redriven,
+    Scheduled,
+    Settlement,
+    StreamInfo,
+)
+from .v1 import batch_service_pb2 as batches
 from .v1 import common_pb2 as common
 from .v1 import consumer_group_service_pb2 as groups
 from .v1 import delivery_service_pb2 as delivery
 from .v1 import stream_service_pb2 as streams
 
+log = logging.getLogger("millstream")
+
 PAGE_ENTRIES_MAX = 10_000
+# A longer wait takes several calls, so that an outage is reported long before the wait ends.
+CALL_WAIT_SECONDS_MAX = 10.0
+
+
+def _waits_ms(wait: float) -> Iterator[int]:
+    """Yields the wait of each call, at least once, until `wait` seconds have passed."""
+    end = time.monotonic() + convert.check_seconds("wait", wait, allow_zero=True)
+    while wait >= 0:
+        yield convert.to_ms("wait", min(wait, CALL_WAIT_SECONDS_MAX))
+        wait = end - time.monotonic()
 
 
 class AsyncClient:
@@ -48,25 +78,47 @@ class AsyncClient:
             self._transport.close()
 
     async def call(self, request: Message, response_type: type[Response], *, timeout: float | None = None) -> Response:
-        """Makes any unary call of `millstream.v1`, with retries. The client fills the field `request` of a write.
+        """Makes any unary call of `millstream.v1`, with retries. The client fills `request` of a write that has no key there.
 
-        `timeout` replaces `Options.timeout`; it must exceed the `wait` of a request.
+        `timeout` limits the whole call. By default it is `Options.timeout` plus the `wait` of the request.
         """
-        seconds = self.options.timeout if timeout is None else convert.check_seconds("timeout", timeout)
+        seconds = self.options.timeout + wait_of(request) if timeout is None else convert.check_seconds("timeout", timeout)
         return await self._calls.call(request, response_type, seconds)
 
-    async def append(self, stream: str, fields: Fields, *, max_length: int | None = None) -> EntryId:
-        """Appends an entry, and creates a missing stream. With `max_length`, it then trims the stream to that length."""
+    async def append(
+        self,
+        stream: str,
+        fields: Fields,
+        *,
+        max_length: int | None = None,
+        key: str | None = None,
+        if_last_id: EntryId | str | None = None,
+    ) -> EntryId:
+        """Appends an entry, and creates a missing stream. With `max_length`, it then trims the stream to that length.
+
+        For at least 5 minutes, a call with the same `key` (1 to 1,024 bytes) has the first call's result, or raises
+        AlreadyExistsError if its arguments differ. A user's keys cover all streams.
+
+        With `if_last_id`, it raises ConflictError unless that is the stream's last id; "0-0" means that it never had an entry.
+        The user then also needs the permission `multi`. Both options need version 0.5.0 on all nodes.
+        """
         with encoding():
-            trim = None if max_length is None else common.TrimPolicy(max_length=max_length)
-            request = streams.AppendRequest(stream=stream, fields=convert.to_fields(fields), trim=trim)
-        return convert.from_id((await self.call(request, streams.AppendResponse)).id)
+            request: streams.AppendRequest | batches.BatchRequest
+            request = append = convert.to_append(stream, fields, max_length)
+            if if_last_id is not None:
+                guard = batches.Guard(stream=stream, last_id=convert.to_id(if_last_id))
+                request = batches.BatchRequest(operations=[batches.BatchOperation(append=append)], guards=[guard])
+            if key is not None:
+                request.request.key = convert.check_key(key)
+        if request is append:
+            return convert.from_id((await self.call(request, streams.AppendResponse)).id)
+        return convert.from_id((await self.call(request, batches.BatchResponse)).results[0].append.id)
 
     async def range(
         self,
         stream: str,
-        start: EntryId | None = None,
-        end: EntryId | None = None,
+        start: EntryId | str | None = None,
+        end: EntryId | str | None = None,
         *,
         count: int | None = None,
         reverse: bool = False,
@@ -86,13 +138,80 @@ class AsyncClient:
                 return entries
             (request.end if reverse else request.start).exclusive.CopyFrom(page.entries[-1].id)
 
+    async def read(self, stream: str, after: EntryId | str | None = None, *, count: int = 1000, wait: float = 0) -> list[Entry]:
+        """Returns the next entries after an id, by default from the start: at most `count` (up to 10,000), and about 2 MiB.
+
+        If there is none, it waits up to `wait` seconds, which may exceed `Options.timeout`. A missing stream has no entries.
+        """
+        with encoding():
+            position = streams.ReadPosition(stream=stream, after=convert.to_id(EntryId(0) if after is None else after))
+            request = streams.ReadRequest(streams=[position], count=convert.check_count("count", count, PAGE_ENTRIES_MAX))
+        for wait_ms in _waits_ms(wait):
+            request.wait.FromMilliseconds(wait_ms)
+            if entries := (await self.call(request, streams.ReadResponse)).streams[0].entries:
+                return [convert.from_entry(entry) for entry in entries]
+        return []
+
+    async def tail(self, stream: str, after: EntryId | str | None = None) -> AsyncIterator[Entry]:
+        """Yields the entries after an id without end; by default those that are appended after the iteration begins.
+
+        Raises UnavailableError only if the first call fails. Later it reconnects without a time limit, and repeats or skips no
+        entry that the stream still has.
+        """
+        entries, last_id = await self._start_tail(stream, after)
+        while True:
+            for entry in entries:
+                yield entry
+            entries, last_id = await self._continue_tail(stream, last_id)
+
+    async def _start_tail(self, stream: str, after: EntryId | str | None) -> tuple[list[Entry], EntryId]:
+        """Does not wait: the retry of a call that waits for new entries would skip those between the attempts."""
+        with encoding():
+            position = streams.ReadPosition(stream=stream, new_entries=True)
+            if after is not None:
+                position.after.CopyFrom(convert.to_id(after))
+        [page] = (await self.call(streams.ReadRequest(streams=[position]), streams.ReadResponse)).streams
+        return [convert.from_entry(entry) for entry in page.entries], convert.from_id(page.next_after)
+
+    async def _continue_tail(self, stream: str, after: EntryId) -> tuple[list[Entry], EntryId]:
+        delays = pauses()
+        while True:
+            try:
+                if entries := await self.read(stream, after, wait=CALL_WAIT_SECONDS_MAX):
+                    return entries, entries[-1].id
+            except UnavailableError as error:
+                log.warning("reading %s again after: %s", stream, error)
+                await asyncio.sleep(next(delays))
+
+    async def trim(self, stream: str, *, max_length: int | None = None, min_id: EntryId | str | None = None) -> int:
+        """Deletes the oldest entries beyond `max_length`, or those before `min_id`, even unread ones. Returns their number."""
+        if (max_length is None) == (min_id is None):
+            raise invalid("threshold", "exactly one of max_length and min_id is needed")
+        with encoding():
+            policy = common.TrimPolicy(max_length=max_length, min_id=None if min_id is None else convert.to_id(min_id))
+            request = streams.TrimRequest(stream=stream, policy=policy)
+        return (await self.call(request, streams.TrimResponse)).trimmed
+
+    async def info(self, stream: str) -> StreamInfo:
+        """Describes a stream and then, in further calls, its groups. Raises NotFoundError for a missing stream."""
+        with encoding():
+            request = groups.ListGroupsRequest(stream=stream, page_size=PAGE_ENTRIES_MAX)
+        description = await self.call(streams.GetStreamRequest(stream=stream), streams.GetStreamResponse)
+        its_groups: list[groups.GroupInfo] = []
+        while True:
+            page = await self.call(request, groups.ListGroupsResponse)
+            its_groups.extend(page.groups)
+            if not page.next_page_token:
+                return convert.from_stream_info(description, its_groups)
+            request.page_token = page.next_page_token
+
     async def delete_stream(self, stream: str) -> bool:
         """Deletes a stream with its groups. Returns False if it did not exist."""
         with encoding():
             request = streams.DeleteStreamRequest(stream=stream)
         return (await self.call(request, streams.DeleteStreamResponse)).deleted
 
-    async def create_group(self, stream: str, group: str, *, after: EntryId | None = None, exist_ok: bool = False) -> bool:
+    async def create_group(self, stream: str, group: str, *, after: EntryId | str | None = None, exist_ok: bool = False) -> bool:
         """Creates a group, and a missing stream. The group reads the entries after the id `after`; by default all.
 
         If the group exists, this raises AlreadyExistsError, or returns False with `exist_ok`.
@@ -113,6 +232,71 @@ class AsyncClient:
         with encoding():
             request = groups.DeleteGroupRequest(stream=stream, group=group)
         return (await self.call(request, groups.DeleteGroupResponse)).deleted
+
+    async def read_group(
+        self,
+        stream: str,
+        group: str,
+        consumer: str,
+        *,
+        count: int = 100,
+        wait: float = 0,
+        pending_after: EntryId | str | None = None,
+    ) -> list[Delivery]:
+        """Delivers entries of a group, with `count` and `wait` as in `read`. They stay pending until `ack` or `settle`.
+
+        With `pending_after`, it returns the consumer's own pending entries after that id, and never waits; deleted ones have no
+        fields. Raises NotFoundError for a missing group. Nodes before 0.5.0 return 0 as the token and the delivery count.
+        """
+        convert.check_count("count", count, PAGE_ENTRIES_MAX)
+        with encoding():
+            position = groups.GroupReadPosition(stream=stream, new_entries=True)
+            if pending_after is not None:
+                position.pending_after.CopyFrom(convert.to_id(pending_after))
+            request = groups.ReadGroupRequest(group=group, consumer=consumer, streams=[position], count=count)
+        for wait_ms in _waits_ms(wait):
+            request.wait.FromMilliseconds(wait_ms)
+            entries = (await self.call(request, groups.ReadGroupResponse)).streams[0].entries
+            if entries or pending_after is not None:
+                return [convert.from_delivery(entry) for entry in entries]
+        return []
+
+    async def ack(self, stream: str, group: str, ids: Ids) -> int:
+        """Acknowledges up to 10,000 entries, whichever consumer has them. Returns the number of those that were pending."""
+        with encoding():
+            request = groups.AckRequest(stream=stream, group=group, ids=convert.to_ids("ids", ids))
+        # A node refuses an empty list, which is the usual result of an idle read.
+        return (await self.call(request, groups.AckResponse)).acknowledged if request.ids else 0
+
+    async def pending(
+        self,
+        stream: str,
+        group: str,
+        start: EntryId | str | None = None,
+        *,
+        count: int | None = None,
+        consumer: str | None = None,
+        min_idle: float = 0,
+    ) -> list[PendingEntry]:
+        """Returns the pending entries from the id `start` on: all of them, or the first `count`.
+
+        `consumer` and `min_idle`, the seconds since the last delivery, select entries. Raises NotFoundError for a missing group.
+        """
+        limit = 2**63 if count is None else convert.check_count("count", count, 2**63)
+        with encoding():
+            request = groups.ListPendingRequest(stream=stream, group=group, start=convert.to_bound(start), consumer=consumer)
+        request.min_idle_ms = convert.to_ms("min_idle", min_idle)
+        entries: list[PendingEntry] = []
+        while True:
+            request.count = min(limit - len(entries), PAGE_ENTRIES_MAX)
+            page = await self.call(request, groups.ListPendingResponse)
+            entries.extend(map(convert.from_pending, page.entries))
+            if not page.more or len(entries) == limit:
+                return entries
+            if page.HasField("next_start"):
+                request.start.inclusive.CopyFrom(page.next_start)
+            else:
+                request.start.exclusive.CopyFrom(page.entries[-1].id)
 
     async def set_policy(self, stream: str, group: str, policy: Policy | None) -> None:
         """Replaces the whole policy of a group. None removes it. Options of version 0.4.0 are refused with older nodes."""
@@ -177,7 +361,12 @@ class AsyncClient:
         return [result.accepted for result in (await self.call(request, delivery.SettleResponse)).results]
 
     async def redrive(
-        self, stream: str, group: str, dead_letter_stream: str, start: EntryId | None = None, end: EntryId | None = None
+        self,
+        stream: str,
+        group: str,
+        dead_letter_stream: str,
+        start: EntryId | str | None = None,
+        end: EntryId | str | None = None,
     ) -> Redriven:
         """Returns the group's dead letters to it: all that exist now, or those with ids from `start` to `end` inclusive.
 
@@ -231,13 +420,13 @@ class AsyncClient:
         response = await self.call(request, delivery.ScheduleResponse)
         return Scheduled(convert.from_id(response.ticket), response.duplicate)
 
-    async def run_scheduled(self, stream: str, tickets: Iterable[EntryId]) -> list[EntryId]:
+    async def run_scheduled(self, stream: str, tickets: Ids) -> list[EntryId]:
         """Appends 1 to 10,000 scheduled entries now, and returns their ids. Unknown tickets are ignored."""
         with encoding():
-            request = delivery.RunScheduledRequest(stream=stream, tickets=[convert.to_id(ticket) for ticket in tickets])
+            request = delivery.RunScheduledRequest(stream=stream, tickets=convert.to_ids("tickets", tickets))
         return [convert.from_id(entry_id) for entry_id in (await self.call(request, delivery.RunScheduledResponse)).ids]
 
-    async def list_scheduled(self, stream: str, start: EntryId | None = None, *, count: int | None = None) -> list[Entry]:
+    async def list_scheduled(self, stream: str, start: EntryId | str | None = None, *, count: int | None = None) -> list[Entry]:
         """Returns the scheduled entries from the ticket `start` on: all of them, or the first `count`. Each id is a ticket."""
         limit = 2**63 if count is None else convert.check_count("count", count, 2**63)
         with encoding():
@@ -251,8 +440,8 @@ class AsyncClient:
                 return entries
             request.start.inclusive.CopyFrom(page.next_start)
 
-    async def cancel_scheduled(self, stream: str, tickets: Iterable[EntryId]) -> int:
+    async def cancel_scheduled(self, stream: str, tickets: Ids) -> int:
         """Deletes 1 to 10,000 scheduled entries. Returns the number of those that were not appended yet."""
         with encoding():
-            request = delivery.CancelScheduledRequest(stream=stream, tickets=[convert.to_id(ticket) for ticket in tickets])
+            request = delivery.CancelScheduledRequest(stream=stream, tickets=convert.to_ids("tickets", tickets))
         return (await self.call(request, delivery.CancelScheduledResponse)).cancelled

@@ -18,6 +18,7 @@ from . import _convert as convert
 from ._client import AsyncClient
 from ._errors import ClosedError, InvalidArgumentError, OutcomeUnknownError, encoding, invalid
 from ._failure import Failure, pauses
+from ._result import Result, store
 from ._transport import Stream
 from ._types import Action, Delivery, Settlement
 from .v1 import delivery_service_pb2 as pb
@@ -96,6 +97,8 @@ class AsyncConsumer:
     If the handler returns, the entry is acknowledged. If it raises an exception, the delivery fails with the type and the text
     of the exception, and the group's policy decides about a retry. An entry can be processed again if its lease expires, for
     example during a long outage. A handler must not block the event loop, which extends the leases.
+
+    If the handler returns a `Result`, its entries are stored atomically with the acknowledgement. Other values are ignored.
     """
 
     def __init__(
@@ -123,6 +126,7 @@ class AsyncConsumer:
         self.name = _default_name() if name is None else name
         # The process for which the default name was made.
         self._named_in = os.getpid() if name is None else None
+        self._client = client
         self._transport, self._timeout, self._handler = client._transport, client.options.timeout, handler
         self._concurrency = convert.check_count("concurrency", concurrency, WINDOW_ENTRIES_MAX)
         self._grace = convert.check_seconds("grace", grace, allow_zero=True)
@@ -141,9 +145,10 @@ class AsyncConsumer:
         self._changed = asyncio.Event()
         self._waiting: deque[Delivery] = deque()
         self._running: set[asyncio.Task[None]] = set()
-        # The next two are indexed by token. The consumer extends the leases of the deliveries in `_held`.
+        # The next three are indexed by token. The consumer extends the leases of the deliveries in `_held`.
         self._held: dict[int, Delivery] = {}
         self._unconfirmed: dict[int, Settlement] = {}
+        self._storing: dict[int, asyncio.Task[None]] = {}
         self._lease = 0.0
         self._extension: asyncio.TimerHandle | None = None
         # The state of the current call. `_call` is set from `started` on.
@@ -184,14 +189,16 @@ class AsyncConsumer:
                 raise _blocking_handler()
             if connection.done():
                 connection.result()
-            if unconfirmed := sum(settlement.action is not Action.RELEASE for settlement in self._unconfirmed.values()):
+            settlements = sum(settlement.action is not Action.RELEASE for settlement in self._unconfirmed.values())
+            if unconfirmed := settlements + len(self._storing):
                 raise OutcomeUnknownError(f"no node confirmed the results of {unconfirmed} deliveries")
         finally:
             self._stopping.set()
             self._abandon_handlers()
-            connection.cancel()
-            stopping.cancel()
-            await asyncio.gather(connection, stopping, return_exceptions=True)
+            tasks = [connection, stopping, *self._storing.values()]
+            for task in tasks:
+                task.cancel()
+            await asyncio.gather(*tasks, return_exceptions=True)
 
     def stop(self) -> None:
         """Starts a shutdown: waiting entries are released, running handlers finish, and `run` returns.
@@ -204,13 +211,14 @@ class AsyncConsumer:
             self._release_waiting()
 
     async def _wait_until_settled(self, connection: asyncio.Task[None]) -> None:
-        while not connection.done() and (self._unconfirmed or (self._call is not None and not self._drained)):
+        while not connection.done() and (self._unconfirmed or self._storing or (self._call is not None and not self._drained)):
             self._changed.clear()
             await self._changed.wait()
 
     def _abandon_handlers(self) -> None:
         if self._running and not self._abandoning:
-            log.warning("%d handlers did not finish; their entries are delivered again after the lease", len(self._running))
+            if unfinished := len(self._running) - len(self._storing):
+                log.warning("%d handlers did not finish; their entries are delivered again after the lease", unfinished)
             for task in self._running:
                 task.cancel()
         self._abandoning = True
@@ -282,8 +290,7 @@ class AsyncConsumer:
 
     def _accept(self, message: pb.LeasedEntries) -> None:
         for leased in message.entries:
-            entry_id, fields = convert.from_id(leased.entry.id), convert.from_fields(leased.entry.fields)
-            delivery = self._held[leased.token] = Delivery(entry_id, fields, leased.delivery_count, leased.token)
+            delivery = self._held[leased.token] = convert.from_delivery(leased)
             self._waiting.append(delivery)
         if self._stopping.is_set():
             self._release_waiting()
@@ -299,7 +306,8 @@ class AsyncConsumer:
                 log.info("entry %s was settled before, or its lease had expired", convert.from_id(result.id))
             return
         self._extending.discard(result.token)
-        if not result.accepted and self._held.pop(result.token, None) is not None:
+        # An extension is also refused if the batch of a Result has overtaken it.
+        if not result.accepted and self._held.pop(result.token, None) is not None and result.token not in self._storing:
             log.warning("the lease of entry %s is lost; it may be processed again", convert.from_id(result.id))
 
     def _start_handlers(self) -> None:
@@ -326,7 +334,7 @@ class AsyncConsumer:
                 self.stop()
                 self._settle(delivery, Action.RELEASE)
                 return
-            await result
+            result = await result
         except Reject as error:
             self._settle(delivery, Action.REJECT, _reason(error))
         except Retry as error:
@@ -339,7 +347,23 @@ class AsyncConsumer:
             log.warning("delivery %d of entry %s failed", delivery.delivery_count, delivery.id, exc_info=error)
             self._settle(delivery, Action.FAIL, _reason(error))
         else:
-            self._settle(delivery, Action.ACK)
+            if not isinstance(result, Result):
+                self._settle(delivery, Action.ACK)
+            elif not self._abandoning:
+                storing = self._storing[delivery.token] = asyncio.create_task(self._store(delivery, result))
+                # Waiting limits the results in memory to `concurrency`. Like a settlement, the batch outlasts `grace`.
+                await asyncio.shield(storing)
+
+    async def _store(self, delivery: Delivery, result: Result) -> None:
+        try:
+            await store(self._client, self._start, delivery, result)
+        except Exception as error:
+            log.warning("the result of entry %s was refused: %s", delivery.id, error)
+            self._settle(delivery, Action.FAIL, _reason(error))
+        finally:
+            self._held.pop(delivery.token, None)
+            del self._storing[delivery.token]
+            self._changed.set()
 
     def _release_waiting(self) -> None:
         while self._waiting:

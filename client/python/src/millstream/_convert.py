@@ -5,12 +5,32 @@ from collections.abc import Iterable, Mapping
 from datetime import datetime
 
 from ._errors import encoding, invalid
-from ._types import Backoff, CircuitBreaker, Condition, Entry, EntryId, Fields, Policy, PolicyInfo, RateLimit, Settlement
+from ._types import (
+    Backoff,
+    CircuitBreaker,
+    Condition,
+    Delivery,
+    Entry,
+    EntryId,
+    Fields,
+    GroupInfo,
+    Ids,
+    PendingEntry,
+    Policy,
+    PolicyInfo,
+    RateLimit,
+    Settlement,
+    StreamInfo,
+    Value,
+)
 from .v1 import common_pb2 as common
+from .v1 import consumer_group_service_pb2 as groups
 from .v1 import delivery_service_pb2 as delivery
+from .v1 import stream_service_pb2 as streams
 
 # Ten years, the longest duration that the server accepts anywhere.
 SECONDS_MAX = 3650 * 86400
+KEY_BYTES_MAX = 1024
 
 # By the names of the attributes of Policy.
 POLICY_OPTIONS = {
@@ -60,28 +80,62 @@ def to_optional_bytes(value: str | bytes | None) -> bytes | None:
     return None if value is None else to_bytes(value)
 
 
+def to_value(value: Value) -> bytes:
+    if isinstance(value, str | bytes):
+        return to_bytes(value)
+    # A bool is an int, but readers could expect "1", "true" or "True".
+    if isinstance(value, bool) or not isinstance(value, int | float):
+        raise TypeError(f"expected str, bytes, int or float, not {type(value).__name__}")
+    if isinstance(value, int):
+        return b"%d" % value
+    if not math.isfinite(value):
+        raise ValueError("a number must be finite")
+    # A subclass, such as NumPy's float64, has another repr.
+    return repr(float(value)).encode()
+
+
 def to_fields(fields: Fields) -> list[common.Field]:
     with encoding("fields"):
-        pairs: Iterable[tuple[str | bytes, str | bytes]] = fields.items() if isinstance(fields, Mapping) else fields
+        pairs: Iterable[tuple[str | bytes, Value]] = fields.items() if isinstance(fields, Mapping) else fields
         messages = []
         for pair in pairs:
             # A string of two characters would unpack like a pair.
             if not isinstance(pair, tuple | list):
                 raise TypeError("expected a mapping, or pairs of name and value")
             name, value = pair
-            messages.append(common.Field(name=to_bytes(name), value=to_bytes(value)))
+            messages.append(common.Field(name=to_bytes(name), value=to_value(value)))
     if not messages:
         raise invalid("fields", "at least one is needed")
     return messages
 
 
-def to_id(entry_id: EntryId) -> common.EntryId:
+def to_append(stream: str, fields: Fields, max_length: int | None = None) -> streams.AppendRequest:
+    trim = None if max_length is None else common.TrimPolicy(max_length=max_length)
+    return streams.AppendRequest(stream=stream, fields=to_fields(fields), trim=trim)
+
+
+def check_key(key: str) -> str:
+    # In a request, an empty key cannot be distinguished from none.
+    if not isinstance(key, str) or not 1 <= len(key.encode()) <= KEY_BYTES_MAX:
+        raise invalid("key", f"must be text of 1 to {KEY_BYTES_MAX} bytes")
+    return key
+
+
+def to_id(entry_id: EntryId | str) -> common.EntryId:
+    if isinstance(entry_id, str):
+        entry_id = EntryId.parse(entry_id)
     if not isinstance(entry_id, EntryId):
-        raise invalid("id", f"expected an EntryId, not {type(entry_id).__name__}")
+        raise invalid("id", f"expected an EntryId or its text, not {type(entry_id).__name__}")
     return common.EntryId(ms=entry_id.ms, seq=entry_id.seq)
 
 
-def to_bound(entry_id: EntryId | None) -> common.IdBound | None:
+def to_ids(field: str, ids: Ids) -> list[common.EntryId]:
+    if isinstance(ids, str | EntryId):
+        raise invalid(field, "must be a list, also for one id")
+    return [to_id(entry_id) for entry_id in ids]
+
+
+def to_bound(entry_id: EntryId | str | None) -> common.IdBound | None:
     return None if entry_id is None else common.IdBound(inclusive=to_id(entry_id))
 
 
@@ -187,6 +241,39 @@ def from_fields(fields: Iterable[common.Field]) -> tuple[tuple[bytes, bytes], ..
 
 def from_entry(message: common.Entry) -> Entry:
     return Entry(from_id(message.id), from_fields(message.fields))
+
+
+def from_delivery(message: groups.DeliveredEntry | delivery.LeasedEntry) -> Delivery:
+    return Delivery(from_id(message.entry.id), from_fields(message.entry.fields), message.delivery_count, message.token)
+
+
+def from_pending(message: groups.PendingEntry) -> PendingEntry:
+    return PendingEntry(
+        id=from_id(message.id),
+        consumer=message.consumer if message.HasField("consumer") else None,
+        idle=message.idle_ms / 1000 if message.HasField("idle_ms") else None,
+        delivery_count=message.delivery_count,
+    )
+
+
+def from_group_info(message: groups.GroupInfo) -> GroupInfo:
+    return GroupInfo(
+        consumers=message.consumers,
+        pending=message.pending,
+        last_delivered_id=from_id(message.last_delivered_id),
+        lag=message.lag if message.HasField("lag") else None,
+    )
+
+
+def from_stream_info(message: streams.GetStreamResponse, its_groups: Iterable[groups.GroupInfo]) -> StreamInfo:
+    return StreamInfo(
+        length=message.length,
+        size=message.bytes,
+        first_id=from_id(message.first_entry.id) if message.HasField("first_entry") else None,
+        last_id=from_id(message.last_id),
+        entries_added=message.entries_added,
+        groups={group.group: from_group_info(group) for group in its_groups},
+    )
 
 
 def from_bytes(value: bytes) -> str | bytes:

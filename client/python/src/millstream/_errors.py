@@ -62,7 +62,11 @@ class NotFoundError(RefusedError):
 
 
 class AlreadyExistsError(RefusedError):
-    """The group exists, or the idempotency key belongs to another entry."""
+    """The group exists, or the idempotency key belongs to another entry or request."""
+
+
+class ConflictError(RefusedError):
+    """A condition of the write does not hold. For `if_last_id`, `metadata["last_id"]` is the stream's last id."""
 
 
 class AccessDeniedError(RefusedError):
@@ -91,6 +95,7 @@ _REFUSALS: dict[Reason, type[RefusedError]] = {
     Reason.MEMBER_NOT_FOUND: NotFoundError,
     Reason.GROUP_EXISTS: AlreadyExistsError,
     Reason.IDEMPOTENCY_CONFLICT: AlreadyExistsError,
+    Reason.GUARD_FAILED: ConflictError,
     Reason.UNAUTHENTICATED: AccessDeniedError,
     Reason.PERMISSION_DENIED: AccessDeniedError,
 }

@@ -1,15 +1,17 @@
 """The batching producer for asyncio. The blocking producer wraps it."""
 
 import asyncio
+import itertools
 import os
 from collections import deque
+from collections.abc import Iterator
 from concurrent.futures import Future
 from dataclasses import dataclass
 
 from . import _convert as convert
 from ._calls import Calls
 from ._client import AsyncClient
-from ._errors import ClosedError, InvalidArgumentError, OutcomeUnknownError, Reason, encoding, refusal
+from ._errors import ClosedError, InvalidArgumentError, OutcomeUnknownError, Reason, UnavailableError, encoding, refusal
 from ._process import keep
 from ._types import EntryId, Fields
 from .v1 import batch_service_pb2 as batches
@@ -45,6 +47,9 @@ class _Queued:
     operation: batches.BatchOperation
     size: int
     result: Future[EntryId]
+
+    def key(self) -> str:
+        return self.operation.append.request.key
 
 
 class AsyncProducer:
@@ -90,9 +95,13 @@ class AsyncProducer:
     async def __aexit__(self, *exception: object) -> None:
         await self.close()
 
-    async def send(self, fields: Fields) -> asyncio.Future[EntryId]:
-        """Queues an entry, and waits while the queue is full. Returns the future of its id; cancelling that has no effect."""
-        result = asyncio.wrap_future(await self._enqueue(fields))
+    async def send(self, fields: Fields, *, key: str | None = None) -> asyncio.Future[EntryId]:
+        """Queues an entry, and waits while the queue is full. Returns the future of its id; cancelling that has no effect.
+
+        `key` is that of `AsyncClient.append`. An entry with a key takes a call of its own. If that ends with OutcomeUnknownError,
+        the entry may still be appended after later ones.
+        """
+        result = asyncio.wrap_future(await self._enqueue(fields, key))
         # `flush` reports errors, so asyncio need not log those that the caller does not retrieve.
         result.add_done_callback(lambda done: done.cancelled() or done.exception())
         return result
@@ -119,12 +128,14 @@ class AsyncProducer:
             if self._finished == self._accepted:
                 await self._calls.close(self._timeout)
 
-    async def _enqueue(self, fields: Fields) -> Future[EntryId]:
+    async def _enqueue(self, fields: Fields, key: str | None) -> Future[EntryId]:
         if self._closed:
             raise ClosedError("the producer is closed")
         self._forget_inherited_entries()
         with encoding():
-            append = streams.AppendRequest(stream=self._stream, fields=convert.to_fields(fields))
+            append = convert.to_append(self._stream, fields)
+            if key is not None:
+                append.request.key = convert.check_key(key)
         operation = batches.BatchOperation(append=append)
         queued = _Queued(operation, operation.ByteSize(), _Result())
         # A running future cannot be cancelled.
@@ -155,15 +166,35 @@ class AsyncProducer:
             while self._queue and len(batch) < BATCH_ENTRIES_MAX and size + self._queue[0].size <= BATCH_BYTES_MAX:
                 batch.append(self._queue.popleft())
                 size += batch[-1].size
-            for queued, outcome in zip(batch, await self._append(batch), strict=True):
-                if isinstance(outcome, EntryId):
-                    queued.result.set_result(outcome)
-                else:
-                    queued.result.set_exception(outcome)
-                    self._first_error = self._first_error or outcome
-            self._finished += len(batch)
-            self._bytes -= size
-            self._progress.set()
+            await self._send_batch(batch)
+
+    async def _send_batch(self, batch: list[_Queued]) -> None:
+        parts = _parts(batch)
+        for part in parts:
+            outcomes = [await self._append_with_key(part[0])] if part[0].key() else await self._append(part)
+            self._finish(part, outcomes)
+            if isinstance(error := outcomes[-1], UnavailableError | OutcomeUnknownError):
+                # Otherwise an outage would take the whole timeout for each entry with a key.
+                rest = list(itertools.chain.from_iterable(parts))
+                unsent = UnavailableError(f"not sent, because an earlier entry failed: {error}", error.reason, error.metadata)
+                self._finish(rest, [unsent] * len(rest))
+
+    def _finish(self, entries: list[_Queued], outcomes: list[EntryId | Exception]) -> None:
+        for queued, outcome in zip(entries, outcomes, strict=True):
+            if isinstance(outcome, EntryId):
+                queued.result.set_result(outcome)
+            else:
+                queued.result.set_exception(outcome)
+                self._first_error = self._first_error or outcome
+            self._bytes -= queued.size
+        self._finished += len(entries)
+        self._progress.set()
+
+    async def _append_with_key(self, queued: _Queued) -> EntryId | Exception:
+        try:
+            return convert.from_id((await self._calls.call(queued.operation.append, streams.AppendResponse, self._timeout)).id)
+        except Exception as error:
+            return error
 
     async def _append(self, batch: list[_Queued]) -> list[EntryId | Exception]:
         """Returns one outcome for each entry."""
@@ -182,6 +213,19 @@ class AsyncProducer:
         if len(response.results) != len(batch):
             return [OutcomeUnknownError("the response does not have one result for each entry")] * len(batch)
         return [_outcome(result) for result in response.results]
+
+
+def _parts(batch: list[_Queued]) -> Iterator[list[_Queued]]:
+    """Splits a batch into calls. A request key covers a whole call, and a repeated entry would have other neighbours.
+
+    The idempotency keys of the stream would fit into a batch. But by default it keeps only 100, so that it recognises no entry
+    of a longer sequence that is repeated.
+    """
+    for key, entries in itertools.groupby(batch, _Queued.key):
+        if key:
+            yield from ([queued] for queued in entries)
+        else:
+            yield list(entries)
 
 
 def _outcome(result: batches.BatchResult) -> EntryId | Exception:

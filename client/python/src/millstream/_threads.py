@@ -15,6 +15,8 @@ from typing import Any, TypeVar
 from ._process import uses_gevent
 
 T = TypeVar("T")
+# What a function has returned, and what it has raised.
+_Outcome = tuple[object, BaseException | None]
 
 # Python runs signal handlers only in the main thread, and a signal that another thread receives does not wake it.
 SIGNAL_CHECK_SECONDS = 0.25
@@ -95,20 +97,20 @@ class Workers:
     """Runs functions in daemon threads. ThreadPoolExecutor would let a stuck handler prevent the exit of the process."""
 
     def __init__(self) -> None:
-        self._jobs: queue.SimpleQueue[tuple[Callable[[], object], Future[BaseException | None]] | None] = queue.SimpleQueue()
+        self._jobs: queue.SimpleQueue[tuple[Callable[[], object], Future[_Outcome]] | None] = queue.SimpleQueue()
         self._threads = self._busy = 0
 
-    async def run(self, function: Callable[[], object]) -> None:
-        """Calls `function` in a thread, and raises its exception. Starts a thread if all are busy."""
+    async def run(self, function: Callable[[], object]) -> object:
+        """Calls `function` in a thread, and returns its value or raises its exception. Starts a thread if all are busy."""
         if self._busy == self._threads:
             threading.Thread(target=self._work, name=f"millstream-handler-{self._threads}", daemon=True).start()
             self._threads += 1
-        outcome: Future[BaseException | None] = Future()
+        outcome: Future[_Outcome] = Future()
         outcome.set_running_or_notify_cancel()
         self._jobs.put((function, outcome))
         self._busy += 1
         try:
-            error = await asyncio.wrap_future(outcome)
+            value, error = await asyncio.wrap_future(outcome)
         finally:
             self._busy -= 1
         if isinstance(error, Exception):
@@ -116,15 +118,16 @@ class Workers:
         if error is not None:
             # SystemExit would end the event loop of all clients.
             raise RuntimeError(repr(error)) from error
+        return value
 
     def _work(self) -> None:
         for function, outcome in iter(self._jobs.get, None):
             try:
-                function()
+                value = function()
             except BaseException as error:
-                outcome.set_result(error)
+                outcome.set_result((None, error))
             else:
-                outcome.set_result(None)
+                outcome.set_result((value, None))
 
     def close(self) -> None:
         """Ends each thread after its current function."""

@@ -4,11 +4,21 @@ import re
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import KW_ONLY, dataclass
 from enum import Enum
+from typing import Any
 
 from ._errors import invalid
 
-Fields = Mapping[str, str | bytes] | Mapping[bytes, str | bytes] | Iterable[tuple[str | bytes, str | bytes]]
-"""The fields of a new entry: a mapping, or pairs if a name occurs twice. Text is encoded as UTF-8."""
+Value = str | bytes | int | float
+
+# Released in 0.4.0. The compatibility check compares the members of a union by their names.
+_TextFields = Mapping[str, str | bytes] | Mapping[bytes, str | bytes] | Iterable[tuple[str | bytes, str | bytes]]
+
+# With Value instead of Any, mypy refuses a literal that has both text and numbers: for a union, it infers dict[str, object].
+Fields = Mapping[str, Any] | Mapping[bytes, Any] | Iterable[tuple[str | bytes, Value]] | _TextFields
+"""The fields of a new entry: a mapping, or pairs if a name occurs twice.
+
+A value is bytes, text, which is stored as UTF-8, or an int or a finite float, which is stored as text.
+"""
 
 
 @dataclass(frozen=True, order=True, slots=True)
@@ -28,6 +38,9 @@ class EntryId:
 
     def __str__(self) -> str:
         return f"{self.ms}-{self.seq}"
+
+
+Ids = Iterable[EntryId] | Iterable[EntryId | str]
 
 
 @dataclass(frozen=True, slots=True)
@@ -52,10 +65,49 @@ class Entry:
 
 @dataclass(frozen=True, slots=True)
 class Delivery(Entry):
-    """An entry for a handler. `delivery_count` includes this delivery; `token` identifies it in a `Settlement`."""
+    """An entry for a consumer. `delivery_count` includes this delivery; `token` identifies it in a `Settlement`."""
 
     delivery_count: int
     token: int
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class PendingEntry:
+    """An entry that a group has read, and that is not acknowledged."""
+
+    id: EntryId
+    consumer: str | None
+    """None if no consumer has the entry, as after a release."""
+    idle: float | None
+    """Seconds since the last delivery. None if no consumer has the entry."""
+    delivery_count: int
+
+
+@dataclass(frozen=True, kw_only=True)
+class GroupInfo:
+    """The position of a group, and the numbers of its consumers and pending entries."""
+
+    consumers: int
+    pending: int
+    last_delivered_id: EntryId
+    lag: int | None
+    """Entries that the group has not read yet. None if deletions have made the number unknown."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class StreamInfo:
+    """A stream, with its groups by their names."""
+
+    length: int
+    size: int
+    """Bytes of all entries."""
+    first_id: EntryId | None
+    """None if the stream is empty."""
+    last_id: EntryId
+    """The id that `if_last_id` is compared with. Deleting entries does not lower it."""
+    entries_added: int
+    """Entries that were ever appended."""
+    groups: Mapping[str, GroupInfo]
 
 
 @dataclass(frozen=True)
@@ -174,7 +226,7 @@ class Action(Enum):
     """The entry must not be delivered again."""
 
 
-@dataclass(frozen=True)
+@dataclass(frozen=True, init=False)
 class Settlement:
     """The result of a delivery. The token 0 means any delivery to the consumer. The reason is shortened to 1,024 bytes."""
 
@@ -184,6 +236,11 @@ class Settlement:
     reason: str = ""
     delay: float | None = None
     """Only for FAIL: the entry waits this number of seconds instead of its backoff, at most 30 days."""
+
+    # Unlike a generated constructor, this one accepts text for an attribute that is always an EntryId.
+    def __init__(self, id: EntryId | str, action: Action, token: int = 0, reason: str = "", delay: float | None = None) -> None:
+        entry_id = EntryId.parse(id) if isinstance(id, str) else id
+        vars(self).update(id=entry_id, action=action, token=token, reason=reason, delay=delay)
 
 
 @dataclass(frozen=True)

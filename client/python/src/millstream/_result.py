@@ -1,0 +1,56 @@
+"""The entries that a handler stores together with its acknowledgement."""
+
+import asyncio
+import logging
+from datetime import datetime
+
+from . import _convert as convert
+from ._client import AsyncClient
+from ._errors import ConflictError, OutcomeUnknownError, UnavailableError, encoding
+from ._failure import pauses
+from ._types import Action, Delivery, Fields, Settlement
+from .v1.batch_service_pb2 import BatchOperation, BatchRequest, BatchResponse
+from .v1.delivery_service_pb2 import ConsumeStart, SettleRequest
+
+log = logging.getLogger("millstream")
+
+
+class Result:
+    """A handler returns this to store entries atomically with the acknowledgement: once, however often the handler runs.
+
+    It can have 9,999 entries with 4 MiB together, and needs version 0.5.0 on all nodes. If a node refuses it, the delivery fails.
+    The methods return the result itself, and raise InvalidArgumentError for invalid arguments.
+    """
+
+    def __init__(self) -> None:
+        self._operations: list[BatchOperation] = []
+
+    def append(self, stream: str, fields: Fields, *, max_length: int | None = None) -> "Result":
+        """Adds an entry for a stream. With `max_length`, the stream is then trimmed to that length."""
+        with encoding():
+            self._operations.append(BatchOperation(append=convert.to_append(stream, fields, max_length)))
+        return self
+
+    def schedule(self, stream: str, fields: Fields, *, delay: float | None = None, at: datetime | None = None) -> "Result":
+        """Adds an entry that the server appends `delay` seconds after the acknowledgement, or at a time."""
+        with encoding():
+            self._operations.append(BatchOperation(schedule=convert.to_schedule(stream, fields, delay, at)))
+        return self
+
+
+async def store(client: AsyncClient, start: ConsumeStart, delivery: Delivery, result: Result) -> None:
+    """Retries until the result is stored or the consumer has lost the delivery. Raises RefusedError or ClosedError."""
+    ack = convert.to_settlement(Settlement(delivery.id, Action.ACK, delivery.token))
+    settle = SettleRequest(stream=start.stream, group=start.group, consumer=start.consumer, settlements=[ack])
+    request = BatchRequest(operations=[BatchOperation(settle=settle), *result._operations])
+    for pause in pauses():
+        try:
+            await client.call(request, BatchResponse)
+            return
+        except ConflictError:
+            log.warning("entry %s was settled before, or its lease is lost; this attempt stored no result", delivery.id)
+            return
+        except (UnavailableError, OutcomeUnknownError) as error:
+            # Only one batch with the token can succeed.
+            log.warning("repeating the result of entry %s after: %s", delivery.id, error)
+        await asyncio.sleep(pause)
