@@ -1,0 +1,129 @@
+import asyncio
+from contextlib import asynccontextmanager
+from unittest import mock
+
+import cluster
+import millstream as m
+from cluster import Case, eventually
+
+
+class Results(Case):
+    def setUp(self):
+        super().setUp()
+        self.output = f"{self.stream}:output"
+        self.set_policy()
+
+    def outputs(self):
+        return [int(entry.text("n")) for entry in self.client.range(self.output)]
+
+    def is_finished(self):
+        group = self.client.info(self.stream).groups["g"]
+        return (group.lag, group.pending) == (0, 0)
+
+    async def copy(self, delivery):
+        return m.Result().append(self.output, delivery.fields)
+
+    @asynccontextmanager
+    async def consuming(self, handler, client=None, **settings):
+        """Runs a consumer during the block, and then until the group has no more work."""
+        consumer = m.AsyncConsumer(client or self.connect_async(), self.stream, "g", handler, name="c", **settings)
+        running = asyncio.create_task(consumer.run())
+        try:
+            yield
+            await eventually(self.is_finished)
+        finally:
+            consumer.stop()
+            await running
+
+    def test_a_blocking_handler_returns_a_result_or_any_other_value(self):
+        result = m.Result().append(self.output, {"n": 1}).append(self.output, {"n": 2}, max_length=1)
+        values = [False, {"n": 0}, ValueError(), m.Result(), result.schedule(self.output, {"n": 3}, delay=3600)]
+        self.fill(len(values))
+
+        def handle(delivery):
+            if len(values) == 1:
+                consumer.stop()
+            return values.pop(0)
+
+        consumer = m.Consumer(self.client, self.stream, "g", handle)
+        consumer.run()
+        self.assertEqual((self.outputs(), self.is_finished(), self.info().failed), ([2], True, 0))
+        self.assertEqual([entry.text("n") for entry in self.client.list_scheduled(self.output)], ["3"])
+
+    async def test_results_keep_their_order_and_free_the_window(self):
+        async with self.consuming(self.copy, self.connect_async(cluster.follower())):
+            self.fill(20)
+        self.assertEqual(self.outputs(), list(range(20)))
+
+    async def test_the_result_of_a_lost_delivery_is_not_stored(self):
+        async def handle(delivery):
+            if delivery.delivery_count == 1:
+                self.client.settle(self.stream, "g", "c", [m.Settlement(delivery.id, m.Action.FAIL)])
+                # The same consumer has the entry again, so only the token distinguishes the deliveries.
+                await eventually(lambda: self.info().in_flight)
+            return m.Result().append(self.output, {"n": delivery.delivery_count})
+
+        async with self.consuming(handle):
+            self.fill(1)
+        self.assertEqual(self.outputs(), [2])
+
+    async def test_an_invalid_result_fails_the_delivery_and_stores_nothing(self):
+        self.set_policy(max_deliveries=1, dead_letter_stream=self.dead)
+        values = [None, bytes(2 << 20), bytes(5 << 20)]
+
+        async def handle(delivery):
+            return (await self.copy(delivery)).append(self.output, {"n": values.pop()})
+
+        async with self.consuming(handle):
+            self.fill(3)
+        errors = [letter.text("dead-letter-reason").partition(":")[0] for letter in self.client.range(self.dead)]
+        self.assertEqual((errors, self.outputs()), (["InvalidArgumentError"] * 3, []))
+
+    async def test_a_result_is_repeated_after_timeouts_and_stored_once(self):
+        client, attempts = self.connect_async(), []
+        call = client.call
+
+        async def unreliable(request, response_type):
+            attempts.append(request)
+            if len(attempts) == 1:
+                raise m.UnavailableError("not sent")
+            await call(request, response_type)
+            raise m.OutcomeUnknownError("the answer is lost")
+
+        with mock.patch.object(client, "call", unreliable):
+            async with self.consuming(self.copy, client):
+                self.fill(1)
+        self.assertEqual((len(attempts), self.outputs(), self.info().failed), (3, [0], 0))
+
+    async def test_each_result_is_stored_once_when_the_leader_is_killed(self):
+        self.set_policy(lease=3)
+        self.fill(200)
+        leader, halfway = cluster.leader(), asyncio.Event()
+
+        async def handle(delivery):
+            if delivery.text("n") == "100":
+                halfway.set()
+            return await self.copy(delivery)
+
+        async with self.consuming(handle, self.connect_async(leader), concurrency=20):
+            await halfway.wait()
+            with cluster.killed(leader):
+                await eventually(self.is_finished)
+        self.assertEqual(sorted(self.outputs()), list(range(200)))
+
+    async def test_a_stop_waits_for_a_result_beyond_the_grace_and_reports_an_unconfirmed_one(self):
+        self.fill(2)
+
+        async def handle(delivery):
+            consumer.stop()
+            return await self.copy(delivery)
+
+        consumer = m.AsyncConsumer(self.connect_async(), self.stream, "g", handle, grace=0)
+        await consumer.run()
+        self.assertEqual(self.outputs(), [0])
+
+        client = self.connect_async(timeout=2)
+        consumer = m.AsyncConsumer(client, self.stream, "g", handle, grace=0)
+        with mock.patch.object(client, "call", side_effect=m.UnavailableError("")), self.assertRaises(m.OutcomeUnknownError):
+            await consumer.run()
+        self.assertEqual(self.outputs(), [0])
