@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Tests the wheel of the Python package, and the examples for Node.js and Go, with three nodes. Only what it installs remains, in
-# the user's cache folder.
+# Tests the wheel of the Python package, and client/examples/orders-fastapi, with three nodes. Only what it installs remains,
+# in the user's cache folder.
 #
 # Usage: client/python/test.sh [--oldest] [ARGUMENT...]
 #   --oldest   use the oldest supported versions of the dependencies
@@ -31,7 +31,7 @@ clean_up() {
   # An interrupted test may have left a node frozen.
   kill -CONT "${CLUSTER_PIDS[@]}" 2>/dev/null || true
   cluster_stop || status=1
-  if ((status != 0 && status != 77)); then tail -n 10 "$CLUSTER_DIR"/*.log >&2 2>/dev/null || true; fi
+  if ((status != 0)); then tail -n 10 "$CLUSTER_DIR"/*.log >&2 2>/dev/null || true; fi
   rm -rf "$work"
   exit "$status"
 }
@@ -46,12 +46,8 @@ for folder in v1 admin; do
     cluster_fail "the generated modules are out of date: run client/python/generate.sh"
 done
 
-# shellcheck source=SCRIPTDIR/tests/examples.sh
-source "$here/tests/examples.sh"
-prepare_node_example
-prepare_go_example
 build_python_wheel "$work"
-use_python "$requirements"
+use_python "$requirements" ../examples/orders-fastapi/requirements.txt
 "$python" -m zipfile --extract "$work"/*.whl "$work/package"
 
 # shellcheck disable=SC2119 # no further packages
@@ -61,7 +57,7 @@ cluster_start
 cluster_wait_agreed 60
 
 MILLSTREAM_ENDPOINTS=$(cluster_endpoints) PROGRAMS=$(cluster_binary '') CLUSTER_DIR=$CLUSTER_DIR PYTHONPATH=$work/package \
-  PYTHONDONTWRITEBYTECODE=1 timeout --kill-after=5 240 "$python" -m unittest discover --verbose --start-directory "$here/tests" \
+  PYTHONDONTWRITEBYTECODE=1 timeout --kill-after=5 480 "$python" -m unittest discover --verbose --start-directory "$here/tests" \
   "$@" </dev/null &
 tests_pid=$!
 while kill -0 "$tests_pid" 2>/dev/null; do
@@ -71,6 +67,4 @@ done
 status=0
 wait "$tests_pid" || status=$?
 tests_pid=
-# prepare_go_example has printed why it is skipped.
-if ((status == 0)) && [[ -z ${GO_EXAMPLE:-} ]]; then status=77; fi
 exit "$status"

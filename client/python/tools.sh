@@ -5,13 +5,13 @@
 python_package=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 cache=${XDG_CACHE_HOME:-$HOME/.cache}/millstream
 
-# Sets `python` to the interpreter of a virtual environment with the packages in the file $1 of this folder.
+# Sets `python` to the interpreter of a virtual environment with the packages in the given files, relative to this folder.
 use_python() {
-  local folder
-  folder=$cache/python-$(cat "$python_package/$1" <(python3 --version) | cksum | cut -d ' ' -f 1)
+  local folder files=("${@/#/$python_package/}")
+  folder=$cache/python-$(cat "${files[@]}" <(python3 --version) | cksum | cut -d ' ' -f 1)
   if [[ ! -f $folder/complete ]]; then
     python3 -m venv --clear "$folder"
-    "$folder/bin/pip" install --quiet --disable-pip-version-check --requirement "$python_package/$1" >&2
+    "$folder/bin/pip" install --quiet --disable-pip-version-check "${files[@]/#/--requirement=}" >&2
     touch "$folder/complete"
   fi
   python=$folder/bin/python

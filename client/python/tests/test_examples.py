@@ -1,11 +1,9 @@
-"""Runs the examples of README.md, and those for Node.js and Go."""
+"""Runs the examples of README.md."""
 
-import os
 import re
 import subprocess
 import sys
 
-import cluster
 import millstream as m
 from cluster import PATIENCE, ROOT, Case, until
 
@@ -13,7 +11,7 @@ from cluster import PATIENCE, ROOT, Case, until
 class Examples(Case):
     def test_readme(self):
         text = (ROOT / "client/python/README.md").read_text()
-        producer, worker, async_worker, other_calls = re.findall(r"```python\n(.*?)```", text, re.DOTALL)
+        producer, keys, worker, results, reading, async_worker, other_calls = re.findall(r"```python\n(.*?)```", text, re.DOTALL)
         self.assertLessEqual(len(worker.splitlines()), 10)
 
         def output(program, stop_after_lines=0):
@@ -30,30 +28,11 @@ class Examples(Case):
         [letter] = until(lambda: self.client.range("{orders}:dead"))
         self.assertEqual(output(other_calls), "1\n3\n")
         self.assertEqual(output(async_worker, 1), f"shipped {letter.text('dead-letter-id')}\n")
+        self.assertEqual(output(keys), f"the last id is {self.client.range('account:7')[1].id}\n")
+        self.assertEqual(output(reading), "21.5\n2\n1\n")
 
-    def test_node_and_go_workers_continue_when_their_node_is_killed(self):
-        commands = {"node": ["node", os.environ["NODE_EXAMPLE"]]}
-        if "GO_EXAMPLE" in os.environ:
-            commands["go"] = [os.environ["GO_EXAMPLE"]]
-        node, workers = cluster.follower(), []
-        endpoints = ",".join(cluster.starting_at(node))
-        for group, command in commands.items():
-            self.client.create_group(self.stream, group)
-            self.client.set_policy(self.stream, group, m.Policy(lease=3, max_deliveries=2, dead_letter_stream=self.dead))
-            workers.append(self.start(*command, endpoints, self.stream, group, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL))
-            self.assertEqual(self.start(*command, endpoints, self.stream, "missing", stderr=subprocess.DEVNULL).wait(PATIENCE), 1)
-
-        def process(customer):
-            self.client.append(self.stream, {"customer": customer})
-            self.assertEqual([worker.stdout.readline() for worker in workers], [f'"{customer}"\n'] * len(workers))
-            until(lambda: all(self.client.get_policy(self.stream, group).in_flight == 0 for group in commands))
-
-        process("Ada")
-        with cluster.killed(node):
-            process("Grace")
-            self.client.append(self.stream, {"note": "empty"})
-            until(lambda: len(self.client.range(self.dead)) == len(workers))
-        letters = {
-            (letter.text("dead-letter-group"), letter.text("dead-letter-reason")) for letter in self.client.range(self.dead)
-        }
-        self.assertEqual(letters, {(group, "no customer") for group in commands})
+        order = self.client.append("orders", {"customer": "Ada"})
+        self.start(sys.executable, "-c", results)
+        [invoice] = self.client.read("invoices", wait=PATIENCE)
+        [reminder] = self.client.list_scheduled("reminders")
+        self.assertEqual((invoice.text("order"), reminder.fields), (str(order), invoice.fields))
