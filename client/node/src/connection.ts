@@ -65,6 +65,7 @@ export class Connection {
     const credentials = grpc.credentials.createFromSecureContext(this.tls, {
       checkServerIdentity: (_, certificate) => checkServerIdentity(host, certificate),
     });
+    limitTlsHandshakes(credentials);
     // grpc-js always sends a server name, which TLS does not permit to be an IP address. The certificate must still name `host`.
     const serverName = isIP(host) ? { 'grpc.ssl_target_name_override': 'millstream.invalid' } : {};
     return new grpc.Client(target, credentials, { ...CHANNEL_OPTIONS, ...serverName });
@@ -83,4 +84,22 @@ function handshake(channel: grpc.ChannelInterface): Promise<void> {
     };
     watch();
   });
+}
+
+/**
+ * grpc-js never ends a TLS handshake with a frozen node, even when the channel is closed, and its socket keeps the process alive.
+ * Only the experimental interface SecureConnector has that socket. A version of grpc-js without it still connects.
+ */
+function limitTlsHandshakes(credentials: grpc.ChannelCredentials): void {
+  const createConnector = credentials._createSecureConnector?.bind(credentials);
+  credentials._createSecureConnector = (...parameters) => {
+    const connector = createConnector(...parameters);
+    const connect = connector.connect.bind(connector);
+    connector.connect = (socket) => new Promise((resolve, reject) => {
+      // grpc-js destroys the socket after an error, and references it again for each call.
+      const timer = setTimeout(() => reject(new Error('the TLS handshake timed out')), REPLACE_MS).unref();
+      connect(socket.unref()).finally(() => clearTimeout(timer)).then(resolve, reject);
+    });
+    return connector;
+  };
 }

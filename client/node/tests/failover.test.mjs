@@ -5,7 +5,7 @@ import { Calls } from './node_modules/millstream-client/dist/calls.js';
 import { SessionService } from './node_modules/millstream-client/dist/gen/millstream/v1/session_service_pb.js';
 import { toSettings } from './node_modules/millstream-client/dist/options.js';
 import { Transport } from './node_modules/millstream-client/dist/transport.js';
-import { frozen, gate, killed, leader, proxy, scenario, startingAt, until, upTo } from './support.mjs';
+import { ENDPOINTS, frozen, gate, killed, leader, proxy, run, scenario, startingAt, until, upTo } from './support.mjs';
 
 // The library has no public call that closes the session of another client.
 async function closeLatestSession() {
@@ -72,6 +72,14 @@ for (const [event, cause, name] of [
     link.reset();
   });
 }
+
+scenario('a program ends although its first node never completes the handshake', async ({ t, stream, numbers }) => {
+  const link = await proxy(t);
+  link.drop = 'requests';
+  const env = { ...process.env, MILLSTREAM_ENDPOINTS: [link.endpoints, ...ENDPOINTS].join() };
+  await run('node', ['-e', `new (require('millstream-client').Client)().append('${stream}', { n: 0 })`], { env, timeout: 40_000 });
+  assert.deepEqual(await numbers(), [0]);
+});
 
 scenario('an expired session is replaced', async ({ client, stream, numbers }) => {
   await closeLatestSession();
