@@ -40,11 +40,14 @@ trap clean_up EXIT
 trap 'exit 130' INT
 trap 'exit 143' TERM
 
-install_node_package "$work/user"
+mkdir "$work"/{user,orders-express}
 cp "$here"/tests/* "$work/user"
-mkdir "$work/orders-express"
 cp -r "$here"/../examples/orders-express/{src,*.json} "$work/orders-express"
-install_node_package "$work/orders-express"
+# After one build, both installations mostly wait for the registry.
+build_node_package "$work/user"
+install_node_package "$work/orders-express" &
+install_node_package "$work/user"
+wait $!
 
 # shellcheck disable=SC2119 # no further packages
 cluster_build
