@@ -1,78 +1,76 @@
-// Consumes a group with DeliveryService.Consume, and reconnects to the next node when the call ends.
+// A producer that appends each line of its input as an order, and a worker that bills the orders.
 package main
 
 import (
+	"bufio"
 	"context"
 	"errors"
 	"fmt"
 	"log"
 	"os"
 	"strings"
-	"time"
+	"sync"
 
 	"consume/pb"
-	"google.golang.org/grpc"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/credentials/insecure"
-	"google.golang.org/grpc/keepalive"
-	"google.golang.org/grpc/status"
 )
 
-func handle(entry *pb.Entry) error {
-	for _, field := range entry.Fields {
-		if string(field.Name) == "customer" {
-			fmt.Printf("%q\n", field.Value)
-			return nil
+// bill simulates a payment: an order that ends with "declined" always fails, and one that ends with "busy" fails once.
+func bill(leased *pb.LeasedEntry) error {
+	for _, field := range leased.Entry.Fields {
+		if string(field.Name) != "order" {
+			continue
 		}
+		order := string(field.Value)
+		if strings.HasSuffix(order, "declined") || (strings.HasSuffix(order, "busy") && leased.DeliveryCount == 1) {
+			return errors.New("payment failed")
+		}
+		_, err := fmt.Println(order)
+		return err
 	}
-	return errors.New("no customer")
+	return errors.New("no order")
 }
 
-func consume(address string, start *pb.ConsumeStart) error {
-	// Pings detect a node that is frozen or cut off. grpc-go allows no interval below 10 seconds.
-	pings := grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: 10 * time.Second, Timeout: 2 * time.Second})
-	connection, err := grpc.NewClient(address, grpc.WithTransportCredentials(insecure.NewCredentials()), pings)
-	if err != nil {
-		return err
-	}
-	defer connection.Close()
-	call, err := pb.NewDeliveryServiceClient(connection).Consume(context.Background(), grpc.MaxCallRecvMsgSize(64<<20))
-	if err != nil {
-		return err
-	}
-	// If Send fails, the next Recv returns the reason.
-	_ = call.Send(&pb.ConsumeRequest{Message: &pb.ConsumeRequest_Start{Start: start}})
-	for {
-		response, err := call.Recv()
+// produceLines appends about 32 orders at a time, and prints their ids in the order of the input.
+func produceLines(ctx context.Context, client pb.StreamServiceClient, stream string) error {
+	lines, results := bufio.NewScanner(os.Stdin), make(chan func() (*pb.EntryId, error), 32)
+	go func() {
+		defer close(results)
+		for lines.Scan() {
+			order := lines.Text()
+			result := sync.OnceValues(func() (*pb.EntryId, error) { return produce(ctx, client, stream, order) })
+			go result()
+			results <- result
+		}
+	}()
+	for result := range results {
+		id, err := result()
 		if err != nil {
 			return err
 		}
-		for _, leased := range response.GetEntries().GetEntries() {
-			result := &pb.Settlement{Id: leased.Entry.Id, Token: leased.Token, Action: pb.SettleAction_SETTLE_ACTION_ACK}
-			if err := handle(leased.Entry); err != nil {
-				// 250 characters stay below the limit of 1,024 bytes.
-				result.Action, result.Reason = pb.SettleAction_SETTLE_ACTION_FAIL, strings.ToValidUTF8(fmt.Sprintf("%.250s", err), "?")
-			}
-			settle := &pb.Settlements{Settlements: []*pb.Settlement{result}}
-			_ = call.Send(&pb.ConsumeRequest{Message: &pb.ConsumeRequest_Settle{Settle: settle}})
-		}
+		fmt.Printf("%d-%d\n", id.Ms, id.Seq)
 	}
+	return lines.Err()
+}
+
+func run(ctx context.Context, role, endpoints, stream string) error {
+	channel, err := connect(strings.Split(endpoints, ","))
+	if err != nil {
+		return err
+	}
+	defer channel.Close()
+	if role == "work" {
+		host, _ := os.Hostname()
+		return work(ctx, pb.NewDeliveryServiceClient(channel), stream, "billing", fmt.Sprint(host, "-", os.Getpid()), bill)
+	}
+	return produceLines(ctx, pb.NewStreamServiceClient(channel), stream)
 }
 
 func main() {
-	if len(os.Args) != 4 {
-		log.Fatal("usage: consume HOST:PORT[,HOST:PORT...] STREAM GROUP")
+	if len(os.Args) != 4 || (os.Args[1] != "produce" && os.Args[1] != "work") {
+		fmt.Fprintln(os.Stderr, "usage: consume produce|work HOST:PORT[,HOST:PORT...] STREAM")
+		os.Exit(2)
 	}
-	addresses := strings.Split(os.Args[1], ",")
-	host, _ := os.Hostname()
-	start := &pb.ConsumeStart{Stream: os.Args[2], Group: os.Args[3], Consumer: fmt.Sprint(host, "-", os.Getpid()), MaxEntries: 10}
-	for attempt := 0; ; attempt++ {
-		err := consume(addresses[attempt%len(addresses)], start)
-		switch status.Code(err) {
-		case codes.InvalidArgument, codes.NotFound, codes.PermissionDenied, codes.Unauthenticated, codes.Unimplemented:
-			log.Fatal(err)
-		}
-		log.Print(err)
-		time.Sleep(200 * time.Millisecond)
+	if err := run(context.Background(), os.Args[1], os.Args[2], os.Args[3]); err != nil {
+		log.Fatal(err)
 	}
 }

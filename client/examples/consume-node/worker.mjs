@@ -1,59 +1,35 @@
-// Consumes a group with DeliveryService.Consume, and reconnects to the next node when the call ends.
-// Usage: node worker.mjs HOST:PORT[,HOST:PORT...] STREAM GROUP
-import { randomUUID } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { fileURLToPath } from 'node:url';
 
 import grpc from '@grpc/grpc-js';
-import loader from '@grpc/proto-loader';
 
-const [, , endpoints, stream, group] = process.argv;
-if (!group) {
-  console.error('usage: node worker.mjs HOST:PORT[,HOST:PORT...] STREAM GROUP');
-  process.exit(2);
-}
-const includeDirs = [fileURLToPath(new URL('../../../proto', import.meta.url))];
-// Ids and tokens have 64 bits, which a JavaScript number cannot hold.
-const definition = loader.loadSync('millstream/v1/delivery_service.proto', { includeDirs, longs: String, defaults: true });
-const { DeliveryService } = grpc.loadPackageDefinition(definition).millstream.v1;
-const { INVALID_ARGUMENT, NOT_FOUND, PERMISSION_DENIED, UNAUTHENTICATED, UNIMPLEMENTED } = grpc.status;
-// Pings detect a node that is frozen or cut off.
-const options = { 'grpc.keepalive_time_ms': 2000, 'grpc.keepalive_timeout_ms': 2000, 'grpc.max_receive_message_length': -1 };
-const consumer = `node-${randomUUID()}`;
+/** @typedef {{ entry: { fields: { name: Buffer, value: Buffer }[] }, deliveryCount: string }} LeasedEntry */
 
-/** @param {{ name: Buffer, value: Buffer }[]} fields */
-async function handle(fields) {
-  const customer = fields.find((field) => field.name.toString() === 'customer');
-  if (!customer) throw new Error('no customer');
-  console.log(JSON.stringify(customer.value.toString()));
-}
+const PERMANENT = ['INVALID_ARGUMENT', 'NOT_FOUND', 'PERMISSION_DENIED', 'UNAUTHENTICATED', 'UNIMPLEMENTED'];
 
-/** @param {string} address */
-async function consume(address) {
-  const client = new DeliveryService(address, grpc.credentials.createInsecure(), options);
-  try {
+/**
+ * Calls `handle` for each delivery of a group. Ends only with an error that no retry can cure.
+ * @param {any} client a stub of DeliveryService
+ * @param {{ stream: string, group: string, consumer: string }} names
+ * @param {(leased: LeasedEntry) => Promise<void>} handle
+ */
+export async function work(client, names, handle) {
+  for (;;) {
     const call = client.Consume();
-    call.write({ start: { stream, group, consumer, maxEntries: 10 } });
-    for await (const response of call) {
-      for (const { entry, token } of response.entries?.entries ?? []) {
-        const result = await handle(entry.fields).then(
-          () => ({ action: 'SETTLE_ACTION_ACK' }),
-          // 300 UTF-16 code units stay below the limit of 1,024 bytes.
-          (error) => ({ action: 'SETTLE_ACTION_FAIL', reason: String(error.message).slice(0, 300).toWellFormed() }),
-        );
-        call.write({ settle: { settlements: [{ id: entry.id, token, ...result }] } });
+    call.write({ start: { ...names, maxEntries: 10, maxProcessingMs: 300_000 } });
+    try {
+      for await (const response of call) {
+        for (const leased of response.entries?.entries ?? []) {
+          const result = await Promise.resolve(leased).then(handle).then(
+            () => ({ action: 'SETTLE_ACTION_ACK' }),
+            (error) => ({ action: 'SETTLE_ACTION_FAIL', reason: String(error).toWellFormed() }),
+          );
+          call.write({ settle: { settlements: [{ id: leased.entry.id, token: leased.token, ...result }] } });
+        }
       }
+    } catch (/** @type {any} */ error) {
+      if (PERMANENT.includes(grpc.status[error.code])) throw error;
+      console.error(error.message);
     }
-  } finally {
-    client.close();
+    await sleep(200);
   }
-}
-
-const addresses = endpoints.split(',');
-for (let attempt = 0; ; attempt++) {
-  await consume(addresses[attempt % addresses.length]).catch((error) => {
-    console.error(error.message);
-    if ([INVALID_ARGUMENT, NOT_FOUND, PERMISSION_DENIED, UNAUTHENTICATED, UNIMPLEMENTED].includes(error.code)) process.exit(1);
-  });
-  await sleep(200);
 }
