@@ -1,0 +1,126 @@
+#!/usr/bin/env bash
+# Runs one scenario in each language: 10,000 orders with retries and dead letters, while the leader is killed, frozen and cut off.
+# Prints the longest append during each fault. The languages run at the same time, so select one to measure it.
+#
+# Usage: client/interop/languages/run.sh [PART...]     default: all parts
+#   rust, python, typescript    the libraries
+#   go, java, node              the examples with generated stubs and proto/service_config.json
+#   c-core                      the same with grpcio
+#   proto                       code generation with protoc and buf; the methods of the service config
+#   protocol                    gzip, the reason trailer, and the requests in docs/grpc.md
+#
+# go, java and proto need micromamba and Debian 12 or newer. Elsewhere they are skipped, and the exit code is 77.
+set -euo pipefail
+
+suite=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
+parts=(rust python typescript go java node c-core proto protocol)
+usage() { sed -n '2,/^set /s/^# \?//p' "${BASH_SOURCE[0]}"; }
+for part; do
+  if [[ $part == -h || $part == --help ]]; then
+    usage
+    exit
+  elif ! grep --quiet --line-regexp --fixed-strings -- "$part" <(printf '%s\n' "${parts[@]}"); then
+    printf 'error: unknown part %s; there are %s\n' "$part" "${parts[*]}" >&2
+    exit 2
+  fi
+done
+(($# == 0)) || mapfile -t parts < <(printf '%s\n' "$@" | sort -u)
+
+# find_node reads requirements-node.txt in this folder.
+here=$suite/../redis
+# shellcheck source=SCRIPTDIR/../../../deploy/local/cluster.sh
+source "$suite/../../../deploy/local/cluster.sh"
+# shellcheck source=SCRIPTDIR/../../../.ci/checks/tools.sh
+source "$CLUSTER_ROOT/.ci/checks/tools.sh"
+# shellcheck source=SCRIPTDIR/../redis/install.sh
+source "$here/install.sh"
+# shellcheck source=SCRIPTDIR/../../node/tools.sh
+source "$CLUSTER_ROOT/client/node/tools.sh"
+# shellcheck source=SCRIPTDIR/install.sh
+source "$suite/install.sh"
+
+work=$(mktemp -d)
+tests_pid=
+# shellcheck disable=SC2317,SC2329 # called by the trap
+clean_up() {
+  local status=$?
+  trap - EXIT
+  trap '' INT TERM
+  # `timeout` leads a process group, which contains the nodes and the programs.
+  [[ -z $tests_pid ]] || kill -KILL -- "-$tests_pid" 2>/dev/null || true
+  if ((status != 0 && status != 77)); then tail -n 10 "$work"/*/*.log >&2 2>/dev/null || true; fi
+  rm -rf "$work"
+  exit "$status"
+}
+trap clean_up EXIT
+trap 'exit 130' INT
+trap 'exit 143' TERM
+
+# Installs and builds the part $1. For a language, sets the array `command` to its program.
+prepare() {
+  local examples=$CLUSTER_ROOT/client/examples
+  case $1 in
+    rust) command=("$(cluster_binary examples/order_scenario)") ;;
+    python) command=("$python" "$suite/programs/with_library.py") ;;
+    c-core) command=("$python" "$suite/programs/with_c_core.py") ;;
+    typescript)
+      install_node_package "$work/typescript"
+      cp "$suite/programs/with_library.mjs" "$work/typescript"
+      command=(node "$work/typescript/with_library.mjs")
+      ;;
+    node)
+      mkdir -p "$work/client/examples"
+      node_copy "$examples/consume-node" "$work/client/examples/node"
+      command=(node "$work/client/examples/node/main.mjs")
+      ;;
+    go)
+      install_protoc
+      install_go
+      mkdir -p "$work/go/src/consume"
+      cp "$examples"/consume-go/*.go "$work/go/src/consume"
+      (cd "$work/go/src/consume" && gofmt -d . && go generate generate.go && go vet && go build)
+      command=("$work/go/src/consume/consume")
+      ;;
+    java)
+      install_protoc
+      install_java
+      "$examples/consume-java/build.sh" "$work/java"
+      command=(java -cp "$work/java:$work/java/lib/*" Main)
+      ;;
+    proto)
+      install_protoc
+      install_go
+      install_java
+      install_node_tools
+      ;;
+  esac
+}
+
+cluster_build --example order_scenario
+find_node
+cat "$CLUSTER_ROOT/client/python/requirements.txt" <(grep '^redis=' "$suite/../failover/requirements.txt") >"$work/requirements.txt"
+python_install "$work/requirements.txt"
+python=$python_folder/bin/python
+# The copies of the examples find the .proto files three folders above their own.
+ln -s "$CLUSTER_ROOT/proto" "$work/proto"
+
+tests=(test_checker)
+result=0
+for part in "${parts[@]}"; do
+  if [[ $part =~ ^(go|java|proto)$ ]] && ! can_install_compilers; then
+    cluster_say "skipped: $part, which needs micromamba and Debian 12 or newer"
+    result=77
+    continue
+  fi
+  command=()
+  prepare "$part"
+  if ((${#command[@]} > 0)); then printf '%s\n' "${command[@]}" >"$work/$part.command"; else tests+=("test_$part"); fi
+done
+if compgen -G "$work/*.command" >/dev/null; then tests+=(test_examples test_scenario); fi
+
+LANGUAGES_WORK=$work MILLSTREAM_NODE=$(cluster_binary millstream-node) PYTHONDONTWRITEBYTECODE=1 \
+  PYTHONPATH=$suite:$suite/../common:$suite/../failover:$CLUSTER_ROOT/client/python/src \
+  timeout 900 "$python" -W ignore::ResourceWarning -m unittest --verbose "${tests[@]}" </dev/null &
+tests_pid=$!
+wait "$tests_pid"
+exit "$result"
