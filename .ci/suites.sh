@@ -96,7 +96,10 @@ suite backlogs release --needs=programs client/interop/frameworks/run.sh --backl
 suite small-disks release --needs=programs client/interop/archive/run.sh -k small_disks
 suite dist-build build env -u MILLSTREAM_NO_BUILD bash -c 'source deploy/local/cluster.sh && CLUSTER_PROFILE=dist && cluster_build'
 suite dist-no-mutants release --needs=programs --needs=dist-build .ci/no-mutants "$built/sim" dist
-suite packages release --needs=dist-build deploy/package-test.sh
+suite pgo-build build env -u MILLSTREAM_NO_BUILD deploy/bench/pgo.sh
+pgo_node=$CARGO_TARGET_DIR/pgo/millstream-node
+suite packages release --needs=dist-build --needs=pgo-build env "MILLSTREAM_NODE=$pgo_node" deploy/package-test.sh
+suite pgo-hosts release --needs=programs --needs=pgo-build .ci/hosts --minutes 2 --node "$pgo_node"
 suite containers release --needs=dist-build deploy/compose-test.sh
 suite kubernetes release --needs=programs deploy/helm/test.sh
 suite hosts release --needs=programs .ci/hosts --minutes 5

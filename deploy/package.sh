@@ -5,6 +5,8 @@
 # The programs have the cargo profile `dist`.
 #
 # Usage: deploy/package.sh [DIRECTORY]    [default: target/packages]
+#
+# MILLSTREAM_NODE: the node to package instead, such as the result of bench/pgo.sh.
 set -euo pipefail
 
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
@@ -42,8 +44,11 @@ tree=$work/$name
 doc=$tree/share/doc/millstream
 mkdir -p "$work/packages" "$doc" "$tree/share/man/man1" \
   "$tree"/share/{bash-completion/completions,fish/vendor_completions.d,zsh/vendor-completions}
+install -D --strip "$(cluster_binary millstream)" "$tree/bin/millstream"
+install --strip "${MILLSTREAM_NODE:-$(cluster_binary millstream-node)}" "$tree/bin/millstream-node"
+[[ $("$tree/bin/millstream-node" --version) == "millstream-node $version" ]] ||
+  cluster_fail "MILLSTREAM_NODE is not an optimised node of version $version"
 for program in millstream millstream-node; do
-  install -D --strip -t "$tree/bin" "$(cluster_binary "$program")"
   "$tree/bin/$program" man-pages "$tree/share/man/man1"
   "$tree/bin/$program" completions bash >"$tree/share/bash-completion/completions/$program"
   "$tree/bin/$program" completions fish >"$tree/share/fish/vendor_completions.d/$program.fish"

@@ -57,8 +57,12 @@ jobs:
           persist-credentials: false
       - name: Let root use the runner's checkout
         run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          init-shell: none
       - run: .ci/prepare
-      - run: deploy/package.sh
+      - run: deploy/bench/pgo.sh
+      - run: MILLSTREAM_NODE=target/pgo/millstream-node deploy/package.sh
       - uses: actions/upload-artifact@b7c566a772e6b6bfb58ed0dc250532a479d7789f # v6
         with:
           name: packages
