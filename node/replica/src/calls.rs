@@ -44,7 +44,8 @@ fn hear(shared: &Subsystems, request: &AppendEntriesRequest<TypeConfig>) {
 
 /// Whether this node rejects these entries because its disk is full. It still takes entries that add no data, since
 /// deletions free space. It also takes all entries of a leader without free space: that one accepts no more data, and
-/// deletions wait behind what it accepted before. For the same reason it takes the entries that cannot be committed without it.
+/// deletions wait behind what it accepted before. For the same reason it takes the entries that cannot be committed without it,
+/// and a limited amount while only its checkpoint does not fit: a deletion behind them may make the checkpoint small enough.
 fn refuses(shared: &Subsystems, request: &AppendEntriesRequest<TypeConfig>) -> bool {
     if request.entries.is_empty() || !shared.free_space.is_full() {
         return false;
@@ -59,8 +60,10 @@ fn refuses(shared: &Subsystems, request: &AppendEntriesRequest<TypeConfig>) -> b
     let commit = request.leader_commit.map_or(0, |id| id.index);
     let is_needed =
         || request.entries.iter().any(|entry| commit < entry.log_id.index) && free_space.blocks_commits(commit);
-    let may_grow =
-        || free_space.has_last_bytes() && (free_space.is_without(request.vote.leader_id.node_id) || is_needed());
+    let may_grow = || {
+        free_space.lacks_only_checkpoint_space() && shared.checkpoints.backpressure.has_room_while_waiting()
+            || free_space.has_last_bytes() && (free_space.is_without(request.vote.leader_id.node_id) || is_needed())
+    };
     shared.log.waits_for_disk_space() || request.entries.iter().any(grows) && !may_grow()
 }
 

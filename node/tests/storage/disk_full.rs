@@ -485,12 +485,7 @@ fn a_leader_with_a_full_disk_transfers_leadership() {
 
 /// Starts a node for each disk. Changed state of 8 MiB reaches the limit of backpressure.
 fn start_with_resp(disks: &[Quota]) -> Cluster {
-    start_with_resp_and(disks, |_| {})
-}
-
-fn start_with_resp_and(disks: &[Quota], configure: fn(&mut Config)) -> Cluster {
-    let adjust = move |config: &mut Config| {
-        configure(config);
+    let adjust = |config: &mut Config| {
         with_resp(config);
         config.log.reserve_bytes = RESERVE;
         (config.checkpoint.dirty_bytes, config.checkpoint.dirty_bytes_max) = (4 * MIB, 8 * MIB);
@@ -571,7 +566,7 @@ fn a_flush_needs_less_space_than_the_values() {
 #[test]
 fn a_deletion_ends_the_wait_of_checkpoints_that_do_not_fit() {
     let disks = [(); 3].map(|()| Quota::new(PLENTY));
-    let mut cluster = start_with_resp_and(&disks, crate::support::with_stable_leader);
+    let mut cluster = start_with_resp(&disks);
     until_reply(&cluster, 1, &["SET before 1"], "OK");
     let leader = cluster.leader();
     let followers: Vec<u64> = (1..=3).filter(|id| *id != leader).collect();
@@ -581,11 +576,6 @@ fn a_deletion_ends_the_wait_of_checkpoints_that_do_not_fit() {
     let transaction = [&["MULTI", "XADD kept 1 f v"][..], &fill, &["EXEC"]].concat();
     until_reply(&cluster, leader, &transaction, "[");
     let filled = cluster.status(leader).applied_index;
-    // A SET that is committed while only one follower is full would lie between that follower and the deletion.
-    cluster.eventually("two followers without room", || {
-        let full = cluster.status(cluster.leader()).nodes_without_room;
-        followers.iter().all(|id| full.contains(id)).then_some(())
-    });
     until_reply(&cluster, leader, &["SET after 1"], "-OOM");
     for id in &followers {
         assert!(cluster.status(*id).checkpoint_index < filled);
@@ -608,6 +598,29 @@ fn a_deletion_ends_the_wait_of_checkpoints_that_do_not_fit() {
     cluster.boot(followers[1]).expect("the node starts");
     until_reply(&cluster, followers[1], &["XRANGE kept - +"], r#"[["1-0" ["f" "v"]]]"#);
     until_reply(&cluster, followers[1], &["DBSIZE"], ":3");
+}
+
+#[test]
+fn a_deletion_behind_new_data_reaches_a_follower_whose_checkpoint_does_not_fit() {
+    let disks = [(); 3].map(|()| Quota::new(PLENTY));
+    let cluster = start_with_resp(&disks);
+    until_reply(&cluster, 1, &["SET before 1"], "OK");
+    let leader = cluster.leader();
+    let full = leader % 3 + 1;
+    disks[full as usize - 1].set_free(2 * RESERVE);
+    let fill: Vec<_> = (0..5).map(|key| format!("SETRANGE {key} 7999999 x")).collect();
+    let fill: Vec<_> = fill.iter().map(String::as_str).collect();
+    until_reply(&cluster, leader, &[&["MULTI"][..], &fill, &["EXEC"]].concat(), "[");
+    let filled = cluster.status(leader).applied_index;
+    cluster.eventually("a follower without room", || {
+        let status = cluster.status(full);
+        (filled <= status.applied_index && status.nodes_without_room.contains(&full)).then_some(())
+    });
+
+    until_reply(&cluster, leader, &["SET between 1"], "OK");
+    until_reply(&cluster, leader, &["DEL 0 1 2 3 4"], ":");
+    until_checkpoint(&cluster, full, filled);
+    until_reply(&cluster, full, &["DBSIZE"], ":2");
 }
 
 #[test]

@@ -9,7 +9,7 @@
 //! the other nodes.
 //!
 //! Nothing is delayed while a checkpoint waits for disk space, because only further commands can make it smaller. The node is
-//! full then, and refuses those that add data.
+//! full then, and soon refuses those that add data.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
@@ -39,6 +39,8 @@ pub(crate) struct Backpressure {
     ended: AtomicBool,
     /// The disk has no space for what checkpoints have taken.
     waits_for_disk: AtomicBool,
+    /// [`Self::unstored_bytes`] when that wait began.
+    unstored_before_wait: AtomicU64,
     /// Number of [`Suspended`].
     suspended: AtomicUsize,
     changed: Notify,
@@ -70,6 +72,7 @@ impl Backpressure {
             queues: Default::default(),
             ended: AtomicBool::new(false),
             waits_for_disk: AtomicBool::new(false),
+            unstored_before_wait: AtomicU64::new(0),
             suspended: AtomicUsize::new(0),
             changed: Notify::new(),
         }
@@ -104,8 +107,15 @@ impl Backpressure {
 
     /// Records whether a checkpoint waits for disk space. [`Self::stored`] ends that.
     pub(crate) fn set_waits_for_disk(&self, waits: bool) {
-        self.waits_for_disk.store(waits, Ordering::Release);
+        if !self.waits_for_disk.swap(waits, Ordering::AcqRel) {
+            self.unstored_before_wait.store(self.unstored_bytes(), Ordering::Release);
+        }
         self.changed.notify_waiters();
+    }
+
+    /// Whether the changed state has grown by less than the limit since a checkpoint began to wait for disk space.
+    pub(crate) fn has_room_while_waiting(&self) -> bool {
+        self.unstored_bytes().saturating_sub(self.unstored_before_wait.load(Ordering::Acquire)) < self.bytes_max()
     }
 
     /// Whether no checkpoint would end a wait.

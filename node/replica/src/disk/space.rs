@@ -188,6 +188,11 @@ impl FreeSpace {
         self.reserve_bytes / LAST_SHARE <= self.unused_bytes.load(Ordering::Relaxed)
     }
 
+    /// Whether only a checkpoint does not fit, while the log can grow without using the reserve.
+    pub(crate) fn lacks_only_checkpoint_space(&self) -> bool {
+        self.store_waits.load(Ordering::Relaxed) && self.reserve_bytes <= self.unused_bytes.load(Ordering::Relaxed)
+    }
+
     /// Notes that this node is about to reject entries after the leader's commit index `commit`. Returns true if it has done so
     /// for a while and nothing was committed meanwhile.
     pub(crate) fn blocks_commits(&self, commit: u64) -> bool {
