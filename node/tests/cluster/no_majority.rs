@@ -237,3 +237,20 @@ fn blocked_reads_do_not_notice_a_failover() {
         assert_eq!(forever.reply().await, r#"[["events" [["1-0" ["a" "b"]]]]]"#);
     });
 }
+
+/// A busy node waits three more seconds before it counts as cut off.
+#[test]
+fn a_last_commit_before_a_partition_does_not_make_the_leader_busy() {
+    let cluster = Cluster::start(1, |_| {});
+    let (client, replica) = (cluster.client([1]), cluster.server(1).replica());
+    let append = async || client.append(Append::to("events").field("a", "b")).await.expect("appended");
+    // On a slow machine, a commit can be so late that the leader is rightly busy.
+    cluster.eventually("a wait after which the leader is not busy", || {
+        run(replica.wait_for_follower(async {
+            tokio::time::sleep(Duration::from_millis(100)).await;
+            append().await;
+            tokio::time::sleep(Duration::from_secs(1)).await;
+        }));
+        (!replica.is_busy()).then_some(())
+    });
+}

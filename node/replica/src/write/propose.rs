@@ -175,7 +175,8 @@ impl Replica {
         loop {
             match tokio::time::timeout(QUEUE_TIME_LONG, &mut command).await {
                 Ok(result) => return result,
-                Err(_) if shared.admission.since_commit() < QUEUE_TIME_LONG => shared.busy.note(),
+                // A commit at the start of the wait may have been the last one before a partition, which a busy node reports later.
+                Err(_) if shared.admission.since_commit() < QUEUE_TIME_LONG / 2 => shared.busy.note(),
                 Err(_) => {}
             }
         }
