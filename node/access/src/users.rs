@@ -290,6 +290,12 @@ pub struct Origin {
 }
 
 impl Caller {
+    /// The user's name, and a number that distinguishes the user from a deleted one of the same name.
+    pub fn user_id(&self) -> (&str, u64) {
+        // The default user always exists, but gets its record with its first change.
+        (self.name(), if self.name() == DEFAULT_USER { 0 } else { self.account.created_at })
+    }
+
     pub fn name(&self) -> &str {
         &self.account.user.name
     }

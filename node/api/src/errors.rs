@@ -11,13 +11,16 @@ use millstream_node_replica::{BackupError, LeaderHint, MembershipError, Unavaila
 use millstream_node_service::Error;
 use millstream_proto::reasons;
 use millstream_proto::v1::{ErrorReason, OperationError};
-use millstream_streams::limits::PRODUCER_BYTES_MAX;
-use millstream_streams::{BlockError, LastIdBound, NameError, Refusal};
+use millstream_streams::limits::{PRODUCER_BYTES_MAX, REQUEST_KEYS_BYTES_MAX};
+use millstream_streams::{BlockError, LastIdBound, NameError, Refusal, RequestId, levels};
 use prost::Message;
+use tonic::metadata::AsciiMetadataValue;
 use tonic::{Code, Status};
 
 /// Longer messages are cut: many clients accept at most 16 KiB of headers. The metadata have the names in full.
 const MESSAGE_CHARS_MAX: usize = 400;
+/// Has the reason as text, for clients without the messages of `google.rpc`.
+const REASON_TRAILER: &str = "millstream-reason";
 /// When a client should repeat a call that an overloaded node refused.
 const OVERLOAD_DELAY: Duration = Duration::from_millis(100);
 /// When a client should repeat a call that was refused for full disks. Free space is measured once a second.
@@ -60,6 +63,11 @@ impl ApiError {
         let field = field.into();
         let message = format!("{field} exceeds the limit of {limit} {unit}");
         Self::new(ErrorReason::LimitExceeded, message).with("field", field).with("limit", limit)
+    }
+
+    pub(crate) fn session_not_found(session: u64) -> Self {
+        Self::new(ErrorReason::SessionNotFound, Refusal::SessionNotFound { session }.to_string())
+            .with("session", session)
     }
 
     /// The node cannot continue.
@@ -120,6 +128,11 @@ impl ApiError {
         self.with("operation", operation)
     }
 
+    /// Whether the same call can succeed later.
+    pub(crate) fn is_retryable(&self) -> bool {
+        reasons::traits(self.reason).is_some_and(|traits| traits.retryable)
+    }
+
     /// The reason, and the field it is about.
     #[cfg(test)]
     pub(crate) fn details(&self) -> (ErrorReason, Option<&str>) {
@@ -150,9 +163,15 @@ impl From<Refusal> for ApiError {
             Refusal::GroupExists { stream, group } => {
                 Self::new(ErrorReason::GroupExists, message).with("stream", stream).with("group", group)
             }
-            Refusal::SessionNotFound { session } => {
-                Self::new(ErrorReason::SessionNotFound, message).with("session", session)
+            Refusal::SessionNotFound { session } if RequestId::is_key_session(session) => {
+                Refusal::unsupported(levels::VERSION_0_5).into()
             }
+            Refusal::SessionNotFound { session } => Self::session_not_found(session),
+            Refusal::SequenceReused { sequence: 0 } => {
+                let message = "request.key: this key was used for another request; each request needs its own key";
+                Self::new(ErrorReason::IdempotencyConflict, message).with("field", "request.key")
+            }
+            Refusal::TooManyRequestKeys => Self { message, ..Self::overloaded(REQUEST_KEYS_BYTES_MAX) },
             Refusal::SequenceOutOfWindow { sequence, floor } => {
                 Self::new(ErrorReason::SequenceOutOfWindow, message).with("sequence", sequence).with("floor", floor)
             }
@@ -181,6 +200,10 @@ impl From<Refusal> for ApiError {
                     None => error,
                 }
             }
+            Refusal::LastIdDiffers { guard, last_id } => {
+                Self::new(ErrorReason::GuardFailed, message).with("guard", guard).with("last_id", last_id)
+            }
+            Refusal::LeaseLost { id } => Self::new(ErrorReason::GuardFailed, message).with("id", id),
             // The handler of batches adds the name of the operation. This is for logs.
             Refusal::OperationRefused { operation, refusal } => Self::from(*refusal).with("operation", operation),
             // No public call registers nodes.
@@ -350,7 +373,9 @@ impl From<ApiError> for Status {
             details.push(any("google.rpc.RetryInfo", &retry));
         }
         let encoded = tonic_types::pb::Status { code, message: message.clone(), details }.encode_to_vec();
-        Status::with_details(Code::from(code), message, encoded.into())
+        let mut status = Status::with_details(Code::from(code), message, encoded.into());
+        status.metadata_mut().insert(REASON_TRAILER, AsciiMetadataValue::from_static(name));
+        status
     }
 }
 
@@ -379,7 +404,8 @@ fn shortened(text: &str) -> String {
 /// The error for a message that tonic cannot read.
 pub(crate) fn explain_unreadable_message(status: &Status, message_bytes_max: usize) -> ApiError {
     match status.code() {
-        Code::OutOfRange => ApiError::too_large("message", message_bytes_max as u64, "bytes"),
+        // The second code is that of a message that is too large after its decompression.
+        Code::OutOfRange | Code::ResourceExhausted => ApiError::too_large("message", message_bytes_max as u64, "bytes"),
         _ => ApiError::invalid("message", status.message()),
     }
 }
@@ -397,8 +423,9 @@ pub(crate) fn explain_unreadable(response: &mut http::Response<tonic::body::Body
         return;
     }
     // For an unknown method or compression, gRPC's own code is enough.
-    let Some(status) =
-        matches!(code, Code::OutOfRange | Code::Internal).then(|| Status::from_header_map(headers)).flatten()
+    let Some(status) = matches!(code, Code::OutOfRange | Code::ResourceExhausted | Code::Internal)
+        .then(|| Status::from_header_map(headers))
+        .flatten()
     else {
         return;
     };
@@ -571,6 +598,7 @@ mod tests {
             let info = status.get_details_error_info().expect("always there");
             assert_eq!((info.reason.as_str(), info.domain.as_str()), (reason, "millstream"));
             assert_eq!(status.code(), code, "{reason}");
+            assert_eq!(status.metadata().get("millstream-reason").unwrap(), reason);
             let metadata: BTreeMap<_, _> = info.metadata.iter().map(|(k, v)| (k.as_str(), v.as_str())).collect();
             assert_eq!(metadata, details.iter().copied().collect(), "{reason}");
             let delay = status.get_details_retry_info().and_then(|info| info.retry_delay);

@@ -27,7 +27,7 @@ pub enum Timer {
         #[cbor(encode_with = "Key::encode_parts")]
         Key,
     ),
-    /// The expiry of the session that has been idle longest.
+    /// The expiry of the session that has been idle longest, or of the oldest request key.
     #[n(1)]
     Sessions,
     /// The first lease or backoff of a group that ends.

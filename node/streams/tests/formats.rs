@@ -408,6 +408,39 @@ fn rules_of_version_11_stay_readable() {
 }
 
 #[test]
+fn request_keys_and_guards_of_version_11_stay_readable() {
+    let proposal = |key: Option<u128>, command| Proposal {
+        at_ms: 1_000,
+        request: key.map(RequestId::for_key),
+        command,
+        bytes_max: 0,
+        users_at: 0,
+    };
+    let batch = |guard, request| {
+        Batch { operations: vec![redis_command(0, request)], guards: vec![guard], mode: BatchMode::AllOrNothing }.into()
+    };
+    let mut story = vec![
+        proposal(None, WriteValues::switch_to(Rules::V0_5).into()),
+        proposal(Some(u128::MAX), redis_command(0, "XADD s 1 f v")),
+        proposal(Some(u128::MAX), redis_command(0, "XADD s 2 f v")),
+    ];
+    let watched = Fixture::of(&story).store().restore();
+    let last_id = |ms| Guard::LastId { stream: stream("s"), last_id: id(ms, 0) };
+    story.extend([
+        proposal(None, redis_command(0, "XGROUP CREATE s g 0")),
+        proposal(Some(1), batch(watched.watch(stream("s"), 0), "XADD s 2 f v")),
+        proposal(Some(2), batch(last_id(1), "XADD s 3 f v")),
+        proposal(Some(3), batch(last_id(2), "XEXTEND s g ada 1")),
+    ]);
+    let fixture = fixture("version-11-request-keys", || Fixture::of(&story));
+    check(&fixture, &story);
+    let outcome = |n: usize| decode_outcome(&fixture.outcomes[n]).unwrap();
+    assert_eq!(outcome(5), Err(Refusal::LastIdDiffers { guard: 0, last_id: id(2, 0) }));
+    assert_eq!(outcome(6), Err(Refusal::LeaseLost { id: id(1, 0) }.of_operation(0)));
+    assert!(story[4..].iter().all(|proposal| proposal.command.feature_level() == levels::VERSION_0_5));
+}
+
+#[test]
 fn imports_of_version_10_stay_readable() {
     let now = || Fixture::of(&story_of_imports());
     let fixture = fixture("version-10-imports", now);

@@ -9,6 +9,7 @@ mod model;
 mod policies;
 mod pubsub;
 mod read_ahead;
+mod request_keys;
 mod restored;
 mod sample;
 mod stored_values;

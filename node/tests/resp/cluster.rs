@@ -24,8 +24,9 @@ fn any_node_takes_any_command() {
         }
         assert_eq!(clients[1].ask("WATCH s").await, "OK");
         assert_eq!(clients[2].ask("XREADGROUP GROUP g c COUNT 1 STREAMS s >").await, r#"[["s" [["1-0" ["a" "b"]]]]]"#);
+        clients[2].ask("XADD s * a b").await;
         let replies = clients[1].ask_all(&["MULTI", "XADD s * a b", "EXEC"]).await;
-        assert_eq!(replies[2], "nil[]", "the delivery at another node was a change");
+        assert_eq!(replies[2], "nil[]", "the append at another node was a change");
         for client in &mut clients {
             assert_eq!(client.ask("XPENDING s g").await, r#"[:1 "1-0" "1-0" [["c" "1"]]]"#);
             client.ask("XADD s * a b").await;

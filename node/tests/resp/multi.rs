@@ -40,6 +40,38 @@ fn a_transaction_is_one_log_entry() {
 }
 
 #[test]
+fn watch_ignores_the_work_of_groups() {
+    let cluster = Cluster::start(3, with_resp);
+    let follower = cluster.leader() % 3 + 1;
+    let level = || cluster.server(follower).replica().feature_level();
+    cluster.eventually("known versions", || (level() == millstream_streams::levels::FEATURE_LEVEL).then_some(()));
+    run(async {
+        let (mut client, mut other) = (Redis::connect(&cluster, follower), Redis::connect(&cluster, 1));
+        other.ask_all(&["XADD s 1 a b", "XADD s 2 a b", "XADD s 3 a b"]).await;
+        for (changes, holds) in [
+            ("XGROUP CREATE s g 0", true),
+            ("XREADGROUP GROUP g ada STREAMS s >", true),
+            ("XCLAIM s g grace 0 1", true),
+            ("XACK s g 1", true),
+            ("XACKDEL s g IDS 1 2", false),
+            ("XGROUP DESTROY s g", true),
+            ("XTRIM s MAXLEN 1", false),
+            ("XADD s MAXLEN 1 4 a b", false),
+            ("EXPIRE s 1000", false),
+            ("DEL s;XADD s 1 a b", false),
+            ("DEL s;XADD s 1 a b", false),
+            ("SET s 1", false),
+        ] {
+            client.ask("WATCH s").await;
+            let replies = other.ask_all(&changes.split(';').collect::<Vec<_>>()).await;
+            assert!(replies.iter().all(|reply| !reply.starts_with('-')), "{replies:?}");
+            let replies = client.ask_all(&["MULTI", "DEL done", "EXEC"]).await;
+            assert_eq!(replies[2], if holds { "[:0]" } else { "nil[]" }, "{changes}");
+        }
+    });
+}
+
+#[test]
 fn exec_fails_if_a_watched_key_has_changed() {
     let cluster = Cluster::start(1, with_resp);
     run(async {

@@ -136,6 +136,8 @@ pub(super) fn of_command(command: &Command) -> Option<String> {
                 let (stream, last_change) = match guard {
                     CoreGuard::Unchanged { stream, last_change_index } => (stream, Some(*last_change_index)),
                     CoreGuard::Absent { stream } => (stream, None),
+                    // No action has these, so the batch matches no call.
+                    CoreGuard::LastId { .. } | CoreGuard::SameContent { .. } => return Some(format!("{guard:?}")),
                 };
                 let _ = write!(words, " if {} {last_change:?}", stream.as_str());
             }

@@ -70,6 +70,7 @@ pub(super) fn commands(log: &Committed) -> Commands {
             Err(Refusal::SessionNotFound { .. }
                 | Refusal::SequenceOutOfWindow { .. }
                 | Refusal::SequenceReused { .. }
+                | Refusal::TooManyRequestKeys
                 | Refusal::Offloaded(_)
                 | Refusal::UsersChanged { .. })
         );

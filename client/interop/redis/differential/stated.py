@@ -364,18 +364,17 @@ def exact_sums(asked: Asked) -> str | None:
 
 
 LARGE_NUMBER = re.compile(rb"\$\d+\r\n(-?\d{17,}(\.\d+)?)\r\n")
-OF_GROUPS = {b"XACK", b"XACKDEL", b"XGROUP", b"XREADGROUP", b"XCLAIM", b"XAUTOCLAIM", b"XSETID"}
-OF_GROUPS |= {b"XNACK", b"XCFGSET", b"XIDMPRECORD"}
+OF_SETTINGS = {b"XSETID", b"XCFGSET"}
 DELETIONS = {b"DEL", b"UNLINK", b"FLUSHALL", b"FLUSHDB"}
 
 
 def watch(asked: Asked) -> str | None:
-    """Group commands and XSETID also count as changes of a watched stream. Creating and deleting it does not."""
+    """XSETID and XCFGSET also count as changes of a watched stream. Creating and deleting it does not."""
     null = (b"*-1\r\n", b"_\r\n")
     if not asked.is_named(b"EXEC") or asked.difference.path:
         return None
     happened = set().union(*asked.past.watched.values())
-    if asked.difference.got in null and isinstance(asked.expected, Node) and happened & OF_GROUPS:
+    if asked.difference.got in null and isinstance(asked.expected, Node) and happened & OF_SETTINGS:
         return APART
     if asked.difference.expected in null and isinstance(asked.got, Node) and happened & DELETIONS:
         return APART

@@ -166,8 +166,8 @@ class Stated(unittest.TestCase):
         self.assertIsNone(self.outcome("GET k", bulk("-0"), bulk("0")))
 
     def test_watch(self) -> None:
-        self.assertEqual(self.outcome("EXEC", array(1), b"*-1\r\n", "WATCH s", "XACK s g 1-0"), "apart")
-        self.assertIsNone(self.outcome("EXEC", array(1), b"*-1\r\n", "WATCH s", "XACK other g 1-0"))
+        self.assertEqual(self.outcome("EXEC", array(1), b"*-1\r\n", "WATCH s", "XSETID s 1-0"), "apart")
+        self.assertIsNone(self.outcome("EXEC", array(1), b"*-1\r\n", "WATCH s", "XACK s g 1-0"))
         self.assertIsNone(self.outcome("EXEC", array(1), b"*-1\r\n", "WATCH s", "XLEN s"))
         self.assertIsNone(self.outcome("EXEC", b"*-1\r\n", array(1), "WATCH s", "XADD s 1-0 f v"))
 

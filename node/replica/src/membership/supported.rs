@@ -24,8 +24,8 @@ impl Replica {
         check_level(command, || level)
     }
 
-    /// The feature level of the cluster, as known to the leader.
-    pub(crate) fn feature_level(&self) -> u32 {
+    /// The feature level of the cluster, as known to this node.
+    pub fn feature_level(&self) -> u32 {
         let shared = &self.inner.shared;
         let reported = {
             let receiver = self.inner.raft.metrics();

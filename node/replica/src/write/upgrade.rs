@@ -3,7 +3,7 @@
 //! The leader does that before the first command that may depend on them. So a cluster that has only streams without policies keeps the
 //! rules of 0.3.0.
 
-use millstream_streams::{ClusterLimits, Command, Rules, WriteValues};
+use millstream_streams::{ClusterLimits, Command, RequestId, Rules, WriteValues};
 
 use crate::handle::Replica;
 use crate::outcome::{Leadership, Unavailable};
@@ -15,11 +15,12 @@ impl Replica {
     }
 
     /// Returns true if this node must call [`upgrade`](Self::upgrade) before it executes a command.
-    pub fn needs_upgrade(&self, command: &Command) -> bool {
+    pub fn needs_upgrade(&self, request: Option<RequestId>, command: &Command) -> bool {
         let shared = &self.inner.shared;
         let rules = shared.rules();
         let may_depend = match rules {
             Rules::NEWEST => false,
+            _ if request.is_some_and(|request| request.is_key()) || command.has_batch_of_0_5() => true,
             Rules::V0_3 => command.depends_on_rules_of_0_4() || shared.has_policies() && command.needs_permission(),
             _ => command.needs_permission() && !matches!(command, Command::Query(_)),
         };

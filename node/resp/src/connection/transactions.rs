@@ -25,7 +25,7 @@ use millstream_streams::redis::keys;
 use millstream_streams::redis::local::Local;
 use millstream_streams::redis::{Flag, dispatch, scripts};
 use millstream_streams::{
-    ClusterLimit, Command, Guard, Key, Query, Refusal, Reply, State, SubscriptionKind, WriteValues,
+    ClusterLimit, Command, Guard, Key, Query, Refusal, Reply, Rules, State, SubscriptionKind, WriteValues,
 };
 
 use super::{Connection, Multi};
@@ -54,12 +54,6 @@ pub(super) struct Transaction {
     guards: Vec<Guard>,
     /// Approximate memory of the commands.
     pub(super) bytes: usize,
-}
-
-fn key_of(guard: &Guard) -> &Key {
-    match guard {
-        Guard::Unchanged { stream, .. } | Guard::Absent { stream } => stream,
-    }
 }
 
 /// The reply to an EXEC that has had no effect because of this error.
@@ -191,6 +185,7 @@ impl Connection {
             return Resp::Error(format!("ERR at most {BATCH_GUARDS_MAX} keys can be watched in Millstream"));
         }
         let names = keys::names(names);
+        Box::pin(self.server.service.request_rules(Rules::V0_5)).await;
         if let Err(error) = self.barrier_with_expiry(names.clone()).await {
             return self.failed(&error);
         }
@@ -200,14 +195,9 @@ impl Connection {
         replica.with_state(|state| {
             let now_ms = local_ms.unwrap_or(state.clock_ms());
             for stream in names {
-                // A key that is watched already keeps its first index.
-                if watched.iter().all(|guard| *key_of(guard) != stream) {
-                    watched.push(
-                        match state.last_change_index(&stream).filter(|_| !state.has_expired(&stream, now_ms)) {
-                            Some(last_change_index) => Guard::Unchanged { stream, last_change_index },
-                            None => Guard::Absent { stream },
-                        },
-                    );
+                // A key that is watched already keeps its first guard.
+                if watched.iter().all(|guard| *guard.key() != stream) {
+                    watched.push(state.watch(stream, now_ms));
                 }
             }
         });
@@ -381,7 +371,7 @@ impl Connection {
         if guards.is_empty() {
             return Ok(true);
         }
-        let keys = guards.iter().map(key_of).cloned().collect();
+        let keys = guards.iter().map(Guard::key).cloned().collect();
         self.barrier_with_expiry(keys).await.map_err(|error| self.failed(&error))?;
         Ok(self.server.service.replica.with_state(|state| state.check_guards(guards, state.clock_ms())).is_ok())
     }

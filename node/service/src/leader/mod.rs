@@ -64,7 +64,7 @@ impl Service {
         on_blocked: &(dyn Fn() + Sync),
     ) -> Executed {
         let Execute { request, command, users_at, wait, .. } = call;
-        if self.replica.needs_upgrade(command) {
+        if self.replica.needs_upgrade(request, command) {
             Box::pin(self.replica.upgrade()).await?;
         }
         let presence = || self.presence(from.filter(|_| !wait.is_zero()));

@@ -20,7 +20,8 @@ use borrow::ends_session;
 use millstream_node_access::Caller;
 use millstream_node_network::Committed;
 use millstream_node_replica::HoldKind;
-use millstream_streams::{Command, Delivered, Delivery, Refusal, Reply, RequestId};
+use millstream_streams::commands::values::KeyWrite;
+use millstream_streams::{Command, Delivered, Delivery, Refusal, Reply, RequestId, Rules, State, WriteValues};
 use retries::Routed;
 use tokio::time::Instant;
 use waiting::Wait;
@@ -71,6 +72,14 @@ impl Service {
     pub async fn execute_for_node(&self, command: &Command) -> Result<Committed> {
         command.check()?;
         self.send_with_retries(&mut Routed::new(None, command, 0), Instant::now()).await?.ok_or(NO_OUTCOME)
+    }
+
+    /// Makes the leader switch the state to these rules if all members support them. The caller must work with earlier rules too.
+    pub async fn request_rules(&self, rules: Rules) {
+        if self.replica.with_state(State::rules) < rules && rules.feature_level() <= self.replica.feature_level() {
+            // The leader switches before any write of a value.
+            let _ = self.execute_for_node(&WriteValues::internal(Vec::new(), KeyWrite::Nothing).into()).await;
+        }
     }
 
     /// Gives a command a request id if it has none, and executes it. If the users have changed or a borrowed session

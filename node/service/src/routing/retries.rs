@@ -288,6 +288,8 @@ fn leaves_outcome_open(refusal: &Refusal, command: &Command) -> bool {
     match refusal {
         // The session may have expired together with the recorded outcome.
         Refusal::SessionNotFound { .. } | Refusal::SequenceOutOfWindow { .. } => true,
+        // An earlier attempt may still arrive, when other keys have expired.
+        Refusal::TooManyRequestKeys => true,
         // Leaders that know different feature levels encode the command differently, so it looks like another one.
         Refusal::SequenceReused { .. } => command.is_newer_than_first_release(),
         // An earlier leader may have known that all members support the command.

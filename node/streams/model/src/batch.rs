@@ -15,6 +15,14 @@ impl Model {
             let (stream, expected) = match guard {
                 Guard::Unchanged { stream, last_change_index } => (stream, Some(*last_change_index)),
                 Guard::Absent { stream } => (stream, None),
+                Guard::LastId { stream, last_id: expected } => {
+                    let last_id = self.streams.get(stream).map_or(EntryId::MIN, |stream| stream.last_id);
+                    if last_id == *expected {
+                        continue;
+                    }
+                    return Err(Refusal::LastIdDiffers { guard: number, last_id }.into());
+                }
+                Guard::SameContent { .. } => return Err(Stop::Broken("the model has no hashes of streams".into())),
             };
             let last_change_index = self.streams.get(stream).map(|stream| stream.last_change_index);
             if last_change_index != expected {
@@ -40,7 +48,13 @@ impl Model {
                 unsure_after.get_or_insert(at);
             }
             let was_full = self.shared.full;
-            let outcome = self.run(index, operation, observed_of(at));
+            let mut outcome = self.run(index, operation, observed_of(at));
+            if let (BatchMode::AllOrNothing, Command::Settle(settle), Ok(Reply::Settled(settled))) =
+                (mode, operation, &outcome)
+                && let Some(lost) = settled.accepted.iter().position(|accepted| !accepted)
+            {
+                outcome = Err(Refusal::LeaseLost { id: settle.settlements[lost].id }.into());
+            }
             self.corners.reach_if(self.shared.full, "batch: bounded in bytes");
             self.corners.reach_if(was_full && outcome.is_ok(), "batch: went on without room");
             let limits = match mode {

@@ -20,6 +20,8 @@ pub struct Cluster {
     pub model: Model,
     /// Open sessions, in the order in which they were opened.
     pub sessions: Vec<Session>,
+    /// The commands and outcomes of requests with keys. They never expire, so a log must not repeat a key after minutes.
+    pub keys: BTreeMap<(u64, u64), (Command, Outcome)>,
     pub cluster_id: Option<String>,
     /// The incarnation and addresses of each registered node.
     pub nodes: BTreeMap<u64, (u64, String, String)>,
@@ -107,6 +109,14 @@ impl Cluster {
     /// The session's decision on the request; `None`: apply it.
     pub(crate) fn admit(&mut self, request: RequestId, command: &Command) -> Option<Result<Outcome, Refusal>> {
         let RequestId { session: id, sequence, completed_below } = request;
+        if request.is_key() && Rules::V0_5 <= self.model.rules {
+            let (asked, answer) = self.keys.get(&(id, sequence))?;
+            return Some(if asked == command {
+                Ok(answer.clone())
+            } else {
+                Err(Refusal::SequenceReused { sequence: 0 })
+            });
+        }
         let now_ms = self.model.clock_ms;
         let Some(session) = self.sessions.iter_mut().find(|session| session.id == id) else {
             return Some(Err(Refusal::SessionNotFound { session: id }));
@@ -132,7 +142,9 @@ impl Cluster {
         if is_nothing || waits && is_null {
             return;
         }
-        if let Some(session) = self.sessions.iter_mut().find(|session| session.id == *id) {
+        if RequestId::is_key_session(*id) {
+            self.keys.insert((*id, *sequence), (command.clone(), outcome.clone()));
+        } else if let Some(session) = self.sessions.iter_mut().find(|session| session.id == *id) {
             session.answered.insert(*sequence, (command.clone(), outcome.clone()));
         }
     }

@@ -2,5 +2,6 @@
 
 pub(crate) mod nodes;
 pub(crate) mod origin;
+pub(crate) mod request_keys;
 pub(crate) mod sessions;
 pub(crate) mod users;

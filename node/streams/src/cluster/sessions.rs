@@ -4,12 +4,15 @@
 //! A session records the outcomes of all requests from its floor on. The client raises the floor (`completed_below`) as
 //! it receives responses, which keeps sessions small. An unknown session is refused and never created implicitly:
 //! otherwise a retry after the session's expiry would be applied a second time.
+//!
+//! A request with a [key](RequestId::for_key) needs no session. Its outcome is recorded [for some minutes](super::request_keys).
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use bytes::Bytes;
 use minicbor::{Decode, Encode, Encoder, encode};
 
+use super::request_keys::{KeyHash, RequestKeys, RequestKeysKey};
 use crate::encoding::codec::{self, DecodeError};
 use crate::encoding::freeze::Piece;
 use crate::encoding::row::{RowKind, row_kind};
@@ -24,8 +27,14 @@ use crate::types::refusal::Refusal;
 const SESSION_DIRTY_BYTES: u64 = 2048;
 /// The approximate size of the key of a row, and that of a record besides its outcome.
 const OVERHEAD_BYTES: u64 = 20;
+/// Marks the request id of a key. The id of a session is a log index, and never has this bit.
+const KEY_BIT: u64 = 1 << 63;
+/// Expired pages of keys that a request with a key deletes. It adds at most one, so the timer only needs to delete the last ones.
+const KEY_PAGES_PER_REQUEST: u64 = 2;
+/// Expired pages of keys that one firing of timers deletes.
+const KEY_PAGES_PER_TIMER: u64 = 100;
 
-/// Identifies a request of a session, so that a retry is recognised.
+/// Identifies a request, so that a retry is recognised.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
 pub struct RequestId {
     /// The session's id, from [`OpenSession`](crate::OpenSession).
@@ -37,6 +46,28 @@ pub struct RequestId {
     /// All requests of the session with smaller sequences are finished and will not be retried. 0: none.
     #[n(2)]
     pub completed_below: u64,
+}
+
+impl RequestId {
+    /// The id of a request with a key. `hash` is a cryptographic hash of the user and the key. Before [`Rules::V0_5`](crate::Rules),
+    /// the request is refused like one of an unknown session, as earlier versions do.
+    pub fn for_key(hash: u128) -> RequestId {
+        RequestId { session: (hash >> 64) as u64 | KEY_BIT, sequence: hash as u64, completed_below: 0 }
+    }
+
+    /// Returns true for the `session` of [`RequestId::for_key`].
+    pub fn is_key_session(session: u64) -> bool {
+        KEY_BIT <= session
+    }
+
+    /// Returns true for an id from [`RequestId::for_key`].
+    pub fn is_key(&self) -> bool {
+        Self::is_key_session(self.session)
+    }
+
+    fn key(&self) -> KeyHash {
+        (self.session, self.sequence)
+    }
 }
 
 row_kind! {
@@ -51,6 +82,7 @@ row_kind! {
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Sessions {
     sessions: BTreeMap<u64, Session>,
+    keys: RequestKeys,
     /// Sessions by a time that is not later than that of their last request. It is only updated when the session
     /// becomes the first: keeping it exact would cost two map operations per request.
     by_age: BTreeSet<(u64, u64)>,
@@ -166,6 +198,7 @@ impl Sessions {
     /// the expiry of its session, so the timer may be early afterwards.
     pub(crate) fn schedule(&mut self, timers: &mut Timers, now_ms: u64) {
         let expiry_ms = self.by_age.first().map(|(active_ms, _)| active_ms.saturating_add(SESSION_IDLE_MS_MAX + 1));
+        let expiry_ms = expiry_ms.into_iter().chain(self.keys.next_expiry_ms()).min();
         let tick_ms = expiry_ms.map(|expiry_ms| next_tick(expiry_ms, now_ms, SESSION_EXPIRY_INTERVAL_MS));
         timers.set(|| Timer::Sessions, &mut self.timer_ms, tick_ms);
     }
@@ -205,6 +238,9 @@ impl Sessions {
 
     /// Whether the outcome of a request is recorded, so that applying it again only returns that.
     pub(crate) fn is_recorded(&self, request: &RequestId) -> bool {
+        if request.is_key() {
+            return self.keys.get(request.key()).is_some();
+        }
         self.sessions.get(&request.session).is_some_and(|session| session.get(request.sequence).is_some())
     }
 
@@ -248,6 +284,43 @@ impl Sessions {
             self.dirty_bytes += session.mark_dirty(request.sequence) + record.stored_bytes();
             session.insert(request.sequence, record);
         }
+    }
+}
+
+/// Requests with keys.
+impl Sessions {
+    pub(crate) fn admit_key(&mut self, request: RequestId, fingerprint: u64, now_ms: u64) -> Admission {
+        self.keys.expire(now_ms, KEY_PAGES_PER_REQUEST);
+        match self.keys.get(request.key()) {
+            None if self.keys.is_full() => Admission::Refused(Refusal::TooManyRequestKeys),
+            None => Admission::New,
+            _ if crate::mutant!(DedupOff) => Admission::New,
+            Some((first, outcome)) if first == fingerprint => Admission::Repeated(outcome),
+            Some(_) => Admission::Refused(Refusal::SequenceReused { sequence: 0 }),
+        }
+    }
+
+    /// Records the outcome of the admitted request at this log index. Returns true if the timer must be [set](Self::schedule).
+    pub(crate) fn record_key(
+        &mut self,
+        request: RequestId,
+        fingerprint: u64,
+        outcome: &[u8],
+        index: u64,
+        now_ms: u64,
+    ) -> bool {
+        let is_first = self.keys.next_expiry_ms().is_none();
+        self.keys.insert(request.key(), fingerprint, outcome, index, now_ms);
+        is_first
+    }
+
+    /// Deletes some expired keys. Returns false if others remain.
+    pub(crate) fn expire_keys(&mut self, now_ms: u64) -> bool {
+        self.keys.expire(now_ms, KEY_PAGES_PER_TIMER)
+    }
+
+    pub(crate) fn restore_keys(&mut self, key: RequestKeysKey, row: &[u8]) -> Result<(), DecodeError> {
+        self.keys.restore(key, row)
     }
 }
 
@@ -350,12 +423,13 @@ impl Encode<()> for RepliesPage {
 impl Sessions {
     /// The approximate size of the rows that the next freeze takes.
     pub(crate) fn dirty_bytes(&self) -> u64 {
-        self.dirty_bytes
+        self.dirty_bytes + self.keys.dirty_bytes()
     }
 
     /// Takes the changes since the last freeze.
     pub(crate) fn freeze(&mut self, frozen: &mut Piece) {
         self.dirty_bytes = 0;
+        self.keys.freeze(frozen);
         // The ids of sessions are never reused, so these pages are not written in the same freeze.
         for (session, page) in std::mem::take(&mut self.deleted) {
             frozen.set(RepliesKey { session, page }, None);
@@ -378,6 +452,7 @@ impl Sessions {
     }
 
     pub(crate) fn all_rows(&self, frozen: &mut Piece) {
+        self.keys.all_rows(frozen);
         for (id, session) in &self.sessions {
             frozen.put(SessionKey { session: *id }, session.head.clone());
             let pages: BTreeSet<u64> = session.replies.iter().map(|(sequence, _)| page_of(*sequence)).collect();

@@ -1,15 +1,14 @@
 use minicbor::{Decode, Decoder, Encode, Encoder, decode, encode};
 
-use super::Command;
-use super::Outcome;
 use super::common::apply::{Apply, Context, Stop};
+pub use super::common::guard::Guard;
 use super::common::nesting::{decode_operation_results, decode_operations};
 use super::common::transaction_memory::TransactionMemory;
+use super::{Command, Outcome, Reply};
 use crate::encoding::block::BlockError;
 use crate::encoding::digest::Summary;
 use crate::levels;
 use crate::limits::{BATCH_GUARDS_MAX, BATCH_IDS_MAX, BATCH_OPERATIONS_MAX};
-use crate::state::State;
 use crate::types::entry_id::EntryId;
 use crate::types::names::StreamName;
 use crate::types::refusal::Refusal;
@@ -33,7 +32,8 @@ pub struct Batch {
 /// What happens to the other operations if one is refused.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum BatchMode {
-    /// None is applied: the batch is refused with [`OperationRefused`](crate::Refusal::OperationRefused).
+    /// None is applied: the batch is refused with [`OperationRefused`](crate::Refusal::OperationRefused). A
+    /// [`Settle`](crate::Settle) counts as refused unless all its settlements are accepted.
     AllOrNothing,
     /// The others are applied.
     ContinueOnError,
@@ -90,26 +90,6 @@ impl<'b, C> Decode<'b, C> for Batch {
     }
 }
 
-/// A condition for a batch (WATCH).
-#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
-pub enum Guard {
-    /// The stream exists, and neither it nor one of its groups has changed since this log index. See
-    /// [`StreamInfo::last_change_index`](crate::StreamInfo::last_change_index).
-    #[n(0)]
-    Unchanged {
-        #[n(0)]
-        stream: StreamName,
-        #[n(1)]
-        last_change_index: u64,
-    },
-    /// The stream does not exist.
-    #[n(1)]
-    Absent {
-        #[n(0)]
-        stream: StreamName,
-    },
-}
-
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct Batched {
     /// The outcome of each operation, in the same order. All are replies in mode [`BatchMode::AllOrNothing`].
@@ -122,7 +102,7 @@ impl Apply for Batch {
     type Reply = Batched;
 
     fn keys(&self) -> Vec<&StreamName> {
-        self.guards.iter().map(|(Guard::Unchanged { stream, .. } | Guard::Absent { stream })| stream).collect()
+        self.guards.iter().map(Guard::key).collect()
     }
 
     fn byte_len(&self) -> usize {
@@ -268,25 +248,15 @@ impl Batch {
     fn all_or_nothing(&self, context: &mut Context<'_>) -> Result<Batched, Stop> {
         let mut results = Vec::with_capacity(self.operations.len());
         for (each, operation) in self.operations.iter().zip(0..) {
-            results.push(Ok(each.run(context)?.map_err(|refusal| refusal.of_operation(operation))?));
+            let reply = each.run(context)?.map_err(|refusal| refusal.of_operation(operation))?;
+            if let (Command::Settle(settle), Reply::Settled(settled)) = (each, &reply)
+                && let Some((lost, _)) =
+                    settle.settlements.iter().zip(&settled.accepted).find(|(_, accepted)| !**accepted)
+            {
+                return Err(Refusal::LeaseLost { id: lost.id }.of_operation(operation).into());
+            }
+            results.push(Ok(reply));
         }
         Ok(Batched { results })
-    }
-}
-
-impl State {
-    /// Refuses with `GuardFailed` for the first guard that does not hold. A key that has expired at `now_ms` counts as missing.
-    pub fn check_guards(&self, guards: &[Guard], now_ms: u64) -> Result<(), Refusal> {
-        for (guard, n) in guards.iter().zip(0..) {
-            let (key, expected) = match guard {
-                Guard::Unchanged { stream, last_change_index } => (stream, Some(*last_change_index)),
-                Guard::Absent { stream } => (stream, None),
-            };
-            let last_change_index = self.last_change_index(key).filter(|_| !self.has_expired(key, now_ms));
-            if last_change_index != expected {
-                return Err(Refusal::GuardFailed { guard: n, last_change_index });
-            }
-        }
-        Ok(())
     }
 }

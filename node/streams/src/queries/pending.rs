@@ -89,6 +89,22 @@ pub struct PendingEntry {
 }
 
 impl State {
+    /// Returns a function that finds the token and the delivery count of an entry, if this consumer has it.
+    pub fn deliveries_of<'a>(
+        &'a self,
+        stream: &StreamName,
+        group: &GroupName,
+        consumer: &ConsumerName,
+    ) -> impl Fn(EntryId) -> Option<(u64, u64)> + use<'a> {
+        let found =
+            self.keyspace.find_group(stream, group).ok().and_then(|(_, group)| Some((group, group.number(consumer)?)));
+        move |id| {
+            let (group, consumer) = found?;
+            let pending = group.pending().get(id).filter(|pending| pending.consumer == Some(consumer))?;
+            Some((pending.put_number, pending.delivery_count))
+        }
+    }
+
     /// Refuses with `GroupNotFound`.
     pub fn pending_summary(&self, stream: &StreamName, group: &GroupName) -> Result<PendingSummary, Refusal> {
         self.pending_summary_within(stream, group, &mut Budget::shared(0))

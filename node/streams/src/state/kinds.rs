@@ -11,6 +11,7 @@ use super::garbage::ObsoleteBlocksKey;
 use super::meta::{MetaKey, RulesKey};
 use crate::cluster::nodes::NodeKey;
 use crate::cluster::origin::OriginKey;
+use crate::cluster::request_keys::RequestKeysKey;
 use crate::cluster::sessions::{RepliesKey, SessionKey};
 use crate::cluster::users::UserKey;
 use crate::encoding::block::BodyKey;
@@ -103,6 +104,7 @@ kinds! {
         builder.state.stored_rules = Some(RulesKey::decode_value(&row)?.rules);
         Ok(())
     };
+    RequestKeysKey => |builder, key, row| Ok(builder.state.sessions.restore_keys(key, &row)?);
     BodyKey => |_, _, _| Ok(());
 }
 

@@ -92,6 +92,7 @@ pub enum Refusal {
     #[n(10)]
     #[error("sequence {sequence} was used for another command")]
     SequenceReused {
+        /// 0 for a request key.
         #[n(0)]
         sequence: u64,
     },
@@ -205,6 +206,31 @@ pub enum Refusal {
     #[n(26)]
     #[error("the entries are in the segment {}", .0.id)]
     Offloaded(#[n(0)] SegmentRef),
+    /// The request has a new key, and no other key has expired to make room for it. This refusal is not recorded.
+    #[n(27)]
+    #[error(
+        "the results of the request keys of the last 5 minutes have reached their limit; retry later, or use a session"
+    )]
+    TooManyRequestKeys,
+    /// A guard of a batch names another last id than the stream has.
+    #[n(28)]
+    #[error("guard {guard} does not hold: the last id of the stream is {last_id}")]
+    LastIdDiffers {
+        /// The index of the guard, from 0.
+        #[n(0)]
+        guard: u32,
+        #[n(1)]
+        last_id: EntryId,
+    },
+    /// A batch settles a delivery that its consumer does not have.
+    #[n(29)]
+    #[error(
+        "the consumer does not have this delivery of {id}: its lease has ended, or the entry was claimed or settled"
+    )]
+    LeaseLost {
+        #[n(0)]
+        id: EntryId,
+    },
 }
 
 impl ClusterLimits {

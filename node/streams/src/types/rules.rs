@@ -19,7 +19,7 @@ pub enum Rules {
     #[n(1)]
     V0_4,
     /// Limits count the memory of each element of a reply, and that of notifications for single fields. A
-    /// [`Nack`](crate::Nack) without a consumer is not treated as late.
+    /// [`Nack`](crate::Nack) without a consumer is not treated as late. Requests can have keys.
     #[n(2)]
     V0_5,
 }

@@ -402,6 +402,7 @@ pub(crate) fn guards(args: &mut ArgumentConsumer<'_>) -> Result<Vec<Guard>> {
         let stream = StreamName::new(stream)?;
         guards.push(match state {
             "absent" => Guard::Absent { stream },
+            id if id.contains('-') => Guard::LastId { stream, last_id: id.parse()? },
             index => Guard::Unchanged { stream, last_change_index: index.parse()? },
         });
     }

@@ -137,6 +137,8 @@ fn kind(refusal: &Refusal) -> &'static str {
         Refusal::IdempotencyConflict { .. } => "IdempotencyConflict",
         Refusal::GuardFailed { last_change_index: Some(_), .. } => "GuardFailed, changed",
         Refusal::GuardFailed { last_change_index: None, .. } => "GuardFailed, no stream",
+        Refusal::LastIdDiffers { .. } => "LastIdDiffers",
+        Refusal::LeaseLost { .. } => "LeaseLost",
         Refusal::OperationRefused { .. } => "OperationRefused",
         Refusal::SessionNotFound { .. }
         | Refusal::SequenceOutOfWindow { .. }
@@ -147,6 +149,7 @@ fn kind(refusal: &Refusal) -> &'static str {
         | Refusal::Value(_)
         | Refusal::Outdated
         | Refusal::LimitReached { .. }
+        | Refusal::TooManyRequestKeys
         | Refusal::ReplyNotKept
         | Refusal::Held
         | Refusal::Offloaded(_)
@@ -230,10 +233,21 @@ const OUTCOMES: &[(&str, &[&str])] = &[
             "LimitExceeded",
         ],
     ),
-    ("batch", &["done", "InvalidArgument", "OperationRefused", "GuardFailed, changed", "GuardFailed, no stream"]),
+    (
+        "batch",
+        &[
+            "done",
+            "InvalidArgument",
+            "OperationRefused",
+            "GuardFailed, changed",
+            "GuardFailed, no stream",
+            "LastIdDiffers",
+        ],
+    ),
     (
         "in a batch undone",
         &[
+            "LeaseLost",
             "IdNotGreater",
             "StreamNotFound",
             "GroupNotFound",

@@ -741,6 +741,10 @@ impl Generator {
             let stream = self.stream();
             let holds = !self.random.once_in(6);
             match model.streams.get(&stream) {
+                there if self.random.once_in(3) => {
+                    let last_id = there.map_or(EntryId::MIN, |there| there.last_id);
+                    Guard::LastId { stream, last_id: if holds { last_id } else { EntryId::new(0, 1) } }
+                }
                 Some(there) if holds => Guard::Unchanged { stream, last_change_index: there.last_change_index },
                 None if holds => Guard::Absent { stream },
                 _ if self.random.once_in(2) => Guard::Absent { stream },

@@ -99,7 +99,12 @@ impl Offloading {
 #[test]
 fn segments_change_no_reply() {
     let (mut loads, mut segments) = (0, 0);
-    for seed in 1..=super::setting("MILLSTREAM_OFFLOAD_RUNS").unwrap_or(90) {
+    let runs = super::setting("MILLSTREAM_OFFLOAD_RUNS").unwrap_or(90);
+    for seed in 1..=runs.max(400) {
+        // Few seeds have most of the loads, and each change of the generator chooses others.
+        if runs < seed && 100 < loads {
+            break;
+        }
         let (mut plain, mut other) = (State::new(), Offloading::default());
         for (event, n) in random(seed, 600, &mut Coverage::default()).map_err(|(_, it)| it).unwrap().iter().zip(1..) {
             let Event::Propose(proposal) = event else {

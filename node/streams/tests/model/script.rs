@@ -375,6 +375,8 @@ fn tell(text: &mut String, command: &Command) {
                 line = match guard {
                     Guard::Unchanged { stream, last_change_index } => line.key(stream.as_str(), last_change_index),
                     Guard::Absent { stream } => line.key(stream.as_str(), "absent"),
+                    Guard::LastId { stream, last_id } => line.key(stream.as_str(), last_id),
+                    Guard::SameContent { .. } => unreachable!("it is not generated"),
                 };
             }
             line.tag(*mode != BatchMode::AllOrNothing, "continue")

@@ -371,6 +371,9 @@ impl Command {
             Command::ScheduleEntry(schedule) if schedule.idempotency.is_some() => levels::VERSION_0_4,
             operation => operation.level_in_table(),
         };
+        if self.has_batch_of_0_5() {
+            return levels::VERSION_0_5;
+        }
         if matches!(self, Command::Batch(batch) if Batch::exceeds_counts(&batch.operations)) {
             return levels::VERSION_0_4;
         }

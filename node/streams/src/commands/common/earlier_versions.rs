@@ -3,8 +3,8 @@
 
 use crate::commands::{
     Ack, AckAndDelete, AutoClaim, Batch, BatchMode, Claim, Command, CreateConsumer, CreateGroup, DeleteConsumer,
-    DeleteGroup, Nack, OpenSession, PauseGroup, Pipeline, Query, ReadGroup, Redrive, SetGroupPosition, SetPolicy,
-    Settle,
+    DeleteGroup, Guard, Nack, OpenSession, PauseGroup, Pipeline, Query, ReadGroup, Redrive, SetGroupPosition,
+    SetPolicy, Settle,
 };
 use crate::levels;
 use crate::queries::PendingQuery;
@@ -114,7 +114,19 @@ impl Command {
         }
     }
 
-    /// Replaces that mode by the one that those versions apply.
+    /// Returns true if the command is or contains a batch that needs 0.5.0: it has a new kind of guard, or a lost lease fails it.
+    pub fn has_batch_of_0_5(&self) -> bool {
+        match self {
+            Command::Batch(Batch { operations, guards, mode }) => {
+                guards.iter().any(|guard| matches!(guard, Guard::LastId { .. } | Guard::SameContent { .. }))
+                    || *mode == BatchMode::AllOrNothing && operations.iter().any(|it| matches!(it, Command::Settle(_)))
+            }
+            Command::Pipeline(pipeline) => pipeline.requests.iter().any(Command::has_batch_of_0_5),
+            _ => false,
+        }
+    }
+
+    /// Replaces the mode `Transaction` by the one that versions before 0.4.0 apply.
     pub fn without_transaction_mode(self) -> Command {
         match self {
             Command::Batch(batch @ Batch { mode: BatchMode::Transaction { .. }, .. }) => {

@@ -152,6 +152,9 @@ impl State {
         self.meta.clock_ms = self.meta.clock_ms.max(at_ms);
 
         let admission = match request {
+            Some(request) if request.is_key() && Rules::V0_5 <= self.rules() => {
+                self.sessions.admit_key(request, fingerprint, self.meta.clock_ms)
+            }
             Some(request) => self.sessions.admit(request, fingerprint, self.meta.clock_ms),
             None => Admission::New,
         };
@@ -185,7 +188,11 @@ impl State {
                     && !is_recorded_later(&command, &outcome)
                 {
                     let recorded = self.recorded(&outcome, RECORDED_BYTES_MAX);
-                    self.sessions.record(request, fingerprint, recorded);
+                    if !request.is_key() {
+                        self.sessions.record(request, fingerprint, recorded);
+                    } else if self.sessions.record_key(request, fingerprint, &recorded, index, now_ms) {
+                        self.sessions.schedule(&mut self.timers, now_ms);
+                    }
                 }
                 (outcome, false)
             }

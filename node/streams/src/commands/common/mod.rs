@@ -12,6 +12,7 @@ pub(super) mod command;
 mod earlier_versions;
 pub(super) mod effects;
 mod expiry;
+pub(crate) mod guard;
 pub(super) mod log;
 pub(super) mod nesting;
 mod notify;

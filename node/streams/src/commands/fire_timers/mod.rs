@@ -82,7 +82,7 @@ impl Apply for FireTimers {
                 Timer::Sessions => {
                     let state = &mut *context.state;
                     fired.sessions += state.sessions.expire(context.now_ms, SESSION_EXPIRIES_MAX - fired.sessions);
-                    if fired.sessions < SESSION_EXPIRIES_MAX {
+                    if state.sessions.expire_keys(context.now_ms) && fired.sessions < SESSION_EXPIRIES_MAX {
                         state.sessions.schedule(&mut state.timers, context.now_ms);
                     }
                 }

@@ -1,0 +1,95 @@
+//! The outcomes of requests with keys are kept for a fixed time, in bounded memory.
+#![allow(clippy::unwrap_used, reason = "in a test a panic is a failure")]
+
+use millstream_streams::limits::{REQUEST_KEY_MS, REQUEST_KEYS_BYTES_MAX};
+use millstream_streams::{Applied, Command, FireTimers, Proposal, Refusal, RequestId, Rules, State, WriteValues};
+
+use crate::support::{Store, redis_command};
+
+#[derive(Default)]
+struct Replica {
+    state: State,
+    store: Store,
+    now_ms: u64,
+}
+
+impl Replica {
+    fn upgraded() -> Replica {
+        let mut replica = Replica::default();
+        replica.apply(None, WriteValues::switch_to(Rules::V0_5).into());
+        replica
+    }
+
+    fn apply(&mut self, request: Option<RequestId>, command: Command) -> Applied {
+        let proposal = Proposal { at_ms: self.now_ms, request, command, bytes_max: 0, users_at: 0 };
+        self.state.apply(self.state.applied_index() + 1, &proposal.encode(), &self.store, false).unwrap()
+    }
+
+    fn send(&mut self, key: u64, request: &str) -> Applied {
+        self.apply(Some(RequestId::for_key(key.into())), redis_command(0, request))
+    }
+
+    fn restart(&mut self) {
+        self.store.checkpoint(&mut self.state);
+        self.store.check(&self.state);
+        self.state = self.store.restore();
+    }
+}
+
+#[test]
+fn earlier_rules_take_a_key_for_an_unknown_session() {
+    assert_eq!(Replica::default().send(1, "XADD s * f v").outcome, Err(Refusal::SessionNotFound { session: 1 << 63 }));
+}
+
+#[test]
+fn no_key_is_forgotten_early() {
+    const STEP_MS: u64 = 500;
+    let mut replica = Replica::upgraded();
+    let mut outcomes = Vec::new();
+    for key in 0..1_000 {
+        replica.now_ms = key * STEP_MS;
+        outcomes.push(replica.send(key, "XADD s * f v").outcome);
+        let oldest = key.saturating_sub(REQUEST_KEY_MS / STEP_MS);
+        assert_eq!(Some(&replica.send(oldest, "XADD s * f v").outcome), outcomes.get(oldest as usize));
+        assert_eq!(replica.send(oldest, "XADD s * f other").outcome, Err(Refusal::SequenceReused { sequence: 0 }));
+        if key % 97 == 0 {
+            replica.restart();
+        }
+    }
+    assert!(!replica.send(0, "XADD s * f v").repeated);
+}
+
+#[test]
+fn the_timer_deletes_the_keys_of_an_idle_cluster() {
+    for restarts in [false, true] {
+        let mut replica = Replica::upgraded();
+        let rows = replica.state.all_rows(&replica.store).unwrap().len();
+        // More than one firing deletes.
+        (0..13_000).for_each(|key| drop(replica.send(key, "XDEL s 1")));
+        if restarts {
+            replica.restart();
+        }
+        for _ in 0..2 {
+            let (deadline_ms, timer) = replica.state.timers().map(|(ms, timer)| (ms, timer.clone())).next().unwrap();
+            assert_eq!(deadline_ms, 360_000);
+            replica.now_ms = deadline_ms;
+            replica.apply(None, FireTimers { timers: vec![timer] }.into());
+        }
+        assert_eq!(replica.state.timers().count(), 0);
+        replica.restart();
+        assert_eq!(replica.store.rows.len(), rows);
+    }
+}
+
+#[test]
+fn at_the_limit_only_new_keys_are_refused_until_others_expire() {
+    let mut replica = Replica::upgraded();
+    replica.send(0, "SETRANGE large 1048575 x");
+    let keys = REQUEST_KEYS_BYTES_MAX >> 20;
+    (1..=keys).for_each(|key| assert!(replica.send(key, "GETEX large PERSIST").outcome.is_ok()));
+    assert_eq!(replica.send(keys + 1, "XADD s 1 f v").outcome, Err(Refusal::TooManyRequestKeys));
+    assert!(replica.send(1, "GETEX large PERSIST").repeated);
+    assert!(replica.apply(None, redis_command(0, "XADD other 1 f v")).outcome.is_ok());
+    replica.now_ms = REQUEST_KEY_MS + 5_000;
+    assert!(replica.send(keys + 1, "XADD s 1 f v").outcome.is_ok());
+}
