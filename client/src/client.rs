@@ -85,6 +85,7 @@ pub struct Client {
     pub(crate) shared: Arc<Shared>,
     pub(crate) deadline: Duration,
     pub(crate) freshness: Freshness,
+    pub(crate) request_key: Option<String>,
 }
 
 pub(crate) struct Shared {
@@ -110,7 +111,7 @@ impl Client {
             waiting: Lane::default(),
             random,
         };
-        Ok(Self { shared: Arc::new(shared), deadline, freshness: Freshness::default() })
+        Ok(Self { shared: Arc::new(shared), deadline, freshness: Freshness::default(), request_key: None })
     }
 
     /// Returns a handle of this client with another [`ClientOptions::deadline`].
@@ -121,6 +122,15 @@ impl Client {
     /// Returns a handle of this client whose reads have another freshness.
     pub fn with_freshness(&self, freshness: Freshness) -> Self {
         Self { freshness, ..self.clone() }
+    }
+
+    /// Returns a handle of this client for one write, which is applied once even if another process repeats it within 5 minutes:
+    /// `client.with_request_key("order-17").append(order)`. A repeated write returns the first result.
+    ///
+    /// The key has 1 to 1,024 bytes. Another write of the same user with this key fails with IDEMPOTENCY_CONFLICT. A
+    /// [`Producer`](crate::Producer) and a [`Consumer`](crate::Consumer) ignore the key. Needs 0.5.0 on all members.
+    pub fn with_request_key(&self, key: impl Into<String>) -> Self {
+        Self { request_key: Some(key.into()), ..self.clone() }
     }
 
     /// The endpoints from the options, as `host:port`.
@@ -134,7 +144,8 @@ impl Client {
     }
 
     /// Sends `request` and returns the response, with as many retries as the deadline allows. The client sets the
-    /// request identity and the read options; it replaces those in `request`, unless sessions are disabled.
+    /// request identity and the read options; it replaces those in `request`, unless sessions are disabled or
+    /// the identity has a key.
     pub async fn call<R: Rpc>(&self, request: R) -> Result<R::Response, Error> {
         R::response(self.call_any(request.boxed()).await?)
     }
@@ -148,7 +159,12 @@ impl Client {
             if let Some(options) = request.options() {
                 *options = Some(self.freshness.into());
             }
-            if !request.mutates() || !self.shared.sessions {
+            if let (Some(key), Some(identity)) = (&self.request_key, request.identity()) {
+                *identity = Some(pb::RequestIdentity { key: key.clone(), ..Default::default() });
+            }
+            let has_key = self.request_key.is_some()
+                || matches!(request.identity(), Some(Some(identity)) if !identity.key.is_empty());
+            if has_key || !request.mutates() || !self.shared.sessions {
                 return self.exchange(&mut *request, deadline).await;
             }
             let lane = if wait.is_some() { &self.shared.waiting } else { &self.shared.quick };

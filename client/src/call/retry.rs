@@ -23,6 +23,9 @@ const LEADER_METADATA: http::HeaderName = http::HeaderName::from_static("millstr
 /// Redirections followed without a delay. More of them mean an election, in which nodes may name each other.
 const REDIRECTIONS_MAX: u32 = 2;
 
+/// A call with a request key is not sent again this long after an attempt that may have been applied: nodes keep a key for 5 minutes.
+const KEY_RETRY_TIME: Duration = Duration::from_secs(240);
+
 /// Why an attempt failed.
 enum AttemptError {
     /// The request was not sent.
@@ -52,6 +55,8 @@ impl Client {
         let endpoints = &self.shared.endpoints;
         let mutates = request.mutates();
         let has_identity = request.identity().is_some_and(|identity| identity.is_some());
+        let has_key = matches!(request.identity(), Some(Some(identity)) if !identity.key.is_empty());
+        let mut key_deadline = None;
         let repeatable = !mutates || has_identity;
         let any_node = request.options().is_some() && self.freshness.any_node();
         let wait_until = wait(request).map(|wait| Instant::now() + wait);
@@ -61,6 +66,11 @@ impl Client {
         let mut maybe_applied = false;
         let mut last_error = None;
         loop {
+            if !maybe_applied {
+                key_deadline = has_key.then(|| Instant::now() + KEY_RETRY_TIME);
+            } else if key_deadline.is_some_and(|deadline| deadline <= Instant::now()) {
+                return Err(final_error(maybe_applied, last_error));
+            }
             let address = endpoints.pick(any_node);
             let failure = match self.attempt(&address, request, deadline).await {
                 Ok(response) => return Ok(response),

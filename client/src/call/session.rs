@@ -44,7 +44,7 @@ impl Session {
         match window.begin() {
             Some(sequence) => {
                 let completed_below = window.base;
-                let identity = RequestIdentity { session_id: id, sequence, completed_below };
+                let identity = RequestIdentity { session_id: id, sequence, completed_below, key: String::new() };
                 Ok(Ticket { session: self.clone(), identity, permit: Some(permit) })
             }
             None => Err(permit),
@@ -65,7 +65,7 @@ impl Ticket {
     }
 
     pub(crate) fn identity(&self) -> RequestIdentity {
-        self.identity
+        self.identity.clone()
     }
 }
 

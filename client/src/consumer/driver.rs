@@ -2,6 +2,7 @@
 
 use std::future::{Future, poll_fn};
 use std::pin::{Pin, pin};
+use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
@@ -37,6 +38,8 @@ enum Wake {
 
 struct Driver<'a> {
     settings: Settings,
+    /// That of the settings, for each delivery.
+    start: Arc<pb::ConsumeStart>,
     handler: Handler,
     /// `None` once the shutdown has begun.
     shutdown: Option<BoxFuture<'a, ()>>,
@@ -60,6 +63,7 @@ pub(super) fn run(
     let driver = Driver {
         link: Link::new(settings.client.clone(), settings.start.clone()),
         reporter: Reporter { observer: settings.observer.clone(), totals: ConsumerTotals::default() },
+        start: Arc::new(settings.start.clone()),
         settings,
         handler,
         shutdown: Some(shutdown),
@@ -140,7 +144,7 @@ impl Driver<'_> {
                 self.leases.set_duration(started.lease_ms);
                 self.reporter.report(&ConsumerEvent::Connected { address: self.link.address() });
             }
-            Received::Entries(entries) => self.leases.receive(entries, now),
+            Received::Entries(entries) => self.leases.receive(entries, &self.start, now),
             Received::Settled(settled) => {
                 self.confirmation_deadline = None;
                 for result in &settled.results {

@@ -9,9 +9,10 @@ use std::time::Duration;
 
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
+use millstream_proto::v1 as pb;
 use tokio::sync::Notify;
 
-use crate::{Entry, SettleAction};
+use crate::{Batch, BatchDone, Client, Entry, Error, Settle, SettleAction};
 
 /// An entry for the handler of a [`Consumer`](crate::Consumer).
 #[derive(Debug, Clone)]
@@ -24,9 +25,28 @@ pub struct Delivery {
     /// Identifies this delivery among those of the entry.
     pub token: u64,
     pub(super) loss: Arc<LeaseLoss>,
+    /// Names the stream, the group and the consumer.
+    pub(super) start: Arc<pb::ConsumeStart>,
 }
 
 impl Delivery {
+    /// Executes `results` and acknowledges this delivery, atomically. So the results are stored once, however often the entry is
+    /// delivered. The acknowledgement is the last operation of the batch. After a success, the result of the handler has no effect.
+    ///
+    /// If the lease is lost, nothing is stored, and the error is GUARD_FAILED. Needs 0.5.0 on all members.
+    pub async fn ack_with(&self, client: &Client, results: Batch) -> Result<BatchDone, Error> {
+        let pb::ConsumeStart { stream, group, consumer, .. } = &*self.start;
+        let ack = Settle::new(stream, group, consumer).delivery(self.entry.id, self.token, SettleAction::Ack);
+        let before = self.loss.may_be_acknowledged.swap(true, Ordering::SeqCst);
+        let done = client.batch(results.add(ack)).await;
+        match &done {
+            Ok(_) => self.loss.is_acknowledged.store(true, Ordering::SeqCst),
+            Err(error) if error.has_no_side_effects() => self.loss.may_be_acknowledged.store(before, Ordering::SeqCst),
+            Err(_) => {}
+        }
+        done
+    }
+
     /// Whether the consumer has learned that it no longer has the entry. Another consumer may then process it, and the
     /// result of the handler has no effect. A consumer that reaches no node does not learn this.
     pub fn is_lease_lost(&self) -> bool {
@@ -48,6 +68,10 @@ impl Delivery {
 pub(super) struct LeaseLoss {
     is_set: AtomicBool,
     notify: Notify,
+    /// The batch of [`Delivery::ack_with`] may be applied, so a refused settlement does not mean that the lease is lost.
+    pub(super) may_be_acknowledged: AtomicBool,
+    /// That batch has succeeded.
+    pub(super) is_acknowledged: AtomicBool,
 }
 
 impl LeaseLoss {

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use millstream_proto::v1 as pb;
@@ -68,14 +69,15 @@ impl Leases {
         self.duration = duration;
     }
 
-    pub(super) fn receive(&mut self, leased: pb::LeasedEntries, now: Instant) {
+    pub(super) fn receive(&mut self, leased: pb::LeasedEntries, start: &Arc<pb::ConsumeStart>, now: Instant) {
         self.set_duration(leased.lease_ms);
         for pb::LeasedEntry { entry: received, token, delivery_count } in leased.entries {
             let (entry, loss) = (entry(received.unwrap_or_default()), Arc::<LeaseLoss>::default());
             self.last_key += 1;
             let lease = Lease { id: entry.id, token, received: now, renewed: now, extending: None, loss: loss.clone() };
             self.held.insert(self.last_key, lease);
-            self.waiting.push_back((self.last_key, Delivery { entry, delivery_count, token, loss }));
+            self.waiting
+                .push_back((self.last_key, Delivery { entry, delivery_count, token, loss, start: start.clone() }));
         }
         self.next_check.get_or_insert(now + self.check_interval());
     }
@@ -153,6 +155,7 @@ impl Leases {
         let Settlement { key, lease, action, is_repeated } = oldest.ok_or(UnexpectedConfirmation)?;
         self.sent.pop_front_if(|message| message.is_empty());
         let id = lease.id;
+        let may_be_acknowledged = lease.loss.may_be_acknowledged.load(Ordering::SeqCst);
         Ok(match (action, result.accepted) {
             // The loss was reported before.
             _ if lease.loss.is_set() => None,
@@ -163,7 +166,16 @@ impl Leases {
                 None
             }
             // The result follows, and tells how the delivery has ended.
-            (SettleAction::Extend, false) if !self.held.contains_key(&key) => None,
+            (SettleAction::Extend, false) if may_be_acknowledged || !self.held.contains_key(&key) => {
+                self.held.entry(key).and_modify(|held| held.extending = None);
+                None
+            }
+            (_, false) if lease.loss.is_acknowledged.load(Ordering::SeqCst) => Some(ConsumerEvent::Settled {
+                id,
+                action: SettleAction::Ack,
+                elapsed: now.duration_since(lease.received),
+            }),
+            (_, false) if may_be_acknowledged => Some(ConsumerEvent::OutcomeUnknown { id, action: SettleAction::Ack }),
             (action, true) => Some(ConsumerEvent::Settled { id, action, elapsed: now.duration_since(lease.received) }),
             (action, false) if is_repeated && action != SettleAction::Extend => {
                 Some(ConsumerEvent::OutcomeUnknown { id, action })

@@ -6,13 +6,14 @@ use millstream_proto::v1::batch_operation::Operation as Sent;
 use millstream_proto::v1::batch_result::Result as Received;
 
 use super::messages;
-use crate::types::{Response, receipt};
+use crate::types::{Response, receipt, to_id};
 use crate::{
     AckAndDelete, Acked, AckedAndDeleted, AllDeleted, Append, Appended, AutoClaim, AutoClaimed, Claim, Claimed, Client,
     ConfigureStream, ConsumerCreated, ConsumerDeleted, ConsumerPage, CreateGroup, DeleteEntries, Delivered,
     EntriesDeleted, EntryId, Error, ErrorReason, GroupDeleted, GroupPage, GroupPosition, IdempotencyRecorded,
     InspectStream, ListPending, Nack, Nacked, PendingPage, PendingSummary, Range, RangePage, Read, ReadGroup, Receipt,
-    SetLastId, StreamConfigured, StreamDeleted, StreamDetails, StreamEntries, StreamInfo, Trim, Trimmed,
+    Schedule, Scheduled, ScheduledCancelled, SetLastId, Settle, Settled, StreamConfigured, StreamDeleted,
+    StreamDetails, StreamEntries, StreamInfo, Trim, Trimmed,
 };
 
 /// Several operations that are executed as one command of the log: atomically, and stored together. Queries among them
@@ -46,6 +47,12 @@ impl Batch {
     /// Adds a condition: `stream` does not exist. See [`unchanged`](Self::unchanged).
     pub fn absent(self, stream: impl Into<String>) -> Self {
         self.guard(stream, pb::guard::Condition::Absent(true))
+    }
+
+    /// Adds a condition: nothing was appended to `stream` after the entry `id`. [`EntryId::MIN`]: it has never had an entry. Otherwise
+    /// the error is GUARD_FAILED, with the metadata `last_id`. The work of groups does not matter. Needs 0.5.0 on all members.
+    pub fn last_id(self, stream: impl Into<String>, id: EntryId) -> Self {
+        self.guard(stream, pb::guard::Condition::LastId(to_id(id)))
     }
 
     /// Adds an operation: a request such as [`Append`], or the result of a function of [`Operation`].
@@ -153,6 +160,11 @@ impl Operation {
     /// See [`Client::ack`].
     pub fn ack(stream: impl Into<String>, group: impl Into<String>, ids: impl IntoIterator<Item = EntryId>) -> Self {
         Self(Sent::Ack(messages::ack(stream, group, ids)))
+    }
+
+    /// See [`Client::cancel_scheduled`].
+    pub fn cancel_scheduled(stream: impl Into<String>, tickets: impl IntoIterator<Item = EntryId>) -> Self {
+        Self(Sent::CancelScheduled(messages::cancel_scheduled(stream, tickets)))
     }
 
     /// See [`Client::get_stream`].
@@ -279,6 +291,12 @@ operations! {
     ListGroups => GroupPage: query;
     /// See [`Client::list_consumers`].
     ListConsumers => ConsumerPage: query;
+    /// See [`Client::settle`]. A batch fails with GUARD_FAILED if the consumer no longer has one of the deliveries.
+    Settle => Settled: mutation from;
+    /// See [`Client::schedule`].
+    Schedule => Scheduled: mutation from;
+    /// See [`Client::cancel_scheduled`].
+    CancelScheduled => ScheduledCancelled: mutation;
 }
 
 fn refusal(error: pb::OperationError) -> Error {
@@ -341,6 +359,9 @@ mod tests {
             ListPending::of("s", "g").into(),
             Operation::list_groups("s", None),
             Operation::list_consumers("s", "g", None),
+            Settle::new("s", "g", "c").into(),
+            Schedule::at("s", 1).into(),
+            Operation::cancel_scheduled("s", [id]),
         ]
     }
 

@@ -134,6 +134,20 @@ impl Response for pb::ReadGroupResponse {
     }
 }
 
+/// An entry of [`Client::read_group_with_tokens`].
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct EntryWithToken {
+    /// The name of its stream.
+    pub stream: String,
+    /// The entry. It has no fields if it is pending but no longer in the stream.
+    pub entry: Entry,
+    /// Identifies this delivery in a [`Settle`](crate::Settle). 0 stands for any delivery that the consumer has.
+    pub token: u64,
+    /// Number of deliveries of the entry, including this one. Nodes before 0.5.0 return 0 for both numbers.
+    pub delivery_count: u64,
+}
+
 /// The result of an acknowledgement (XACK).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Acked {
@@ -269,6 +283,19 @@ impl Client {
     /// [`ReadGroup::pending_after`] returns them.
     pub async fn read_group(&self, read: ReadGroup) -> Result<Delivered, Error> {
         self.send(read.0).await
+    }
+
+    /// Like [`read_group`](Self::read_group), but returns the token and the delivery count of each entry.
+    pub async fn read_group_with_tokens(&self, read: ReadGroup) -> Result<Vec<EntryWithToken>, Error> {
+        let of_stream = |pb::StreamDelivery { stream, entries }| {
+            entries.into_iter().map(move |delivered: pb::DeliveredEntry| EntryWithToken {
+                stream: stream.clone(),
+                entry: entry(delivered.entry.unwrap_or_default()),
+                token: delivered.token,
+                delivery_count: delivered.delivery_count,
+            })
+        };
+        Ok(self.call(read.0).await?.streams.into_iter().flat_map(of_stream).collect())
     }
 
     /// Acknowledges 1 to 10,000 entries. Entries that are not pending are ignored, and so is a stream or group that

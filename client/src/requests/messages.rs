@@ -87,3 +87,10 @@ pub(crate) fn list_consumers(
     let (stream, group, page_token) = (stream.into(), group.into(), page.unwrap_or_default());
     pb::ListConsumersRequest { stream, group, options: None, page_size: 0, page_token }
 }
+
+pub(crate) fn cancel_scheduled(
+    stream: impl Into<String>,
+    tickets: impl IntoIterator<Item = EntryId>,
+) -> pb::CancelScheduledRequest {
+    pb::CancelScheduledRequest { stream: stream.into(), tickets: to_ids(tickets), request: None }
+}

@@ -9,13 +9,13 @@ use millstream_proto::v1 as pb;
 use millstream_proto::v1::schedule_idempotency::KeyChoice;
 use millstream_proto::v1::schedule_request::Due;
 
-use super::pages;
+use super::{messages, pages};
 use crate::types::{Response, bound, id, ms, receipt, to_ids};
 use crate::{Client, EntryId, Error, Receipt};
 
 /// An entry to append later, at most ten years from now (XSCHEDULE ADD). It gets its id when it is due.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Schedule(pb::ScheduleRequest);
+pub struct Schedule(pub(crate) pb::ScheduleRequest);
 
 impl Schedule {
     /// An entry for `stream` that is due after `delay`, in whole milliseconds. At least one field must be added.
@@ -204,7 +204,7 @@ impl Client {
         stream: impl Into<String>,
         tickets: impl IntoIterator<Item = EntryId>,
     ) -> Result<ScheduledCancelled, Error> {
-        self.send(pb::CancelScheduledRequest { stream: stream.into(), tickets: to_ids(tickets), request: None }).await
+        self.send(messages::cancel_scheduled(stream, tickets)).await
     }
 
     /// Appends 1 to 10,000 scheduled entries now, with at most 16 MiB together. Unknown tickets are ignored.

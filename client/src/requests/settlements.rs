@@ -50,7 +50,7 @@ impl SettleAction {
 
 /// Settlements of deliveries to one consumer. They have no effect on entries that the consumer no longer has.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Settle(pb::SettleRequest);
+pub struct Settle(pub(crate) pb::SettleRequest);
 
 impl Settle {
     /// 1 to 10,000 settlements must be added. They are applied in that order.

@@ -77,7 +77,7 @@ impl Node {
             match request.message.expect("a message") {
                 Received::Start(start) => {
                     free = start.max_entries as usize;
-                    send(Sent::Started(pb::ConsumeStarted { header: None, lease_ms: LEASE_MS }));
+                    send(Sent::Started(pb::ConsumeStarted { lease_ms: LEASE_MS, ..Default::default() }));
                 }
                 Received::Drain(_) => {
                     is_draining = true;

@@ -292,9 +292,19 @@ fn delivery() -> pb::ReadGroupResponse {
     };
     let delivered = |idle_ms, delivery_count| Some(pb::Redelivery { idle_ms, delivery_count });
     let entries = vec![
-        pb::DeliveredEntry { entry: entry(2, &["n"]), deleted: false, redelivery: delivered(300, 2) },
-        pb::DeliveredEntry { entry: entry(1, &[]), deleted: true, redelivery: None },
-        pb::DeliveredEntry { entry: entry(3, &["n"]), deleted: false, redelivery: delivered(0, 0) },
+        pb::DeliveredEntry {
+            entry: entry(2, &["n"]),
+            deleted: false,
+            redelivery: delivered(300, 2),
+            ..Default::default()
+        },
+        pb::DeliveredEntry { entry: entry(1, &[]), deleted: true, redelivery: None, ..Default::default() },
+        pb::DeliveredEntry {
+            entry: entry(3, &["n"]),
+            deleted: false,
+            redelivery: delivered(0, 0),
+            ..Default::default()
+        },
     ];
     let streams = vec![pb::StreamDelivery { stream: "orders".to_owned(), entries }];
     pb::ReadGroupResponse { streams, more: true, ..Default::default() }

@@ -19,11 +19,10 @@ use millstream_streams::limits::DATABASES;
 use millstream_streams::{Key, LocalLimits, OffloadInfo};
 use parking_lot::Mutex;
 use prost::Message;
-use tonic::server::Grpc;
 use tonic::{Request, Response, Status};
 
 use super::call::Encoded;
-use super::codec::{BytesCodec, decode};
+use super::codec::{self, decode};
 use super::credentials;
 use super::errors::{ApiError, Result};
 
@@ -60,7 +59,7 @@ pub(super) fn handler(service: &Service) -> Handler {
             Ok(Response::new(messages(rpc, service.clone(), credentials::of(&request)?, request.into_inner()).boxed()))
         };
         let method = tower::service_fn(move |request| ready(begin(request)));
-        Box::pin(async move { Ok::<_, Infallible>(Grpc::new(BytesCodec).server_streaming(method, request).await) })
+        Box::pin(async move { Ok::<_, Infallible>(codec::server().server_streaming(method, request).await) })
     })
 }
 

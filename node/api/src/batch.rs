@@ -10,10 +10,12 @@ use millstream_proto::v1::batch_result::Result as Kind;
 use millstream_streams::limits::{BATCH_GUARDS_MAX, BATCH_OPERATIONS_MAX};
 use millstream_streams::{Batch, BatchMode, Command, Guard, Refusal, Reply};
 use prost::Message;
+use tokio::time::Instant;
 
-use super::call::{Api, Call, Encoded, Envelope, RpcResult, Rpcs};
+use super::call::{Api, Call, Encoded, Envelope, RpcResult, Rpcs, session_of};
 use super::codec::decode;
 use super::errors::{ApiError, Result};
+use super::groups::TOKEN_WAIT;
 use super::parse::{self, must_be_true, stream_in, unknown_value, unset};
 use super::response::{self, Payloads};
 
@@ -46,7 +48,7 @@ macro_rules! operations {
 operations! {
     Append DeleteEntries Trim DeleteStream DeleteAll SetLastId ConfigureStream RecordIdempotency
     CreateGroup SetGroupPosition DeleteGroup CreateConsumer DeleteConsumer
-    ReadGroup Ack AckAndDelete Nack Claim AutoClaim
+    ReadGroup Ack AckAndDelete Nack Claim AutoClaim Settle Schedule CancelScheduled
     Range Read GetStream InspectStream GetPending ListPending ListGroups ListConsumers
 }
 
@@ -94,6 +96,12 @@ pub(super) fn batch(request: pb::BatchRequest, limits: &Limits) -> Result<(Batch
     for (n, operation) in operations.into_iter().enumerate() {
         let Some(operation) = operation.operation else { return Err(unset(format!("operations[{n}].operation"))) };
         let Converted { name, command, respond } = convert(operation, limits);
+        if mode != BatchMode::AllOrNothing && matches!(command, Ok(Command::Settle(_))) {
+            return Err(ApiError::invalid(
+                "mode",
+                "must be ALL_OR_NOTHING with `settle`, so that a lost lease fails the batch",
+            ));
+        }
         commands.push(command.map_err(|error| error.of_operation(n, name))?);
         names.push((name, respond));
     }
@@ -105,6 +113,7 @@ fn guard((n, guard): (usize, &pb::Guard)) -> Result<Guard> {
     let stream = stream_in(&format!("guards[{n}].stream"), &guard.stream)?;
     match guard.condition {
         Some(Condition::LastChangeIndex(last_change_index)) => Ok(Guard::Unchanged { stream, last_change_index }),
+        Some(Condition::LastId(last_id)) => Ok(Guard::LastId { stream, last_id: parse::id(last_id) }),
         Some(Condition::Absent(true)) => Ok(Guard::Absent { stream }),
         Some(Condition::Absent(false)) => Err(must_be_true(format!("guards[{n}].absent"))),
         None => Err(unset(format!("guards[{n}].condition"))),
@@ -114,11 +123,11 @@ fn guard((n, guard): (usize, &pb::Guard)) -> Result<Guard> {
 impl Api {
     async fn execute_batch(&self, caller: &Caller, request: Bytes) -> RpcResult<Encoded> {
         let mut request: pb::BatchRequest = decode(request)?;
-        let identity = parse::request_id(request.request.take())?;
+        let identity = parse::request_id(request.request.take(), caller.user_id())?;
         let (batch, operations) = self::batch(request, &self.service.limits)?;
         let command = Command::Batch(batch);
         let caller = &*self.permit(caller, &command).await?;
-        self.permit_session(caller, identity.map(|identity| identity.session)).await?;
+        self.permit_session(caller, session_of(identity)).await?;
         let committed = match self.service.execute(identity, caller, &command).await {
             Ok(committed) => committed,
             Err(Error::Refused(Refusal::OperationRefused { operation, refusal })) => {
@@ -133,14 +142,18 @@ impl Api {
         if operations.len() != batched.results.len() {
             return Err(ApiError::mismatched().into());
         }
+        let tokens_by = Instant::now() + TOKEN_WAIT;
         let mut payloads = Payloads::new(committed.entries);
         let mut results = Vec::with_capacity(operations.len());
         let Command::Batch(batch) = &command else { return Err(ApiError::mismatched().into()) };
         for ((command, (_, respond)), outcome) in batch.operations.iter().zip(operations).zip(batched.results) {
-            let result = match outcome {
+            let mut result = match outcome {
                 Ok(reply) => respond(command, reply, &mut payloads)?,
                 Err(refusal) => Kind::Error(ApiError::from(refusal).into()),
             };
+            if let (Command::ReadGroup(read), Kind::ReadGroup(response)) = (command, &mut result) {
+                self.add_tokens(read, committed.log_index, tokens_by, response).await;
+            }
             results.push(pb::BatchResult { result: Some(result) });
         }
         self.executed(

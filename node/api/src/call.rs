@@ -11,7 +11,7 @@ use millstream_node_config::Limits;
 use millstream_node_replica::Freshness;
 use millstream_node_service::{Answered, Service};
 use millstream_proto::v1 as pb;
-use millstream_streams::{Command, Query, Refusal, Reply, State};
+use millstream_streams::{Command, Query, Reply, RequestId, State};
 use prost::Message;
 use tonic::metadata::AsciiMetadataValue;
 use tonic::{Response, Status};
@@ -138,6 +138,11 @@ pub(super) fn respond<C: Call>(
     Ok(response.encode_to_vec())
 }
 
+/// The session of a request, unless it has a key.
+pub(super) fn session_of(request: Option<RequestId>) -> Option<u64> {
+    request.filter(|request| !request.is_key()).map(|request| request.session)
+}
+
 impl Api {
     /// Executes a command on the leader, or answers a query from the state of this node.
     fn call<'a>(
@@ -148,7 +153,7 @@ impl Api {
     ) -> BoxFuture<'a, RpcResult<Encoded>> {
         Box::pin(async move {
             let (Envelope { request: identity, options, .. }, command) = request?;
-            let identity = parse::request_id(identity)?;
+            let identity = parse::request_id(identity, caller.user_id())?;
             let freshness = parse::freshness(options)?;
             let command = command?;
             if let Command::Query(query) = &command {
@@ -157,7 +162,7 @@ impl Api {
                 return self.answered(&command, answered, respond);
             }
             let caller = &*self.permit(caller, &command).await?;
-            self.permit_session(caller, identity.map(|identity| identity.session)).await?;
+            self.permit_session(caller, session_of(identity)).await?;
             let committed = self.service.execute(identity, caller, &command).await.map_err(ApiError::from)?;
             let receipt = Some(response::receipt(&committed));
             let reply = committed.outcome.map_err(ApiError::from)?;
@@ -205,7 +210,7 @@ impl Api {
         let is_known = matches!(tokio::time::timeout(SESSION_WAIT, opened).await, Ok(Ok(())));
         match is_known && self.service.replica.with_state(is_own) != Some(false) {
             true => Ok(()),
-            false => Err(Refusal::SessionNotFound { session }.into()),
+            false => Err(ApiError::session_not_found(session)),
         }
     }
 

@@ -20,11 +20,10 @@ use millstream_proto::admin::v1::backup_response::Part;
 use prost::Message;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
-use tonic::server::Grpc;
 use tonic::{Request, Response, Status};
 
 use super::call::{Api, Encoded, RpcResult, Rpcs};
-use super::codec::{BytesCodec, decode};
+use super::codec::{self, decode};
 use super::errors::ApiError;
 use super::parse;
 
@@ -122,7 +121,7 @@ pub(super) fn backups(service: Service) -> Handler {
             let encoded = parts.map(|parts| parts.map(|part| part.map(|part| part.encode_to_vec())));
             ready(encoded.map(Response::new).map_err(Status::from))
         });
-        Box::pin(async move { Ok::<_, Infallible>(Grpc::new(BytesCodec).server_streaming(backup, request).await) })
+        Box::pin(async move { Ok::<_, Infallible>(codec::server().server_streaming(backup, request).await) })
     })
 }
 

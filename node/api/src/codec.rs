@@ -3,13 +3,19 @@
 use bytes::{Buf, BufMut, Bytes};
 use prost::Message;
 use tonic::Status;
-use tonic::codec::{BufferSettings, Codec, DecodeBuf, Decoder, EncodeBuf, Encoder};
+use tonic::codec::{BufferSettings, Codec, CompressionEncoding, DecodeBuf, Decoder, EncodeBuf, Encoder};
+use tonic::server::Grpc;
 
 use super::errors::{ApiError, Result};
 
 /// Decodes a request. Its fields of bytes share the memory of `encoded`.
 pub(super) fn decode<M: Message + Default>(encoded: Bytes) -> Result<M> {
     M::decode(encoded).map_err(|error| ApiError::invalid("message", error.to_string()))
+}
+
+/// Serves one call. It accepts requests with gzip, and does not compress responses.
+pub(super) fn server() -> Grpc<BytesCodec> {
+    Grpc::new(BytesCodec).accept_compressed(CompressionEncoding::Gzip)
 }
 
 /// Leaves requests encoded, and takes encoded responses.

@@ -1,8 +1,11 @@
 //! `millstream.v1.ConsumerGroupService`.
 
+use std::time::Duration;
+
 use bytes::Bytes;
 use millstream_node_access::Caller;
 use millstream_node_config::Limits;
+use millstream_node_replica::Freshness;
 use millstream_proto::v1 as pb;
 use millstream_streams::limits::GROUP_READ_STREAMS_MAX;
 use millstream_streams::{
@@ -13,9 +16,10 @@ use millstream_streams::{
 use prost::Message;
 use tokio::time::Instant;
 
-use super::call::{Api, Call, Encoded, Envelope, RpcResult, Rpcs, call, query_call, respond, write_call};
+use super::call::{Api, Call, Encoded, Envelope, RpcResult, Rpcs, call, query_call, session_of, write_call};
 use super::codec::decode;
 use super::credentials;
+use super::delivery::public_token;
 use super::errors::{ApiError, Result};
 use super::parse::{
     self, DELIVERY_DEFAULT, PAGE_DEFAULT, check_streams, consumer, count, counts, foreign_token, group, group_position,
@@ -23,6 +27,9 @@ use super::parse::{
     unknown_value, unset,
 };
 use super::response::{self, Payloads, bare_entry, removals};
+
+/// How long a response with delivered entries waits for their tokens.
+pub(super) const TOKEN_WAIT: Duration = Duration::from_millis(250);
 
 pub(super) const RPCS: Rpcs = &[
     ("CreateGroup", call::<pb::CreateGroupRequest>),
@@ -147,9 +154,8 @@ impl Call for pb::ReadGroupRequest {
         let (Command::ReadGroup(call), Reply::Delivered(delivered)) = (command, reply) else {
             return Err(ApiError::mismatched());
         };
-        let claims = |read: &GroupRead| call.claim_min_idle_ms.is_some() && read.from == GroupReadFrom::New;
         let delivery = |(read, delivery): (&GroupRead, &Delivery)| {
-            let entries = delivered_entries(delivery, claims(read), payloads)?;
+            let entries = delivered_entries(call, read, delivery, payloads)?;
             Ok(pb::StreamDelivery { stream: read.stream.to_string(), entries })
         };
         let streams = call.streams.iter().zip(&delivered.streams).map(delivery).collect::<Result<_>>()?;
@@ -172,21 +178,30 @@ pub(super) fn group_reads(streams: &[pb::GroupReadPosition]) -> Result<Vec<Group
     streams.iter().enumerate().map(read).collect()
 }
 
-/// The entries delivered of one stream. `claims`: the read had claim_min_idle_ms, so each entry carries its previous delivery.
-fn delivered_entries(delivery: &Delivery, claims: bool, payloads: &mut Payloads) -> Result<Vec<pb::DeliveredEntry>> {
+/// The entries that `call` has delivered from the stream of `read`.
+fn delivered_entries(
+    call: &ReadGroup,
+    read: &GroupRead,
+    delivery: &Delivery,
+    payloads: &mut Payloads,
+) -> Result<Vec<pb::DeliveredEntry>> {
+    let is_new = read.from == GroupReadFrom::New;
+    let claims = is_new && call.claim_min_idle_ms.is_some();
     // Claimed entries come first. The others are new.
     let new = Redelivery { idle_ms: 0, delivery_count: 0 };
     let before = delivery.claimed.iter().copied().chain(std::iter::repeat(new));
-    let delivered = |(id, before): (&EntryId, Redelivery)| {
+    let delivered = |((id, before), i): ((&EntryId, Redelivery), u64)| {
         let payload = payloads.next()?;
         let Redelivery { idle_ms, delivery_count } = before;
         Ok(pb::DeliveredEntry {
             entry: Some(payload.as_ref().map_or_else(|| bare_entry(*id), response::entry)),
             deleted: payload.is_none(),
             redelivery: claims.then_some(pb::Redelivery { idle_ms, delivery_count }),
+            token: public_token(delivery.first_token.map(|first| first + i)),
+            delivery_count: if is_new { delivery_count.saturating_add(1) } else { 0 },
         })
     };
-    delivery.ids.iter().zip(before).map(delivered).collect()
+    delivery.ids.iter().zip(before).zip(0..).map(delivered).collect()
 }
 
 impl Call for pb::AckRequest {
@@ -443,10 +458,10 @@ impl Api {
         let mut request = decode::<pb::ReadGroupRequest>(request)?;
         let Envelope { request: identity, wait, .. } = request.take_envelope();
         let deadline = arrived + parse::wait(wait)?;
-        let identity = parse::request_id(identity)?;
+        let identity = parse::request_id(identity, caller.user_id())?;
         let command = request.command(&self.service.limits)?;
         let caller = &*self.permit(caller, &command).await?;
-        self.permit_session(caller, identity.map(|identity| identity.session)).await?;
+        self.permit_session(caller, session_of(identity)).await?;
         let Command::ReadGroup(read) = &command else { return Err(ApiError::mismatched().into()) };
         let cancel = credentials::deleted(&self.service, caller);
         let delivered = self.service.read_group(identity, caller, read.clone(), deadline, cancel, &|| {}).await;
@@ -462,7 +477,43 @@ impl Api {
         let reply = committed.outcome.map_err(ApiError::from)?;
         let is_empty = matches!(&reply, Reply::Delivered(delivered) if delivered.is_empty());
         let receipt = receipt.filter(|_| !is_empty);
-        let payloads = Payloads::new(committed.entries);
-        self.executed(receipt, |header| respond::<pb::ReadGroupRequest>(&command, reply, payloads, header, receipt))
+        let mut response = pb::ReadGroupRequest::response(&command, reply, &mut Payloads::new(committed.entries))?;
+        self.add_tokens(read, committed.log_index, Instant::now() + TOKEN_WAIT, &mut response).await;
+        self.executed(receipt, |header| {
+            Ok(pb::ReadGroupResponse { header: Some(header), receipt, ..response }.encode_to_vec())
+        })
+    }
+
+    /// Completes the response to the read at `log_index` from the state. The format of its reply has tokens only for new entries of
+    /// a group with a policy. The entries are delivered, so they are also returned if this node has not applied the read at `deadline`.
+    pub(super) async fn add_tokens(
+        &self,
+        read: &ReadGroup,
+        log_index: u64,
+        deadline: Instant,
+        response: &mut pb::ReadGroupResponse,
+    ) {
+        if read.no_ack || response.streams.iter().flat_map(|stream| &stream.entries).all(|entry| entry.token != 0) {
+            return;
+        }
+        let replica = &self.service.replica;
+        if replica.with_state(|state| state.applied_index() < log_index) {
+            let applied = tokio::time::timeout_at(deadline, self.service.barrier(Freshness::Linearizable));
+            let Ok(Ok(())) = Box::pin(applied).await else { return };
+        }
+        replica.with_state(|state| {
+            for (GroupRead { stream, .. }, delivery) in read.streams.iter().zip(&mut response.streams) {
+                let find = state.deliveries_of(stream, &read.group, &read.consumer);
+                for delivered in delivery.entries.iter_mut().filter(|delivered| delivered.token == 0) {
+                    let found = delivered.entry.as_ref().and_then(|entry| find(parse::id(entry.id?)));
+                    // Another count belongs to a later delivery.
+                    if let Some((token, count)) =
+                        found.filter(|(_, count)| [0, *count].contains(&delivered.delivery_count))
+                    {
+                        (delivered.token, delivered.delivery_count) = (public_token(Some(token)), count);
+                    }
+                }
+            }
+        });
     }
 }

@@ -46,6 +46,7 @@ use prost::Message;
 use prost_types::FileDescriptorSet;
 use router::Router;
 use tokio::sync::watch;
+use tonic::codec::CompressionEncoding::Gzip;
 
 /// Bytes of a request beside its entry: 10,000 ids or 16,384 field headers fit easily.
 const REQUEST_OVERHEAD_BYTES: usize = 2 << 20;
@@ -89,10 +90,10 @@ pub fn handler(service: Service, stopping: watch::Receiver<bool>) -> Result<Hand
         .method(cluster::BACKUP, cluster::backups(api.service.clone()))
         .rpcs(cluster_service_server::SERVICE_NAME, cluster::RPCS)
         .method(archive_service_server::SERVICE_NAME, archive::handler(&api.service))
-        .server(UserServiceServer::from_arc(api))
-        .public_server(health)
-        .public_server(reflection_v1)
-        .public_server(reflection_v1alpha);
+        .server(UserServiceServer::from_arc(api).accept_compressed(Gzip))
+        .public_server(health.accept_compressed(Gzip))
+        .public_server(reflection_v1.accept_compressed(Gzip))
+        .public_server(reflection_v1alpha.accept_compressed(Gzip));
     Ok(Arc::new(move |request, connection| router.call(request, connection)))
 }
 

@@ -25,6 +25,7 @@ const TOTAL_COUNT_MAX: u32 = GROUP_READ_STREAMS_MAX as u32 * COUNT_MAX;
 
 /// Entries of a page when the call does not say how many.
 pub(super) const PAGE_DEFAULT: u32 = 1_000;
+const REQUEST_KEY_BYTES_MAX: usize = 1_024;
 /// Entries of a delivery when the call does not say how many.
 pub(super) const DELIVERY_DEFAULT: u32 = 100;
 /// Entries, and pending entries of each group and consumer, of an inspection that does not say how many.
@@ -60,13 +61,40 @@ pub(super) fn freshness(options: Option<pb::ReadOptions>) -> Result<Freshness> {
     }
 }
 
-pub(super) fn request_id(request: Option<pb::RequestIdentity>) -> Result<Option<RequestId>> {
+/// The id of a request of this user.
+pub(super) fn request_id(request: Option<pb::RequestIdentity>, user: (&str, u64)) -> Result<Option<RequestId>> {
     let Some(request) = request else { return Ok(None) };
-    let pb::RequestIdentity { session_id, sequence, completed_below } = request;
+    let pb::RequestIdentity { session_id, sequence, completed_below, key } = request;
+    if !key.is_empty() {
+        if (session_id, sequence, completed_below) != (0, 0, 0) {
+            return Err(ApiError::invalid("request.key", "cannot be combined with the fields of a session"));
+        }
+        if REQUEST_KEY_BYTES_MAX < key.len() {
+            return Err(ApiError::too_large("request.key", REQUEST_KEY_BYTES_MAX as u64, "bytes"));
+        }
+        return Ok(Some(RequestId::for_key(key_hash(user, &key))));
+    }
     if sequence == 0 {
-        return Err(ApiError::invalid("request.sequence", "sequences start at 1"));
+        return Err(ApiError::invalid(
+            "request.sequence",
+            "sequences start at 1; without a session, set `request.key`",
+        ));
+    }
+    // Otherwise a client could name the key of another user.
+    if RequestId::is_key_session(session_id) {
+        return Err(ApiError::session_not_found(session_id));
     }
     Ok(Some(RequestId { session: session_id, sequence, completed_below }))
+}
+
+/// No user can find a key with the hash of another user's key. Nodes of all versions must compute the same hash.
+fn key_hash((user, created_at): (&str, u64), key: &str) -> u128 {
+    let mut hash = ring::digest::Context::new(&ring::digest::SHA256);
+    hash.update(&created_at.to_be_bytes());
+    hash.update(&(user.len() as u64).to_be_bytes());
+    hash.update(user.as_bytes());
+    hash.update(key.as_bytes());
+    hash.finish().as_ref().first_chunk().map_or(0, |bytes| u128::from_be_bytes(*bytes))
 }
 
 pub(super) fn required<T>(field: &str, value: Option<T>) -> Result<T> {

@@ -22,10 +22,10 @@ use millstream_proto::internal::v1::raft_service_server;
 use tokio::time::{Instant, timeout_at};
 use tonic::Status;
 use tonic::body::Body;
-use tonic::server::{Grpc, NamedService};
+use tonic::server::NamedService;
 
 use super::call::{Api, Rpc, Rpcs};
-use super::codec::BytesCodec;
+use super::codec;
 use super::credentials;
 use super::errors::{ApiError, explain_unreadable};
 
@@ -122,7 +122,7 @@ impl Router {
     }
 
     fn unary(api: Arc<Api>, rpc: Rpc, bytes_max: usize, caller: Caller, request: Request<Body>) -> ResponseFuture {
-        let mut grpc = Grpc::new(BytesCodec).max_decoding_message_size(bytes_max);
+        let mut grpc = codec::server().max_decoding_message_size(bytes_max);
         Box::pin(async move {
             let handler = tower::service_fn(|request: tonic::Request<Bytes>| rpc(&api, &caller, request.into_inner()));
             Ok(grpc.unary(handler, request).await)

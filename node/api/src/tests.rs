@@ -54,7 +54,8 @@ fn invalid_requests_are_refused_with_the_field_path() {
     let seconds = |seconds, nanos| Some(prost_types::Duration { seconds, nanos });
     let policy = |threshold, precision, limit| pb::TrimPolicy { threshold, precision, limit, references: 0 };
     let (exact, approximate) = (pb::TrimPrecision::Exact as i32, pb::TrimPrecision::Approximate as i32);
-    let identity = |sequence| Some(pb::RequestIdentity { session_id: 1, sequence, completed_below: 0 });
+    let identity =
+        |sequence| Some(pb::RequestIdentity { session_id: 1, sequence, completed_below: 0, ..Default::default() });
     let options = |consistency| Some(pb::ReadOptions { consistency, min_applied_index: 0 });
     let long = "n".repeat(1025);
     let long_key = "k".repeat(65_537);
@@ -159,8 +160,12 @@ fn invalid_requests_are_refused_with_the_field_path() {
         ("wait: too many nanos", failed(wait(seconds(0, 1_000_000_000))), Some((InvalidArgument, "wait"))),
         ("wait: the greatest number", failed(wait(seconds(i64::MAX, 999_999_999))), Some((LimitExceeded, "wait"))),
         ("consistency: unknown", failed(freshness(options(9))), Some((InvalidArgument, "options.consistency"))),
-        ("request: sequence 0", failed(request_id(identity(0))), Some((InvalidArgument, "request.sequence"))),
-        ("request: sequence 1", failed(request_id(identity(1))), None),
+        (
+            "request: sequence 0",
+            failed(request_id(identity(0), ("ada", 7))),
+            Some((InvalidArgument, "request.sequence")),
+        ),
+        ("request: sequence 1", failed(request_id(identity(1), ("ada", 7))), None),
         ("group position: absent", failed(group_position(None)), Some((InvalidArgument, "position"))),
         (
             "group position: unset",
@@ -292,7 +297,7 @@ fn absent_fields_have_their_documented_defaults() {
     assert_eq!((range_start(None).unwrap(), range_end(None).unwrap()), (EntryId::MIN, EntryId::MAX));
     assert_eq!(wait(None).unwrap(), Duration::ZERO);
     assert_eq!(freshness(None).unwrap(), Freshness::Linearizable);
-    assert_eq!(request_id(None).unwrap(), None);
+    assert_eq!(request_id(None, ("ada", 7)).unwrap(), None);
     assert_eq!(delivery_time(None), DeliveryTime::Now);
     assert_eq!(page_token("", None).unwrap(), None);
     assert_eq!(references("references", 0).unwrap(), References::Keep);
@@ -347,7 +352,7 @@ fn invalid_batches_are_refused_with_the_field_path() {
     use pb::batch_operation::Operation;
     use pb::guard::Condition;
 
-    let identity = Some(pb::RequestIdentity { session_id: 1, sequence: 1, completed_below: 0 });
+    let identity = Some(pb::RequestIdentity { session_id: 1, sequence: 1, completed_below: 0, ..Default::default() });
     let second = prost_types::Duration { seconds: 1, nanos: 0 };
     let options = Some(pb::ReadOptions::default());
     let position = Some(pb::group_read_position::Position::NewEntries(true));
@@ -413,4 +418,12 @@ fn fields_keep_order_duplicates_and_bytes() {
     let packed = fields(&[field(b"a", b"1"), field(b"", b"\xff"), field(b"a", b"")], 100).unwrap();
     let pairs: Vec<_> = packed.iter().collect();
     assert_eq!(pairs, [(&b"a"[..], &b"1"[..]), (b"", b"\xff"), (b"a", b"")]);
+}
+
+/// A retry may reach a node of another version.
+#[test]
+fn the_hash_of_a_request_key_is_permanent() {
+    let identity = pb::RequestIdentity { key: "order-1".into(), ..Default::default() };
+    let expected = millstream_streams::RequestId::for_key(0x661811dade6f827070368ad62fb1bd48);
+    assert_eq!(request_id(Some(identity), ("ada", 7)), Ok(Some(expected)));
 }

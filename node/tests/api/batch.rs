@@ -120,7 +120,12 @@ async fn entries_read_and_then_deleted_in_a_batch_keep_their_fields() {
     });
     let session = c.session().await;
     let request = pb::BatchRequest {
-        request: Some(pb::RequestIdentity { session_id: session, sequence: 1, completed_below: 0 }),
+        request: Some(pb::RequestIdentity {
+            session_id: session,
+            sequence: 1,
+            completed_below: 0,
+            ..Default::default()
+        }),
         ..batch(ALL_OR_NOTHING, [range("orders"), read, delete_stream("orders"), range("orders")])
     };
     let results = done(c, request.clone()).await;

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use futures::TryStreamExt;
 use millstream_client::{
-    Append, Claim, Client, Consumer, ConsumerError, ConsumerEvent, ConsumerTotals, CreateGroup, Delivery, Entry,
+    Append, Batch, Claim, Client, Consumer, ConsumerError, ConsumerEvent, ConsumerTotals, CreateGroup, Delivery, Entry,
     EntryId, ErrorReason, Failure, GroupPosition, ListScheduled, Policy, Producer, Range, Redrive, Schedule, Settle,
     SettleAction,
 };
@@ -307,5 +307,31 @@ fn a_refused_entry_of_a_producer_does_not_affect_the_others() {
         assert_eq!(refused, [(1, InvalidArgument), (3, LimitExceeded), (5, IdNotGreater)]);
         let stored = entries(&client, "s").await;
         assert_eq!(stored.iter().map(|entry| text(entry, "n")).collect::<Vec<_>>(), ["0", "1", "2", "3"]);
+    });
+}
+
+#[test]
+fn a_handler_stores_its_results_with_the_acknowledgement() {
+    let cluster = Cluster::start(1, |_| {});
+    let client = cluster.client([1]);
+    run(async {
+        prepare(&client, Policy::new().lease(LONG), 2).await;
+        let (handled, shared) = (Arc::new(Semaphore::new(0)), client.clone());
+        let permits = handled.clone();
+        let handler = move |delivery: Delivery| {
+            let (client, permits) = (shared.clone(), permits.clone());
+            async move {
+                let number = text(&delivery.entry, "n").to_owned();
+                if number == "0" {
+                    client.claim(Claim::new("s", "g", "grace").ids([delivery.entry.id])).await?;
+                }
+                let done = delivery.ack_with(&client, Batch::new().add(Append::to("results").field("n", number))).await;
+                permits.add_permits(1);
+                Ok(done.map(drop)?)
+            }
+        };
+        let totals = Consumer::new(&client, "s", "g", "ada").run_until(handled.acquire_many(2), handler).await;
+        assert_eq!(totals.map(|it| (it.acknowledged, it.leases_lost, it.failed)), Ok((1, 1, 0)));
+        assert_eq!(entries(&client, "results").await.iter().map(|entry| text(entry, "n")).collect::<Vec<_>>(), ["1"]);
     });
 }

@@ -242,7 +242,7 @@ async fn numbered_writes_through_a_follower_survive_the_leader() {
         tokio::spawn(async move {
             for write in 0..WRITES {
                 let sequence = 1 + writer * WRITES + write;
-                let identity = pb::RequestIdentity { session_id, sequence, completed_below: 0 };
+                let identity = pb::RequestIdentity { session_id, sequence, completed_below: 0, ..Default::default() };
                 let request = Some(identity);
                 let append = pb::AppendRequest { fields: vec![field("f", "v")], request, ..append_to("orders") };
                 while let Err(status) = streams.append(append.clone()).await {

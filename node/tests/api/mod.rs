@@ -2,6 +2,7 @@
 
 mod batch;
 mod consumer;
+mod exactly_once;
 mod forward;
 mod pending;
 mod reasons;

@@ -107,7 +107,7 @@ async fn of_requests_and_states(seen: &mut Seen) {
     seen.refused(guarded, "GUARD_FAILED", &[("guard", "0"), ("last_change_index", &index)]);
 
     let numbered = |session_id, sequence, completed_below, stream: &str| pb::AppendRequest {
-        request: Some(pb::RequestIdentity { session_id, sequence, completed_below }),
+        request: Some(pb::RequestIdentity { session_id, sequence, completed_below, ..Default::default() }),
         ..append(stream, None)
     };
     seen.refused(c.streams.append(numbered(999, 1, 0, "s")).await, "SESSION_NOT_FOUND", &[("session", "999")]);
@@ -169,7 +169,7 @@ async fn of_users(seen: &mut Seen) {
     let mut root = Request::new(pb::OpenSessionRequest {});
     root.metadata_mut().insert("authorization", "Basic cm9vdDpwdw==".parse().expect("ASCII"));
     let session_id = c.sessions.open_session(root).await.expect("opened").into_inner().session_id;
-    let request = Some(pb::RequestIdentity { session_id, sequence: 1, completed_below: 9 });
+    let request = Some(pb::RequestIdentity { session_id, sequence: 1, completed_below: 9, ..Default::default() });
     let id = session_id.to_string();
     let stolen = c.streams.append(pb::AppendRequest { request, ..append("orders:1", None) }).await;
     seen.refused(stolen, "SESSION_NOT_FOUND", &[("session", &id)]);

@@ -33,7 +33,7 @@ fn malformed_streams(c: &Clients) -> Vec<Case> {
     let position = |position| vec![pb::ReadPosition { stream: "s".into(), position }];
     let after = position(Some(pb::read_position::Position::After(id(0, 0))));
     let no_threshold = Some(pb::TrimPolicy::default());
-    let identity = Some(pb::RequestIdentity { session_id: 1, sequence: 0, completed_below: 0 });
+    let identity = Some(pb::RequestIdentity { session_id: 1, sequence: 0, completed_below: 0, ..Default::default() });
     let list = pb::ListStreamsRequest::default;
     let ms = Some(pb::NewEntryId { choice: Some(pb::new_entry_id::Choice::Ms(1)) });
     let idempotent = |producer: &str, key: &str| pb::AppendRequest {
@@ -95,7 +95,7 @@ fn malformed_streams(c: &Clients) -> Vec<Case> {
         ),
         (
             "append: sequence 0",
-            call!(c, streams.append(pb::AppendRequest { request: identity, ..append("s") })),
+            call!(c, streams.append(pb::AppendRequest { request: identity.clone(), ..append("s") })),
             "INVALID_ARGUMENT",
             "request.sequence",
         ),
@@ -609,7 +609,7 @@ fn malformed_batches(c: &Clients) -> Vec<Case> {
     let good = || op(Operation::Append(append()));
     let batch = |operations| pb::BatchRequest { operations, ..Default::default() };
     let with = |operation| batch(vec![good(), op(operation)]);
-    let identity = Some(pb::RequestIdentity { session_id: 1, sequence: 1, completed_below: 0 });
+    let identity = Some(pb::RequestIdentity { session_id: 1, sequence: 1, completed_below: 0, ..Default::default() });
     let options = Some(pb::ReadOptions::default());
     let range = |count| pb::RangeRequest { stream: "s".into(), count, ..Default::default() };
     let waits = pb::ReadGroupRequest { wait: seconds(1), ..new_entries("g", "ada", "s") };
@@ -637,7 +637,10 @@ fn malformed_batches(c: &Clients) -> Vec<Case> {
         ),
         (
             "batch: an operation with an identity",
-            call!(c, batches.batch(with(Operation::Append(pb::AppendRequest { request: identity, ..append() })))),
+            call!(
+                c,
+                batches.batch(with(Operation::Append(pb::AppendRequest { request: identity.clone(), ..append() })))
+            ),
             "INVALID_ARGUMENT",
             "operations[1].append.request",
         ),
@@ -752,7 +755,7 @@ async fn refusals_of_the_state_machine_have_metadata() {
     // Sessions.
     let identified = |session_id, sequence, completed_below, value: &str| pb::AppendRequest {
         fields: vec![field("f", value)],
-        request: Some(pb::RequestIdentity { session_id, sequence, completed_below }),
+        request: Some(pb::RequestIdentity { session_id, sequence, completed_below, ..Default::default() }),
         ..append_to("s")
     };
     check_refused(c.streams.append(identified(999, 1, 0, "a")).await, "SESSION_NOT_FOUND", &[("session", "999")]);

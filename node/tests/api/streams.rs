@@ -296,10 +296,10 @@ async fn everything_can_be_deleted_at_once() {
         append_at(&c, stream, 1).await;
     }
     let session_id = c.session().await;
-    let identity = Some(pb::RequestIdentity { session_id, sequence: 1, completed_below: 0 });
+    let identity = Some(pb::RequestIdentity { session_id, sequence: 1, completed_below: 0, ..Default::default() });
     // FlushAll keeps sessions, so a repeated call returns the recorded result.
     for _ in 0..2 {
-        let all = pb::DeleteAllRequest { request: identity };
+        let all = pb::DeleteAllRequest { request: identity.clone() };
         assert_eq!(c.streams.delete_all(all).await.expect("deleted").into_inner().streams, 3);
     }
     let list = c.streams.list_streams(pb::ListStreamsRequest::default()).await.expect("listed").into_inner();

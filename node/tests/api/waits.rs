@@ -103,7 +103,7 @@ async fn a_waiting_consumer_exists() {
     let c = &node.clients;
     c.create_group("orders", "billing").await;
     let session = c.sessions.clone().open_session(pb::OpenSessionRequest {}).await.unwrap().into_inner().session_id;
-    let identity = pb::RequestIdentity { session_id: session, sequence: 1, completed_below: 0 };
+    let identity = pb::RequestIdentity { session_id: session, sequence: 1, completed_below: 0, ..Default::default() };
     let waiters = [("ada", None), ("bob", Some(identity))].map(|(consumer, request)| {
         spawn_read_group(c, pb::ReadGroupRequest { request, ..waiting("billing", consumer, "orders") })
     });
@@ -159,6 +159,7 @@ async fn many_waiting_consumers_share_the_work_without_loss_or_repeat() {
                         session_id: session,
                         sequence,
                         completed_below: 0,
+                        ..Default::default()
                     });
                     let read = pb::ReadGroupRequest { request, ..waiting("billing", &number.to_string(), "orders") };
                     let delivery = groups.read_group(read).await.unwrap().into_inner();
@@ -257,7 +258,7 @@ async fn a_repeated_request_gets_the_first_delivery() {
     c.create_group("orders", "billing").await;
     let session = c.sessions.clone().open_session(pb::OpenSessionRequest {}).await.unwrap().into_inner().session_id;
     let numbered = |sequence| pb::ReadGroupRequest {
-        request: Some(pb::RequestIdentity { session_id: session, sequence, completed_below: 0 }),
+        request: Some(pb::RequestIdentity { session_id: session, sequence, completed_below: 0, ..Default::default() }),
         ..waiting("billing", "ada", "orders")
     };
     let first = spawn_read_group(c, numbered(1));
@@ -281,7 +282,12 @@ async fn a_repeated_request_that_waits_gets_the_delivery_of_the_first() {
     c.create_group("orders", "billing").await;
     let session = c.sessions.clone().open_session(pb::OpenSessionRequest {}).await.unwrap().into_inner().session_id;
     let request = pb::ReadGroupRequest {
-        request: Some(pb::RequestIdentity { session_id: session, sequence: 1, completed_below: 0 }),
+        request: Some(pb::RequestIdentity {
+            session_id: session,
+            sequence: 1,
+            completed_below: 0,
+            ..Default::default()
+        }),
         ..waiting("billing", "ada", "orders")
     };
     // The client of the first call may be gone without notice.

@@ -22,7 +22,12 @@ struct Call {
 
 fn start(max_entries: u32, max_bytes: u64) -> Sent {
     let (stream, group, consumer) = ("s".into(), "g".into(), "ada".into());
-    Sent::Start(pb::ConsumeStart { stream, group, consumer, max_entries, max_bytes })
+    Sent::Start(pb::ConsumeStart { stream, group, consumer, max_entries, max_bytes, max_processing_ms: 0 })
+}
+
+fn start_with_extensions(max_processing_ms: u64) -> Sent {
+    let Sent::Start(start) = start(1, 0) else { unreachable!() };
+    Sent::Start(pb::ConsumeStart { max_processing_ms, ..start })
 }
 
 fn settle(entry: &pb::LeasedEntry, action: pb::SettleAction, reason: &str) -> Sent {
@@ -112,6 +117,51 @@ fn the_window_limits_entries_and_bytes() {
         let mut small = Call::start(&cluster, 1, 0, 5).await;
         assert_eq!(summary(&small.receive(1, 0).await.0[0]), (4, 1), "the first entry may exceed the limit");
         assert!(small.is_silent().await);
+    });
+}
+
+#[test]
+fn an_entry_that_leaves_the_consumer_by_any_route_frees_the_window() {
+    let cluster = Cluster::start(3, with_resp);
+    let follower = cluster.leader() % 3 + 1;
+    run(async {
+        let mut redis = prepare(&cluster, 1, "LEASE 3600000", 5).await;
+        let mut call = Call::start(&cluster, follower, 1, 0).await;
+        for (request, id) in ["XACK s g 1", "XCLAIM s g grace 0 2", "XACKDEL s g IDS 1 3"].into_iter().zip(1..) {
+            assert_eq!(summary(&call.receive(1, 0).await.0[0]), (id, 1));
+            assert!(call.is_silent().await);
+            redis.ask(request).await;
+        }
+        let without_token = pb::LeasedEntry { token: 0, ..call.receive(1, 0).await.0.remove(0) };
+        call.send(settle(&without_token, Ack, ""));
+        assert_eq!(summary(&call.receive(1, 1).await.0[0]), (5, 1));
+    });
+}
+
+#[test]
+fn the_server_extends_a_lease_until_the_limit_or_the_end_of_the_call() {
+    let cluster = Cluster::start(1, with_resp);
+    run(async {
+        prepare(&cluster, 1, "LEASE 3000", 1).await;
+        let open = async |ms| Call::open(&cluster, 1, None, start_with_extensions(ms)).await;
+        check_refused(open(u64::MAX).await.next().await, "LIMIT_EXCEEDED", &[("field", "start.max_processing_ms")]);
+
+        let began = std::time::Instant::now();
+        let mut call = open(5_000).await;
+        assert!(
+            matches!(call.next().await, Ok(Some(Received::Started(started))) if started.max_processing_ms == 5_000)
+        );
+        let (entries, _) = call.receive(2, 0).await;
+        assert_eq!(summary(&entries[1]), (1, 2));
+        assert!(Duration::from_secs(5) <= began.elapsed(), "the first lease has ended early");
+
+        // Each call gets the entry only after the previous one has ended.
+        for deliveries in [3, 4] {
+            drop(call);
+            call = open(3_600_000).await;
+            call.next().await.expect("started");
+            assert_eq!(summary(&call.receive(1, 0).await.0[0]), (1, deliveries));
+        }
     });
 }
 
@@ -244,6 +294,8 @@ fn a_call_follows_the_permissions_of_its_user() {
         check_refused(open().await.next().await, "PERMISSION_DENIED", &[("stream", "s")]);
 
         admin.ask("ACL SETUSER ada ~s").await;
+        let mut extended = Call::open(&cluster, 1, Some("YWRhOnNlY3JldA=="), start_with_extensions(1)).await;
+        check_refused(extended.next().await, "PERMISSION_DENIED", &[("action", "xextend")]);
         let mut call = open().await;
         call.next().await.expect("started");
         let entry = call.receive(1, 0).await.0.remove(0);

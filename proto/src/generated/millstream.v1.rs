@@ -50,7 +50,8 @@ pub enum ErrorReason {
     /// If the node has lost its connection to the leader or to the majority during the call, the status code is
     /// UNAVAILABLE, as it is for a client that has lost its own connection.
     CommitUnknown = 14,
-    /// The node processes too many calls. Metadata: "limit". A RetryInfo detail contains the time to wait.
+    /// The node processes too many calls, or the cluster keeps too many request keys. Metadata: "limit". A RetryInfo
+    /// detail contains the time to wait.
     Overloaded = 15,
     /// The node is starting, stopping, or too far behind the leader.
     NotReady = 16,
@@ -65,9 +66,12 @@ pub enum ErrorReason {
     /// The entry is not in the stream. Metadata: "stream", "id".
     EntryNotFound = 20,
     /// The producer used the idempotency key for another entry. Metadata: "id", the id of that entry.
+    /// Or the user has used RequestIdentity.key for another request. Metadata: "field", which is "request.key".
     IdempotencyConflict = 21,
     /// A guard of a batch does not hold, so no operation was applied. Metadata: "guard", its index from 0;
-    /// "last_change_index", the current one of the stream, absent if the stream does not exist.
+    /// "last_change_index", the current one of the stream, absent if the stream does not exist; for Guard.last_id,
+    /// "last_id" instead. Or the batch settles a delivery that the consumer no longer has. Metadata: "operation"; "id",
+    /// the id of the entry.
     GuardFailed = 22,
     /// Too many voters have nearly full disks: commands that add data are refused. Acknowledging, deleting and trimming
     /// are still possible; group reads and claims as well, until a disk is full. The cluster accepts data again as soon as
@@ -177,6 +181,8 @@ pub struct EntryId {
 }
 /// A field of an entry. Name and value are arbitrary bytes and can be empty. An entry keeps the order of its fields and
 /// can have several with the same name.
+///
+/// JSON and Node.js read a string in any `bytes` field as base64. In Node.js, pass Buffer.from("text").
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Field {
     /// The field's name: 0 to 64 KiB.
@@ -280,9 +286,9 @@ pub struct Receipt {
     #[prost(uint32, tag = "3")]
     pub group_id: u32,
 }
-/// Identifies a command, so that it can be retried safely: the server applies a pair of session and sequence at most
-/// once and answers a repeated call with the first response.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+/// Identifies a command, so that it can be retried safely: the server applies it at most once, and answers a repeated
+/// call with the first response. Set either `key`, or the three fields of a session.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RequestIdentity {
     /// The session's id from OpenSession. An unknown or expired session is refused with SESSION_NOT_FOUND.
     #[prost(uint64, tag = "1")]
@@ -295,6 +301,13 @@ pub struct RequestIdentity {
     /// responses.
     #[prost(uint64, tag = "3")]
     pub completed_below: u64,
+    /// A request key: 1 to 1,024 bytes that the client chooses, such as a UUID or "order-17". It needs no session. The
+    /// server keeps the first result for at least 5 minutes, also if that was a refusal such as GUARD_FAILED. Each user
+    /// has separate keys, which cover all streams and calls. The same key with another request is refused with
+    /// IDEMPOTENCY_CONFLICT. While the kept results of the cluster take 256 MiB, new keys are refused with OVERLOADED.
+    /// Until all members run 0.5.0, keys are refused with INVALID_ARGUMENT.
+    #[prost(string, tag = "4")]
+    pub key: ::prost::alloc::string::String,
 }
 /// Options of a read.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -1489,7 +1502,7 @@ pub struct DeleteStreamResponse {
     pub receipt: ::core::option::Option<Receipt>,
 }
 /// Request of StreamService.DeleteAll.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct DeleteAllRequest {
     /// Makes the call safe to retry. Absent: a repeated call is applied again.
     #[prost(message, optional, tag = "1")]
@@ -2989,6 +3002,13 @@ pub struct DeliveredEntry {
     /// absent.
     #[prost(message, optional, tag = "3")]
     pub redelivery: ::core::option::Option<Redelivery>,
+    /// Identifies this delivery in a Settlement. It can be 0 with no_ack, if the consumer has lost the entry again, or
+    /// during a failover. A settlement with 0 applies to any delivery of the entry that the consumer has.
+    #[prost(uint64, tag = "4")]
+    pub token: u64,
+    /// The number of deliveries of the entry, including this one. With pending_after, it is 0 if `token` is 0.
+    #[prost(uint64, tag = "5")]
+    pub delivery_count: u64,
 }
 /// The state of a pending entry before it was delivered again.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -4971,609 +4991,6 @@ pub mod consumer_group_service_server {
         const NAME: &'static str = SERVICE_NAME;
     }
 }
-/// A condition for the batch (WATCH).
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct Guard {
-    /// The stream's name, 1 to 1,024 bytes.
-    #[prost(string, tag = "1")]
-    pub stream: ::prost::alloc::string::String,
-    /// One must be set.
-    #[prost(oneof = "guard::Condition", tags = "2, 3")]
-    pub condition: ::core::option::Option<guard::Condition>,
-}
-/// Nested message and enum types in `Guard`.
-pub mod guard {
-    /// One must be set.
-    #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Oneof)]
-    pub enum Condition {
-        /// The stream exists and has this GetStreamResponse.last_change_index: neither it nor one of its groups has changed.
-        #[prost(uint64, tag = "2")]
-        LastChangeIndex(u64),
-        /// The stream does not exist. Must be true.
-        #[prost(bool, tag = "3")]
-        Absent(bool),
-    }
-}
-/// One operation: the request of the call of the same name. Its fields `request`, `options` and `wait` must not be set.
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct BatchOperation {
-    /// One must be set.
-    #[prost(
-        oneof = "batch_operation::Operation",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27"
-    )]
-    pub operation: ::core::option::Option<batch_operation::Operation>,
-}
-/// Nested message and enum types in `BatchOperation`.
-pub mod batch_operation {
-    /// One must be set.
-    #[derive(Clone, PartialEq, ::prost::Oneof)]
-    pub enum Operation {
-        /// See StreamService.Append.
-        #[prost(message, tag = "1")]
-        Append(super::AppendRequest),
-        /// See StreamService.DeleteEntries.
-        #[prost(message, tag = "2")]
-        DeleteEntries(super::DeleteEntriesRequest),
-        /// See StreamService.Trim.
-        #[prost(message, tag = "3")]
-        Trim(super::TrimRequest),
-        /// See StreamService.DeleteStream.
-        #[prost(message, tag = "4")]
-        DeleteStream(super::DeleteStreamRequest),
-        /// See StreamService.DeleteAll.
-        #[prost(message, tag = "5")]
-        DeleteAll(super::DeleteAllRequest),
-        /// See StreamService.SetLastId.
-        #[prost(message, tag = "6")]
-        SetLastId(super::SetLastIdRequest),
-        /// See StreamService.ConfigureStream.
-        #[prost(message, tag = "7")]
-        ConfigureStream(super::ConfigureStreamRequest),
-        /// See StreamService.RecordIdempotency.
-        #[prost(message, tag = "8")]
-        RecordIdempotency(super::RecordIdempotencyRequest),
-        /// See ConsumerGroupService.CreateGroup.
-        #[prost(message, tag = "9")]
-        CreateGroup(super::CreateGroupRequest),
-        /// See ConsumerGroupService.SetGroupPosition.
-        #[prost(message, tag = "10")]
-        SetGroupPosition(super::SetGroupPositionRequest),
-        /// See ConsumerGroupService.DeleteGroup.
-        #[prost(message, tag = "11")]
-        DeleteGroup(super::DeleteGroupRequest),
-        /// See ConsumerGroupService.CreateConsumer.
-        #[prost(message, tag = "12")]
-        CreateConsumer(super::CreateConsumerRequest),
-        /// See ConsumerGroupService.DeleteConsumer.
-        #[prost(message, tag = "13")]
-        DeleteConsumer(super::DeleteConsumerRequest),
-        /// See ConsumerGroupService.ReadGroup. Does not wait for entries.
-        #[prost(message, tag = "14")]
-        ReadGroup(super::ReadGroupRequest),
-        /// See ConsumerGroupService.Ack.
-        #[prost(message, tag = "15")]
-        Ack(super::AckRequest),
-        /// See ConsumerGroupService.AckAndDelete.
-        #[prost(message, tag = "16")]
-        AckAndDelete(super::AckAndDeleteRequest),
-        /// See ConsumerGroupService.Nack.
-        #[prost(message, tag = "17")]
-        Nack(super::NackRequest),
-        /// See ConsumerGroupService.Claim.
-        #[prost(message, tag = "18")]
-        Claim(super::ClaimRequest),
-        /// See ConsumerGroupService.AutoClaim.
-        #[prost(message, tag = "19")]
-        AutoClaim(super::AutoClaimRequest),
-        /// See StreamService.Range.
-        #[prost(message, tag = "20")]
-        Range(super::RangeRequest),
-        /// See StreamService.Read. Does not wait for entries.
-        #[prost(message, tag = "21")]
-        Read(super::ReadRequest),
-        /// See StreamService.GetStream.
-        #[prost(message, tag = "22")]
-        GetStream(super::GetStreamRequest),
-        /// See StreamService.InspectStream.
-        #[prost(message, tag = "23")]
-        InspectStream(super::InspectStreamRequest),
-        /// See ConsumerGroupService.GetPending.
-        #[prost(message, tag = "24")]
-        GetPending(super::GetPendingRequest),
-        /// See ConsumerGroupService.ListPending.
-        #[prost(message, tag = "25")]
-        ListPending(super::ListPendingRequest),
-        /// See ConsumerGroupService.ListGroups.
-        #[prost(message, tag = "26")]
-        ListGroups(super::ListGroupsRequest),
-        /// See ConsumerGroupService.ListConsumers.
-        #[prost(message, tag = "27")]
-        ListConsumers(super::ListConsumersRequest),
-    }
-}
-/// Request of BatchService.Batch.
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct BatchRequest {
-    /// 1 to 10,000 operations with at most 100,000 ids in total. The size of the request is limited like that of any
-    /// other: 4 MiB, or more if the server's limit for an entry requires it. All operations together examine at most
-    /// 100,000 entries, groups, consumers and pending entries; after that, operations return, deliver and trim nothing
-    /// more, and their results say so where they can.
-    #[prost(message, repeated, tag = "1")]
-    pub operations: ::prost::alloc::vec::Vec<BatchOperation>,
-    /// 0 to 1,000 conditions. If one does not hold, no operation is applied.
-    #[prost(message, repeated, tag = "2")]
-    pub guards: ::prost::alloc::vec::Vec<Guard>,
-    /// Default: ALL_OR_NOTHING.
-    #[prost(enumeration = "BatchMode", tag = "3")]
-    pub mode: i32,
-    /// Makes the call safe to retry: a repeated call returns the first results. Entries that were deleted since are
-    /// returned without fields. Absent: a repeated call is applied again.
-    #[prost(message, optional, tag = "4")]
-    pub request: ::core::option::Option<RequestIdentity>,
-}
-/// Why an operation was refused.
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct OperationError {
-    /// The reason that the call of the same name would return.
-    #[prost(enumeration = "ErrorReason", tag = "1")]
-    pub reason: i32,
-    /// A description for people; it can change.
-    #[prost(string, tag = "2")]
-    pub message: ::prost::alloc::string::String,
-    /// The metadata of the reason, see errors.proto.
-    #[prost(btree_map = "string, string", tag = "3")]
-    pub metadata: ::prost::alloc::collections::BTreeMap<
-        ::prost::alloc::string::String,
-        ::prost::alloc::string::String,
-    >,
-}
-/// The result of one operation: the response of the call of the same name, without `header` and `receipt`.
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct BatchResult {
-    /// One is set.
-    #[prost(
-        oneof = "batch_result::Result",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28"
-    )]
-    pub result: ::core::option::Option<batch_result::Result>,
-}
-/// Nested message and enum types in `BatchResult`.
-pub mod batch_result {
-    /// One is set.
-    #[derive(Clone, PartialEq, ::prost::Oneof)]
-    pub enum Result {
-        /// Result of `append`.
-        #[prost(message, tag = "1")]
-        Append(super::AppendResponse),
-        /// Result of `delete_entries`.
-        #[prost(message, tag = "2")]
-        DeleteEntries(super::DeleteEntriesResponse),
-        /// Result of `trim`.
-        #[prost(message, tag = "3")]
-        Trim(super::TrimResponse),
-        /// Result of `delete_stream`.
-        #[prost(message, tag = "4")]
-        DeleteStream(super::DeleteStreamResponse),
-        /// Result of `delete_all`.
-        #[prost(message, tag = "5")]
-        DeleteAll(super::DeleteAllResponse),
-        /// Result of `set_last_id`.
-        #[prost(message, tag = "6")]
-        SetLastId(super::SetLastIdResponse),
-        /// Result of `configure_stream`.
-        #[prost(message, tag = "7")]
-        ConfigureStream(super::ConfigureStreamResponse),
-        /// Result of `record_idempotency`.
-        #[prost(message, tag = "8")]
-        RecordIdempotency(super::RecordIdempotencyResponse),
-        /// Result of `create_group`.
-        #[prost(message, tag = "9")]
-        CreateGroup(super::CreateGroupResponse),
-        /// Result of `set_group_position`.
-        #[prost(message, tag = "10")]
-        SetGroupPosition(super::SetGroupPositionResponse),
-        /// Result of `delete_group`.
-        #[prost(message, tag = "11")]
-        DeleteGroup(super::DeleteGroupResponse),
-        /// Result of `create_consumer`.
-        #[prost(message, tag = "12")]
-        CreateConsumer(super::CreateConsumerResponse),
-        /// Result of `delete_consumer`.
-        #[prost(message, tag = "13")]
-        DeleteConsumer(super::DeleteConsumerResponse),
-        /// Result of `read_group`.
-        #[prost(message, tag = "14")]
-        ReadGroup(super::ReadGroupResponse),
-        /// Result of `ack`.
-        #[prost(message, tag = "15")]
-        Ack(super::AckResponse),
-        /// Result of `ack_and_delete`.
-        #[prost(message, tag = "16")]
-        AckAndDelete(super::AckAndDeleteResponse),
-        /// Result of `nack`.
-        #[prost(message, tag = "17")]
-        Nack(super::NackResponse),
-        /// Result of `claim`.
-        #[prost(message, tag = "18")]
-        Claim(super::ClaimResponse),
-        /// Result of `auto_claim`.
-        #[prost(message, tag = "19")]
-        AutoClaim(super::AutoClaimResponse),
-        /// Result of `range`.
-        #[prost(message, tag = "20")]
-        Range(super::RangeResponse),
-        /// Result of `read`.
-        #[prost(message, tag = "21")]
-        Read(super::ReadResponse),
-        /// Result of `get_stream`. Its first_entry and last_entry are absent if they exceed the limit for the whole
-        /// response.
-        #[prost(message, tag = "22")]
-        GetStream(super::GetStreamResponse),
-        /// Result of `inspect_stream`.
-        #[prost(message, tag = "23")]
-        InspectStream(super::InspectStreamResponse),
-        /// Result of `get_pending`.
-        #[prost(message, tag = "24")]
-        GetPending(super::GetPendingResponse),
-        /// Result of `list_pending`.
-        #[prost(message, tag = "25")]
-        ListPending(super::ListPendingResponse),
-        /// Result of `list_groups`.
-        #[prost(message, tag = "26")]
-        ListGroups(super::ListGroupsResponse),
-        /// Result of `list_consumers`.
-        #[prost(message, tag = "27")]
-        ListConsumers(super::ListConsumersResponse),
-        /// The operation was refused. Only in mode CONTINUE_ON_ERROR.
-        #[prost(message, tag = "28")]
-        Error(super::OperationError),
-    }
-}
-/// Response of BatchService.Batch.
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct BatchResponse {
-    /// The answering node and the log index of its state.
-    #[prost(message, optional, tag = "1")]
-    pub header: ::core::option::Option<ResponseHeader>,
-    /// The results in the order of the operations. The server limits their total size: what does not fit is left out, and
-    /// `more`, `truncated` or a page token says so. A group read or claim that does not fit delivers or claims nothing.
-    #[prost(message, repeated, tag = "2")]
-    pub results: ::prost::alloc::vec::Vec<BatchResult>,
-    /// The position of the batch in the log.
-    #[prost(message, optional, tag = "3")]
-    pub receipt: ::core::option::Option<Receipt>,
-}
-/// What happens to the other operations if one is refused.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
-#[repr(i32)]
-pub enum BatchMode {
-    /// Same as ALL_OR_NOTHING.
-    Unspecified = 0,
-    /// No operation is applied.
-    AllOrNothing = 1,
-    /// The others are applied, as with EXEC.
-    ContinueOnError = 2,
-}
-impl BatchMode {
-    /// String value of the enum field names used in the ProtoBuf definition.
-    ///
-    /// The values are not transformed in any way and thus are considered stable
-    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
-    pub fn as_str_name(&self) -> &'static str {
-        match self {
-            Self::Unspecified => "BATCH_MODE_UNSPECIFIED",
-            Self::AllOrNothing => "BATCH_MODE_ALL_OR_NOTHING",
-            Self::ContinueOnError => "BATCH_MODE_CONTINUE_ON_ERROR",
-        }
-    }
-    /// Creates an enum from field names used in the ProtoBuf definition.
-    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
-        match value {
-            "BATCH_MODE_UNSPECIFIED" => Some(Self::Unspecified),
-            "BATCH_MODE_ALL_OR_NOTHING" => Some(Self::AllOrNothing),
-            "BATCH_MODE_CONTINUE_ON_ERROR" => Some(Self::ContinueOnError),
-            _ => None,
-        }
-    }
-}
-/// Generated client implementations.
-#[cfg(feature = "services")]
-pub mod batch_service_client {
-    #![allow(
-        unused_variables,
-        dead_code,
-        missing_docs,
-        clippy::wildcard_imports,
-        clippy::let_unit_value,
-    )]
-    use tonic::codegen::*;
-    use tonic::codegen::http::Uri;
-    /// Applies several operations as one log entry: no other command is applied between them, and they become durable
-    /// together. Any node accepts the call.
-    #[derive(Debug, Clone)]
-    pub struct BatchServiceClient<T> {
-        inner: tonic::client::Grpc<T>,
-    }
-    impl<T> BatchServiceClient<T>
-    where
-        T: tonic::client::GrpcService<tonic::body::Body>,
-        T::Error: Into<StdError>,
-        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
-        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
-    {
-        pub fn new(inner: T) -> Self {
-            let inner = tonic::client::Grpc::new(inner);
-            Self { inner }
-        }
-        pub fn with_origin(inner: T, origin: Uri) -> Self {
-            let inner = tonic::client::Grpc::with_origin(inner, origin);
-            Self { inner }
-        }
-        pub fn with_interceptor<F>(
-            inner: T,
-            interceptor: F,
-        ) -> BatchServiceClient<InterceptedService<T, F>>
-        where
-            F: tonic::service::Interceptor,
-            T::ResponseBody: Default,
-            T: tonic::codegen::Service<
-                http::Request<tonic::body::Body>,
-                Response = http::Response<
-                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
-                >,
-            >,
-            <T as tonic::codegen::Service<
-                http::Request<tonic::body::Body>,
-            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
-        {
-            BatchServiceClient::new(InterceptedService::new(inner, interceptor))
-        }
-        /// Compress requests with the given encoding.
-        ///
-        /// This requires the server to support it otherwise it might respond with an
-        /// error.
-        #[must_use]
-        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.inner = self.inner.send_compressed(encoding);
-            self
-        }
-        /// Enable decompressing responses.
-        #[must_use]
-        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.inner = self.inner.accept_compressed(encoding);
-            self
-        }
-        /// Limits the maximum size of a decoded message.
-        ///
-        /// Default: `4MB`
-        #[must_use]
-        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
-            self.inner = self.inner.max_decoding_message_size(limit);
-            self
-        }
-        /// Limits the maximum size of an encoded message.
-        ///
-        /// Default: `usize::MAX`
-        #[must_use]
-        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
-            self.inner = self.inner.max_encoding_message_size(limit);
-            self
-        }
-        /// Applies the operations in their order. A query returns the state after the operations before it.
-        /// Errors: GUARD_FAILED. In mode ALL_OR_NOTHING also the errors of the operations; their metadata contains
-        /// "operation", the index from 0. In both modes INVALID_ARGUMENT and LIMIT_EXCEEDED for a malformed request, of which
-        /// nothing is applied. COMMIT_UNKNOWN, NO_LEADER, NOT_LEADER, NOT_READY, OVERLOADED, DISK_FULL, NODE_STOPPED,
-        /// DEADLINE_EXCEEDED, SESSION_NOT_FOUND, SEQUENCE_OUT_OF_WINDOW, SEQUENCE_REUSED.
-        pub async fn batch(
-            &mut self,
-            request: impl tonic::IntoRequest<super::BatchRequest>,
-        ) -> std::result::Result<tonic::Response<super::BatchResponse>, tonic::Status> {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::codec::SmallBuffers::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/millstream.v1.BatchService/Batch",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("millstream.v1.BatchService", "Batch"));
-            self.inner.unary(req, path, codec).await
-        }
-    }
-}
-/// Generated server implementations.
-#[cfg(feature = "services")]
-pub mod batch_service_server {
-    #![allow(
-        unused_variables,
-        dead_code,
-        missing_docs,
-        clippy::wildcard_imports,
-        clippy::let_unit_value,
-    )]
-    use tonic::codegen::*;
-    /// Generated trait containing gRPC methods that should be implemented for use with BatchServiceServer.
-    #[async_trait]
-    pub trait BatchService: std::marker::Send + std::marker::Sync + 'static {
-        /// Applies the operations in their order. A query returns the state after the operations before it.
-        /// Errors: GUARD_FAILED. In mode ALL_OR_NOTHING also the errors of the operations; their metadata contains
-        /// "operation", the index from 0. In both modes INVALID_ARGUMENT and LIMIT_EXCEEDED for a malformed request, of which
-        /// nothing is applied. COMMIT_UNKNOWN, NO_LEADER, NOT_LEADER, NOT_READY, OVERLOADED, DISK_FULL, NODE_STOPPED,
-        /// DEADLINE_EXCEEDED, SESSION_NOT_FOUND, SEQUENCE_OUT_OF_WINDOW, SEQUENCE_REUSED.
-        async fn batch(
-            &self,
-            request: tonic::Request<super::BatchRequest>,
-        ) -> std::result::Result<tonic::Response<super::BatchResponse>, tonic::Status>;
-    }
-    /// Applies several operations as one log entry: no other command is applied between them, and they become durable
-    /// together. Any node accepts the call.
-    #[derive(Debug)]
-    pub struct BatchServiceServer<T> {
-        inner: Arc<T>,
-        accept_compression_encodings: EnabledCompressionEncodings,
-        send_compression_encodings: EnabledCompressionEncodings,
-        max_decoding_message_size: Option<usize>,
-        max_encoding_message_size: Option<usize>,
-    }
-    impl<T> BatchServiceServer<T> {
-        pub fn new(inner: T) -> Self {
-            Self::from_arc(Arc::new(inner))
-        }
-        pub fn from_arc(inner: Arc<T>) -> Self {
-            Self {
-                inner,
-                accept_compression_encodings: Default::default(),
-                send_compression_encodings: Default::default(),
-                max_decoding_message_size: None,
-                max_encoding_message_size: None,
-            }
-        }
-        pub fn with_interceptor<F>(
-            inner: T,
-            interceptor: F,
-        ) -> InterceptedService<Self, F>
-        where
-            F: tonic::service::Interceptor,
-        {
-            InterceptedService::new(Self::new(inner), interceptor)
-        }
-        /// Enable decompressing requests with the given encoding.
-        #[must_use]
-        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.accept_compression_encodings.enable(encoding);
-            self
-        }
-        /// Compress responses with the given encoding, if the client supports it.
-        #[must_use]
-        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.send_compression_encodings.enable(encoding);
-            self
-        }
-        /// Limits the maximum size of a decoded message.
-        ///
-        /// Default: `4MB`
-        #[must_use]
-        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
-            self.max_decoding_message_size = Some(limit);
-            self
-        }
-        /// Limits the maximum size of an encoded message.
-        ///
-        /// Default: `usize::MAX`
-        #[must_use]
-        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
-            self.max_encoding_message_size = Some(limit);
-            self
-        }
-    }
-    impl<T, B> tonic::codegen::Service<http::Request<B>> for BatchServiceServer<T>
-    where
-        T: BatchService,
-        B: Body + std::marker::Send + 'static,
-        B::Error: Into<StdError> + std::marker::Send + 'static,
-    {
-        type Response = http::Response<tonic::body::Body>;
-        type Error = std::convert::Infallible;
-        type Future = BoxFuture<Self::Response, Self::Error>;
-        fn poll_ready(
-            &mut self,
-            _cx: &mut Context<'_>,
-        ) -> Poll<std::result::Result<(), Self::Error>> {
-            Poll::Ready(Ok(()))
-        }
-        fn call(&mut self, req: http::Request<B>) -> Self::Future {
-            match req.uri().path() {
-                "/millstream.v1.BatchService/Batch" => {
-                    #[allow(non_camel_case_types)]
-                    struct BatchSvc<T: BatchService>(pub Arc<T>);
-                    impl<
-                        T: BatchService,
-                    > tonic::server::UnaryService<super::BatchRequest> for BatchSvc<T> {
-                        type Response = super::BatchResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::BatchRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as BatchService>::batch(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = BatchSvc(inner);
-                        let codec = crate::codec::SmallBuffers::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                _ => {
-                    Box::pin(async move {
-                        let mut response = http::Response::new(
-                            tonic::body::Body::default(),
-                        );
-                        let headers = response.headers_mut();
-                        headers
-                            .insert(
-                                tonic::Status::GRPC_STATUS,
-                                (tonic::Code::Unimplemented as i32).into(),
-                            );
-                        headers
-                            .insert(
-                                http::header::CONTENT_TYPE,
-                                tonic::metadata::GRPC_CONTENT_TYPE,
-                            );
-                        Ok(response)
-                    })
-                }
-            }
-        }
-    }
-    impl<T> Clone for BatchServiceServer<T> {
-        fn clone(&self) -> Self {
-            let inner = self.inner.clone();
-            Self {
-                inner,
-                accept_compression_encodings: self.accept_compression_encodings,
-                send_compression_encodings: self.send_compression_encodings,
-                max_decoding_message_size: self.max_decoding_message_size,
-                max_encoding_message_size: self.max_encoding_message_size,
-            }
-        }
-    }
-    /// Generated gRPC service name
-    pub const SERVICE_NAME: &str = "millstream.v1.BatchService";
-    impl<T> tonic::server::NamedService for BatchServiceServer<T> {
-        const NAME: &'static str = SERVICE_NAME;
-    }
-}
 /// How the server retries, limits and orders the deliveries of a group. Each setting is optional; a number that is set
 /// must be at least 1.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -6154,8 +5571,8 @@ pub mod consume_request {
         Drain(bool),
     }
 }
-/// The consumer of a call, and its flow control. An entry counts against the limits from its delivery until the client
-/// settles it with its token in any way except EXTEND, or until its lease ends.
+/// The consumer of a call, and its flow control. An entry counts against the limits from its delivery until the consumer
+/// no longer has it: it is settled on this call or by another one, acknowledged, claimed, or its lease ends.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ConsumeStart {
     /// The stream's name, 1 to 1,024 bytes.
@@ -6173,6 +5590,11 @@ pub struct ConsumeStart {
     /// Maximum size in bytes of the fields of unsettled entries. The last entry can exceed it. 0 means 16 MiB.
     #[prost(uint64, tag = "5")]
     pub max_bytes: u64,
+    /// While this call is open, the server extends the lease of each unsettled entry, so that the client has at least this
+    /// many milliseconds from the delivery on: at most 30 days. The time in which an entry waits at the client counts.
+    /// The server ends the call of a client that answers no ping for 20 s. 0: the server extends no leases.
+    #[prost(uint64, tag = "6")]
+    pub max_processing_ms: u64,
 }
 /// Settlements in a call of Consume.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -6216,6 +5638,9 @@ pub struct ConsumeStarted {
     /// The lease of the group, in milliseconds.
     #[prost(uint64, tag = "2")]
     pub lease_ms: u64,
+    /// ConsumeStart.max_processing_ms. A node before 0.5.0 returns 0, and extends no leases.
+    #[prost(uint64, tag = "3")]
+    pub max_processing_ms: u64,
 }
 /// Entries that were delivered together.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -7498,6 +6923,633 @@ pub mod delivery_service_server {
     /// Generated gRPC service name
     pub const SERVICE_NAME: &str = "millstream.v1.DeliveryService";
     impl<T> tonic::server::NamedService for DeliveryServiceServer<T> {
+        const NAME: &'static str = SERVICE_NAME;
+    }
+}
+/// A condition for the batch (WATCH).
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Guard {
+    /// The stream's name, 1 to 1,024 bytes.
+    #[prost(string, tag = "1")]
+    pub stream: ::prost::alloc::string::String,
+    /// One must be set.
+    #[prost(oneof = "guard::Condition", tags = "2, 3, 4")]
+    pub condition: ::core::option::Option<guard::Condition>,
+}
+/// Nested message and enum types in `Guard`.
+pub mod guard {
+    /// One must be set.
+    #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Oneof)]
+    pub enum Condition {
+        /// The stream exists and has this GetStreamResponse.last_change_index: neither it nor one of its groups has changed.
+        #[prost(uint64, tag = "2")]
+        LastChangeIndex(u64),
+        /// The stream does not exist. Must be true.
+        #[prost(bool, tag = "3")]
+        Absent(bool),
+        /// The stream has this last id, so nothing was appended after that entry. 0-0: the stream is missing, or has never
+        /// had an entry. Groups, trims and deletions of entries do not change the last id. Needs 0.5.0 on all members.
+        #[prost(message, tag = "4")]
+        LastId(super::EntryId),
+    }
+}
+/// One operation: the request of the call of the same name. Its fields `request`, `options` and `wait` must not be set.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct BatchOperation {
+    /// One must be set.
+    #[prost(
+        oneof = "batch_operation::Operation",
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 29, 30, 31"
+    )]
+    pub operation: ::core::option::Option<batch_operation::Operation>,
+}
+/// Nested message and enum types in `BatchOperation`.
+pub mod batch_operation {
+    /// One must be set.
+    #[derive(Clone, PartialEq, ::prost::Oneof)]
+    pub enum Operation {
+        /// See StreamService.Append.
+        #[prost(message, tag = "1")]
+        Append(super::AppendRequest),
+        /// See StreamService.DeleteEntries.
+        #[prost(message, tag = "2")]
+        DeleteEntries(super::DeleteEntriesRequest),
+        /// See StreamService.Trim.
+        #[prost(message, tag = "3")]
+        Trim(super::TrimRequest),
+        /// See StreamService.DeleteStream.
+        #[prost(message, tag = "4")]
+        DeleteStream(super::DeleteStreamRequest),
+        /// See StreamService.DeleteAll.
+        #[prost(message, tag = "5")]
+        DeleteAll(super::DeleteAllRequest),
+        /// See StreamService.SetLastId.
+        #[prost(message, tag = "6")]
+        SetLastId(super::SetLastIdRequest),
+        /// See StreamService.ConfigureStream.
+        #[prost(message, tag = "7")]
+        ConfigureStream(super::ConfigureStreamRequest),
+        /// See StreamService.RecordIdempotency.
+        #[prost(message, tag = "8")]
+        RecordIdempotency(super::RecordIdempotencyRequest),
+        /// See ConsumerGroupService.CreateGroup.
+        #[prost(message, tag = "9")]
+        CreateGroup(super::CreateGroupRequest),
+        /// See ConsumerGroupService.SetGroupPosition.
+        #[prost(message, tag = "10")]
+        SetGroupPosition(super::SetGroupPositionRequest),
+        /// See ConsumerGroupService.DeleteGroup.
+        #[prost(message, tag = "11")]
+        DeleteGroup(super::DeleteGroupRequest),
+        /// See ConsumerGroupService.CreateConsumer.
+        #[prost(message, tag = "12")]
+        CreateConsumer(super::CreateConsumerRequest),
+        /// See ConsumerGroupService.DeleteConsumer.
+        #[prost(message, tag = "13")]
+        DeleteConsumer(super::DeleteConsumerRequest),
+        /// See ConsumerGroupService.ReadGroup. Does not wait for entries.
+        #[prost(message, tag = "14")]
+        ReadGroup(super::ReadGroupRequest),
+        /// See ConsumerGroupService.Ack.
+        #[prost(message, tag = "15")]
+        Ack(super::AckRequest),
+        /// See ConsumerGroupService.AckAndDelete.
+        #[prost(message, tag = "16")]
+        AckAndDelete(super::AckAndDeleteRequest),
+        /// See ConsumerGroupService.Nack.
+        #[prost(message, tag = "17")]
+        Nack(super::NackRequest),
+        /// See ConsumerGroupService.Claim.
+        #[prost(message, tag = "18")]
+        Claim(super::ClaimRequest),
+        /// See ConsumerGroupService.AutoClaim.
+        #[prost(message, tag = "19")]
+        AutoClaim(super::AutoClaimRequest),
+        /// See StreamService.Range.
+        #[prost(message, tag = "20")]
+        Range(super::RangeRequest),
+        /// See StreamService.Read. Does not wait for entries.
+        #[prost(message, tag = "21")]
+        Read(super::ReadRequest),
+        /// See StreamService.GetStream.
+        #[prost(message, tag = "22")]
+        GetStream(super::GetStreamRequest),
+        /// See StreamService.InspectStream.
+        #[prost(message, tag = "23")]
+        InspectStream(super::InspectStreamRequest),
+        /// See ConsumerGroupService.GetPending.
+        #[prost(message, tag = "24")]
+        GetPending(super::GetPendingRequest),
+        /// See ConsumerGroupService.ListPending.
+        #[prost(message, tag = "25")]
+        ListPending(super::ListPendingRequest),
+        /// See ConsumerGroupService.ListGroups.
+        #[prost(message, tag = "26")]
+        ListGroups(super::ListGroupsRequest),
+        /// See ConsumerGroupService.ListConsumers.
+        #[prost(message, tag = "27")]
+        ListConsumers(super::ListConsumersRequest),
+        /// See DeliveryService.Settle. If the consumer no longer has one of the deliveries, the whole batch fails with
+        /// GUARD_FAILED. So the appends of a batch that acknowledges an entry happen once, however often the entry is
+        /// delivered. Only in mode ALL_OR_NOTHING. Needs 0.5.0 on all members.
+        #[prost(message, tag = "29")]
+        Settle(super::SettleRequest),
+        /// See DeliveryService.Schedule.
+        #[prost(message, tag = "30")]
+        Schedule(super::ScheduleRequest),
+        /// See DeliveryService.CancelScheduled.
+        #[prost(message, tag = "31")]
+        CancelScheduled(super::CancelScheduledRequest),
+    }
+}
+/// Request of BatchService.Batch.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct BatchRequest {
+    /// 1 to 10,000 operations with at most 100,000 ids in total. The size of the request is limited like that of any
+    /// other: 4 MiB, or more if the server's limit for an entry requires it. All operations together examine at most
+    /// 100,000 entries, groups, consumers and pending entries; after that, operations return, deliver and trim nothing
+    /// more, and their results say so where they can.
+    #[prost(message, repeated, tag = "1")]
+    pub operations: ::prost::alloc::vec::Vec<BatchOperation>,
+    /// 0 to 1,000 conditions. If one does not hold, no operation is applied.
+    #[prost(message, repeated, tag = "2")]
+    pub guards: ::prost::alloc::vec::Vec<Guard>,
+    /// Default: ALL_OR_NOTHING.
+    #[prost(enumeration = "BatchMode", tag = "3")]
+    pub mode: i32,
+    /// Makes the call safe to retry: a repeated call returns the first results. Entries that were deleted since are
+    /// returned without fields. Absent: a repeated call is applied again.
+    #[prost(message, optional, tag = "4")]
+    pub request: ::core::option::Option<RequestIdentity>,
+}
+/// Why an operation was refused.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct OperationError {
+    /// The reason that the call of the same name would return.
+    #[prost(enumeration = "ErrorReason", tag = "1")]
+    pub reason: i32,
+    /// A description for people; it can change.
+    #[prost(string, tag = "2")]
+    pub message: ::prost::alloc::string::String,
+    /// The metadata of the reason, see errors.proto.
+    #[prost(btree_map = "string, string", tag = "3")]
+    pub metadata: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+}
+/// The result of one operation: the response of the call of the same name, without `header` and `receipt`.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct BatchResult {
+    /// One is set.
+    #[prost(
+        oneof = "batch_result::Result",
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31"
+    )]
+    pub result: ::core::option::Option<batch_result::Result>,
+}
+/// Nested message and enum types in `BatchResult`.
+pub mod batch_result {
+    /// One is set.
+    #[derive(Clone, PartialEq, ::prost::Oneof)]
+    pub enum Result {
+        /// Result of `append`.
+        #[prost(message, tag = "1")]
+        Append(super::AppendResponse),
+        /// Result of `delete_entries`.
+        #[prost(message, tag = "2")]
+        DeleteEntries(super::DeleteEntriesResponse),
+        /// Result of `trim`.
+        #[prost(message, tag = "3")]
+        Trim(super::TrimResponse),
+        /// Result of `delete_stream`.
+        #[prost(message, tag = "4")]
+        DeleteStream(super::DeleteStreamResponse),
+        /// Result of `delete_all`.
+        #[prost(message, tag = "5")]
+        DeleteAll(super::DeleteAllResponse),
+        /// Result of `set_last_id`.
+        #[prost(message, tag = "6")]
+        SetLastId(super::SetLastIdResponse),
+        /// Result of `configure_stream`.
+        #[prost(message, tag = "7")]
+        ConfigureStream(super::ConfigureStreamResponse),
+        /// Result of `record_idempotency`.
+        #[prost(message, tag = "8")]
+        RecordIdempotency(super::RecordIdempotencyResponse),
+        /// Result of `create_group`.
+        #[prost(message, tag = "9")]
+        CreateGroup(super::CreateGroupResponse),
+        /// Result of `set_group_position`.
+        #[prost(message, tag = "10")]
+        SetGroupPosition(super::SetGroupPositionResponse),
+        /// Result of `delete_group`.
+        #[prost(message, tag = "11")]
+        DeleteGroup(super::DeleteGroupResponse),
+        /// Result of `create_consumer`.
+        #[prost(message, tag = "12")]
+        CreateConsumer(super::CreateConsumerResponse),
+        /// Result of `delete_consumer`.
+        #[prost(message, tag = "13")]
+        DeleteConsumer(super::DeleteConsumerResponse),
+        /// Result of `read_group`.
+        #[prost(message, tag = "14")]
+        ReadGroup(super::ReadGroupResponse),
+        /// Result of `ack`.
+        #[prost(message, tag = "15")]
+        Ack(super::AckResponse),
+        /// Result of `ack_and_delete`.
+        #[prost(message, tag = "16")]
+        AckAndDelete(super::AckAndDeleteResponse),
+        /// Result of `nack`.
+        #[prost(message, tag = "17")]
+        Nack(super::NackResponse),
+        /// Result of `claim`.
+        #[prost(message, tag = "18")]
+        Claim(super::ClaimResponse),
+        /// Result of `auto_claim`.
+        #[prost(message, tag = "19")]
+        AutoClaim(super::AutoClaimResponse),
+        /// Result of `range`.
+        #[prost(message, tag = "20")]
+        Range(super::RangeResponse),
+        /// Result of `read`.
+        #[prost(message, tag = "21")]
+        Read(super::ReadResponse),
+        /// Result of `get_stream`. Its first_entry and last_entry are absent if they exceed the limit for the whole
+        /// response.
+        #[prost(message, tag = "22")]
+        GetStream(super::GetStreamResponse),
+        /// Result of `inspect_stream`.
+        #[prost(message, tag = "23")]
+        InspectStream(super::InspectStreamResponse),
+        /// Result of `get_pending`.
+        #[prost(message, tag = "24")]
+        GetPending(super::GetPendingResponse),
+        /// Result of `list_pending`.
+        #[prost(message, tag = "25")]
+        ListPending(super::ListPendingResponse),
+        /// Result of `list_groups`.
+        #[prost(message, tag = "26")]
+        ListGroups(super::ListGroupsResponse),
+        /// Result of `list_consumers`.
+        #[prost(message, tag = "27")]
+        ListConsumers(super::ListConsumersResponse),
+        /// The operation was refused. Only in mode CONTINUE_ON_ERROR.
+        #[prost(message, tag = "28")]
+        Error(super::OperationError),
+        /// Result of `settle`.
+        #[prost(message, tag = "29")]
+        Settle(super::SettleResponse),
+        /// Result of `schedule`.
+        #[prost(message, tag = "30")]
+        Schedule(super::ScheduleResponse),
+        /// Result of `cancel_scheduled`.
+        #[prost(message, tag = "31")]
+        CancelScheduled(super::CancelScheduledResponse),
+    }
+}
+/// Response of BatchService.Batch.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct BatchResponse {
+    /// The answering node and the log index of its state.
+    #[prost(message, optional, tag = "1")]
+    pub header: ::core::option::Option<ResponseHeader>,
+    /// The results in the order of the operations. The server limits their total size: what does not fit is left out, and
+    /// `more`, `truncated` or a page token says so. A group read or claim that does not fit delivers or claims nothing.
+    #[prost(message, repeated, tag = "2")]
+    pub results: ::prost::alloc::vec::Vec<BatchResult>,
+    /// The position of the batch in the log.
+    #[prost(message, optional, tag = "3")]
+    pub receipt: ::core::option::Option<Receipt>,
+}
+/// What happens to the other operations if one is refused.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum BatchMode {
+    /// Same as ALL_OR_NOTHING.
+    Unspecified = 0,
+    /// No operation is applied.
+    AllOrNothing = 1,
+    /// The others are applied, as with EXEC.
+    ContinueOnError = 2,
+}
+impl BatchMode {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "BATCH_MODE_UNSPECIFIED",
+            Self::AllOrNothing => "BATCH_MODE_ALL_OR_NOTHING",
+            Self::ContinueOnError => "BATCH_MODE_CONTINUE_ON_ERROR",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "BATCH_MODE_UNSPECIFIED" => Some(Self::Unspecified),
+            "BATCH_MODE_ALL_OR_NOTHING" => Some(Self::AllOrNothing),
+            "BATCH_MODE_CONTINUE_ON_ERROR" => Some(Self::ContinueOnError),
+            _ => None,
+        }
+    }
+}
+/// Generated client implementations.
+#[cfg(feature = "services")]
+pub mod batch_service_client {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    use tonic::codegen::http::Uri;
+    /// Applies several operations as one log entry: no other command is applied between them, and they become durable
+    /// together. Any node accepts the call.
+    #[derive(Debug, Clone)]
+    pub struct BatchServiceClient<T> {
+        inner: tonic::client::Grpc<T>,
+    }
+    impl<T> BatchServiceClient<T>
+    where
+        T: tonic::client::GrpcService<tonic::body::Body>,
+        T::Error: Into<StdError>,
+        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
+        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
+    {
+        pub fn new(inner: T) -> Self {
+            let inner = tonic::client::Grpc::new(inner);
+            Self { inner }
+        }
+        pub fn with_origin(inner: T, origin: Uri) -> Self {
+            let inner = tonic::client::Grpc::with_origin(inner, origin);
+            Self { inner }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> BatchServiceClient<InterceptedService<T, F>>
+        where
+            F: tonic::service::Interceptor,
+            T::ResponseBody: Default,
+            T: tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+                Response = http::Response<
+                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
+                >,
+            >,
+            <T as tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
+        {
+            BatchServiceClient::new(InterceptedService::new(inner, interceptor))
+        }
+        /// Compress requests with the given encoding.
+        ///
+        /// This requires the server to support it otherwise it might respond with an
+        /// error.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.send_compressed(encoding);
+            self
+        }
+        /// Enable decompressing responses.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.accept_compressed(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_decoding_message_size(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_encoding_message_size(limit);
+            self
+        }
+        /// Applies the operations in their order. A query returns the state after the operations before it.
+        /// Errors: GUARD_FAILED. In mode ALL_OR_NOTHING also the errors of the operations; their metadata contains
+        /// "operation", the index from 0. In both modes INVALID_ARGUMENT and LIMIT_EXCEEDED for a malformed request, of which
+        /// nothing is applied. COMMIT_UNKNOWN, NO_LEADER, NOT_LEADER, NOT_READY, OVERLOADED, DISK_FULL, NODE_STOPPED,
+        /// DEADLINE_EXCEEDED, SESSION_NOT_FOUND, SEQUENCE_OUT_OF_WINDOW, SEQUENCE_REUSED.
+        pub async fn batch(
+            &mut self,
+            request: impl tonic::IntoRequest<super::BatchRequest>,
+        ) -> std::result::Result<tonic::Response<super::BatchResponse>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::SmallBuffers::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/millstream.v1.BatchService/Batch",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("millstream.v1.BatchService", "Batch"));
+            self.inner.unary(req, path, codec).await
+        }
+    }
+}
+/// Generated server implementations.
+#[cfg(feature = "services")]
+pub mod batch_service_server {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    /// Generated trait containing gRPC methods that should be implemented for use with BatchServiceServer.
+    #[async_trait]
+    pub trait BatchService: std::marker::Send + std::marker::Sync + 'static {
+        /// Applies the operations in their order. A query returns the state after the operations before it.
+        /// Errors: GUARD_FAILED. In mode ALL_OR_NOTHING also the errors of the operations; their metadata contains
+        /// "operation", the index from 0. In both modes INVALID_ARGUMENT and LIMIT_EXCEEDED for a malformed request, of which
+        /// nothing is applied. COMMIT_UNKNOWN, NO_LEADER, NOT_LEADER, NOT_READY, OVERLOADED, DISK_FULL, NODE_STOPPED,
+        /// DEADLINE_EXCEEDED, SESSION_NOT_FOUND, SEQUENCE_OUT_OF_WINDOW, SEQUENCE_REUSED.
+        async fn batch(
+            &self,
+            request: tonic::Request<super::BatchRequest>,
+        ) -> std::result::Result<tonic::Response<super::BatchResponse>, tonic::Status>;
+    }
+    /// Applies several operations as one log entry: no other command is applied between them, and they become durable
+    /// together. Any node accepts the call.
+    #[derive(Debug)]
+    pub struct BatchServiceServer<T> {
+        inner: Arc<T>,
+        accept_compression_encodings: EnabledCompressionEncodings,
+        send_compression_encodings: EnabledCompressionEncodings,
+        max_decoding_message_size: Option<usize>,
+        max_encoding_message_size: Option<usize>,
+    }
+    impl<T> BatchServiceServer<T> {
+        pub fn new(inner: T) -> Self {
+            Self::from_arc(Arc::new(inner))
+        }
+        pub fn from_arc(inner: Arc<T>) -> Self {
+            Self {
+                inner,
+                accept_compression_encodings: Default::default(),
+                send_compression_encodings: Default::default(),
+                max_decoding_message_size: None,
+                max_encoding_message_size: None,
+            }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> InterceptedService<Self, F>
+        where
+            F: tonic::service::Interceptor,
+        {
+            InterceptedService::new(Self::new(inner), interceptor)
+        }
+        /// Enable decompressing requests with the given encoding.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.accept_compression_encodings.enable(encoding);
+            self
+        }
+        /// Compress responses with the given encoding, if the client supports it.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.send_compression_encodings.enable(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.max_decoding_message_size = Some(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.max_encoding_message_size = Some(limit);
+            self
+        }
+    }
+    impl<T, B> tonic::codegen::Service<http::Request<B>> for BatchServiceServer<T>
+    where
+        T: BatchService,
+        B: Body + std::marker::Send + 'static,
+        B::Error: Into<StdError> + std::marker::Send + 'static,
+    {
+        type Response = http::Response<tonic::body::Body>;
+        type Error = std::convert::Infallible;
+        type Future = BoxFuture<Self::Response, Self::Error>;
+        fn poll_ready(
+            &mut self,
+            _cx: &mut Context<'_>,
+        ) -> Poll<std::result::Result<(), Self::Error>> {
+            Poll::Ready(Ok(()))
+        }
+        fn call(&mut self, req: http::Request<B>) -> Self::Future {
+            match req.uri().path() {
+                "/millstream.v1.BatchService/Batch" => {
+                    #[allow(non_camel_case_types)]
+                    struct BatchSvc<T: BatchService>(pub Arc<T>);
+                    impl<
+                        T: BatchService,
+                    > tonic::server::UnaryService<super::BatchRequest> for BatchSvc<T> {
+                        type Response = super::BatchResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::BatchRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as BatchService>::batch(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = BatchSvc(inner);
+                        let codec = crate::codec::SmallBuffers::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                _ => {
+                    Box::pin(async move {
+                        let mut response = http::Response::new(
+                            tonic::body::Body::default(),
+                        );
+                        let headers = response.headers_mut();
+                        headers
+                            .insert(
+                                tonic::Status::GRPC_STATUS,
+                                (tonic::Code::Unimplemented as i32).into(),
+                            );
+                        headers
+                            .insert(
+                                http::header::CONTENT_TYPE,
+                                tonic::metadata::GRPC_CONTENT_TYPE,
+                            );
+                        Ok(response)
+                    })
+                }
+            }
+        }
+    }
+    impl<T> Clone for BatchServiceServer<T> {
+        fn clone(&self) -> Self {
+            let inner = self.inner.clone();
+            Self {
+                inner,
+                accept_compression_encodings: self.accept_compression_encodings,
+                send_compression_encodings: self.send_compression_encodings,
+                max_decoding_message_size: self.max_decoding_message_size,
+                max_encoding_message_size: self.max_encoding_message_size,
+            }
+        }
+    }
+    /// Generated gRPC service name
+    pub const SERVICE_NAME: &str = "millstream.v1.BatchService";
+    impl<T> tonic::server::NamedService for BatchServiceServer<T> {
         const NAME: &'static str = SERVICE_NAME;
     }
 }

@@ -54,6 +54,8 @@ pub struct Load {
     pub value_clients: u64,
     /// Of those kinds, only the clients with scripts run, so that rounds of scripts follow each other directly.
     pub only_transfers: bool,
+    /// gRPC clients use request keys instead of sessions, and let the server extend their leases.
+    pub has_plain_stubs: bool,
     /// Longest pause between two calls of such a client, in milliseconds.
     pub value_pause_max_ms: u64,
     /// Longest pause between two calls of a client, in milliseconds.
@@ -102,6 +104,7 @@ impl Default for Load {
             job_pause_max_ms: 500,
             value_clients: 0,
             only_transfers: false,
+            has_plain_stubs: false,
             value_pause_max_ms: 250,
             pause_max_ms: 100,
             idle_min_ms: 1_500,
@@ -157,6 +160,7 @@ impl Load {
             job_pause_max_ms: 500,
             value_clients: 0,
             only_transfers: false,
+            has_plain_stubs: false,
             value_pause_max_ms: 250,
             // All clients together make 100 to 400 calls a second.
             pause_max_ms: clients * (4 + rng.below(10)),

@@ -16,6 +16,20 @@ pub(super) const CLAIM_RACING_AN_ACK: Scenario =
     Scenario { name: "claim_racing_an_ack", setup: impatient, run: claim_racing_an_ack };
 pub(super) const REPEAT_ACROSS_A_SNAPSHOT: Scenario =
     Scenario { name: "repeat_answered_after_a_snapshot", setup: shortest_log, run: repeat_across_a_snapshot };
+pub(super) const KEYS_WITHOUT_ANSWER: Scenario =
+    Scenario { name: "group_reads_with_request_keys", setup: consumers_with_keys, run: group_reads_without_answer };
+pub(super) const KEYS_ACROSS_A_SNAPSHOT: Scenario =
+    Scenario { name: "request_keys_after_a_snapshot", setup: producers_with_keys, run: repeat_across_a_snapshot };
+
+fn consumers_with_keys(setup: &mut Setup) {
+    many_consumers(setup);
+    setup.load.has_plain_stubs = true;
+}
+
+fn producers_with_keys(setup: &mut Setup) {
+    shortest_log(setup);
+    setup.load.has_plain_stubs = true;
+}
 
 fn many_consumers(setup: &mut Setup) {
     coarse(setup);

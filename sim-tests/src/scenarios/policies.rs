@@ -10,6 +10,8 @@ pub(super) const LEADER_FAILS_WITH_LEASES: Scenario =
     Scenario { name: "leader_fails_with_leases_and_dead_letters", setup: jobs, run: leader_fails };
 pub(super) const LEADER_FAILS_WITH_ALL_OPTIONS: Scenario =
     Scenario { name: "leader_fails_with_all_options_of_a_policy", setup: all_options, run: leader_fails };
+pub(super) const LEADER_FAILS_WITH_PLAIN_STUBS: Scenario =
+    Scenario { name: "leader_fails_while_nodes_extend_leases", setup: plain_stubs, run: leader_fails };
 pub(super) const SLOW_WORKER: Scenario =
     Scenario { name: "worker_outlasts_its_leases", setup: long_work, run: slow_worker };
 pub(super) const FULL_DISKS: Scenario =
@@ -29,6 +31,11 @@ fn all_options(setup: &mut Setup) {
     jobs(setup);
     setup.load.has_job_options = true;
     setup.load.job_producers = 2;
+}
+
+fn plain_stubs(setup: &mut Setup) {
+    jobs(setup);
+    setup.load.has_plain_stubs = true;
 }
 
 fn long_work(setup: &mut Setup) {

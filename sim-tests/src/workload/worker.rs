@@ -100,10 +100,12 @@ impl Worker {
             None => (None, action),
         };
         let call = self.workload.history.made(&self.name, action.clone());
+        let has_key = self.sessions && self.workload.load.has_plain_stubs;
+        let keyed = has_key.then(|| self.client.with_request_key(format!("{call:?}")));
         let response = async {
             match resp {
                 Some(resp) => Ok((None, resp.perform(&action).await)),
-                None => perform(&self.client, &action).await,
+                None => perform(keyed.as_ref().unwrap_or(&self.client), &action).await,
             }
         };
         let response = match leaves {

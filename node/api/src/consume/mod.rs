@@ -3,6 +3,7 @@
 //! A call runs two loops on the node that has the client. One repeats a group read while the [`Window`] has space; the other
 //! executes the client's settlements, all that have arrived as one command. Both use this node's sessions, like the commands
 //! of Redis clients, so they continue at the next leader and take effect once. The call has no state that another node needs.
+//! On request, a third loop extends the leases of the entries in the window.
 
 mod window;
 
@@ -21,22 +22,21 @@ use millstream_node_world::spawn;
 use millstream_proto::v1 as pb;
 use millstream_proto::v1::consume_request::Message as Received;
 use millstream_proto::v1::consume_response::Message as Sent;
-use millstream_streams::limits::IDS_MAX;
+use millstream_streams::limits::{IDS_MAX, POLICY_MS_MAX};
 use millstream_streams::{
-    Command, ConsumerName, GroupName, GroupRead, GroupReadFrom, ReadGroup, Reply, Settle, SettleAction, Settlement,
-    StreamName,
+    Command, ConsumerName, EntryId, GroupName, GroupRead, GroupReadFrom, ReadGroup, Reply, Settle, SettleAction,
+    Settlement, StreamName,
 };
 use parking_lot::Mutex;
 use prost::Message;
 use tokio::sync::{Notify, mpsc, watch};
 use tokio::time::Instant;
 use tokio_stream::wrappers::ReceiverStream;
-use tonic::server::Grpc;
 use tonic::{Request, Response, Status, Streaming};
 
-use self::window::Window;
+use self::window::{Unsettled, Window};
 use super::call::{Api, Call, Encoded};
-use super::codec::{BytesCodec, decode};
+use super::codec::{self, decode};
 use super::errors::{ApiError, Result, explain_unreadable_message};
 use super::parse::{self, DELIVERY_DEFAULT, must_be_true, unset};
 use super::response::{self, Payloads};
@@ -51,6 +51,14 @@ const READ_WAIT: Duration = Duration::from_secs(600);
 const MESSAGES_MAX: usize = 1_024;
 /// Messages that wait for a client that reads slowly.
 const RESPONSES_MAX: usize = 2;
+/// The shortest and the longest pause between two searches of a full window for entries that the consumer no longer has.
+const SEARCH_PAUSE_MIN: Duration = Duration::from_millis(1);
+const SEARCH_PAUSE_MAX: Duration = Duration::from_millis(100);
+/// What each entry adds to that pause, so that the searches of a large window take little of the node's time.
+const SEARCH_PAUSE_PER_ENTRY: Duration = Duration::from_micros(10);
+/// The shortest and the longest pause between two searches for leases to extend. The group may get a shorter lease meanwhile.
+const EXTENSION_PAUSE_MIN: Duration = Duration::from_millis(10);
+const EXTENSION_PAUSE_MAX: Duration = Duration::from_millis(500);
 
 type Responses = mpsc::Sender<std::result::Result<Encoded, Status>>;
 
@@ -68,7 +76,7 @@ pub(super) fn handler(service: &Service, request_bytes_max: usize, stopping: wat
                 Response::new(ReceiverStream::new(sent))
             }))
         });
-        let mut grpc = Grpc::new(BytesCodec).max_decoding_message_size(request_bytes_max);
+        let mut grpc = codec::server().max_decoding_message_size(request_bytes_max);
         Box::pin(async move { Ok::<_, Infallible>(grpc.streaming(consume, request).await) })
     })
 }
@@ -123,6 +131,7 @@ async fn consume(
             biased;
             result = &mut must_end => result,
             result = consumer.settle_all(requests) => result,
+            result = consumer.extend_all(), if !consumer.processing_time_max.is_zero() => result,
         };
         consumer.phase.send_replace(Phase::Ending);
         result
@@ -172,6 +181,8 @@ struct Consumer<'a> {
     stream: StreamName,
     group: GroupName,
     name: ConsumerName,
+    /// For how long after a delivery its lease is extended.
+    processing_time_max: Duration,
     window: Mutex<Window>,
     window_freed: Notify,
     phase: watch::Sender<Phase>,
@@ -183,12 +194,17 @@ impl<'a> Consumer<'a> {
     async fn start(api: &'a Api, caller: &Caller, start: pb::ConsumeStart, responses: &'a Responses) -> Result<Self> {
         let entries_max = parse::count("start.max_entries", start.max_entries, DELIVERY_DEFAULT)?;
         let bytes_max = if start.max_bytes == 0 { WINDOW_BYTES_DEFAULT } else { start.max_bytes };
+        let max_processing_ms = start.max_processing_ms;
+        if POLICY_MS_MAX < max_processing_ms {
+            return Err(ApiError::too_large("start.max_processing_ms", POLICY_MS_MAX, "milliseconds"));
+        }
         let consumer = Consumer {
             api,
             caller: Mutex::new(caller.clone()),
             stream: parse::stream(&start.stream)?,
             group: parse::group(&start.group)?,
             name: parse::consumer(&start.consumer)?,
+            processing_time_max: Duration::from_millis(max_processing_ms),
             window: Mutex::new(Window::new(entries_max, bytes_max)),
             window_freed: Notify::new(),
             phase: watch::Sender::new(Phase::Delivering),
@@ -196,8 +212,13 @@ impl<'a> Consumer<'a> {
         };
         api.service.barrier(Freshness::Linearizable).await?;
         consumer.permit(&consumer.read(1, 0).into()).await?;
+        if 0 < max_processing_ms {
+            consumer.permit(&consumer.settle_command(vec![extension((0, EntryId::MIN))])).await?;
+        }
         let lease_ms = consumer.lease_ms()?;
-        consumer.send(Sent::Started(pb::ConsumeStarted { header: Some(api.header()), lease_ms })).await;
+        consumer
+            .send(Sent::Started(pb::ConsumeStarted { header: Some(api.header()), lease_ms, max_processing_ms }))
+            .await;
         Ok(consumer)
     }
 
@@ -266,17 +287,56 @@ impl<'a> Consumer<'a> {
         Ok(())
     }
 
+    /// Waits until the window has space. Many commands can take an entry from a consumer, at any node, so this looks at the state
+    /// instead of waiting for events. It looks less often the longer the client takes.
     async fn free_window(&self) -> (u32, u64) {
+        let full_since = Instant::now();
+        let mut searched_at = 0;
         loop {
-            let expiry = {
+            let entries = {
                 let mut window = self.window.lock();
                 match window.free(Instant::now()) {
                     Some(free) => return free,
-                    None => window.next_expiry(),
+                    None => window.len() as u32,
                 }
             };
-            let _ = tokio::time::timeout_at(expiry.unwrap_or(Instant::now() + READ_WAIT), self.window_freed.notified())
-                .await;
+            let pause =
+                (full_since.elapsed() / 8).clamp(SEARCH_PAUSE_MIN, SEARCH_PAUSE_MAX) + entries * SEARCH_PAUSE_PER_ENTRY;
+            if tokio::time::timeout(pause, self.window_freed.notified()).await.is_ok() {
+                continue;
+            }
+            self.api.service.replica.with_state(|state| {
+                if std::mem::replace(&mut searched_at, state.applied_index()) != searched_at {
+                    let find = state.deliveries_of(&self.stream, &self.group, &self.name);
+                    // The token does not matter: XCLAIM by the same consumer changes it, and the client still has the entry.
+                    self.window
+                        .lock()
+                        .retain(|delivery| searched_at < delivery.log_index || find(delivery.id).is_some());
+                }
+            });
+        }
+    }
+
+    /// Extends the leases of the entries in the window. Returns only with an error.
+    async fn extend_all(&self) -> Result<()> {
+        loop {
+            let lease = Duration::from_millis(self.lease_ms()?);
+            let now = Instant::now();
+            let due = self.window.lock().due_extensions(lease, now);
+            if !due.is_empty() {
+                match self.settle(due.into_iter().map(extension).collect()).await {
+                    Ok(results) => {
+                        let mut window = self.window.lock();
+                        for pb::SettlementResult { token, accepted, .. } in results {
+                            if accepted { window.extend_lease(token, now) } else { window.remove(token) }
+                        }
+                    }
+                    // The next extension may still be in time.
+                    Err(error) if error.is_retryable() => {}
+                    Err(error) => return Err(error),
+                }
+            }
+            tokio::time::sleep((lease / 9).clamp(EXTENSION_PAUSE_MIN, EXTENSION_PAUSE_MAX)).await;
         }
     }
 
@@ -294,7 +354,15 @@ impl<'a> Consumer<'a> {
                 let Some(entry) = entry else { continue };
                 let token = delivery::public_token(token(i));
                 let delivery_count = read.claimed.get(i).map_or(0, |before| before.delivery_count).saturating_add(1);
-                window.insert(token, entry.fields.packed_len() as u64, Duration::from_millis(lease_ms), now);
+                let unsettled = Unsettled {
+                    id: entry.id,
+                    log_index: committed.log_index,
+                    bytes: entry.fields.packed_len() as u64,
+                    lease: Duration::from_millis(lease_ms),
+                    renewed: now,
+                    deadline: now + self.processing_time_max,
+                };
+                window.insert(token, unsettled);
                 if read.is_suspect.is_some() {
                     window.close_until_settled(token);
                 }
@@ -360,13 +428,20 @@ impl<'a> Consumer<'a> {
         self.window_freed.notify_one();
     }
 
+    fn settle_command(&self, settlements: Vec<Settlement>) -> Command {
+        Settle { stream: self.stream.clone(), group: self.group.clone(), consumer: self.name.clone(), settlements }
+            .into()
+    }
+
     async fn settle(&self, settlements: Vec<Settlement>) -> Result<Vec<pb::SettlementResult>> {
-        let stream = self.stream.clone();
-        let group = self.group.clone();
-        let consumer = self.name.clone();
-        let command = Settle { stream, group, consumer, settlements }.into();
+        let command = self.settle_command(settlements);
         let caller = self.permit(&command).await?;
         let reply = self.api.service.execute(None, &caller, &command).await?.outcome?;
         Ok(pb::SettleRequest::response(&command, reply, &mut Payloads::new(Vec::new()))?.results)
     }
+}
+
+/// Extends the lease of the delivery with this token of the API.
+fn extension((token, id): (u64, EntryId)) -> Settlement {
+    Settlement { id, token: token.checked_sub(1), action: SettleAction::Extend, delay_ms: None }
 }

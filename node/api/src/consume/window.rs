@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use millstream_streams::EntryId;
 use tokio::time::Instant;
 
 /// The shortest time between two searches for expired leases. Each search examines all deliveries.
@@ -21,11 +22,24 @@ pub(super) struct Window {
     suspect: Option<u64>,
 }
 
-#[derive(Debug)]
-struct Unsettled {
-    bytes: u64,
-    lease: Duration,
-    lease_end: Instant,
+/// A delivery that the client has not settled.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Unsettled {
+    pub(super) id: EntryId,
+    /// A state that has applied this index contains the delivery.
+    pub(super) log_index: u64,
+    pub(super) bytes: u64,
+    pub(super) lease: Duration,
+    /// When the lease started, or was last extended.
+    pub(super) renewed: Instant,
+    /// The server extends the lease while it ends before this time.
+    pub(super) deadline: Instant,
+}
+
+impl Unsettled {
+    fn lease_end(&self) -> Instant {
+        self.renewed + self.lease
+    }
 }
 
 impl Window {
@@ -37,9 +51,8 @@ impl Window {
     pub(super) fn free(&mut self, now: Instant) -> Option<(u32, u64)> {
         // A client may ignore an entry to get it again later. It would otherwise lose a part of its window each time.
         if self.next_expiry.is_some_and(|expiry| expiry <= now) {
-            self.unsettled.retain(|_, delivery| now < delivery.lease_end);
-            self.bytes = self.unsettled.values().map(|delivery| delivery.bytes).sum();
-            let first_end = self.unsettled.values().map(|delivery| delivery.lease_end).min();
+            self.retain(|delivery| now < delivery.lease_end());
+            let first_end = self.unsettled.values().map(Unsettled::lease_end).min();
             self.next_expiry = first_end.map(|end| end.max(now + EXPIRY_INTERVAL));
         }
         if self.suspect.is_some_and(|token| self.unsettled.contains_key(&token)) {
@@ -50,15 +63,33 @@ impl Window {
         (0 < entries && 0 < bytes).then_some((entries, bytes))
     }
 
-    /// When [`Window::free`] may return more although the client settles nothing.
-    pub(super) fn next_expiry(&self) -> Option<Instant> {
-        self.next_expiry
+    pub(super) fn len(&self) -> usize {
+        self.unsettled.len()
     }
 
-    pub(super) fn insert(&mut self, token: u64, bytes: u64, lease: Duration, now: Instant) {
-        let lease_end = now + lease;
-        let replaced = self.unsettled.insert(token, Unsettled { bytes, lease, lease_end });
-        self.bytes = self.bytes + bytes - replaced.map_or(0, |delivery| delivery.bytes);
+    /// Keeps the deliveries for which `keep` returns true.
+    pub(super) fn retain(&mut self, keep: impl Fn(&Unsettled) -> bool) {
+        self.unsettled.retain(|_, delivery| keep(delivery));
+        self.bytes = self.unsettled.values().map(|delivery| delivery.bytes).sum();
+    }
+
+    /// Returns the tokens and ids of the deliveries whose leases the server must extend now. `lease` is
+    /// the current one of the group. Two thirds of it remain for a slow commit or an election.
+    pub(super) fn due_extensions(&mut self, lease: Duration, now: Instant) -> Vec<(u64, EntryId)> {
+        let mut due = Vec::new();
+        for (token, delivery) in &mut self.unsettled {
+            delivery.lease = lease;
+            if delivery.renewed + lease / 3 <= now && delivery.lease_end() < delivery.deadline {
+                due.push((*token, delivery.id));
+            }
+        }
+        due
+    }
+
+    pub(super) fn insert(&mut self, token: u64, delivery: Unsettled) {
+        let lease_end = delivery.lease_end();
+        let replaced = self.unsettled.insert(token, delivery);
+        self.bytes = self.bytes + delivery.bytes - replaced.map_or(0, |delivery| delivery.bytes);
         self.next_expiry = Some(self.next_expiry.map_or(lease_end, |expiry| expiry.min(lease_end)));
     }
 
@@ -70,7 +101,7 @@ impl Window {
 
     pub(super) fn extend_lease(&mut self, token: u64, now: Instant) {
         if let Some(delivery) = self.unsettled.get_mut(&token) {
-            delivery.lease_end = now + delivery.lease;
+            delivery.renewed = now;
         }
     }
 
@@ -83,24 +114,45 @@ impl Window {
 mod tests {
     use super::*;
 
+    fn delivery(bytes: u64, lease: Duration, renewed: Instant) -> Unsettled {
+        Unsettled { id: EntryId::new(1, 0), log_index: 1, bytes, lease, renewed, deadline: renewed + 2 * lease }
+    }
+
+    #[test]
+    fn a_lease_is_extended_until_it_covers_the_deadline() {
+        let (start, lease) = (Instant::now(), Duration::from_secs(9));
+        let mut window = Window::new(1, 100);
+        window.insert(1, delivery(10, lease, start));
+        let extended = (0..30).filter(|s| {
+            let now = start + Duration::from_secs(*s);
+            // The first extension fails.
+            let is_due = !window.due_extensions(lease, now).is_empty();
+            if is_due && 3 < *s {
+                window.extend_lease(1, now);
+            }
+            is_due
+        });
+        assert_eq!(extended.collect::<Vec<_>>(), [3, 4, 7, 10]);
+    }
+
     #[test]
     fn settlements_and_expired_leases_free_the_window() {
         let (start, lease) = (Instant::now(), Duration::from_secs(10));
         let mut window = Window::new(3, 100);
-        window.insert(1, 10, lease, start);
-        window.insert(2, 90, lease, start);
+        window.insert(1, delivery(10, lease, start));
+        window.insert(2, delivery(90, lease, start));
         assert_eq!(window.free(start), None, "the bytes are used up");
         window.remove(2);
         window.remove(2);
         assert_eq!(window.free(start), Some((2, 90)));
-        window.insert(3, 5, lease, start);
-        window.insert(4, 5, lease, start);
+        window.insert(3, delivery(5, lease, start));
+        window.insert(4, delivery(5, lease, start));
         assert_eq!(window.free(start), None, "the entries are used up");
 
         window.extend_lease(3, start + lease / 2);
-        assert_eq!(window.next_expiry(), Some(start + lease));
+        assert_eq!(window.next_expiry, Some(start + lease));
         assert_eq!(window.free(start + lease), Some((2, 95)));
-        assert_eq!(window.next_expiry(), Some(start + lease / 2 + lease));
+        assert_eq!(window.next_expiry, Some(start + lease / 2 + lease));
         assert_eq!(window.free(start + 2 * lease), Some((3, 100)));
     }
 }

@@ -41,7 +41,8 @@ impl Consumer {
         let send = |message| sender.unbounded_send(pb::ConsumeRequest { message: Some(message) }).ok();
         let (stream, group, consumer) = (JOBS.0.into(), JOBS.1.into(), self.name.clone());
         let (max_entries, max_bytes) = (2 + self.rng.below(6) as u32, if self.rng.one_in(4) { 60 } else { 0 });
-        send(Sent::Start(pb::ConsumeStart { stream, group, consumer, max_entries, max_bytes }))?;
+        let max_processing_ms = if self.workload.load.has_plain_stubs { self.rng.below(3_000) } else { 0 };
+        send(Sent::Start(pb::ConsumeStart { stream, group, consumer, max_entries, max_bytes, max_processing_ms }))?;
         let mut client = connect(&self.workload, &mut self.rng);
         let mut responses = answer(client.consume(requests)).await?;
         loop {
