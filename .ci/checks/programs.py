@@ -71,7 +71,9 @@ def facts(program: Path, verbs: list[str]) -> Iterator[str]:
     yield from (f"{name}{baseline.REQUIRES}{parameter}" for parameter in required(text))
     # Some variables have no flag.
     yield from (f"{program.name}: variable {found}" for found in re.findall(r"\b(?:MILLSTREAM_\w+|NO_COLOR)\b", text))
-    commands = text.partition("\nCommands:\n")[2].partition("\n\n")[0]
+    # The verbs are the lists between the usage and the options, under any headings.
+    lists = text.partition("Usage: ")[2].partition("\nOptions:\n")[0]
+    commands = "".join(re.findall(r"^\w[\w ]*:\n((?:  [a-z].*\n)+)", lists, re.MULTILINE))
     below = re.findall(r"^  ([\w-]+)", commands, re.MULTILINE) + listed("alias(?:es)?", commands)
     for verb in below + ([] if verbs else HIDDEN):
         if verb != "help":

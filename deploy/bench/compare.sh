@@ -129,7 +129,9 @@ run_load() {
     append) "${limited[@]}" "$load" "${protocol[$1]}" "${address[$1]}" "$3" "$seconds" ;;
     values-*) run_value_load "$@" ;;
     grpc-*)
-      output=$("${limited[@]}" "$millstream" --output json --endpoints "$endpoints" bench "${2#grpc-}" --clients "$3" \
+      local verb=("${2#grpc-}")
+      [[ $2 != grpc-keys ]] || verb=(append --request-keys)
+      output=$("${limited[@]}" "$millstream" --output json --endpoints "$endpoints" bench "${verb[@]}" --clients "$3" \
         --seconds "$seconds") || return
       [[ $output =~ \"(appends|entries)_per_second\":([0-9]+) ]] || servers_fail "no rate in: $output" || return
       printf '%d 0' "${BASH_REMATCH[2]}"
@@ -317,6 +319,7 @@ print_ratios() {
 | XADD, 16 clients |$(cells append 16 replicas three)
 | XADD, 256 clients |$(cells append 256 replicas three)
 | the same, with one gRPC connection to Millstream |$(cells append 256 replicas three:grpc-append)
+| the same, with request keys instead of a session |$(cells append 256 replicas three:grpc-keys)
 | pipelines of 16 XADD, 16 clients |$(cells pipeline 16 replicas three)
 | pipelines of 100, as gRPC batches for Millstream |$(cells batch 16 replicas three:grpc-batch)
 TEXT
@@ -474,7 +477,7 @@ measure_appends() {
   if $nats; then start_nats; else servers_say "NATS cannot be installed and is left out"; fi
   take_turns 1 "${servers[@]/%/:append}"
   take_turns 16 "${servers[@]/%/:append}"
-  take_turns 256 "${servers[@]/%/:append}" three:grpc-append
+  take_turns 256 "${servers[@]/%/:append}" three:grpc-{append,keys}
   take_turns 16 {redis,replicas,three}:pipeline
   take_turns 16 {redis,replicas}:batch three:grpc-batch
 }

@@ -12,6 +12,7 @@ mod error;
 mod exec;
 mod filter;
 mod first_byte;
+mod help;
 mod jsonl;
 mod lines;
 mod login;
@@ -138,7 +139,7 @@ enum Verb {
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 fn main() -> ExitCode {
-    let matches = Cli::command().get_matches();
+    let matches = help::with_headings(Cli::command()).get_matches();
     let cli = Cli::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
     // The calls of a connection share its locks, so more threads would mostly wait for each other.
     let threads = std::thread::available_parallelism().map_or(1, |cores| cores.get().div_ceil(2));
@@ -240,6 +241,16 @@ async fn run(cli: Cli, matches: &ArgMatches) -> Result<(), CliError> {
 #[cfg(test)]
 mod tests {
     use clap::CommandFactory;
+
+    #[test]
+    fn the_help_lists_each_verb_once_under_a_heading() {
+        let mut command = super::help::with_headings(super::Cli::command());
+        let help = command.render_help().to_string();
+        assert!(help.contains("\nEntries:\n  append "), "{help}");
+        for verb in command.get_subcommands().filter(|verb| !verb.is_hide_set()) {
+            assert_eq!(help.matches(&format!("\n  {} ", verb.get_name())).count(), 1, "{verb}");
+        }
+    }
 
     #[test]
     fn the_command_line_is_consistent() {

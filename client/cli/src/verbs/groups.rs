@@ -16,7 +16,7 @@ use crate::verb::{Verb, mismatch};
 
 #[derive(Subcommand)]
 pub(crate) enum Group {
-    /// Creates a group (XGROUP CREATE)
+    /// Creates a group, which by default skips the existing entries (XGROUP CREATE)
     Create {
         stream: String,
         group: String,
@@ -84,6 +84,18 @@ fn starting_at(first: EntryId) -> GroupPosition {
     GroupPosition::After(parse::before(first))
 }
 
+/// The id after which a new group starts, or `$`, and the same in words.
+fn describe_start(position: GroupPosition, since: Option<EntryId>) -> (String, String) {
+    match (since, position) {
+        (Some(first), _) => (parse::before(first).to_string(), format!("at {}", clock::date(first.ms))),
+        (None, GroupPosition::After(id @ EntryId::MIN)) => (id.to_string(), "with the first entry".to_owned()),
+        (None, GroupPosition::After(id)) => (id.to_string(), format!("after {id}")),
+        (None, GroupPosition::End) => {
+            ("$".to_owned(), "with the next new entry; `group set-id STREAM GROUP 0` adds the existing ones".to_owned())
+        }
+    }
+}
+
 impl Verb for Group {
     fn operation(&self) -> Result<Operation, CliError> {
         Ok(match self {
@@ -114,7 +126,10 @@ impl Verb for Group {
         let mut more = false;
         match result {
             OperationResult::CreateGroup(receipt) => {
-                out.result("created", json!({ "log_index": receipt.log_index }))?;
+                let Group::Create { position, since, .. } = self else { return Err(mismatch()) };
+                let (starts_after, text) = describe_start(*position, *since);
+                let json = json!({ "log_index": receipt.log_index, "starts_after": starts_after });
+                out.result(format!("created; the group starts {text}"), json)?;
             }
             OperationResult::DeleteGroup(done) => {
                 let text = if done.existed { "deleted" } else { "there was no such group" };

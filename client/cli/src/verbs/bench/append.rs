@@ -1,5 +1,7 @@
 //! `bench append`: one entry a call.
 
+use std::hash::{BuildHasher, RandomState};
+
 use clap::Args;
 use millstream_client::{Append, Client, Error};
 
@@ -11,22 +13,29 @@ use super::schedule::Turn;
 pub(crate) struct AppendBench {
     #[command(flatten)]
     pub(super) load: Load,
+    /// Give each append a request key instead of a number in a session
+    #[arg(long)]
+    request_keys: bool,
 }
 
 impl AppendBench {
     pub(super) fn workload(&self) -> AppendOne {
-        AppendOne { entry: self.load.entry() }
+        AppendOne { entry: self.load.entry(), has_key: self.request_keys }
     }
 }
 
 #[derive(Clone)]
 pub(super) struct AppendOne {
     pub(super) entry: Append,
+    pub(super) has_key: bool,
 }
 
 impl Workload for AppendOne {
     async fn call(&self, client: &Client, _: Turn) -> Result<Done, Error> {
-        client.append(self.entry.clone()).await?;
+        // Every `RandomState` has other keys.
+        let keyed =
+            self.has_key.then(|| client.with_request_key(format!("bench-{:016x}", RandomState::new().hash_one(0))));
+        keyed.as_ref().unwrap_or(client).append(self.entry.clone()).await?;
         Ok(Done { operation: "append", entries: 1 })
     }
 }

@@ -26,7 +26,7 @@ impl MixedBench {
     pub(super) fn workload(&self) -> Mixture {
         let stock = self.fill.stock(&self.load);
         Mixture {
-            append: AppendOne { entry: self.load.entry() },
+            append: AppendOne { entry: self.load.entry(), has_key: false },
             range: ReadRange::new(stock.clone(), self.count),
             group: ReadAndAck { stock, count: self.count },
         }
