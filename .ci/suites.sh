@@ -41,7 +41,7 @@ suite demo default env -u MILLSTREAM_NO_BUILD deploy/local/run.sh --demo
 suite test-build default cargo test --workspace --no-run
 # One optimised build serves the simulation and all suites with real nodes, which therefore run with assertions. It uses the CPU time
 # in which the tests wait.
-suite programs build --background cargo build-sim --bin millstream-node --bin millstream --example order_pipeline
+suite programs build --background cargo build-sim --bin millstream-node --bin millstream --example order_pipeline --example order_scenario
 # With more random repetitions than the README's command has.
 repetitions=(env MILLSTREAM_MODEL_COMMANDS=500000 MILLSTREAM_LAW_CASES=192 MILLSTREAM_POWER_LOSSES=3 MILLSTREAM_OFFLOAD_RUNS=200)
 suite tests default --needs=test-build "${repetitions[@]}" cargo test --workspace --no-fail-fast
@@ -74,7 +74,12 @@ suite grpc-clients rotation --needs=programs client/interop/python/run.sh --secu
 paths grpc-clients client/interop/{python,node,secure.sh} proto/millstream/{v1,admin} node/transport/src
 paths grpc-clients node/api/src/{codec,credentials,errors,router}.rs
 suite python-client rotation --needs=programs client/python/test.sh
-paths python-client client/python client/examples/consume-{go,node} proto/millstream/{v1,admin} node/api/src
+paths python-client client/python client/examples/orders-fastapi proto/millstream/{v1,admin} node/api/src
+suite node-client rotation --needs=programs client/node/test.sh
+paths node-client client/node client/examples/orders-express proto/millstream/v1 node/api/src
+suite languages rotation --needs=programs client/interop/languages/run.sh
+paths languages client/interop/{languages,common} client/examples/{consume-{go,java,node},order_scenario.rs}
+paths languages proto/{millstream/v1,service_config.json} client/{src,node/src,python/src}
 suite prometheus rotation --needs=programs deploy/prometheus/test.sh
 paths prometheus deploy/prometheus node/metrics/src node/src/http
 
