@@ -14,6 +14,8 @@ const SESSION_WINDOW = 4096;
 /** A server that forgets each new session must not cause endless retries. */
 const SESSIONS_LOST_MAX = 3;
 const CLOSE_MS = 1000;
+/** The server keeps a request key for 5 minutes. A later retry could be applied again. */
+const KEY_RETRY_MS_MAX = 240_000;
 
 type Request<M extends DescMethodUnary> = MessageInitShape<M['input']>;
 type Response<M extends DescMethodUnary> = MessageShape<M['output']>;
@@ -54,7 +56,7 @@ export class Calls {
     this.transport.checkActive(signal);
     if (key !== undefined) {
       if (check.text('key', key) === '') throw invalid('key', 'must not be empty');
-      return this.#exchange(method, { ...request, request: { key } }, deadline, signal);
+      return this.#exchange(method, { ...request, request: { key } }, Math.min(deadline, performance.now() + KEY_RETRY_MS_MAX), signal);
     }
     for (let lost = 1; ; lost++) {
       // An exhausted session is not closed, because calls still use it. It expires on the server.

@@ -73,6 +73,19 @@ for (const [event, cause, name] of [
   });
 }
 
+scenario('a write with a key is not repeated after 4 minutes', async ({ t, connect, stream, numbers }) => {
+  const link = await proxy(t);
+  const client = connect({ endpoints: link.endpoints, timeoutMs: 3_600_000 });
+  await client.info(stream);
+  link.drop = 'responses';
+  const result = client.append(stream, { n: 0 }, { key: stream }).catch((error) => error);
+  await until(async () => (await numbers()).length === 1);
+  const now = performance.now.bind(performance);
+  t.mock.method(performance, 'now', () => now() + 240_000);
+  link.reset();
+  assert.equal((await result).name, 'OutcomeUnknownError');
+});
+
 scenario('a program ends although its first node never completes the handshake', async ({ t, stream, numbers }) => {
   const link = await proxy(t);
   link.drop = 'requests';
