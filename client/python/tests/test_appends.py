@@ -5,6 +5,7 @@ from unittest import mock
 import cluster
 import millstream as m
 from cluster import Case
+from millstream._failure import Failure
 
 
 class Values(Case):
@@ -58,6 +59,19 @@ class Keys(Case):
             with self.assertRaises((m.UnavailableError, m.OutcomeUnknownError)):
                 await producer.close()
         self.assertEqual([str(result.exception()).startswith("not sent") for result in sent], [False, True, True])
+
+    async def test_a_key_is_not_sent_again_after_a_long_stall_of_the_process(self):
+        client = self.connect_async()
+        lost = Failure.__new__(Failure)
+        vars(lost).update(reason=m.Reason.COMMIT_UNKNOWN, metadata={}, retryable=True, no_side_effects=False, retry_delay=0)
+        with (
+            mock.patch.object(client._transport, "unary", side_effect=lost) as attempt,
+            mock.patch("millstream._calls.asyncio", sleep=mock.AsyncMock()) as paused,
+            mock.patch("millstream._calls.time", monotonic=lambda: 600 * paused.sleep.await_count),
+            self.assertRaises(m.OutcomeUnknownError),
+        ):
+            await client.append(self.stream, {"n": 0}, key=self.stream)
+        self.assertEqual(attempt.await_count, 1)
 
     def test_an_invalid_key_is_refused(self):
         with m.Producer(self.client, self.stream) as producer:

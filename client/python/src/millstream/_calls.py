@@ -86,7 +86,10 @@ async def _exchange(transport: Transport, request: Message, deadline: float, *, 
             pause = max(next(delays), failure.retry_delay)
             if not failure.retryable or time.monotonic() + pause >= deadline:
                 raise failure.error(maybe_applied) from None
-        await asyncio.sleep(pause)
+            await asyncio.sleep(pause)
+            # A stopped process or a blocked loop can extend the pause beyond the lifetime of a request key.
+            if time.monotonic() >= deadline:
+                raise failure.error(maybe_applied) from None
         if isinstance(request, WaitingRequest):
             # A retry that began the whole wait again would exceed the deadline.
             body = _with_wait(request, wait_end - time.monotonic()).SerializeToString()

@@ -100,7 +100,7 @@ class AsyncClient:
         AlreadyExistsError if its arguments differ. A user's keys cover all streams.
 
         With `if_last_id`, it raises ConflictError unless that is the stream's last id; "0-0" means that it never had an entry.
-        The user then also needs the permission `multi`. Both options need version 0.5.0 on all nodes.
+        The user then also needs the permissions `multi` and `watch`. Both options need version 0.5.0 on all nodes.
         """
         with encoding():
             request: streams.AppendRequest | batches.BatchRequest
