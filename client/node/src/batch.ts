@@ -8,11 +8,16 @@ import type { AppendOptions, Due, EntryId, Fields, Threshold } from './types.js'
 /** @internal */
 export type Operation = MessageInitShape<typeof pb.BatchOperationSchema>;
 
+/** @internal Unlike the class, it is the same in all copies of the package. */
+export const IS_BATCH = Symbol.for('millstream.Batch');
+
 /**
  * Up to 10,000 operations that are applied in their order, all or none. Pass it to `Client.commit`, or return it from a handler.
  * Each method adds the call of the same name in `Client`, or throws InvalidArgumentError.
  */
 export class Batch {
+  /** @internal */
+  readonly [IS_BATCH] = true;
   /** @internal */
   readonly operations: Operation[] = [];
   /** @internal */

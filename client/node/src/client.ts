@@ -127,6 +127,7 @@ export class Client {
    *
    * Fails with UnavailableError if the first connection takes `timeoutMs`; later it reconnects without a limit. Fails with RefusedError
    * if a node refuses it, as after the deletion of the group, and with OutcomeUnknownError if results remain unconfirmed after a stop.
+   * Releases the entry and fails if the user may not apply a batch (AccessDeniedError), or for an invalid result (see `Handler`).
    */
   async consume(stream: string, group: string, handler: Handler, options: ConsumeOptions = {}): Promise<void> {
     await new Worker(this.#calls, stream, group, handler, options).run(options.signal);
@@ -147,9 +148,10 @@ export class Client {
     return pages.pending(this.#calls, stream, group, options);
   }
 
-  /** Acknowledges 1 to 10,000 entries, whichever consumer has them. Returns the number of those that were pending. */
+  /** Acknowledges up to 10,000 entries, whichever consumer has them. Returns the number of those that were pending. */
   async ack(stream: string, group: string, ids: readonly EntryId[], options: WriteOptions = {}): Promise<number> {
     const request = { ...toGroup(stream, group), ids: toIds('ids', ids) };
+    if (ids.length === 0) return 0;
     return Number((await this.#calls.write(ConsumerGroupService.method.ack, request, options)).acknowledged);
   }
 

@@ -19,8 +19,10 @@ export class RefusedError extends MillstreamError {}
 export class InvalidArgumentError extends RefusedError {}
 /** The stream or group does not exist. */
 export class NotFoundError extends RefusedError {}
-/** The stream has another last id than `ifLastId`, or the request key belongs to another request. */
+/** The stream has another last id than `ifLastId`; it is in `metadata.last_id`. */
 export class ConflictError extends RefusedError {}
+/** The request key belongs to another request. */
+export class AlreadyExistsError extends RefusedError {}
 /** The user or password is wrong, or the user lacks a permission. */
 export class AccessDeniedError extends RefusedError {}
 /** No node served the call in time. The call changed nothing. */
@@ -49,7 +51,7 @@ const REFUSALS: Partial<Record<Reason, typeof RefusedError>> = {
   STREAM_NOT_FOUND: NotFoundError,
   GROUP_NOT_FOUND: NotFoundError,
   GUARD_FAILED: ConflictError,
-  IDEMPOTENCY_CONFLICT: ConflictError,
+  IDEMPOTENCY_CONFLICT: AlreadyExistsError,
   UNAUTHENTICATED: AccessDeniedError,
   PERMISSION_DENIED: AccessDeniedError,
 };

@@ -8,7 +8,8 @@ const DELAY_MS_MAX = 30 * 86_400_000;
 
 /**
  * Processes an entry, and may be async. If it returns, the entry is acknowledged: atomically with the result if that is a `Batch`, while
- * other results are ignored. If it throws, the delivery fails, and the group's policy decides about a retry.
+ * other results are ignored. If it throws or returns an error, the delivery fails, and the group's policy decides about a retry.
+ * A generator, an array of batches, or a batch of another copy of the package ends the worker with InvalidArgumentError.
  */
 export type Handler = (delivery: Delivery) => unknown;
 

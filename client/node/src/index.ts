@@ -2,7 +2,7 @@ export { Batch } from './batch.js';
 export { Client } from './client.js';
 export { Entry } from './entry.js';
 export {
-  AbortError, AccessDeniedError, ClosedError, ConflictError, InvalidArgumentError, MillstreamError, NotFoundError,
+  AbortError, AccessDeniedError, AlreadyExistsError, ClosedError, ConflictError, InvalidArgumentError, MillstreamError, NotFoundError,
   OutcomeUnknownError, QueueFullError, RefusedError, UnavailableError, type Reason,
 } from './errors.js';
 export { Delivery, Reject, Retry, type ConsumeOptions, type Handler } from './handler.js';

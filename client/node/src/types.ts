@@ -15,7 +15,7 @@ export interface CallOptions {
 export interface WriteOptions extends CallOptions {
   /**
    * A request key of 1 to 1,024 bytes. For at least 5 minutes, the same request of this user with this key returns the first result.
-   * Another request with the key fails with a ConflictError.
+   * Another request with the key fails with an AlreadyExistsError.
    */
   key?: string;
 }

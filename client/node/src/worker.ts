@@ -3,13 +3,13 @@
 import { randomBytes } from 'node:crypto';
 import { hostname } from 'node:os';
 import { inspect } from 'node:util';
-import { isGeneratorFunction } from 'node:util/types';
+import { isGeneratorFunction, isGeneratorObject, isNativeError } from 'node:util/types';
 import { create } from '@bufbuild/protobuf';
-import { Batch, type Operation } from './batch.js';
+import { Batch, IS_BATCH, type Operation } from './batch.js';
 import type { Calls } from './calls.js';
 import * as check from './check.js';
 import { toGroup } from './convert.js';
-import { ConflictError, invalid, MillstreamError, OutcomeUnknownError, UnavailableError } from './errors.js';
+import { AccessDeniedError, ConflictError, invalid, MillstreamError, OutcomeUnknownError, UnavailableError } from './errors.js';
 import { BatchService } from './gen/millstream/v1/batch_service_pb.js';
 import { ConsumeStartSchema, SettleAction, type ConsumeStart, type LeasedEntry } from './gen/millstream/v1/delivery_service_pb.js';
 import { Delivery, Reject, Retry, type ConsumeOptions, type Handler } from './handler.js';
@@ -34,6 +34,7 @@ export class Worker {
   readonly #committing = new Set<LeasedEntry>();
   readonly #ended = new AbortController();
   #stopping = false;
+  #fatal?: Error;
   #turnEnd?: number;
   /** Checks the condition that `run` waits for. */
   #progressed = (): void => {};
@@ -87,6 +88,7 @@ export class Worker {
       await within(this.#graceMs, this.#until(() => this.#running.size === 0));
       for (const entry of this.#running.keys()) this.#abandon(entry, 'the handler did not finish within graceMs');
       await within(this.calls.timeoutMs, this.#until(() => this.#committing.size === 0 && (!!failure || subscription.isSettled)));
+      if (this.#fatal) throw this.#fatal;
       if (failure) throw failure;
       const unconfirmed = subscription.unconfirmedResults + this.#committing.size;
       if (unconfirmed > 0) throw new OutcomeUnknownError(`no node confirmed the results of ${unconfirmed} deliveries`);
@@ -111,6 +113,13 @@ export class Worker {
     this.#subscription.drain();
     this.#releaseWaiting();
     this.#progressed();
+  }
+
+  /** Ends the worker for a fault that is not the entry's. Failing the delivery would make each entry a dead letter. */
+  #stopWith(error: Error, entry: LeasedEntry): void {
+    this.#fatal ??= error;
+    this.#stop();
+    this.#subscription.settle(entry, { action: SettleAction.RELEASE });
   }
 
   #releaseWaiting(): void {
@@ -150,7 +159,10 @@ export class Worker {
     try {
       // The promise defers a synchronous exception, so that `#startHandlers` does not recurse.
       const result = await new Promise((resolve) => resolve(handler(delivery)));
-      if (result instanceof Batch) void this.#commit(entry, delivery, result);
+      const problem = problemOf(result);
+      if (problem) this.#stopWith(invalid('handler', problem), entry);
+      else if (result instanceof Batch) void this.#commit(entry, delivery, result);
+      else if (isError(result)) this.#fail(entry, delivery, result);
       else this.#subscription.settle(entry, { action: SettleAction.ACK });
     } catch (error) {
       this.#fail(entry, delivery, error);
@@ -180,6 +192,8 @@ export class Worker {
         } else if (error instanceof ConflictError && 'operation' in error.metadata) {
           this.#subscription.forget(entry);
           void this.#report(new MillstreamError(LEASE_LOST, error.reason, error.metadata), delivery);
+        } else if (error instanceof AccessDeniedError) {
+          this.#stopWith(error, entry);
         } else {
           this.#fail(entry, delivery, error);
         }
@@ -209,11 +223,29 @@ export class Worker {
   }
 }
 
+function isError(value: unknown): boolean {
+  return value instanceof Error || isNativeError(value);
+}
+
+function isBatch(value: unknown): boolean {
+  return typeof value === 'object' && value !== null && IS_BATCH in value;
+}
+
+/** Tells why an acknowledgement would lose the work in a handler's result, if it would. */
+function problemOf(result: unknown): string | undefined {
+  if (isGeneratorObject(result)) return 'returned a generator, whose body would never run';
+  if (isBatch(result) && !(result instanceof Batch)) return 'returned a Batch of another copy of millstream-client';
+  if (Array.isArray(result) && result.some(isBatch)) return 'returned an array of batches; add all operations to one Batch';
+  return undefined;
+}
+
 function defaultName(): string {
   return `${hostname()}-${process.pid}-${randomBytes(3).toString('hex')}`;
 }
 
 function print(error: unknown, delivery?: Delivery): void {
+  // A reconnect is routine, and its stack trace shows only the library.
+  if (!delivery && error instanceof UnavailableError) error = error.message;
   console.error(delivery ? `millstream: delivery ${delivery.deliveryCount} of entry ${delivery.id}:` : 'millstream: reconnecting:', error);
 }
 

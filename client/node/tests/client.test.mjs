@@ -72,7 +72,7 @@ scenario('more concurrent writes than a session holds share one signal', async (
 scenario('a request key applies a write once, also from another client', async ({ client, connect, stream, numbers }) => {
   const options = { key: stream };
   assert.equal(await client.append(stream, { n: 0 }, options), await connect().append(stream, { n: 0 }, options));
-  await assert.rejects(client.append(stream, { n: 1 }, options), { name: 'ConflictError', reason: 'IDEMPOTENCY_CONFLICT' });
+  await assert.rejects(client.append(stream, { n: 1 }, options), { name: 'AlreadyExistsError', reason: 'IDEMPOTENCY_CONFLICT' });
   const guarded = { key: `${stream}-2`, ifLastId: (await client.info(stream)).lastId };
   assert.equal(await client.append(stream, { n: 2 }, guarded), await client.append(stream, { n: 2 }, guarded));
   assert.deepEqual(await numbers(), [0, 2]);

@@ -121,7 +121,7 @@ scenario('a worker repeats its results after an outage that exceeds timeoutMs', 
     seen.push(fields.n);
     await proceed;
     return fields.n === '1' && new Batch().append(other, fields);
-  }, { concurrency: 2 }, connect({ endpoints: link.endpoints, timeoutMs: 2000 }));
+  }, { concurrency: 2 }, connect({ endpoints: link.endpoints, timeoutMs: 6000 }));
   await until(() => seen.length === 2);
   link.drop = 'requests';
   proceed.open();
@@ -138,7 +138,7 @@ scenario('a write and a stop without a confirmation have an unknown outcome', as
   await policy();
   await fill(1);
   const link = await proxy(t);
-  const client = connect({ endpoints: link.endpoints, timeoutMs: 2000 });
+  const client = connect({ endpoints: link.endpoints, timeoutMs: 6000 });
   const worker = consume(() => (link.drop = 'responses'), {}, client);
   await until(() => link.drop);
   await Promise.all(

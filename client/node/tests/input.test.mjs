@@ -40,7 +40,8 @@ scenario('invalid arguments are refused and change nothing', async ({ client, st
   await refused((due) => client.schedule(stream, n, due), 5, {}, { delay: 5 }, { delayMs: -1 }, { at: 5 }, { at: new Date(NaN) });
   await refused((options) => all(client.range(stream, options)), { count: 0 }, { start: '-' }, { reverse: 'false' });
   await refused((group) => client.createGroup(stream, group), undefined, {});
-  await refused((ids) => client.ack(stream, 'g', ids), '1-1', [], [1], Array(1));
+  await refused((ids) => client.ack(stream, 'g', ids), '1-1', [1], Array(1));
+  assert.equal(await client.ack(stream, 'g', []), 0);
   await refused((batch) => client.commit(batch), [], new Batch());
   await refused(
     (value) => client.setPolicy(stream, 'g', value), undefined, { lease: 1 }, { leaseMs: 0 }, { backoff: 5 }, { maxDeliveries: 1 },

@@ -1,7 +1,7 @@
 // All tests use TLS, a client certificate and a user. These ones vary them.
 import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
-import { optionsFromEnv, UnavailableError } from 'millstream-client';
+import { Batch, optionsFromEnv, UnavailableError } from 'millstream-client';
 import { cli, ENDPOINTS, proxy, run, scenario, start } from './support.mjs';
 
 scenario('a user needs its password and permissions', async ({ connect, stream, other, policy, consume, numbers }) => {
@@ -23,9 +23,23 @@ scenario('a user needs its password and permissions', async ({ connect, stream, 
   assert.deepEqual(await numbers(), [0]);
 });
 
+scenario('a batch without a permission releases its entry and ends the worker', async (fixture) => {
+  const { connect, other, dead, policy, fill, consume, counters, finished, numbers } = fixture;
+  await policy({ maxDeliveries: 1, deadLetterStream: dead });
+  await fill(3);
+  await cli('users', 'set', 'worker', 'on', '>secret', '~*', '+xreadgroup', '+xack', '+xfail', '+xextend', '+xadd');
+  const copy = () => consume(({ fields }) => new Batch().append(other, fields), {}, connect({ user: 'worker', password: 'secret' }));
+  await assert.rejects(copy().done, /AccessDeniedError.*multi/);
+  assert.deepEqual([(await counters()).inFlight, await numbers(dead)], [0, []]);
+  await cli('users', 'set', 'worker', '+multi');
+  copy();
+  await finished();
+  assert.deepEqual(await numbers(other), [0, 1, 2]);
+});
+
 scenario('both sides check the certificate of the other', async ({ t, connect, stream }) => {
   const { ca, cert, key } = optionsFromEnv().tls;
-  const info = (options) => connect({ endpoints: ENDPOINTS[0], timeoutMs: 2000, ...options }).info(stream);
+  const info = (options) => connect({ endpoints: ENDPOINTS[0], timeoutMs: 6000, ...options }).info(stream);
   const unnamed = await proxy(t, '127.0.0.2');
   await Promise.all([
     assert.rejects(info({ tls: { cert, key } }), /UnavailableError.*certificate/),

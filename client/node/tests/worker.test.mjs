@@ -1,8 +1,9 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
+import { cpSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Batch, ClosedError, InvalidArgumentError, NotFoundError, Reject, Retry } from 'millstream-client';
-import { all, gate, scenario, until, upTo } from './support.mjs';
+import { all, gate, proxy, scenario, until, upTo } from './support.mjs';
 
 const block = (ms) => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms);
 
@@ -153,4 +154,35 @@ scenario('a worker ends without a lease, its client or its group', async ({ clie
     await end();
     await assert.rejects(worker.done, expected);
   }
+});
+
+scenario('a result whose work would be lost releases its entry and ends the worker', async (fixture) => {
+  const { policy, fill, consume, counters, group, dead } = fixture;
+  await policy({ maxDeliveries: 1, deadLetterStream: dead });
+  await fill(1);
+  cpSync('node_modules/millstream-client', 'node_modules/second-copy', { recursive: true });
+  const second = await import('second-copy');
+  for (const result of [(function* () {})(), (async function* () {})(), [null, new Batch()], new second.Batch()]) {
+    await assert.rejects(consume(async () => result).done, /InvalidArgumentError: handler: returned/);
+    assert.deepEqual([(await group()).pending, (await counters()).inFlight], [1, 0]);
+  }
+});
+
+scenario('a returned error counts as thrown', async ({ client, policy, fill, consume, finished, dead }) => {
+  await policy({ maxDeliveries: 1, deadLetterStream: dead });
+  await fill(3);
+  consume(({ fields }) => [new Reject('never'), new TypeError('wrong'), ['ignored']][fields.n]);
+  await finished();
+  assert.deepEqual((await all(client.range(dead))).map(({ fields }) => fields['dead-letter-reason']), ['never', 'TypeError: wrong']);
+});
+
+scenario('a reconnect is printed without a stack trace', async ({ t, connect, policy, fill, consume, finished }) => {
+  await policy();
+  await fill(1);
+  const [link, printed] = [await proxy(t), gate()];
+  t.mock.method(console, 'error', (_, error) => printed.open(error));
+  consume(() => {}, { onError: undefined }, connect({ endpoints: link.endpoints }));
+  await finished();
+  link.reset();
+  assert.match(await printed, /^.+$/);
 });

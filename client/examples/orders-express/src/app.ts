@@ -1,6 +1,8 @@
 // The HTTP API: appends orders to the stream and shows its content.
 import express, { type Express, type NextFunction, type Request, type Response } from 'express';
-import { ConflictError, InvalidArgumentError, OutcomeUnknownError, UnavailableError, type Client, type Entry } from 'millstream-client';
+import {
+  AlreadyExistsError, InvalidArgumentError, OutcomeUnknownError, UnavailableError, type Client, type Entry,
+} from 'millstream-client';
 import { config } from './config.js';
 import { BadRequest, parseOrder } from './orders.js';
 
@@ -66,7 +68,7 @@ async function* alerts(client: Client): AsyncGenerator<object> {
 
 function statusOf(error: Error & { status?: number }): number {
   if (error instanceof InvalidArgumentError) return 400;
-  if (error instanceof ConflictError) return 409;
+  if (error instanceof AlreadyExistsError) return 409;
   if (error instanceof UnavailableError || error instanceof OutcomeUnknownError) return 503;
   return error.status ?? 500;
 }
