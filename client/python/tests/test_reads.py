@@ -155,3 +155,6 @@ class Reads(Case):
             with self.subTest(number):
                 self.assertRaises(m.InvalidArgumentError, call)
         self.assertEqual((self.numbers(), client.pending(stream, "g")), ([0], []))
+
+    def test_a_list_of_streams_is_refused(self):
+        self.assertRaisesRegex(m.InvalidArgumentError, "stream: .* one stream, not list", self.client.read, ["a", "b"])

@@ -1,4 +1,5 @@
 import asyncio
+import importlib.util
 from contextlib import asynccontextmanager
 from unittest import mock
 
@@ -49,6 +50,43 @@ class Results(Case):
         consumer.run()
         self.assertEqual((self.outputs(), self.is_finished(), self.info().failed), ([2], True, 0))
         self.assertEqual([entry.text("n") for entry in self.client.list_scheduled(self.output)], ["3"])
+
+    def assert_released(self):
+        self.assertEqual((self.is_finished(), self.info().in_flight, self.info().failed), (False, 0, 0))
+
+    async def test_generators_and_results_that_would_be_lost_are_refused(self):
+        def generator(delivery):
+            yield
+
+        async def async_generator(delivery):
+            yield
+
+        self.fill(1)
+        for handler in (generator, async_generator):
+            self.assertRaises(m.InvalidArgumentError, m.Consumer, self.client, self.stream, "g", handler)
+            with self.assertRaises(m.InvalidArgumentError):
+                await m.AsyncConsumer(self.connect_async(), self.stream, "g", handler).run()
+        spec = importlib.util.find_spec("millstream._result")
+        spec.loader.exec_module(second := importlib.util.module_from_spec(spec))
+        for value in (generator(None), async_generator(None), [m.Result()], (None, m.Result()), second.Result()):
+            consumer = m.Consumer(self.client, self.stream, "g", lambda _, value=value: value)
+            self.assertRaisesRegex(m.InvalidArgumentError, "handler: returned", consumer.run)
+            self.assert_released()
+
+    async def test_a_denied_result_releases_its_entry_and_ends_the_consumer(self):
+        self.fill(3)
+        client = self.connect_async()
+        with mock.patch.object(client, "call", side_effect=m.AccessDeniedError("")), self.assertRaises(m.AccessDeniedError):
+            await m.AsyncConsumer(client, self.stream, "g", self.copy).run()
+        self.assert_released()
+
+    async def test_an_error_has_the_index_of_the_operation_in_the_result(self):
+        self.set_policy(max_deliveries=1, dead_letter_stream=self.dead)
+        self.output = ""
+        async with self.consuming(self.copy):
+            self.fill(1)
+        [letter] = self.client.range(self.dead)
+        self.assertIn("operations[0]", letter.text("dead-letter-reason"))
 
     async def test_results_keep_their_order_and_free_the_window(self):
         async with self.consuming(self.copy, self.connect_async(cluster.follower())):

@@ -137,6 +137,8 @@ class Consumer:
     ) -> None:
         if not callable(handler) or inspect.iscoroutinefunction(handler):
             raise invalid("handler", "must be a blocking function; AsyncConsumer takes a coroutine function")
+        if inspect.isgeneratorfunction(handler) or inspect.isasyncgenfunction(handler):
+            raise invalid("handler", "must not be a generator function, whose body would never run")
 
         def handle(delivery: Delivery) -> object:
             # The entry must not be acknowledged if the work was never started.

@@ -143,6 +143,8 @@ class AsyncClient:
 
         If there is none, it waits up to `wait` seconds, which may exceed `Options.timeout`. A missing stream has no entries.
         """
+        if not isinstance(stream, str | bytes):
+            raise invalid("stream", f"must be the name of one stream, not {type(stream).__name__}")
         with encoding():
             position = streams.ReadPosition(stream=stream, after=convert.to_id(EntryId(0) if after is None else after))
             request = streams.ReadRequest(streams=[position], count=convert.check_count("count", count, PAGE_ENTRIES_MAX))

@@ -16,9 +16,9 @@ from contextlib import suppress
 
 from . import _convert as convert
 from ._client import AsyncClient
-from ._errors import ClosedError, InvalidArgumentError, OutcomeUnknownError, encoding, invalid
+from ._errors import AccessDeniedError, ClosedError, InvalidArgumentError, OutcomeUnknownError, encoding, invalid
 from ._failure import Failure, pauses
-from ._result import Result, store
+from ._result import Result, problem_of, store
 from ._transport import Stream
 from ._types import Action, Delivery, Settlement
 from .v1 import delivery_service_pb2 as pb
@@ -139,7 +139,8 @@ class AsyncConsumer:
                 max_entries=convert.check_count("max_entries", window, WINDOW_ENTRIES_MAX),
                 max_bytes=convert.check_count("max_bytes", max_bytes, 2**63),
             )
-        self._has_run = self._abandoning = self._has_blocking_handler = False
+        self._has_run = self._abandoning = False
+        self._fatal: Exception | None = None
         self._stopping = asyncio.Event()
         # Set when the state that a shutdown waits for may have changed.
         self._changed = asyncio.Event()
@@ -170,6 +171,8 @@ class AsyncConsumer:
         Raises UnavailableError if the first connection fails for `Options.timeout`, RefusedError if a node refuses the call
         (as after the deletion of the group), and OutcomeUnknownError if results are still unconfirmed that long after a stop.
         If the handler returns something that cannot be awaited, this releases the entry, stops, and raises InvalidArgumentError.
+        It does the same for a generator, a list of results, or a Result of another copy of the package, and with
+        AccessDeniedError if the user may not store a Result.
         """
         if self._has_run:
             raise ClosedError("a consumer runs only once")
@@ -185,8 +188,8 @@ class AsyncConsumer:
             self._abandon_handlers()
             with suppress(asyncio.TimeoutError):
                 await asyncio.wait_for(self._wait_until_settled(connection), self._timeout)
-            if self._has_blocking_handler:
-                raise _blocking_handler()
+            if self._fatal is not None:
+                raise self._fatal
             if connection.done():
                 connection.result()
             settlements = sum(settlement.action is not Action.RELEASE for settlement in self._unconfirmed.values())
@@ -209,6 +212,12 @@ class AsyncConsumer:
             self._stopping.set()
             self._send(pb.ConsumeRequest(drain=True))
             self._release_waiting()
+
+    def _stop_with(self, error: Exception, delivery: Delivery) -> None:
+        """Ends the consumer for a fault that is not the entry's. Failing the delivery would make each entry a dead letter."""
+        self._fatal = self._fatal or error
+        self.stop()
+        self._settle(delivery, Action.RELEASE)
 
     async def _wait_until_settled(self, connection: asyncio.Task[None]) -> None:
         while not connection.done() and (self._unconfirmed or self._storing or (self._call is not None and not self._drained)):
@@ -329,10 +338,7 @@ class AsyncConsumer:
         try:
             result: object = self._handler(delivery)
             if not inspect.isawaitable(result):
-                # A failure would make each entry of the stream a dead letter.
-                self._has_blocking_handler = True
-                self.stop()
-                self._settle(delivery, Action.RELEASE)
+                self._stop_with(_blocking_handler(), delivery)
                 return
             result = await result
         except Reject as error:
@@ -347,7 +353,9 @@ class AsyncConsumer:
             log.warning("delivery %d of entry %s failed", delivery.delivery_count, delivery.id, exc_info=error)
             self._settle(delivery, Action.FAIL, _reason(error))
         else:
-            if not isinstance(result, Result):
+            if problem := problem_of(result):
+                self._stop_with(invalid("handler", problem), delivery)
+            elif not isinstance(result, Result):
                 self._settle(delivery, Action.ACK)
             elif not self._abandoning:
                 storing = self._storing[delivery.token] = asyncio.create_task(self._store(delivery, result))
@@ -357,6 +365,8 @@ class AsyncConsumer:
     async def _store(self, delivery: Delivery, result: Result) -> None:
         try:
             await store(self._client, self._start, delivery, result)
+        except AccessDeniedError as error:
+            self._stop_with(error, delivery)
         except Exception as error:
             log.warning("the result of entry %s was refused: %s", delivery.id, error)
             self._settle(delivery, Action.FAIL, _reason(error))

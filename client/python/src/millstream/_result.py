@@ -1,6 +1,7 @@
 """The entries that a handler stores together with its acknowledgement."""
 
 import asyncio
+import inspect
 import logging
 from datetime import datetime
 
@@ -19,8 +20,12 @@ class Result:
     """A handler returns this to store entries atomically with the acknowledgement: once, however often the handler runs.
 
     It can have 9,999 entries with 4 MiB together, and needs version 0.5.0 on all nodes. If a node refuses it, the delivery fails.
+    An AccessDeniedError releases the entry and ends the consumer instead.
     The methods return the result itself, and raise InvalidArgumentError for invalid arguments.
     """
+
+    # Unlike the class, this name is the same in all copies of the package.
+    _is_millstream_result = True
 
     def __init__(self) -> None:
         self._operations: list[BatchOperation] = []
@@ -38,11 +43,27 @@ class Result:
         return self
 
 
+def _is_result(value: object) -> bool:
+    return hasattr(type(value), "_is_millstream_result")
+
+
+def problem_of(value: object) -> str | None:
+    """Tells why an acknowledgement would lose the work in the value that a handler has returned, if it would."""
+    if inspect.isgenerator(value) or inspect.isasyncgen(value):
+        return "returned a generator, whose body would never run"
+    if _is_result(value) and not isinstance(value, Result):
+        return "returned a Result of another copy of the package"
+    if isinstance(value, list | tuple | set) and any(map(_is_result, value)):
+        return "returned a collection of results; add all entries to one Result"
+    return None
+
+
 async def store(client: AsyncClient, start: ConsumeStart, delivery: Delivery, result: Result) -> None:
     """Retries until the result is stored or the consumer has lost the delivery. Raises RefusedError or ClosedError."""
     ack = convert.to_settlement(Settlement(delivery.id, Action.ACK, delivery.token))
     settle = SettleRequest(stream=start.stream, group=start.group, consumer=start.consumer, settlements=[ack])
-    request = BatchRequest(operations=[BatchOperation(settle=settle), *result._operations])
+    # The settlement is last, so that an error has the index that the operation has in the result.
+    request = BatchRequest(operations=[*result._operations, BatchOperation(settle=settle)])
     for pause in pauses():
         try:
             await client.call(request, BatchResponse)
