@@ -18,7 +18,9 @@ use crate::verb::{Verb, mismatch};
 pub(crate) enum Group {
     /// Creates a group, which by default skips the existing entries (XGROUP CREATE)
     Create {
+        /// The stream, which must exist unless --create-stream is given
         stream: String,
+        /// The name of the new group
         group: String,
         /// Start after this id, or at this time; 0 is before the first entry, $ after the last
         #[arg(default_value = "$", value_parser = parse::group_position)]
@@ -89,10 +91,15 @@ fn describe_start(position: GroupPosition, since: Option<EntryId>) -> (String, S
     match (since, position) {
         (Some(first), _) => (parse::before(first).to_string(), format!("at {}", clock::date(first.ms))),
         (None, GroupPosition::After(id @ EntryId::MIN)) => (id.to_string(), "with the first entry".to_owned()),
-        (None, GroupPosition::After(id)) => (id.to_string(), format!("after {id}")),
-        (None, GroupPosition::End) => {
-            ("$".to_owned(), "with the next new entry; `group set-id STREAM GROUP 0` adds the existing ones".to_owned())
+        // A time was given as the position.
+        (None, GroupPosition::After(id @ EntryId { ms, seq: u64::MAX })) if ms < u64::MAX => {
+            (id.to_string(), format!("at {}", clock::date(ms + 1)))
         }
+        (None, GroupPosition::After(id)) => (id.to_string(), format!("after {id}")),
+        (None, GroupPosition::End) => (
+            "$".to_owned(),
+            "with the next new entry. For earlier entries too, move it to 0 with `group set-id`".to_owned(),
+        ),
     }
 }
 
@@ -240,5 +247,19 @@ impl Verb for ReadGroup {
             out.more()?;
         }
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_start_of_a_group_is_an_id_or_a_time() {
+        let after = |ms, seq| describe_start(GroupPosition::After(EntryId::new(ms, seq)), None);
+        assert_eq!(after(0, 0).1, "with the first entry");
+        assert_eq!(after(5, 1), ("5-1".to_owned(), "after 5-1".to_owned()));
+        assert_eq!(after(999, u64::MAX), describe_start(GroupPosition::End, Some(EntryId::new(1_000, 0))));
+        assert_eq!(describe_start(GroupPosition::End, None).0, "$");
     }
 }
