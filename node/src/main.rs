@@ -22,6 +22,10 @@ use crate::arguments::{Arguments, ConfigVerb, Verb};
 const EXIT_USAGE: u8 = 2;
 
 fn main() -> ExitCode {
+    #[cfg(feature = "mutants")]
+    if std::env::var("MILLSTREAM_MUTANT").is_ok_and(|name| !millstream_streams::mutants::select(&name)) {
+        return fail("MILLSTREAM_MUTANT names no planted bug");
+    }
     let mut arguments = match Arguments::read() {
         Ok(arguments) => arguments,
         Err(problem) => {

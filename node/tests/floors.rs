@@ -468,7 +468,17 @@ fn the_simulation_imports_only_from_lower_layers() {
 
 #[test]
 fn no_two_files_import_each_other() {
-    let folders = crates().into_iter().chain(["streams/model", "../sim-tests", "../client"].map(str::to_owned));
+    let folders = crates().into_iter().chain(
+        [
+            "streams/model",
+            "../sim-tests",
+            "../sim-tests/workload",
+            "../sim-tests/timeline",
+            "../client",
+            "../client/lab",
+        ]
+        .map(str::to_owned),
+    );
     let cycles: Vec<_> = folders.flat_map(|folder| Crate::read(&format!("{folder}/src")).cycles()).collect();
     assert!(cycles.is_empty(), "these files import each other; move what they share to a file of its own: {cycles:#?}");
 }

@@ -6,6 +6,7 @@ mod archive;
 mod archive_view;
 mod faults;
 mod host;
+mod offloading;
 mod panics;
 mod service;
 mod sites;
@@ -19,7 +20,9 @@ use std::mem::ManuallyDrop;
 use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
 
+use millstream_client::Connector;
 use millstream_node::config::Config;
+use millstream_node::world::Net;
 use parking_lot::Mutex;
 use turmoil::Sim;
 
@@ -226,10 +229,10 @@ impl Cluster {
 
         let workload = {
             let history = History::new(trace.clone());
-            Workload::new(Arc::new(net.at(CLIENTS)), endpoints.clone(), load, seed, history, marks.clone())
+            Workload::new(connector(net.at(CLIENTS)), endpoints.clone(), load, seed, history, marks.clone())
         };
         let clients = workload.clone().run();
-        let admin = Admin::new(Arc::new(net.at(CLIENTS)), endpoints.clone(), seed, workload.history().clone());
+        let admin = Admin::new(connector(net.at(CLIENTS)), endpoints.clone(), seed, workload.history().clone());
         let orders = admin.clone().run();
         sim.client(CLIENTS, async move {
             tokio::select! {
@@ -239,7 +242,7 @@ impl Cluster {
             }
         });
         let observer = Observer::default();
-        let watching = observer.clone().run(Arc::new(net.at(OBSERVER)), endpoints, time.clone(), seed);
+        let watching = observer.clone().run(connector(net.at(OBSERVER)), endpoints, time.clone(), seed);
         sim.client(OBSERVER, async move { Ok(watching.await?) });
 
         let sim = ManuallyDrop::new(sim);
@@ -355,6 +358,10 @@ impl Cluster {
     fn node_mut(&mut self, name: &str) -> &mut Node {
         self.nodes.iter_mut().find(|node| node.name == name).expect("the driver names nodes of the cluster")
     }
+}
+
+fn connector(net: SimNet) -> Arc<dyn Connector> {
+    Arc::new(move |address: String| net.connect(&address))
 }
 
 pub fn failure(check: Check, problem: impl fmt::Display) -> Failure {

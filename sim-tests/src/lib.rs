@@ -29,8 +29,8 @@
 //!
 //! The program `sim` uses this library. Only that program interposes the C library's clock and random source.
 //!
-//! The package in `process/` runs real processes, for what a simulation cannot show. It uses the clients, the checks
-//! and the random numbers of this crate.
+//! The package in `process/` runs real processes, for what a simulation cannot show. It shares the clients and the checks,
+//! which are in the package in `workload/`.
 
 // The flag belongs to tokio, so cargo does not know it.
 #![expect(unexpected_cfgs)]
@@ -40,13 +40,11 @@
 #[cfg(not(any(tokio_unstable, doc)))]
 compile_error!("build with --cfg tokio_unstable (see .cargo/config.toml; is RUSTFLAGS set in the environment?)");
 
-pub mod checks;
 pub mod clock;
 pub mod cluster;
 pub mod disk;
 pub mod entropy;
 pub mod generate;
-pub mod history;
 pub mod invariants;
 pub mod marks;
 pub mod mutants;
@@ -60,4 +58,5 @@ pub mod sample;
 pub mod scenarios;
 pub mod trace;
 pub mod witness;
-pub mod workload;
+
+pub use millstream_workload::{checks, clients as workload, history};

@@ -4,33 +4,10 @@
 //! number of seeds is almost certain to reach ([`required`]).
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
-use parking_lot::Mutex;
+pub use millstream_workload::marks::Marks;
 
 use crate::plan::ACTIONS;
-
-/// Counters by name. Cheap to clone.
-#[derive(Clone, Default)]
-pub struct Marks(Arc<Mutex<BTreeMap<&'static str, u64>>>);
-
-impl Marks {
-    pub fn mark(&self, name: &'static str) {
-        self.add(name, 1);
-    }
-
-    /// Adds `count`. A count of 0 does not create the mark.
-    pub fn add(&self, name: &'static str, count: u64) {
-        if 0 < count {
-            *self.0.lock().entry(name).or_default() += count;
-        }
-    }
-
-    pub fn counts(&self) -> BTreeMap<String, u64> {
-        let counts = self.0.lock();
-        counts.iter().map(|(name, count)| ((*name).to_owned(), *count)).collect()
-    }
-}
 
 /// Number of seeds from which the [`FREQUENT`] marks are required. All of them miss a mark that half of the seeds reach
 /// with a probability of one in a million.

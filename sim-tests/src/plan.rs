@@ -8,13 +8,12 @@
 //! minimised by removing and shortening steps.
 
 mod action;
-mod load;
 mod setup;
 
+pub use millstream_workload::load::Load;
 use serde::{Deserialize, Serialize};
 
 pub use self::action::{ACTIONS, Action, ClientSide, ClockFault, Direction, Step, Target};
-pub use self::load::Load;
 pub use self::setup::{EnginePlan, SetupPlan};
 
 /// The current version of the format. Plans of other versions are refused, since they would give another run.

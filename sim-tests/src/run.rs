@@ -90,7 +90,6 @@ pub struct Report {
 /// Runs a simulation. Must be called at most once in a process.
 pub fn run(options: &Options) -> io::Result<Report> {
     let time = Time::default();
-    time.set(Duration::ZERO);
     let trace = Trace::new(time.clone(), options.trace_file.as_deref())?;
     let subscriber = trace::subscriber(&trace, options.log.as_deref(), time.clone());
     tracing::subscriber::with_default(subscriber, || {

@@ -24,6 +24,7 @@ use tokio::runtime::{RngSeed, Runtime};
 use tokio::sync::Notify;
 
 use super::archive_view::{ArchiveView, publish_view};
+use super::offloading::configure_offloading;
 use crate::clock::NodeClock;
 use crate::disk::Disk;
 use crate::entropy::{Rng, SimRandom, Time};
@@ -33,7 +34,7 @@ use crate::plan::{EnginePlan, SetupPlan};
 use crate::rpc::RpcFaults;
 use crate::trace::Trace;
 use crate::witness::Witness;
-use crate::workload::{configure_offloading, resp};
+use crate::workload::resp;
 
 const CLIENT_PORT: u16 = 7420;
 const PEER_PORT: u16 = 7421;

@@ -7,6 +7,7 @@ use millstream_client::NodeRole;
 
 use super::{Cluster, FRESH, Failure, Life, WRITING_SOON, failure, host, panics};
 use crate::checks::Check;
+use crate::entropy;
 use crate::invariants::{NodeView, TickView};
 use crate::net::Between;
 
@@ -26,7 +27,7 @@ impl Cluster {
             Ok(Err(error)) => return Err(failure(Check::NoHostFails, error)),
             Err(_) => return Err(failure(Check::NothingPanics, panics::first())),
         }
-        self.time.set(self.sim.elapsed());
+        entropy::set_time(&self.time, self.sim.elapsed());
         self.check_invariants()?;
         self.check_after_step()
     }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use millstream_client::{Client, Error, Member};
 use millstream_process_tests::node::client;
 use millstream_process_tests::{Outcome, wait_for};
-use millstream_sim_tests::entropy::Rng;
+use millstream_workload::entropy::Rng;
 use tokio::time::sleep;
 
 use crate::clock::CACHED_SECONDS;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use millstream_sim_tests::history::Call;
+use millstream_workload::history::Call;
 
 /// The role of a node before its fault.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -62,7 +62,7 @@ pub(crate) fn longest_gap(calls: &[Call], from: u64, to: u64) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use millstream_sim_tests::history::{Action, Id, Outcome, Placed, Put, Response};
+    use millstream_workload::history::{Action, Id, Outcome, Placed, Put, Response};
 
     fn append(ms: u64) -> Call {
         let placed = Placed::At { id: Id { ms, seq: 0 }, trimmed: 0 };

@@ -4,16 +4,16 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use millstream_node::world::TcpNet;
+use millstream_client::TcpConnector;
 use millstream_process_tests::node::{agreed, program};
 use millstream_process_tests::{Outcome, Scratch, wait_for};
-use millstream_sim_tests::checks::{self, Violation};
-use millstream_sim_tests::entropy::Time;
-use millstream_sim_tests::history::{History, Tally};
-use millstream_sim_tests::marks::Marks;
-use millstream_sim_tests::plan::Load;
-use millstream_sim_tests::trace::Trace;
-use millstream_sim_tests::workload::Workload;
+use millstream_workload::checks::{self, Violation};
+use millstream_workload::clients::Workload;
+use millstream_workload::entropy::Time;
+use millstream_workload::history::{History, Tally};
+use millstream_workload::load::Load;
+use millstream_workload::marks::Marks;
+use millstream_workload::trace::Trace;
 use tokio::time::sleep;
 
 use crate::cluster::{Cluster, RECOVERY};
@@ -53,7 +53,7 @@ pub(crate) async fn run(cli: &Cli, turn: Option<Turn>, faketime: Option<&Path>) 
     cluster.members().into_iter().try_for_each(|host| cluster.run(host))?;
     let history = History::new(trace.clone());
     let workload =
-        Workload::new(Arc::new(TcpNet), cluster.endpoints(), load(), cli.seed, history.clone(), Marks::default());
+        Workload::new(Arc::new(TcpConnector), cluster.endpoints(), load(), cli.seed, history.clone(), Marks::default());
     let faults = Faults::new(cli.seed, cli.faults.clone());
     let mut run = Run { cluster, workload, history, time, faults, outages: Outages::default(), clock_jumped: false };
     let upgrade = match turn {

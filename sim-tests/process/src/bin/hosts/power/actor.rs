@@ -6,7 +6,7 @@ use millstream_client::{
     Nack, NackMode, OperationResult, Range, ReadGroup, Trim,
 };
 use millstream_process_tests::Outcome;
-use millstream_sim_tests::entropy::Rng;
+use millstream_workload::entropy::Rng;
 use tokio::sync::watch;
 
 use super::model::{CONSUMERS, Content, Length, Model, Op, Response, fields, pending, recognise};

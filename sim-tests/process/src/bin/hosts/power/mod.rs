@@ -23,7 +23,7 @@ use millstream_client::Freshness;
 use millstream_process_tests::disk::changed_last;
 use millstream_process_tests::node::{agreed, client, program};
 use millstream_process_tests::{Outcome, Scratch};
-use millstream_sim_tests::entropy::Rng;
+use millstream_workload::entropy::Rng;
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use millstream_client::{Entry, EntryId, PendingEntry};
-use millstream_sim_tests::entropy::Rng;
+use millstream_workload::entropy::Rng;
 
 pub(crate) const CONSUMERS: [&str; 3] = ["alice", "bob", "carol"];
 
