@@ -13,6 +13,7 @@
 
 mod canonical;
 mod coverage;
+mod examined;
 mod jobs;
 mod log;
 mod messages;
@@ -31,6 +32,7 @@ mod time;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Weak};
+use std::time::Duration;
 
 use bytes::Bytes;
 use millstream_node::world::StateAccess;
@@ -64,6 +66,14 @@ struct Inner {
     marks: BTreeMap<&'static str, u64>,
     marks_of: BTreeMap<(String, &'static str), u64>,
     queries: u64,
+    checkpoints: u64,
+    /// Number of commands in the last replay.
+    commands: u64,
+    /// The checks that were made on the last replay.
+    checked: Vec<Check>,
+    /// When each log index was first applied.
+    applied_at: BTreeMap<u64, Duration>,
+    failed_at: Vec<(Check, Duration)>,
     violation: Option<Violation>,
 }
 
@@ -82,6 +92,11 @@ impl Witness {
             marks,
             marks_of,
             queries: 0,
+            checkpoints: 0,
+            commands: 0,
+            checked: Vec::new(),
+            applied_at: BTreeMap::new(),
+            failed_at: Vec::new(),
             violation: None,
         };
         Self(Arc::new(Mutex::new(inner)))
@@ -185,7 +200,7 @@ impl Witness {
         };
         let mut violations: Vec<_> = found.into_iter().collect();
         let mut found = |property, problem: Option<String>| {
-            violations.extend(problem.map(|problem| Violation { property, problem }));
+            violations.extend(problem.map(|problem| Violation::new(property, problem)));
         };
         found(Check::LogHasNoGaps, log.check().err());
         let (replay, problems) = hold(&log, &states, evidence);
@@ -205,6 +220,12 @@ impl Witness {
         );
         let mut inner = self.lock();
         inner.queries = replay.queries;
+        inner.commands = replay.commands.len() as u64;
+        inner.checked = replay.checked;
+        for (check, index) in replay.failed_at {
+            let at = inner.applied_at.get(&index).copied();
+            inner.failed_at.extend(at.map(|at| (check, at)));
+        }
         if 0 < after_restart {
             *inner.marks.entry(AFTER_RESTART.0).or_default() += after_restart;
         }
@@ -219,7 +240,8 @@ impl Witness {
 impl Inner {
     fn note(&mut self, property: Check, seen: Result<(), String>) {
         if let Err(problem) = seen {
-            self.violation.get_or_insert(Violation { property, problem });
+            self.failed_at.push((property, self.trace.elapsed()));
+            self.violation.get_or_insert(Violation::new(property, problem));
         }
     }
 
@@ -253,14 +275,20 @@ fn hold(log: &Committed, states: &States, evidence: &Evidence) -> (Replay, Vec<(
         replay::replay(log, states, audit.as_mut(), &mut |index, cluster, entry| queries.ask(index, cluster, entry));
     replay.queries = queries.checked;
     let mut problems = Vec::new();
-    let mut found = |property, problem: Option<String>| problems.extend(problem.map(|problem| (property, problem)));
+    let mut found = |property, problem: Option<String>| {
+        replay.checked.push(property);
+        problems.extend(problem.map(|problem| (property, problem)));
+    };
     found(Check::PolicyIsKept, replay.policy.take());
     found(Check::OutcomesMatchModel, replay.outcomes.take());
     found(Check::ReplicasAreTheSame, replay.states.take());
     if !problems.is_empty() {
         return (replay, problems);
     }
-    let mut found = |property, problem: Option<String>| problems.extend(problem.map(|problem| (property, problem)));
+    let mut found = |property, problem: Option<String>| {
+        replay.checked.push(property);
+        problems.extend(problem.map(|problem| (property, problem)));
+    };
     found(Check::QueriesMatchModel, replay.responses.take().or(queries.finish().err()));
     found(Check::AnswersMatchLog, responses::fit(calls, &replay.commands).err());
     found(Check::CommandsWerePermitted, replay.permissions.take());
@@ -271,6 +299,7 @@ fn hold(log: &Committed, states: &States, evidence: &Evidence) -> (Replay, Vec<(
     found(Check::TimePasses, time::check(calls, log).err());
     match &requests {
         Ok(requests) => {
+            found(Check::RequestsTakeEffectOnce, None);
             let meant = responses::match_without_index(calls, &replay.commands, requests);
             found(Check::AnswersWithoutIndexMatchLog, meant.err());
             found(Check::CommandsWereAskedFor, responses::belong(calls, requests).err());

@@ -3,10 +3,10 @@
 
 use std::collections::BTreeMap;
 
-use super::{Evidence, Ledger, NEVER};
+use super::{Evidence, Finding, Ledger, NEVER, short_content};
 use crate::history::{Id, Outcome};
 
-pub(super) fn check(evidence: &Evidence, ledger: &Ledger<'_>) -> Result<(), String> {
+pub(super) fn check(evidence: &Evidence, ledger: &Ledger<'_>) -> Result<(), Finding> {
     let mut places: BTreeMap<&[u8], Vec<(&str, Id)>> = BTreeMap::new();
     for (name, entries) in &evidence.end.streams {
         for entry in entries {
@@ -18,7 +18,8 @@ pub(super) fn check(evidence: &Evidence, ledger: &Ledger<'_>) -> Result<(), Stri
         if let Some(Outcome::Appended(placed)) = call.outcome()
             && puts.len() != placed.len()
         {
-            return Err(format!("{client} appended {} entries and received {placed:?}", puts.len()));
+            let problem = format!("{client} appended {} entries and received {placed:?}", puts.len());
+            return Err(Finding::at(call, problem));
         }
         for (put, placed) in call.placed() {
             let Some(id) = placed.and_then(|placed| placed.id()) else { continue };
@@ -26,12 +27,14 @@ pub(super) fn check(evidence: &Evidence, ledger: &Ledger<'_>) -> Result<(), Stri
             let stream = ledger.stream(&put.stream);
             let is_removed = found.is_empty() && stream.is_some_and(|stream| stream.may_be_gone(id, NEVER));
             if found != [(&*put.stream, id)] && !is_removed {
-                return Err(format!(
-                    "{client} received the id {id} for {1} in {2} (call {0}); it is found at {found:?}",
+                let place = if found.is_empty() { "missing".to_owned() } else { format!("at {found:?}") };
+                let problem = format!(
+                    "{client} received the id {id} for {1} in {2} (call {0}); at the end, it is {place}",
                     call.made,
-                    put.content.escape_ascii(),
+                    short_content(&put.content),
                     put.stream,
-                ));
+                );
+                return Err(Finding::at(call, problem).with(ledger.origin(&put.stream, id)));
             }
         }
     }
@@ -43,7 +46,7 @@ mod tests {
     use super::super::testing::*;
     use crate::history::{Keep, Removed};
 
-    fn check(calls: Vec<crate::history::Call>, entries: Vec<crate::history::Entry>) -> Result<(), String> {
+    fn check(calls: Vec<crate::history::Call>, entries: Vec<crate::history::Entry>) -> Result<(), super::Finding> {
         let evidence = evidence(calls, entries);
         super::check(&evidence, &super::Ledger::new(&evidence))
     }

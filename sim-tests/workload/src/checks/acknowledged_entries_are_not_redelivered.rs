@@ -3,12 +3,20 @@
 
 use std::collections::BTreeMap;
 
-use super::groups::{GroupEvents, Kind, acknowledged_by};
-use super::{Evidence, Ledger};
-use crate::history::{GroupName, Id};
+use super::finding::earliest;
+use super::groups::{Event, GroupEvents, Kind, acknowledged_by};
+use super::{Evidence, Finding, Ledger};
+use crate::history::{Call, GroupName, Id};
 
-pub(super) fn check(evidence: &Evidence, ledger: &Ledger<'_>) -> Result<(), String> {
-    let mut by: BTreeMap<(&GroupName, Id), &str> = BTreeMap::new();
+pub(super) fn check(evidence: &Evidence, ledger: &Ledger<'_>) -> Result<(), Finding> {
+    let books = GroupEvents::all(evidence, ledger);
+    let entries =
+        books.iter().flat_map(|(group, book)| book.entries.iter().map(|(id, events)| check_entry(group, *id, events)));
+    earliest(entries.chain([check_counts(evidence, ledger)]))
+}
+
+fn check_counts(evidence: &Evidence, ledger: &Ledger<'_>) -> Result<(), Finding> {
+    let mut by: BTreeMap<(&GroupName, Id), &Call> = BTreeMap::new();
     for call in &evidence.calls {
         let Some((group, ids)) = call.action.acknowledges().filter(|(group, _)| !ledger.changed_groups.contains(group))
         else {
@@ -16,28 +24,31 @@ pub(super) fn check(evidence: &Evidence, ledger: &Ledger<'_>) -> Result<(), Stri
         };
         let count = call.outcome().and_then(|outcome| outcome.acknowledged()).unwrap_or_default();
         if (ids.len() as u64) < count {
-            return Err(format!("{} acknowledged {} entries and received the number {count}", call.client, ids.len()));
+            let problem = format!("{} acknowledged {} entries and received the number {count}", call.client, ids.len());
+            return Err(Finding::at(call, problem));
         }
         // Only if it is known which ids the call has counted.
         for id in acknowledged_by(call).unwrap_or_default() {
-            if let Some(other) = by.insert((group, id), &call.client) {
-                return Err(format!("{id} was acknowledged by {other} and again by {}", call.client));
+            if let Some(other) = by.insert((group, id), call) {
+                let problem = format!("{id} was acknowledged by {} and again by {}", other.client, call.client);
+                return Err(Finding::at(call, problem).with([other]));
             }
         }
     }
-    for (group, book) in GroupEvents::all(evidence, ledger) {
-        for (id, events) in &book.entries {
-            let ends = events.iter().filter(|event| event.kind == Kind::Acknowledged && event.is_certain);
-            let Some(end) = ends.map(|event| event.by()).min() else { continue };
-            if let Some(event) = events.iter().find(|event| {
-                event.is_certain && (event.kind.is_delivery() || event.kind == Kind::Released) && end < event.call.made
-            }) {
-                return Err(format!(
-                    "{} got {id} of {group:?} by call {}, after its acknowledgement was answered (at {end})",
-                    event.call.client, event.call.made
-                ));
-            }
-        }
+    Ok(())
+}
+
+fn check_entry(group: &GroupName, id: Id, events: &[Event<'_>]) -> Result<(), Finding> {
+    let ends = events.iter().filter(|event| event.kind == Kind::Acknowledged && event.is_certain);
+    let Some(end) = ends.min_by_key(|event| event.by()) else { return Ok(()) };
+    if let Some(event) = events.iter().find(|event| {
+        event.is_certain && (event.kind.is_delivery() || event.kind == Kind::Released) && end.by() < event.call.made
+    }) {
+        let problem = format!(
+            "{} got {id} of {group:?} by call {}, after its acknowledgement was answered (call {})",
+            event.call.client, event.call.made, end.call.made
+        );
+        return Err(Finding::at(event.call, problem).with([end.call]));
     }
     Ok(())
 }
@@ -47,7 +58,7 @@ mod tests {
     use super::super::testing::*;
     use crate::history::Removed::{Deleted, NotFound};
 
-    fn check(calls: Vec<crate::history::Call>) -> Result<(), String> {
+    fn check(calls: Vec<crate::history::Call>) -> Result<(), super::Finding> {
         let evidence = only(calls);
         super::check(&evidence, &super::Ledger::new(&evidence))
     }

@@ -2,18 +2,19 @@
 //! is unknown.
 
 use super::ledger::next;
-use super::{Evidence, Ledger, NEVER};
+use super::{Evidence, Finding, Ledger, NEVER, short_content};
 use crate::history::{Action, Id, Mode, Outcome};
 
-pub(super) fn check(evidence: &Evidence, ledger: &Ledger<'_>) -> Result<(), String> {
+pub(super) fn check(evidence: &Evidence, ledger: &Ledger<'_>) -> Result<(), Finding> {
     for call in &evidence.calls {
         let Action::Batch { puts, mode, is_refused, .. } = &call.action else { continue };
         let place = |content: &[u8]| ledger.written.get(content).and_then(|written| written.place);
         let found: Vec<Option<Id>> = puts.iter().map(|put| place(&put.content)).collect();
-        let describe = || format!("of call {} by {}", call.made, call.client);
+        let describe = || format!("in the batch of call {} by {},", call.made, call.client);
         if *mode == Mode::AllOrNothing {
             if *is_refused && let Some(Outcome::Appended(_)) = call.outcome() {
-                return Err(format!("{} one operation had to be refused, and the others were applied", describe()));
+                let problem = format!("{} one operation had to be refused, and the others were applied", describe());
+                return Err(Finding::at(call, problem));
             }
             // A trim may have removed entries that no client had seen. Other commands remove entries by id.
             let is_explained = puts.iter().zip(&found).any(|(put, id)| {
@@ -23,10 +24,12 @@ pub(super) fn check(evidence: &Evidence, ledger: &Ledger<'_>) -> Result<(), Stri
             let is_there = found.iter().any(Option::is_some);
             let missing = puts.iter().zip(&found).find(|(_, id)| id.is_none()).filter(|_| is_there && !is_explained);
             if let Some((put, _)) = missing {
-                return Err(format!("{} {} is missing: {found:?}", describe(), put.content.escape_ascii()));
+                let problem = format!("{} {} is missing: {found:?}", describe(), short_content(&put.content));
+                return Err(Finding::at(call, problem));
             }
             if is_there && *is_refused {
-                return Err(format!("{} one operation had to be refused, and {found:?} was appended", describe()));
+                let problem = format!("{} one operation had to be refused, and {found:?} was appended", describe());
+                return Err(Finding::at(call, problem));
             }
         }
         let pairs = puts.windows(2).zip(found.windows(2));
@@ -35,7 +38,8 @@ pub(super) fn check(evidence: &Evidence, ledger: &Ledger<'_>) -> Result<(), Stri
                 continue;
             };
             if two <= one || stream.entries.range(next(one)..two).next().is_some() {
-                return Err(format!("{} one is at {one} and the next at {two}", describe()));
+                let problem = format!("{} one is at {one} and the next at {two}", describe());
+                return Err(Finding::at(call, problem));
             }
         }
     }
@@ -47,7 +51,7 @@ mod tests {
     use super::super::testing::*;
     use crate::history::{Keep, Removed};
 
-    fn check(calls: Vec<crate::history::Call>, entries: Vec<crate::history::Entry>) -> Result<(), String> {
+    fn check(calls: Vec<crate::history::Call>, entries: Vec<crate::history::Entry>) -> Result<(), super::Finding> {
         let evidence = evidence(calls, entries);
         super::check(&evidence, &super::Ledger::new(&evidence))
     }

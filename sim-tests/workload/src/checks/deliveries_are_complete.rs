@@ -5,20 +5,19 @@
 //! response to an acknowledgement was lost, the entry may have been acknowledged.
 
 use super::groups::{GroupEvents, Kind};
-use super::{Evidence, Ledger};
+use super::{Evidence, Finding, Ledger};
 
-pub(super) fn check(evidence: &Evidence, ledger: &Ledger<'_>) -> Result<(), String> {
+pub(super) fn check(evidence: &Evidence, ledger: &Ledger<'_>) -> Result<(), Finding> {
     let books = GroupEvents::all(evidence, ledger);
     for (group, end) in &evidence.end.groups {
         if end.pending != 0 || end.lag != Some(0) {
-            return Err(format!("{group:?} is not drained: {end:?}"));
+            return Err(format!("{group:?} is not drained: {end:?}").into());
         }
         let last = evidence.end.streams.get(&group.0).and_then(|entries| entries.last());
         if let Some(last) = last.filter(|last| end.last_delivered < last.id) {
-            return Err(format!(
-                "the position of {group:?} is {}, and {} is in the stream",
-                end.last_delivered, last.id
-            ));
+            let problem =
+                format!("the position of {group:?} is {}, and {} is in the stream", end.last_delivered, last.id);
+            return Err(Finding::from(problem).with(ledger.origin(&group.0, last.id)));
         }
         let Some(stream) = ledger.stream(&group.0) else { continue };
         // An entry that may have been removed need not have been delivered.
@@ -26,10 +25,14 @@ pub(super) fn check(evidence: &Evidence, ledger: &Ledger<'_>) -> Result<(), Stri
         for id in kept.chain(stream.last.keys().filter(|id| end.start < **id)) {
             let events = books.get(group).and_then(|book| book.entries.get(id)).map_or(&[][..], Vec::as_slice);
             if !events.iter().any(|event| event.is_certain && event.kind.is_delivery()) {
-                return Err(format!("{id} was never delivered to {group:?}"));
+                let problem = format!("{id} was never delivered to {group:?}");
+                return Err(Finding::from(problem).with(ledger.origin(&group.0, *id)));
             }
             if !events.iter().any(|event| event.kind == Kind::Acknowledged) {
-                return Err(format!("{id} is not pending in {group:?}, but nobody acknowledged it"));
+                let problem = format!("{id} is not pending in {group:?}, but nobody acknowledged it");
+                return Err(Finding::from(problem)
+                    .with(ledger.origin(&group.0, *id))
+                    .with(events.iter().map(|event| event.call)));
             }
         }
     }
@@ -41,7 +44,7 @@ mod tests {
     use super::super::testing::*;
     use crate::history::{Call, Id};
 
-    fn check(calls: Vec<Call>, pending: u64) -> Result<(), String> {
+    fn check(calls: Vec<Call>, pending: u64) -> Result<(), super::Finding> {
         let mut evidence = evidence(calls, stream(&["a"]));
         evidence.end.groups.values_mut().for_each(|end| end.pending = pending);
         super::check(&evidence, &super::Ledger::new(&evidence))

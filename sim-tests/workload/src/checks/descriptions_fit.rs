@@ -4,10 +4,10 @@
 
 use std::collections::BTreeMap;
 
-use super::{Evidence, Ledger, NEVER};
+use super::{Evidence, Finding, Ledger, NEVER};
 use crate::history::{Action, Id, Outcome, Placed};
 
-pub(super) fn check(evidence: &Evidence, ledger: &Ledger<'_>) -> Result<(), String> {
+pub(super) fn check(evidence: &Evidence, ledger: &Ledger<'_>) -> Result<(), Finding> {
     // For each stream: when appends were made, and when they were acknowledged.
     let mut came: BTreeMap<&str, (Vec<u64>, Vec<u64>)> = BTreeMap::new();
     for call in evidence.calls.iter().filter(|call| call.may_have_effect()) {
@@ -36,14 +36,17 @@ pub(super) fn check(evidence: &Evidence, ledger: &Ledger<'_>) -> Result<(), Stri
         let most = may.partition_point(|made| *made < response.moment) as u64;
         let least = did.partition_point(|settled| *settled < call.made) as u64;
         if !(least..=most).contains(&added) {
-            return Err(format!("{received}; {least} to {most} were appended"));
+            let problem = format!("{received}; {least} to {most} were appended");
+            return Err(Finding::at(call, problem));
         }
         if added < length {
-            return Err(format!("{received}; it has more than were ever appended"));
+            let problem = format!("{received}; it has more than were ever appended");
+            return Err(Finding::at(call, problem));
         }
         let Some(stream) = ledger.stream(name) else { continue };
         if last_id < stream.known_at(call.made) {
-            return Err(format!("{received}; {} was known", stream.known_at(call.made)));
+            let problem = format!("{received}; {} was known", stream.known_at(call.made));
+            return Err(Finding::at(call, problem));
         }
         let certain = stream
             .entries
@@ -51,12 +54,14 @@ pub(super) fn check(evidence: &Evidence, ledger: &Ledger<'_>) -> Result<(), Stri
             .filter(|(id, known_entry)| known_entry.known < call.made && !stream.may_be_gone(**id, response.moment));
         let certain = certain.count() as u64;
         if length < certain {
-            return Err(format!("{received}; {certain} must be there"));
+            let problem = format!("{received}; {certain} must be there");
+            return Err(Finding::at(call, problem));
         }
         let seen = greatest.entry(name).or_default();
         let before = seen.iter().filter(|(moment, ..)| *moment < call.made);
         if let Some((_, id, count)) = before.max().filter(|(_, id, count)| last_id < *id || added < *count) {
-            return Err(format!("{received}; before that, the last id was {id} and {count} had been appended"));
+            let problem = format!("{received}; before that, the last id was {id} and {count} had been appended");
+            return Err(Finding::at(call, problem));
         }
         seen.push((response.moment, last_id, added));
         // By the order of responses, as far as the calls do not overlap.
@@ -70,7 +75,7 @@ mod tests {
     use super::super::testing::*;
     use crate::history::{Action, Call, Outcome};
 
-    fn check(calls: Vec<Call>) -> Result<(), String> {
+    fn check(calls: Vec<Call>) -> Result<(), super::Finding> {
         let evidence = only(calls);
         super::check(&evidence, &super::Ledger::new(&evidence))
     }

@@ -1,21 +1,21 @@
 //! After a power loss of all nodes, the streams and groups are the same as before.
 
-use super::{Evidence, Ledger};
+use super::{Evidence, Finding, Ledger};
 
-pub(super) fn check(evidence: &Evidence, _: &Ledger<'_>) -> Result<(), String> {
+pub(super) fn check(evidence: &Evidence, ledger: &Ledger<'_>) -> Result<(), Finding> {
     for (place, later) in evidence.later.iter().enumerate() {
         for (name, entries) in &evidence.end.streams {
             let found = later.streams.get(name).map_or(&[][..], Vec::as_slice);
             if found != entries {
                 let lost = entries.iter().find(|entry| !found.contains(entry)).map(|entry| entry.id);
                 let (before, after) = (entries.len(), found.len());
-                return Err(format!(
-                    "reading {place} of {name}: {after} entries instead of {before}; lost first: {lost:?}"
-                ));
+                let problem =
+                    format!("reading {place} of {name}: {after} entries instead of {before}; lost first: {lost:?}");
+                return Err(Finding::from(problem).with(lost.into_iter().flat_map(|id| ledger.origin(name, id))));
             }
         }
         if later.streams.len() != evidence.end.streams.len() || later.groups != evidence.end.groups {
-            return Err(format!("reading {place}: {:?} instead of {:?}", later.groups, evidence.end.groups));
+            return Err(format!("reading {place}: {:?} instead of {:?}", later.groups, evidence.end.groups).into());
         }
     }
     Ok(())

@@ -1,16 +1,18 @@
 //! If an error guarantees that nothing has changed, the entries of the call are never seen.
 
-use super::ledger::sightings;
-use super::{Evidence, Ledger};
+use super::ledger::{reader, sightings};
+use super::{Evidence, Finding, Ledger, short_content};
 
-pub(super) fn check(evidence: &Evidence, ledger: &Ledger<'_>) -> Result<(), String> {
-    let seen = sightings(&evidence.calls).map(|seen| (seen.content, seen.id, seen.client));
+pub(super) fn check(evidence: &Evidence, ledger: &Ledger<'_>) -> Result<(), Finding> {
+    let seen = sightings(&evidence.calls).map(|seen| (seen.content, seen.id, seen.call));
     let stored = evidence.end.streams.values().flatten();
-    let stored = stored.map(|entry| (entry.content.as_slice(), entry.id, "the last reader"));
-    for (content, id, who) in seen.chain(stored) {
+    let stored = stored.map(|entry| (entry.content.as_slice(), entry.id, None));
+    for (content, id, call) in seen.chain(stored) {
         if ledger.written.get(content).is_some_and(|written| !written.may_be) {
-            let written = content.escape_ascii();
-            return Err(format!("every attempt to append {written} changed nothing, but {who} found it at {id}"));
+            let who = reader(call);
+            let written = short_content(content);
+            let problem = format!("every attempt to append {written} changed nothing, but {who} found it at {id}");
+            return Err(Finding::at_or_final(call, problem).with(ledger.attempts(content)));
         }
     }
     Ok(())
@@ -21,7 +23,7 @@ mod tests {
     use super::super::testing::*;
     use crate::history::{Outcome, Placed};
 
-    fn check(calls: Vec<crate::history::Call>, entries: Vec<crate::history::Entry>) -> Result<(), String> {
+    fn check(calls: Vec<crate::history::Call>, entries: Vec<crate::history::Entry>) -> Result<(), super::Finding> {
         let evidence = evidence(calls, entries);
         super::check(&evidence, &super::Ledger::new(&evidence))
     }

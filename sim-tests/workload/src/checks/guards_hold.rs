@@ -1,10 +1,10 @@
 //! Entries appended on condition that a stream is unchanged directly follow the last entry that the stream had then.
 
 use super::ledger::next;
-use super::{Evidence, Ledger};
+use super::{Evidence, Finding, Ledger};
 use crate::history::Action;
 
-pub(super) fn check(evidence: &Evidence, ledger: &Ledger<'_>) -> Result<(), String> {
+pub(super) fn check(evidence: &Evidence, ledger: &Ledger<'_>) -> Result<(), Finding> {
     for call in &evidence.calls {
         let Action::Batch { puts, guard: Some(guard), .. } = &call.action else { continue };
         let Some(stream) = ledger.stream(&guard.stream) else { continue };
@@ -13,14 +13,14 @@ pub(super) fn check(evidence: &Evidence, ledger: &Ledger<'_>) -> Result<(), Stri
         let places = puts.filter_map(|put| ledger.written.get(put.content.as_slice())?.place);
         let Some(first) = places.min() else { continue };
         if first <= guard.last_id {
-            return Err(format!("{} made {first} after {} (call {})", call.client, guard.last_id, call.made));
+            let problem = format!("{} made {first} after {} (call {})", call.client, guard.last_id, call.made);
+            return Err(Finding::at(call, problem));
         }
         if let Some((between, _)) = stream.entries.range(next(guard.last_id)..first).next() {
             let (client, last) = (&call.client, guard.last_id);
-            return Err(format!(
-                "{client} appended {first} if {last} was the last (call {}), and {between} was",
-                call.made
-            ));
+            let problem =
+                format!("{client} appended {first} if {last} was the last (call {}), and {between} was", call.made);
+            return Err(Finding::at(call, problem).with(ledger.origin(&guard.stream, *between)));
         }
     }
     Ok(())
@@ -31,7 +31,7 @@ mod tests {
     use super::super::testing::*;
     use crate::history::{Action, Call, Guard, Mode, Outcome};
 
-    fn check(calls: Vec<Call>, contents: &[&str]) -> Result<(), String> {
+    fn check(calls: Vec<Call>, contents: &[&str]) -> Result<(), super::Finding> {
         let evidence = evidence(calls, stream(contents));
         super::check(&evidence, &super::Ledger::new(&evidence))
     }

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use super::{Evidence, Ledger};
+use super::{Evidence, Finding, Ledger};
 use crate::history::{Id, Placed};
 
 /// The attempts under a key.
@@ -19,7 +19,7 @@ struct Key<'a> {
     maker: Option<&'a str>,
 }
 
-pub(super) fn check(evidence: &Evidence, ledger: &Ledger<'_>) -> Result<(), String> {
+pub(super) fn check(evidence: &Evidence, ledger: &Ledger<'_>) -> Result<(), Finding> {
     let mut keys: BTreeMap<(&str, &(String, String)), Key<'_>> = BTreeMap::new();
     for call in &evidence.calls {
         for (put, placed) in call.placed() {
@@ -40,11 +40,13 @@ pub(super) fn check(evidence: &Evidence, ledger: &Ledger<'_>) -> Result<(), Stri
             };
             let (client, made) = (&call.client, call.made);
             if known.id.is_some_and(|other| other != id) {
-                return Err(format!("{client} received the id {id} for {key:?} (call {made}), others {:?}", known.id));
+                let problem = format!("{client} received the id {id} for {key:?} (call {made}), others {:?}", known.id);
+                return Err(Finding::at(call, problem).with(ledger.attempts(&put.content)));
             }
             known.id = Some(id);
             if is_maker && let Some(other) = known.maker.replace(client) {
-                return Err(format!("{client} appended {key:?} (call {made}), and so did {other}"));
+                let problem = format!("{client} appended {key:?} (call {made}), and so did {other}");
+                return Err(Finding::at(call, problem).with(ledger.attempts(&put.content)));
             }
         }
     }
@@ -54,10 +56,9 @@ pub(super) fn check(evidence: &Evidence, ledger: &Ledger<'_>) -> Result<(), Stri
             let (Some(key), Some(Placed::Before(id))) = (&put.key, placed) else { continue };
             let Some(known) = keys.get(&(&*put.stream, key)) else { continue };
             if known.made.is_none_or(|made| call.settled().is_some_and(|settled| settled < made)) {
-                return Err(format!(
-                    "{} received the id {id} for {key:?}, but no attempt can have appended it",
-                    call.client
-                ));
+                let problem =
+                    format!("{} received the id {id} for {key:?}, but no attempt can have appended it", call.client);
+                return Err(Finding::at(call, problem).with(ledger.attempts(&put.content)));
             }
         }
     }
@@ -65,12 +66,14 @@ pub(super) fn check(evidence: &Evidence, ledger: &Ledger<'_>) -> Result<(), Stri
         let written = known.contents.iter().filter_map(|content| ledger.written.get(content));
         let places: Vec<Id> = written.filter_map(|written| written.place).collect();
         if 1 < places.len() {
-            return Err(format!("{key:?} has appended {places:?} to {stream}"));
+            let problem = format!("{key:?} has appended {places:?} to {stream}");
+            return Err(Finding::from(problem).with(known.contents.iter().flat_map(|content| ledger.attempts(content))));
         }
         if let (Some(place), Some(id)) = (places.first(), known.id)
             && *place != id
         {
-            return Err(format!("{key:?} has appended {place} to {stream}, and a client received {id}"));
+            let problem = format!("{key:?} has appended {place} to {stream}, and a client received {id}");
+            return Err(Finding::from(problem).with(known.contents.iter().flat_map(|content| ledger.attempts(content))));
         }
     }
     Ok(())
@@ -83,7 +86,7 @@ mod tests {
 
     use super::Placed;
 
-    fn check(calls: Vec<Call>, entries: Vec<crate::history::Entry>) -> Result<(), String> {
+    fn check(calls: Vec<Call>, entries: Vec<crate::history::Entry>) -> Result<(), super::Finding> {
         let evidence = evidence(calls, entries);
         super::check(&evidence, &super::Ledger::new(&evidence))
     }

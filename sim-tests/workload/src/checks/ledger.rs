@@ -12,6 +12,7 @@ use crate::history::{Action, Call, Entry, GroupName, Id, Keep, Outcome, Placed, 
 pub(crate) const NEVER: u64 = u64::MAX;
 
 pub(crate) struct Ledger<'a> {
+    calls: &'a [Call],
     /// Entries to append, by content.
     pub written: BTreeMap<&'a [u8], Written<'a>>,
     /// By name.
@@ -64,7 +65,13 @@ pub(crate) struct Sighting<'a> {
     pub id: Id,
     pub content: &'a [u8],
     pub moment: u64,
-    pub client: &'a str,
+    /// `None` for the final read.
+    pub call: Option<&'a Call>,
+}
+
+/// Who has seen an entry, given [`Sighting::call`].
+pub(crate) fn reader(call: Option<&Call>) -> &str {
+    call.map_or("the last reader", |call| &call.client)
 }
 
 /// All entries in responses.
@@ -72,7 +79,7 @@ pub(crate) fn sightings(calls: &[Call]) -> impl Iterator<Item = Sighting<'_>> {
     calls.iter().flat_map(|call| {
         let response = call.response.as_ref();
         let moment = response.map_or(NEVER, |response| response.moment);
-        let sight = move |stream, id, content| Sighting { stream, id, content, moment, client: &call.client };
+        let sight = move |stream, id, content| Sighting { stream, id, content, moment, call: Some(call) };
         let placed =
             call.placed().filter_map(move |(put, placed)| Some(sight(&put.stream, placed?.id()?, &put.content[..])));
         let (stream, entries): (&str, &[Entry]) = match (call.outcome(), &call.action) {
@@ -86,6 +93,16 @@ pub(crate) fn sightings(calls: &[Call]) -> impl Iterator<Item = Sighting<'_>> {
         };
         placed.chain(entries.iter().map(move |entry| sight(stream, entry.id, &entry.content[..])))
     })
+}
+
+/// See [`Ledger::changed_groups`].
+pub(crate) fn changed_groups(evidence: &Evidence) -> BTreeSet<&GroupName> {
+    let changed_groups = evidence.calls.iter().filter_map(|call| match &call.action {
+        Action::DeleteGroup { group } | Action::MoveGroup { group, .. } => Some(group),
+        Action::CreateGroup { group, .. } if !evidence.end.groups.contains_key(group) => Some(group),
+        _ => None,
+    });
+    changed_groups.collect()
 }
 
 impl<'a> Ledger<'a> {
@@ -118,13 +135,8 @@ impl<'a> Ledger<'a> {
                 }
             }
         }
-        let changed_groups = evidence.calls.iter().filter_map(|call| match &call.action {
-            Action::DeleteGroup { group } | Action::MoveGroup { group, .. } => Some(group),
-            Action::CreateGroup { group, .. } if !evidence.end.groups.contains_key(group) => Some(group),
-            _ => None,
-        });
-        let changed_groups = changed_groups.collect();
-        let mut ledger = Self { written, streams, changed_groups };
+        let changed_groups = changed_groups(evidence);
+        let mut ledger = Self { calls: &evidence.calls, written, streams, changed_groups };
         ledger.add_removals(&evidence.calls);
         ledger.add_orders(&evidence.calls);
         ledger
@@ -133,6 +145,19 @@ impl<'a> Ledger<'a> {
     /// `None` if no entry of the stream was ever seen.
     pub(crate) fn stream(&self, name: &str) -> Option<&Stream<'a>> {
         self.streams.get(name)
+    }
+
+    /// The calls that have tried to append this content. Searches the whole history, so it is only for reports.
+    pub(crate) fn attempts(&self, content: &[u8]) -> impl Iterator<Item = &'a Call> {
+        self.calls.iter().filter(move |call| call.action.puts().iter().any(|put| put.content == content))
+    }
+
+    /// The [`attempts`](Self::attempts) to append an entry, and the call whose response has shown it first.
+    pub(crate) fn origin(&self, stream: &str, id: Id) -> impl Iterator<Item = &'a Call> {
+        let entry = self.stream(stream).and_then(|stream| stream.entries.get(&id));
+        entry.into_iter().flat_map(|entry| {
+            self.attempts(entry.content).chain(self.calls.iter().find(|call| call.settled() == Some(entry.known)))
+        })
     }
 
     fn add_removals(&mut self, calls: &'a [Call]) {

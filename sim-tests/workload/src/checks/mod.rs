@@ -8,10 +8,12 @@ mod batches_are_whole;
 #[cfg(test)]
 mod changes;
 mod claims_wait;
+mod counts;
 mod deliveries_are_complete;
 mod descriptions_fit;
 mod endings_agree;
 mod errors_tell_the_truth;
+mod finding;
 #[cfg(test)]
 mod generator;
 mod groups;
@@ -39,6 +41,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::history::values::ValueCall;
 use crate::history::{Call, Entry, GroupName, Id, JobReceipts};
+pub use counts::counted;
+use finding::Finding;
+pub use finding::short_content;
 use ledger::{Ledger, NEVER};
 pub use names::Check;
 
@@ -96,6 +101,17 @@ pub struct ReplicaEnd {
 pub struct Violation {
     pub property: Check,
     pub problem: String,
+    /// The time of the response that breaks the guarantee. `None` if the check names no such response.
+    pub at_ms: Option<u64>,
+    /// The calls involved, by [`Call::made`], in increasing order.
+    pub calls: Vec<u64>,
+}
+
+impl Violation {
+    /// A violation without a time and without calls.
+    pub fn new(property: Check, problem: String) -> Self {
+        Self { property, problem, at_ms: None, calls: Vec::new() }
+    }
 }
 
 impl std::fmt::Display for Violation {
@@ -104,7 +120,7 @@ impl std::fmt::Display for Violation {
     }
 }
 
-type Checker = fn(&Evidence, &Ledger<'_>) -> Result<(), String>;
+type Checker = fn(&Evidence, &Ledger<'_>) -> Result<(), Finding>;
 
 const CHECKS: [(Check, Checker); 28] = [
     (Check::AcknowledgedAppendsStay, acknowledged_appends_stay::check),
@@ -129,12 +145,12 @@ const CHECKS: [(Check, Checker); 28] = [
     (Check::DeliveriesAreComplete, deliveries_are_complete::check),
     (Check::EndingsAgree, endings_agree::check),
     (Check::ReplicasAgree, replicas_agree::check),
-    (Check::RepliesOnValuesAreValid, |evidence, _| values::replies_are_valid(evidence)),
-    (Check::LockHasOneHolder, |evidence, _| values::locks::check(evidence)),
-    (Check::KeysAreLinearizable, |evidence, _| values::keys::check(evidence)),
-    (Check::ElementsArePoppedOnce, |evidence, _| values::queues::popped_once(evidence)),
-    (Check::PopsFindElements, |evidence, _| values::queues::pops_find_elements(evidence)),
-    (Check::TransfersAreAtomic, |evidence, _| values::transfers::check(evidence)),
+    (Check::RepliesOnValuesAreValid, |evidence, _| Ok(values::replies_are_valid(evidence)?)),
+    (Check::LockHasOneHolder, |evidence, _| Ok(values::locks::check(evidence)?)),
+    (Check::KeysAreLinearizable, |evidence, _| Ok(values::keys::check(evidence)?)),
+    (Check::ElementsArePoppedOnce, |evidence, _| Ok(values::queues::popped_once(evidence)?)),
+    (Check::PopsFindElements, |evidence, _| Ok(values::queues::pops_find_elements(evidence)?)),
+    (Check::TransfersAreAtomic, |evidence, _| Ok(values::transfers::check(evidence)?)),
 ];
 
 /// Checks all properties. Returns at most one violation for each.
@@ -142,11 +158,19 @@ pub fn check(evidence: &Evidence) -> Vec<Violation> {
     let ledger = Ledger::new(evidence);
     CHECKS
         .iter()
-        .filter_map(|&(property, check)| check(evidence, &ledger).err().map(|problem| Violation { property, problem }))
+        .filter_map(|&(property, check)| {
+            let Finding { problem, at_ms, calls } = check(evidence, &ledger).err()?;
+            Some(Violation { property, problem, at_ms, calls })
+        })
         .collect()
 }
 
 /// Number of errors by their reason in the error contract. The name is empty if no node was reached.
 pub fn reasons(calls: &[Call]) -> BTreeMap<String, u64> {
     refusals_have_a_cause::count(calls)
+}
+
+/// The checks of the history, in the order in which they run.
+pub fn names() -> impl Iterator<Item = Check> {
+    CHECKS.iter().map(|(check, _)| *check)
 }

@@ -3,11 +3,12 @@
 
 use std::collections::BTreeMap;
 
+use super::finding::earliest;
 use super::ledger::next;
-use super::{Evidence, Ledger};
+use super::{Evidence, Finding, Ledger};
 use crate::history::{Action, Call, Entry, GroupName, Id, Outcome};
 
-pub(super) fn check(evidence: &Evidence, ledger: &Ledger<'_>) -> Result<(), String> {
+pub(super) fn check(evidence: &Evidence, ledger: &Ledger<'_>) -> Result<(), Finding> {
     let mut groups: BTreeMap<&GroupName, Vec<(&Call, &[Entry])>> = BTreeMap::new();
     for call in &evidence.calls {
         let (Action::ReadGroup { group, .. }, Some(Outcome::Delivered { entries, .. })) =
@@ -19,42 +20,50 @@ pub(super) fn check(evidence: &Evidence, ledger: &Ledger<'_>) -> Result<(), Stri
             groups.entry(group).or_default().push((call, entries));
         }
     }
-    for (group, deliveries) in groups {
-        let mut owners: BTreeMap<Id, &Call> = BTreeMap::new();
-        for (call, entries) in &deliveries {
-            if let Some(pair) = entries.windows(2).find(|pair| pair[1].id <= pair[0].id) {
-                return Err(format!("{} got {} after {} (call {})", call.client, pair[1].id, pair[0].id, call.made));
-            }
-            for entry in *entries {
-                if let Some(other) = owners.insert(entry.id, call) {
-                    return Err(format!(
-                        "{} was delivered as new to {} (call {}) and to {} (call {}), in {group:?}",
-                        entry.id, other.client, other.made, call.client, call.made
-                    ));
-                }
-            }
-            skips_nothing(ledger, &group.0, call, entries)?;
+    earliest(
+        groups
+            .iter()
+            .flat_map(|(group, deliveries)| [only_once(ledger, deliveries, group), in_order(deliveries, group)]),
+    )
+}
+
+fn only_once(ledger: &Ledger<'_>, deliveries: &[(&Call, &[Entry])], group: &GroupName) -> Result<(), Finding> {
+    let mut owners: BTreeMap<Id, &Call> = BTreeMap::new();
+    for (call, entries) in deliveries {
+        if let Some(pair) = entries.windows(2).find(|pair| pair[1].id <= pair[0].id) {
+            let problem = format!("{} got {} after {} (call {})", call.client, pair[1].id, pair[0].id, call.made);
+            return Err(Finding::at(call, problem));
         }
-        in_order(&deliveries, group)?;
+        for entry in *entries {
+            if let Some(other) = owners.insert(entry.id, call) {
+                let problem = format!(
+                    "{} was delivered as new to {} (call {}) and to {} (call {}), in {group:?}",
+                    entry.id, other.client, other.made, call.client, call.made
+                );
+                return Err(Finding::at(call, problem).with([other]));
+            }
+        }
+        skips_nothing(ledger, &group.0, call, entries)?;
     }
     Ok(())
 }
 
 /// Entries between two delivered ones must have been removed.
-fn skips_nothing(ledger: &Ledger<'_>, stream: &str, call: &Call, entries: &[Entry]) -> Result<(), String> {
+fn skips_nothing(ledger: &Ledger<'_>, stream: &str, call: &Call, entries: &[Entry]) -> Result<(), Finding> {
     let Some(stream) = ledger.stream(stream) else { return Ok(()) };
     for pair in entries.windows(2) {
         let mut between = stream.entries.range(next(pair[0].id)..pair[1].id);
         let settled = call.settled().unwrap_or_default();
         if let Some((id, _)) = between.find(|(id, _)| !stream.may_be_gone(**id, settled)) {
-            return Err(format!("{} got {} and {}, but not {id}", call.client, pair[0].id, pair[1].id));
+            let problem = format!("{} got {} and {}, but not {id}", call.client, pair[0].id, pair[1].id);
+            return Err(Finding::at(call, problem));
         }
     }
     Ok(())
 }
 
 /// If a delivery ended before another one began, its ids are smaller.
-fn in_order(deliveries: &[(&Call, &[Entry])], group: &GroupName) -> Result<(), String> {
+fn in_order(deliveries: &[(&Call, &[Entry])], group: &GroupName) -> Result<(), Finding> {
     let end = |(call, entries): &(&Call, &[Entry])| Some((call.settled()?, entries.last()?.id));
     let mut ends: Vec<_> = deliveries.iter().filter_map(end).collect();
     ends.sort_unstable();
@@ -67,8 +76,10 @@ fn in_order(deliveries: &[(&Call, &[Entry])], group: &GroupName) -> Result<(), S
             greatest = greatest.max(last);
         }
         if first <= greatest {
+            let earlier = deliveries.iter().find(|(_, entries)| entries.last().is_some_and(|last| last.id == greatest));
             let (client, made) = (&call.client, call.made);
-            return Err(format!("{group:?} had delivered {greatest}, and {client} got {first} as new (call {made})"));
+            let problem = format!("{group:?} had delivered {greatest}, and {client} got {first} as new (call {made})");
+            return Err(Finding::at(call, problem).with(earlier.map(|(call, _)| *call)));
         }
     }
     Ok(())
@@ -78,7 +89,7 @@ fn in_order(deliveries: &[(&Call, &[Entry])], group: &GroupName) -> Result<(), S
 mod tests {
     use super::super::testing::*;
 
-    fn check(calls: Vec<crate::history::Call>) -> Result<(), String> {
+    fn check(calls: Vec<crate::history::Call>) -> Result<(), super::Finding> {
         let evidence = only(calls);
         super::check(&evidence, &super::Ledger::new(&evidence))
     }

@@ -3,23 +3,22 @@
 
 use std::collections::BTreeMap;
 
-use super::ledger::{Sighting, sightings};
-use super::{Evidence, Ledger, NEVER};
+use super::ledger::{Sighting, reader, sightings};
+use super::{Evidence, Finding, Ledger, NEVER, short_content};
 use crate::history::Id;
 
-pub(super) fn check(evidence: &Evidence, ledger: &Ledger<'_>) -> Result<(), String> {
+pub(super) fn check(evidence: &Evidence, ledger: &Ledger<'_>) -> Result<(), Finding> {
     let mut places = BTreeMap::new();
     for sighting in sightings(&evidence.calls) {
         check_sighting(ledger, &mut places, sighting)?;
     }
-    let client = "the last reader";
     for (stream, entries) in &evidence.end.streams {
         for entry in entries {
-            let sighting = Sighting { stream, id: entry.id, content: &entry.content, moment: NEVER, client };
+            let sighting = Sighting { stream, id: entry.id, content: &entry.content, moment: NEVER, call: None };
             check_sighting(ledger, &mut places, sighting)?;
         }
         if let Some(pair) = entries.windows(2).find(|pair| pair[1].id <= pair[0].id) {
-            return Err(format!("{} follows {} in {stream}", pair[1].id, pair[0].id));
+            return Err(format!("{} follows {} in {stream}", pair[1].id, pair[0].id).into());
         }
     }
     Ok(())
@@ -29,30 +28,39 @@ pub(super) fn check(evidence: &Evidence, ledger: &Ledger<'_>) -> Result<(), Stri
 fn check_sighting<'a>(
     ledger: &Ledger<'_>,
     places: &mut BTreeMap<&'a [u8], (&'a str, Id)>,
-    Sighting { stream, id, content, moment, client: who }: Sighting<'a>,
-) -> Result<(), String> {
+    Sighting { stream, id, content, moment, call }: Sighting<'a>,
+) -> Result<(), Finding> {
+    let who = reader(call);
+    let found =
+        |problem| Finding::at_or_final(call, problem).with(ledger.attempts(content)).with(ledger.origin(stream, id));
     let Some(written) = ledger.written.get(content) else {
-        let content = content.escape_ascii();
-        return Err(format!("{who} found {content} at {id} in {stream}, which nobody appended"));
+        let content = short_content(content);
+        let problem = format!("{who} found {content} at {id} in {stream}, which nobody appended");
+        return Err(found(problem));
     };
     if written.put.stream != stream {
-        let (content, other) = (content.escape_ascii(), &written.put.stream);
-        return Err(format!("{who} found {content} at {id} in {stream}; it was for {other}"));
+        let (content, other) = (short_content(content), &written.put.stream);
+        let problem = format!("{who} found {content} at {id} in {stream}; it was for {other}");
+        return Err(found(problem));
     }
     if moment < written.made {
-        let content = content.escape_ascii();
-        return Err(format!("{who} found {content} at {id} in {stream} before its append was called"));
+        let content = short_content(content);
+        let problem = format!("{who} found {content} at {id} in {stream} before its append was called");
+        return Err(found(problem));
     }
     let place = places.entry(content).or_insert((stream, id));
     if *place != (stream, id) {
-        return Err(format!("{} is in {stream} at {id} and at {}", content.escape_ascii(), place.1));
+        let problem = format!("{} is in {stream} at {id} and at {}", short_content(content), place.1);
+        return Err(found(problem));
     }
     match ledger.stream(stream).and_then(|stream| stream.entries.get(&id)) {
         Some(known_entry) if known_entry.content == content => Ok(()),
         known_entry => {
             let (content, other) =
-                (content.escape_ascii(), known_entry.map(|known_entry| known_entry.content.escape_ascii().to_string()));
-            Err(format!("{who} found {content} at {id} in {stream}; others found {other:?}"))
+                (short_content(content), known_entry.map(|known_entry| short_content(known_entry.content)));
+            let problem =
+                format!("{who} found {content} at {id} in {stream}; others found {}", other.unwrap_or_default());
+            Err(found(problem))
         }
     }
 }
@@ -62,7 +70,7 @@ mod tests {
     use super::super::testing::*;
     use crate::history::Removed;
 
-    fn check(calls: Vec<crate::history::Call>, entries: Vec<crate::history::Entry>) -> Result<(), String> {
+    fn check(calls: Vec<crate::history::Call>, entries: Vec<crate::history::Entry>) -> Result<(), super::Finding> {
         let evidence = evidence(calls, entries);
         super::check(&evidence, &super::Ledger::new(&evidence))
     }

@@ -3,15 +3,15 @@
 
 use std::collections::BTreeMap;
 
-use super::{Evidence, Ledger};
-use crate::history::Id;
+use super::{Evidence, Finding, Ledger};
+use crate::history::{Call, Id};
 
 enum Moment<'a> {
-    Made { client: &'a str, id: Id },
-    Acknowledged { client: &'a str, id: Id },
+    Made { call: &'a Call, id: Id },
+    Acknowledged { call: &'a Call, id: Id },
 }
 
-pub(super) fn check(evidence: &Evidence, _: &Ledger<'_>) -> Result<(), String> {
+pub(super) fn check(evidence: &Evidence, _: &Ledger<'_>) -> Result<(), Finding> {
     let mut streams: BTreeMap<&str, Vec<(u64, Moment<'_>)>> = BTreeMap::new();
     for call in &evidence.calls {
         let client = &*call.client;
@@ -19,29 +19,34 @@ pub(super) fn check(evidence: &Evidence, _: &Ledger<'_>) -> Result<(), String> {
         for (put, placed) in call.placed() {
             let (Some(id), Some(answered)) = (placed.and_then(|placed| placed.id()), call.settled()) else { continue };
             if before.insert(&put.stream, id).is_some_and(|before| id <= before) {
-                return Err(format!("{client} appended {id} after {before:?} in one call ({})", call.made));
+                let problem = format!("{client} appended {id} after {before:?} in one call ({})", call.made);
+                return Err(Finding::at(call, problem));
             }
             let moments = streams.entry(&put.stream).or_default();
-            moments.push((call.made, Moment::Made { client, id }));
-            moments.push((answered, Moment::Acknowledged { client, id }));
+            moments.push((call.made, Moment::Made { call, id }));
+            moments.push((answered, Moment::Acknowledged { call, id }));
         }
     }
     for (stream, mut moments) in streams {
         // Goes through all calls in order, with the greatest id acknowledged so far.
         moments.sort_by_key(|(moment, _)| *moment);
-        let mut greatest: Option<(Id, &str)> = None;
+        let mut greatest: Option<(Id, &Call)> = None;
         for (_, moment) in moments {
             match moment {
-                Moment::Made { client, id } => {
+                Moment::Made { call, id } => {
                     if let Some((before, other)) = greatest
                         && id <= before
                     {
-                        return Err(format!("{client} appended {id} to {stream} after {other} had received {before}"));
+                        let problem = format!(
+                            "{} appended {id} to {stream} after {} had received {before}",
+                            call.client, other.client
+                        );
+                        return Err(Finding::at(call, problem).with([other]));
                     }
                 }
-                Moment::Acknowledged { client, id } => {
+                Moment::Acknowledged { call, id } => {
                     if greatest.is_none_or(|(before, _)| before < id) {
-                        greatest = Some((id, client));
+                        greatest = Some((id, call));
                     }
                 }
             }
@@ -54,7 +59,7 @@ pub(super) fn check(evidence: &Evidence, _: &Ledger<'_>) -> Result<(), String> {
 mod tests {
     use super::super::testing::*;
 
-    fn check(calls: Vec<crate::history::Call>) -> Result<(), String> {
+    fn check(calls: Vec<crate::history::Call>) -> Result<(), super::Finding> {
         let evidence = only(calls);
         super::check(&evidence, &super::Ledger::new(&evidence))
     }

@@ -2,16 +2,18 @@
 //! time. Claims transfer the ownership; acknowledgements and releases end it.
 
 use super::groups::{GroupEvents, Kind};
-use super::{Evidence, Ledger};
+use super::{Evidence, Finding, Ledger};
 
-pub(super) fn check(evidence: &Evidence, ledger: &Ledger<'_>) -> Result<(), String> {
+pub(super) fn check(evidence: &Evidence, ledger: &Ledger<'_>) -> Result<(), Finding> {
     for (group, book) in GroupEvents::all(evidence, ledger) {
         for (id, events) in &book.entries {
             for event in events.iter().filter(|event| event.kind == Kind::Again && event.is_certain) {
                 let consumer = event.consumer();
                 if !book.can_own(*id, Some(consumer), event.call.made, event.by()) {
                     let made = event.call.made;
-                    return Err(format!("{consumer} of {group:?} read {id} again (call {made}), which it did not own"));
+                    let problem =
+                        format!("{consumer} of {group:?} read {id} again (call {made}), which it did not own");
+                    return Err(Finding::at(event.call, problem).with(events.iter().map(|event| event.call)));
                 }
             }
             // An entry can be claimed only if it was delivered before.
@@ -22,7 +24,8 @@ pub(super) fn check(evidence: &Evidence, ledger: &Ledger<'_>) -> Result<(), Stri
                     .any(|other| other.kind == Kind::New && other.call.made < event.by());
                 if !is_delivered {
                     let client = &event.call.client;
-                    return Err(format!("{client} claimed {id} of {group:?}, which was never delivered"));
+                    let problem = format!("{client} claimed {id} of {group:?}, which was never delivered");
+                    return Err(Finding::at(event.call, problem));
                 }
             }
         }
@@ -35,7 +38,7 @@ mod tests {
     use super::super::testing::*;
     use crate::history::{Action, Call, Id};
 
-    fn check(calls: Vec<Call>) -> Result<(), String> {
+    fn check(calls: Vec<Call>) -> Result<(), super::Finding> {
         let evidence = only(calls);
         super::check(&evidence, &super::Ledger::new(&evidence))
     }

@@ -4,10 +4,10 @@
 use std::collections::BTreeMap;
 
 use super::groups::{Event, GroupEvents, Kind};
-use super::{Evidence, Ledger, NEVER};
+use super::{Evidence, Finding, Ledger, NEVER};
 use crate::history::{Call, Id, Outcome, Pending, Response};
 
-pub(super) fn check(evidence: &Evidence, ledger: &Ledger<'_>) -> Result<(), String> {
+pub(super) fn check(evidence: &Evidence, ledger: &Ledger<'_>) -> Result<(), Finding> {
     let books = GroupEvents::all(evidence, ledger);
     let nothing = GroupEvents::default();
     // For each entry: the highest delivery count reported so far, and when.
@@ -25,9 +25,9 @@ pub(super) fn check(evidence: &Evidence, ledger: &Ledger<'_>) -> Result<(), Stri
                     let before = seen.iter().filter(|(moment, _)| *moment < call.made).map(|(_, count)| *count).max();
                     if before.is_some_and(|before| pending.deliveries < before) {
                         let (id, count) = (pending.id, pending.deliveries);
-                        return Err(format!(
-                            "{id} of {group:?} was delivered {before:?} times, and later {count} times"
-                        ));
+                        let problem =
+                            format!("{id} of {group:?} was delivered {before:?} times, and later {count} times");
+                        return Err(Finding::at(call, problem));
                     }
                     seen.push((response.moment, pending.deliveries));
                 }
@@ -37,7 +37,8 @@ pub(super) fn check(evidence: &Evidence, ledger: &Ledger<'_>) -> Result<(), Stri
             _ => None,
         };
         if let Some(problem) = problem {
-            return Err(format!("{group:?}, {} (call {}): {problem}", call.client, call.made));
+            let problem = format!("{group:?}, {} (call {}): {problem}", call.client, call.made);
+            return Err(Finding::at(call, problem));
         }
     }
     Ok(())
@@ -131,7 +132,7 @@ mod tests {
     use super::*;
     use crate::history::Action;
 
-    fn check(calls: Vec<Call>) -> Result<(), String> {
+    fn check(calls: Vec<Call>) -> Result<(), super::Finding> {
         let evidence = only(calls);
         super::check(&evidence, &Ledger::new(&evidence))
     }

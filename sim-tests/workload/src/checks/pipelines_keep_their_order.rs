@@ -3,10 +3,10 @@
 
 use std::collections::BTreeMap;
 
-use super::{Evidence, Ledger};
+use super::{Evidence, Finding, Ledger};
 use crate::history::{Action, Id, Outcome, PIPELINE_SIGN};
 
-pub(super) fn check(evidence: &Evidence, _: &Ledger<'_>) -> Result<(), String> {
+pub(super) fn check(evidence: &Evidence, _: &Ledger<'_>) -> Result<(), Finding> {
     // By pipeline and stream. The newest entry of a stream that pipelines read is never removed.
     let mut greatest: BTreeMap<(&str, &str), Id> = BTreeMap::new();
     for call in evidence.calls.iter().filter(|call| call.client.contains(PIPELINE_SIGN)) {
@@ -14,7 +14,8 @@ pub(super) fn check(evidence: &Evidence, _: &Ledger<'_>) -> Result<(), String> {
         for (put, placed) in call.placed() {
             let Some(id) = placed.and_then(|placed| placed.id()) else { continue };
             if let Some(before) = greatest.insert((client, &put.stream), id).filter(|before| id <= *before) {
-                return Err(format!("{client} appended {id} (call {made}) after it had seen {before}"));
+                let problem = format!("{client} appended {id} (call {made}) after it had seen {before}");
+                return Err(Finding::at(call, problem));
             }
         }
         if let (Action::Range { stream, reverse: true, beyond: None, .. }, Some(Outcome::Read { entries, .. })) =
@@ -22,7 +23,8 @@ pub(super) fn check(evidence: &Evidence, _: &Ledger<'_>) -> Result<(), String> {
         {
             let newest = entries.first().map_or(Id::MIN, |entry| entry.id);
             if let Some(before) = greatest.insert((client, stream), newest).filter(|before| newest < *before) {
-                return Err(format!("{client} read up to {newest} (call {made}) after it had seen {before}"));
+                let problem = format!("{client} read up to {newest} (call {made}) after it had seen {before}");
+                return Err(Finding::at(call, problem));
             }
         }
     }
@@ -33,7 +35,7 @@ pub(super) fn check(evidence: &Evidence, _: &Ledger<'_>) -> Result<(), String> {
 mod tests {
     use super::super::testing::*;
 
-    fn check(calls: Vec<crate::history::Call>) -> Result<(), String> {
+    fn check(calls: Vec<crate::history::Call>) -> Result<(), super::Finding> {
         let evidence = only(calls);
         super::check(&evidence, &super::Ledger::new(&evidence))
     }

@@ -10,28 +10,33 @@
 //! a minimum log index, it contains everything that was acknowledged up to that index.
 
 use super::ledger::{Stream, next};
-use super::{Evidence, Ledger, NEVER};
+use super::{Evidence, Finding, Ledger, NEVER};
 use crate::history::{Action, After, Call, Entry, Fresh, Id, Outcome};
 
 const LAST: Id = Id { ms: u64::MAX, seq: u64::MAX };
 
-pub(super) fn check(evidence: &Evidence, ledger: &Ledger<'_>) -> Result<(), String> {
+pub(super) fn check(evidence: &Evidence, ledger: &Ledger<'_>) -> Result<(), Finding> {
     let nothing = Stream::default();
     for call in &evidence.calls {
         let (Some((name, fresh)), Some(response)) = (call.action.reads(), &call.response) else { continue };
         let Outcome::Read { entries, more } = &response.outcome else { continue };
         let stream = ledger.stream(name).unwrap_or(&nothing);
-        let describe =
-            |problem: String| format!("{} read {name} (call {}, {fresh:?}): {problem}", call.client, call.made);
+        let describe = |problem: String| {
+            Finding::at(call, format!("{} read {name} (call {}, {fresh:?}): {problem}", call.client, call.made))
+        };
         let view = View::new(call, entries, *more).map_err(describe)?;
-        view.check(stream, fresh, call.made, response.moment).map_err(describe)?;
+        view.check(stream, fresh, call.made, response.moment)
+            .map_err(|(id, problem)| describe(problem).with(ledger.origin(name, id)))?;
     }
     // Appended entries have greater ids than all known ones.
     for (name, stream) in &ledger.streams {
         for (id, known_entry) in &stream.entries {
             let known = stream.known_at(known_entry.made);
             if *id <= known {
-                return Err(format!("{id} was appended to {name} by a call made after {known} had been seen"));
+                let problem = format!("{id} was appended to {name} by a call made after {known} had been seen");
+                return Err(
+                    Finding::at_or_final(ledger.origin(name, *id).next(), problem).with(ledger.origin(name, known))
+                );
             }
         }
     }
@@ -39,9 +44,9 @@ pub(super) fn check(evidence: &Evidence, ledger: &Ledger<'_>) -> Result<(), Stri
     for (name, entries) in &evidence.end.streams {
         let stream = ledger.stream(name).unwrap_or(&nothing);
         let ids: Vec<Id> = entries.iter().map(|entry| entry.id).collect();
-        View { ids, low: Id::MIN, high: LAST }
-            .check(stream, Fresh::Linearizable, NEVER, NEVER)
-            .map_err(|problem| format!("{name} at the end: {problem}"))?;
+        View { ids, low: Id::MIN, high: LAST }.check(stream, Fresh::Linearizable, NEVER, NEVER).map_err(
+            |(id, problem)| Finding::from(format!("{name} at the end: {problem}")).with(ledger.origin(name, id)),
+        )?;
     }
     Ok(())
 }
@@ -96,7 +101,8 @@ impl View {
         Ok(Self { ids, low, high })
     }
 
-    fn check(&self, stream: &Stream<'_>, fresh: Fresh, made: u64, answered: u64) -> Result<(), String> {
+    /// An error has the id of the entry that is wrong or missing.
+    fn check(&self, stream: &Stream<'_>, fresh: Fresh, made: u64, answered: u64) -> Result<(), (Id, String)> {
         let known = match fresh {
             Fresh::Linearizable => stream.known_at(made),
             Fresh::Local => Id::MIN,
@@ -109,13 +115,13 @@ impl View {
             for (id, known_entry) in stream.entries.range(self.low..=until) {
                 let is_shown = shown.next_if(|shown| *shown <= id).is_some();
                 if is_shown && answered < known_entry.made {
-                    return Err(format!("{id} is shown before its append was called"));
+                    return Err((*id, format!("{id} is shown before its append was called")));
                 }
                 if is_shown && fresh == Fresh::Linearizable && stream.is_gone(*id, made) {
-                    return Err(format!("{id} is shown after it was removed"));
+                    return Err((*id, format!("{id} is shown after it was removed")));
                 }
                 if !is_shown && !stream.may_be_gone(*id, answered) {
-                    return Err(format!("{id} is missing; {known} was known"));
+                    return Err((*id, format!("{id} is missing; {known} was known")));
                 }
             }
         }
@@ -137,13 +143,13 @@ mod tests {
     use crate::history::Fresh::{AtLeast, Linearizable, Local};
     use crate::history::Keep;
 
-    fn check(mut calls: Vec<Call>) -> Result<(), String> {
+    fn check(mut calls: Vec<Call>) -> Result<(), super::Finding> {
         calls.sort_by_key(|call| call.made);
         let evidence = Evidence { calls, ..Evidence::default() };
         super::check(&evidence, &Ledger::new(&evidence))
     }
 
-    fn and(calls: [Call; 2], more: impl IntoIterator<Item = Call>) -> Result<(), String> {
+    fn and(calls: [Call; 2], more: impl IntoIterator<Item = Call>) -> Result<(), super::Finding> {
         check(calls.into_iter().chain(more).collect())
     }
 

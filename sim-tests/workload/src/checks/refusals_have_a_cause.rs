@@ -3,10 +3,10 @@
 
 use std::collections::BTreeSet;
 
-use super::{Evidence, Ledger};
+use super::{Evidence, Finding, Ledger, short_content};
 use crate::history::{Action, Call, Outcome, Placed, Put};
 
-pub(super) fn check(evidence: &Evidence, ledger: &Ledger<'_>) -> Result<(), String> {
+pub(super) fn check(evidence: &Evidence, ledger: &Ledger<'_>) -> Result<(), Finding> {
     let closers = evidence.calls.iter().filter(|call| call.action == Action::CloseSessions);
     let closers: BTreeSet<&str> = closers.map(|call| call.client.as_str()).collect();
     for call in &evidence.calls {
@@ -15,7 +15,8 @@ pub(super) fn check(evidence: &Evidence, ledger: &Ledger<'_>) -> Result<(), Stri
                 if text.contains("is missing") && was_unmounted(evidence, call) => {}
             Some(Outcome::NothingChanged { reason, text }) if !fits(evidence, call, reason, ledger, &closers) => {
                 let (client, made) = (&call.client, call.made);
-                return Err(format!("{client} was refused with {reason:?} (call {made}, {:?}): {text}", call.action));
+                let problem = format!("{client} was refused with {reason:?} (call {made}): {text}");
+                return Err(Finding::at(call, problem));
             }
             Some(Outcome::Appended(_)) => {
                 for (put, placed) in call.placed() {
@@ -23,7 +24,9 @@ pub(super) fn check(evidence: &Evidence, ledger: &Ledger<'_>) -> Result<(), Stri
                         && !(reason == "ID_NOT_GREATER" && put.id.is_some())
                         && reason != "PERMISSION_DENIED"
                     {
-                        return Err(format!("{} had {put:?} refused with {reason:?}", call.client));
+                        let problem =
+                            format!("{} had {} refused with {reason:?}", call.client, short_content(&put.content));
+                        return Err(Finding::at(call, problem));
                     }
                 }
             }
@@ -95,7 +98,7 @@ mod tests {
     use super::super::testing::*;
     use super::*;
 
-    fn check(calls: Vec<Call>) -> Result<(), String> {
+    fn check(calls: Vec<Call>) -> Result<(), super::Finding> {
         let evidence = only(calls);
         super::check(&evidence, &Ledger::new(&evidence))
     }

@@ -3,13 +3,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Evidence, Ledger, NEVER};
+use super::{Evidence, Finding, Ledger, NEVER};
 use crate::history::{Action, GroupName, Id, Outcome, Removed};
 
-pub(super) fn check(evidence: &Evidence, ledger: &Ledger<'_>) -> Result<(), String> {
+pub(super) fn check(evidence: &Evidence, ledger: &Ledger<'_>) -> Result<(), Finding> {
     for (name, stream) in &ledger.streams {
         if let Some(id) = stream.last.keys().find(|id| stream.is_gone(**id, NEVER)) {
-            return Err(format!("{id} was removed from {name}, but is still there"));
+            let problem = format!("{id} was removed from {name}, but is still there");
+            return Err(Finding::from(problem).with(ledger.origin(name, *id)));
         }
     }
     // The earliest time at which each entry can have been acknowledged.
@@ -37,7 +38,8 @@ pub(super) fn check(evidence: &Evidence, ledger: &Ledger<'_>) -> Result<(), Stri
                 let by = call.settled().unwrap_or(NEVER);
                 if acknowledged.get(&(group, *id)).is_none_or(|made| by < *made) {
                     let client = &call.client;
-                    return Err(format!("{client} removed {id} from {stream} before {} had processed it", group.1));
+                    let problem = format!("{client} removed {id} from {stream} before {} had processed it", group.1);
+                    return Err(Finding::at(call, problem));
                 }
             }
         }
@@ -50,7 +52,7 @@ mod tests {
     use super::super::testing::*;
     use crate::history::{Keep, Removed};
 
-    fn check(calls: Vec<crate::history::Call>, entries: Vec<crate::history::Entry>) -> Result<(), String> {
+    fn check(calls: Vec<crate::history::Call>, entries: Vec<crate::history::Entry>) -> Result<(), super::Finding> {
         let evidence = evidence(calls, entries);
         super::check(&evidence, &super::Ledger::new(&evidence))
     }

@@ -1,8 +1,8 @@
 //! Without faults, all nodes reach the same log index and have the same state there.
 
-use super::{Evidence, Ledger};
+use super::{Evidence, Finding, Ledger};
 
-pub(super) fn check(evidence: &Evidence, _: &Ledger<'_>) -> Result<(), String> {
+pub(super) fn check(evidence: &Evidence, _: &Ledger<'_>) -> Result<(), Finding> {
     let Some((first, others)) = evidence.replicas.split_first() else {
         return Ok(());
     };
@@ -16,7 +16,8 @@ pub(super) fn check(evidence: &Evidence, _: &Ledger<'_>) -> Result<(), String> {
                 other.node,
                 other.applied_index,
                 other.state_digest
-            ));
+            )
+            .into());
         }
     }
     Ok(())

@@ -4,7 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Evidence, Ledger, NEVER};
+use super::{Evidence, Finding, Ledger, NEVER};
 use crate::history::{Action, After, Call, Fresh, Id, Outcome};
 
 /// Longer histories are not searched.
@@ -38,7 +38,21 @@ pub(super) enum Verdict {
     TooMuch,
 }
 
-pub(super) fn check(evidence: &Evidence, ledger: &Ledger<'_>) -> Result<(), String> {
+pub(super) fn check(evidence: &Evidence, ledger: &Ledger<'_>) -> Result<(), Finding> {
+    match verdicts(evidence, ledger).find(|(.., verdict)| *verdict == Verdict::Impossible) {
+        Some((name, calls, _)) => {
+            let problem = format!("no order of the {} calls on {name} explains their responses", calls.len());
+            Err(Finding::from(problem).with(calls))
+        }
+        None => Ok(()),
+    }
+}
+
+/// Each suitable stream with its calls and the result of its search.
+pub(super) fn verdicts<'a>(
+    evidence: &'a Evidence,
+    ledger: &Ledger<'_>,
+) -> impl Iterator<Item = (&'a str, Vec<&'a Call>, Verdict)> {
     // Collects the calls by stream, and excludes unsuitable streams.
     let mut streams: BTreeMap<&str, Vec<&Call>> = BTreeMap::new();
     let mut others: BTreeSet<&str> = evidence.end.groups.keys().map(|(stream, _)| stream.as_str()).collect();
@@ -58,13 +72,11 @@ pub(super) fn check(evidence: &Evidence, ledger: &Ledger<'_>) -> Result<(), Stri
             }
         }
     }
-    for (name, calls) in streams.into_iter().filter(|(name, _)| !others.contains(name)) {
+    streams.into_iter().filter(move |(name, _)| !others.contains(name)).map(|(name, calls)| {
         let last = evidence.end.streams.get(name).map(|entries| entries.iter().map(|entry| entry.id).collect());
-        if search(name, &calls, last, ledger) == Verdict::Impossible {
-            return Err(format!("no order of the {} calls on {name} explains their responses", calls.len()));
-        }
-    }
-    Ok(())
+        let verdict = search(name, &calls, last, ledger);
+        (name, calls, verdict)
+    })
 }
 
 /// Searches for an order of these calls on `stream` that explains their responses and the final entries `last`.
@@ -262,7 +274,7 @@ mod tests {
                 super::super::acknowledged_appends_stay::check,
                 super::super::reads_follow_the_order::check,
             ];
-            let linear: Result<Vec<()>, String> = opinions.iter().map(|check| check(&evidence, &ledger)).collect();
+            let linear: Result<Vec<()>, Finding> = opinions.iter().map(|check| check(&evidence, &ledger)).collect();
             let calls: Vec<&Call> = evidence.calls.iter().collect();
             let last = stream(&contents[..count]).iter().map(|entry| entry.id).collect();
             let found = search(S, &calls, Some(last), &ledger);

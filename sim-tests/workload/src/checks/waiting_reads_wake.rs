@@ -3,13 +3,13 @@
 
 use std::collections::BTreeMap;
 
-use super::{Evidence, Ledger};
+use super::{Evidence, Finding, Ledger};
 use crate::history::{Action, After, Id, Outcome};
 
 /// Longest time from the acknowledgement of an append to the wake-up of a read on any node.
 const WAKE_MS: u64 = 1_000;
 
-pub(super) fn check(evidence: &Evidence, ledger: &Ledger<'_>) -> Result<(), String> {
+pub(super) fn check(evidence: &Evidence, ledger: &Ledger<'_>) -> Result<(), Finding> {
     // Acknowledged entries by stream, ordered by time.
     let mut appends: BTreeMap<&str, Vec<(u64, u64, Id)>> = BTreeMap::new();
     for call in &evidence.calls {
@@ -43,10 +43,11 @@ pub(super) fn check(evidence: &Evidence, ledger: &Ledger<'_>) -> Result<(), Stri
         });
         if let Some((ms, _, id)) = missed {
             let client = &call.client;
-            return Err(format!(
+            let problem = format!(
                 "{client} waited for {stream} from {} to {} ms (call {}) without a result; {id} was known at {ms} ms",
                 call.made_ms, response.ms, call.made
-            ));
+            );
+            return Err(Finding::at(call, problem).with(ledger.origin(stream, *id)));
         }
     }
     Ok(())
@@ -57,7 +58,7 @@ mod tests {
     use super::super::testing::*;
     use crate::history::{Call, Keep};
 
-    fn check(calls: Vec<Call>, calm: &[(u64, u64)]) -> Result<(), String> {
+    fn check(calls: Vec<Call>, calm: &[(u64, u64)]) -> Result<(), super::Finding> {
         let mut evidence = only(calls);
         evidence.calm = calm.to_vec();
         super::check(&evidence, &super::Ledger::new(&evidence))
