@@ -2,8 +2,8 @@
 
 use crate::history::Call;
 
-/// The start of a content identifies the entry. The rest is padding.
-const CONTENT_BYTES_SHOWN: usize = 24;
+/// The start of a content identifies the entry. The clients pad it with "x".
+const CONTENT_BYTES_SHOWN: usize = 48;
 
 /// A [`Violation`](super::Violation) without the name of its check.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -50,10 +50,9 @@ pub(super) fn earliest(results: impl Iterator<Item = Result<(), Finding>>) -> Re
 
 /// The content of an entry for a message: quoted, escaped and shortened.
 pub fn short_content(content: &[u8]) -> String {
-    match content.split_at_checked(CONTENT_BYTES_SHOWN) {
-        Some((start, [_, ..])) => format!("\"{}…\"", start.escape_ascii().to_string().trim_end_matches(['.', ' '])),
-        _ => format!("\"{}\"", content.escape_ascii()),
-    }
+    let padding = content.iter().rev().take_while(|byte| **byte == b'x').count();
+    let shown = &content[..(content.len() - padding).min(CONTENT_BYTES_SHOWN)];
+    format!("\"{}{}\"", shown.escape_ascii(), if shown == content { "" } else { "…" })
 }
 
 #[cfg(test)]
@@ -94,6 +93,6 @@ mod tests {
     #[test]
     fn contents_are_escaped_and_lose_their_padding() {
         assert_eq!(short_content(b"a\n"), r#""a\n""#);
-        assert_eq!(short_content(format!("{:.<900}", "p1/7").as_bytes()), "\"p1/7…\"");
+        assert_eq!(short_content(format!("{:x<900}", "p1/7").as_bytes()), "\"p1/7…\"");
     }
 }
