@@ -37,6 +37,7 @@ pub use leader::LeaderCalls;
 use leader::questions::Followers;
 use measure::limit_refusals::LimitWarnings;
 pub use measure::operations;
+use measure::redeliveries::Redeliveries;
 use millstream_node_access::Access;
 pub use millstream_node_access::{Caller, Denied, Origin};
 use millstream_node_archive::ArchiveError;
@@ -153,6 +154,7 @@ pub struct Service {
     followers: Arc<Followers>,
     scripts: Arc<Scripts<Result<Committed>>>,
     limit_warnings: Arc<LimitWarnings>,
+    redeliveries: Arc<Redeliveries>,
     reports: Arc<ReportCache>,
     trends: Arc<Trends>,
     letter_counts: Arc<LetterCounts>,
@@ -190,6 +192,7 @@ impl Service {
             followers: Arc::default(),
             scripts: Arc::new(Scripts::new()),
             limit_warnings: Arc::default(),
+            redeliveries: Arc::default(),
             reports: Arc::default(),
             trends: Arc::new(Trends::new()),
             letter_counts: Arc::new(LetterCounts::new()),

@@ -186,6 +186,7 @@ async fn data(service: &Service) -> Vec<Family> {
     let of_stream = |stream: &StreamName| [("stream", stream.to_string())];
     let (mut lag, mut pending, mut oldest, mut deliveries) = (Vec::new(), Vec::new(), Vec::new(), Vec::new());
     let (mut most_deliveries, mut policies) = (Vec::new(), Vec::new());
+    let (redeliveries, mut redelivered) = (service.redeliveries(), Vec::new());
     for (info, stream) in &streams {
         let left = GROUPS_MAX.saturating_sub(pending.len());
         if info.groups == 0 || left == 0 {
@@ -204,6 +205,8 @@ async fn data(service: &Service) -> Vec<Family> {
             lag.extend(group.lag.or_else(estimate).map(|lag| (labels.clone(), lag as f64)));
             let policy = service.replica.with_state(|state| state.policy_info(stream, &group.group).ok());
             policies.extend(policy.filter(|it| it.policy.is_some() || it.paused).map(|it| (labels.clone(), it)));
+            let again = redeliveries.get(&(stream.clone(), group.group.clone())).copied().unwrap_or(0);
+            redelivered.push((labels.clone(), Value::Count(again)));
             let first = Query::Pending(PendingQuery {
                 stream: stream.clone(),
                 group: group.group,
@@ -261,6 +264,11 @@ async fn data(service: &Service) -> Vec<Family> {
             .rows(deliveries),
         Family::gauge("group_pending_deliveries_max", "Highest delivery count among the first 100 pending entries")
             .rows(most_deliveries),
+        Family::counter(
+            "group_redeliveries",
+            "Entries that clients of this node have received after an earlier delivery",
+        )
+        .rows(redelivered),
     ];
     families.extend(policy_families(&policies));
     families

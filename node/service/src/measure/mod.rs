@@ -1,6 +1,7 @@
 //! Counts the calls of clients, if metrics are enabled.
 
 pub(crate) mod limit_refusals;
+pub(crate) mod redeliveries;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -110,6 +110,9 @@ impl Service {
                     }
                 }
             };
+            if let (Some(_), Ok(Some(committed))) = (&self.metrics, &result) {
+                self.redeliveries.count(command, &committed.outcome);
+            }
             match (result, session) {
                 // A change of the users depends on what they were, so the caller repeats it.
                 (Err(Error::Refused(Refusal::UsersChanged { changed_at })), _)
