@@ -1,0 +1,197 @@
+//! Passes connections to a node, and delays or holds their data as the links say. It never drops a part of a connection's data.
+
+use std::collections::VecDeque;
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::FutureExt;
+use futures::future::{BoxFuture, Shared};
+use parking_lot::Mutex;
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::{Notify, watch};
+use tokio::time::{Instant, sleep, sleep_until, timeout};
+
+use super::links::{Host, LinkFault, Links};
+use super::owner;
+use super::ports::Port;
+
+const BUFFER_BYTES: usize = 32 << 10;
+/// Delayed data in one direction of a connection. Like TCP's window, it limits the rate of a slow link.
+const DELAYED_BYTES_MAX: usize = 2 << 20;
+/// About as long as Linux repeats an attempt to connect.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(120);
+const RETRY_PAUSE: Duration = Duration::from_millis(10);
+
+/// What all proxies share.
+pub(crate) struct Network {
+    pub(crate) links: watch::Sender<Links>,
+    /// The process of each node.
+    pub(crate) pids: Mutex<Vec<Option<u32>>>,
+}
+
+/// One end of a connection. The search for a node takes milliseconds, so data waits for it only during faults.
+type End = Shared<BoxFuture<'static, Option<Host>>>;
+
+fn known(host: Host) -> End {
+    std::future::ready(Some(host)).boxed().shared()
+}
+
+/// Listens while the node `number` does. Followers and clients leave a dead leader sooner if its port refuses connections.
+pub(crate) async fn serve(network: Arc<Network>, number: usize, port: Port, is_for_peers: bool) {
+    loop {
+        let listening = async {
+            TcpStream::connect(port.direct).await?;
+            TcpListener::bind(port.advertised).await
+        };
+        let Ok(listener) = listening.await else {
+            sleep(RETRY_PAUSE).await;
+            continue;
+        };
+        let refused = Arc::new(Notify::new());
+        loop {
+            let accepted = tokio::select! {
+                accepted = listener.accept() => accepted,
+                () = refused.notified() => break,
+            };
+            let Ok((stream, address)) = accepted else {
+                sleep(RETRY_PAUSE).await;
+                continue;
+            };
+            let source = if is_for_peers {
+                let pids = network.pids.lock().clone();
+                let search =
+                    tokio::task::spawn_blocking(move || owner::find(address.port(), port.advertised.port(), &pids));
+                search.map(|found| Some(Host::Node(found.ok()?? + 1))).boxed().shared()
+            } else {
+                known(Host::Clients)
+            };
+            let inward = Direction { links: network.links.subscribe(), from: source, to: known(Host::Node(number)) };
+            let refused = refused.clone();
+            tokio::spawn(async move {
+                if relay(stream, port, inward)
+                    .await
+                    .is_err_and(|error| error.kind() == io::ErrorKind::ConnectionRefused)
+                {
+                    refused.notify_one();
+                }
+            });
+        }
+    }
+}
+
+async fn relay(mut outer: TcpStream, port: Port, mut inward: Direction) -> io::Result<()> {
+    // In a real network, a connection that begins and ends during a partition never reaches the node.
+    let mut early = Vec::new();
+    let is_given_up = async {
+        while early.len() < BUFFER_BYTES {
+            if outer.read_buf(&mut early).await.unwrap_or(0) == 0 {
+                return;
+            }
+        }
+        std::future::pending().await
+    };
+    if inward.fault().await == Some(LinkFault::Cut) {
+        tokio::select! {
+            open = timeout(CONNECT_TIMEOUT, inward.until_open()) => open?,
+            () = is_given_up => return Ok(()),
+        }
+    }
+    let mut inner = TcpStream::connect(port.direct).await?;
+    outer.set_nodelay(true)?;
+    inner.set_nodelay(true)?;
+    let outward = Direction { links: inward.links.clone(), from: inward.to.clone(), to: inward.from.clone() };
+    let ((from_outer, to_outer), (from_inner, to_inner)) = (outer.split(), inner.split());
+    // Each direction ends by itself, so that a client gets the last reply of a node that no longer reads.
+    let requests = inward.copy(early.as_slice().chain(from_outer), to_inner);
+    let (requests, replies) = (std::pin::pin!(requests), std::pin::pin!(outward.copy(from_inner, to_outer)));
+    match futures::future::select(requests, replies).await {
+        futures::future::Either::Left((_, replies)) => replies.await,
+        futures::future::Either::Right((Ok(()), requests)) => requests.await,
+        futures::future::Either::Right((failed, _)) => failed,
+    }
+}
+
+/// One direction of a connection.
+struct Direction {
+    links: watch::Receiver<Links>,
+    from: End,
+    to: End,
+}
+
+impl Direction {
+    async fn fault(&mut self) -> Option<LinkFault> {
+        if self.links.borrow_and_update().is_empty() {
+            return None;
+        }
+        let (from, to) = (self.from.clone().await, self.to.clone().await);
+        self.links.borrow_and_update().fault(from, to)
+    }
+
+    async fn until_open(&mut self) {
+        while self.fault().await == Some(LinkFault::Cut) && self.links.changed().await.is_ok() {}
+    }
+
+    /// Copies all data, and then the end of the input.
+    async fn copy(mut self, mut input: impl AsyncRead + Unpin, mut output: impl AsyncWrite + Unpin) -> io::Result<()> {
+        // Each part with the time of its arrival. An empty one is the end.
+        let mut delayed: VecDeque<(Instant, Vec<u8>)> = VecDeque::new();
+        let (mut buffer, mut delayed_bytes, mut has_ended) = (Vec::with_capacity(BUFFER_BYTES), 0, false);
+        loop {
+            buffer.clear();
+            if let Some((arrival, _)) = delayed.front() {
+                self.until_open().await;
+                let delay = if let Some(LinkFault::Slow(delay)) = self.fault().await { delay } else { Duration::ZERO };
+                let due = *arrival + delay;
+                if let Some((_, part)) = delayed.pop_front_if(|_| due <= Instant::now()) {
+                    if part.is_empty() {
+                        return output.shutdown().await;
+                    }
+                    delayed_bytes -= part.len();
+                    output.write_all(&part).await?;
+                    continue;
+                }
+                tokio::select! {
+                    _ = input.read_buf(&mut buffer), if !has_ended && delayed_bytes < DELAYED_BYTES_MAX => {}
+                    () = sleep_until(due) => continue,
+                    Ok(()) = self.links.changed() => continue,
+                }
+            } else if 0 < input.read_buf(&mut buffer).await.unwrap_or(0) && self.fault().await.is_none() {
+                output.write_all(&buffer).await?;
+                continue;
+            }
+            has_ended = buffer.is_empty();
+            delayed_bytes += buffer.len();
+            delayed.push_back((Instant::now(), buffer.clone()));
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn delays_overlap_and_a_cut_holds_data_until_it_is_healed() {
+        let links = watch::Sender::new(Links::default());
+        let add = |fault| links.send_modify(|links| links.add((Host::Clients, Host::Node(1)), fault));
+        let ((mut sender, input), (output, mut receiver)) = (tokio::io::duplex(1), tokio::io::duplex(64));
+        let direction = Direction { links: links.subscribe(), from: known(Host::Clients), to: known(Host::Node(1)) };
+        tokio::spawn(direction.copy(input, output));
+
+        let (start, delay, mut received) = (Instant::now(), Duration::from_secs(1), vec![0; 3]);
+        add(LinkFault::Slow(delay));
+        sender.write_all(b"abc").await.expect("open");
+        receiver.read_exact(&mut received).await.expect("open");
+        assert_eq!(start.elapsed(), delay, "in virtual time");
+
+        add(LinkFault::Cut);
+        sender.write_all(b"d").await.expect("open");
+        drop(sender);
+        assert!(timeout(100 * delay, receiver.read_u8()).await.is_err());
+        links.send_replace(Links::default());
+        receiver.read_to_end(&mut received).await.expect("closed");
+        assert_eq!(received, b"abcd");
+    }
+}
