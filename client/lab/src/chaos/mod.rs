@@ -1,0 +1,275 @@
+//! Runs the user's program and a checked workload under faults.
+
+mod activity;
+mod metrics;
+mod observer;
+mod scenario;
+mod verify;
+
+use std::cell::RefCell;
+use std::ffi::OsString;
+use std::path::PathBuf;
+use std::process::Stdio;
+use std::time::Duration;
+
+use futures::future::join_all;
+use millstream_timeline::{self as timeline, Timeline};
+use millstream_workload::clients::Workload;
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep_until, timeout};
+
+use self::activity::PREFIX;
+use self::observer::Observer;
+use self::scenario::Step;
+pub use self::scenario::parse_time;
+use crate::cluster::Cluster;
+use crate::directory::has_nodes;
+use crate::error::Error;
+use crate::options::Options;
+use crate::program::Program;
+
+const DURATION_DEFAULT: Duration = Duration::from_secs(60);
+/// The time after the last step of a scenario.
+const SCENARIO_TAIL: Duration = Duration::from_secs(2);
+/// Variables with these beginnings after `MILLSTREAM_` belong to a real cluster, or would lock the lab's clients out.
+const REMOVED_VARIABLES: [&str; 11] = [
+    "TLS_",
+    "PEER_TLS_",
+    "ADMIN",
+    "USER",
+    "PASSWORD",
+    "REQUIRE_AUTH",
+    "CONFIG",
+    "JOIN",
+    "STANDBY_OF",
+    "SEGMENTS_FROM",
+    "ARCHIVE_E",
+];
+
+/// The settings of a run.
+pub struct Run {
+    /// Chooses the random faults, and the calls of the workload.
+    pub seed: u64,
+    /// The time with faults; `None`: a minute, or as long as the scenario needs.
+    pub duration: Option<Duration>,
+    /// A file that replaces the random faults.
+    pub scenario: Option<PathBuf>,
+    /// The user's program with its arguments; empty: none.
+    pub program: Vec<OsString>,
+    /// For how long the program may still run after the repair.
+    pub grace: Duration,
+    /// The standard output of the program goes to standard error.
+    pub redirects_output: bool,
+}
+
+/// The result of a run.
+pub struct Report {
+    pub timeline: Timeline,
+    /// Why each step was left out that the state of the cluster did not allow.
+    pub skipped: Vec<String>,
+    /// `None` if the data was removed.
+    pub data_dir: Option<PathBuf>,
+}
+
+/// Starts a new cluster, injects faults, repairs it, and runs the checks. Dropping the future ends all processes.
+///
+/// # Errors
+///
+/// [`Error::Usage`] for a wrong scenario, directory or program, and [`Error::Unavailable`] if the cluster does not start.
+pub async fn run(mut options: Options, run: &Run) -> Result<Report, Error> {
+    let (steps, duration) = run.steps(options.nodes)?;
+    if let Some(path) = options.data_dir.as_ref().filter(|path| has_nodes(path)) {
+        return Err(Error::Usage(format!("a chaos run needs a new cluster, and {} has data", path.display())));
+    }
+    let is_removed = |name: &str| REMOVED_VARIABLES.iter().any(|it| name.starts_with(&format!("MILLSTREAM_{it}")));
+    options
+        .removed_variables
+        .extend(std::env::vars_os().map(|(name, _)| name).filter(|name| name.to_str().is_some_and(is_removed)));
+    let mut cluster = Cluster::start(options).map_err(|error| match error {
+        Error::Refused(problem) => Error::Unavailable(problem),
+        error => error,
+    })?;
+    cluster.until_ready().await?;
+    let workload = verify::workload(&cluster, run.seed, duration)?;
+    let driver =
+        Driver { cluster: &cluster, observer: Observer::new(&cluster), steps, duration, skipped: RefCell::default() };
+    let (program, (evidence, recovery)) = tokio::select! {
+        result = cluster.serve_during(async {
+            let program = driver.work(run, &workload).await?;
+            driver.observer.begin_phase("checks", "everything is read, all nodes are killed, and everything is read again");
+            Ok::<_, Error>((program, verify::collect(&cluster, &workload).await))
+        }) => result?,
+        Err(error) = workload.clone().run() => return Err(error.into()),
+        () = driver.observer.watch_roles() => return Err(Error::Usage("a cluster needs nodes".to_owned())),
+    };
+    let duration_ms = cluster.now_ms();
+    let mut faults = cluster.faults.lock().record.clone();
+    faults.iter_mut().for_each(|fault| fault.end_ms = fault.end_ms.min(duration_ms));
+    let Driver { observer, skipped, .. } = driver;
+    let timeline = Timeline {
+        title: format!("Chaos run with seed {}", run.seed),
+        command: String::new(),
+        duration_ms,
+        nodes: observer.lanes.into_inner(),
+        phases: observer.phases.into_inner(),
+        faults,
+        checks: [verify::check(&evidence), recovery].concat(),
+        calls: evidence.calls,
+        program,
+    };
+    let is_kept = cluster.options.data_dir.is_some() || timeline.checks.iter().any(|check| check.failure.is_some());
+    if is_kept {
+        cluster.keep_data();
+    }
+    Ok(Report { timeline, skipped: skipped.into_inner(), data_dir: is_kept.then(|| cluster.data_dir().to_owned()) })
+}
+
+impl Run {
+    /// The faults, and the time until the repair.
+    fn steps(&self, nodes: usize) -> Result<(Vec<Step>, Duration), Error> {
+        if nodes < 3 {
+            return Err(Error::Usage("a chaos run needs 3 or 5 nodes".to_owned()));
+        }
+        let Some(path) = &self.scenario else {
+            let duration = self.duration.unwrap_or(DURATION_DEFAULT);
+            return Ok((scenario::generate(self.seed, nodes, duration), duration));
+        };
+        let steps = scenario::read(path, nodes)?;
+        let end = steps.iter().map(|step| step.at + step.lasts.unwrap_or_default() + SCENARIO_TAIL).max();
+        let duration = end.max(self.duration);
+        Ok((
+            steps,
+            duration.ok_or_else(|| {
+                Error::Usage(format!("{} has no [[step]]; for a run without faults, add --for", path.display()))
+            })?,
+        ))
+    }
+}
+
+struct Driver<'a> {
+    cluster: &'a Cluster,
+    observer: Observer<'a>,
+    steps: Vec<Step>,
+    duration: Duration,
+    skipped: RefCell<Vec<String>>,
+}
+
+impl Driver<'_> {
+    /// Runs the program and the faults, and repairs the cluster.
+    async fn work(&self, run: &Run, workload: &Workload) -> Result<Option<timeline::Program>, Error> {
+        let Self { cluster, observer, .. } = self;
+        if let Err(problem) = verify::until_serving(cluster, workload).await {
+            return Err(Error::Unavailable(format!("the cluster does not work even without faults: {problem}")));
+        }
+        observer.sample_all().await;
+        observer.begin_phase("faults", &format!("seed {}, nodes at {}", run.seed, cluster.endpoints().join(",")));
+        let stdout = if run.redirects_output { Stdio::from(std::io::stderr()) } else { Stdio::inherit() };
+        let (has_exited, start_ms) = (watch::Sender::new(false), cluster.now_ms());
+        let Some(mut program) = Program::start(cluster, &run.program, stdout)? else {
+            self.faults_and_repair(&has_exited).await;
+            return Ok(None);
+        };
+        let is_repaired = tokio::sync::Notify::new();
+        let faults = async {
+            self.faults_and_repair(&has_exited).await;
+            is_repaired.notify_one();
+        };
+        let ending = async {
+            let exit = tokio::select! {
+                exit = program.wait() => Some(exit),
+                () = is_repaired.notified() => timeout(run.grace, program.wait()).await.ok(),
+            };
+            has_exited.send_replace(true);
+            (exit, cluster.now_ms())
+        };
+        let deleted = Error::Usage(format!(
+            "the program has deleted the streams {PREFIX}*, which the checks need; it must not call FLUSHALL"
+        ));
+        let ((), (exit, end_ms)) = tokio::select! {
+            ended = async { tokio::join!(faults, ending) } => ended,
+            () = observer.watch_activity() => return Err(deleted),
+        };
+        let exit = exit.transpose()?;
+        program.stop().await?;
+        drop(program);
+        // The program can inject faults too. A restarted node shows the final figures only after it has caught up, and the checks
+        // report one that does not.
+        let _ = cluster.end_faults(|_| true).await;
+        observer.sample_all().await;
+        if observer.activity.lock().is_workload_deleted() {
+            return Err(deleted);
+        }
+        let _ = verify::until_serving(cluster, workload).await;
+        observer.sample_all().await;
+        let (streams, groups) = std::mem::take(&mut *observer.activity.lock()).summary(end_ms);
+        let how = match exit.map(|status| (status.code(), status)) {
+            Some((Some(code), _)) => format!("exited with code {code}"),
+            Some((None, status)) => format!("ended with {status}"),
+            None => "was still running, and was stopped".to_owned(),
+        };
+        Ok(Some(timeline::Program {
+            command: quoted(&run.program),
+            ending: format!("{how} after {:.1} s", (end_ms - start_ms) as f64 / 1e3),
+            has_failed: exit.is_some_and(|status| !status.success()),
+            streams,
+            groups,
+        }))
+    }
+
+    /// A step that has begun is completed, also if the time ends or the program exits meanwhile.
+    async fn faults_and_repair(&self, has_exited: &watch::Sender<bool>) {
+        let (cluster, start) = (self.cluster, Instant::now());
+        let end = start + self.duration;
+        let continues_at = async |time: Instant| {
+            let mut has_exited = has_exited.subscribe();
+            tokio::select! {
+                biased;
+                _ = has_exited.wait_for(|has_exited| *has_exited) => false,
+                () = sleep_until(time.min(end)) => time < end,
+            }
+        };
+        // Steps begin in their order. Each ends by its own timer, because the next one may wait for that.
+        let begun = watch::Sender::new(0);
+        let steps = self.steps.iter().enumerate().map(async |(position, step)| {
+            if !continues_at(start + step.at).await {
+                begun.send_modify(|begun| *begun += 1);
+                return;
+            }
+            let _ = begun.subscribe().wait_for(|begun| position <= *begun).await;
+            let injected = cluster.inject(&step.fault).await;
+            begun.send_modify(|begun| *begun += 1);
+            match (injected, step.lasts) {
+                (Ok(injected), Some(lasts)) if continues_at(Instant::now() + lasts).await => {
+                    // The checks report a node that does not start.
+                    let _ = cluster.end_faults(|fault| injected.ids.contains(&fault.id)).await;
+                }
+                (Ok(_), _) => {}
+                (Err(error), _) => {
+                    let reason = format!("the step at {:.1} s: {error}", step.at.as_secs_f64());
+                    cluster.say(&format!("skipped {reason}"));
+                    self.skipped.borrow_mut().push(reason);
+                }
+            }
+        });
+        join_all(steps).await;
+        continues_at(end).await;
+        if *has_exited.borrow() {
+            let left = self.steps.iter().filter(|step| start.elapsed() < step.at).count();
+            self.skipped
+                .borrow_mut()
+                .extend((0 < left).then(|| format!("{left} of {} steps: the program had exited", self.steps.len())));
+        }
+        self.observer.begin_phase("repair", "all faults end");
+        let _ = cluster.end_faults(|_| true).await;
+    }
+}
+
+/// A command as it is typed into a shell.
+pub fn quoted(words: &[OsString]) -> String {
+    let quote = |word: &OsString| {
+        let word = word.to_string_lossy();
+        let is_plain = !word.is_empty() && word.chars().all(|it| it.is_alphanumeric() || "-_./=:,@+".contains(it));
+        if is_plain { word.into_owned() } else { format!("'{}'", word.replace('\'', r"'\''")) }
+    };
+    words.iter().map(quote).collect::<Vec<_>>().join(" ")
+}

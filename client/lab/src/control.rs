@@ -1,0 +1,127 @@
+//! Requests from other processes of the same user: one JSON value in each direction, over a socket in the data directory.
+
+use std::convert::Infallible;
+use std::fs::{self, File};
+use std::io;
+use std::os::fd::AsRawFd;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use futures::StreamExt;
+use serde::{Deserialize, Serialize};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::{UnixListener, UnixStream};
+use tokio::time::timeout;
+
+use crate::cluster::status::Status;
+use crate::cluster::{Cluster, POLL_INTERVAL};
+use crate::error::Error;
+use crate::fault::Fault;
+
+const SOCKET: &str = "dev.sock";
+const REQUEST_BYTES_MAX: u64 = 64 << 10;
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
+/// Longer than the slowest restart.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(90);
+const CONNECTIONS_MAX: usize = 64;
+
+/// A request to a running cluster.
+#[derive(Debug, Serialize, Deserialize)]
+pub enum Request {
+    Status,
+    Fault(Fault),
+}
+
+/// The response to a [`Request`].
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(untagged)]
+pub enum Response {
+    Status(Status),
+    /// `done` is a description such as "isolate node 1", and `nodes` are those that the targets meant.
+    Fault {
+        done: String,
+        nodes: Vec<usize>,
+    },
+}
+
+/// Sends a request to the cluster that runs in `data_dir`.
+///
+/// # Errors
+///
+/// [`Error::Unavailable`] if none runs there; otherwise the reason why the fault is not possible.
+pub async fn send(data_dir: &Path, request: &Request) -> Result<Response, Error> {
+    let shown = data_dir.display();
+    let connected = async {
+        let directory = File::open(data_dir)?;
+        UnixStream::connect(socket_path(data_dir, &directory)).await
+    };
+    let mut stream = connected.await.map_err(|error| {
+        Error::Unavailable(format!("no cluster of yours is running in {shown}: {error}. Start `millstream dev`, or name its directory with --data-dir or MILLSTREAM_LOCAL_DIR"))
+    })?;
+    let exchange = async {
+        stream.write_all(&serde_json::to_vec(request)?).await?;
+        stream.shutdown().await?;
+        let mut response = Vec::new();
+        timeout(RESPONSE_TIMEOUT, stream.read_to_end(&mut response)).await??;
+        io::Result::Ok(serde_json::from_slice(&response)?)
+    };
+    exchange.await.map_err(|error| Error::Unavailable(format!("the cluster in {shown} has not answered: {error}")))?
+}
+
+/// The path of a socket has at most 108 bytes. On Linux, an open directory also has a short name.
+fn socket_path(data_dir: &Path, directory: &File) -> PathBuf {
+    let short = PathBuf::from(format!("/proc/self/fd/{}", directory.as_raw_fd()));
+    if short.exists() { short.join(SOCKET) } else { data_dir.join(SOCKET) }
+}
+
+impl Cluster {
+    /// Runs `work`, and meanwhile watches the nodes and serves requests.
+    pub async fn serve_during<T>(&self, work: impl Future<Output = T>) -> T {
+        let path = self.data_dir().join(SOCKET);
+        let _ = fs::remove_file(&path);
+        let listener = File::open(self.data_dir())
+            .and_then(|directory| UnixListener::bind(socket_path(self.data_dir(), &directory)));
+        let result = tokio::select! {
+            result = work => result,
+            never = self.supervise() => match never {},
+            never = self.accept(listener) => match never {},
+        };
+        let _ = fs::remove_file(&path);
+        result
+    }
+
+    async fn accept(&self, listener: io::Result<UnixListener>) -> Infallible {
+        match listener {
+            Ok(listener) => {
+                let connections = futures::stream::poll_fn(|context| listener.poll_accept(context).map(Some));
+                let serve = async |accepted: io::Result<_>| match accepted {
+                    // The requester reports its own failure.
+                    Ok((stream, _)) => drop(self.answer(stream).await),
+                    Err(_) => tokio::time::sleep(POLL_INTERVAL).await,
+                };
+                connections.for_each_concurrent(CONNECTIONS_MAX, serve).await;
+            }
+            // Some shared folders of virtual machines have no sockets. The cluster is still useful.
+            Err(error) => {
+                self.say(&format!("faults cannot be requested, because the data directory takes no socket: {error}"))
+            }
+        }
+        std::future::pending().await
+    }
+
+    async fn answer(&self, mut stream: UnixStream) -> io::Result<()> {
+        let mut request = Vec::new();
+        timeout(REQUEST_TIMEOUT, (&mut stream).take(REQUEST_BYTES_MAX).read_to_end(&mut request)).await??;
+        // SAFETY: the call has no arguments, and cannot fail.
+        let is_same_user = stream.peer_cred()?.uid() == unsafe { libc::geteuid() };
+        let response = match serde_json::from_slice(&request) {
+            _ if !is_same_user => Err(Error::Refused("another user has started this cluster".to_owned())),
+            Ok(Request::Status) => Ok(Response::Status(self.status().await)),
+            Ok(Request::Fault(fault)) => {
+                self.inject(&fault).await.map(|it| Response::Fault { done: it.description, nodes: it.nodes })
+            }
+            Err(error) => Err(Error::Usage(format!("the cluster does not understand the request: {error}"))),
+        };
+        stream.write_all(&serde_json::to_vec(&response)?).await
+    }
+}

@@ -1,0 +1,91 @@
+//! The user's program, and the signals that end a run.
+
+use std::ffi::OsString;
+use std::io;
+use std::os::unix::process::CommandExt;
+use std::process::{ExitStatus, Stdio};
+use std::time::Duration;
+
+use tokio::process::{Child, Command};
+use tokio::signal::unix::{Signal, SignalKind, signal};
+
+use crate::cluster::Cluster;
+use crate::error::Error;
+use crate::guard::{self, Guard};
+
+/// After this time, a program that ignores SIGTERM is killed.
+const STOP_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// A running program. Its process group is killed when this value is dropped.
+pub struct Program {
+    child: Child,
+    group: u32,
+    _guard: Guard,
+}
+
+impl Program {
+    /// Starts a program with the addresses of `cluster` in its environment. Returns `None` if `words` is empty.
+    ///
+    /// # Errors
+    ///
+    /// [`Error::Usage`] if it cannot be started.
+    pub fn start(cluster: &Cluster, words: &[OsString], stdout: Stdio) -> Result<Option<Self>, Error> {
+        let Some((name, arguments)) = words.split_first() else { return Ok(None) };
+        let redis = cluster.addresses(|ports| Some(ports.redis));
+        let scheme = if cluster.options.client.connector.is_encrypted() { "rediss" } else { "redis" };
+        let mut command = cluster.command(name);
+        command.args(arguments).stdin(Stdio::null()).stdout(stdout).process_group(0);
+        command
+            // A saved profile must not send the program to another cluster.
+            .env_remove("MILLSTREAM_PROFILE")
+            .env("MILLSTREAM_LOCAL_DIR", cluster.data_dir())
+            .env("MILLSTREAM_ENDPOINTS", cluster.endpoints().join(","))
+            .env("MILLSTREAM_REDIS_ADDRESSES", redis.join(","))
+            .env("MILLSTREAM_SENTINEL_ADDRESSES", cluster.addresses(|ports| ports.sentinel).join(","))
+            .envs(redis.first().map(|address| ("REDIS_URL", format!("{scheme}://{address}"))));
+        let child = Command::from(command).kill_on_drop(true).spawn();
+        let child = child.map_err(|error| Error::Usage(format!("cannot start {}: {error}", name.display())))?;
+        let group = child.id().ok_or_else(|| io::Error::other("the program has no process id"))?;
+        Ok(Some(Self { child, group, _guard: Guard::of_group(group)? }))
+    }
+
+    /// Waits for the exit.
+    pub async fn wait(&mut self) -> io::Result<ExitStatus> {
+        self.child.wait().await
+    }
+
+    /// Sends SIGTERM to the process group, and kills the program if it still runs after 10 s.
+    pub async fn stop(&mut self) -> io::Result<ExitStatus> {
+        guard::signal(-(self.group as i32), libc::SIGTERM);
+        if tokio::time::timeout(STOP_TIMEOUT, self.child.wait()).await.is_err() {
+            self.child.start_kill()?;
+        }
+        self.child.wait().await
+    }
+}
+
+impl Drop for Program {
+    fn drop(&mut self) {
+        // The guard cannot act if the user has stopped the whole group.
+        guard::signal(-(self.group as i32), libc::SIGKILL);
+    }
+}
+
+/// SIGINT and SIGTERM, from the creation of this value on.
+pub struct Signals(Signal, Signal);
+
+impl Signals {
+    /// Installs the handlers.
+    pub fn new() -> io::Result<Self> {
+        Ok(Self(signal(SignalKind::interrupt())?, signal(SignalKind::terminate())?))
+    }
+
+    /// Runs `work`, or drops it and returns [`Error::Interrupted`] at the next signal.
+    pub async fn or_interrupted<T>(&mut self, work: impl Future<Output = T>) -> Result<T, Error> {
+        tokio::select! {
+            result = work => Ok(result),
+            _ = self.0.recv() => Err(Error::Interrupted),
+            _ = self.1.recv() => Err(Error::Interrupted),
+        }
+    }
+}
