@@ -29,9 +29,11 @@ pub(crate) enum CliError {
     /// What the nodes that were asked for their status have answered, or why they have not.
     #[error("{0}")]
     NoStatus(String),
-    /// The result of `cluster health` or of a check of the archive, which has been printed.
-    #[error("the cluster is not healthy")]
-    Unhealthy { exit_code: u8 },
+    /// A negative result that has been printed, such as that of `cluster health`.
+    #[error("a check has failed")]
+    Reported { exit_code: u8 },
+    #[error(transparent)]
+    Lab(#[from] millstream_lab::Error),
     /// Each endpoint with the reason why the connection failed.
     #[error("cannot connect to {0}: check --endpoints, and that a node is running there")]
     Unreachable(String),
@@ -88,13 +90,16 @@ impl CliError {
                 _ => 3,
             },
             CliError::SomeRefused(_) | CliError::LinesRefused(_) | CliError::NoLease => 1,
-            CliError::Interrupted => 130,
+            CliError::Lab(millstream_lab::Error::Refused(_)) => 1,
+            CliError::Lab(millstream_lab::Error::Usage(_)) => 2,
+            CliError::Lab(millstream_lab::Error::Unavailable(_)) => 3,
+            CliError::Interrupted | CliError::Lab(millstream_lab::Error::Interrupted) => 130,
             CliError::Usage(_) => 2,
             // The reader of stdout, such as `head`, needs no more.
             CliError::Io(error) if error.kind() == io::ErrorKind::BrokenPipe => 0,
             CliError::Io(_) | CliError::BackupNotRead => 2,
             CliError::NoStatus(_) | CliError::Unreachable(_) | CliError::WrongEndpoints(_) => 3,
-            CliError::Unhealthy { exit_code } | CliError::Migration { exit_code, .. } => *exit_code,
+            CliError::Reported { exit_code } | CliError::Migration { exit_code, .. } => *exit_code,
         }
     }
 }

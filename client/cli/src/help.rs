@@ -25,6 +25,7 @@ const SECTIONS: &[(&str, &[&str])] = &[
     ("Diagnosis", &["top", "report", "explain", "bench"]),
     ("Backup and migration", &["backup", "archive", "history", "recover", "migrate"]),
     ("Cluster and security", &["cluster", "users", "certs"]),
+    ("Testing", &["dev"]),
     ("This program", &["profile", "completions"]),
 ];
 

@@ -43,7 +43,7 @@ use crate::output::{Format, Output, say};
 use crate::reach::Reach;
 use crate::verbs::profile::Target;
 use crate::verbs::{
-    archive, backup, batch, bench, certs, cluster, consume, explain, migrate, offload, operation, policy, profile,
+    archive, backup, batch, bench, certs, cluster, consume, dev, explain, migrate, offload, operation, policy, profile,
     read, recover, report, schedule, streams, top, users,
 };
 
@@ -124,6 +124,7 @@ enum Verb {
     #[command(subcommand)]
     Users(users::Users),
     Certs(certs::Certs),
+    Dev(Box<dev::Dev>),
     /// Saves and selects endpoints, user and TLS files, in $XDG_CONFIG_HOME/millstream or ~/.config/millstream
     #[command(subcommand)]
     Profile(profile::ProfileVerb),
@@ -157,7 +158,7 @@ fn main() -> ExitCode {
         Ok(()) => ExitCode::SUCCESS,
         Err(failure) => {
             let code = failure.exit_code();
-            if code != 0 && !matches!(failure, CliError::BackupNotRead | CliError::Unhealthy { .. }) {
+            if code != 0 && !matches!(failure, CliError::BackupNotRead | CliError::Reported { .. }) {
                 say(format_args!("millstream: {failure}"));
             }
             ExitCode::from(code)
@@ -182,6 +183,15 @@ async fn run(cli: Cli, matches: &ArgMatches) -> Result<(), CliError> {
     if let Verb::Profile(verb) = cli.verb {
         verb.run(target, &mut out)?;
         return Ok(out.flush()?);
+    }
+    if let Verb::Dev(verb) = cli.verb {
+        if ["endpoints", "profile"].into_iter().any(|option| source(option) == ValueSource::CommandLine) {
+            return Err(CliError::Usage(
+                "`dev` acts only on its own nodes: choose them with --data-dir, not with --endpoints or --profile"
+                    .to_owned(),
+            ));
+        }
+        return Box::pin(verb.run(&target.login, &mut out)).await;
     }
     let (endpoints, login) = target.resolve()?;
     let reach = Reach::new(&endpoints, login.connector(&endpoints)?, timeout);
@@ -218,7 +228,7 @@ async fn run(cli: Cli, matches: &ArgMatches) -> Result<(), CliError> {
             }
             Verb::Users(verb) => verb.run(&client, &mut out).await,
             // These need no connection, and have run above.
-            Verb::Certs(_) | Verb::Manual(_) | Verb::Profile(_) => Ok(()),
+            Verb::Certs(_) | Verb::Dev(_) | Verb::Manual(_) | Verb::Profile(_) => Ok(()),
             Verb::Bench(verb) => verb.run(&options, &mut out).await,
         }
     };

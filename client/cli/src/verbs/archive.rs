@@ -93,7 +93,7 @@ fn status(content: pb::ArchiveContent, out: &mut Output) -> Result<(), CliError>
         "problems": problems,
     });
     let printed = out.result(text, json).and_then(|()| out.flush());
-    if problems.is_empty() { Ok(printed?) } else { Err(CliError::Unhealthy { exit_code: 1 }) }
+    if problems.is_empty() { Ok(printed?) } else { Err(CliError::Reported { exit_code: 1 }) }
 }
 
 /// Only the server has the code that restores a state.
@@ -106,7 +106,7 @@ fn verify_file(file: &Path, format: Format) -> Result<(), CliError> {
         .map_err(|error| CliError::Usage(format!("{NODE} checks the file, and cannot be started: {error}")))?;
     match status.code() {
         Some(0) => Ok(()),
-        code => Err(CliError::Unhealthy { exit_code: if code == Some(1) { 1 } else { 2 } }),
+        code => Err(CliError::Reported { exit_code: if code == Some(1) { 1 } else { 2 } }),
     }
 }
 

@@ -75,7 +75,7 @@ impl Health {
         }
         let printed = out.result(text, json).and_then(|()| out.flush());
         // The verdict counts even if the output is not read.
-        if exit_code == 0 { Ok(printed?) } else { Err(CliError::Unhealthy { exit_code }) }
+        if exit_code == 0 { Ok(printed?) } else { Err(CliError::Reported { exit_code }) }
     }
 
     fn judge(&self, view: &View) -> (Verdict, Vec<String>) {

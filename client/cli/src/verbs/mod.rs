@@ -8,6 +8,7 @@ pub(crate) mod bench;
 pub(crate) mod certs;
 pub(crate) mod cluster;
 pub(crate) mod consume;
+pub(crate) mod dev;
 pub(crate) mod explain;
 pub(crate) mod groups;
 pub(crate) mod health;
