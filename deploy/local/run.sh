@@ -9,16 +9,15 @@ usage() {
   cat <<'TEXT'
 Usage: deploy/local/run.sh [--demo | --traffic] [--release] [--redis] [--no-console] [--data-dir DIR] [--base-port PORT]
 
-Builds Millstream and runs three nodes on loopback in the foreground. Ctrl-C stops them; their data
-stay, and the next start goes on with them. Each node serves the console for browsers and a
-Sentinel, except with --demo.
+Builds Millstream and runs `millstream dev`: three nodes on loopback in the foreground. Ctrl-C stops them; their data
+stay, and the next start goes on with them. docs/chaos.md describes how to break and repair them.
 
-  --demo            run the order pipeline on a new cluster, kill and restart its leader on the way, and verify; then
-                    delete the orders by mistake, recover them from the archive, and exit
+  --demo            run the order pipeline on a new cluster and kill its leader on the way, cut the next leader off, delete
+                    the orders by mistake and recover them from the archive; then verify, write a timeline, and exit
   --traffic         run the order pipeline until Ctrl-C, to have something to watch in the console. It writes to the
                     streams orders, orders-dead, payments, shipments and reminders, and trims them
-  --release         build optimised programs, for benchmarks and heavy load. The default build is shorter,
-                    and `cargo test --workspace` reuses it. Both builds use the same data
+  --release         build optimised programs, for benchmarks and heavy load, and run them without the proxies for faults of
+                    the network. The default build is shorter, and `cargo test --workspace` reuses it. Both builds use the same data
   --redis           node 1 listens for Redis clients at their standard port, 6379
   --no-console      leave the ports of the console free
   --data-dir DIR    where data, logs and pid files go   [env MILLSTREAM_LOCAL_DIR; millstream-data/local, with --traffic
@@ -34,7 +33,7 @@ TEXT
 
 demo=false
 traffic=false
-console=true
+options=(--output text)
 if [[ ${MILLSTREAM_NO_BUILD:-} == 1 ]]; then CLUSTER_PROFILE=release; else CLUSTER_PROFILE=dev; fi
 CLUSTER_DIR=${MILLSTREAM_LOCAL_DIR:-}
 CLUSTER_BASE_PORT=${MILLSTREAM_LOCAL_PORT:-7420}
@@ -43,8 +42,7 @@ while (($# > 0)); do
     --demo) demo=true ;;
     --traffic) traffic=true ;;
     --release) CLUSTER_PROFILE=release ;;
-    --no-console) console=false ;;
-    --redis) CLUSTER_FIRST_REDIS_PORT=6379 ;;
+    --no-console | --redis) [[ " ${options[*]} " == *" $1 "* ]] || options+=("$1") ;;
     --data-dir | --base-port)
       [[ -n ${2:-} ]] || cluster_fail "$1 needs a value" || exit 2
       if [[ $1 == --data-dir ]]; then CLUSTER_DIR=$2; else CLUSTER_BASE_PORT=$2; fi
@@ -65,12 +63,8 @@ if $demo && $traffic; then cluster_fail "choose either --demo or --traffic" || e
 if ! [[ $CLUSTER_BASE_PORT =~ ^[1-9][0-9]{3,4}$ ]] || ((CLUSTER_BASE_PORT > 65513)); then
   cluster_fail "the base port must be a number from 1000 to 65513, not '$CLUSTER_BASE_PORT'" || exit 2
 fi
-if [[ -n $CLUSTER_FIRST_REDIS_PORT ]]; then
-  for ((port = CLUSTER_BASE_PORT; port <= CLUSTER_BASE_PORT + 22; port++)); do
-    if ((port == CLUSTER_FIRST_REDIS_PORT)); then
-      cluster_fail "with --redis, the ports from the base port on must not reach $CLUSTER_FIRST_REDIS_PORT" || exit 2
-    fi
-  done
+if [[ ${options[*]} == *--redis* ]] && ((CLUSTER_BASE_PORT <= 6379 && 6379 <= CLUSTER_BASE_PORT + 22)); then
+  cluster_fail "with --redis, the ports from the base port on must not reach 6379" || exit 2
 fi
 
 # A folder that was named is not ours to empty.
@@ -83,89 +77,30 @@ if $traffic; then default_dir=$CLUSTER_ROOT/millstream-data/traffic; fi
 wipe=false
 [[ -n $CLUSTER_DIR ]] || { CLUSTER_DIR=$default_dir && wipe=$demo; }
 
-pipeline_pid=
-# shellcheck disable=SC2317,SC2329 # called by the trap
-clean_up() {
-  local status=$?
-  trap - EXIT
-  trap '' INT TERM
-  [[ -z $pipeline_pid ]] || { kill "$pipeline_pid" && wait "$pipeline_pid"; } 2>/dev/null || true
-  if ((${#CLUSTER_PIDS[@]} > 0)); then
-    cluster_say "stopping"
-    if cluster_stop; then cluster_say "stopped; the data are in $CLUSTER_DIR"; else status=1; fi
-  fi
-  exit "$status"
-}
-trap clean_up EXIT
-trap 'exit 130' INT
-trap 'exit 143' TERM
-
 if $demo || $traffic; then cluster_build --example order_pipeline; else cluster_build; fi
-if $wipe && ! cluster_taken_port >/dev/null; then rm -rf "$default_dir"; fi
-if $console && ! $demo && ! conflict=$(cluster_port_conflict console "${CLUSTER_NODES[@]}"); then CLUSTER_CONSOLE=true; fi
-if $demo; then export MILLSTREAM_ARCHIVE=$CLUSTER_DIR/archive; else CLUSTER_SENTINEL=true; fi
-cluster_start
-cluster_say "waiting for the nodes to agree (logs: $CLUSTER_DIR/N.log)"
-cluster_wait_agreed 60
-cluster_say ""
-cluster_print_table
-cluster_say ""
 cluster_say "The programs millstream and millstream-node are in $(cluster_binary '')"
 if [[ $CLUSTER_PROFILE == dev ]]; then
   cluster_say "This build is not optimised, and several times slower. For benchmarks, use: deploy/local/run.sh --release"
 fi
+cluster_say ""
 
-orders=$CLUSTER_ROOT/client/examples/order_pipeline/orders.jsonl
+millstream=$(cluster_binary millstream)
+pipeline=("$(cluster_binary examples/order_pipeline)" --orders "$CLUSTER_ROOT/client/examples/order_pipeline/orders.jsonl")
+options+=("--data-dir=$CLUSTER_DIR" "--base-port=$CLUSTER_BASE_PORT")
 if $demo; then
-  cluster_say ""
-  timeout --kill-after=5 240 "$(cluster_binary examples/order_pipeline)" --endpoints "$(cluster_endpoints)" \
-    --cluster-dir "$CLUSTER_DIR" --orders "$orders" </dev/null &
-  pipeline_pid=$!
-  while kill -0 "$pipeline_pid" 2>/dev/null; do
-    cluster_tend
-    cluster_pause 0.1
-  done
-  status=0
-  wait "$pipeline_pid" || status=$?
-  pipeline_pid=
-  ((status == 0)) || cluster_fail "the order pipeline failed with status $status; the nodes' logs are in $CLUSTER_DIR"
-  MILLSTREAM_ENDPOINTS=$(cluster_endpoints) timeout --kill-after=5 120 "$CLUSTER_ROOT/deploy/local/undo.sh" "$(cluster_binary millstream)"
-  exit 0
+  if $wipe && ! "$millstream" dev status "--data-dir=$CLUSTER_DIR" &>/dev/null; then rm -rf "$default_dir"; fi
+  mkdir -p -- "$CLUSTER_DIR"
+  # The scenario is empty, because the demo injects its own faults.
+  exec "$millstream" dev chaos "${options[@]}" --seed 1 --scenario /dev/null --for 10m "--report=$CLUSTER_DIR/timeline.html" \
+    -- timeout --kill-after=5 480 "$CLUSTER_ROOT/deploy/local/demo.sh" "$millstream" "${pipeline[@]}"
 fi
-
-cluster_say "
-Talk to them with:
-  alias millstream='$(cluster_binary millstream) --endpoints $(cluster_endpoints)'
-  millstream cluster status
-  millstream append greetings name=Zoë text='hello'
-  millstream range greetings
-or with any client for Redis Streams, at $(cluster_redis_endpoints):
-  redis-cli -p $(cluster_redis_port "${CLUSTER_NODES[0]}") XADD greetings '*' name Zoë text hello
-  redis-cli -p $(cluster_redis_port "${CLUSTER_NODES[0]}") XRANGE greetings - +
-Clients of Sentinel ask at the ports $(for node in "${CLUSTER_NODES[@]}"; do cluster_sentinel_port "$node"; echo; done | paste -s -d , -).
-Process ids are in $CLUSTER_DIR/N.pid. Ctrl-C stops the nodes; their data stay."
+if [[ $CLUSTER_PROFILE == release ]]; then options+=(--no-proxies); fi
 if $traffic; then
-  "$(cluster_binary examples/order_pipeline)" --continuous --endpoints "$(cluster_endpoints)" --orders "$orders" </dev/null &
-  pipeline_pid=$!
-  cluster_say "The order pipeline appends 5 to 30 orders per second to the stream \"orders\"."
+  # shellcheck disable=SC2016 # for the inner shell
+  options+=(-- bash -c 'trap "exit 0" TERM
+    echo "The order pipeline appends 5 to 30 orders per second to the stream \"orders\"."
+    "$@" --continuous --endpoints "$MILLSTREAM_ENDPOINTS" & wait
+    echo "the order pipeline has ended; the nodes keep running"
+    while true; do sleep 3600 & wait; done' traffic "${pipeline[@]}")
 fi
-if $CLUSTER_CONSOLE; then
-  cluster_say ""
-  cluster_say "Open the console in a browser, at any node:"
-  cluster_say ""
-  for node in "${CLUSTER_NODES[@]}"; do cluster_say "    http://$CLUSTER_HOST:$(cluster_console_port "$node")/    (node $node)"; done
-  cluster_say ""
-elif $console; then
-  cluster_say ""
-  cluster_say "The nodes run without the console: $conflict. To get it, choose another --base-port."
-fi
-# Ctrl-C is the ordinary way to end, so it is no failure from here on.
-trap 'exit 0' INT TERM
-while cluster_tend; do
-  if [[ -n $pipeline_pid ]] && ! kill -0 "$pipeline_pid" 2>/dev/null; then
-    pipeline_pid=
-    cluster_say "the order pipeline has ended; the nodes keep running"
-  fi
-  cluster_pause 0.3
-done
-cluster_fail "no node is left"
+exec "$millstream" dev "${options[@]}"

@@ -54,7 +54,7 @@ struct Arguments {
     /// Client addresses of the nodes 1, 2, 3
     #[arg(long, value_delimiter = ',', required = true)]
     endpoints: Vec<String>,
-    /// The folder in which N.kill and N.start request that node N is killed or started (deploy/local/cluster.sh)
+    /// The folder in which N.kill and N.start request that node N is killed or started (docs/chaos.md)
     #[arg(long, required_unless_present = "continuous")]
     cluster_dir: Option<PathBuf>,
     /// Append and process orders until the program is stopped, without killing a node and without the final checks
@@ -110,15 +110,15 @@ async fn run(arguments: Arguments) -> Outcome<()> {
         acknowledged.wait_for(|acknowledged| orders.len() * 4 / 5 <= *acknowledged).await?;
         println!("{} orders acknowledged; starting node {killed} again", *acknowledged.borrow());
         nodes.start(killed)?;
-        Outcome::Ok(killed)
+        Outcome::Ok(())
     };
     let work = async {
         let (killed, produced) = tokio::join!(nodes_fail, &mut producer);
         let produced = produced??;
         verify::wait_until_all_are_settled(&client).await?;
-        Outcome::Ok((killed?, produced))
+        killed.map(|()| produced)
     };
-    let (killed, produced) = tokio::select! {
+    let produced = tokio::select! {
         done = work => done?,
         // Before they are stopped, consumers end only with an error.
         Some(consumer) = consumers.join_next() => return Err(consumer?.err().unwrap_or_else(|| "a consumer left".into())),
@@ -136,11 +136,6 @@ async fn run(arguments: Arguments) -> Outcome<()> {
     verify::histories_show_every_attempt(&client, &orders, &groups).await?;
     verify::history_can_be_replayed(&client, &orders, &produced.ids, &groups).await?;
     client.close().await?;
-    let status = nodes.agreed().await?;
-    println!(
-        "  ok: node {killed} has caught up: all nodes have applied index {} and digest {}",
-        status.applied_index, status.state_digest
-    );
     println!("the order pipeline is verified, in {:.1} s", began.elapsed().as_secs_f64());
     Ok(())
 }

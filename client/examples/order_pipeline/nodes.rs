@@ -1,13 +1,13 @@
-//! The nodes of the demo: finds the leader, kills and starts nodes, and waits until they agree.
+//! The nodes of the demo: finds the leader, and kills and starts nodes.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use millstream_client::{Client, ClientOptions, NodeRole, NodeStatus};
+use millstream_client::{Client, ClientOptions, NodeRole};
 
 use crate::Outcome;
 
-/// Time limit for elections and for catching up.
+/// Time limit for an election.
 const WAIT_MAX: Duration = Duration::from_secs(30);
 
 /// Interval between two requests for the status.
@@ -52,31 +52,6 @@ impl Nodes {
     /// Requests that a node is started.
     pub(crate) fn start(&self, node: u64) -> Outcome<()> {
         Ok(std::fs::write(self.dir.join(format!("{node}.start")), "")?)
-    }
-
-    /// Waits until all nodes have applied the same log, and returns the status on which they agree. Different states at
-    /// the same log index are an error.
-    pub(crate) async fn agreed(&self) -> Outcome<NodeStatus> {
-        wait_for("agreement of all nodes", async || {
-            let mut first: Option<NodeStatus> = None;
-            for endpoint in &self.endpoints {
-                let Ok(status) = self.client.status(endpoint).await else { return Ok(None) };
-                let first = first.get_or_insert_with(|| status.clone());
-                if status.applied_index != first.applied_index {
-                    return Ok(None);
-                }
-                if status.state_digest != first.state_digest || status.state_digest.is_empty() {
-                    let index = status.applied_index;
-                    return Err(format!(
-                        "at index {index} node {} has digest {:?}, node {} {:?}",
-                        first.node_id, first.state_digest, status.node_id, status.state_digest
-                    )
-                    .into());
-                }
-            }
-            Ok(first)
-        })
-        .await
     }
 }
 
