@@ -5,18 +5,22 @@ set -euo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 # shellcheck source=SCRIPTDIR/../../../deploy/local/cluster.sh
 source "$here/../../../deploy/local/cluster.sh"
+# shellcheck source=SCRIPTDIR/../frameworks/install.sh
+source "$here/../frameworks/install.sh"
 
 usage() {
   cat <<'TEXT'
 Usage: client/interop/archive/run.sh [-k TEXT | --measure [NAME...]]
 
-Runs nodes with an archive in SeaweedFS on loopback, and kills that server and the nodes under load.
+Runs nodes with an archive in SeaweedFS on loopback, and kills that server and the nodes under load. The drills follow the
+procedures of the manual while an application runs.
 
   -k TEXT    runs only the tests whose names contain this text
   --measure  prints the figures of docs/performance.md, or those of the named functions in measure.py
 
-Needs Python 3.11, cargo, and micromamba, which downloads SeaweedFS into the user's cache folder. MILLSTREAM_NO_BUILD=1: the release
-binaries are there already. MILLSTREAM_NODE and MILLSTREAM_CLI: other programs than those.
+Needs Python 3.11, cargo, and micromamba, which downloads SeaweedFS into the user's cache folder. redis-py and BullMQ are
+installed there too, and node if the machine has none from version 20 on.
+MILLSTREAM_NO_BUILD=1: the release binaries are there already. MILLSTREAM_NODE and MILLSTREAM_CLI: other programs than those.
 TEXT
 }
 
@@ -25,7 +29,7 @@ if [[ ${1:-} == -h || ${1:-} == --help ]]; then
   exit 0
 fi
 
-seaweedfs=${XDG_CACHE_HOME:-$HOME/.cache}/millstream/seaweedfs-4.18
+seaweedfs=$cache/seaweedfs-4.18
 if [[ ! -f $seaweedfs/complete ]]; then
   command -v micromamba >/dev/null || cluster_fail "micromamba is missing, which downloads SeaweedFS"
   rm -rf "$seaweedfs"
@@ -37,5 +41,11 @@ fi
 export MILLSTREAM_NODE=${MILLSTREAM_NODE:-$(cluster_binary millstream-node)} MILLSTREAM_CLI=${MILLSTREAM_CLI:-$(cluster_binary millstream)}
 export SEAWEEDFS=$seaweedfs/bin/weed PYTHONDONTWRITEBYTECODE=1 PYTHONPATH=$here/../common
 
-if [[ ${1:-} == --measure ]]; then exec python3 -u "$here/measure.py" "${@:2}"; fi
-exec python3 -u -m unittest discover --verbose --start-directory "$here" "$@"
+python_install "$here/requirements.txt"
+python=$python_folder/bin/python
+if [[ ${1:-} == --measure ]]; then exec "$python" -u "$here/measure.py" "${@:2}"; fi
+
+work=$(mktemp -d)
+trap 'rm -rf "$work"' EXIT
+install_node_packages bullmq
+BULLMQ_FOLDER=$work/bullmq "$python" -u -m unittest discover --verbose --start-directory "$here" "$@"
