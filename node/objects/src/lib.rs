@@ -22,6 +22,7 @@ use bytes::Bytes;
 pub use crate::directory::is_directory;
 pub use crate::memory::MemoryStore;
 pub use crate::retry::Retries;
+use crate::s3::settings::Place;
 pub use crate::s3::{Encryption, S3Options};
 
 /// Why a request has failed. No text contains a credential.
@@ -70,7 +71,14 @@ pub trait ObjectStore: fmt::Debug + Send + Sync + 'static {
     async fn delete(&self, path: &str) -> Result<(), Error>;
 }
 
-/// Prepares the access to `s3://BUCKET/PREFIX` or to a directory. It sends no request, and creates nothing.
+/// What [`ObjectStore::location`] would return for a URL or an absolute path. The text is not validated.
+pub fn location_name(location: &str) -> String {
+    let place = location.strip_prefix("s3://").and_then(|rest| Place::parse(rest, &S3Options::default()).ok());
+    place.map_or_else(|| location.trim_end_matches('/').to_owned(), |place| place.name)
+}
+
+/// Prepares the access to `s3://BUCKET/PREFIX` or to a directory. It sends no request, and creates nothing. Settings after a
+/// URL, as in `?region=NAME&endpoint=URL&credentials-file=FILE`, replace those of `options`.
 ///
 /// # Errors
 ///

@@ -3,6 +3,7 @@
 mod adapter;
 pub(crate) mod credentials;
 mod failure;
+pub(crate) mod settings;
 pub(crate) mod signature;
 mod transport;
 
@@ -18,6 +19,7 @@ use reqwest::Url;
 
 use self::adapter::Adapter;
 use self::credentials::{CredentialsFile, checked};
+use self::settings::Place;
 use self::transport::Transport;
 
 /// The variables with which a cloud tells a process where it gets the credentials of its role.
@@ -72,9 +74,11 @@ impl FromStr for Encryption {
 /// Returns the value of an environment variable.
 type Environment<'a> = &'a dyn Fn(&str) -> Option<String>;
 
-/// Opens `BUCKET/PREFIX`.
+/// Opens `BUCKET/PREFIX`, which may be followed by [`settings`].
 pub(crate) fn open(place: &str, options: &S3Options, environment: Environment<'_>) -> Result<Adapter, String> {
-    let environment = &|name: &str| environment(name).filter(|value| !value.is_empty());
+    let Place { path: place, name: location, ref options, ignores_keys } = Place::parse(place, options)?;
+    let is_ignored = |name: &str| ignores_keys && name == "AWS_ACCESS_KEY_ID";
+    let environment = &|name: &str| environment(name).filter(|value| !value.is_empty() && !is_ignored(name));
     let is_name =
         |text: &str| !text.is_empty() && text.bytes().all(|it| it.is_ascii_alphanumeric() || b".-_".contains(&it));
     let (bucket, prefix) = place.split_once('/').unwrap_or((place, ""));
@@ -113,7 +117,7 @@ pub(crate) fn open(place: &str, options: &S3Options, environment: Environment<'_
     // The transport signs the requests.
     let builder = builder.with_credentials(credentials).with_skip_signature(true).with_http_connector(transport);
     let store = builder.build().map_err(|error| error.to_string())?;
-    Ok(Adapter { location: format!("s3://{}", place.trim_end_matches('/')), store, prefix })
+    Ok(Adapter { location, store, prefix })
 }
 
 /// The URL of the server. For a virtual-hosted address, its host begins with the bucket.
