@@ -5,17 +5,18 @@ use std::collections::BTreeMap;
 use millstream_streams::{Command, Outcome};
 use millstream_streams_model::Done;
 
+use super::finding::{Finding, Place};
 use super::replay::Commands;
 use super::responses::parts;
 use crate::history::values::{ValueAction, ValueCall, ValueOutcome};
 
 /// Checks that the log has each acknowledged message once, and that each subscription has received a part of the log's messages,
 /// in their order and without gaps.
-pub(super) fn check(calls: &[ValueCall], commands: &Commands) -> Result<(), String> {
+pub(super) fn check(calls: &[ValueCall], commands: &Commands) -> Result<(), Finding> {
     let mut positions = BTreeMap::new();
     for message in messages(commands) {
         if positions.insert(message, positions.len()).is_some() {
-            return Err(format!("{message} was published twice"));
+            return Err(Place::End.finding(format!("{message} was published twice")));
         }
     }
     for call in calls.iter().filter(|call| call.outcome != ValueOutcome::Unknown) {
@@ -30,7 +31,7 @@ pub(super) fn check(calls: &[ValueCall], commands: &Commands) -> Result<(), Stri
             _ => true,
         };
         if !fits {
-            return Err(format!("the messages in the log contradict {call:?}"));
+            return Err(Place::Time(call.made.ms).finding(format!("the messages in the log contradict {call:?}")));
         }
     }
     Ok(())

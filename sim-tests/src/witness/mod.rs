@@ -14,6 +14,7 @@
 mod canonical;
 mod coverage;
 mod examined;
+mod finding;
 mod jobs;
 mod log;
 mod messages;
@@ -41,6 +42,7 @@ use parking_lot::{Mutex, MutexGuard};
 
 use self::coverage::AFTER_RESTART;
 pub use self::coverage::marks;
+use self::finding::{Finding, Place};
 pub use self::log::{Applied, Committed, Life};
 use self::queries::Queries;
 use self::replay::Replay;
@@ -73,7 +75,6 @@ struct Inner {
     checked: Vec<Check>,
     /// When each log index was first applied.
     applied_at: BTreeMap<u64, Duration>,
-    failed_at: Vec<(Check, Duration)>,
     violation: Option<Violation>,
 }
 
@@ -96,7 +97,6 @@ impl Witness {
             commands: 0,
             checked: Vec::new(),
             applied_at: BTreeMap::new(),
-            failed_at: Vec::new(),
             violation: None,
         };
         Self(Arc::new(Mutex::new(inner)))
@@ -199,14 +199,9 @@ impl Witness {
             (inner.log.clone(), inner.states.clone(), inner.violation.clone())
         };
         let mut violations: Vec<_> = found.into_iter().collect();
-        let mut found = |property, problem: Option<String>| {
-            violations.extend(problem.map(|problem| Violation::new(property, problem)));
-        };
-        found(Check::LogHasNoGaps, log.check().err());
+        violations.extend(log.check().err().map(|problem| Violation::new(Check::LogHasNoGaps, problem)));
         let (replay, problems) = hold(&log, &states, evidence);
-        for (property, problem) in problems {
-            found(property, Some(problem));
-        }
+        violations.extend(problems.into_iter().map(|(property, finding)| self.lock().locate(property, finding)));
         let after_restart = after_restart(&log, &replay.commands);
         let responses =
             evidence.calls.iter().filter(|call| call.response.as_ref().is_some_and(|it| it.index.is_some()));
@@ -222,10 +217,6 @@ impl Witness {
         inner.queries = replay.queries;
         inner.commands = replay.commands.len() as u64;
         inner.checked = replay.checked;
-        for (check, index) in replay.failed_at {
-            let at = inner.applied_at.get(&index).copied();
-            inner.failed_at.extend(at.map(|at| (check, at)));
-        }
         if 0 < after_restart {
             *inner.marks.entry(AFTER_RESTART.0).or_default() += after_restart;
         }
@@ -238,10 +229,21 @@ impl Witness {
 }
 
 impl Inner {
+    fn locate(&self, property: Check, Finding { problem, place }: Finding) -> Violation {
+        let (at_ms, calls) = match place {
+            Place::End => (None, Vec::new()),
+            Place::Entry(index) => (self.applied_at.get(&index).map(|at| at.as_millis() as u64), Vec::new()),
+            Place::Time(ms) => (Some(ms), Vec::new()),
+            Place::Call { made, ms } => (Some(ms), vec![made]),
+        };
+        Violation { property, problem, at_ms, calls }
+    }
+
     fn note(&mut self, property: Check, seen: Result<(), String>) {
         if let Err(problem) = seen {
-            self.failed_at.push((property, self.trace.elapsed()));
-            self.violation.get_or_insert(Violation::new(property, problem));
+            let violation =
+                self.locate(property, Place::Time(self.trace.elapsed().as_millis() as u64).finding(problem));
+            self.violation.get_or_insert(violation);
         }
     }
 
@@ -262,7 +264,7 @@ impl Inner {
 }
 
 /// Replays a log and checks the evidence. Returns all violations with their properties.
-fn hold(log: &Committed, states: &States, evidence: &Evidence) -> (Replay, Vec<(Check, String)>) {
+fn hold(log: &Committed, states: &States, evidence: &Evidence) -> (Replay, Vec<(Check, Finding)>) {
     let calls = &evidence.calls[..];
     // The order of the changes, which needs no replay, gives the range of states that a query may have seen.
     let places = replay::commands(log);
@@ -275,7 +277,7 @@ fn hold(log: &Committed, states: &States, evidence: &Evidence) -> (Replay, Vec<(
         replay::replay(log, states, audit.as_mut(), &mut |index, cluster, entry| queries.ask(index, cluster, entry));
     replay.queries = queries.checked;
     let mut problems = Vec::new();
-    let mut found = |property, problem: Option<String>| {
+    let mut found = |property, problem: Option<Finding>| {
         replay.checked.push(property);
         problems.extend(problem.map(|problem| (property, problem)));
     };
@@ -285,15 +287,18 @@ fn hold(log: &Committed, states: &States, evidence: &Evidence) -> (Replay, Vec<(
     if !problems.is_empty() {
         return (replay, problems);
     }
-    let mut found = |property, problem: Option<String>| {
+    let mut found = |property, problem: Option<Finding>| {
         replay.checked.push(property);
         problems.extend(problem.map(|problem| (property, problem)));
     };
-    found(Check::QueriesMatchModel, replay.responses.take().or(queries.finish().err()));
+    found(Check::QueriesMatchModel, replay.responses.take().or(queries.finish().err().map(Finding::from)));
     found(Check::AnswersMatchLog, responses::fit(calls, &replay.commands).err());
     found(Check::CommandsWerePermitted, replay.permissions.take());
     found(Check::NoEntryIsAppendedTwice, responses::once(&replay.commands).err());
-    found(Check::JobsAreAsConfirmed, audit.and_then(|it| jobs::check(&evidence.jobs, &replay.commands, &it).err()));
+    found(
+        Check::JobsAreAsConfirmed,
+        audit.and_then(|it| jobs::check(&evidence.jobs, &replay.commands, &it).err()).map(Finding::from),
+    );
     found(Check::PopsMatchLog, pops::check(&evidence.values, &replay.commands).err());
     found(Check::MessagesMatchLog, messages::check(&evidence.values, &replay.commands).err());
     found(Check::TimePasses, time::check(calls, log).err());

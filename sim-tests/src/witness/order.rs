@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use super::finding::{Finding, Place};
 use super::responses::{Request, Requests, identified};
 use crate::history::{Action, Call, Fresh};
 
@@ -71,7 +72,7 @@ fn first_of(call: &Call, requests: &Requests) -> Option<u64> {
 }
 
 /// Checks that changes and linearizable queries reflect everything that was acknowledged before they were sent.
-pub(super) fn check(calls: &[Call], requests: &Requests, acknowledged: &Acknowledged) -> Result<(), String> {
+pub(super) fn check(calls: &[Call], requests: &Requests, acknowledged: &Acknowledged) -> Result<(), Finding> {
     let identified = identified(calls, requests);
     for call in calls {
         let before = acknowledged.get(&call.made).copied().unwrap_or_default();
@@ -79,19 +80,19 @@ pub(super) fn check(calls: &[Call], requests: &Requests, acknowledged: &Acknowle
         if let Some(first) = first
             && first <= before
         {
-            return Err(format!(
+            return Err(Place::of(call).finding(format!(
                 "{} made call {} ({:?}) after entry {before} was acknowledged, but its command is entry {first}",
                 call.client, call.made, call.action
-            ));
+            )));
         }
         let query = call.response.as_ref().and_then(|response| response.index).filter(|_| call.action.is_query());
         if let (Some(index), Some(least)) = (query, least_index(&call.action, before))
             && index < least
         {
-            return Err(format!(
+            return Err(Place::of(call).finding(format!(
                 "{} made call {} ({:?}) after entry {before} was acknowledged, but received the state of {index}",
                 call.client, call.made, call.action
-            ));
+            )));
         }
     }
     Ok(())

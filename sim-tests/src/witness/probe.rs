@@ -37,6 +37,8 @@ impl Probe for NodeProbe {
         }
         let applied = Applied { term, proposal: Bytes::copy_from_slice(proposal), outcome: outcome.cloned(), repeated };
         let mut inner = self.witness.lock();
+        let now = inner.trace.elapsed();
+        inner.applied_at.entry(index).or_insert(now);
         inner.trace_applied(&self.node, index, &applied);
         if matches!(outcome, Some(Ok(Reply::Offloaded(_)))) {
             inner.segments.note(&applied.proposal);
@@ -68,6 +70,7 @@ impl Probe for NodeProbe {
 
     fn checkpoint(&self, index: u64, state: &State, blocks: &dyn Blocks) {
         let mut inner = self.witness.lock();
+        inner.checkpoints += 1;
         if inner.within_commands.contains(&index) {
             let problem =
                 format!("{} begins a checkpoint at {index}, which is not the last part of its command", self.node);

@@ -7,9 +7,11 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use millstream_streams::{Command, Entry, NoBlocks, Outcome, Proposal, Refusal, RequestId, State};
 use millstream_streams_model::{Audit, Cluster, Done};
 
+use super::finding::{Finding, Place};
 use super::log::Committed;
 use super::permissions;
 use super::states::States;
+use crate::checks::Check;
 
 /// A command of the log after the replay.
 #[derive(Debug, Clone)]
@@ -47,17 +49,19 @@ pub(super) struct Replay {
     /// The commands, up to the first wrong outcome.
     pub commands: Commands,
     /// The first wrong outcome.
-    pub outcomes: Option<String>,
+    pub outcomes: Option<Finding>,
     /// The first difference between an observed state and the new one.
-    pub states: Option<String>,
+    pub states: Option<Finding>,
     /// The first command that was applied without a permission.
-    pub permissions: Option<String>,
+    pub permissions: Option<Finding>,
     /// The first broken guarantee of the group with a policy.
-    pub policy: Option<String>,
+    pub policy: Option<Finding>,
     /// The first error of [`Ask`].
-    pub responses: Option<String>,
+    pub responses: Option<Finding>,
     /// Number of queries compared.
     pub queries: u64,
+    /// The checks that were made on this replay.
+    pub checked: Vec<Check>,
 }
 
 /// The commands of a log without the model. Payloads are unknown.
@@ -111,6 +115,7 @@ pub(super) fn replay(log: &Committed, states: &States, mut audit: Option<&mut Au
     cluster.model.ignores_other_databases = true;
     let mut seen = states.indexes().peekable();
     for (index, applied) in log.entries() {
+        let here = |problem| Place::Entry(index).finding(problem);
         if !applied.proposal.is_empty() {
             let stepped = step(&mut fresh, &mut cluster, index, applied);
             // Also if the model disagrees, because a broken guarantee is the better explanation.
@@ -118,29 +123,29 @@ pub(super) fn replay(log: &Committed, states: &States, mut audit: Option<&mut Au
                 && let Some(proposal) = Proposal::decode(&applied.proposal).ok().filter(|_| !applied.repeated)
             {
                 let audited = audit.step(&proposal.command, reply, &fresh);
-                replay.policy = audited.err().map(|problem| format!("entry {index}: {problem}"));
+                replay.policy = audited.err().map(|problem| here(format!("entry {index}: {problem}")));
             }
             match stepped {
                 Ok(done) => {
                     let took_effect = done.done == Done::Now && done.outcome.is_ok();
                     if took_effect && replay.permissions.is_none() {
-                        replay.permissions = permissions::check(index, &cluster, &done.command).err();
+                        replay.permissions = permissions::check(index, &cluster, &done.command).err().map(here);
                     }
                     replay.commands.insert(index, done);
                 }
                 Err(problem) => {
-                    replay.outcomes = Some(format!("entry {index}: {problem}"));
+                    replay.outcomes = Some(here(format!("entry {index}: {problem}")));
                     return replay;
                 }
             }
         }
         while let Some(at) = seen.next_if(|at| *at <= index) {
             if replay.states.is_none() && at == index {
-                replay.states = states.compare(index, &fresh, &NoBlocks).err();
+                replay.states = states.compare(index, &fresh, &NoBlocks).err().map(here);
             }
         }
         if replay.responses.is_none() {
-            replay.responses = ask(index, &cluster, replay.commands.get(&index)).err();
+            replay.responses = ask(index, &cluster, replay.commands.get(&index)).err().map(here);
         }
     }
     replay

@@ -9,6 +9,7 @@ use millstream_streams::{Batch, BatchMode, Command, Refusal, Removal, Reply};
 use millstream_streams_model::Done;
 
 use super::canonical::{self, content, seen_id};
+use super::finding::{Finding, Place};
 use super::replay::{Commands, Replayed};
 use crate::history::{Action, Call, Entry, Id, Outcome, Placed, Removed};
 
@@ -68,7 +69,7 @@ fn part(replayed: &Replayed, position: Option<usize>) -> Option<Cow<'_, Replayed
 
 impl Requests {
     /// Groups the commands of clients into requests. Fails if a request took effect twice, or if its repeats differ.
-    pub(super) fn of(commands: &Commands, calls: &[Call]) -> Result<Self, String> {
+    pub(super) fn of(commands: &Commands, calls: &[Call]) -> Result<Self, Finding> {
         let sent: BTreeSet<_> = calls.iter().filter_map(|call| canonical::of_action(&call.action)).collect();
         let mut all = Self::default();
         let mut first = BTreeMap::new();
@@ -86,9 +87,9 @@ impl Requests {
                 None => (*index, description.clone()),
             };
             if first_description != description {
-                return Err(format!(
+                return Err(Place::Entry(*index).finding(format!(
                     "entries {at} and {index} have the same request id, but contain {first_description} and {description}"
-                ));
+                )));
             }
             let positions = match &replayed.command {
                 Command::Batch(Batch { operations, guards, mode })
@@ -124,7 +125,10 @@ impl Requests {
                     request.effects.push(*index);
                 }
                 if 1 < request.effects.len() {
-                    return Err(format!("one request took effect at {:?}: {}", request.effects, request.description));
+                    return Err(Place::Entry(*index).finding(format!(
+                        "one request took effect at {:?}: {}",
+                        request.effects, request.description
+                    )));
                 }
             }
             all.of.insert(*index, at);
@@ -134,42 +138,45 @@ impl Requests {
 }
 
 /// Checks that each response agrees with the log entry at its index.
-pub(super) fn fit(calls: &[Call], commands: &Commands) -> Result<(), String> {
+pub(super) fn fit(calls: &[Call], commands: &Commands) -> Result<(), Finding> {
     let mut named = BTreeMap::new();
     for call in calls.iter().filter(|call| !call.action.is_query()) {
         let Some(response) = &call.response else { continue };
         let Some(index) = response.index else { continue };
         let about = || format!("{} (call {}, answered at {})", call.client, call.made, response.moment);
         let Some(replayed) = commands.get(&index) else {
-            return Err(format!("{} received the index {index}, which no node applied", about()));
+            return Err(
+                Place::of(call).finding(format!("{} received the index {index}, which no node applied", about()))
+            );
         };
         let (asked, done) = (canonical::of_action(&call.action), canonical::of_command(&replayed.command));
         if asked != done {
-            return Err(format!("{} sent {asked:?} and received the index {index}, which is {done:?}", about()));
+            return Err(Place::of(call)
+                .finding(format!("{} sent {asked:?} and received the index {index}, which is {done:?}", about())));
         }
         if let Some(other) = named.insert(index, call) {
-            return Err(format!(
+            return Err(Place::of(call).finding(format!(
                 "{} and {} (call {}) received the same index {index}",
                 about(),
                 other.client,
                 other.made
-            ));
+            )));
         }
         if !agrees(&call.action, &response.outcome, replayed) {
-            return Err(format!(
+            return Err(Place::of(call).finding(format!(
                 "{} received {:?}; entry {index} has {:?}, and entries {:?}",
                 about(),
                 response.outcome,
                 replayed.outcome,
                 seen(ids_of(&replayed.outcome), &replayed.payloads)
-            ));
+            )));
         }
     }
     Ok(())
 }
 
 /// Checks responses without a log index, such as those over RESP, if only one request in the log matches the call.
-pub(super) fn match_without_index(calls: &[Call], commands: &Commands, requests: &Requests) -> Result<(), String> {
+pub(super) fn match_without_index(calls: &[Call], commands: &Commands, requests: &Requests) -> Result<(), Finding> {
     for (call, Request { first, position, effects, .. }) in identified(calls, requests).into_values() {
         let Some(response) = call.response.as_ref().filter(|response| response.index.is_none()) else { continue };
         let Some(replayed) = effects.first().and_then(|effect| part(commands.get(effect)?, *position)) else {
@@ -177,7 +184,8 @@ pub(super) fn match_without_index(calls: &[Call], commands: &Commands, requests:
                 && placed.iter().any(|placed| placed.id().is_some())
             {
                 let (client, made) = (&call.client, call.made);
-                return Err(format!("{client} received {placed:?} (call {made}); entry {first} had no such effect"));
+                return Err(Place::of(call)
+                    .finding(format!("{client} received {placed:?} (call {made}); entry {first} had no such effect")));
             }
             continue;
         };
@@ -197,10 +205,10 @@ pub(super) fn match_without_index(calls: &[Call], commands: &Commands, requests:
             outcome => agrees(&call.action, outcome, &replayed),
         };
         if !fits {
-            return Err(format!(
+            return Err(Place::of(call).finding(format!(
                 "{} received {:?} (call {}); entry {:?} has {:?}",
                 call.client, response.outcome, call.made, effects, replayed.outcome
-            ));
+            )));
         }
     }
     Ok(())
@@ -282,7 +290,7 @@ fn seen(ids: Vec<EntryId>, payloads: &[Option<CoreEntry>]) -> (Vec<Entry>, Vec<I
 
 /// Checks that clients have sent each command in the log, at least as often as it is in the log, and that calls
 /// reported to have had no effect had none.
-pub(super) fn belong(calls: &[Call], requests: &Requests) -> Result<(), String> {
+pub(super) fn belong(calls: &[Call], requests: &Requests) -> Result<(), Finding> {
     #[derive(Default)]
     struct Count {
         calls: usize,
@@ -305,25 +313,26 @@ pub(super) fn belong(calls: &[Call], requests: &Requests) -> Result<(), String> 
         count.requests.push(request.first);
         count.effects.extend(&request.effects);
     }
+    let last = |indexes: &[u64]| indexes.last().copied().map_or(Place::End, Place::Entry);
     for (description, Count { calls, without_effect, waiting_reads, requests, effects }) in &counts {
         if calls + waiting_reads < requests.len() {
-            return Err(format!(
+            return Err(last(requests).finding(format!(
                 "{calls} calls, but {} times in the log, at {requests:?}: {description}",
                 requests.len()
-            ));
+            )));
         }
         if calls - without_effect < effects.len() {
-            return Err(format!(
+            return Err(last(effects).finding(format!(
                 "{calls} calls, {without_effect} of them reported to have had no effect, but effects at \
                  {effects:?}: {description}"
-            ));
+            )));
         }
     }
     Ok(())
 }
 
 /// Checks that no entry, identified by its content, was appended twice.
-pub(super) fn once(commands: &Commands) -> Result<(), String> {
+pub(super) fn once(commands: &Commands) -> Result<(), Finding> {
     let mut placed: BTreeMap<u64, u64> = BTreeMap::new();
     let mut place = |index: u64, command: &Command, outcome: &Result<Reply, Refusal>| {
         let (Command::Append(append), Ok(Reply::Appended(appended))) = (command, outcome) else {
@@ -334,7 +343,8 @@ pub(super) fn once(commands: &Commands) -> Result<(), String> {
         }
         let print = crate::trace::fingerprint(&content(&append.fields));
         match placed.insert(print, index) {
-            Some(before) => Err(format!("the same entry was appended at {before} and at {index}: {}", appended.id)),
+            Some(before) => Err(Place::Entry(index)
+                .finding(format!("the same entry was appended at {before} and at {index}: {}", appended.id))),
             None => Ok(()),
         }
     };

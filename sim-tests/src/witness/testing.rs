@@ -13,7 +13,8 @@ use crate::history::{Action, Call, Id, Outcome, Placed, Put};
 
 /// All violations in a history.
 fn violations(history: &Generated) -> Vec<(Check, String)> {
-    let mut problems = super::hold(&history.log, &history.states, &history.evidence).1;
+    let found = super::hold(&history.log, &history.states, &history.evidence).1;
+    let mut problems: Vec<_> = found.into_iter().map(|(check, finding)| (check, finding.problem)).collect();
     problems.extend(history.log.check().err().map(|problem| (Check::LogHasNoGaps, problem)));
     problems
 }

@@ -5,6 +5,7 @@
 
 use millstream_streams::{Command, Proposal, TimeOffset};
 
+use super::finding::{Finding, Place};
 use super::log::Committed;
 use crate::history::Call;
 
@@ -29,7 +30,7 @@ struct Point {
 }
 
 /// Compares the clock in the log with the time of the clients.
-pub(super) fn check(calls: &[Call], log: &Committed) -> Result<(), String> {
+pub(super) fn check(calls: &[Call], log: &Committed) -> Result<(), Finding> {
     let mut clock_ms = 0;
     let mut clocks = std::collections::BTreeMap::new();
     for (index, applied) in log.entries() {
@@ -60,7 +61,7 @@ pub(super) fn unix_ms(log: &Committed) -> u64 {
     offset.to_unix(clock_ms)
 }
 
-fn passes(mut points: Vec<Point>) -> Result<(), String> {
+fn passes(mut points: Vec<Point>) -> Result<(), Finding> {
     points.sort_by_key(|point| point.answered_ms);
     let continues = |a: &Point, b: &Point| a.term == b.term && b.answered_ms - a.answered_ms <= BUSY_MS;
     for busy in points.chunk_by(continues) {
@@ -70,13 +71,13 @@ fn passes(mut points: Vec<Point>) -> Result<(), String> {
             let passed = late.made_ms - early.answered_ms;
             let least = (passed / SLOWEST).saturating_sub(SLACK_MS);
             if late.clock_ms < early.clock_ms + least {
-                return Err(format!(
+                return Err(Place::Time(late.answered_ms).finding(format!(
                     "from {} ms to {} ms, under the leader of term {}, the state's clock went on by {} ms",
                     early.answered_ms,
                     late.made_ms,
                     late.term,
                     late.clock_ms.saturating_sub(early.clock_ms)
-                ));
+                )));
             }
         }
     }
