@@ -19,7 +19,7 @@ use super::steps::Step;
 
 /// A disk fault. `nth` counts from 1 at the time of the injection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(tag = "fault", rename_all = "snake_case")]
+#[serde(tag = "fault", rename_all = "snake_case", deny_unknown_fields)]
 pub enum DiskFault {
     /// The nth read fails with an I/O error.
     FailRead { nth: u64 },
@@ -95,6 +95,8 @@ impl Operation {
 /// Active faults.
 #[derive(Debug, Default)]
 pub(super) struct Injected {
+    /// The faults as they were injected.
+    pub(super) all: Vec<DiskFault>,
     /// Operations that will fail, with the number of operations until then.
     failures: Vec<(Operation, u64)>,
     /// Writes until a misdirected one, and its seed.

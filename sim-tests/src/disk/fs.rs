@@ -116,6 +116,7 @@ impl Fs for SimFs {
             return Err(error);
         }
         state.trace(format_args!("rename {} to {to_name}", from.display()));
+        state.on_real_files(|files| files.rename(from, to))?;
         if from_parent != to_parent {
             // Less reliable than a journal: a power loss may keep the new name, the old one, both or none.
             state.directory(to_parent)?.change(Rename::Link { name: to_name, inode });
@@ -144,6 +145,7 @@ impl Fs for SimFs {
         state.directory(inode)?;
         let (parent, name) = state.find_place(path)?;
         state.trace(format_args!("remove directory {}", path.display()));
+        state.on_real_files(|files| files.remove_directory(path))?;
         state.remove_all(parent, name)
     }
 

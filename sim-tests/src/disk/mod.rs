@@ -28,6 +28,7 @@ mod faults;
 mod fs;
 mod images;
 mod names;
+mod real;
 mod stall;
 mod steps;
 #[cfg(test)]
@@ -36,6 +37,7 @@ mod tests;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::io;
+use std::mem::discriminant;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -50,6 +52,7 @@ use self::faults::{Injected, Operation};
 pub use self::fs::SimFs;
 pub use self::images::SECTOR;
 use self::images::{Images, Inode, ROOT};
+pub use self::real::{RealFiles, WorkingDirectory};
 pub use self::steps::{Faults, Step};
 use self::steps::{PlannedCrash, Progress, Verdict, broken};
 use crate::entropy::Rng;
@@ -80,6 +83,7 @@ struct State {
     version: u64,
     damaged: bool,
     replacements: u64,
+    real: Option<RealFiles>,
 }
 
 impl Disk {
@@ -102,7 +106,13 @@ impl Disk {
             version: 0,
             damaged: false,
             replacements: 0,
+            real: None,
         })))
+    }
+
+    /// Adds real files, which survive a killed process but know no other fault.
+    pub fn attach(&self, files: RealFiles) {
+        self.lock().real = Some(files);
     }
 
     /// Sets faults at numbered steps, and restarts the count at 1.
@@ -134,6 +144,10 @@ impl Disk {
     pub fn inject(&self, fault: DiskFault) {
         let mut state = self.lock();
         state.trace(format_args!("inject {fault:?}"));
+        if let DiskFault::Stall { .. } | DiskFault::Full { .. } = fault {
+            state.injected.all.retain(|previous| discriminant(previous) != discriminant(&fault));
+        }
+        state.injected.all.push(fault);
         match fault {
             DiskFault::FailRead { nth } => state.injected.fail(Operation::Read, nth),
             DiskFault::FailWrite { nth } => state.injected.fail(Operation::Write, nth),
@@ -146,6 +160,10 @@ impl Disk {
             DiskFault::MisdirectWrite { nth, seed } => state.injected.misdirect(nth, seed),
             DiskFault::LoseSectors { count, seed, area } => state.lose_sectors(count, seed, area),
         }
+    }
+
+    pub(crate) fn active_faults(&self) -> Vec<DiskFault> {
+        self.lock().injected.all.clone()
     }
 
     /// Ends all injected faults. Damage remains.
@@ -198,6 +216,7 @@ impl Disk {
         self.kill_process();
         let mut state = self.lock();
         state.trace(format_args!("replace"));
+        state.on_real_files(RealFiles::remove_all).expect("temporary files can be removed");
         // Continues the numbering of inodes, so that a new file is never mistaken for an old one.
         state.inodes = BTreeMap::from([(ROOT, Inode::Directory(Images::default()))]);
         state.injected = Injected::default();
@@ -271,6 +290,11 @@ impl State {
         self.life += 1;
         self.locks.clear();
         self.open.clear();
+        self.on_real_files(RealFiles::kill_process).expect("temporary files can be copied");
+    }
+
+    fn on_real_files(&self, change: impl FnOnce(&RealFiles) -> io::Result<()>) -> io::Result<()> {
+        self.real.as_ref().map_or(Ok(()), change)
     }
 
     fn lose_unsynced(&mut self) {
