@@ -21,19 +21,24 @@ const CORE_LAYERS: [&[&str]; 10] = [
 
 /// Modules of the simulation by layer, the lowest first.
 const SIMULATION_LAYERS: [&[&str]; 12] = [
-    &["entropy"],
+    // Re-exported from the crate of the workload.
+    &["checks", "history", "workload"],
+    &["entropy", "json"],
     &["sample", "trace"],
-    &["disk", "history", "net", "objects"],
-    &["checks", "rpc"],
+    &["disk", "net", "objects", "rpc"],
     &["invariants", "plan"],
-    &["clock", "generate", "marks"],
-    &["workload"],
+    &["clock", "describe", "generate", "marks"],
+    &["recording"],
     &["witness"],
     &["cluster"],
     &["nemesis", "scenarios"],
     &["run"],
     &["mutants"],
 ];
+
+/// Modules of the workload by layer, the lowest first.
+const WORKLOAD_LAYERS: [&[&str]; 5] =
+    [&["entropy", "marks"], &["load", "trace"], &["history"], &["checks"], &["clients"]];
 
 /// Libraries and the only crates of the node that may use them.
 const WRAPPERS: [(&str, &[&str]); 6] = [
@@ -464,6 +469,7 @@ fn the_state_machine_imports_only_from_lower_layers() {
 #[test]
 fn the_simulation_imports_only_from_lower_layers() {
     assert_imports_only_from_lower_layers("../sim-tests/src", &SIMULATION_LAYERS);
+    assert_imports_only_from_lower_layers("../sim-tests/workload/src", &WORKLOAD_LAYERS);
 }
 
 #[test]

@@ -54,6 +54,10 @@ impl NodeClock {
         }
     }
 
+    pub(crate) fn active_faults(&self) -> Vec<ClockFault> {
+        self.lock().faults.values().map(|(_, fault)| *fault).collect()
+    }
+
     fn lock(&self) -> MutexGuard<'_, State> {
         self.state.lock()
     }

@@ -11,12 +11,15 @@ mod panics;
 mod service;
 mod sites;
 mod steps;
+mod timeline;
 mod views;
 
+use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::io;
 use std::mem::ManuallyDrop;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
 
@@ -30,14 +33,15 @@ pub use self::archive_view::{ArchiveView, VIEW_INTERVAL};
 use self::host::{Host, Stops, Timers};
 use crate::checks::Check;
 use crate::clock::NodeClock;
-use crate::disk::Disk;
+use crate::disk::{Disk, WorkingDirectory};
 use crate::entropy::{EPOCH, Rng, SimRandom, Time};
 use crate::history::{History, Tally};
 use crate::invariants::{Events, Invariants};
 use crate::marks::Marks;
 use crate::net::{Between, Faults, SimNet};
 use crate::objects::SimObjects;
-use crate::plan::{Load, Plan, SetupPlan};
+use crate::plan::{EnginePlan, Load, Plan, SetupPlan};
+use crate::recording::Recording;
 use crate::rpc::RpcFaults;
 use crate::trace::Trace;
 use crate::witness::Witness;
@@ -131,6 +135,10 @@ pub struct Cluster {
     unmounted: Option<(u64, u64)>,
     events: Events,
     invariants: Invariants,
+    /// `None` if nobody wants the timeline, as in a sweep.
+    recording: Option<RefCell<Recording>>,
+    /// Keeps the files of sled.
+    _working_directory: Option<WorkingDirectory>,
     /// For random choices of scenarios.
     pub rng: Rng,
 }
@@ -140,6 +148,8 @@ struct Node {
     name: String,
     endpoint: String,
     disk: Disk,
+    /// The data directory that the checks see.
+    data_dir: PathBuf,
     clock: NodeClock,
     timers: Timers,
     net: SimNet,
@@ -149,6 +159,10 @@ struct Node {
     /// Whether the node is a member or about to join.
     is_member: bool,
     life: Life,
+    /// When `life` last changed.
+    life_since: Duration,
+    /// Whether the last process has ended by itself.
+    has_stopped: bool,
     /// The node may stop until this time because of an injected fault.
     excused_until: Duration,
     /// Highest term in which the node was seen as leader.
@@ -156,7 +170,7 @@ struct Node {
 }
 
 impl Cluster {
-    /// Builds the cluster without running it.
+    /// Builds the cluster without running it. With sled, the process has another working directory until the cluster is dropped.
     pub fn new(setup: &Setup, time: Time, trace: Trace, marks: Marks) -> io::Result<Self> {
         panics::keep_first();
         let Setup { seed, tick, nodes: setup, load } = setup.clone();
@@ -184,15 +198,20 @@ impl Cluster {
         let names: Vec<_> = (1..=setup.nodes + setup.spares).map(|number| format!("n{number}")).collect();
         let first = &names[..usize::from(setup.nodes)];
         let endpoints: Vec<_> = names.iter().map(|name| host::endpoint(name)).collect();
+        let working_directory = (setup.engine == EnginePlan::Sled).then(WorkingDirectory::enter).transpose()?;
         let mut nodes = Vec::new();
         for (node_id, (name, endpoint)) in (1..).zip(names.iter().zip(&endpoints)) {
             let disk = Disk::new(name, Rng::stream(seed, &format!("disk {name}")), Some(trace.clone()));
             host::prepare(&disk)?;
             let mut config = host::config(&setup, node_id, name, first, 0 < load.resp_one_in);
             config.archive.store = (0 < setup.archive_window_ms).then(|| objects.clone() as _);
+            if let Some(directory) = &working_directory {
+                disk.attach(directory.files(&config.data_dir));
+            }
             let host = Host {
                 name: name.clone(),
                 disk: disk.clone(),
+                data_dir: config.data_dir.clone(),
                 clock: NodeClock::new(time.clone()),
                 timers: Timers::default(),
                 net: net.at(name),
@@ -210,6 +229,7 @@ impl Cluster {
                 name: name.clone(),
                 endpoint: endpoint.clone(),
                 disk,
+                data_dir: host.data_dir.clone(),
                 clock: host.clock.clone(),
                 timers: host.timers.clone(),
                 net: host.net.clone(),
@@ -217,6 +237,8 @@ impl Cluster {
                 config: host.config.clone(),
                 is_member: !is_spare,
                 life: if is_spare { Life::Dead } else { Life::Runs },
+                life_since: Duration::ZERO,
+                has_stopped: false,
                 excused_until: Duration::ZERO,
                 led_term: 0,
             });
@@ -269,6 +291,8 @@ impl Cluster {
             unmounted: None,
             events,
             invariants: Invariants::new(),
+            recording: None,
+            _working_directory: working_directory,
             rng,
         })
     }
@@ -306,6 +330,7 @@ impl Cluster {
     pub fn order(&mut self, order: Order) -> u64 {
         self.trace.line("nemesis", format_args!("order {order:?}"));
         tracing::info!("order {order:?}");
+        self.record_order(&order);
         self.admin.order(order)
     }
 

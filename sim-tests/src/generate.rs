@@ -12,14 +12,10 @@ use millstream_node::world::RpcKind;
 use crate::disk::{Area, DiskFault};
 use crate::entropy::Rng;
 use crate::plan::{
-    Action, ClientSide, ClockFault, Direction, EnginePlan, Heal, Load, Plan, SetupPlan, Step, Target, VERSION,
+    Action, ClientSide, ClockFault, Direction, EnginePlan, FAULTS_MS, Heal, Load, Plan, SetupPlan, Step, Target,
 };
 use crate::rpc::{RESP_KINDS, RpcFault};
 
-/// Duration of the phase with faults.
-const FAULTS_MS: u64 = 60_000;
-/// Time limit for each part of the recovery.
-const SETTLE_MS: u64 = 20_000;
 /// Largest number of simultaneous faults.
 const LANES_MAX: u64 = 4;
 /// Percentage of targets that are the leader.
@@ -43,7 +39,7 @@ pub fn plan(seed: u64) -> Plan {
     if 0 < load.resp_one_in {
         add_resp_faults(&mut steps, &mut resp);
     }
-    Plan { version: VERSION, seed, tick_ms, setup, load, faults_ms: FAULTS_MS, settle_ms: SETTLE_MS, heal, steps }
+    Plan { seed, tick_ms, setup, load, heal, steps, ..Plan::default() }
 }
 
 fn setup(rng: &mut Rng) -> SetupPlan {

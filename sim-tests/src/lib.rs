@@ -14,13 +14,13 @@
 //!
 //! A module imports only from lower layers, which `node/tests/floors.rs` checks. The layers are, from the bottom:
 //!
-//! 1. [`entropy`]
-//! 2. [`trace`]
-//! 3. [`disk`], [`history`], [`net`]
-//! 4. [`checks`], [`rpc`]
+//! 1. [`checks`], [`history`] and [`workload`], from the package in `workload/`
+//! 2. [`entropy`], `json`
+//! 3. [`sample`], [`trace`]
+//! 4. [`disk`], [`net`], [`objects`], [`rpc`]
 //! 5. [`invariants`], [`plan`]
-//! 6. [`clock`], [`generate`], [`marks`]
-//! 7. [`workload`]
+//! 6. [`clock`], `describe`, [`generate`], [`marks`]
+//! 7. `recording`
 //! 8. [`witness`]
 //! 9. [`cluster`]
 //! 10. [`nemesis`], [`scenarios`]
@@ -42,16 +42,19 @@ compile_error!("build with --cfg tokio_unstable (see .cargo/config.toml; is RUST
 
 pub mod clock;
 pub mod cluster;
+mod describe;
 pub mod disk;
 pub mod entropy;
 pub mod generate;
 pub mod invariants;
+mod json;
 pub mod marks;
 pub mod mutants;
 pub mod nemesis;
 pub mod net;
 pub mod objects;
 pub mod plan;
+mod recording;
 pub mod rpc;
 pub mod run;
 pub mod sample;

@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use clap::{Parser, Subcommand};
 use millstream_sim_tests::mutants;
+use millstream_sim_tests::plan::EnginePlan;
 use millstream_sim_tests::run::Simulation;
 use millstream_sim_tests::sample::Sample;
 use millstream_sim_tests::scenarios::SCENARIOS;
@@ -36,6 +37,9 @@ enum Verb {
         /// Simulated milliseconds of a step: 1, 2, 5 or 10 [default: as in the seed's plan]
         #[arg(long)]
         tick_ms: Option<u64>,
+        /// Use this engine, and adapt the faults to it [default: as in the seed's plan]
+        #[arg(long, conflicts_with = "scenario")]
+        engine: Option<EnginePlan>,
         /// Run this scenario instead of the seed's plan
         #[arg(long)]
         scenario: Option<String>,
@@ -50,6 +54,9 @@ enum Verb {
         /// The seed
         #[arg(long)]
         seed: u64,
+        /// Use this engine, and adapt the faults to it [default: as in the seed's plan]
+        #[arg(long)]
+        engine: Option<EnginePlan>,
     },
     /// Runs a plan from a file
     Replay {
@@ -65,6 +72,9 @@ enum Verb {
         /// One seed, or a range such as `0..199`, which includes both ends
         #[arg(long, value_parser = seeds)]
         seeds: Seeds,
+        /// Use this engine, and adapt the faults to it [default: as in the seed's plan]
+        #[arg(long)]
+        engine: Option<EnginePlan>,
         /// Number of concurrent processes
         #[arg(long, default_value_t = 2)]
         jobs: usize,
@@ -89,6 +99,9 @@ enum Verb {
         /// The seed whose plan fails
         #[arg(long, required_unless_present = "plan", conflicts_with = "plan")]
         seed: Option<u64>,
+        /// Use this engine, and adapt the faults to it [default: as in the seed's plan]
+        #[arg(long, conflicts_with = "plan")]
+        engine: Option<EnginePlan>,
         /// The file with the plan that fails
         #[arg(long, value_name = "FILE")]
         plan: Option<PathBuf>,
@@ -133,6 +146,9 @@ enum Verb {
         /// Simulated milliseconds of a step [default: as in the seed's plan]
         #[arg(long)]
         tick_ms: Option<u64>,
+        /// Use this engine, and adapt the faults to it [default: as in the seed's plan]
+        #[arg(long)]
+        engine: Option<EnginePlan>,
         /// Do not interpose the C library's clock and random source. The traces must then differ
         #[arg(long)]
         without_shim: bool,
@@ -145,42 +161,52 @@ enum Verb {
         /// Simulated milliseconds of a step [default: as in each seed's plan]
         #[arg(long)]
         tick_ms: Option<u64>,
+        /// Use this engine, and adapt the faults to it [default: as in the seed's plan]
+        #[arg(long)]
+        engine: Option<EnginePlan>,
     },
     /// Checks that the simulation detects each planted bug
     Mutants(mutants::Arguments),
 }
 
-fn main() -> io::Result<ExitCode> {
+fn main() -> ExitCode {
+    run().unwrap_or_else(|error| {
+        eprintln!("error: {error}");
+        ExitCode::FAILURE
+    })
+}
+
+fn run() -> io::Result<ExitCode> {
     mutants::around(|| match Cli::parse().verb {
         Verb::Run { seed, tick_ms, scenario: Some(name), output, .. } => {
             let again = Task::scenario(&name, seed).command_line();
             one::run(one::scenario(&name, seed, tick_ms)?, output, &again)
         }
-        Verb::Run { seed, tick_ms, scenario: None, plan: show, output } => {
-            let plan = one::plan(seed, tick_ms);
+        Verb::Run { seed, tick_ms, engine, scenario: None, plan: show, output } => {
+            let plan = one::plan(seed, tick_ms, engine);
             if show {
                 println!("{}", plan.to_json());
             }
-            one::run(Simulation::Plan(plan), output, &Task::seed(seed, tick_ms).command_line())
+            one::run(Simulation::Plan(plan), output, &Task::seed(seed, tick_ms).on(engine).command_line())
         }
-        Verb::Plan { seed } => {
-            println!("{}", one::plan(seed, None).to_json());
+        Verb::Plan { seed, engine } => {
+            println!("{}", one::plan(seed, None, engine).to_json());
             Ok(ExitCode::SUCCESS)
         }
         Verb::Replay { file, output } => {
             one::run(Simulation::Plan(one::read_plan(&file)?), output, &Task::plan(&file).command_line())
         }
-        Verb::Sweep { seeds, jobs, results, seconds } => {
-            sweep::sweep(seeds, jobs, results, seconds.map(Duration::from_secs))
+        Verb::Sweep { seeds, engine, jobs, results, seconds } => {
+            sweep::sweep(seeds, engine, jobs, results, seconds.map(Duration::from_secs))
         }
         Verb::Evidence { results, kills } => {
             println!("{}", evidence::evidence(&results, kills.as_deref())?);
             Ok(ExitCode::SUCCESS)
         }
-        Verb::Shrink { seed, plan, runs, directory } => {
+        Verb::Shrink { seed, engine, plan, runs, directory } => {
             let plan = match (seed, plan) {
                 (_, Some(file)) => one::read_plan(&file)?,
-                (seed, None) => one::plan(seed.unwrap_or(0), None),
+                (seed, None) => one::plan(seed.unwrap_or(0), None, engine),
             };
             shrink::shrink(plan, runs, &directory)
         }
@@ -199,12 +225,12 @@ fn main() -> io::Result<ExitCode> {
             sample.retain(&mut wanted, |name| name);
             sweep::scenarios(&wanted, seeds, jobs)
         }
-        Verb::Meta { seed, tick_ms, without_shim } => {
-            let task = Task::seed(seed, tick_ms);
+        Verb::Meta { seed, tick_ms, engine, without_shim } => {
+            let task = Task::seed(seed, tick_ms).on(engine);
             let same = meta::meta(&seed.to_string(), &if without_shim { task.without_shim() } else { task })?;
             Ok(if same { ExitCode::SUCCESS } else { ExitCode::FAILURE })
         }
-        Verb::Check { seeds, tick_ms } => meta::check(seeds, tick_ms),
+        Verb::Check { seeds, tick_ms, engine } => meta::check(seeds, tick_ms, engine),
         Verb::Mutants(arguments) => mutants::run(&arguments),
     })
 }

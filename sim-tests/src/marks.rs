@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 pub use millstream_workload::marks::Marks;
 
-use crate::plan::ACTIONS;
+use crate::plan::{ACTIONS, EnginePlan};
 
 /// Number of seeds from which the [`FREQUENT`] marks are required. All of them miss a mark that half of the seeds reach
 /// with a probability of one in a million.
@@ -92,6 +92,16 @@ pub fn required(seeds: usize) -> Vec<&'static str> {
         FREQUENT.to_vec()
     } else {
         [FREQUENT, ACTIONS, EXPECTED].concat()
+    }
+}
+
+/// Whether a sweep in which all seeds use `engine` can be expected to reach this mark.
+pub fn occurs_on(engine: EnginePlan, mark: &str) -> bool {
+    match mark {
+        "engine_memory" => engine == EnginePlan::Memory,
+        "engine_redb" => engine == EnginePlan::Redb,
+        "disk" | "stopped_by_disk" | "name_lost" | "write_lost" | "write_torn" => engine != EnginePlan::Sled,
+        _ => engine != EnginePlan::Sled || !mark.starts_with("power_cut"),
     }
 }
 

@@ -13,6 +13,7 @@ use std::time::Duration;
 use self::effect::{Effect, swizzle};
 use self::members::Members;
 use crate::cluster::{CLIENTS, Cluster, Failure, Life, WRITING_SOON};
+use crate::describe::{self, Description};
 use crate::disk::DiskFault;
 use crate::entropy::Rng;
 use crate::plan::{Action, ClockFault, Plan, Step, Target};
@@ -248,12 +249,25 @@ impl Nemesis {
         changed
     }
 
+    /// Describes each fault of links by itself, which is easier to read than their sum.
+    fn describe_links(&self, cluster: &Cluster) -> Vec<Description> {
+        let mut faults = cluster.describe_links(&self.core.links);
+        for fault in &self.under_way {
+            match describe::action(&fault.action, &fault.nodes, &cluster.nodes()) {
+                Some(description) => faults.push(description),
+                None => faults.extend(cluster.describe_links(&fault.effect.links)),
+            }
+        }
+        faults
+    }
+
     /// Applies the sum of all effects to the cluster.
     fn apply(&self, cluster: &mut Cluster) -> Result<(), Failure> {
         let mut sum = self.core.clone();
         self.stopped.keys().for_each(|node| sum.end_life(node, Life::Dead));
         self.under_way.iter().for_each(|fault| sum.add(&fault.effect));
         cluster.set_links(sum.links);
+        cluster.record(|recording, _| recording.links = self.describe_links(cluster));
         let lives = cluster.nodes().into_iter().map(|node| {
             let life = sum.lives.get(&node).copied().unwrap_or(Life::Runs);
             (node, life)

@@ -68,6 +68,18 @@ impl SimObjects {
         self.state.lock().is_hanging = is_hanging;
     }
 
+    /// A description of the current fault.
+    pub(crate) fn active_fault(&self) -> Option<String> {
+        match *self.state.lock() {
+            State { is_hanging: true, .. } => Some("let all requests to the archive hang".into()),
+            State { is_down: true, .. } => Some("drop all requests to the archive".into()),
+            State { fault_one_in: 0, .. } => None,
+            State { fault_one_in, .. } => {
+                Some(format!("drop, delay or repeat 1 in {fault_one_in} requests to the archive"))
+            }
+        }
+    }
+
     /// Waits for the latency of a request, and chooses its fault.
     async fn arrive(&self, verb: &str, path: &str) -> Option<Fault> {
         let latency = self.state.lock().rng.duration(Duration::from_millis(1), LATENCY_MAX);

@@ -15,11 +15,18 @@ use serde::{Deserialize, Serialize};
 
 pub use self::action::{ACTIONS, Action, ClientSide, ClockFault, Direction, Step, Target};
 pub use self::setup::{EnginePlan, SetupPlan};
+use crate::json;
 
 /// The current version of the format. Plans of other versions are refused, since they would give another run.
 pub const VERSION: u32 = 1;
+/// Default duration of the phase with faults.
+pub(crate) const FAULTS_MS: u64 = 60_000;
+/// Default time limit for each part of the recovery.
+const SETTLE_MS: u64 = 20_000;
 
+/// Missing keys have their default value.
 #[derive(Debug, Clone, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
 pub struct Plan {
     /// See [`VERSION`].
     pub version: u32,
@@ -40,7 +47,7 @@ pub struct Plan {
 
 /// What is repaired after the phase with faults.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
+#[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub enum Heal {
     All,
     /// First only a bare majority: the next nodes from `first` on, wrapping around, that can recover. The others stay
@@ -53,10 +60,45 @@ pub enum Heal {
     },
 }
 
+impl Default for Plan {
+    fn default() -> Self {
+        Self {
+            version: VERSION,
+            seed: 0,
+            tick_ms: 5,
+            setup: SetupPlan::default(),
+            load: Load::default(),
+            faults_ms: FAULTS_MS,
+            settle_ms: SETTLE_MS,
+            heal: Heal::All,
+            steps: Vec::new(),
+        }
+    }
+}
+
 impl Plan {
+    /// Changes the engine. For sled, power cuts become kills, and faults of disks are left out.
+    pub fn set_engine(&mut self, engine: EnginePlan) {
+        self.setup.engine = engine;
+        if engine != EnginePlan::Sled {
+            return;
+        }
+        for Step { action, .. } in &mut self.steps {
+            match action {
+                Action::PowerCut { target, .. } => *action = Action::Kill { target: *target },
+                Action::CrashAtStep { power, .. } => *power = false,
+                _ => {}
+            }
+        }
+        self.steps.retain(|step| !step.action.needs_simulated_disk());
+        if let Heal::Core { dark, .. } = &mut self.heal {
+            *dark = false;
+        }
+    }
+
     /// Parses the output of [`Plan::to_json`].
     pub fn from_json(text: &str) -> Result<Self, String> {
-        let plan: Self = serde_json::from_str(text).map_err(|error| error.to_string())?;
+        let plan: Self = json::parse(text)?;
         if plan.version != VERSION {
             return Err(format!("the plan has version {}, this build runs version {VERSION}", plan.version));
         }
@@ -71,6 +113,15 @@ impl Plan {
     /// Rejects plans that cannot be run.
     fn check(&self) -> Result<(), String> {
         let Self { tick_ms, setup, .. } = self;
+        if setup.engine == EnginePlan::Sled {
+            let reason = "sled uses real files, so power cuts and faults of disks need the engine memory or redb";
+            if let Some(step) = self.steps.iter().find(|step| step.action.needs_simulated_disk()) {
+                return Err(format!("the step `{}` at {} ms cannot run: {reason}", step.action.name(), step.at_ms));
+            }
+            if let Heal::Core { dark: true, .. } = self.heal {
+                return Err(format!("`heal` cannot be `dark`: {reason}"));
+            }
+        }
         let bounds = [
             (matches!(tick_ms, 1 | 2 | 5 | 10)).then_some(()).ok_or("tick_ms is 1, 2, 5 or 10"),
             matches!(setup.nodes, 3 | 5).then_some(()).ok_or("nodes is 3 or 5"),
@@ -86,7 +137,7 @@ impl Plan {
 mod tests {
     use super::*;
     use crate::disk::DiskFault;
-    use crate::rpc::RpcFault;
+    use crate::rpc::{RpcEffect, RpcFault};
 
     fn every_action() -> Vec<Action> {
         let target = Target::Leader;
@@ -115,21 +166,52 @@ mod tests {
         ]
     }
 
+    fn plan_of(actions: Vec<Action>) -> Plan {
+        let steps = actions.into_iter().map(|action| Step { at_ms: 5, for_ms: 10, action }).collect();
+        Plan { steps, heal: Heal::Core { first: 2, dark: true }, ..Plan::default() }
+    }
+
+    #[test]
+    fn the_manual_has_the_example_and_every_action() {
+        let (manual, example) = (include_str!("../../docs/simulation.md"), include_str!("../plans/example.json"));
+        assert_eq!(Plan::from_json(example).expect("valid").steps.len(), 3);
+        assert!(manual.contains(example));
+        for action in ACTIONS {
+            assert!(manual.contains(&format!("\n| `{action}` |")), "{action}");
+        }
+    }
+
+    #[test]
+    fn an_unknown_key_in_any_object_is_an_error_with_its_line() {
+        let mut actions = every_action();
+        for effect in [RpcEffect::DropRequest, RpcEffect::DropAnswer, RpcEffect::Replay { min_ms: 1, max_ms: 2 }] {
+            actions
+                .push(Action::Rpc { fault: RpcFault { from: None, to: None, kinds: Vec::new(), one_in: 1, effect } });
+        }
+        let text = plan_of(actions).to_json();
+        for (at, _) in text.match_indices('{') {
+            let (before, after) = text.split_at(at + 1);
+            let error = Plan::from_json(&format!("{before}\"typo\": 1,{after}")).expect_err(before);
+            let expected = format!("line {}: unknown", before.lines().count());
+            // A target or a fault of a clock has one key, so serde complains about their number.
+            assert!(error.starts_with(&expected) || error.contains("single key"), "{expected}, not {error}");
+        }
+    }
+
+    #[test]
+    fn sled_gets_no_power_cuts_and_no_disk_faults() {
+        let mut plan = plan_of(every_action());
+        plan.setup.engine = EnginePlan::Sled;
+        assert!(plan.check().expect_err("refused").contains("`power_cut` at 5 ms"));
+        assert!(Plan { steps: Vec::new(), ..plan.clone() }.check().expect_err("refused").contains("`dark`"));
+        plan.set_engine(EnginePlan::Sled);
+        assert_eq!(plan.check(), Ok(()));
+        assert_eq!(plan.steps.len(), every_action().len() - 1, "only the fault of a disk is left out");
+    }
+
     #[test]
     fn plans_survive_json() {
-        let steps = every_action().into_iter().map(|action| Step { at_ms: 5, for_ms: 10, action }).collect();
-        let plan = Plan {
-            version: VERSION,
-            seed: 9,
-            tick_ms: 5,
-            setup: SetupPlan::default(),
-            load: Load::default(),
-            faults_ms: 60_000,
-            settle_ms: 12_000,
-            heal: Heal::Core { first: 2, dark: true },
-            steps,
-        };
-        let text = plan.to_json();
+        let text = plan_of(every_action()).to_json();
         let read = Plan::from_json(&text).expect("readable");
         assert_eq!(read.to_json(), text);
         let named: std::collections::BTreeSet<_> = every_action().iter().map(Action::name).collect();

@@ -13,6 +13,7 @@ use parking_lot::{Mutex, MutexGuard};
 use serde::{Deserialize, Serialize};
 
 use crate::entropy::Rng;
+use crate::json::no_fields;
 use crate::trace::Trace;
 
 /// Longest random delay, in milliseconds: several elections.
@@ -36,11 +37,13 @@ pub const KINDS: [RpcKind; 10] = [
 pub const RESP_KINDS: [RpcKind; 1] = [RpcKind::Stored];
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(tag = "effect", rename_all = "snake_case")]
+#[serde(tag = "effect", rename_all = "snake_case", deny_unknown_fields)]
 pub enum RpcEffect {
     /// The request does not arrive.
+    #[serde(deserialize_with = "no_fields")]
     DropRequest,
     /// The request arrives, but the response does not.
+    #[serde(deserialize_with = "no_fields")]
     DropAnswer,
     /// The request arrives after a delay, even if the sender has given up.
     DelayRequest { min_ms: u64, max_ms: u64 },
@@ -79,7 +82,9 @@ pub struct RpcFault {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub kinds: Vec<RpcKind>,
     /// The fault applies to a call with the probability 1 / `one_in`; 0 counts as 1.
+    #[serde(default)]
     pub one_in: u64,
+    // Gets all other keys, and refuses those that it does not know.
     #[serde(flatten)]
     pub effect: RpcEffect,
 }
@@ -141,6 +146,10 @@ impl RpcFaults {
     /// Ends a fault. Delayed messages still arrive.
     pub fn end(&self, number: u64) {
         self.lock().faults.remove(&number);
+    }
+
+    pub(crate) fn active_faults(&self) -> Vec<RpcFault> {
+        self.lock().faults.values().cloned().collect()
     }
 
     pub fn clear(&self) {

@@ -3,13 +3,14 @@
 //! A plan has these phases: the cluster boots; faults occur while clients work; everything is repaired, or first only a
 //! majority; the cluster must recover within a time limit, that is, agree on a leader and the members and process new
 //! appends; clients consume the rest; a write, a deletion and checkpoints succeed; all checks run; all nodes lose power
-//! at the same time and must have the same data after the restart.
+//! at the same time and must have the same data after the restart. With sled they are killed instead.
 
 use std::collections::BTreeMap;
 use std::io;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use millstream_timeline::{CheckResult, Timeline};
 use serde::{Deserialize, Serialize};
 
 use crate::checks::{self, Check, Violation};
@@ -19,6 +20,7 @@ use crate::history::Tally;
 use crate::marks::Marks;
 use crate::nemesis::Nemesis;
 use crate::plan::{EnginePlan, Heal, Plan};
+use crate::recording::passed;
 use crate::scenarios::Scenario;
 use crate::trace::{self, Trace};
 
@@ -46,6 +48,8 @@ pub struct Options {
     pub trace_file: Option<PathBuf>,
     /// Filter for the logs of nodes and clients, in the syntax of `RUST_LOG`; `None`: no logs.
     pub log: Option<String>,
+    /// Whether to record the timeline, which does not change the run.
+    pub has_timeline: bool,
 }
 
 /// A failed check.
@@ -87,8 +91,8 @@ pub struct Report {
     pub phases_ms: BTreeMap<String, u64>,
 }
 
-/// Runs a simulation. Must be called at most once in a process.
-pub fn run(options: &Options) -> io::Result<Report> {
+/// Runs a simulation. Must be called at most once in a process. The timeline has no title and no command yet.
+pub fn run(options: &Options) -> io::Result<(Report, Option<Timeline>)> {
     let time = Time::default();
     let trace = Trace::new(time.clone(), options.trace_file.as_deref())?;
     let subscriber = trace::subscriber(&trace, options.log.as_deref(), time.clone());
@@ -100,6 +104,9 @@ pub fn run(options: &Options) -> io::Result<Report> {
         let marks = Marks::default();
         let mut phases = BTreeMap::new();
         let mut cluster = Cluster::new(&setup, time, trace.clone(), marks.clone())?;
+        if options.has_timeline {
+            cluster.start_recording();
+        }
         let outcome = match &options.what {
             Simulation::Plan(plan) => Run::new(&mut cluster, plan, &mut phases).and_then(|run| run.whole(plan)),
             Simulation::Scenario(scenario, _) => (scenario.run)(&mut cluster).map_err(|failure| vec![failure.into()]),
@@ -114,7 +121,8 @@ pub fn run(options: &Options) -> io::Result<Report> {
         let digest = trace.digest();
         let disks = cluster.disks();
         let by_node = evidence.replicas.iter();
-        Ok(Report {
+        let timeline = cluster.finish_recording(problems.iter().map(|it| (it.check, it.problem.clone())));
+        let report = Report {
             seed: setup.seed,
             problems,
             hash: format!("{:032x}", digest.hash),
@@ -130,7 +138,8 @@ pub fn run(options: &Options) -> io::Result<Report> {
             simulated_ms: cluster.elapsed().as_millis() as u64,
             marks: marks.counts(),
             phases_ms: phases,
-        })
+        };
+        Ok((report, timeline.map(|timeline| Timeline { calls: evidence.calls, ..timeline })))
     })
 }
 
@@ -142,13 +151,25 @@ impl From<Failure> for Problem {
 
 /// Runs all checks.
 fn violations(cluster: &Cluster) -> Vec<Problem> {
-    let violations = checks::check(&cluster.evidence()).into_iter().map(Problem::from);
-    violations.chain(in_the_log(cluster)).collect()
+    let evidence = cluster.evidence();
+    let violations = checks::check(&evidence);
+    cluster.record(|recording, _| recording.history = Some((evidence, violations.clone())));
+    violations.into_iter().map(Problem::from).chain(in_the_log(cluster)).collect()
 }
 
 /// Compares the applied log with the model and with the responses that clients received.
 fn in_the_log(cluster: &Cluster) -> Vec<Problem> {
-    cluster.witness().check(&cluster.evidence()).into_iter().map(Problem::from).collect()
+    let (witness, evidence) = (cluster.witness(), cluster.evidence());
+    let violations = witness.check(&evidence);
+    cluster.record(|recording, _| {
+        for (check, count, things) in witness.examined(&evidence) {
+            let failure = CheckResult::of(check, &evidence, &violations).failure;
+            if 0 < count || failure.is_some() {
+                recording.set_result(CheckResult { failure, ..passed(check, count, things) });
+            }
+        }
+    });
+    violations.into_iter().map(Problem::from).collect()
 }
 
 impl From<Violation> for Problem {
@@ -175,6 +196,7 @@ fn note_marks(cluster: &Cluster, setup: &Setup) {
     marks.mark(match setup.nodes.engine {
         EnginePlan::Memory => "engine_memory",
         EnginePlan::Redb => "engine_redb",
+        EnginePlan::Sled => "engine_sled",
     });
     marks.mark(if setup.nodes.nodes == 5 { "five_voters" } else { "three_voters" });
 }
@@ -213,7 +235,7 @@ impl<'a> Run<'a> {
         if !found.is_empty() {
             return Err(found);
         }
-        self.power_cycle().map_err(problem)
+        self.restart_all(plan.setup.engine).map_err(problem)
     }
 
     fn faults(&mut self, plan: &Plan) -> Result<(), Failure> {
@@ -239,6 +261,7 @@ impl<'a> Run<'a> {
                 }
                 self.step()?;
             }
+            self.cluster.record_check(Check::MemberChangesEnd);
             self.note("members settle", start);
         }
         let undamaged = self.undamaged();
@@ -290,11 +313,15 @@ impl<'a> Run<'a> {
         self.until(Check::NodesCatchUp, self.settle, |cluster| cluster.have_caught_up(&undamaged))
     }
 
-    fn power_cycle(&mut self) -> Result<(), Failure> {
-        self.cluster.phase("all nodes lose their power at one instant, and start from their disks");
+    fn restart_all(&mut self, engine: EnginePlan) -> Result<(), Failure> {
+        let (outage, what, phase) = match engine {
+            EnginePlan::Sled => (Life::Dead, "are killed", "restart"),
+            EnginePlan::Memory | EnginePlan::Redb => (Life::PoweredOff, "lose their power", "power cycle"),
+        };
+        self.cluster.phase(&format!("all nodes {what} at one instant, and start from their disks"));
         let start = self.cluster.elapsed();
         let lives = |life| self.cluster.nodes().into_iter().map(|node| (node, life)).collect();
-        let (off, on) = (lives(Life::PoweredOff), lives(Life::Runs));
+        let (off, on) = (lives(outage), lives(Life::Runs));
         self.cluster.set_lives(&off)?;
         self.cluster.run_for(POWER_CUT)?;
         self.cluster.set_lives(&on)?;
@@ -303,7 +330,7 @@ impl<'a> Run<'a> {
         self.cluster.read_again();
         self.until(Check::EverythingIsReadAgain, DRAIN, Cluster::has_read)?;
         self.wait_for_catch_up()?;
-        self.note("power cycle", start);
+        self.note(phase, start);
         Ok(())
     }
 
@@ -321,10 +348,12 @@ impl<'a> Run<'a> {
         let end = self.cluster.elapsed() + limit;
         while !(self.cluster.is_check_due() && condition(self.cluster)) {
             if end <= self.cluster.elapsed() {
+                self.cluster.record_check(check);
                 return Err(failure(check, format!("not within {limit:?}; {}", self.cluster.describe())));
             }
             self.step()?;
         }
+        self.cluster.record_check(check);
         Ok(())
     }
 

@@ -6,9 +6,11 @@ use std::time::Duration;
 use futures::FutureExt;
 use millstream_node::archive::{Archive, ArchiveError, Until, Window};
 use millstream_node::replica::Replayer;
+use millstream_timeline::FaultKind;
 
 use super::{Cluster, Failure, failure, host};
 use crate::checks::Check;
+use crate::describe::Description;
 use crate::objects::SimObjects;
 
 const CHECK: Check = Check::ArchiveRestores;
@@ -28,6 +30,8 @@ impl Cluster {
         let (from, mounted) = (self.elapsed(), std::mem::take(&mut *self.objects.content.objects()));
         let result = meanwhile(self);
         *self.objects.content.objects() = mounted;
+        let fault = Description::new(FaultKind::Storage, &[""; 0], "unmount the archive");
+        self.record(|recording, now| recording.add_fault(from.as_millis() as u64, now, fault));
         // A later call can share a download that has begun before the mount.
         self.unmounted = Some((from.as_millis() as u64, self.elapsed().as_millis() as u64 + 200));
         result
@@ -78,6 +82,7 @@ impl Cluster {
 
     /// Restores both ends of each window and `samples` random points in it, and passes the states to the witness.
     pub fn check_archive(&mut self, samples: usize) -> Result<(), Failure> {
+        self.record_check(CHECK);
         let archive = self.archive().ok_or_else(|| failure(CHECK, "there is no archive"))?;
         // A restore would hide this, because it uses an older base in place of a damaged one.
         let is_last_part = |path: &&String| path.contains("/base/") && path.ends_with("-1");

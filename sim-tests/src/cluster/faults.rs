@@ -5,6 +5,7 @@ use std::fmt;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Duration;
 
+use millstream_timeline::FaultKind;
 use turmoil::Sim;
 
 use super::{CLIENTS, Cluster, Failure, Life, OBSERVER, failure, host, panics};
@@ -21,6 +22,7 @@ impl Cluster {
     pub fn join(&mut self, node: &str, id: u64) -> Result<(), Failure> {
         self.nemesis(format_args!("{node} starts with an empty disk as node {id} and waits to be added"));
         self.set_lives(&BTreeMap::from([(node.to_owned(), Life::Dead)]))?;
+        self.record_event(FaultKind::Other, &[node], format!("start {node} with an empty disk"));
         let machine = self.node_mut(node);
         if machine.disk.life() != 0 {
             machine.disk.replace();
@@ -40,7 +42,10 @@ impl Cluster {
     /// directory again. The checks do not see what the node does in another directory.
     pub fn use_directory(&mut self, node: &str, name: Option<&str>) {
         self.nemesis(format_args!("{node} uses the data directory {name:?} from its next start"));
-        let directory = name.map_or_else(host::data_dir, |name| host::data_dir().with_file_name(name));
+        let which = if name.is_some() { "another" } else { "its own" };
+        self.record_event(FaultKind::Storage, &[node], format!("give {node} {which} data directory"));
+        let own = &self.node(node).data_dir;
+        let directory = name.map_or_else(|| own.clone(), |name| own.with_file_name(name));
         self.node(node).config.lock().data_dir = directory;
     }
 
@@ -55,6 +60,7 @@ impl Cluster {
 
     /// Replaces all faults of links.
     pub fn set_links(&mut self, links: Links) {
+        self.record(|recording, _| recording.links = self.describe_links(&links));
         self.faults.set_links(links);
         self.apply_links();
     }
@@ -62,6 +68,7 @@ impl Cluster {
     /// Breaks all open connections of a host, which continues to run.
     pub fn reset_connections(&mut self, host: &str) {
         self.nemesis(format_args!("the connections of {host} are reset"));
+        self.record_event(FaultKind::Network, &[host], format!("reset the connections of {host}"));
         self.faults.reset_connections(host);
     }
 
@@ -76,9 +83,12 @@ impl Cluster {
         }
         // Before the crash, since a machine without power does not close its connections.
         self.apply_links();
+        let now = self.elapsed();
         for (name, life) in changed {
             let node = self.node_mut(name);
             let before = std::mem::replace(&mut node.life, *life);
+            node.life_since = now;
+            node.has_stopped &= *life != Life::Runs;
             match life {
                 Life::Runs => self.guarded(|sim| sim.bounce(name.as_str()))?,
                 Life::Dead if before == Life::PoweredOff => {}
@@ -92,6 +102,8 @@ impl Cluster {
                 }
             }
         }
+        // A node may start again before the next step.
+        self.record_state();
         Ok(())
     }
 
@@ -120,6 +132,8 @@ impl Cluster {
         let node = self.node(node);
         if node.life == Life::Runs {
             node.timers.leap(by);
+            let text = format!("advance the timers of {} by {} ms", node.name, by.as_millis());
+            self.record_event(FaultKind::Other, &[&node.name], text);
         }
     }
 

@@ -48,6 +48,8 @@ const STATE_ROW: u8 = 1;
 pub(super) struct Host {
     pub(super) name: String,
     pub(super) disk: Disk,
+    /// The data directory that the checks see.
+    pub(super) data_dir: PathBuf,
     pub(super) clock: NodeClock,
     pub(super) timers: Timers,
     pub(super) net: SimNet,
@@ -85,16 +87,18 @@ pub(super) fn config(setup: &SetupPlan, node_id: u64, name: &str, names: &[Strin
         traces: None,
         node_id,
         chose_id: false,
-        data_dir: data_dir(),
+        // sled resolves the path in the working directory, which all nodes share.
+        data_dir: if setup.engine == EnginePlan::Sled {
+            Path::new(MOUNT.trim_start_matches('/')).join(name)
+        } else {
+            data_dir()
+        },
         listen: format!("0.0.0.0:{CLIENT_PORT}"),
         peer_listen: format!("0.0.0.0:{PEER_PORT}"),
         advertise: endpoint(name),
         peer_advertise: format!("{name}:{PEER_PORT}"),
         initial_members: (1..).zip(names.iter().map(|name| format!("{name}:{PEER_PORT}"))).collect(),
-        engine: match setup.engine {
-            EnginePlan::Memory => Engine::Memory,
-            EnginePlan::Redb => Engine::Redb,
-        },
+        engine: setup.engine.into(),
         // The simulated network has no keepalive probes.
         tcp_keepalive: None,
         limits: Limits { call_time_max: Duration::from_millis(setup.call_time_max_ms), ..Limits::default() },
@@ -178,11 +182,11 @@ pub(super) const NOT_STARTED: &str = "did not start";
 impl Host {
     /// Runs the node's process. Never returns.
     pub(super) async fn live(self) -> Result<(), Box<dyn std::error::Error>> {
-        let Self { name, disk, clock, timers, net, random, config, stops, witness, events, rpc, view } = self;
+        let Self { name, disk, data_dir, clock, timers, net, random, config, stops, witness, events, rpc, view } = self;
         let config = config.lock().clone();
         let has_archive = config.archive.store.is_some() || config.archive.source.is_some();
         let leaps = timers.new_life();
-        let probe: Arc<dyn Probe> = match config.data_dir == data_dir() {
+        let probe: Arc<dyn Probe> = match config.data_dir == data_dir {
             true => Arc::new(Probes { witness: witness.probe(&name), events: events.listener(config.node_id) }),
             false => Arc::new(OnlyMarks(witness.probe(&name))),
         };

@@ -11,6 +11,7 @@ use millstream_node::archive::{Archive, Until};
 use millstream_node::config::{ArchiveOptions, Config};
 use millstream_node::replica::{Restore, restore_archive};
 use millstream_node::world::{Fs, World};
+use millstream_timeline::FaultKind;
 
 use super::archive_view::ArchiveView;
 use super::{Cluster, Failure, Life, failure, host};
@@ -33,6 +34,7 @@ impl Cluster {
     pub fn start_copies(&mut self, machines: &[&str]) -> Result<(), Failure> {
         let names: BTreeMap<_, _> = self.nodes().into_iter().zip(machines.iter().map(|it| it.to_string())).collect();
         for (original, machine) in &names {
+            self.record_event(FaultKind::Other, &[machine], format!("start a copy of {original} on {machine}"));
             let config = self.node(original).config.lock().clone();
             let directory = self.prepare_outsider(machine, config);
             self.node(machine).net.resolve(names.clone());
@@ -48,6 +50,7 @@ impl Cluster {
     }
 
     pub fn start_standby(&mut self, machine: &str) -> Result<(), Failure> {
+        self.record_event(FaultKind::Other, &[machine], format!("start a standby on {machine}"));
         let mut config = self.single_node(machine);
         config.archive.source = config.archive.store.take();
         self.prepare_outsider(machine, config);
@@ -56,6 +59,7 @@ impl Cluster {
 
     /// Restores the end of the cluster's archive on this machine, and starts the new cluster.
     pub fn start_restored(&mut self, machine: &str) -> Result<(), Failure> {
+        self.record_event(FaultKind::Other, &[machine], format!("restore the archive on {machine}"));
         let config = self.single_node(machine);
         let restore = Restore {
             data_dir: self.prepare_outsider(machine, config.clone()),

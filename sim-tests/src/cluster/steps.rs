@@ -19,9 +19,11 @@ impl Cluster {
     pub fn phase(&self, what: &str) {
         self.trace.line("phase", format_args!("{what}"));
         tracing::info!("{what}");
+        self.record(|recording, now| recording.timeline.phases.push((now, what.to_owned())));
     }
 
     pub fn step(&mut self) -> Result<(), Failure> {
+        self.record_state();
         match catch_unwind(AssertUnwindSafe(|| self.sim.step())) {
             Ok(Ok(_)) => {}
             Ok(Err(error)) => return Err(failure(Check::NoHostFails, error)),
@@ -39,7 +41,7 @@ impl Cluster {
             return Err(failure(violation.property, violation.problem));
         }
         for (name, words) in self.stops.take() {
-            let Some(node) = self.nodes.iter().find(|node| node.name == name) else { continue };
+            let Some(node) = self.nodes.iter_mut().find(|node| node.name == name) else { continue };
             // A process that was killed or has crashed may report any error.
             let is_excused = now < node.excused_until || node.disk.has_crashed() || node.life != Life::Runs;
             if !is_excused {
@@ -49,6 +51,7 @@ impl Cluster {
             }
             self.trace.line("nemesis", format_args!("{name} {words}"));
             tracing::info!("{name} {words}");
+            node.has_stopped = node.life == Life::Runs && !node.disk.has_crashed();
             self.stopped.push((name, words));
         }
         if !self.is_check_due() {
@@ -70,8 +73,7 @@ impl Cluster {
     }
 
     pub(super) fn check_invariants(&mut self) -> Result<(), Failure> {
-        let directory = host::data_dir();
-        let nodes = self.nodes.iter().map(|node| NodeView { id: node.id, disk: &node.disk, directory: &directory });
+        let nodes = self.nodes.iter().map(|node| NodeView { id: node.id, disk: &node.disk, directory: &node.data_dir });
         let (nodes, events) = (nodes.collect::<Vec<_>>(), self.events.take());
         let view = TickView { at: self.time.elapsed(), nodes: &nodes, events: &events };
         self.invariants.check(&view).map_err(|violation| failure(violation.invariant, violation.problem))
@@ -95,10 +97,12 @@ impl Cluster {
         let end = self.elapsed() + limit;
         while !(self.is_check_due() && condition(self)) {
             if end <= self.elapsed() {
+                self.record_check(check);
                 return Err(failure(check, format!("not within {limit:?}; {}", self.describe())));
             }
             self.step()?;
         }
+        self.record_check(check);
         Ok(())
     }
 

@@ -17,6 +17,7 @@ impl Cluster {
     /// Checks that a backup with the index `log_index` contains everything up to `acknowledged`, and that it can be
     /// restored.
     pub fn check_backup(&self, log_index: u64, backup: &[u8], acknowledged: u64) -> Result<(), Failure> {
+        self.record_check(Check::BackupIsComplete);
         let wrong = |problem| failure(Check::BackupIsComplete, problem);
         let (restored, rows) = host::restore(backup, self.time.clone()).map_err(wrong)?;
         self.witness.note_backup(restored, &rows);
@@ -111,6 +112,7 @@ impl Cluster {
 
     /// Checks that each of these nodes has answered reads itself in the final phase.
     pub fn all_serve(&self, nodes: &[String]) -> Result<(), Failure> {
+        self.record_check(Check::EachNodeServesReads);
         let serving = self.evidence().end.serving;
         match nodes.iter().find(|node| !serving.contains(*node)) {
             Some(node) => Err(failure(Check::EachNodeServesReads, format!("{node} does not; {}", self.describe()))),

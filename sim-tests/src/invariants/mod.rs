@@ -103,6 +103,8 @@ pub struct Invariants {
     readers: BTreeMap<u64, Readers>,
     committed: Committed,
     members: Members,
+    /// Number of steps that had something to check.
+    steps: u64,
 }
 
 impl Default for Invariants {
@@ -126,7 +128,13 @@ impl Invariants {
             Box::new(indexes_in_order::IndexesInOrder::default()),
         ];
         let (committed, members) = (Committed::default(), Members::default());
-        Self { invariants, readers: BTreeMap::new(), committed, members }
+        Self { invariants, readers: BTreeMap::new(), committed, members, steps: 0 }
+    }
+
+    /// Each invariant, with the number of steps that it has checked.
+    pub fn examined(&self) -> impl Iterator<Item = (Check, u64)> {
+        let names = self.invariants.iter().map(|invariant| invariant.name());
+        names.chain([LOG_IS_WHOLE]).map(|name| (name, self.steps))
     }
 
     /// The durable part of a node's log.
@@ -164,6 +172,7 @@ impl Invariants {
             })
         });
         let nodes: Vec<_> = nodes.collect();
+        self.steps += 1;
         self.members.learn(&nodes);
         self.committed.learn(&nodes, view.events);
         let seen = Seen { nodes: &nodes, events: view.events, committed: &self.committed, members: &self.members };

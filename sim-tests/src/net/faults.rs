@@ -62,6 +62,16 @@ impl Links {
         *slow = latency.max(*slow);
     }
 
+    /// The faults between the two.
+    pub fn between(&self, a: &str, b: &str) -> Between {
+        Between {
+            cut_there: self.cut.contains(&(a.into(), b.into())),
+            cut_back: self.cut.contains(&(b.into(), a.into())),
+            held: self.held.contains(&pair(a, b)),
+            slow: self.slow.get(&pair(a, b)).copied(),
+        }
+    }
+
     /// Adds the faults of `more`.
     pub fn add(&mut self, more: &Links) {
         self.cut.extend(more.cut.iter().cloned());
@@ -95,12 +105,7 @@ impl Faults {
 
     pub fn between(&self, a: &str, b: &str) -> Between {
         let broken = self.lock();
-        Between {
-            cut_there: !broken.carries(a, b),
-            cut_back: !broken.carries(b, a),
-            held: broken.links.held.contains(&pair(a, b)),
-            slow: broken.links.slow.get(&pair(a, b)).copied(),
-        }
+        Between { cut_there: !broken.carries(a, b), cut_back: !broken.carries(b, a), ..broken.links.between(a, b) }
     }
 
     pub fn set_power(&self, host: &str, on: bool) {

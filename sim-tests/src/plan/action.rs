@@ -5,6 +5,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use crate::disk::DiskFault;
+use crate::json::no_fields;
 use crate::rpc::RpcFault;
 
 /// The names of all actions; see [`Action::name`].
@@ -32,6 +33,7 @@ pub const ACTIONS: &[&str] = &[
 ];
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
 pub struct Step {
     /// Start in milliseconds since the clients work.
     pub at_ms: u64,
@@ -58,9 +60,10 @@ pub enum Target {
 }
 
 /// Directions in which a link is broken, seen from the target.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Direction {
+    #[default]
     Both,
     /// Only incoming data is lost.
     In,
@@ -69,9 +72,10 @@ pub enum Direction {
 }
 
 /// Which nodes the clients reach during a partition.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum ClientSide {
+    #[default]
     All,
     /// Only the targets.
     Inside,
@@ -80,14 +84,23 @@ pub enum ClientSide {
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
-#[serde(tag = "do", rename_all = "snake_case")]
+#[serde(tag = "do", rename_all = "snake_case", deny_unknown_fields)]
 pub enum Action {
     /// Disconnects each target from all other nodes and from the clients.
-    Isolate { target: Target, direction: Direction },
+    Isolate {
+        target: Target,
+        #[serde(default)]
+        direction: Direction,
+    },
     /// Partitions the nodes into the targets and the others.
-    Split { target: Target, clients: ClientSide },
+    Split {
+        target: Target,
+        #[serde(default)]
+        clients: ClientSide,
+    },
     /// Each node reaches only its neighbours in a ring, so that each has a different majority. With three nodes, each
     /// node can send only to the next one.
+    #[serde(deserialize_with = "no_fields")]
     Ring,
     /// Partitions the other nodes into two halves that both reach the target.
     Bridge { target: Target },
@@ -103,6 +116,7 @@ pub enum Action {
     /// in the second half.
     Swizzle {
         /// Seed of the nodes and their order.
+        #[serde(default)]
         draw: u64,
     },
     /// Increases the latency of the targets.
@@ -114,7 +128,11 @@ pub enum Action {
     /// Holds back all data from and to the targets, and delivers it at the end.
     Hold { target: Target },
     /// Disconnects the clients from the targets.
-    ClientCut { target: Target, direction: Direction },
+    ClientCut {
+        target: Target,
+        #[serde(default)]
+        direction: Direction,
+    },
     /// Injects a fault into single calls between nodes.
     Rpc { fault: RpcFault },
     /// Kills the processes of the targets, and starts them again at the end.
@@ -123,6 +141,7 @@ pub enum Action {
     PowerCut {
         target: Target,
         /// Whether to wait up to two seconds until the targets write to their disks.
+        #[serde(default)]
         while_writing: bool,
     },
     /// Kills the process of the target just before a step of its disk, and starts it again at the end.
@@ -134,6 +153,7 @@ pub enum Action {
         #[serde(default)]
         names: u64,
         /// Whether the power is cut as well.
+        #[serde(default)]
         power: bool,
     },
     /// Stops the targets' time. Data sent to them arrives at the end.
@@ -147,18 +167,20 @@ pub enum Action {
         target: Target,
         /// Whether to add the new voter first and remove the old one in a second change; otherwise one change does
         /// both.
+        #[serde(default)]
         in_two: bool,
     },
     /// Transfers leadership to the target.
     Transfer { target: Target },
     /// Makes a backup.
+    #[serde(deserialize_with = "no_fields")]
     Backup,
     /// Injects a fault into the disks of the targets.
     Disk { target: Target, fault: DiskFault },
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
+#[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub enum ClockFault {
     /// The wall clock is wrong by this time, forwards or backwards.
     Jump { ms: i64 },
@@ -183,6 +205,11 @@ impl Step {
 }
 
 impl Action {
+    /// Whether the action needs all files to be on the simulated disk.
+    pub fn needs_simulated_disk(&self) -> bool {
+        matches!(self, Self::PowerCut { .. } | Self::CrashAtStep { power: true, .. } | Self::Disk { .. })
+    }
+
     /// Its name in JSON.
     pub fn name(&self) -> &'static str {
         match self {

@@ -1,16 +1,16 @@
 //! The configuration of a plan's nodes.
 
-use millstream_node::config::{Limits, LogOptions, RaftTimes};
+use millstream_node::config::{Engine, Limits, LogOptions, RaftTimes};
 use serde::{Deserialize, Serialize};
 
 /// Configuration of the nodes. Sizes are so small that segments are rolled, logs are purged, snapshots are sent and
 /// backpressure occurs within a minute.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
 pub struct SetupPlan {
     /// Number of voters: 3 or 5.
     pub nodes: u8,
     /// Additional machines, for nodes that join.
-    #[serde(default)]
     pub spares: u8,
     pub engine: EnginePlan,
     /// Size of a log segment, in bytes.
@@ -42,32 +42,13 @@ pub struct SetupPlan {
     /// Delay before a node that has stopped is started again, in milliseconds.
     pub restart_ms: u64,
     /// Time limit for the commit of a proposal, in milliseconds. After that its outcome is unknown.
-    #[serde(default = "call_time_of_old_plans")]
     pub call_time_max_ms: u64,
     /// Interval of the heartbeats, in milliseconds. Timeouts of elections do not depend on it.
-    #[serde(default = "heartbeat_of_old_plans")]
     pub heartbeat_ms: u64,
     /// Larger commands on values and effects of scripts are written in parts of this many bytes.
-    #[serde(default = "part_bytes_of_old_plans")]
     pub part_bytes: u64,
     /// The window of the archive, in milliseconds. 0: there is no archive.
-    #[serde(default)]
     pub archive_window_ms: u64,
-}
-
-/// The server's default, for plans without this field.
-fn part_bytes_of_old_plans() -> u64 {
-    LogOptions::default().part_bytes as u64
-}
-
-/// The server's default, for plans without this field.
-fn heartbeat_of_old_plans() -> u64 {
-    RaftTimes::default().heartbeat_ms
-}
-
-/// The server's default, for plans without this field.
-fn call_time_of_old_plans() -> u64 {
-    Limits::default().call_time_max.as_millis() as u64
 }
 
 /// The server's default, for plans without this field.
@@ -76,13 +57,25 @@ fn transfer_bytes_of_old_plans() -> u64 {
 }
 
 /// The engine of the state store.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, clap::ValueEnum)]
 #[serde(rename_all = "snake_case")]
 pub enum EnginePlan {
     /// In memory, with one file for each checkpoint.
     Memory,
     /// redb on the simulated disk.
     Redb,
+    /// sled in real temporary files, without power cuts and faults of disks.
+    Sled,
+}
+
+impl From<EnginePlan> for Engine {
+    fn from(engine: EnginePlan) -> Self {
+        match engine {
+            EnginePlan::Memory => Self::Memory,
+            EnginePlan::Redb => Self::Redb,
+            EnginePlan::Sled => Self::Sled,
+        }
+    }
 }
 
 impl Default for SetupPlan {
@@ -105,9 +98,9 @@ impl Default for SetupPlan {
             sync_ms: 3,
             latency_ms_max: 12,
             restart_ms: 1_000,
-            call_time_max_ms: call_time_of_old_plans(),
-            heartbeat_ms: heartbeat_of_old_plans(),
-            part_bytes: part_bytes_of_old_plans(),
+            call_time_max_ms: Limits::default().call_time_max.as_millis() as u64,
+            heartbeat_ms: RaftTimes::default().heartbeat_ms,
+            part_bytes: LogOptions::default().part_bytes as u64,
             archive_window_ms: 0,
         }
     }

@@ -27,6 +27,7 @@ fn require_time(cluster: &mut Cluster, expected_ms: i64) -> Result<(), Failure> 
     cluster.run_for(secs(1))?;
     work_goes_on(cluster)?;
     let ahead_ms = cluster.witness().unix_ms() as i64 - (EPOCH + cluster.elapsed()).as_millis() as i64;
+    cluster.record_check(Check::TimeFollowsMajority);
     // The last command is some hundred milliseconds old.
     if (expected_ms - 1_000..=expected_ms + 100).contains(&ahead_ms) {
         return Ok(());

@@ -65,6 +65,7 @@ fn elected_within(cluster: &mut Cluster, leader: &str, limit: Duration) -> Resul
     let before = others(cluster, &[leader]).iter().filter_map(|node| followed(cluster, node)).max();
     let is_elected = |cluster: &Cluster| others(cluster, &[leader]).iter().any(|node| before < followed(cluster, node));
     if steps_until(cluster, limit, is_elected)? {
+        cluster.record_check(Check::FailedLeaderIsReplacedSoon);
         return Ok(());
     }
     Err(failure(Check::FailedLeaderIsReplacedSoon, format!("not within {limit:?}; {}", cluster.describe())))
@@ -106,6 +107,7 @@ fn joint(cluster: &mut Cluster) -> Result<(), Failure> {
 }
 
 fn require_term(cluster: &Cluster, before: Option<u64>) -> Result<(), Failure> {
+    cluster.record_check(Check::HealthyLeaderKeepsItsTerm);
     if term(cluster) == before {
         return Ok(());
     }
@@ -155,6 +157,7 @@ fn no_pauses(cluster: &mut Cluster) -> Result<(), Failure> {
     for _ in 0..50 {
         let before = last_index(cluster);
         cluster.run_for(ms(400))?;
+        cluster.record_check(Check::HealthyLeaderCommits);
         if last_index(cluster) == before {
             return Err(failure(Check::HealthyLeaderCommits, format!("{leader} has paused; {}", cluster.describe())));
         }

@@ -31,6 +31,7 @@ fn two_empty_nodes_beside_the_survivor(cluster: &mut Cluster) -> Result<(), Fail
         cluster.run_for(cut_off)?;
         heal(cluster);
         cluster.run_for(until - cluster.elapsed())?;
+        cluster.record_check(Check::NoSecondClusterIsFormed);
         if formed < marks(cluster, "cluster_formed") {
             return Err(failure(Check::NoSecondClusterIsFormed, cluster.describe()));
         }

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use millstream_objects::MemoryStore;
+use millstream_timeline::FaultKind;
 
 use super::Scenario;
 use super::archive::{SHORT_WINDOW_MS, boot_with_base, old_entries};
@@ -53,6 +54,7 @@ fn keeps_entries(cluster: &mut Cluster, nodes: &[&str], time: Duration) -> Resul
     let end = cluster.elapsed() + time;
     while cluster.elapsed() < end {
         cluster.run_for(VIEW_INTERVAL)?;
+        cluster.record_check(KEPT);
         if let Some(path) = lost_segment(cluster, nodes) {
             return Err(failure(KEPT, format!("{path} had the only copy of entries")));
         }
@@ -73,6 +75,7 @@ fn reports(cluster: &mut Cluster, nodes: &[&str], words: &str) -> Result<(), Fai
     let is_reported = steps_until(cluster, REPORT_TIME, |it| it.is_check_due() && has(it, words))?
         && !steps_until(cluster, secs(5), |it| it.is_check_due() && !has(it, ""))?;
     let all: Vec<_> = nodes.iter().map(|node| (node, problems(cluster, node))).collect();
+    cluster.record_check(REPORTED);
     if is_reported { Ok(()) } else { Err(failure(REPORTED, format!("expected {words:?}, found {all:?}"))) }
 }
 
@@ -81,7 +84,9 @@ fn reports_while(cluster: &mut Cluster, nodes: &[&str], is_danger: impl Fn(&Clus
     cluster.run_for(REPORT_TIME)?;
     require("the danger lasts", is_danger(cluster), cluster)?;
     let looks_healthy = |cluster: &Cluster| nodes.iter().any(|node| problems(cluster, node).is_empty());
-    match steps_until(cluster, secs(5), |it| it.is_check_due() && is_danger(it) && looks_healthy(it))? {
+    let is_hidden = steps_until(cluster, secs(5), |it| it.is_check_due() && is_danger(it) && looks_healthy(it))?;
+    cluster.record_check(REPORTED);
+    match is_hidden {
         true => Err(failure(REPORTED, format!("one of {nodes:?} is healthy, although it lacks acknowledged entries"))),
         false => Ok(()),
     }
@@ -89,7 +94,9 @@ fn reports_while(cluster: &mut Cluster, nodes: &[&str], is_danger: impl Fn(&Clus
 
 fn becomes_healthy(cluster: &mut Cluster, nodes: &[&str], limit: Duration) -> Result<(), Failure> {
     let all = |cluster: &Cluster| nodes.iter().flat_map(|node| problems(cluster, node)).collect::<Vec<_>>();
-    match steps_until(cluster, limit, |it| it.is_check_due() && all(it).is_empty())? {
+    let is_healthy = steps_until(cluster, limit, |it| it.is_check_due() && all(it).is_empty())?;
+    cluster.record_check(Check::ReportEndsWithItsCause);
+    match is_healthy {
         true => Ok(()),
         false => Err(failure(Check::ReportEndsWithItsCause, format!("{:?}", all(cluster)))),
     }
@@ -137,6 +144,7 @@ fn differing_windows(cluster: &mut Cluster) -> Result<(), Failure> {
     set(cluster, &[&follower], Life::PoweredOff)?;
     cycle(cluster, &[leader], Life::Dead, ms(300))?;
     cluster.run_for(ms(3 * SHORT_WINDOW_MS))?;
+    cluster.record_check(KEPT);
     if first(cluster) != before {
         return Err(failure(KEPT, format!("the window began at {before:?}, and now begins at {:?}", first(cluster))));
     }
@@ -185,6 +193,7 @@ fn lost_while_loaded(cluster: &mut Cluster) -> Result<(), Failure> {
         was_evicted = view.offloaded.iter().any(|path| intact.contains_key(path));
         for path in view.loaded.into_iter().filter(|path| before.contains(path)) {
             let content = cluster.objects().content.objects().get_mut(&path).map(std::mem::take);
+            cluster.record_event(FaultKind::Storage, &[], "damage a segment in the archive");
             intact.extend(content.map(|content| (path, content)));
         }
     }
@@ -224,6 +233,7 @@ fn restored_source(cluster: &mut Cluster) -> Result<(), Failure> {
         set(cluster, &MEMBERS, Life::Runs)?;
         a_leader(cluster)?;
     }
+    cluster.record_check(Check::NoFalseAlarm);
     if 0 < marks(cluster, "archive_gap") {
         return Err(failure(Check::NoFalseAlarm, "a gap was reported, although all nodes have kept their logs"));
     }

@@ -71,7 +71,9 @@ fn apart(links: &mut Links, host: &str, others: &[&str]) {
 /// Fails `check` if there is a leader within several seconds.
 fn no_leader(cluster: &mut Cluster, check: Check) -> Result<(), Failure> {
     cluster.run_for(secs(1))?;
-    match steps_until(cluster, secs(7), |cluster| cluster.leader().is_some())? {
+    let has_leader = steps_until(cluster, secs(7), |cluster| cluster.leader().is_some())?;
+    cluster.record_check(check);
+    match has_leader {
         true => Err(failure(check, cluster.describe())),
         false => Ok(()),
     }

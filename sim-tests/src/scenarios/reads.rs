@@ -112,6 +112,7 @@ fn slow_disks_on_all_followers(cluster: &mut Cluster) -> Result<(), Failure> {
         let read = cluster.order(Order::ReadAt { endpoint: cluster.endpoint(&leader) });
         cluster.run_for(ms(SYNC_MS / 2))?;
         let (result, leads) = (cluster.order_result(read), cluster.leader());
+        cluster.record_check(Check::SlowDisksDoNotDelayReads);
         if !matches!(result, Some(Ok(_))) || leads.as_ref() != Some(&leader) {
             return Err(failure(Check::SlowDisksDoNotDelayReads, format!("{result:?}; {}", cluster.describe())));
         }

@@ -87,6 +87,7 @@ pub(super) fn work_goes_on(cluster: &mut Cluster) -> Result<(), Failure> {
 
 /// Fails `check` unless the cluster has done what it must.
 pub(super) fn ensure(check: Check, expected: &str, yes: bool, cluster: &Cluster) -> Result<(), Failure> {
+    cluster.record_check(check);
     if yes {
         return Ok(());
     }
@@ -241,7 +242,10 @@ pub(super) fn done(cluster: &mut Cluster, order: Order) -> Result<OrderResult, F
     let mut last = String::new();
     for _ in 0..8 {
         match ordered(cluster, order.clone())? {
-            Ok(result) => return Ok(result),
+            Ok(result) => {
+                cluster.record_check(Check::OrderIsCarriedOut);
+                return Ok(result);
+            }
             Err(error) => last = error,
         }
         cluster.run_for(secs(2))?;

@@ -4,6 +4,8 @@ use std::io;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 
+use millstream_node::config::Engine;
+use millstream_sim_tests::plan::EnginePlan;
 use millstream_sim_tests::run::Report;
 use parking_lot::Mutex;
 
@@ -23,6 +25,14 @@ impl Task {
 
     pub(crate) fn plan(path: &Path) -> Self {
         Self(vec!["replay".into(), path.display().to_string()])
+    }
+
+    /// Replaces the engine of the seed's plan.
+    pub(crate) fn on(mut self, engine: Option<EnginePlan>) -> Self {
+        if let Some(engine) = engine {
+            self.0.extend(["--engine".into(), Engine::from(engine).name().into()]);
+        }
+        self
     }
 
     /// Does not interpose the C library's clock and random source.

@@ -48,7 +48,7 @@ fn sweep(parts: &[Part]) -> String {
         }
     }
     let part = |(build, results): &Part| {
-        let Build { executable, commit, plan_version } = build;
+        let Build { executable, commit, plan_version, .. } = build;
         let seeds = spans(results.keys().copied());
         ("commit", format!("{commit}, build {executable}, plans of version {plan_version}: seeds {seeds}"))
     };
@@ -133,7 +133,7 @@ mod tests {
 
     #[test]
     fn tables_contain_the_marks_of_all_seeds() {
-        let build = Build { executable: "e".into(), commit: "c".into(), plan_version: 1 };
+        let build = Build { executable: "e".into(), commit: "c".into(), plan_version: 1, engine: None };
         let mut one = SeedResult::new(3, Err("gone".into()), 2.0);
         one.marks = [("kill".to_owned(), 1_500), ("leader_elected".to_owned(), 2)].into();
         let other = SeedResult { seed: 4, problems: Vec::new(), ..one.clone() };

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, ExitCode};
 use std::time::Instant;
 
+use millstream_sim_tests::plan::EnginePlan;
 use millstream_sim_tests::run::Report;
 use millstream_sim_tests::trace;
 
@@ -78,17 +79,17 @@ fn first_difference([first, second]: &[PathBuf; 2]) -> io::Result<String> {
 }
 
 /// Runs `meta` for each seed, and once without interposed functions, where the traces must differ.
-pub(crate) fn check((first, last): Seeds, tick_ms: Option<u64>) -> io::Result<ExitCode> {
+pub(crate) fn check((first, last): Seeds, tick_ms: Option<u64>, engine: Option<EnginePlan>) -> io::Result<ExitCode> {
     if !trace::packets_are_traced() {
         println!("note: this build of `tracing` drops turmoil's packet events; bytes read and written are traced");
     }
     let (mut passed, mut failed) = (0, 0);
     let mut count = |ok: bool| if ok { passed += 1 } else { failed += 1 };
     for seed in first..=last {
-        count(meta(&seed.to_string(), &Task::seed(seed, tick_ms))?);
+        count(meta(&seed.to_string(), &Task::seed(seed, tick_ms).on(engine))?);
     }
     // Checks that the comparison can detect a difference.
-    let (one, other) = run_twice(&Task::seed(first, tick_ms).without_shim(), None)?;
+    let (one, other) = run_twice(&Task::seed(first, tick_ms).on(engine).without_shim(), None)?;
     let noticed = one.hash != other.hash;
     println!(
         "seed {first} without interposed functions: the traces {}",

@@ -1,17 +1,20 @@
 //! Runs one simulation in this process.
 
-use std::io;
+use std::fs::File;
+use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 use clap::Args;
+use millstream_node::config::Engine;
 use millstream_sim_tests::cluster::Setup;
 use millstream_sim_tests::entropy;
 use millstream_sim_tests::generate;
-use millstream_sim_tests::plan::Plan;
+use millstream_sim_tests::plan::{EnginePlan, Plan};
 use millstream_sim_tests::run::{self, Options, Report, Simulation};
 use millstream_sim_tests::scenarios::SCENARIOS;
+use millstream_timeline::Timeline;
 
 /// CPU time limit of a child process, in seconds: about ten times the longest run.
 const CPU_SECONDS_MAX: libc::rlim_t = 300;
@@ -25,6 +28,9 @@ pub(crate) struct Output {
     /// Print logs of nodes and clients, for example `info` or `millstream_node=debug`
     #[arg(long, value_name = "FILTER")]
     pub(crate) log: Option<String>,
+    /// Write the timeline of the run to this file, as a page of HTML
+    #[arg(long, value_name = "FILE")]
+    pub(crate) report: Option<PathBuf>,
     /// Print the report as one line of JSON
     #[arg(long)]
     pub(crate) json: bool,
@@ -33,15 +39,22 @@ pub(crate) struct Output {
     pub(crate) without_shim: bool,
 }
 
-/// The plan of a seed, optionally with another tick.
-pub(crate) fn plan(seed: u64, tick_ms: Option<u64>) -> Plan {
-    let plan = generate::plan(seed);
+/// The plan of a seed, optionally with another tick or engine.
+pub(crate) fn plan(seed: u64, tick_ms: Option<u64>, engine: Option<EnginePlan>) -> Plan {
+    let mut plan = generate::plan(seed);
+    if let Some(engine) = engine {
+        plan.set_engine(engine);
+    }
     Plan { tick_ms: tick_ms.unwrap_or(plan.tick_ms), ..plan }
 }
 
 pub(crate) fn read_plan(path: &Path) -> io::Result<Plan> {
-    let text = std::fs::read_to_string(path)?;
-    Plan::from_json(&text).map_err(|error| io::Error::other(format!("{}: {error}", path.display())))
+    let text = std::fs::read_to_string(path).map_err(|error| in_file(path, error))?;
+    Plan::from_json(&text).map_err(|error| in_file(path, error))
+}
+
+fn in_file(path: &Path, error: impl std::fmt::Display) -> io::Error {
+    io::Error::other(format!("{}: {error}", path.display()))
 }
 
 pub(crate) fn scenario(name: &str, seed: u64, tick_ms: Option<u64>) -> io::Result<Simulation> {
@@ -56,15 +69,19 @@ pub(crate) fn scenario(name: &str, seed: u64, tick_ms: Option<u64>) -> io::Resul
 
 /// `again` is the command that repeats the run.
 pub(crate) fn run(what: Simulation, output: Output, again: &str) -> io::Result<ExitCode> {
-    let seed = match &what {
-        Simulation::Plan(plan) => plan.seed,
-        Simulation::Scenario(_, setup) => setup.seed,
+    let (seed, title) = match &what {
+        Simulation::Plan(plan) => {
+            (plan.seed, format!("Simulation on the engine {}", Engine::from(plan.setup.engine).name()))
+        }
+        Simulation::Scenario(scenario, setup) => (setup.seed, format!("Scenario {}", scenario.name)),
     };
-    let Output { trace, log, json, without_shim } = output;
+    let Output { trace, log, report: page_path, json, without_shim } = output;
+    // Created first, so that a wrong path does not waste a run.
+    let page = page_path.as_ref().map(|path| File::create(path).map_err(|error| in_file(path, error))).transpose()?;
     if json {
         limit_cpu_time();
     }
-    let options = Options { what, trace_file: trace, log };
+    let options = Options { what, trace_file: trace, log, has_timeline: !json || page.is_some() };
     let start = Instant::now();
     // Runs on a new thread, since this one may have cached real random numbers.
     let simulation = std::thread::Builder::new().stack_size(32 << 20).spawn(move || {
@@ -73,17 +90,24 @@ pub(crate) fn run(what: Simulation, output: Output, again: &str) -> io::Result<E
         }
         let report = run::run(&options);
         // Serialised here, since destructors at the end of the thread must not change the report.
-        report.map(|report| serde_json::to_string(&report))
+        report.map(|(report, timeline)| serde_json::to_string(&report).map(|report| (report, timeline)))
     })?;
-    let report = simulation.join().map_err(|_| io::Error::other("the driver itself panicked"))???;
+    let (report, timeline) = simulation.join().map_err(|_| io::Error::other("the driver itself panicked"))???;
+    let (title, command) = (format!("{title} with seed {seed}"), format!("cargo {again}"));
+    let timeline = Timeline { title, command, ..timeline.unwrap_or_default() };
+    if let Some(mut page) = page {
+        page.write_all(timeline.html().as_bytes())?;
+    }
     if json {
         println!("{report}");
         return Ok(ExitCode::SUCCESS);
     }
     let report: Report = serde_json::from_str(&report)?;
+    println!("{}\n", timeline.text().trim_end());
     println!("{}", summary(&report, start.elapsed()));
-    println!("  phases in ms: {:?}", report.phases_ms);
-    println!("  marks: {:?}", report.marks);
+    if let Some(path) = page_path {
+        println!("  timeline: {}", path.display());
+    }
     for problem in &report.problems {
         println!("  {}: {}", problem.check, problem.problem);
     }

@@ -10,7 +10,7 @@ use std::path::Path;
 
 use millstream_sim_tests::checks::Check;
 use millstream_sim_tests::history::Tally;
-use millstream_sim_tests::plan;
+use millstream_sim_tests::plan::{self, EnginePlan};
 use millstream_sim_tests::run::{Problem, Report};
 use serde::{Deserialize, Serialize};
 
@@ -26,6 +26,9 @@ pub(crate) struct Build {
     pub(crate) commit: String,
     /// See [`plan::VERSION`].
     pub(crate) plan_version: u32,
+    /// The engine that replaced those of the plans.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) engine: Option<EnginePlan>,
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -42,7 +45,7 @@ pub(crate) struct SeedResult {
 }
 
 impl Build {
-    pub(crate) fn this() -> io::Result<Self> {
+    pub(crate) fn this(engine: Option<EnginePlan>) -> io::Result<Self> {
         let executable = std::fs::read(std::env::current_exe()?)?;
         let commit = std::process::Command::new("git").args(["rev-parse", "HEAD"]).output();
         let commit = commit.ok().filter(|output| output.status.success());
@@ -50,6 +53,7 @@ impl Build {
             executable: format!("{:016x}", millstream_sim_tests::trace::fingerprint(&executable)),
             commit: commit.map(|output| String::from_utf8_lossy(&output.stdout).trim().to_owned()).unwrap_or_default(),
             plan_version: plan::VERSION,
+            engine,
         })
     }
 }
@@ -107,7 +111,7 @@ impl Results {
                 let before: Build = serde_json::from_str(line)?;
                 if before != *build {
                     return Err(io::Error::other(format!(
-                        "{} holds results of another build ({before:?}; this one: {build:?}); name another directory",
+                        "{} holds results of another build or engine ({before:?}; this one: {build:?}); name another directory",
                         path.display()
                     )));
                 }
@@ -143,7 +147,7 @@ mod tests {
     #[test]
     fn a_sweep_continues_with_the_same_build_only() {
         let directory = std::env::temp_dir().join(format!("millstream-results-{}", std::process::id()));
-        let build = Build { executable: "a".into(), commit: "b".into(), plan_version: 1 };
+        let build = Build { executable: "a".into(), commit: "b".into(), plan_version: 1, engine: None };
         let mut results = Results::open(&directory, &build).expect("new");
         results.add(SeedResult::new(7, Err("killed".into()), 1.5)).expect("written");
         results.add(SeedResult::new(9, Err("killed".into()), 1.5)).expect("written");

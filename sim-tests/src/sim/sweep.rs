@@ -7,6 +7,7 @@ use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 use millstream_sim_tests::marks;
+use millstream_sim_tests::plan::EnginePlan;
 use parking_lot::Mutex;
 
 use super::Seeds;
@@ -21,11 +22,12 @@ const SKIPPED: u8 = 77;
 /// Runs the seeds that have no result yet, and prints a summary. Starts no further seed after `limit`.
 pub(crate) fn sweep(
     (first, last): Seeds,
+    engine: Option<EnginePlan>,
     jobs: usize,
     directory: Option<PathBuf>,
     limit: Option<Duration>,
 ) -> io::Result<ExitCode> {
-    let build = Build::this()?;
+    let build = Build::this(engine)?;
     let results = match &directory {
         Some(directory) => Results::open(directory, &build)?,
         None => Results::forgotten(),
@@ -47,7 +49,7 @@ pub(crate) fn sweep(
     let in_time = |index: usize| index == 0 || limit.is_none_or(|limit| start.elapsed() < limit);
     let in_time = to_do.into_iter().enumerate().take_while(|(index, _)| in_time(*index)).map(|(_, seed)| seed);
     in_parallel(in_time, jobs, |seed| {
-        let task = Task::seed(seed, None);
+        let task = Task::seed(seed, None).on(engine);
         let report = task.report()?;
         let mut state = state.lock();
         let cpu = cpu_seconds();
@@ -56,7 +58,7 @@ pub(crate) fn sweep(
         state.done += 1;
         if !result.problems.is_empty() {
             state.failed += 1;
-            print_failure(&result);
+            print_failure(&result, engine);
         }
         state.results.add(result)?;
         if PROGRESS < state.said.elapsed() {
@@ -69,7 +71,7 @@ pub(crate) fn sweep(
     })?;
     let State { results, done, .. } = state.into_inner();
     let of_range = results.all.range(first..=last).map(|(_, result)| result);
-    if !print_summary(&of_range.collect::<Vec<_>>(), start.elapsed()) {
+    if !print_summary(&of_range.collect::<Vec<_>>(), start.elapsed(), engine) {
         return Ok(ExitCode::FAILURE);
     }
     if done < total {
@@ -79,15 +81,15 @@ pub(crate) fn sweep(
     Ok(ExitCode::SUCCESS)
 }
 
-fn print_failure(result: &SeedResult) {
-    println!("seed {} FAILED; to repeat: {}", result.seed, Task::seed(result.seed, None).command_line());
+fn print_failure(result: &SeedResult, engine: Option<EnginePlan>) {
+    println!("seed {} FAILED; to repeat: {}", result.seed, Task::seed(result.seed, None).on(engine).command_line());
     for problem in &result.problems {
         println!("  {}: {}", problem.check, problem.problem);
     }
 }
 
 /// Prints the sums over all seeds. Returns false if a seed failed, or if a required coverage mark is missing.
-fn print_summary(results: &[&SeedResult], wall: Duration) -> bool {
+fn print_summary(results: &[&SeedResult], wall: Duration, engine: Option<EnginePlan>) -> bool {
     let mut counts: BTreeMap<String, u64> = BTreeMap::new();
     let mut phases: BTreeMap<&str, Vec<u64>> = BTreeMap::new();
     for result in results {
@@ -128,8 +130,9 @@ fn print_summary(results: &[&SeedResult], wall: Duration) -> bool {
         println!("mark {name}: {count}");
     }
     let failed: Vec<_> = results.iter().filter(|result| !result.problems.is_empty()).collect();
-    failed.iter().for_each(|result| print_failure(result));
-    let required = marks::required(seeds);
+    failed.iter().for_each(|result| print_failure(result, engine));
+    let mut required = marks::required(seeds);
+    required.retain(|mark| engine.is_none_or(|engine| marks::occurs_on(engine, mark)));
     let missing = marks::missing(&required, &counts);
     println!("coverage: {seeds} seeds must reach {} marks", required.len());
     if !missing.is_empty() {

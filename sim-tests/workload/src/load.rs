@@ -8,7 +8,7 @@ use crate::entropy::Rng;
 
 /// Missing fields have their default value.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
+#[serde(default, deny_unknown_fields)]
 pub struct Load {
     /// Clients that append in sessions, to the hot stream and to small ones.
     pub producers: u64,
