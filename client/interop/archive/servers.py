@@ -54,17 +54,19 @@ class Seaweed:
 
     url = "s3://bucket/streams"
 
-    def __init__(self, stack):
+    def __init__(self, stack, secret=SECRET):
         self.stack = stack
         self.folder = temporary_folder(stack)
         parts = ("master", "volume", "filer", "s3")
         self.ports = {f"{part}.{kind}": launcher.free_port() for part in parts for kind in ("port", "port.grpc")}
-        user = {"name": "test", "credentials": [{"accessKey": "test", "secretKey": SECRET}], "actions": ["Admin"]}
+        user = {"name": "test", "credentials": [{"accessKey": "test", "secretKey": secret}], "actions": ["Admin"]}
         (self.folder / "s3.json").write_text(json.dumps({"identities": [user]}))
         self.credentials = self.folder / "credentials"
-        self.set_secret(SECRET)
+        self.set_secret(secret)
         endpoint = f"http://{HOST}:{self.ports['s3.port']}"
         self.flags = [f"--archive-endpoint={endpoint}", f"--archive-credentials-file={self.credentials}"]
+        # Needs no flags.
+        self.location = f"{self.url}?endpoint={endpoint}&credentials-file={self.credentials}"
         self.start()
         eventually("the bucket", lambda: self.filer("POST", "/buckets/bucket/") is not None)
 

@@ -6,6 +6,7 @@
 //! This crate does not interpret entries and rows. The replica writes and replays them.
 
 mod catalog;
+mod copies;
 mod error;
 mod format;
 mod log_reader;
@@ -17,12 +18,13 @@ mod store;
 mod uptime;
 
 pub use catalog::{Base, Bases, Content, Coverage};
+pub use copies::{Copies, CopiesStatus, Unused};
 pub use error::ArchiveError;
 pub use format::{LogObject, decode_rows, push_item, seal};
 pub use log_reader::LogReader;
 pub use names::{BaseId, Folder, LogName, PartName};
 pub use point::{Point, Until, Window};
 pub use segments::{Tombstone, decode_segment, encode_segment, find_segment};
-pub use status::{Heartbeat, NodeName, NodeObject, Writer};
+pub use status::{Heartbeat, NodeName, NodeObject, ReleaseNotice, Writer};
 pub use store::Archive;
 pub use uptime::Uptime;

@@ -8,6 +8,7 @@ use bytes::Bytes;
 use millstream_objects::ObjectStore;
 use millstream_streams::{Block, SegmentId};
 
+use super::copies::Copies;
 use super::error::ArchiveError;
 use super::format::{Sealed, push_item, seal};
 use super::names::{Folder, Name};
@@ -54,37 +55,46 @@ pub fn decode_segment(object: &Sealed) -> Result<Arc<[Block]>, ArchiveError> {
     blocks.collect::<Result<_, _>>().map_err(|error| ArchiveError::damaged(&object.path, error))
 }
 
-/// Downloads a segment from the cluster's own archive, or else from that of any cluster at the same location or in `sources`. A
+/// Downloads a segment from the cluster's own archive, or else from any cluster or standby at the same location or in `sources`. A
 /// restored cluster needs those until it has copied the segments.
 pub async fn find_segment(
     own: Option<&Archive>,
     sources: &[Arc<dyn ObjectStore>],
     id: SegmentId,
 ) -> Result<Sealed, ArchiveError> {
-    let mut others = Vec::new();
-    if let Some(own) = own {
-        if let Some(found) = own.find(Folder::Segments, id).await? {
-            return Ok(found);
-        }
-        others = own.others().await?;
+    if let Some(own) = own
+        && let Some(found) = own.find(Folder::Segments, id).await?
+    {
+        return Ok(found);
     }
     // A location that was lost with its site must not hide the replica of its bucket.
-    let mut listed = Ok(());
-    let mut sources = sources.iter();
-    loop {
-        for archive in std::mem::take(&mut others) {
-            if let Some(found) = archive.find(Folder::Segments, id).await? {
-                return Ok(found);
-            }
+    let mut searched = Ok(());
+    for store in own.map(|own| &own.store).into_iter().chain(sources) {
+        match find_in(store, id).await {
+            Ok(Some(found)) => return Ok(found),
+            result => searched = searched.and(result.map(drop)),
         }
-        let Some(store) = sources.next() else { break };
-        listed = listed.and(Archive::all(store).await.map(|all| others = all));
     }
-    listed?;
+    searched?;
     let name = own.map_or_else(|| id.to_string(), |own| own.path(Folder::Segments, id));
     Err(ArchiveError::Damaged(format!(
         "the segment {name} is missing; if another archive has it, name that with --segments-from"
     )))
+}
+
+async fn find_in(store: &Arc<dyn ObjectStore>, id: SegmentId) -> Result<Option<Sealed>, ArchiveError> {
+    for archive in Archive::all(store).await? {
+        if let Some(found) = archive.find(Folder::Segments, id).await? {
+            return Ok(Some(found));
+        }
+    }
+    for copies in Copies::all(store).await? {
+        // A damaged copy must not hide its original at another location.
+        if let Some(found) = copies.folder.find(Folder::Segments, id).await?.filter(|it| it.verified().is_ok()) {
+            return Ok(Some(found));
+        }
+    }
+    Ok(None)
 }
 
 impl Archive {

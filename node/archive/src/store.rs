@@ -19,8 +19,14 @@ const CONCURRENT_DELETIONS: usize = 16;
 /// The archive of one cluster. Cheap to clone.
 #[derive(Debug, Clone)]
 pub struct Archive {
-    store: Arc<dyn ObjectStore>,
+    pub(super) store: Arc<dyn ObjectStore>,
     cluster_id: Arc<str>,
+}
+
+impl PartialEq for Archive {
+    fn eq(&self, other: &Self) -> bool {
+        self.cluster_id == other.cluster_id && self.location() == other.location()
+    }
 }
 
 impl Archive {

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use clap::Subcommand;
-use millstream_node_archive::{Archive, ArchiveError, Folder, Point, Window, decode_segment};
+use millstream_node_archive::{Archive, ArchiveError, Copies, Folder, Point, Window, decode_segment};
 use millstream_node_config::Engine;
 use millstream_node_replica::{self as replica, OnProgress, Replayer, Restore, RestoreError, Verification};
 use millstream_node_storage::{Scratch, StoreError};
@@ -97,7 +97,7 @@ pub(super) async fn run(
     }
 }
 
-/// The archives of all clusters at these locations, because a restored node reads segments from any of them.
+/// The folders of all clusters and standbys at these locations, because a restored node reads segments from any of them.
 async fn archives_at(
     locations: &[String],
     store: &StoreArguments,
@@ -105,9 +105,11 @@ async fn archives_at(
 ) -> Result<Vec<Archive>, ArchiveError> {
     let mut archives = Vec::new();
     for location in locations {
-        let found = Archive::all(&store.open_with_retries(location, on_progress)?).await?;
+        let store = store.open_with_retries(location, on_progress)?;
+        let mut found = Archive::all(&store).await?;
+        found.extend(Copies::all(&store).await?.into_iter().map(|copies| copies.folder));
         if found.is_empty() {
-            return Err(ArchiveError::Invalid(format!("there is no archive at {location}")));
+            return Err(ArchiveError::Invalid(format!("there is no archive at {}", store.location())));
         }
         archives.extend(found);
     }

@@ -11,6 +11,7 @@ use millstream_streams::{Block, BlockError, BlockKey, Blocks, SegmentId, Segment
 use parking_lot::Mutex;
 
 use super::cache::{Segment, SegmentCache, heap_bytes};
+use super::copies;
 use crate::handle::Replica;
 
 /// How long a client waits for a segment.
@@ -58,7 +59,15 @@ impl Replica {
     pub(super) fn fetch_segment(&self, id: SegmentId) -> BoxFuture<'static, Result<Segment, ArchiveError>> {
         let (archive, sources) = (self.archive(), self.config().archive.segment_sources());
         let world = self.inner.shared.world.clone();
+        let copies = copies::target(self).map(|(_, copies)| copies.folder);
         let download = async move {
+            // The copies of a standby are nearer, and the source may be lost.
+            if let Ok(copy) = find_segment(copies.as_ref(), &[], id).await
+                && let Ok(segment) = world.blocking(move || Ok(decode_segment(&copy))).await?
+            {
+                world.probe.mark("offload_downloaded");
+                return Ok(segment);
+            }
             let found = find_segment(archive.as_ref(), &sources, id).await;
             let segment = world.blocking(move || Ok(found.and_then(|object| decode_segment(&object)))).await?;
             match &segment {

@@ -13,6 +13,7 @@ use futures::{StreamExt, TryStreamExt};
 use millstream_node_archive::{Archive, ArchiveError, Folder, Tombstone, seal};
 use millstream_streams::{FireTimers, SegmentId, SegmentRef, Timer, mutant};
 
+use super::copies::delete_unused;
 use super::offload::{UPLOAD_TIME, WRITER_BITS};
 use super::repair::find_copy;
 use crate::archive::ownership::Ownership;
@@ -22,17 +23,17 @@ use crate::handle::Replica;
 /// Objects that are written at the same time.
 const CONCURRENT_WRITES: usize = 8;
 /// After this many segments that are nowhere, a round looks for no further ones.
-const LOST_MAX: usize = 100;
+pub(super) const LOST_MAX: usize = 100;
 
 /// The records of an applied state.
-struct Records {
-    segments: BTreeMap<SegmentId, SegmentRef>,
-    log_index: u64,
-    clock_ms: u64,
+pub(super) struct Records {
+    pub(super) segments: BTreeMap<SegmentId, SegmentRef>,
+    pub(super) log_index: u64,
+    pub(super) clock_ms: u64,
 }
 
 impl Records {
-    async fn read(replica: &Replica) -> Result<Self, ArchiveError> {
+    pub(super) async fn read(replica: &Replica) -> Result<Self, ArchiveError> {
         let (copy, log_index, clock_ms) =
             replica.with_state(|state| (state.trial(0, 0), state.applied_index(), state.clock_ms()));
         let collect = move || Ok(copy.state().segments().map(|segment| (segment.id, segment)).collect());
@@ -89,8 +90,16 @@ async fn round(ownership: &Ownership<'_>, uploads: &mut ForeignUploads) -> Resul
         collect_garbage(ownership, &records, &own, tombstones).await
     };
     let collected = collect.await;
-    let missing = records.segments.into_values().filter(|segment| !stored.contains(&segment.id));
-    copy_missing(replica, archive, missing.collect()).await.and(collected)
+    let missing = records.segments.values().copied().filter(|segment| !stored.contains(&segment.id));
+    copy_missing(replica, archive, missing.collect()).await.and(collected)?;
+    let oldest = async {
+        if !ownership.is_alone().await? {
+            return Ok(None);
+        }
+        let oldest_base = archive.bases().await?.complete.first().map(|base| base.id.point.log_index);
+        Ok(oldest_base.zip(ownership.window_start_ms().await?))
+    };
+    delete_unused(replica, archive.cluster_id(), &records, replica.stamp_ms(), oldest).await
 }
 
 /// Looks for the objects of a copy that runs version 0.4.0, which writes no heartbeat. `foreign` are tombstones of recorded segments.
