@@ -5,6 +5,8 @@ use std::time::Duration;
 
 use millstream_objects::{Encryption, ObjectStore};
 
+use crate::restore::RestoreOptions;
+
 #[derive(Debug, Clone)]
 pub struct ArchiveOptions {
     /// Where the cluster keeps its archive. `None`: it has none. All nodes must have the same.
@@ -32,12 +34,27 @@ pub struct ArchiveOptions {
     pub cache_bytes: usize,
     /// The archive with the segments of the cluster that this one was restored from, if that is not `store` or `source`.
     pub segments_from: Option<Arc<dyn ObjectStore>>,
+    /// What a cluster without data restores at its start.
+    pub restore: Option<RestoreOptions>,
 }
 
 impl ArchiveOptions {
     /// The other locations that may have segments.
     pub fn segment_sources(&self) -> Vec<Arc<dyn ObjectStore>> {
-        self.segments_from.iter().chain(&self.source).cloned().collect()
+        let own = self.store.as_ref().map(|store| store.location());
+        let restored = self.restore.iter().map(|it| &it.store).filter(|store| Some(store.location()) != own);
+        self.segments_from.iter().chain(&self.source).chain(restored).cloned().collect()
+    }
+
+    /// Each location that the flags name, beginning with the own archive.
+    pub fn locations(&self) -> Vec<Arc<dyn ObjectStore>> {
+        let mut stores: Vec<_> = self.store.iter().cloned().collect();
+        for store in self.segment_sources() {
+            if stores.iter().all(|known| known.location() != store.location()) {
+                stores.push(store);
+            }
+        }
+        stores
     }
 
     /// Time between two checks of the archive.
@@ -76,6 +93,7 @@ impl Default for ArchiveOptions {
             segment_bytes: 4 << 20,
             cache_bytes: 128 << 20,
             segments_from: None,
+            restore: None,
         }
     }
 }

@@ -14,7 +14,8 @@ const CACHE_BYTES_MIN: usize = 16 << 20;
 
 #[derive(Args)]
 pub(crate) struct ArchiveArguments {
-    /// Where the cluster keeps its continuous backup: s3://BUCKET/PREFIX, or a directory that all nodes share
+    /// Where the cluster keeps its continuous backup: s3://BUCKET/PREFIX, or a directory that all nodes share. Each URL can have
+    /// its own settings, as in ?region=NAME&endpoint=URL&credentials-file=FILE
     #[arg(long, help_heading = ARCHIVE_HEADING, env = "MILLSTREAM_ARCHIVE", value_name = "LOCATION")]
     archive: Option<String>,
     /// How much of the past can be restored; older objects are deleted

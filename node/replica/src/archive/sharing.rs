@@ -13,6 +13,7 @@ use millstream_units::duration;
 use openraft::async_runtime::WatchReceiver;
 use tokio::time::Instant;
 
+use super::earlier::watch_empty_cluster;
 use super::progress::Subject;
 use crate::handle::Replica;
 use crate::locations::Locations;
@@ -22,6 +23,10 @@ const BACKOFF_MAX: u32 = 16;
 
 /// Runs on every node until the future is dropped.
 pub(super) async fn watch_sharing(replica: &Replica, archive: &Archive) {
+    futures::future::join(compare_nodes(replica, archive), watch_empty_cluster(replica, archive)).await;
+}
+
+async fn compare_nodes(replica: &Replica, archive: &Archive) {
     let (options, progress) = (&replica.config().archive, &replica.inner.shared.archive);
     let mut intervals = 1;
     loop {
@@ -164,9 +169,10 @@ fn absent(ids: BTreeSet<NodeId>, nodes: &BTreeSet<NodeName>) -> Vec<NodeId> {
 
 fn emptied(archive: &Archive) -> String {
     let (location, path) = (archive.location(), archive.path(Folder::Nodes, NodeName::Emptied));
+    let root = location.split("?endpoint=").next().unwrap_or(location);
     format!(
         "the archive at {location} has lost its objects, so no entries are offloaded; mount its file system, or accept the loss by \
-         deleting {location}/{path}"
+         deleting {root}/{path}"
     )
 }
 

@@ -1,0 +1,168 @@
+//! The archives of earlier clusters and locations.
+//!
+//! Only the locations in the flags of the node count. Otherwise a client could make the node read any directory, or send requests
+//! with its keys to any server.
+
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future::join_all;
+use millstream_node_archive::{Archive, ArchiveError};
+use millstream_objects::ObjectStore;
+use millstream_streams::limits::DATABASES;
+use tokio::time::Instant;
+
+use super::progress::Subject;
+use crate::handle::Replica;
+
+/// The longest wait for the clusters of a location, which may have been lost with its site.
+const LISTING_TIME: Duration = Duration::from_secs(5);
+
+impl Replica {
+    /// Finds an archive among the locations in the flags of this node. The present archive is the result only if no other one matches,
+    /// or if neither argument is given. Without `cluster_id`, an earlier location of this cluster precedes the other clusters there.
+    ///
+    /// # Errors
+    ///
+    /// [`ArchiveError::Invalid`] with the choices, unless the arguments select one archive. The error of a location that might have
+    /// the archive, and cannot be listed.
+    pub async fn earlier_archive(
+        &self,
+        location: Option<&str>,
+        cluster_id: Option<&str>,
+    ) -> Result<Archive, ArchiveError> {
+        select(self.config().archive.locations(), self.archive(), location, cluster_id).await
+    }
+
+    /// The location and the cluster id of each archive besides the present one. Locations that do not answer are left out.
+    pub async fn earlier_archives(&self) -> Vec<(String, String)> {
+        let (archives, _) = list(&self.config().archive.locations()).await;
+        let present = self.archive();
+        let earlier = archives.iter().filter(|archive| Some(*archive) != present.as_ref());
+        earlier.map(|archive| (archive.location().to_owned(), archive.cluster_id().to_owned())).collect()
+    }
+}
+
+/// Reports an earlier cluster at the location of `archive` until this cluster has its first key. After the loss of all disks, the nodes
+/// form a new cluster, which would otherwise look healthy.
+pub(super) async fn watch_empty_cluster(replica: &Replica, archive: &Archive) -> Infallible {
+    let (options, progress) = (&replica.config().archive, &replica.inner.shared.archive);
+    let mut searched: Option<Instant> = None;
+    while replica.with_state(|state| !state.is_restored() && (0..DATABASES).all(|db| state.key_count(db) == 0)) {
+        // A failure of the store has its own report.
+        if searched.is_none_or(|at| options.maintenance_interval() <= at.elapsed())
+            && let Ok(problem) = describe_earlier_cluster(archive).await
+        {
+            searched = Some(Instant::now());
+            progress.report(Subject::EarlierCluster, problem);
+        }
+        tokio::time::sleep(options.interval).await;
+    }
+    progress.report(Subject::EarlierCluster, None);
+    std::future::pending().await
+}
+
+async fn describe_earlier_cluster(archive: &Archive) -> Result<Option<String>, ArchiveError> {
+    let mut clusters = Vec::new();
+    for other in archive.others().await? {
+        clusters.extend(other.end().await?.map(|end| format!("cluster {} up to {end}", other.cluster_id())));
+    }
+    Ok((!clusters.is_empty()).then(|| {
+        format!(
+            "this cluster is empty, but {} has the archive of {}; to get that data back, start all nodes with empty data directories, \
+             --restore latest and --source-cluster ID",
+            archive.location(),
+            clusters.join(" and ")
+        )
+    }))
+}
+
+/// The archives in the stores that answer, and the first error of the others.
+async fn list(stores: &[Arc<dyn ObjectStore>]) -> (Vec<Archive>, Option<ArchiveError>) {
+    let listings = join_all(stores.iter().map(|store| tokio::time::timeout(LISTING_TIME, Archive::all(store))));
+    let (mut archives, mut failure) = (Vec::new(), None);
+    for (listed, store) in listings.await.into_iter().zip(stores) {
+        match listed.unwrap_or_else(|_| Err(ArchiveError::Unavailable(format!("{} does not answer", store.location()))))
+        {
+            Ok(listed) => archives.extend(listed),
+            Err(error) => failure = failure.or(Some(error)),
+        }
+    }
+    (archives, failure)
+}
+
+async fn select(
+    mut stores: Vec<Arc<dyn ObjectStore>>,
+    present: Option<Archive>,
+    location: Option<&str>,
+    cluster_id: Option<&str>,
+) -> Result<Archive, ArchiveError> {
+    if let (Some(present), None, None) = (&present, location, cluster_id) {
+        return Ok(present.clone());
+    }
+    let known = enumerate(stores.iter().map(|store| store.location().to_owned()));
+    if let Some(name) = location.map(millstream_objects::location_name) {
+        // The endpoint is needed only to tell two buckets of one name apart.
+        let is_exact = stores.iter().any(|store| store.location() == name);
+        stores.retain(|it| it.location() == name || !is_exact && it.location().split('?').next() == Some(&name));
+    }
+    if stores.is_empty() {
+        // The message does not repeat the argument, which may contain a password.
+        return Err(ArchiveError::Invalid(format!(
+            "this node reads only the locations in its flags, which are: {known}; name another one in --segments-from"
+        )));
+    }
+    let (archives, failure) = list(&stores).await;
+    let mut matching: Vec<_> = archives.iter().filter(|it| cluster_id.is_none_or(|id| id == it.cluster_id())).collect();
+    if let Some(present) = &present {
+        if 1 < matching.len() || failure.is_some() {
+            matching.retain(|archive| *archive != present);
+        }
+        if matching.iter().any(|archive| archive.cluster_id() == present.cluster_id()) {
+            matching.retain(|archive| archive.cluster_id() == present.cluster_id());
+        }
+    }
+    let problem = match (&matching[..], failure) {
+        ([only], _) => return Ok((*only).clone()),
+        ([], Some(error)) => return Err(error),
+        ([], None) => "there is no such archive",
+        _ => "several archives match, so name both the cluster and the location",
+    };
+    let choices = enumerate(archives.iter().map(|it| format!("cluster {} at {}", it.cluster_id(), it.location())));
+    Err(ArchiveError::Invalid(format!("{problem}; these exist: {choices}")))
+}
+
+fn enumerate(items: impl Iterator<Item = String>) -> String {
+    items.reduce(|list, item| format!("{list}, {item}")).unwrap_or_else(|| "none".to_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use millstream_objects::MemoryStore;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn only_listed_clusters_at_known_locations_are_selected() {
+        let store: Arc<dyn ObjectStore> = Arc::new(MemoryStore::default());
+        let [present, earlier, third] = ["aa", "bb", "cc"].map(|id| Archive::new(store.clone(), id));
+        present.register().await.unwrap();
+        earlier.register().await.unwrap();
+        let find = |location, id| select(vec![store.clone()], Some(present.clone()), location, id);
+        assert_eq!(find(None, None).await.unwrap(), present);
+        assert_eq!(find(None, Some("aa")).await.unwrap(), present);
+        assert_eq!(find(None, Some("bb")).await.unwrap(), earlier);
+        assert_eq!(find(Some("memory/"), None).await.unwrap(), earlier);
+
+        third.register().await.unwrap();
+        for (location, id, part) in [
+            (Some("elsewhere"), None, "which are: memory;"),
+            (None, Some("../bb"), "cluster bb at memory"),
+            (Some("memory"), None, "several archives match"),
+        ] {
+            let problem = find(location, id).await.unwrap_err().to_string();
+            assert!(problem.contains(part), "{problem}");
+        }
+    }
+}
