@@ -29,7 +29,8 @@ pub enum Until {
     Index(u64),
     /// Before the entry with this index, which the archive must have.
     BeforeIndex(u64),
-    /// Before the first command at or after this time, in milliseconds since the Unix epoch, or else at the end.
+    /// Before the first command at or after this time, in milliseconds since the Unix epoch, or else at the end. A replay
+    /// refuses a time that a step of the clock has made ambiguous.
     BeforeTime(u64),
 }
 

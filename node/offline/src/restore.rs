@@ -37,6 +37,9 @@ pub struct RestoreArguments {
     /// Restore the archive up to this log index
     #[arg(long, value_name = "N", conflicts_with = "before")]
     pub index: Option<u64>,
+    /// Restore the archive up to the entry before this log index, which `millstream history` shows for a mistake
+    #[arg(long, value_name = "N", conflicts_with_all = ["before", "index"])]
+    pub before_index: Option<u64>,
     /// The node starts read-only, and no retention, expiry or schedule runs until `millstream cluster release`
     #[arg(long)]
     pub hold: bool,
@@ -53,10 +56,19 @@ pub async fn restore(
     store: &StoreArguments,
     on_progress: OnProgress,
 ) -> Result<String, RestoreError> {
-    let RestoreArguments { file, node_id, peer_advertise, engine, without_users, before, index, hold } = arguments;
+    let RestoreArguments { file, node_id, peer_advertise, engine, without_users, before, index, before_index, hold } =
+        arguments;
     let before = before.map(|text| time::parse_past(&text, Zone::Local, world.clock.wall_ms())).transpose();
     let before = before.map_err(|error| ArchiveError::Invalid(format!("--before: {error}")))?;
-    let until = before.map(Until::BeforeTime).or(index.map(Until::Index));
+    let until = before.map(Until::BeforeTime).or(index.map(Until::Index)).or(before_index.map(Until::BeforeIndex));
+    // At once, because a restore can take hours.
+    if let Some(unix_ms) = before.filter(|unix_ms| world.clock.wall_ms() < *unix_ms) {
+        eprintln!(
+            "millstream-node: warning: {} is in the future, so the restore includes any mistake up to now; check the date and the \
+             time zone",
+            time::format(unix_ms, Zone::Utc)
+        );
+    }
     let archive = store.archive_at(&file, &on_progress).await?;
     let engine = match (engine, &archive) {
         (Some(engine), _) => engine,
@@ -78,9 +90,10 @@ pub async fn restore(
         }
         (None, None) => replica::restore(world, &file, &asked).await?,
         (None, Some(_)) => {
-            return Err(
-                ArchiveError::Invalid("--before and --index need an archive, not a backup file".to_owned()).into()
-            );
+            return Err(ArchiveError::Invalid(
+                "--before, --before-index and --index need an archive, not a backup file".to_owned(),
+            )
+            .into());
         }
     };
     Ok(describe(&asked, &restored))

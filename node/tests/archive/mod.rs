@@ -1,6 +1,7 @@
 //! The archive in whole clusters, with an object store in memory.
 
 mod audit;
+mod clock_steps;
 mod mistakes;
 mod offload;
 mod recover;

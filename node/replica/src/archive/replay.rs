@@ -11,8 +11,11 @@ use millstream_node_archive::{Archive, ArchiveError, Base, Folder, LogObject, Lo
 use millstream_node_config::Engine;
 use millstream_node_storage::{Batch, NextGeneration, Scratch, StateDir};
 use millstream_node_world::{World, spawn};
-use millstream_streams::{Blocks, Decoded, FrozenRows, Part, Parts, Proposal, SegmentRef, State};
+use millstream_streams::undo::Replayed;
+use millstream_streams::{BlockError, Blocks, Command, Decoded, FrozenRows, Part, Parts, Proposal, SegmentRef, State};
+use parking_lot::Mutex;
 
+use super::crossing::Crossing;
 use crate::checkpoint::blocks::StoredBlocks;
 use crate::checkpoint::{gc, rows};
 use crate::snapshot::install::{restore_state, why_not_restored};
@@ -27,8 +30,12 @@ const GARBAGE_ROWS: usize = 20_000;
 /// Gets a description of the current step, for people.
 pub type OnProgress = Arc<dyn Fn(String) + Send + Sync>;
 
-/// Gets the log index, the proposal and the resulting state of each command.
-pub(super) type OnApplied = Box<dyn FnMut(u64, &Bytes, &State) + Send + Sync>;
+/// Examines each command of a replay.
+pub(super) trait Observer: Send {
+    /// Whether [`Replayed::before`] is needed. The clone makes the command slower.
+    fn needs_state_before(&self, log_index: u64, command: &Command, state: &State) -> bool;
+    fn add(&mut self, entry: &Replayed<'_>) -> Result<(), BlockError>;
+}
 
 /// Receives a segment that a check has found missing or damaged, with the description.
 type OnDamagedSegment = Arc<dyn Fn(SegmentRef, &str) + Send + Sync>;
@@ -58,7 +65,11 @@ pub struct Replay {
     pub damaged_bases: Vec<String>,
     /// The command before which the replay has stopped.
     pub next_command: Option<Proposal>,
-    pub(super) on_applied: Option<OnApplied>,
+    /// The last entry after the stop, in the same object, whose time is before the requested one again.
+    pub(super) last_included_beyond: Option<u64>,
+    pub(super) observer: Option<Arc<Mutex<dyn Observer>>>,
+    /// The observer has earlier streams, whose blocks must stay readable.
+    pub(super) keeps_deleted_rows: bool,
     log_index: u64,
     /// The last point whose digest was compared, or the start.
     verified: Point,
@@ -119,17 +130,28 @@ impl Replayer {
     /// # Errors
     ///
     /// [`ArchiveError::Damaged`] names the latest point that can be restored. [`ArchiveError::Invalid`]: `until` is outside the
-    /// archive.
+    /// archive, or is a time across which the clock was set.
     pub async fn replay(&self, until: Until) -> Result<Replay, ArchiveError> {
         let bases = self.archive.bases().await?;
         let mut all: Vec<_> = bases.complete.iter().chain(&bases.damaged).collect();
         all.sort_by_key(|base| base.id.point.log_index);
         let end = all.last().map_or(0, |base| base.id.point.log_index);
         let mut damaged_bases = Vec::new();
-        for base in all.iter().rev().filter(|base| until.includes(base.id.point)) {
+        let crossing = match (until, all.first()) {
+            (Until::BeforeTime(unix_ms), Some(oldest)) => Some(Crossing::find(self, oldest.id.point, unix_ms).await?),
+            _ => None,
+        };
+        all.retain(|base| crossing.map_or(until.includes(base.id.point), |it| it.follows(base.id.point)));
+        for base in all.iter().rev() {
             match self.load(base).await {
                 Err(ArchiveError::Damaged(problem)) => damaged_bases.push(problem),
-                replay => return Replay { damaged_bases, ..replay? }.advance(until, end).await,
+                replay => {
+                    let replay = Replay { damaged_bases, ..replay? };
+                    return match crossing {
+                        Some(crossing) => crossing.reach(self, replay, end).await,
+                        None => replay.advance(until, end).await,
+                    };
+                }
             }
         }
         Err(match (damaged_bases.first(), bases.complete.first()) {
@@ -176,7 +198,9 @@ impl Replayer {
                 digests_compared: 0,
                 damaged_bases: Vec::new(),
                 next_command: None,
-                on_applied: None,
+                last_included_beyond: None,
+                observer: None,
+                keeps_deleted_rows: false,
                 log_index: start.log_index,
                 verified: start,
                 parts: Parts::default(),
@@ -281,14 +305,31 @@ impl Replay {
                 beyond = Some(self.state.clone());
             }
             if let Some(decoded) = decoded {
+                let observer =
+                    self.observer.as_ref().filter(|_| beyond.is_none()).map(|it| (it, decoded.proposal().clone()));
                 let state = beyond.as_mut().unwrap_or(&mut self.state);
-                state.apply_decoded(index, decoded, &self.blocks, false).map_err(failed)?;
+                let needs_state = observer
+                    .as_ref()
+                    .is_some_and(|(it, proposal)| it.lock().needs_state_before(index, &proposal.command, state));
+                let before = needs_state.then(|| state.clone_keys());
+                let applied = &state.apply_decoded(index, decoded, &self.blocks, false).map_err(failed)?;
+                if let Some((observer, Proposal { ref command, bytes_max, .. })) = observer {
+                    let entry = Replayed {
+                        command,
+                        applied,
+                        before: before.as_ref(),
+                        after: state,
+                        blocks: &self.blocks,
+                        bytes_max,
+                    };
+                    observer.lock().add(&entry).map_err(|error| failed(error.into()))?;
+                }
+            }
+            if beyond.as_ref().is_some_and(|state| until.includes(Point { unix_ms: state.unix_ms(), ..point })) {
+                self.last_included_beyond = Some(index);
             }
             if beyond.is_none() {
                 self.log_index = index;
-                if let Some((on_applied, proposal)) = self.on_applied.as_mut().zip(proposal) {
-                    on_applied(index, &proposal, &self.state);
-                }
             }
         }
         if let Some(digest) = object.digest {
@@ -305,6 +346,10 @@ impl Replay {
     pub(super) fn store_changes(&mut self) -> Result<(), ArchiveError> {
         let FrozenRows { rows, bodies } = self.state.freeze().into_rows();
         let mut batch: Batch = rows.into_iter().map(|(key, row)| (rows::core_key(&key), row)).collect();
+        if self.keeps_deleted_rows {
+            let additions = std::mem::take(&mut batch).into_iter().filter(|(_, row)| row.is_some());
+            self.replayer.commit(&self.generation, additions.collect())?;
+        }
         while !batch.is_empty() {
             self.replayer.commit(&self.generation, batch)?;
             batch = gc::next_batch(&*self.generation.store, GARBAGE_ROWS).map_err(ArchiveError::local)?;
