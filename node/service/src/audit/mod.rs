@@ -1,19 +1,23 @@
 //! Records who has executed a destructive or administrative command. The node that has the client does that.
+//!
+//! [`rules`] selects the commands, [`log`] limits and writes their records, [`upload`] archives those, and [`search`] reads them.
 
 pub(crate) mod log;
-mod rules;
+pub(crate) mod rules;
+pub(crate) mod search;
+mod upload;
 
+use std::collections::BTreeSet;
 use std::slice;
 
-use millstream_node_archive::{Archive, ArchiveError, Folder, LogName};
-use millstream_node_replica::{Committed, HistoryEvent};
+use millstream_node_archive::Point;
+use millstream_node_replica::Committed;
 use millstream_streams::{Command, Key, Reply};
 
-use crate::audit::log::{Action, Effect, Record, text};
+use crate::audit::log::{Action, Effect, Loss};
+use crate::audit::rules::{Overwrite, join_losses};
+pub(crate) use crate::audit::search::find_record;
 use crate::{Caller, Error, Origin, Result, Service, Unavailable};
-
-/// The objects that are examined for the record of a log entry.
-const SEARCHED_MAX: usize = 1_000;
 
 /// The actions of commands in progress. If it is dropped, because the client has left, their outcome is recorded as unknown.
 pub(crate) struct Audited<'a> {
@@ -30,68 +34,36 @@ impl Service {
     }
 
     pub(crate) fn audit_as(&self, user: &str, origin: Origin, action: Action, effect: Effect) {
-        self.audit_log.add(user, origin, action, effect, || self.replica.unix_us() / 1_000);
+        self.audit_log.add(user, origin, action, effect, || self.present_point());
+    }
+
+    fn present_point(&self) -> Point {
+        Point { log_index: self.replica.position().applied_index, unix_ms: self.replica.unix_us() / 1_000 }
     }
 
     /// Must be called before the commands are executed, because it looks up what they will delete.
     pub(crate) fn begin_audit<'a>(&'a self, caller: &'a Caller, commands: &[Command]) -> Audited<'a> {
         let summary = |key: &Key| self.replica.with_state(|state| state.key_summary(key));
-        let mut actions = Vec::new();
-        for (position, command) in commands.iter().enumerate() {
+        let operations = commands.iter().enumerate().flat_map(|(position, command)| {
             let operations =
                 if let Command::Batch(batch) = command { &batch.operations } else { slice::from_ref(command) };
-            for (n, operation) in operations.iter().enumerate() {
-                actions.extend(Action::of(operation, &summary).map(|action| (position, n, action)));
-            }
+            operations.iter().enumerate().map(move |(n, operation)| (position, n, operation))
+        });
+        let mut actions: Vec<_> =
+            operations.clone().filter_map(|(position, n, it)| Some((position, n, Action::of(it, &summary)?))).collect();
+        let mut overwrites =
+            operations.filter_map(|(position, n, it)| Some((position, n, Overwrite::of(it)?))).peekable();
+        if overwrites.peek().is_some() {
+            // A whole pipeline of SETs takes the lock once, and allocates nothing.
+            self.replica.with_state(|state| {
+                for (position, n, overwrite) in overwrites {
+                    actions.extend(overwrite.actions(state).map(|action| (position, n, action)));
+                }
+            });
+            actions.sort_by_key(|(position, n, _)| (*position, *n));
         }
         Audited { service: self, caller, actions }
     }
-
-    /// Uploads the records of this node as lines of JSON, until the future is dropped.
-    pub async fn archive_audit_log(&self) {
-        let options = &self.replica.config().archive;
-        while options.store.is_some() {
-            tokio::time::sleep(options.interval / 2).await;
-            let Some(archive) = self.replica.own_archive() else { continue };
-            let records = self.audit_log.take();
-            let applied = self.replica.position().applied_index;
-            let indexes = || records.iter().map(|record| record.log_index.unwrap_or(applied));
-            let Some((first, last)) = indexes().min().zip(indexes().max()) else { continue };
-            let lines: String = records.iter().filter_map(|it| Some(serde_json::to_string(it).ok()? + "\n")).collect();
-            let name = LogName {
-                last,
-                first,
-                unix_ms: self.replica.unix_us() / 1_000,
-                checksum: crc32c::crc32c(lines.as_bytes()),
-            };
-            while let Err(error) = archive.put(Folder::Audit, name, lines.clone().into()).await {
-                tracing::warn!(%error, "audit records cannot be archived yet");
-                tokio::time::sleep(10 * options.interval).await;
-            }
-        }
-    }
-}
-
-/// The archived record of the command that has caused an event.
-pub(crate) async fn find_record(
-    archive: &Archive,
-    key: &Key,
-    event: &HistoryEvent,
-) -> std::result::Result<Option<Record>, ArchiveError> {
-    let index = event.at.log_index;
-    let is_on_key = |record: &Record| match &record.key {
-        Some(name) => *name == text(key.as_bytes()) && record.db == Some(key.db()),
-        None => matches!(&*record.command, "flushall" | "flushdb"),
-    };
-    let mut records: Vec<Record> = Vec::new();
-    for (name, _) in archive.list::<LogName>(Folder::Audit, index, SEARCHED_MAX).await? {
-        if name.contains(index) {
-            let lines = archive.get(Folder::Audit, name).await?.bytes;
-            records.extend(serde_json::Deserializer::from_slice(&lines).into_iter::<Record>().map_while(|it| it.ok()));
-        }
-    }
-    records.retain(|record| record.log_index == Some(index) && is_on_key(record));
-    Ok(records.into_iter().max_by_key(|record| record.removed.unwrap_or(u64::MAX)))
 }
 
 impl Audited<'_> {
@@ -105,14 +77,31 @@ impl Audited<'_> {
             Err(Error::Unavailable(Unavailable::CommitUnknown(_) | Unavailable::Stopped)) => return,
             results => results.unwrap_or_default(),
         };
-        for (position, n, action) in self.actions.drain(..) {
-            let Some(Committed { outcome: Ok(reply), log_index, .. }) = results.get(position) else { continue };
-            let reply = match reply {
-                Reply::Batched(batched) => batched.results.get(n).and_then(|outcome| outcome.as_ref().ok()),
-                reply => Some(reply),
-            };
-            if let Some(action) = reply.and_then(|reply| action.with_reply(reply)) {
-                self.service.audit_as(self.caller.name(), self.caller.origin, action, Effect::Done(Some(*log_index)));
+        let is_overwrite = |action: &Action| matches!(action.loss, Some(Loss::Set | Loss::Stored));
+        // All keys were looked up before the first command, so a SET may follow the command that has destroyed its stream.
+        let mut lost = self.actions.iter().any(|(_, _, action)| is_overwrite(action)).then(BTreeSet::new);
+        let effect = |position: usize| Effect::Done(results.get(position).map(|result| result.log_index));
+        self.record(effect, |position, n, action| {
+            let action = action.with_reply(match results.get(position)?.outcome.as_ref().ok()? {
+                Reply::Batched(batched) => batched.results.get(n)?.as_ref().ok()?,
+                reply => reply,
+            })?;
+            let was_lost = action.loss.and(lost.as_mut()).is_some_and(|lost| !lost.insert(action.key.clone()));
+            (!was_lost || !is_overwrite(&action)).then_some(action)
+        });
+    }
+
+    /// Records the actions that `complete` returns, command by command.
+    fn record(
+        &mut self,
+        effect: impl Fn(usize) -> Effect,
+        mut complete: impl FnMut(usize, usize, Action) -> Option<Action>,
+    ) {
+        let mut actions = self.actions.drain(..).peekable();
+        while let Some(&(position, ..)) = actions.peek() {
+            let of_command = std::iter::from_fn(|| actions.next_if(|(next, ..)| *next == position));
+            for action in join_losses(of_command.filter_map(|(_, n, action)| complete(position, n, action)).collect()) {
+                self.service.audit_as(self.caller.name(), self.caller.origin, action, effect(position));
             }
         }
     }
@@ -120,8 +109,6 @@ impl Audited<'_> {
 
 impl Drop for Audited<'_> {
     fn drop(&mut self) {
-        for (_, _, action) in self.actions.drain(..) {
-            self.service.audit_as(self.caller.name(), self.caller.origin, action, Effect::Unknown);
-        }
+        self.record(|_| Effect::Unknown, |_, _, action| Some(action));
     }
 }

@@ -1,17 +1,81 @@
 //! Which commands the audit log records.
 
-use millstream_streams::commands::values::{KeyWrite, ValueWrite};
+use millstream_streams::commands::values::{KeyWrite, SetIf, SetWrite, SortedSetWrite, StringWrite, ValueWrite};
 use millstream_streams::limits::DATABASES;
-use millstream_streams::{Command, Datum, Key, KeySummary, Removal, Reply, RunScript, ValueType, ValuesWritten};
+use millstream_streams::redis::table;
+use millstream_streams::{Command, Datum, Key, KeySummary, Removal, Reply, RunScript, State, ValueType, ValuesWritten};
 
-use crate::audit::log::{Action, text};
+use crate::audit::log::{Action, Loss, text};
+
+/// If a request destroys more keys than this, they share one record.
+const NAMED_KEYS_MAX: usize = 10;
+
+/// An operation that replaces keys of any type.
+pub(crate) struct Overwrite<'a> {
+    command: &'a [u8],
+    keys: &'a [Key],
+    loss: Loss,
+}
+
+impl<'a> Overwrite<'a> {
+    pub(crate) fn of(operation: &'a Command) -> Option<Self> {
+        let Command::WriteValues(write) = operation else { return None };
+        let (keys, loss) = match &write.operation {
+            ValueWrite::String(
+                StringWrite::Set { condition: None | Some(SetIf::Present), get: false, .. }
+                | StringWrite::SetMany { if_all_absent: false, .. }
+                | StringWrite::SetManyAndExpire { condition: None | Some(SetIf::Present), .. },
+            ) => (&write.keys[..], Loss::Set),
+            ValueWrite::Set(SetWrite::Store(_))
+            | ValueWrite::SortedSet(SortedSetWrite::StoreSelection(_) | SortedSetWrite::StoreCombination(_)) => {
+                (write.keys.get(..1)?, Loss::Stored)
+            }
+            _ => return None,
+        };
+        Some(Self { command: &write.name, keys, loss })
+    }
+
+    /// An action for each stream that it would replace. To replace a value is the purpose of these commands.
+    pub(crate) fn actions(self, state: &State) -> impl Iterator<Item = Action> {
+        self.keys.iter().filter(|key| state.is_stream(key)).map(move |key| Action {
+            command: table::find(self.command, None).map_or("set", |found| found.name),
+            key: Some(key.clone()),
+            removed: state.key_summary(key).map(|stream| stream.length),
+            kind: Some(ValueType::Stream),
+            loss: Some(self.loss),
+            ..Action::default()
+        })
+    }
+}
+
+/// Takes the actions of one request, and joins those in which the same command destroys many keys of a database.
+pub(crate) fn join_losses(actions: Vec<Action>) -> Vec<Action> {
+    if actions.len() <= NAMED_KEYS_MAX {
+        return actions;
+    }
+    let (mut losses, mut joined): (Vec<_>, Vec<_>) = actions.into_iter().partition(|action| action.loss.is_some());
+    let group = |action: &Action| (action.command, action.key.as_ref().map(Key::db));
+    losses.sort_by_key(group);
+    for similar in losses.chunk_by(|a, b| group(a) == group(b)) {
+        match similar {
+            [first, ..] if NAMED_KEYS_MAX < similar.len() => joined.push(Action {
+                removed: similar.iter().map(|action| action.removed).sum(),
+                keys: Some(similar.len() as u64),
+                ..first.clone()
+            }),
+            few => joined.extend_from_slice(few),
+        }
+    }
+    joined
+}
 
 impl Action {
     pub fn administrative(command: &'static str, detail: impl Into<String>) -> Self {
         Self { command, detail: detail.into(), ..Self::default() }
     }
 
-    /// The action of an operation that is about to be executed; `None` if it is neither destructive nor administrative.
+    /// The action of an operation that is about to be executed; `None` if it is neither destructive nor administrative, or
+    /// if it is an [`Overwrite`].
     pub(crate) fn of(operation: &Command, summary: &dyn Fn(&Key) -> Option<KeySummary>) -> Option<Self> {
         let on_key = |command, key: &Key, detail: &[u8]| Self {
             key: Some(key.clone()),
@@ -27,7 +91,7 @@ impl Action {
             Command::Trim(it) => trim("xtrim", &it.stream),
             Command::DeleteEntries(it) => trim("xdel", &it.stream),
             Command::CancelScheduled(it) => trim("xschedule|cancel", &it.stream),
-            Command::DeleteStream(it) => deletion("del", &it.stream),
+            Command::DeleteStream(it) => Self { loss: Some(Loss::Deleted), ..deletion("del", &it.stream) },
             Command::DeleteConsumer(it) => {
                 Self { removed: Some(0), ..on_key("xgroup|delconsumer", &it.stream, it.group.as_bytes()) }
             }
@@ -57,6 +121,9 @@ impl Action {
                 (ValueWrite::Key(KeyWrite::Rename { .. }), [from, to]) => {
                     Self { detail: format!("to {}", text(to.as_bytes())), ..deletion("rename", from) }
                 }
+                (ValueWrite::String(StringWrite::DeleteIf(None)), [key]) => {
+                    Self { loss: Some(Loss::Deleted), ..deletion("delex", key) }
+                }
                 (ValueWrite::Key(KeyWrite::Copy { replace: true }), [_, to]) => deletion("copy", to),
                 (ValueWrite::Key(KeyWrite::Expire(..)), [key]) if summary(key)?.kind == ValueType::Stream => {
                     deletion("expire", key)
@@ -79,7 +146,9 @@ impl Action {
             Reply::StreamDeleted(it) => return it.existed.then_some(self),
             Reply::GroupDeleted(it) => return it.existed.then_some(self),
             Reply::ScriptRun(it) => return (!it.reply.starts_with(b"-")).then_some(self),
-            Reply::ValuesWritten(ValuesWritten(Datum::Integer(0))) => return None,
+            Reply::AllDeleted(it) => return Some(Self { keys: Some(it.streams), ..self }),
+            Reply::ValuesWritten(_) if self.loss == Some(Loss::Stored) => return Some(self),
+            Reply::ValuesWritten(ValuesWritten(Datum::Integer(0) | Datum::Null)) => return None,
             _ => return Some(self),
         };
         (0 < removed).then_some(Self { removed: Some(removed), ..self })

@@ -18,6 +18,7 @@ use millstream_streams::{
 use super::stopwatch::Stopwatch;
 use crate::Service;
 use crate::audit::log::Action;
+use crate::audit::rules::{Overwrite, join_losses};
 
 /// The bytes of a reply under the rules of 0.3.0, when it must fit into one log entry beside the effects.
 const LOGGED_REPLY_BYTES_MAX: u64 = 8 << 20;
@@ -48,6 +49,8 @@ pub(super) struct ScriptHost<'h, 'r, 'a, 'c> {
     /// The reply to TIME, once the script has called it.
     time_us: Option<u64>,
     failure: Option<BlockError>,
+    /// For the audit log.
+    actions: Vec<Action>,
     /// See [`Self::count_write`]. The scripts of a transaction share it.
     pub(super) write_overhead_bytes: usize,
 }
@@ -89,12 +92,15 @@ impl<'h, 'r, 'a, 'c> ScriptHost<'h, 'r, 'a, 'c> {
             seed,
             time_us: None,
             failure: None,
+            actions: Vec::new(),
             write_overhead_bytes: 0,
         }
     }
 
     /// Fails if the store could not be read.
     pub(super) fn finish(self) -> Result<(), BlockError> {
+        let actions = join_losses(self.actions).into_iter().map(|action| (self.account.user.name.clone(), action));
+        self.node.actions.borrow_mut().extend(actions);
         self.failure.map_or(Ok(()), Err)
     }
 
@@ -180,13 +186,15 @@ impl<'h, 'r, 'a, 'c> ScriptHost<'h, 'r, 'a, 'c> {
     /// Adds the size of the returned entries and rows to `entry_bytes`, and stops a script that has reached a limit.
     fn execute_command(&mut self, command: &Command, entry_bytes: &mut u64) -> Result<Executed, Abort> {
         let action = Action::of(command, &|key| self.calls.state().key_summary(key));
+        let overwritten: Vec<_> =
+            Overwrite::of(command).map(|it| it.actions(self.calls.state()).collect()).unwrap_or_default();
         let (mut outcome, entries) = self.calls.execute(command).map_err(|error| {
             self.failure = Some(error);
             Abort("ERR the store cannot be read".to_owned())
         })?;
         self.node.service.update_outcome(command, &mut outcome);
-        if let Some(action) = action.and_then(|action| action.with_reply(outcome.as_ref().ok()?)) {
-            self.node.actions.borrow_mut().push((self.account.user.name.clone(), action));
+        if let Ok(reply) = &outcome {
+            self.actions.extend(action.into_iter().chain(overwritten).filter_map(|action| action.with_reply(reply)));
         }
         match command.reached_limit(&outcome, false, false) {
             Some(limit @ Refusal::LimitReached { .. }) => return Err(aborted(&limit)),
