@@ -24,7 +24,7 @@ const SECTIONS: &[(&str, &[&str])] = &[
     ("Consumers", &["consume", "read-group", "ack", "nack", "pending", "claim", "autoclaim"]),
     ("Diagnosis", &["top", "report", "explain", "bench"]),
     ("Backup and migration", &["backup", "archive", "history", "recover", "migrate"]),
-    ("Cluster and security", &["cluster", "users", "certs"]),
+    ("Cluster and security", &["cluster", "users", "audit", "certs"]),
     ("Testing", &["dev"]),
     ("This program", &["profile", "completions"]),
 ];

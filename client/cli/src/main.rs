@@ -43,8 +43,8 @@ use crate::output::{Format, Output, say};
 use crate::reach::Reach;
 use crate::verbs::profile::Target;
 use crate::verbs::{
-    archive, backup, batch, bench, certs, cluster, consume, dev, explain, migrate, offload, operation, policy, profile,
-    read, recover, report, schedule, streams, top, users,
+    archive, audit, backup, batch, bench, certs, cluster, consume, dev, explain, history, migrate, offload, operation,
+    policy, profile, read, recover, report, schedule, streams, top, users,
 };
 
 const AFTER_HELP: &str = "\
@@ -116,7 +116,8 @@ enum Verb {
     /// Shows and checks the continuous backup of the cluster
     #[command(subcommand)]
     Archive(archive::Archive),
-    History(recover::History),
+    Audit(audit::Audit),
+    History(history::History),
     Recover(recover::Recover),
     Offload(offload::Offload),
     Migrate(Box<migrate::Migrate>),
@@ -213,8 +214,9 @@ async fn run(cli: Cli, matches: &ArgMatches) -> Result<(), CliError> {
             Verb::Policy(verb) => verb.run(&client, &mut out).await,
             Verb::Schedule(verb) => verb.run(&client, &mut out).await,
             Verb::Consume(verb) => verb.run(&client).await,
-            Verb::Cluster(verb) => verb.run(&client, &reach, &mut out).await,
+            Verb::Cluster(verb) => verb.run(&client, &reach, &login, timeout, &mut out).await,
             Verb::Archive(verb) => verb.run(&client, &mut out).await,
+            Verb::Audit(verb) => verb.run(&client, &mut out).await,
             Verb::History(verb) => verb.run(&client, &mut out).await,
             Verb::Recover(verb) => verb.run(&client, &mut out).await,
             Verb::Offload(verb) => verb.run(&client, &mut out).await,

@@ -30,7 +30,7 @@ fn destructive_and_administrative_commands_are_recorded_without_payloads_and_sec
         let words = ["protocol", "command", "key", "detail"].map(|field| record[field].as_str().unwrap_or_default());
         words.into_iter().filter(|word| !word.is_empty()).collect::<Vec<_>>().join(" ")
     };
-    let mut found: Vec<_> = text.lines().map(summary).collect();
+    let mut found: Vec<_> = text.lines().filter(|line| line.contains(r#""omitted":0"#)).map(summary).collect();
     assert_eq!(found.extract_if(.., |record| record == "redis del lock").count(), 10);
     found.sort();
     let expected = [
@@ -43,4 +43,51 @@ fn destructive_and_administrative_commands_are_recorded_without_payloads_and_sec
         "script del c",
     ];
     assert_eq!(found, expected);
+}
+
+/// Waits until the archive has a record that fits, and returns all records.
+fn records_with(cluster: &Cluster, fits: impl Fn(&pb::AuditRecord) -> bool) -> Vec<pb::AuditRecord> {
+    cluster.eventually("the record", || {
+        Some(call(cluster, pb::ListAuditRecordsRequest::default()).ok()?.records).filter(|all| all.iter().any(&fits))
+    })
+}
+
+#[test]
+fn a_command_is_recorded_if_it_replaces_a_stream() {
+    let (cluster, _) = start(1);
+    script(&cluster, "for key in ('abcdefghij'):gmatch('.') do redis.call('XADD', key, '*', 'f', 'v') end");
+    write(&cluster, &["SET a x NX", "MSETNX a x", "MSETEX 2 a x missing x XX", "SET text x", "SET text y"]);
+    write(&cluster, &["SETEX b 100 x", "MSET text x c x d x", "SUNIONSTORE e missing", "ZUNIONSTORE f 1 missing"]);
+    run(async {
+        Redis::connect(&cluster, 1).ask_all(&["MULTI", "SET g x", "SET g y", "DEL h", "SET h x", "EXEC"]).await
+    });
+    script(&cluster, "redis.call('SET', 'i', 'x') redis.call('SET', 'i', 'y')");
+    write(&cluster, &["DELEX j"]);
+    let records = records_with(&cluster, |record| record.key() == "j");
+    let found: Vec<_> = records.iter().map(|record| format!("{} {}", record.command, record.key())).collect();
+    assert_eq!(found.join(", "), "setex b, mset c, mset d, sunionstore e, zunionstore f, set g, del h, set i, delex j");
+    assert!(records.iter().all(|record| record.removed == Some(1)), "{records:?}");
+}
+
+#[test]
+fn a_large_del_has_one_record_that_history_finds_for_each_key() {
+    let (cluster, _) = start(1);
+    script(&cluster, "for n = 0, 199 do redis.call('XADD', 's' .. n % 100, '*', 'f', 'v') end");
+    let keys: Vec<_> = (0..50).map(|n| format!("s{n}")).collect();
+    write(&cluster, &[&format!("DEL missing {}", keys.join(" "))]);
+    script(&cluster, "for n = 50, 99 do redis.call('DEL', 's' .. n) end");
+    let records = records_with(&cluster, |record| record.protocol == "script");
+    let found: Vec<_> = records.iter().map(|it| (it.key(), it.keys(), it.omitted, it.removed())).collect();
+    assert_eq!(found, [("s0", 50, 49, 100), ("s50", 50, 49, 100)]);
+    let history = call(&cluster, pb::GetHistoryRequest { key: "s37".into(), ..Default::default() }).expect("searched");
+    assert_eq!(history.events[0].user, "default");
+}
+
+#[test]
+fn omitted_commands_are_counted_without_a_further_command() {
+    let (cluster, _) = start(1);
+    (0..11).for_each(|_| write(&cluster, &["SET lock x", "DEL lock"]));
+    assert_eq!(records_with(&cluster, |record| record.omitted == 1 && record.key.is_none()).len(), 11);
+    let refused = call(&cluster, pb::ListAuditRecordsRequest { count: 1_001, ..Default::default() });
+    assert!(refused.is_err_and(|error| error.contains("at most 1000")));
 }
