@@ -6,7 +6,7 @@ use millstream_streams::Refusal;
 
 pub(super) type Result<T> = std::result::Result<T, Failure>;
 
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(super) struct Failure {
     pub(super) status: StatusCode,
     pub(super) title: &'static str,

@@ -6,11 +6,14 @@
 //! - [`guard`] refuses requests for other hosts and from other sites, and adds the security headers.
 //! - [`visit`] finds the user of a request among the [`sessions`], and turns a page or a [`failure`] into a response.
 //! - [`pages`] has a file for each page, and [`actions`] has the forms that change something. Their HTML is in `templates/`.
+//! - [`archive`] has the audit log and the pages of an undo, whose work runs in the [`background`].
 //! - [`parameters`], [`filters`] and [`position`] parse what users send.
 //! - [`links`], [`text`], [`json`], [`reason`] and [`retention`] produce what they see, and [`download`] what they save.
 
 mod actions;
+mod archive;
 mod assets;
+mod background;
 mod download;
 mod failure;
 mod filters;
@@ -63,7 +66,9 @@ pub fn handler(
     service: Service,
     options: Options,
 ) -> impl Fn(Request<hyper::body::Incoming>) -> BoxFuture<'static, Response> + Clone + Send + 'static {
-    let console = Arc::new(Console { service, sessions: Sessions::new(options.has_tls) });
+    let console = Arc::new(Console { service, sessions: Sessions::new(options.has_tls), background: Arc::default() });
+    // A form that is refused shows this page at its own address, and a login leads back to that address.
+    let archive_page = || get(page(|visit| Box::pin(archive::overview::show(visit))));
     let router = Router::new()
         .route("/", get(page(|visit| Box::pin(overview::show(visit)))))
         .route("/cluster", get(page(|visit| Box::pin(cluster::show(visit)))))
@@ -79,6 +84,12 @@ pub fn handler(
         .route("/group/dead-letters/download", get(page(|visit| Box::pin(download::dead_letters(visit)))))
         .route("/keys", get(page(|visit| Box::pin(keys::show(visit)))))
         .route("/key", get(page(|visit| Box::pin(key::show(visit)))))
+        .route("/archive", archive_page().post(page(|visit| Box::pin(archive::forms::search(visit)))))
+        .route("/archive/preview", archive_page().post(page(|visit| Box::pin(archive::forms::preview(visit)))))
+        .route("/archive/undo", archive_page().post(page(|visit| Box::pin(archive::forms::undo(visit)))))
+        .route("/archive/stop", archive_page().post(page(|visit| Box::pin(archive::forms::stop(visit)))))
+        .route("/archive/task", get(page(|visit| Box::pin(async { archive::task::show(visit) }))))
+        .route("/archive/audit", get(page(|visit| Box::pin(archive::audit::show(visit)))))
         .route(
             "/action",
             get(page(|visit| Box::pin(actions::confirm(visit)))).post(page(|it| Box::pin(actions::execute(it)))),

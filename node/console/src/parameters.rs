@@ -1,5 +1,6 @@
 //! The parameters of an address, and the fields of a form.
 
+use millstream_streams::limits::DATABASES;
 use millstream_streams::{ConsumerName, EntryId, GroupName, StreamName};
 
 use super::failure::{Failure, Result, sentence};
@@ -78,6 +79,11 @@ impl Parameters {
             number.ok_or_else(|| Failure::invalid(format!("{label} must be a whole number.")))
         };
         self.get(name).map(str::trim).filter(|text| !text.is_empty()).map(parse).transpose()
+    }
+
+    pub(super) fn database(&self) -> Result<u8> {
+        let db = u8::try_from(self.number("db", "The database")?.unwrap_or(0)).ok().filter(|db| *db < DATABASES);
+        db.ok_or_else(|| Failure::invalid(format!("The database must be a number below {DATABASES}.")))
     }
 
     /// The address of `path` with the parameters whose names are in `kept`, followed by `added`.

@@ -1,4 +1,4 @@
-//! Parses durations, and places in a stream that are given as ids or times.
+//! Parses durations, times, and places in a stream that are given as ids or times.
 
 use millstream_streams::EntryId;
 use millstream_units::Error;
@@ -26,6 +26,17 @@ pub(super) fn first_id(text: &str, now_ms: u64) -> Result<EntryId> {
     }
     let time = time::parse(text, Zone::Utc).map_err(|error| invalid(ADVICE, &error))?;
     Ok(EntryId::new(time.unix_ms(now_ms, Direction::Past), 0))
+}
+
+/// Parses a time that is not after `now_ms` to milliseconds since the Unix epoch.
+pub(super) fn past_ms(text: &str, now_ms: u64) -> Result<u64> {
+    const ADVICE: &str = "Enter a duration such as 10m, or a time such as 14:05 or 2030-01-31 12:00, which is in UTC";
+    match time::parse_past(text, Zone::Utc, now_ms).map_err(|error| invalid(ADVICE, &error))? {
+        unix_ms if now_ms < unix_ms => {
+            Err(Failure::invalid("This time is in the future. A time without an offset is in UTC."))
+        }
+        unix_ms => Ok(unix_ms),
+    }
 }
 
 /// Ends the sentence `advice`, with the reason if that says more.

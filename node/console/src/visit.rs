@@ -10,6 +10,7 @@ use futures::future::BoxFuture;
 use http::{HeaderMap, Method, StatusCode, Uri};
 use millstream_node_service::{Caller, Origin, Service};
 
+use super::background::Background;
 use super::failure::{Failure, Result, sentence};
 use super::frame::{self, Frame};
 use super::parameters::Parameters;
@@ -25,11 +26,13 @@ const FORM_TIME_MAX: Duration = Duration::from_secs(30);
 pub(super) struct Console {
     pub(super) service: Service,
     pub(super) sessions: Sessions,
+    pub(super) background: Arc<Background>,
 }
 
 /// A request of a user.
 pub(super) struct Visit {
     pub(super) service: Service,
+    pub(super) background: Arc<Background>,
     pub(super) caller: Caller,
     pub(super) frame: Frame,
     pub(super) parameters: Parameters,
@@ -79,7 +82,8 @@ impl Console {
             notice: frame::notice(parameters.text("done"), count),
             now_ms: self.service.now_ms(),
         };
-        let mut visit = Visit { service: self.service.clone(), caller, frame, parameters, form: Parameters::default() };
+        let (service, background) = (self.service.clone(), self.background.clone());
+        let mut visit = Visit { service, background, caller, frame, parameters, form: Parameters::default() };
         let shown = async {
             if is_post {
                 visit.form = form(request).await?;

@@ -30,8 +30,7 @@ struct Keys<'a> {
 
 pub(crate) async fn show(visit: &Visit) -> Result<Response> {
     let Visit { caller, frame, parameters, .. } = visit;
-    let db = u8::try_from(parameters.number("db", "The database")?.unwrap_or(0)).ok().filter(|db| *db < DATABASES);
-    let db = db.ok_or_else(|| Failure::invalid(format!("The database must be a number below {DATABASES}.")))?;
+    let db = parameters.database()?;
     let pattern = parameters.text("match");
     if NAME_BYTES_MAX < pattern.len() {
         return Err(Failure::invalid(format!("The pattern must not be longer than {NAME_BYTES_MAX} bytes.")));

@@ -1,0 +1,45 @@
+//! The window that can be restored, the form of a search, and the tasks of this node.
+
+use std::sync::Arc;
+
+use askama::Template;
+use axum::response::Response;
+use millstream_node_service::{Caller, Content};
+use millstream_streams::limits::DATABASES;
+
+use super::{READ, check, labels};
+use crate::background::tasks::Task;
+use crate::failure::{Result, sentence};
+use crate::frame::Frame;
+use crate::parameters::Parameters;
+use crate::text;
+use crate::visit::{Visit, render};
+
+#[derive(Template)]
+#[template(path = "archive.html")]
+struct Overview<'a> {
+    frame: &'a Frame,
+    caller: &'a Caller,
+    form: &'a Parameters,
+    problem: Option<String>,
+    has_archive: bool,
+    /// `None` while the objects are being listed.
+    content: Option<Result<Content>>,
+    tasks: Vec<Arc<Task>>,
+    is_final: bool,
+}
+
+pub(crate) async fn show(visit: &Visit) -> Result<Response> {
+    with_problem(visit, None).await
+}
+
+/// `problem` says why a form has started no task.
+pub(super) async fn with_problem(visit: &Visit, problem: Option<String>) -> Result<Response> {
+    let Visit { service, caller, frame, form, background, .. } = visit;
+    check(visit, READ)?;
+    let has_archive = frame.is_standby || service.replica.config().archive.store.is_some();
+    let content = background.listing.content(service).await;
+    let tasks = background.tasks.all();
+    let is_final = content.is_some() && !tasks.iter().any(|task| task.is_running());
+    Ok(render(&Overview { frame, caller, form, problem, has_archive, content, tasks, is_final }))
+}
