@@ -1,6 +1,7 @@
 //! The console over HTTP. `client/interop/console` tests it in a browser.
 
 mod actions;
+mod archive;
 mod dead_letters;
 mod pages;
 mod protection;
