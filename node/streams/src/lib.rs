@@ -13,7 +13,8 @@
 //! 5. `state`: the whole [`State`]. It keeps the index of the blocks and the newest entries in memory, and reads older entries
 //!    through [`Blocks`].
 //! 6. [`queries`] read the state, and [`commands`] change it. The command table is in [`commands`].
-//! 7. [`redis`]: converts requests of Redis clients to commands, and their outcomes to replies.
+//! 7. [`redis`]: converts requests of Redis clients to commands, and their outcomes to replies. [`undo`] plans the way back
+//!    from a mistake.
 //!
 //! This crate has no I/O, no clock, no randomness, no threads and no hash maps: time is part of the proposal. A command
 //! is either answered or refused. Only a log or store that cannot be read is an error ([`ApplyError`]), and stops the
@@ -26,6 +27,7 @@ pub mod limits;
 pub mod mutants;
 pub mod queries;
 pub mod redis;
+pub mod undo;
 
 mod cluster;
 mod encoding;
@@ -36,6 +38,7 @@ mod timers;
 mod types;
 mod value;
 
+pub use cluster::hold::{ClusterHold, Switch};
 pub use cluster::nodes::NodeRecord;
 pub use cluster::sessions::RequestId;
 pub use cluster::users::{DEFAULT_USER, PasswordHash, StreamPattern, User, UserRecord};

@@ -182,11 +182,22 @@ table! {
     SegmentDeletedWithinWindow: "A segment is deleted as soon as the newest state has no record of it.";
     MissingSegmentEvicted: "The blocks of a loaded segment are dropped without a look at its object.";
 
+    // Merges.
+    MergeDropsNewestEntries: "A merge loses the entries that were appended while it copied the stream.";
+    MergeForgetsReadEntries: "After a merge, a group delivers the entries again that it has read since the mistake.";
+    MergeIgnoresLaterAcks: "A merge restores pending entries that their consumers have acknowledged after the mistake.";
+
     // Mistakes of operators.
     CopyNotNoticed: "A leader takes the archive for its own although a copy of the cluster writes to it.";
     OwnWindowUsed: "The leader deletes by its own window.";
     EmptiedArchiveTrusted: "Entries are offloaded to a location that has lost its objects.";
     SilentSourceIgnored: "A standby takes an abandoned archive for that of an idle cluster.";
+
+    // The switch to a standby.
+    WritesInFlightPassHold: "A write that follows the stop of the writes in the log is applied.";
+    HoldNotStored: "A checkpoint lacks the hold, so the first site accepts writes after a restart.";
+    FinalSwitchAborted: "A switch can be aborted although the standby may accept writes.";
+    LaggingStandbyFounds: "A node of a standby begins the new cluster with another state than the agreed one.";
 
     // Members and damage.
     WipedNodeAccepted: "A node whose disk was wiped is accepted under its old id.";

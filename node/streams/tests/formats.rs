@@ -16,6 +16,7 @@ use millstream_streams::rows::Garbage;
 use millstream_streams::*;
 use minicbor::Decoder;
 
+use crate::merges::node::Node;
 use crate::support::{Store, redis_command, upgrade};
 
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -285,6 +286,15 @@ fn version_10_with_steps_of_time_stays_readable() {
 }
 
 #[test]
+fn version_11_with_holds_stays_readable() {
+    let now = || Fixture::of(&story_of_holds());
+    let fixture = fixture("version-11-holds", now);
+    check(&fixture, &story_of_holds());
+    assert_eq!(fixture, now());
+    assert!(fixture.store().restore().switch().is_some_and(|switch| switch.standby == "b:1" && 0 < switch.stopped_at));
+}
+
+#[test]
 fn values_of_version_10_stay_readable() {
     let now = || Fixture::stored(&story_of_large_values(), 3);
     let fixture = fixture("version-10-values", now);
@@ -452,6 +462,37 @@ fn imports_of_version_10_stay_readable() {
     }
 }
 
+/// A later version may plan other steps for the same mistake, so the proposals are those of the fixture.
+#[test]
+fn merges_of_version_11_stay_readable() {
+    let fixture = fixture("version-11-merges", || Fixture::of(&story_of_merges()));
+    let story: Vec<_> =
+        fixture.proposals.iter().map(|bytes| Proposal::decode(&bytes.clone().into()).unwrap()).collect();
+    check(&fixture, &story);
+    assert_eq!(story.last().unwrap().command.feature_level(), levels::VERSION_0_5);
+    // The row of the group has the range with the entry 4.
+    let (store, command) = (fixture.store(), redis_command(0, "XREADGROUP GROUP g c STREAMS s >"));
+    let read = Proposal { at_ms: 0, request: None, command, bytes_max: 0, users_at: 0 };
+    let entries = store.restore().apply(1_000, &read.encode(), &store, true).unwrap().entries;
+    assert_eq!(entries.iter().flatten().map(|entry| entry.id.ms).collect::<Vec<_>>(), [3, 5]);
+}
+
+/// Merges a flush, and then a move of the group, which has ranges by then.
+fn story_of_merges() -> Vec<Proposal> {
+    let mut node = Node::new();
+    node.run(
+        "XADD s 1 a b; XADD s 2 a b; XADD s 3 a b; XCFGSET s IDMP-MAXSIZE 5; XGROUP CREATE s g 0; XGROUP CREATE s h $",
+    );
+    node.run("XGROUP POLICY s g LEASE 60000; XREADGROUP GROUP g c COUNT 2 STREAMS s >; XACK s g 1");
+    let flush = node.run("LPUSH list a; SET counter 5; SET lock a PX 60000; FLUSHALL").index;
+    node.run("LPUSH list b; INCR counter; XADD s 4 a b; XGROUP CREATE s g 0; XREADGROUP GROUP g c STREAMS s >; XACK s g 4; XADD s 5 a b");
+    node.undo(flush).unwrap();
+    let moved = node.run("XGROUP SETID s g 0").index;
+    node.run("XREADGROUP GROUP g c COUNT 1 STREAMS s >");
+    node.undo(moved).unwrap();
+    node.log
+}
+
 #[test]
 fn segments_of_version_10_stay_readable() {
     let now = || Fixture::of(&story_of_segments());
@@ -511,12 +552,30 @@ fn story_of_imports() -> Vec<Proposal> {
         let read = ReadQuery { stream: key.clone(), after: EntryId::MIN, count: 9 };
         let entries = state.read(&read).run(&NoBlocks, usize::MAX).unwrap().entries;
         let first = (!entries.is_empty()).then(|| ImportStep::entries(entries));
-        for (n, step) in first.into_iter().chain(state.export(&key, &key)).enumerate() {
+        // In the order of version 0.4.0.
+        let copy = millstream_streams::undo::KeyCopy::new(&state, &key, &key).unwrap();
+        let mut steps: Vec<_> = copy.last_steps(2).collect();
+        let at = steps.len() / 2;
+        steps.splice(at..at, copy.first_steps());
+        for (n, step) in first.into_iter().chain(steps).enumerate() {
             let command = Import { key: stream("temporary"), is_first: n == 0, step }.into();
             story.push(Proposal { at_ms: 2_000, request: None, command, bytes_max: 0, users_at: 0 });
         }
     }
     story
+}
+
+/// It ends with a hold, so no other story can follow it.
+fn story_of_holds() -> Vec<Proposal> {
+    let switch = Switch { successor_id: "b".into(), standby: "b:1".into(), stopped_at: 0, is_final: false };
+    let commands = [
+        SetHold { expected: None, hold: Some(ClusterHold::Restored) }.into(),
+        SetHold { expected: Some(ClusterHold::Forming), hold: None }.into(),
+        SetHold { expected: Some(ClusterHold::Restored), hold: None }.into(),
+        SetHold { expected: None, hold: Some(ClusterHold::Switch(switch)) }.into(),
+        redis_command(0, "XADD s * f v"),
+    ];
+    commands.map(|command| Proposal { at_ms: 1_000, request: None, command, bytes_max: 0, users_at: 0 }).into()
 }
 
 fn story_of_time_steps() -> Vec<Proposal> {
@@ -803,6 +862,7 @@ fn the_stories_are_complete() {
         story_of_time_steps(),
         story_of_policy_options(),
         story_of_imports(),
+        story_of_holds(),
     ]
     .concat();
     let of_values = story_of_values();
@@ -827,7 +887,7 @@ fn the_stories_are_complete() {
         };
     }
     assert_eq!(replies, (0..Command::NAMES.len() as u32).collect());
-    assert_eq!(refusals, (0..=22).chain([26]).collect());
+    assert_eq!(refusals, (0..=22).chain([25, 26]).collect());
     let kinds = |fixture: &Fixture| fixture.rows.iter().map(|(key, _)| key[0]).collect::<BTreeSet<u8>>();
     assert_eq!(kinds(&fixture), (1..=10).chain([240]).collect());
     assert_eq!(kinds(&of_users), [1, 13].into());

@@ -4,7 +4,8 @@
 use bytes::Bytes;
 use millstream_streams::rows::NewCluster;
 use millstream_streams::{
-    Command, EntryId, Proposal, Reply, RowKey, Settle, SettleAction, Settlement, State, describe, levels,
+    ClusterHold, Command, EntryId, Proposal, Refusal, Reply, RowKey, SetHold, Settle, SettleAction, Settlement, State,
+    Switch, describe, levels,
 };
 
 use crate::support::{Store, redis_command};
@@ -117,4 +118,22 @@ fn the_row_with_the_origin_stays_readable() {
     let (key, value) = (RowKey::from_bytes([20]), Bytes::from_static(b"\x01\x81\x1b\x00\x06\x65\x17\x28\x98\x80\x00"));
     assert_eq!(new.store.rows[&key], value);
     assert_eq!(describe(&key, &value).unwrap(), "Origin = [restored_at: 1800000000000000]");
+}
+
+#[test]
+fn a_hold_refuses_writes_after_a_restart_but_not_in_the_next_cluster() {
+    let mut old = Replica::default();
+    old.send("XADD s 1 a b");
+    let switch = Switch { successor_id: "new".into(), standby: "b:1".into(), stopped_at: 0, is_final: false };
+    old.apply(SetHold { expected: None, hold: Some(ClusterHold::Switch(switch.clone())) }.into());
+    old.apply(SetHold { expected: Some(ClusterHold::Forming), hold: None }.into());
+    old.restored(RESTORED_AT).send("XADD s 2 a b");
+
+    let mut state = old.store.restore();
+    assert_eq!(state.switch(), Some(&Switch { stopped_at: 2, ..switch }));
+    for (index, request) in (4..).zip(["XADD s 2 a b", "XCFGSET s IDMP-MAXSIZE 5", "FLUSHALL"]) {
+        let proposal =
+            Proposal { at_ms: 1_000, request: None, command: redis_command(0, request), bytes_max: 0, users_at: 0 };
+        assert_eq!(state.apply(index, &proposal.encode(), &old.store, false).unwrap().outcome, Err(Refusal::Held));
+    }
 }

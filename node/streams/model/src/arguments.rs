@@ -188,6 +188,7 @@ fn may_be_in_batch(command: &Command) -> bool {
             | Command::CloseSession(_)
             | Command::CreateCluster(_)
             | Command::SetTimeOffset(_)
+            | Command::SetHold(_)
             | Command::Import(_)
             | Command::Offload(_)
             | Command::RegisterNode(_)

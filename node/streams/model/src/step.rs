@@ -113,6 +113,7 @@ impl Model {
             | Command::CreateCluster(_)
             | Command::RegisterNode(_)
             | Command::RegisterRedisAddress(_)
+            | Command::SetHold(_)
             | Command::Import(_)
             | Command::Offload(_)
             | Command::WriteValues(_)

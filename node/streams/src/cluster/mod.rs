@@ -1,5 +1,6 @@
-//! The parts of the state that are not in the key space: nodes, sessions, users, and the origin of a restored cluster.
+//! The parts of the state that are not in the key space: nodes, sessions, users, the hold, and the origin of a restored cluster.
 
+pub(crate) mod hold;
 pub(crate) mod nodes;
 pub(crate) mod origin;
 pub(crate) mod request_keys;

@@ -35,9 +35,9 @@ mod delete_entries;
 mod delete_group;
 mod delete_stream;
 mod enforce_retention;
-mod export;
 mod fire_timers;
-mod import;
+pub(crate) mod import;
+pub(crate) mod merge;
 mod nack;
 mod offload;
 mod open_session;
@@ -51,6 +51,7 @@ mod register_node;
 mod schedule;
 mod scripts;
 mod set_group_position;
+mod set_hold;
 mod set_last_id;
 mod set_policy;
 mod set_time_offset;
@@ -360,6 +361,8 @@ macro_rules! command_table {
             43 "import" import::Import => Imported, Node, Unbounded, VERSION_0_4 []
             /// Moves blocks of a stream to the object store or back.
             44 "offload" offload::Offload => Offloaded, Node, None, VERSION_0_4 []
+            /// Begins, changes or ends the hold of the cluster.
+            45 "set_hold" set_hold::SetHold => HoldSet, Node, None, VERSION_0_5 []
         }
         queries {
             /// The entries between two ids. Answered with [`Answer::Entries`].
@@ -523,13 +526,14 @@ macro_rules! command_table {
                     "client-id:integer [unblock-type(TIMEOUT|ERROR)]"),
             spec("cluster|archive", 0, "admin", GrpcOnly)
                 .rpcs(&["ArchiveService/GetArchive", "ArchiveService/VerifyArchive", "ArchiveService/GetHistory",
-                    "ArchiveService/ConfigureOffload"]),
+                    "ArchiveService/ConfigureOffload", "ArchiveService/ListAuditRecords"]),
             spec("cluster|backup", 0, "admin", GrpcOnly)
                 .rpcs(&["ClusterService/Backup"]),
             spec("cluster|members", 0, "admin", GrpcOnly)
                 .rpcs(&["ClusterService/AddLearner", "ClusterService/ChangeVoters", "ClusterService/TransferLeader"]),
             spec("cluster|recover", 0, "admin", GrpcOnly)
-                .rpcs(&["ArchiveService/RecoverKey", "ArchiveService/Release"]),
+                .rpcs(&["ArchiveService/RecoverKey", "ArchiveService/Undo", "ArchiveService/Release",
+                    "ArchiveService/SwitchSite"]),
             spec("cluster|status", 0, "", GrpcOnly)
                 .rpcs(&["ClusterService/GetStatus"]),
             spec("command", -1, "loading stale @connection", Node(Local::Command(Introspection::All)))

@@ -2,13 +2,14 @@
 
 use minicbor::{Decode, Encode};
 
+use crate::cluster::hold::ClusterHold;
 use crate::encoding::codec;
 use crate::encoding::row::row_kind;
 use crate::types::rules::Rules;
 
 row_kind! {
     1 "Meta" MetaKey {} => Meta, ["clock_ms", "digest", "applied", "cluster_id", "incarnations", "users_changed_at", "feature_level", "value_memory_bytes_max",
-        "time_offset_ms", "set_back_ms"]
+        "time_offset_ms", "set_back_ms", "hold"]
 }
 
 row_kind! {
@@ -55,4 +56,7 @@ pub(crate) struct Meta {
     /// See [`crate::State::set_back_ms`]. `None` until the first step.
     #[n(9)]
     pub(crate) set_back_ms: Option<u64>,
+    /// See [`crate::State::hold`].
+    #[n(10)]
+    pub(crate) hold: Option<Box<ClusterHold>>,
 }

@@ -13,6 +13,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use self::meta::{Meta, MetaKey, RulesKey, RulesRow};
+use crate::cluster::hold::{ClusterHold, Switch};
 use crate::cluster::nodes::{NodeRecord, Nodes};
 use crate::cluster::origin::{Origin, OriginKey};
 use crate::cluster::sessions::{RequestId, Sessions};
@@ -194,6 +195,17 @@ impl State {
         self.origin.is_some()
     }
 
+    /// Why the cluster accepts no writes; `None` if it does.
+    #[inline]
+    pub fn hold(&self) -> Option<&ClusterHold> {
+        self.meta.hold.as_deref()
+    }
+
+    /// The switch to a standby for which the cluster is held.
+    pub fn switch(&self) -> Option<&Switch> {
+        if let Some(ClusterHold::Switch(switch)) = self.hold() { Some(switch) } else { None }
+    }
+
     /// The registered nodes, by id.
     pub fn nodes(&self) -> impl Iterator<Item = &NodeRecord> {
         self.nodes.all()
@@ -302,6 +314,7 @@ impl State {
                 incarnations: self.keyspace.incarnations(),
                 users_changed_at,
                 value_memory_bytes_max: self.keyspace.values.configured_bytes_max,
+                hold: self.meta.hold.clone().filter(|_| !crate::mutant!(HoldNotStored)),
                 ..self.meta.clone()
             },
         );

@@ -6,6 +6,7 @@ use bytes::Bytes;
 
 pub use super::garbage::{Garbage, garbage_range};
 use super::meta::{Meta, MetaKey};
+use crate::cluster::hold::ClusterHold;
 use crate::cluster::nodes::NodeKey;
 use crate::cluster::origin::{Origin, OriginKey};
 use crate::cluster::sessions::{RepliesKey, SessionKey};
@@ -49,6 +50,7 @@ pub struct NewCluster {
     cluster_id: String,
     restored_at: u64,
     with_users: bool,
+    hold: Option<ClusterHold>,
     /// A backup of a cluster that has applied no command has no meta row.
     meta: Meta,
 }
@@ -57,7 +59,12 @@ impl NewCluster {
     /// The log of the new cluster begins after the index `restored_at`, which must be greater than all log indexes, delivery
     /// tokens and numbers of tickets of the old cluster.
     pub fn new(cluster_id: &str, restored_at: u64, with_users: bool) -> NewCluster {
-        NewCluster { cluster_id: cluster_id.to_owned(), restored_at, with_users, meta: Meta::default() }
+        NewCluster { cluster_id: cluster_id.to_owned(), restored_at, with_users, hold: None, meta: Meta::default() }
+    }
+
+    /// Lets the new cluster begin with this hold. It never inherits that of the old one.
+    pub fn with_hold(self, hold: Option<ClusterHold>) -> NewCluster {
+        NewCluster { hold, ..self }
     }
 
     /// The value of a row in the new cluster. `None`: the row is removed, or [`NewCluster::finish`] returns it.
@@ -81,12 +88,14 @@ impl NewCluster {
 
     /// The rows that describe the new cluster. Must be called after all rows were converted.
     pub fn finish(self) -> [(RowKey, Bytes); 2] {
-        let NewCluster { cluster_id, restored_at, with_users, meta } = self;
+        let NewCluster { cluster_id, restored_at, with_users, hold, meta } = self;
+        // The level of the hold, or of the row with the origin.
+        let level = if hold.is_some() { levels::VERSION_0_5 } else { levels::VERSION_0_4 };
         let meta = Meta {
             cluster_id: Some(cluster_id),
             users_changed_at: meta.users_changed_at.filter(|_| with_users),
-            // The level of the row with the origin.
-            feature_level: meta.feature_level.max(Some(levels::VERSION_0_4)),
+            feature_level: meta.feature_level.max(Some(level)),
+            hold: hold.map(Box::new),
             ..meta
         };
         [

@@ -163,6 +163,11 @@ impl State {
         let mut entries = Vec::new();
         // Whether a payload is offloaded is part of the outcome, so all replicas must look for it.
         let collects = serve || command.may_need_segments(self);
+        // Not recorded, like a refusal before the log. A retry of an earlier request still gets its outcome.
+        let admission = match (admission, self.refusal_by_hold(&command)) {
+            (Admission::New, Some(refusal)) if !crate::mutant!(WritesInFlightPassHold) => Admission::Refused(refusal),
+            (admission, _) => admission,
+        };
         let (outcome, repeated) = match admission {
             // Not recorded: the request is repeated after another check.
             Admission::New if command.needs_permission() && users_at != self.users.changed_at() => {

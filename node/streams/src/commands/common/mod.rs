@@ -13,6 +13,7 @@ mod earlier_versions;
 pub(super) mod effects;
 mod expiry;
 pub(crate) mod guard;
+mod hold;
 pub(super) mod log;
 pub(super) mod nesting;
 mod notify;
