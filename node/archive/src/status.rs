@@ -13,6 +13,7 @@ use super::uptime::Uptime;
 
 const HEARTBEAT: &str = "heartbeat";
 const CONFLICT: &str = "conflict";
+const RELEASED: &str = "released";
 const EMPTIED: &str = "emptied";
 
 /// A leader in one term, at the time of one write.
@@ -44,6 +45,22 @@ pub struct Heartbeat {
     /// last log objects, in order.
     pub newest: Option<Vec<(LogName, u64)>>,
     pub uptime: Uptime,
+    /// The cluster has stopped its writes for a switch to its standby.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_stopped: bool,
+}
+
+/// The sign of life of a released standby, in the archive that it has followed.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ReleaseNotice {
+    /// The cluster that it has become.
+    pub cluster_id: String,
+    /// The address for clients of one of its nodes.
+    pub address: String,
+    /// The last index that it has applied as a standby.
+    pub log_index: u64,
+    /// The time of the write, in milliseconds since the Unix epoch.
+    pub unix_ms: u64,
 }
 
 /// What a node says about itself.
@@ -117,6 +134,16 @@ impl Archive {
         self.put_json(Folder::Status, CONFLICT, &()).await
     }
 
+    /// `None` if no released standby has written one.
+    pub async fn release_notice(&self) -> Result<Option<ReleaseNotice>, ArchiveError> {
+        self.get_json(Folder::Status, RELEASED).await
+    }
+
+    /// Replaces the notice.
+    pub async fn put_release_notice(&self, notice: &ReleaseNotice) -> Result<(), ArchiveError> {
+        self.put_json(Folder::Status, RELEASED, notice).await
+    }
+
     pub async fn nodes(&self) -> Result<BTreeSet<NodeName>, ArchiveError> {
         Ok(self.list(Folder::Nodes, 0, usize::MAX).await?.into_iter().map(|(name, _)| name).collect())
     }
@@ -157,5 +184,8 @@ mod tests {
         assert_eq!(heartbeat.uptime.window_start_ms(15), 15);
         assert_eq!(serde_json::to_string(&heartbeat).expect("text"), text.replace([' ', '\n'], ""));
         assert_eq!(serde_json::from_str(r#"{"window_ms":9}"#).ok(), Some(NodeObject { window_ms: 9 }));
+        let notice = ReleaseNotice { cluster_id: "b".into(), address: "b:1".into(), log_index: 5, unix_ms: 6 };
+        let text = r#"{"cluster_id":"b","address":"b:1","log_index":5,"unix_ms":6}"#;
+        assert_eq!(serde_json::from_str(text).ok(), Some(notice));
     }
 }

@@ -6,6 +6,7 @@ mod advertise;
 mod archive;
 mod common_flags;
 mod conflicts;
+mod restore;
 mod security;
 mod unprotected;
 
@@ -17,6 +18,7 @@ pub use advertise::{Advertised, Told, advertised, with_host_of};
 pub use archive::ArchiveOptions;
 pub use conflicts::{check_initial_members, check_listeners};
 use millstream_node_types::NodeId;
+pub use restore::{RestoreOptions, RestorePoint};
 pub use security::{Administrator, ClientCertificates, SECRET_BYTES_MIN, Secret, Security, TlsFiles};
 pub use unprotected::{is_console_unprotected, only_encrypted, unprotected};
 
@@ -349,6 +351,12 @@ impl Config {
     /// Whether the node asks the initial members to add it.
     pub fn joins(&self) -> bool {
         self.chose_id && !self.initial_members.is_empty() && !self.initial_members.contains_key(&self.node_id)
+    }
+
+    /// The peer addresses of the other initial members. A node that has replaced one of them has its address, but another id.
+    pub fn other_initial_members(&self) -> impl Iterator<Item = &str> {
+        let others = self.initial_members.iter().filter(|(id, it)| **id != self.node_id && **it != self.peer_advertise);
+        others.map(|(_, address)| address.as_str())
     }
 
     /// The addresses at which the node listens, each with its flag.

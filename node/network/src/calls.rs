@@ -92,6 +92,11 @@ pub trait RaftCalls: Send + Sync + 'static {
     /// Adds a node that asks for it to the cluster. Waits for some time until the node has caught up.
     async fn join(&self, request: JoinRequest) -> JoinOutcome;
 
+    /// Answers a message of [`agree_on_release`](crate::agree_on_release).
+    async fn agree_on_release(&self, _message: String) -> Result<String, String> {
+        Err("it is no standby".to_owned())
+    }
+
     /// Returns the recent digests of this replica. `agreed` are the digests that a majority of voters agrees on, as
     /// found by the leader; a replica with a different one stops.
     async fn compare_digest(&self, agreed: Vec<StateDigest>) -> Vec<StateDigest>;

@@ -328,6 +328,14 @@ impl RaftService for RaftApi {
         Ok(Response::new(answer))
     }
 
+    async fn agree_on_release(
+        &self,
+        request: Request<pb::AgreeOnReleaseRequest>,
+    ) -> Result<Response<pb::AgreeOnReleaseResponse>, Status> {
+        let answer = self.0.calls.agree_on_release(request.into_inner().message).await.map_err(Status::unavailable)?;
+        Ok(Response::new(pb::AgreeOnReleaseResponse { answer }))
+    }
+
     async fn compare_digest(
         &self,
         request: Request<pb::CompareDigestRequest>,

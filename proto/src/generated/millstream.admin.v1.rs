@@ -313,7 +313,7 @@ pub struct StatusExtension {
     /// only what this node has found.
     #[prost(string, repeated, tag = "41")]
     pub archive_problems: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// Why this node accepts no writes: `held` or `standby`. Empty: it does.
+    /// Why this node accepts no writes: `held`, `forming`, `stopped`, `switched` or `standby`. Empty: it does.
     #[prost(string, tag = "42")]
     pub hold: ::prost::alloc::string::String,
     /// The facts of this node, followed by those that it has recently received from other members. Empty up to version
@@ -1631,6 +1631,16 @@ pub struct Verification {
     #[prost(uint64, tag = "3")]
     pub digests_compared: u64,
 }
+/// An earlier archive that the node can read.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ArchiveSource {
+    /// A location that is named in the flags of the node. Empty: any of them.
+    #[prost(string, tag = "1")]
+    pub location: ::prost::alloc::string::String,
+    /// Empty: this cluster, or the only one at the location.
+    #[prost(string, tag = "2")]
+    pub cluster_id: ::prost::alloc::string::String,
+}
 /// Request of ArchiveService.GetHistory.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct GetHistoryRequest {
@@ -1643,6 +1653,12 @@ pub struct GetHistoryRequest {
     /// Earlier commands are left out.
     #[prost(uint64, tag = "3")]
     pub since_unix_ms: u64,
+    /// Search all keys that the user may read, in all databases, instead of `key`.
+    #[prost(bool, tag = "4")]
+    pub all_keys: bool,
+    /// Absent: the present archive.
+    #[prost(message, optional, tag = "5")]
+    pub source: ::core::option::Option<ArchiveSource>,
 }
 /// A message of ArchiveService.GetHistory.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -1672,6 +1688,9 @@ pub struct History {
     /// The key exists at the end of the archive.
     #[prost(bool, tag = "5")]
     pub exists: bool,
+    /// The node has searched all keys. Nodes up to version 0.4.0 cannot do that.
+    #[prost(bool, tag = "6")]
+    pub all_keys: bool,
 }
 /// A command that has removed data, or a series of similar trims.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -1682,7 +1701,7 @@ pub struct HistoryEvent {
     /// The name of the command, such as `del`, or `timer` for retention and expiry.
     #[prost(string, tag = "2")]
     pub command: ::prost::alloc::string::String,
-    /// `deleted`, `replaced`, `trimmed` or `group deleted`.
+    /// `deleted`, `replaced`, `trimmed`, `group deleted`, `group moved` or `consumer deleted`.
     #[prost(string, tag = "3")]
     pub effect: ::prost::alloc::string::String,
     /// The number of entries, elements or groups that were removed.
@@ -1697,6 +1716,18 @@ pub struct HistoryEvent {
     /// The address of the client in the audit log.
     #[prost(string, tag = "7")]
     pub address: ::prost::alloc::string::String,
+    /// The first key that was affected.
+    #[prost(bytes = "bytes", tag = "8")]
+    pub key: ::prost::bytes::Bytes,
+    /// Its Redis database.
+    #[prost(uint32, tag = "9")]
+    pub database: u32,
+    /// The number of keys that were affected.
+    #[prost(uint64, tag = "10")]
+    pub keys: u64,
+    /// With these keys and the log index of `at`, the call Undo reverses the event. Absent if only RecoverKey can bring the data back.
+    #[prost(message, optional, tag = "11")]
+    pub undo: ::core::option::Option<KeySelection>,
 }
 /// Request of ArchiveService.RecoverKey.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -1710,6 +1741,9 @@ pub struct RecoverKeyRequest {
     /// The name of the new key. Absent: the same name.
     #[prost(bytes = "bytes", optional, tag = "3")]
     pub target: ::core::option::Option<::prost::bytes::Bytes>,
+    /// Absent: the present archive.
+    #[prost(message, optional, tag = "6")]
+    pub source: ::core::option::Option<ArchiveSource>,
     /// Which state is read.
     #[prost(oneof = "recover_key_request::Before", tags = "4, 5")]
     pub before: ::core::option::Option<recover_key_request::Before>,
@@ -1760,6 +1794,194 @@ pub struct Recovery {
     #[prost(string, repeated, tag = "6")]
     pub notes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
+/// Keys whose destruction is undone.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct KeySelection {
+    /// The Redis database of `key` or `pattern`.
+    #[prost(uint32, tag = "1")]
+    pub database: u32,
+    /// Which keys.
+    #[prost(oneof = "key_selection::Keys", tags = "2, 3, 4")]
+    pub keys: ::core::option::Option<key_selection::Keys>,
+}
+/// Nested message and enum types in `KeySelection`.
+pub mod key_selection {
+    /// Which keys.
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
+    pub enum Keys {
+        /// One key.
+        #[prost(bytes, tag = "2")]
+        Key(::prost::bytes::Bytes),
+        /// The keys that existed at the point, and that match this pattern of the command KEYS.
+        #[prost(bytes, tag = "3")]
+        Pattern(::prost::bytes::Bytes),
+        /// All keys that the log entry `before_log_index` has damaged, in any database.
+        #[prost(bool, tag = "4")]
+        OfCommand(bool),
+    }
+}
+/// Request of ArchiveService.Undo.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct UndoRequest {
+    /// Required.
+    #[prost(message, optional, tag = "1")]
+    pub selection: ::core::option::Option<KeySelection>,
+    /// Add the lost data to keys that exist. Otherwise such a key is a conflict.
+    #[prost(bool, tag = "4")]
+    pub merge: bool,
+    /// Only report what would change.
+    #[prost(bool, tag = "5")]
+    pub dry_run: bool,
+    /// Absent: the present archive. With another one, each key that exists is a conflict.
+    #[prost(message, optional, tag = "6")]
+    pub source: ::core::option::Option<ArchiveSource>,
+    /// For each key, the call undoes the log entry at this point if that has damaged the key, and otherwise the most destructive later one.
+    #[prost(oneof = "undo_request::Before", tags = "2, 3")]
+    pub before: ::core::option::Option<undo_request::Before>,
+}
+/// Nested message and enum types in `UndoRequest`.
+pub mod undo_request {
+    /// For each key, the call undoes the log entry at this point if that has damaged the key, and otherwise the most destructive later one.
+    #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Oneof)]
+    pub enum Before {
+        /// A time, which must not be in the future.
+        #[prost(uint64, tag = "2")]
+        BeforeUnixMs(u64),
+        /// A log index.
+        #[prost(uint64, tag = "3")]
+        BeforeLogIndex(u64),
+    }
+}
+/// A message of ArchiveService.Undo.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct UndoResponse {
+    /// Set in all messages but the last.
+    #[prost(message, optional, tag = "1")]
+    pub progress: ::core::option::Option<Progress>,
+    /// Set in the last message.
+    #[prost(message, optional, tag = "2")]
+    pub result: ::core::option::Option<Undone>,
+}
+/// The result of ArchiveService.Undo.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Undone {
+    /// At most 1,000 keys: first those with a conflict, then those with notes.
+    #[prost(message, repeated, tag = "1")]
+    pub keys: ::prost::alloc::vec::Vec<UndoneKey>,
+    /// The number of keys that were created.
+    #[prost(uint64, tag = "2")]
+    pub recovered: u64,
+    /// The number of existing keys that were changed.
+    #[prost(uint64, tag = "3")]
+    pub merged: u64,
+    /// The number of keys that needed no change.
+    #[prost(uint64, tag = "4")]
+    pub unchanged: u64,
+    /// The number of keys that were refused.
+    #[prost(uint64, tag = "5")]
+    pub conflicts: u64,
+}
+/// What has happened to one key, or would happen without `dry_run`.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct UndoneKey {
+    /// Its name.
+    #[prost(bytes = "bytes", tag = "1")]
+    pub key: ::prost::bytes::Bytes,
+    /// Its Redis database.
+    #[prost(uint32, tag = "2")]
+    pub database: u32,
+    /// The type of the lost data, as TYPE returns it.
+    #[prost(string, tag = "3")]
+    pub key_type: ::prost::alloc::string::String,
+    /// The log entry that is undone.
+    #[prost(uint64, tag = "4")]
+    pub log_index: u64,
+    /// `recovered`, `merged`, `unchanged` or `conflict`.
+    #[prost(string, tag = "5")]
+    pub outcome: ::prost::alloc::string::String,
+    /// The number of entries or elements that return.
+    #[prost(uint64, tag = "6")]
+    pub restored: u64,
+    /// The conflict, or what happens to groups and settings, as sentences for people.
+    #[prost(string, repeated, tag = "7")]
+    pub notes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+/// Request of ArchiveService.ListAuditRecords.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListAuditRecordsRequest {
+    /// Earlier records are left out.
+    #[prost(uint64, tag = "1")]
+    pub since_unix_ms: u64,
+    /// Only records before this time. 0: up to now.
+    #[prost(uint64, tag = "2")]
+    pub before_unix_ms: u64,
+    /// The most records to return, at most 1,000. 0: 100.
+    #[prost(uint32, tag = "3")]
+    pub count: u32,
+}
+/// A message of ArchiveService.ListAuditRecords.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ListAuditRecordsResponse {
+    /// Set in all messages but the last.
+    #[prost(message, optional, tag = "1")]
+    pub progress: ::core::option::Option<Progress>,
+    /// Set in the last message.
+    #[prost(message, optional, tag = "2")]
+    pub result: ::core::option::Option<AuditRecords>,
+}
+/// A part of the audit log.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct AuditRecords {
+    /// The newest records of the period, the oldest first.
+    #[prost(message, repeated, tag = "1")]
+    pub records: ::prost::alloc::vec::Vec<AuditRecord>,
+    /// The period may have earlier records.
+    #[prost(bool, tag = "2")]
+    pub more: bool,
+}
+/// A destructive or administrative command.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AuditRecord {
+    /// When the node recorded it.
+    #[prost(uint64, tag = "1")]
+    pub unix_ms: u64,
+    /// The user who has sent it.
+    #[prost(string, tag = "2")]
+    pub user: ::prost::alloc::string::String,
+    /// The address of the client.
+    #[prost(string, tag = "3")]
+    pub address: ::prost::alloc::string::String,
+    /// The protocol of the client.
+    #[prost(string, tag = "4")]
+    pub protocol: ::prost::alloc::string::String,
+    /// The name of the Redis command, or of the permission.
+    #[prost(string, tag = "5")]
+    pub command: ::prost::alloc::string::String,
+    /// The key, or the first of several. Long names are cut.
+    #[prost(string, optional, tag = "6")]
+    pub key: ::core::option::Option<::prost::alloc::string::String>,
+    /// Its Redis database.
+    #[prost(uint32, optional, tag = "7")]
+    pub database: ::core::option::Option<u32>,
+    /// The names of groups, users or settings.
+    #[prost(string, tag = "8")]
+    pub detail: ::prost::alloc::string::String,
+    /// The number of entries or elements that were removed.
+    #[prost(uint64, optional, tag = "9")]
+    pub removed: ::core::option::Option<u64>,
+    /// The log entry of the command.
+    #[prost(uint64, optional, tag = "10")]
+    pub log_index: ::core::option::Option<u64>,
+    /// `done` or `unknown`.
+    #[prost(string, tag = "11")]
+    pub outcome: ::prost::alloc::string::String,
+    /// The number of similar commands that have no record of their own.
+    #[prost(uint64, tag = "12")]
+    pub omitted: u64,
+    /// The number of keys, if the command has affected several.
+    #[prost(uint64, optional, tag = "13")]
+    pub keys: ::core::option::Option<u64>,
+}
 /// Request of ArchiveService.Release.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ReleaseRequest {}
@@ -1779,7 +2001,7 @@ pub struct Released {
     /// False if the call has changed nothing.
     #[prost(bool, tag = "1")]
     pub was_held: bool,
-    /// The node was a standby, and now restarts as the first node of a new cluster.
+    /// The node was a standby, and now restarts as a node of a new cluster.
     #[prost(bool, tag = "2")]
     pub was_standby: bool,
     /// The state with which the node continues.
@@ -1844,6 +2066,113 @@ pub struct OffloadInfo {
     /// The number of objects with entries of the stream.
     #[prost(uint64, tag = "6")]
     pub segments: u64,
+}
+/// A planned switch from a cluster to its standby.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SiteSwitch {
+    /// The id of the cluster that the standby becomes. The step STOP chooses it.
+    #[prost(string, tag = "1")]
+    pub successor_id: ::prost::alloc::string::String,
+    /// The name of the standby.
+    #[prost(string, tag = "2")]
+    pub standby: ::prost::alloc::string::String,
+    /// The log has all acknowledged writes up to this index.
+    #[prost(uint64, tag = "3")]
+    pub log_index: u64,
+    /// The standby may accept writes.
+    #[prost(bool, tag = "4")]
+    pub is_final: bool,
+}
+/// Request of ArchiveService.SwitchSite.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SwitchSiteRequest {
+    /// What to do.
+    #[prost(enumeration = "SwitchStep", tag = "1")]
+    pub step: i32,
+    /// The id of the cluster that the switch leaves. A step is refused by other clusters and their standbys.
+    #[prost(string, tag = "2")]
+    pub cluster_id: ::prost::alloc::string::String,
+    /// The switch as STOP has returned it. STOP needs only `standby`, and CATCH_UP only `log_index`.
+    #[prost(message, optional, tag = "3")]
+    pub site_switch: ::core::option::Option<SiteSwitch>,
+}
+/// A message of ArchiveService.SwitchSite.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SwitchSiteResponse {
+    /// Set in all messages but the last.
+    #[prost(message, optional, tag = "1")]
+    pub progress: ::core::option::Option<Progress>,
+    /// Set in the last message.
+    #[prost(message, optional, tag = "2")]
+    pub result: ::core::option::Option<Site>,
+}
+/// A cluster or a standby.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Site {
+    /// The id of the cluster, or of the one that a standby follows. Empty if a standby has no data yet.
+    #[prost(string, tag = "1")]
+    pub cluster_id: ::prost::alloc::string::String,
+    /// The name of a standby, which consists of its addresses and its own archive. Empty for a cluster.
+    #[prost(string, tag = "2")]
+    pub standby: ::prost::alloc::string::String,
+    /// The last applied log index.
+    #[prost(uint64, tag = "3")]
+    pub log_index: u64,
+    /// The switch for which the cluster has stopped its writes, as of that index.
+    #[prost(message, optional, tag = "4")]
+    pub site_switch: ::core::option::Option<SiteSwitch>,
+    /// For a standby whose cluster may still accept writes: the milliseconds since the last sign of life of that cluster.
+    #[prost(uint64, optional, tag = "5")]
+    pub source_seen_ms: ::core::option::Option<u64>,
+}
+/// The steps of a planned switch, in their order, and the ways out of it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum SwitchStep {
+    /// Changes nothing, and only describes the site.
+    Unspecified = 0,
+    /// For the cluster: refuses all further writes, also after restarts.
+    Stop = 1,
+    /// For the standby: waits until a majority of its nodes has applied the log up to `log_index`.
+    CatchUp = 2,
+    /// For the cluster: makes the switch final.
+    HandOver = 3,
+    /// For the standby: becomes the new cluster, with the log at least up to `log_index`.
+    TakeOver = 4,
+    /// For the cluster: accepts writes again, unless the switch is final.
+    Abort = 5,
+    /// For the cluster: accepts writes again, also if the switch is final. The standby may then accept writes, too.
+    ForceAbort = 6,
+}
+impl SwitchStep {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "SWITCH_STEP_UNSPECIFIED",
+            Self::Stop => "SWITCH_STEP_STOP",
+            Self::CatchUp => "SWITCH_STEP_CATCH_UP",
+            Self::HandOver => "SWITCH_STEP_HAND_OVER",
+            Self::TakeOver => "SWITCH_STEP_TAKE_OVER",
+            Self::Abort => "SWITCH_STEP_ABORT",
+            Self::ForceAbort => "SWITCH_STEP_FORCE_ABORT",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "SWITCH_STEP_UNSPECIFIED" => Some(Self::Unspecified),
+            "SWITCH_STEP_STOP" => Some(Self::Stop),
+            "SWITCH_STEP_CATCH_UP" => Some(Self::CatchUp),
+            "SWITCH_STEP_HAND_OVER" => Some(Self::HandOver),
+            "SWITCH_STEP_TAKE_OVER" => Some(Self::TakeOver),
+            "SWITCH_STEP_ABORT" => Some(Self::Abort),
+            "SWITCH_STEP_FORCE_ABORT" => Some(Self::ForceAbort),
+            _ => None,
+        }
+    }
 }
 /// Generated client implementations.
 #[cfg(feature = "services")]
@@ -1987,7 +2316,7 @@ pub mod archive_service_client {
                 );
             self.inner.server_streaming(req, path, codec).await
         }
-        /// Finds the commands that have removed data from a key.
+        /// Finds the commands that have removed data from a key, or from any key.
         pub async fn get_history(
             &mut self,
             request: impl tonic::IntoRequest<super::GetHistoryRequest>,
@@ -2042,7 +2371,63 @@ pub mod archive_service_client {
                 );
             self.inner.server_streaming(req, path, codec).await
         }
-        /// Ends the hold of a restored node, or turns a standby into a new cluster. It needs no archive.
+        /// Puts back what commands have destroyed, for any number of keys, while clients use them. Each key changes at one moment. A key with
+        /// a conflict stays unchanged, and is a part of the result. The call can be repeated.
+        pub async fn undo(
+            &mut self,
+            request: impl tonic::IntoRequest<super::UndoRequest>,
+        ) -> std::result::Result<
+            tonic::Response<tonic::codec::Streaming<super::UndoResponse>>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::SmallBuffers::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/millstream.admin.v1.ArchiveService/Undo",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("millstream.admin.v1.ArchiveService", "Undo"));
+            self.inner.server_streaming(req, path, codec).await
+        }
+        /// Lists the audit records of all nodes, as far as they are in the archive.
+        pub async fn list_audit_records(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ListAuditRecordsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<tonic::codec::Streaming<super::ListAuditRecordsResponse>>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::SmallBuffers::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/millstream.admin.v1.ArchiveService/ListAuditRecords",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new(
+                        "millstream.admin.v1.ArchiveService",
+                        "ListAuditRecords",
+                    ),
+                );
+            self.inner.server_streaming(req, path, codec).await
+        }
+        /// Ends the hold of a restored cluster, aborts a switch that is not final, or turns a standby into a new cluster. It needs no archive.
         pub async fn release(
             &mut self,
             request: impl tonic::IntoRequest<super::ReleaseRequest>,
@@ -2066,6 +2451,34 @@ pub mod archive_service_client {
             req.extensions_mut()
                 .insert(
                     GrpcMethod::new("millstream.admin.v1.ArchiveService", "Release"),
+                );
+            self.inner.server_streaming(req, path, codec).await
+        }
+        /// Makes one step of a planned switch from a cluster to its standby. Each step can be repeated.
+        /// Errors: INVALID_ARGUMENT if the site is not in the state that the step needs.
+        pub async fn switch_site(
+            &mut self,
+            request: impl tonic::IntoRequest<super::SwitchSiteRequest>,
+        ) -> std::result::Result<
+            tonic::Response<tonic::codec::Streaming<super::SwitchSiteResponse>>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::SmallBuffers::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/millstream.admin.v1.ArchiveService/SwitchSite",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("millstream.admin.v1.ArchiveService", "SwitchSite"),
                 );
             self.inner.server_streaming(req, path, codec).await
         }
@@ -2147,7 +2560,7 @@ pub mod archive_service_server {
             >
             + std::marker::Send
             + 'static;
-        /// Finds the commands that have removed data from a key.
+        /// Finds the commands that have removed data from a key, or from any key.
         async fn get_history(
             &self,
             request: tonic::Request<super::GetHistoryRequest>,
@@ -2164,17 +2577,58 @@ pub mod archive_service_server {
             &self,
             request: tonic::Request<super::RecoverKeyRequest>,
         ) -> std::result::Result<tonic::Response<Self::RecoverKeyStream>, tonic::Status>;
+        /// Server streaming response type for the Undo method.
+        type UndoStream: tonic::codegen::tokio_stream::Stream<
+                Item = std::result::Result<super::UndoResponse, tonic::Status>,
+            >
+            + std::marker::Send
+            + 'static;
+        /// Puts back what commands have destroyed, for any number of keys, while clients use them. Each key changes at one moment. A key with
+        /// a conflict stays unchanged, and is a part of the result. The call can be repeated.
+        async fn undo(
+            &self,
+            request: tonic::Request<super::UndoRequest>,
+        ) -> std::result::Result<tonic::Response<Self::UndoStream>, tonic::Status>;
+        /// Server streaming response type for the ListAuditRecords method.
+        type ListAuditRecordsStream: tonic::codegen::tokio_stream::Stream<
+                Item = std::result::Result<
+                    super::ListAuditRecordsResponse,
+                    tonic::Status,
+                >,
+            >
+            + std::marker::Send
+            + 'static;
+        /// Lists the audit records of all nodes, as far as they are in the archive.
+        async fn list_audit_records(
+            &self,
+            request: tonic::Request<super::ListAuditRecordsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<Self::ListAuditRecordsStream>,
+            tonic::Status,
+        >;
         /// Server streaming response type for the Release method.
         type ReleaseStream: tonic::codegen::tokio_stream::Stream<
                 Item = std::result::Result<super::ReleaseResponse, tonic::Status>,
             >
             + std::marker::Send
             + 'static;
-        /// Ends the hold of a restored node, or turns a standby into a new cluster. It needs no archive.
+        /// Ends the hold of a restored cluster, aborts a switch that is not final, or turns a standby into a new cluster. It needs no archive.
         async fn release(
             &self,
             request: tonic::Request<super::ReleaseRequest>,
         ) -> std::result::Result<tonic::Response<Self::ReleaseStream>, tonic::Status>;
+        /// Server streaming response type for the SwitchSite method.
+        type SwitchSiteStream: tonic::codegen::tokio_stream::Stream<
+                Item = std::result::Result<super::SwitchSiteResponse, tonic::Status>,
+            >
+            + std::marker::Send
+            + 'static;
+        /// Makes one step of a planned switch from a cluster to its standby. Each step can be repeated.
+        /// Errors: INVALID_ARGUMENT if the site is not in the state that the step needs.
+        async fn switch_site(
+            &self,
+            request: tonic::Request<super::SwitchSiteRequest>,
+        ) -> std::result::Result<tonic::Response<Self::SwitchSiteStream>, tonic::Status>;
         /// Server streaming response type for the ConfigureOffload method.
         type ConfigureOffloadStream: tonic::codegen::tokio_stream::Stream<
                 Item = std::result::Result<
@@ -2458,6 +2912,100 @@ pub mod archive_service_server {
                     };
                     Box::pin(fut)
                 }
+                "/millstream.admin.v1.ArchiveService/Undo" => {
+                    #[allow(non_camel_case_types)]
+                    struct UndoSvc<T: ArchiveService>(pub Arc<T>);
+                    impl<
+                        T: ArchiveService,
+                    > tonic::server::ServerStreamingService<super::UndoRequest>
+                    for UndoSvc<T> {
+                        type Response = super::UndoResponse;
+                        type ResponseStream = T::UndoStream;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::ResponseStream>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::UndoRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as ArchiveService>::undo(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = UndoSvc(inner);
+                        let codec = crate::codec::SmallBuffers::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.server_streaming(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/millstream.admin.v1.ArchiveService/ListAuditRecords" => {
+                    #[allow(non_camel_case_types)]
+                    struct ListAuditRecordsSvc<T: ArchiveService>(pub Arc<T>);
+                    impl<
+                        T: ArchiveService,
+                    > tonic::server::ServerStreamingService<
+                        super::ListAuditRecordsRequest,
+                    > for ListAuditRecordsSvc<T> {
+                        type Response = super::ListAuditRecordsResponse;
+                        type ResponseStream = T::ListAuditRecordsStream;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::ResponseStream>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ListAuditRecordsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as ArchiveService>::list_audit_records(&inner, request)
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ListAuditRecordsSvc(inner);
+                        let codec = crate::codec::SmallBuffers::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.server_streaming(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
                 "/millstream.admin.v1.ArchiveService/Release" => {
                     #[allow(non_camel_case_types)]
                     struct ReleaseSvc<T: ArchiveService>(pub Arc<T>);
@@ -2489,6 +3037,52 @@ pub mod archive_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ReleaseSvc(inner);
+                        let codec = crate::codec::SmallBuffers::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.server_streaming(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/millstream.admin.v1.ArchiveService/SwitchSite" => {
+                    #[allow(non_camel_case_types)]
+                    struct SwitchSiteSvc<T: ArchiveService>(pub Arc<T>);
+                    impl<
+                        T: ArchiveService,
+                    > tonic::server::ServerStreamingService<super::SwitchSiteRequest>
+                    for SwitchSiteSvc<T> {
+                        type Response = super::SwitchSiteResponse;
+                        type ResponseStream = T::SwitchSiteStream;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::ResponseStream>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::SwitchSiteRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as ArchiveService>::switch_site(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = SwitchSiteSvc(inner);
                         let codec = crate::codec::SmallBuffers::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

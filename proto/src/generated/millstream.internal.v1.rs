@@ -967,6 +967,20 @@ pub struct DescribeResponse {
     #[prost(message, repeated, tag = "7")]
     pub health_facts: ::prost::alloc::vec::Vec<super::super::admin::v1::HealthFacts>,
 }
+/// Request of AgreeOnRelease.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AgreeOnReleaseRequest {
+    /// JSON, like the file in which a node keeps the agreement.
+    #[prost(string, tag = "1")]
+    pub message: ::prost::alloc::string::String,
+}
+/// Response of AgreeOnRelease.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AgreeOnReleaseResponse {
+    /// JSON.
+    #[prost(string, tag = "1")]
+    pub answer: ::prost::alloc::string::String,
+}
 /// Generated client implementations.
 #[cfg(feature = "services")]
 pub mod raft_service_client {
@@ -1517,6 +1531,36 @@ pub mod raft_service_client {
                 .insert(GrpcMethod::new("millstream.internal.v1.RaftService", "Join"));
             self.inner.unary(req, path, codec).await
         }
+        /// A message with which the nodes of a standby agree on its release. Has no envelope, because they are no cluster yet.
+        pub async fn agree_on_release(
+            &mut self,
+            request: impl tonic::IntoRequest<super::AgreeOnReleaseRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::AgreeOnReleaseResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::SmallBuffers::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/millstream.internal.v1.RaftService/AgreeOnRelease",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new(
+                        "millstream.internal.v1.RaftService",
+                        "AgreeOnRelease",
+                    ),
+                );
+            self.inner.unary(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -1685,6 +1729,14 @@ pub mod raft_service_server {
             &self,
             request: tonic::Request<super::JoinRequest>,
         ) -> std::result::Result<tonic::Response<super::JoinResponse>, tonic::Status>;
+        /// A message with which the nodes of a standby agree on its release. Has no envelope, because they are no cluster yet.
+        async fn agree_on_release(
+            &self,
+            request: tonic::Request<super::AgreeOnReleaseRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::AgreeOnReleaseResponse>,
+            tonic::Status,
+        >;
     }
     /// The Raft messages of one group.
     #[derive(Debug)]
@@ -2520,6 +2572,51 @@ pub mod raft_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = JoinSvc(inner);
+                        let codec = crate::codec::SmallBuffers::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/millstream.internal.v1.RaftService/AgreeOnRelease" => {
+                    #[allow(non_camel_case_types)]
+                    struct AgreeOnReleaseSvc<T: RaftService>(pub Arc<T>);
+                    impl<
+                        T: RaftService,
+                    > tonic::server::UnaryService<super::AgreeOnReleaseRequest>
+                    for AgreeOnReleaseSvc<T> {
+                        type Response = super::AgreeOnReleaseResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::AgreeOnReleaseRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as RaftService>::agree_on_release(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = AgreeOnReleaseSvc(inner);
                         let codec = crate::codec::SmallBuffers::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
