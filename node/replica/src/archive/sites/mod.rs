@@ -1,0 +1,12 @@
+//! The changes of role between a cluster and its [standby](super::standby).
+//!
+//! The nodes of a standby reach an [`agreement`] on their [`release`], and keep it in their [`record`]. In a planned [`switch`], the
+//! cluster has stopped its writes before, and can become the standby afterwards. Both changes end with a restart, at which the node
+//! [converts](convert) its data directory. If both sites accept writes, each reports the [`other`].
+
+mod agreement;
+pub(crate) mod convert;
+pub(crate) mod other;
+pub(crate) mod record;
+pub(crate) mod release;
+pub(crate) mod switch;

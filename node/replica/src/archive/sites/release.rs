@@ -1,0 +1,210 @@
+//! Releases a standby. Once a node has made its promise, the nodes complete the release without the operator.
+
+use std::time::Duration;
+
+use futures::future::join_all;
+use millstream_node_archive::{ArchiveError, Point};
+use millstream_node_network::{JoinRequest, ask_to_join};
+use tokio::time::{Instant, sleep, timeout};
+
+use super::agreement::{self, others_needed, reach, store_state};
+use super::record::{Order, Promotion};
+use crate::archive::progress::Subject;
+use crate::handle::Replica;
+use crate::hold::{self, HoldKind};
+
+/// A release waits this long for the next part of the archive, which may have been lost with the cluster, and for the other nodes.
+const CATCH_UP_TIME: Duration = Duration::from_secs(10);
+/// The time between two questions whether the other nodes were released.
+const ASK_INTERVAL: Duration = Duration::from_secs(1);
+/// The longest pause between two attempts of a call, in milliseconds. It is random, so that concurrent calls do not displace each other.
+const PAUSE_MS_MAX: u64 = 300;
+/// The time between two questions whether the other nodes have restarted.
+const RESTART_INTERVAL: Duration = Duration::from_millis(50);
+
+/// The result of a release.
+#[derive(Debug)]
+pub struct Released {
+    /// What the node was before.
+    pub kind: Option<HoldKind>,
+    pub at: Point,
+    /// Why a standby may lack the end of the archive.
+    pub problem: Option<String>,
+}
+
+impl Replica {
+    /// Ends the hold of this node, but not that of its cluster. A standby first applies the rest of the archive if it can, and
+    /// [must restart](Self::promoted).
+    pub async fn release(&self) -> Result<Released, ArchiveError> {
+        let shared = &self.inner.shared;
+        let (kind, mut problem, mut chosen_index) = (shared.hold.of_node(), None, None);
+        if shared.hold.is_standby() {
+            if shared.hold.record().promised.is_none() {
+                problem = self.wait_for_archive().await;
+            }
+            chosen_index = Some(self.release_standby(self.new_cluster_id(), 0).await?);
+        } else if kind.is_some() {
+            let _turn = shared.hold.turn.lock().await;
+            self.store_hold(None).await?;
+            shared.hold.release();
+            shared.clock.set_stopped(shared.hold.stops_clock());
+        }
+        let machine = shared.machine();
+        let at =
+            Point { log_index: chosen_index.unwrap_or(machine.complete_index()), unix_ms: machine.state.unix_ms() };
+        Ok(Released { kind, at, problem })
+    }
+
+    /// Turns this standby into the cluster `cluster_id`, with the log at least up to `least_index`. Returns the actual index.
+    pub async fn release_standby(&self, cluster_id: String, least_index: u64) -> Result<u64, ArchiveError> {
+        if *self.inner.shared.applied.borrow() == 0 {
+            return Err(ArchiveError::Invalid("the standby has no data yet".to_owned()));
+        }
+        let order = Order { cluster_id, least_index };
+        let promotion = self.repeat("the standby cannot be released", || agreement::propose(self, &order)).await?;
+        if timeout(CATCH_UP_TIME, self.promoted()).await.is_err() {
+            return Err(ArchiveError::local(
+                "the standby is released, but this node cannot restart yet; check its health",
+            ));
+        }
+        Ok(promotion.log_index)
+    }
+
+    /// Waits until this node and a majority of the standby have the log up to `index`.
+    pub async fn wait_for_standby(&self, index: u64) -> Result<(), ArchiveError> {
+        self.repeat("the standby has not caught up", || agreement::check_majority(self, index)).await
+    }
+
+    /// A random id for a cluster.
+    pub fn new_cluster_id(&self) -> String {
+        format!("{:016x}{:016x}", self.random(), self.random())
+    }
+
+    /// Resolves when this node must restart: a standby to become a cluster, or a cluster to become the standby of its successor.
+    pub async fn promoted(&self) {
+        // The sender lives as long as `self`.
+        let _ = self.inner.shared.hold.restarts.subscribe().wait_for(|restarts| *restarts).await;
+    }
+
+    async fn repeat<T, F>(&self, failure: &str, attempt: impl Fn() -> F) -> Result<T, ArchiveError>
+    where
+        F: Future<Output = Result<T, String>>,
+    {
+        let config = self.config();
+        if config.other_initial_members().count() == config.initial_members.len() {
+            return Err(ArchiveError::Invalid(format!("{failure}: this node is not among its --initial-members")));
+        }
+        let end = Instant::now() + CATCH_UP_TIME;
+        loop {
+            match attempt().await {
+                Err(_) if Instant::now() < end && self.is_ready() => {}
+                result => return result.map_err(|problem| ArchiveError::Invalid(format!("{failure}: {problem}"))),
+            }
+            sleep(Duration::from_millis(self.random() % PAUSE_MS_MAX)).await;
+        }
+    }
+
+    pub(super) async fn store_hold(&self, kind: Option<HoldKind>) -> std::io::Result<()> {
+        let data = self.inner.shared.data.clone();
+        self.inner.shared.world.blocking(move || hold::store(&data.world, &data.data_dir, kind)).await
+    }
+
+    /// Waits while a standby gets closer to the present end of its archive. Returns why it may lack entries.
+    async fn wait_for_archive(&self) -> Option<String> {
+        let Some(archive) = self.archive() else { return Some("the standby has no archive".to_owned()) };
+        let mut applied = self.inner.shared.applied.subscribe();
+        let index = *applied.borrow();
+        let end = match timeout(CATCH_UP_TIME, archive.log_after(index)).await {
+            Ok(Ok(log)) => log.last().map_or(index, |(name, _)| name.last),
+            Ok(Err(error)) => return Some(error.to_string()),
+            Err(_) => return Some("the object store does not answer".to_owned()),
+        };
+        self.inner.shared.archive.list_now.notify_one();
+        while *applied.borrow_and_update() < end {
+            if timeout(CATCH_UP_TIME, applied.changed()).await.is_err() {
+                return Some(format!("the archive has entries up to log index {end}"));
+            }
+        }
+        let progress = &self.inner.shared.archive;
+        progress.problem_of_source().or_else(|| progress.problem(Subject::Standby))
+    }
+}
+
+/// Lets this node of a standby restart as soon as a promotion is chosen.
+pub(crate) fn complete_release(replica: &Replica) {
+    replica.spawn_until_stopping(|replica| async move {
+        let hold = &replica.inner.shared.hold;
+        let mut record = hold.record.subscribe();
+        tokio::select! {
+            biased;
+            chosen = record.wait_for(|record| record.chosen.is_some()) => drop(chosen),
+            () = continue_agreement(&replica) => {}
+        }
+        let Some(promotion) = hold.record().chosen else { return };
+        while let Err(problem) = prepare_restart(&replica, &promotion).await {
+            report(&replica, &problem);
+            sleep(ASK_INTERVAL).await;
+        }
+    });
+}
+
+fn report(replica: &Replica, problem: &str) {
+    let problem = format!("the release of this standby has begun, but is not complete: {problem}");
+    replica.inner.shared.archive.report(Subject::Release, Some(problem));
+}
+
+/// Asks for the decision of the other nodes, and takes over an attempt that makes no progress.
+async fn continue_agreement(replica: &Replica) {
+    let shared = &replica.inner.shared;
+    loop {
+        let before = shared.hold.record();
+        let mut result = agreement::learn(replica).await;
+        sleep(ASK_INTERVAL + Duration::from_millis(replica.random() % PAUSE_MS_MAX)).await;
+        let is_stuck = before == shared.hold.record() && *shared.applied.borrow() != 0;
+        if let Some((_, order)) = before.promised.filter(|_| is_stuck) {
+            result = agreement::propose(replica, &order).await.map(drop);
+        }
+        if let Err(problem) = result {
+            report(replica, &problem);
+        }
+    }
+}
+
+async fn prepare_restart(replica: &Replica, promotion: &Promotion) -> Result<(), String> {
+    let hold = &replica.inner.shared.hold;
+    if hold.record().promised.is_some() {
+        // If that fails, the node gets a snapshot from the new leader.
+        reach(replica, promotion.log_index).await;
+    }
+    let _turn = hold.turn.lock().await;
+    store_state(replica).await?;
+    replica.store_hold(Some(HoldKind::Promoted)).await.map_err(|error| error.to_string())?;
+    hold.restarts.send_replace(true);
+    Ok(())
+}
+
+/// Begins the first election of a released standby as soon as a majority has restarted. The election timeout would be most of the pause
+/// of a switch.
+pub(crate) fn elect_founder(replica: &Replica) {
+    let shared = &replica.inner.shared;
+    let node_id = shared.node_id();
+    let is_founder = |it: &Promotion| it.founder == node_id && 1 < it.members.len();
+    let Some(promotion) = shared.hold.record().chosen.filter(is_founder) else { return };
+    replica.spawn_until_stopping(|replica| async move {
+        let shared = &replica.inner.shared;
+        let request = JoinRequest { node_id, incarnation: 0, peer_address: String::new(), only_ask: true };
+        while shared.log.last_index() <= promotion.restored_at {
+            let ask = |address| ask_to_join(&shared.world, address, request.clone(), 4 * RESTART_INTERVAL);
+            let asking: Vec<_> = shared.config.other_initial_members().map(ask).collect();
+            let answers = join_all(asking).await;
+            if others_needed(&replica)
+                <= answers.iter().flatten().filter(|it| it.cluster_id == promotion.cluster_id).count()
+            {
+                // After a failure, the timeout begins the election.
+                let _ = replica.inner.raft.trigger().elect(true).await;
+                return;
+            }
+            sleep(RESTART_INTERVAL).await;
+        }
+    });
+}

@@ -1,0 +1,101 @@
+//! What the nodes of a cluster do during and after a planned switch. The client library directs its steps.
+
+use std::time::Duration;
+
+use millstream_node_archive::{Archive, ArchiveError};
+use millstream_node_types::{LogEntry, LogPayload};
+use millstream_streams::{Command, Proposal, Switch};
+use openraft::RaftLogReader;
+
+use super::agreement::store_state;
+use super::record::Record;
+use crate::archive::progress::Subject;
+use crate::handle::Replica;
+use crate::hold::HoldKind;
+
+/// A cluster or a standby, as one of its nodes knows it.
+#[derive(Debug, Clone)]
+pub struct Site {
+    /// The id of the cluster, or of the one that a standby follows.
+    pub cluster_id: String,
+    /// The name of a standby, which is equal on all its nodes.
+    pub standby: Option<String>,
+    /// The last applied log index.
+    pub log_index: u64,
+    pub switch: Option<Switch>,
+    /// For a standby whose cluster may still accept writes: the time since its last sign of life.
+    pub source_seen: Option<Duration>,
+}
+
+impl Replica {
+    /// The site of this node.
+    pub fn site(&self) -> Site {
+        let shared = &self.inner.shared;
+        let (log_index, switch) = {
+            let machine = shared.machine();
+            (machine.complete_index(), machine.state.switch().cloned())
+        };
+        let standby = shared.hold.is_standby().then(|| {
+            let addresses = shared.config.initial_members.values().cloned().collect::<Vec<_>>().join(",");
+            let archive = shared.config.archive.store.as_ref().map(|it| format!(" with the archive {}", it.location()));
+            addresses + &archive.unwrap_or_default()
+        });
+        let source_seen =
+            shared.hold.source_seen.lock().filter(|_| switch.is_none()).map(|(at, age)| at.elapsed() + age);
+        Site { cluster_id: shared.identities().cluster_id.to_string(), standby, log_index, switch, source_seen }
+    }
+}
+
+/// Reacts to the changes of the cluster's hold.
+pub(crate) fn watch_hold(replica: &Replica) {
+    replica.spawn_until_stopping(|replica| async move {
+        let shared = &replica.inner.shared;
+        let mut hold = shared.hold.of_cluster.subscribe();
+        if hold.borrow().is_some() {
+            hold.mark_changed();
+        }
+        loop {
+            let is_switch = replica.site().switch.is_some();
+            let has_changed = tokio::select! {
+                biased;
+                _ = hold.changed() => true,
+                () = tokio::time::sleep(shared.config.archive.interval), if is_switch => false,
+            };
+            if has_changed {
+                // The standby waits for this entry while no site accepts writes.
+                shared.archive.upload_now.notify_one();
+                // A start with --standby-of looks for the hold in the checkpoint.
+                let _ = store_state(&replica).await;
+            }
+            let result = follow_successor(&replica).await;
+            shared.archive.report_result(Subject::Standby, "this node cannot become a standby", &result);
+        }
+    });
+}
+
+/// Lets this node restart as a standby if the archive of `--standby-of` has a base of the successor. Until then, the switch may have to
+/// be repeated or aborted, and this cluster may have the only copy of the data.
+async fn follow_successor(replica: &Replica) -> Result<(), ArchiveError> {
+    let shared = &replica.inner.shared;
+    let (Some(store), Some(switch)) = (&shared.config.archive.source, replica.site().switch) else { return Ok(()) };
+    if Archive::new(store.clone(), &switch.successor_id).bases().await?.complete.is_empty() {
+        return Ok(());
+    }
+    // After a restart, the log may have a forced abort, and writes after it, that this node does not know to be committed.
+    let site = replica.site();
+    let unapplied = shared.log.clone().try_get_log_entries(site.log_index + 1..).await?;
+    if site.switch.is_none_or(|now| now.successor_id != switch.successor_id) || unapplied.iter().any(ends_hold) {
+        return Ok(());
+    }
+    store_state(replica).await.map_err(ArchiveError::Local)?;
+    let (data, record) = (shared.data.clone(), Record { follows: Some(switch.successor_id), ..Record::default() });
+    shared.world.blocking(move || record.store(&data.world, &data.data_dir)).await?;
+    replica.store_hold(Some(HoldKind::Switched)).await?;
+    shared.hold.restarts.send_replace(true);
+    std::future::pending().await
+}
+
+fn ends_hold(entry: &LogEntry) -> bool {
+    let LogPayload::Normal(proposal) = &entry.payload else { return false };
+    Proposal::decode(&proposal.0).is_ok_and(|it| matches!(it.command, Command::SetHold(set) if set.hold.is_none()))
+}
