@@ -5,6 +5,7 @@
 mod archive;
 mod config;
 mod parse;
+mod restore;
 mod security;
 mod sources;
 #[cfg(test)]
@@ -380,4 +381,6 @@ pub(crate) struct Arguments {
     compare_interval_ms: u64,
     #[command(flatten)]
     pub(crate) archive: archive::ArchiveArguments,
+    #[command(flatten)]
+    restore: restore::RestoreFlags,
 }

@@ -106,7 +106,13 @@ async fn run(world: World, arguments: Arguments) -> Result<(), String> {
     let mut terminate = signal(SignalKind::terminate()).map_err(|error| error.to_string())?;
     let mut interrupt = signal(SignalKind::interrupt()).map_err(|error| error.to_string())?;
 
-    let server = Server::start(world, config).await.map_err(|error| error.to_string())?;
+    // A restore can take hours, and the next start repeats it.
+    let restores = config.archive.restore.is_some();
+    let server = tokio::select! {
+        started = Server::start(world, config) => started.map_err(|error| error.to_string())?,
+        _ = terminate.recv(), if restores => return Ok(()),
+        _ = interrupt.recv(), if restores => return Ok(()),
+    };
     let node_id = server.replica().position().node_id;
     tracing::info!(node_id, listen, peer_listen, resp_listen, engine, "millstream-node is up");
 
@@ -123,7 +129,7 @@ async fn run(world: World, arguments: Arguments) -> Result<(), String> {
     tracing::info!("stopping");
     let stopped = server.shutdown().await.map_err(|error| format!("did not stop cleanly: {error}"));
     if is_promoted {
-        return Err(format!("the standby is released, but cannot restart by itself: {}; start it again", restart()));
+        return Err(format!("the node has a new role, but cannot restart by itself: {}; start it again", restart()));
     }
     failure.map_or(stopped, Err)
 }

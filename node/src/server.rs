@@ -4,7 +4,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::future::{BoxFuture, join};
+use futures::future::BoxFuture;
 use hyper::server::conn::http2::Builder;
 use hyper_util::rt::TokioExecutor;
 use millstream_node_access::Access;
@@ -31,6 +31,8 @@ const WINDOW_BYTES: u32 = 4 << 20;
 const STREAMS_MAX: u32 = 16_384;
 /// Timeout for calls in progress when the node stops.
 const DRAIN: Duration = Duration::from_secs(2);
+/// The same for a standby. It has no writes in progress, and during a switch all writers wait for its restart.
+const STANDBY_DRAIN: Duration = Duration::from_millis(200);
 
 /// Why a node could not start.
 #[derive(Debug, thiserror::Error)]
@@ -49,7 +51,9 @@ pub enum StartError {
     Wal(#[from] WalError),
     #[error(transparent)]
     Replica(#[from] replica::StartError),
-    #[error("the standby cannot become a cluster: {0}")]
+    #[error("--restore has failed: {0}")]
+    Restore(replica::RestoreError),
+    #[error("the node cannot change between standby and cluster: {0}")]
     Promotion(#[from] replica::RestoreError),
     #[error("cannot listen at {address}: {error}; choose another address or stop what uses it")]
     Listen { address: String, error: io::Error },
@@ -122,6 +126,9 @@ impl Server {
             0 => replica::choose_id(&World { net: peer_net.clone(), ..world.clone() }, config).await?,
             _ => config,
         };
+        Box::pin(replica::restore_at_start(&World { net: peer_net.clone(), ..world.clone() }, &config))
+            .await
+            .map_err(StartError::Restore)?;
         let traces = config.traces.as_ref().map(|options| Traces::new(world.clock.clone(), options.every.max(1)));
         let is_measured = config.http_listen.is_some() || traces.is_some();
         let metrics = is_measured.then(|| Metrics::new(operations(), traces));
@@ -211,9 +218,10 @@ impl Server {
             tokio::select! {
                 biased;
                 _ = stopped.wait_for(|stop| *stop) => {}
-                _ = join(background.register_redis_address(), background.archive_audit_log()) => {}
+                _ = background.register_redis_address() => {}
             }
         });
+        let audit_log = spawn(service.clone().run_audit_log(stopping.clone()));
         let commands = Arc::new(LeaderCalls(service.clone()));
         let raft = raft_service(world.clone(), replica.calls(), commands, replica.peer_context(), options.clone());
         let console_options =
@@ -244,6 +252,7 @@ impl Server {
         let mut listeners = vec![
             grpc::serve(server_builder(&options), grpc::handler(raft), peers, stopping),
             grpc::serve(client_builder(), api, clients, clients_stopping),
+            audit_log,
         ];
         listeners.extend(resp_listener.into_iter().chain(http_listener).chain(console_listener).chain(sender));
         Ok(Self { replica, wal, stop, listeners, subscribers })
@@ -269,10 +278,11 @@ impl Server {
         }
         let stopped = self.replica.shutdown().await;
         self.stop.send_replace(true);
+        let drain = if self.replica.hold() == Some(replica::HoldKind::Standby) { STANDBY_DRAIN } else { DRAIN };
         for listener in self.listeners {
             let abort = listener.abort_handle();
             // Closes connections that are still open, such as the idle channel of a client.
-            if tokio::time::timeout(DRAIN, listener).await.is_err() {
+            if tokio::time::timeout(drain, listener).await.is_err() {
                 abort.abort();
             }
         }
@@ -302,7 +312,9 @@ fn prepare(world: &World, config: &Config) -> Result<Ports, StartError> {
     let ports = Ports::load(world, &config.security)?;
     config::check_listeners(config).map_err(replica::StartError::Config)?;
     replica::check_times(config)?;
-    let owner = DataDir::check(world, &config.data_dir, config.node_id)?;
+    // An interrupted restore may have left files, which the next one removes.
+    let restores = config.archive.restore.is_some() && storage::Restoring::is_possible(world, &config.data_dir)?;
+    let owner = if restores { None } else { DataDir::check(world, &config.data_dir, config.node_id)? };
     match &owner {
         None => check_protection(config, config.security.must_authenticate(), true)?,
         // A node with data may know users. The port for other nodes does not depend on them.

@@ -33,10 +33,10 @@ impl Arguments {
             return Err("join and initial-members exclude each other".to_owned());
         }
         let security = self.security()?;
-        let archive = self.archive.options()?;
-        if archive.source.is_some() && (self.join || self.node_id == 0 || 1 < self.initial_members.len()) {
-            return Err("a standby is a single node: standby-of excludes join, node-id auto and other initial members"
-                .to_owned());
+        let mut archive = self.archive.options()?;
+        archive.restore = self.restore.options(&self.archive.store, &archive)?;
+        if archive.source.is_some() && self.join {
+            return Err("standby-of excludes join: name the nodes of a standby in initial-members".to_owned());
         }
         let mut initial_members = BTreeMap::new();
         for (id, peer) in self.initial_members {

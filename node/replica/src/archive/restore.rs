@@ -1,10 +1,12 @@
 //! Creates the first node of a new cluster from an archive.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use millstream_node_archive::{Archive, ArchiveError, Folder, Until, decode_rows};
 use millstream_node_config::Engine;
 use millstream_node_storage::{DataDir, Restoring, StateDir};
+use millstream_node_types::NodeId;
 use millstream_node_world::World;
 
 use super::replay::{OnProgress, Replayer};
@@ -18,6 +20,18 @@ pub async fn restore_archive(
     archive: Archive,
     until: Until,
     restore: &Restore,
+    on_progress: OnProgress,
+) -> Result<Restored, RestoreError> {
+    restore_with_members(world, archive, until, restore, None, on_progress).await
+}
+
+/// The same for a cluster that may have further `members`.
+pub(super) async fn restore_with_members(
+    world: &World,
+    archive: Archive,
+    until: Until,
+    restore: &Restore,
+    members: Option<&BTreeMap<NodeId, String>>,
     on_progress: OnProgress,
 ) -> Result<Restored, RestoreError> {
     let not_empty = || RestoreError::NotEmpty { path: restore.data_dir.clone() };
@@ -36,7 +50,7 @@ pub async fn restore_archive(
         drop(replay.state);
         directory.prepare(&replay.generation)?;
         let store = directory.switch_to(replay.generation)?;
-        let restored = begin_cluster(world, &data_dir, &*store, restore, log_index).await?;
+        let restored = begin_cluster(world, &data_dir, &*store, restore, members, log_index).await?;
         Ok(Restored { digests_compared: replay.digests_compared, damaged_bases: replay.damaged_bases, ..restored })
     };
     let restored: Result<_, RestoreError> = Box::pin(build).await;

@@ -4,6 +4,7 @@
 //! of the old cluster's nodes and its sessions. The log continues at [a greater index](super::restored_index) than the old
 //! cluster has reached, so the new cluster repeats no number that clients of the old one may hold.
 
+use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -15,11 +16,11 @@ use millstream_node_network::SnapshotBytes;
 use millstream_node_storage::{
     Batch, DataDir, DataDirError, Restoring, SnapshotFile, StateDir, StateStore, StoreError, Wal, WalError, WalOptions,
 };
-use millstream_node_types::{LogId, Membership, PeerNode, SnapshotMeta, StoredMembership, Vote};
+use millstream_node_types::{LogId, Membership, NodeId, PeerNode, SnapshotMeta, StoredMembership, Vote};
 use millstream_node_world::World;
 use millstream_streams::limits::DATABASES;
 use millstream_streams::rows::NewCluster;
-use millstream_streams::{Overdue, SegmentId};
+use millstream_streams::{ClusterHold, Overdue, SegmentId};
 use openraft::storage::RaftLogStorage;
 use tokio::sync::OwnedMutexGuard;
 
@@ -28,7 +29,6 @@ use super::restored_index::restored_index;
 use super::send;
 use crate::checkpoint::rows;
 use crate::handle::Replica;
-use crate::hold::{self, HoldKind};
 use crate::locations::Locations;
 use crate::outcome::{Freshness, Unavailable};
 
@@ -215,40 +215,85 @@ pub async fn restore(world: &World, file: &Path, restore: &Restore) -> Result<Re
         store.migrate()?;
         let meta = SnapshotMeta { last_log_id: Some(backup_log_id), last_membership };
         fill(world, &*store, &meta, file).map_err(StoreError::Io)?;
-        begin_cluster(world, &data_dir, &*store, restore, backup_log_id.index).await?
+        begin_cluster(world, &data_dir, &*store, restore, None, backup_log_id.index).await?
     };
     restoring.finish()?;
     Ok(restored)
 }
 
-/// Turns the state in `store`, which is that of another cluster at `log_index`, into that of a new cluster with one node. Replaces
-/// the log. It can be repeated after a crash.
+/// A cluster that begins with the state of another one.
+pub(crate) struct Founding {
+    pub(crate) cluster_id: String,
+    /// Its log begins after this index.
+    pub(crate) restored_at: u64,
+    /// The voters with their peer addresses. `None`: this node has another state than the one with which the cluster begins. It keeps
+    /// that, at its old log index and unable to lead, until a snapshot replaces it.
+    pub(crate) members: Option<BTreeMap<NodeId, String>>,
+    pub(crate) with_users: bool,
+    pub(crate) hold: Option<ClusterHold>,
+}
+
+impl Founding {
+    /// For the state of the old cluster at `log_index`.
+    pub(crate) fn new(world: &World, log_index: u64, members: BTreeMap<NodeId, String>) -> Self {
+        let cluster_id = format!("{:016x}{:016x}", world.random.next_u64(), world.random.next_u64());
+        let restored_at = restored_index(log_index, world.clock.wall_ms(), world.random.next_u64());
+        Self { cluster_id, restored_at, members: Some(members), with_users: true, hold: None }
+    }
+
+    /// Converts the state in `store`, which has the log up to `covered`, and replaces the log. It can be repeated after a crash.
+    pub(crate) async fn convert(
+        &self,
+        world: &World,
+        data_dir: &DataDir,
+        store: &dyn StateStore,
+        segment_bytes: u64,
+        covered: LogId,
+    ) -> Result<(), RestoreError> {
+        let (last_log_id, membership) = match self.members.clone() {
+            Some(members) => {
+                let last_log_id = LogId { index: self.restored_at, ..covered };
+                let nodes: BTreeMap<_, _> =
+                    members.into_iter().map(|(id, peer_address)| (id, PeerNode { peer_address })).collect();
+                (last_log_id, StoredMembership::new(Some(last_log_id), Membership::from(nodes)))
+            }
+            None => (covered, StoredMembership::default()),
+        };
+        data_dir.replace_cluster_id(&self.cluster_id)?;
+        seed_log(world, data_dir, segment_bytes, last_log_id).await?;
+        let new_cluster =
+            NewCluster::new(&self.cluster_id, self.restored_at, self.with_users).with_hold(self.hold.clone());
+        Ok(convert_rows(store, new_cluster, rows::encode_coverage(Some(&last_log_id), &membership))?)
+    }
+}
+
+/// Turns the state in `store`, which is that of another cluster at `log_index`, into that of a new cluster. It has only this
+/// node, or these `members`, for which it then waits.
 pub(crate) async fn begin_cluster(
     world: &World,
     data_dir: &DataDir,
     store: &dyn StateStore,
     restore: &Restore,
+    members: Option<&BTreeMap<NodeId, String>>,
     log_index: u64,
 ) -> Result<Restored, RestoreError> {
     let corrupt = |what| StoreError::Corrupt { what };
     let covered = send::coverage(store).map_err(StoreError::Io)?.last_log_id;
     let covered = covered.ok_or_else(|| corrupt("it covers no log entry".to_owned()))?;
-    let cluster_id = format!("{:016x}{:016x}", world.random.next_u64(), world.random.next_u64());
-    let restored_at = restored_index(log_index.max(covered.index), world.clock.wall_ms(), world.random.next_u64());
-    let last_log_id = LogId { index: restored_at, ..covered };
-    data_dir.replace_cluster_id(&cluster_id)?;
-    seed_log(world, data_dir, restore.segment_bytes, last_log_id).await?;
-
-    let node = PeerNode { peer_address: restore.peer_advertise.clone() };
-    let membership = Membership::from(std::collections::BTreeMap::from([(restore.node_id, node)]));
-    let coverage = rows::encode_coverage(Some(&last_log_id), &StoredMembership::new(Some(last_log_id), membership));
-    convert_rows(store, NewCluster::new(&cluster_id, restored_at, restore.with_users), coverage)?;
+    let (members, hold) = match members {
+        Some(members) => (members.clone(), Some(ClusterHold::Forming)),
+        None => ([(restore.node_id, restore.peer_advertise.clone())].into(), None),
+    };
+    let hold = if restore.is_held { Some(ClusterHold::Restored) } else { hold };
+    let founding = Founding {
+        with_users: restore.with_users,
+        hold,
+        ..Founding::new(world, log_index.max(covered.index), members)
+    };
+    founding.convert(world, data_dir, store, restore.segment_bytes, covered).await?;
+    let Founding { cluster_id, restored_at, .. } = founding;
     let state = restore_state(store).map_err(|error| corrupt(why_not_restored(error)))?;
-    // A released standby has written its own.
-    if Locations::load(world, data_dir).map_err(StoreError::Io)?.is_none() {
-        Locations::default().store(world, data_dir).map_err(StoreError::Io)?;
-    }
-    hold::store(world, data_dir, restore.is_held.then_some(HoldKind::Held)).map_err(StoreError::Io)?;
+    Locations::default().store(world, data_dir).map_err(StoreError::Io)?;
     Ok(Restored {
         cluster_id,
         log_index,
@@ -277,7 +322,7 @@ fn verify(world: &World, path: &Path) -> io::Result<Bytes> {
 
 /// Creates a log that is purged up to `last_log_id`. It has a vote of that term, so that the next leader's term is
 /// greater than those of the entries before.
-async fn seed_log(
+pub(crate) async fn seed_log(
     world: &World,
     data_dir: &DataDir,
     segment_bytes: u64,

@@ -6,5 +6,5 @@ pub(crate) mod incoming;
 pub(crate) mod install;
 pub(crate) mod receive;
 pub(crate) mod replay;
-mod restored_index;
+pub(super) mod restored_index;
 pub(crate) mod send;

@@ -1,0 +1,151 @@
+//! Restores a whole cluster from nodes that start empty with `--restore`.
+//!
+//! The initial member with the lowest id restores the archive, with all initial members as voters. The others elect it and get its
+//! snapshot. The cluster is held until all have the data.
+//!
+//! The flag stays in the configuration, so a node that has lost its disk must not take its start for a restore. It therefore needs the
+//! answers of *all* other initial members that they have no cluster.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future::join_all;
+use millstream_node_archive::{Archive, ArchiveError, Until};
+use millstream_node_config::{Config, RestorePoint};
+use millstream_node_network::{JoinRequest, ask_to_join};
+use millstream_node_storage::Restoring;
+use millstream_node_world::World;
+use millstream_objects::Retries;
+use millstream_streams::{ClusterHold, SetHold};
+use parking_lot::Mutex;
+
+use super::replay::OnProgress;
+use super::restore::restore_with_members;
+use crate::handle::Replica;
+use crate::hold::HoldKind;
+use crate::snapshot::backup::{Restore, RestoreError, Restored};
+use crate::status::MemberStatus;
+
+/// The time limit of a question to another member.
+const ASK_TIME: Duration = Duration::from_secs(2);
+/// The time between two looks at the other members.
+const INTERVAL: Duration = Duration::from_millis(200);
+/// The time between two lines of the log with the progress.
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
+
+/// Fills the data directory if this node must restore its cluster. `world` reaches the other nodes.
+pub async fn restore_at_start(world: &World, config: &Config) -> Result<(), RestoreError> {
+    let Some(options) = &config.archive.restore else { return Ok(()) };
+    if !Restoring::is_possible(world, &config.data_dir)? {
+        tracing::info!("--restore does nothing, because the data directory is not empty");
+        return Ok(());
+    }
+    if config.initial_members.keys().next() != Some(&config.node_id) || has_cluster(world, config).await {
+        return Ok(());
+    }
+    let until = match options.point {
+        RestorePoint::Latest => Until::End,
+        RestorePoint::Index(index) => Until::Index(index),
+        RestorePoint::BeforeIndex(index) => Until::BeforeIndex(index),
+        RestorePoint::BeforeTime(unix_ms) if unix_ms <= world.clock.wall_ms() => Until::BeforeTime(unix_ms),
+        RestorePoint::BeforeTime(_) => {
+            let problem =
+                "the time is in the future, so it would include any mistake; check the date and the time zone";
+            return Err(ArchiveError::Invalid(problem.to_owned()).into());
+        }
+    };
+    let on_progress = log_progress(world);
+    let store = Retries::reporting_to(&on_progress).around(options.store.clone());
+    let archive = Archive::select(&store, config.archive.source_cluster.as_deref()).await?;
+    let newer = newer_cluster(config, &archive).await?;
+    if let Some(newer) = &newer {
+        tracing::warn!(
+            newer,
+            "--archive has a newer cluster than the restored one, so the result stays held until `millstream cluster release`"
+        );
+    }
+    let restore = Restore {
+        data_dir: config.data_dir.clone(),
+        node_id: config.node_id,
+        peer_advertise: config.peer_advertise.clone(),
+        engine: config.engine,
+        segment_bytes: config.log.segment_bytes,
+        with_users: true,
+        is_held: options.is_held || newer.is_some(),
+    };
+    tracing::info!(location = archive.location(), cluster_id = archive.cluster_id(), "restoring the archive");
+    let Restored { cluster_id, log_index, unix_ms, keys, overdue, damaged_bases, .. } =
+        restore_with_members(world, archive, until, &restore, Some(&config.initial_members), on_progress.clone())
+            .await?;
+    tracing::info!(
+        cluster_id,
+        log_index,
+        unix_ms,
+        keys,
+        keys_to_expire = overdue.keys,
+        streams_to_trim = overdue.trimmed.len(),
+        ?damaged_bases,
+        "restored the archive"
+    );
+    Ok(())
+}
+
+fn log_progress(world: &World) -> OnProgress {
+    let (clock, next) = (world.clock.clone(), Mutex::new(Duration::ZERO));
+    Arc::new(move |progress| {
+        let mut next = next.lock();
+        if *next <= clock.monotonic() {
+            *next = clock.monotonic() + PROGRESS_INTERVAL;
+            tracing::info!(progress, "the restore continues");
+        }
+    })
+}
+
+/// Waits until another initial member has a cluster, or until all have answered that they have none.
+async fn has_cluster(world: &World, config: &Config) -> bool {
+    let request = JoinRequest { node_id: config.node_id, incarnation: 0, peer_address: String::new(), only_ask: true };
+    let mut logged = Vec::new();
+    loop {
+        let ask = |address| ask_to_join(world, address, request.clone(), ASK_TIME);
+        let asking: Vec<_> = config.other_initial_members().map(ask).collect();
+        let answers = join_all(asking).await;
+        if let Some(member) = answers.iter().flatten().find(|answer| !answer.cluster_id.is_empty()) {
+            tracing::warn!(member = member.node_id, "--restore does nothing, because an initial member has a cluster");
+            return true;
+        }
+        let silent: Vec<_> = answers.into_iter().filter_map(Result::err).collect();
+        if silent.is_empty() {
+            return false;
+        }
+        if silent != logged {
+            tracing::warn!(?silent, "the restore waits until all initial members run");
+            logged = silent;
+        }
+        tokio::time::sleep(INTERVAL).await;
+    }
+}
+
+/// A cluster in this node's own archive that began after `source`. The flag may then be left from an earlier restore, whose cluster has
+/// lost all its disks.
+async fn newer_cluster(config: &Config, source: &Archive) -> Result<Option<String>, ArchiveError> {
+    let (Some(store), Some(end)) = (&config.archive.store, source.end().await?) else { return Ok(None) };
+    Archive::new(store.clone(), source.cluster_id()).newer_cluster(end.log_index, 0).await
+}
+
+/// Ends the hold of a restored cluster when this node leads, and all voters have the data.
+pub(crate) fn release_when_formed(replica: &Replica) {
+    replica.spawn_until_stopping(|replica| async move {
+        let mut hold = replica.inner.shared.hold.of_cluster.subscribe();
+        while hold.wait_for(|hold| *hold == Some(HoldKind::Forming)).await.is_ok() {
+            let status = replica.status();
+            let is_ready =
+                |it: &MemberStatus| Some(status.applied_index) <= it.matched_index && !it.client_address.is_empty();
+            if replica.leads_for().is_some() && status.members.iter().filter(|it| it.voter).all(is_ready) {
+                // The next look repeats what fails.
+                let _ =
+                    replica.propose(None, SetHold { expected: Some(ClusterHold::Forming), hold: None }.into()).await;
+            }
+            tokio::time::sleep(INTERVAL).await;
+        }
+    });
+}
