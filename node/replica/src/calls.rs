@@ -252,6 +252,10 @@ impl RaftCalls for Calls {
         self.0.admit(request).await
     }
 
+    async fn agree_on_release(&self, message: String) -> Result<String, String> {
+        self.0.answer_standby(&message).await
+    }
+
     async fn compare_digest(&self, agreed: Vec<StateDigest>) -> Vec<StateDigest> {
         let shared = &self.0.inner.shared;
         shared.check_digests(&agreed);

@@ -38,7 +38,7 @@ pub(super) struct Inner {
     /// One permit for each query that reads from the store.
     pub(super) disk_reads: Arc<Semaphore>,
     pub(super) view: watch::Receiver<View>,
-    /// Held while this node changes the membership or transfers leadership.
+    /// Held while this node changes the membership, transfers leadership, or proposes the release of its standby.
     pub(super) membership: tokio::sync::Mutex<()>,
     /// Becomes false when the node begins to stop.
     pub(super) ready: watch::Sender<bool>,
@@ -88,6 +88,11 @@ impl Replica {
     /// Why this node accepts no writes; `None` if it does.
     pub fn hold(&self) -> Option<HoldKind> {
         self.inner.shared.hold.kind()
+    }
+
+    /// Returns true if this node has a hold that is not replicated, so that its cluster can get no further members.
+    pub fn is_held_alone(&self) -> bool {
+        self.inner.shared.hold.of_node().is_some()
     }
 
     pub fn random(&self) -> u64 {

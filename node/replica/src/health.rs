@@ -4,6 +4,7 @@ use millstream_node_types::NodeId;
 use openraft::async_runtime::WatchReceiver;
 
 use super::handle::Replica;
+use super::hold::HoldKind;
 use super::outcome::Leadership;
 
 /// A follower counts as behind if it lacks entries that the leader had committed this many leases ago. A linearizable
@@ -31,6 +32,8 @@ pub enum Unhealthy {
     /// The node follows a leader, but has not applied what that leader committed some seconds ago.
     #[error("the node is catching up with the leader")]
     Behind,
+    #[error("the restored cluster waits for its members")]
+    Forming,
 }
 
 impl Replica {
@@ -57,6 +60,7 @@ impl Replica {
             _ if shared.hold.is_standby() && applied == 0 => Err(Unhealthy::Behind),
             leadership if !leadership.takes_calls() => Err(Unhealthy::NoLeader),
             Leadership::Follower { .. } if !shared.contact.is_current(applied, lag_max) => Err(Unhealthy::Behind),
+            _ if self.hold() == Some(HoldKind::Forming) => Err(Unhealthy::Forming),
             _ => Ok(()),
         }
     }

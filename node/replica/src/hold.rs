@@ -1,14 +1,21 @@
-//! A held node serves reads, but accepts no writes, and its clock stands still. So retention, expiry and schedules do not run.
+//! A held node serves reads, but accepts no writes. So retention, expiry and schedules do not run.
 //!
-//! The file `state/HOLD` keeps that across restarts. A held node is the only member of its cluster, so nothing is replicated.
+//! The [hold of a cluster](ClusterHold) is replicated. That of a single node is in the file `state/HOLD`: the node is a standby, changes
+//! its role at the next start, or was restored with `--hold` by version 0.4.0.
 
 use std::io;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
 use millstream_node_storage::DataDir;
 use millstream_node_world::World;
-use millstream_streams::{Command, Offload};
+use millstream_streams::{ClusterHold, Command, State};
+use parking_lot::Mutex;
+use tokio::sync::watch;
+use tokio::time::Instant;
+
+use super::archive::sites::record::Record;
 
 /// Why a node is held.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -19,6 +26,12 @@ pub enum HoldKind {
     Standby,
     /// It is a standby that becomes a new cluster at its next start.
     Promoted,
+    /// Its cluster was restored, and waits for all its members.
+    Forming,
+    /// Its cluster has begun a switch to a standby.
+    Stopped,
+    /// That switch is final. In the file: the node becomes a standby at its next start.
+    Switched,
 }
 
 impl HoldKind {
@@ -28,6 +41,37 @@ impl HoldKind {
             Self::Held => "held",
             Self::Standby => "standby",
             Self::Promoted => "promoted",
+            Self::Forming => "forming",
+            Self::Stopped => "stopped",
+            Self::Switched => "switched",
+        }
+    }
+
+    /// The kind of the hold of a cluster.
+    pub fn of(hold: &ClusterHold) -> Self {
+        match hold {
+            ClusterHold::Restored => Self::Held,
+            ClusterHold::Forming => Self::Forming,
+            ClusterHold::Switch(switch) if switch.is_final => Self::Switched,
+            ClusterHold::Switch(_) => Self::Stopped,
+        }
+    }
+
+    /// The problem that health reports, unless the general one for a held node fits.
+    pub(super) fn problem(self) -> Option<&'static str> {
+        match self {
+            Self::Held | Self::Standby | Self::Promoted => None,
+            Self::Forming => Some(
+                "the restored cluster accepts no writes until all its members have the data, or until `millstream cluster release`",
+            ),
+            Self::Stopped => Some(
+                "the cluster has stopped its writes for a switch; repeat `millstream cluster switch`, or abort it with `millstream \
+                 cluster release`",
+            ),
+            Self::Switched => Some(
+                "the cluster has switched to its standby, and accepts no writes; repeat `millstream cluster switch` if that was \
+                 interrupted, and then stop these nodes, or restart them with --standby-of",
+            ),
         }
     }
 }
@@ -43,7 +87,7 @@ pub(super) fn load(world: &World, data_dir: &DataDir) -> io::Result<Option<HoldK
         return Ok(None);
     }
     let content = world.fs.read_durably(&path)?;
-    let kinds = [HoldKind::Held, HoldKind::Standby, HoldKind::Promoted];
+    let kinds = [HoldKind::Held, HoldKind::Standby, HoldKind::Promoted, HoldKind::Switched];
     let kind = kinds.into_iter().find(|kind| kind.name().as_bytes() == content.trim_ascii());
     kind.map(Some).ok_or_else(|| io::Error::other(format!("{} is damaged", path.display())))
 }
@@ -64,18 +108,37 @@ pub(super) fn store(world: &World, data_dir: &DataDir, kind: Option<HoldKind>) -
 pub(crate) struct Hold {
     at_start: Option<HoldKind>,
     is_released: AtomicBool,
-    /// Becomes true when a standby must restart as a new cluster.
-    pub(super) promoted: tokio::sync::watch::Sender<bool>,
-    /// Held while a standby applies a part of the archive, and during a release.
+    /// Copied from the state.
+    pub(super) of_cluster: watch::Sender<Option<HoldKind>>,
+    /// Copied from its file.
+    pub(super) record: watch::Sender<Record>,
+    /// When a standby has found the last sign of life of its cluster, and how old that was. `None`: too long ago.
+    pub(super) source_seen: Mutex<Option<(Instant, Duration)>>,
+    /// Becomes true when the node must restart in its new role.
+    pub(super) restarts: watch::Sender<bool>,
+    /// Held while a standby applies a part of the archive, and during each step of a release.
     pub(super) turn: tokio::sync::Mutex<()>,
 }
 
 impl Hold {
-    pub(super) fn new(at_start: Option<HoldKind>) -> Self {
-        Self { at_start, is_released: false.into(), promoted: Default::default(), turn: Default::default() }
+    pub(super) fn new(at_start: Option<HoldKind>, state: &State) -> Self {
+        Self {
+            at_start,
+            is_released: false.into(),
+            of_cluster: watch::Sender::new(state.hold().map(HoldKind::of)),
+            record: Default::default(),
+            source_seen: Default::default(),
+            restarts: Default::default(),
+            turn: Default::default(),
+        }
     }
 
     pub(crate) fn kind(&self) -> Option<HoldKind> {
+        self.of_node().or_else(|| *self.of_cluster.borrow())
+    }
+
+    /// The hold that is not replicated.
+    pub(crate) fn of_node(&self) -> Option<HoldKind> {
         self.at_start.filter(|_| !self.is_released.load(Ordering::Acquire))
     }
 
@@ -83,28 +146,27 @@ impl Hold {
         self.at_start == Some(HoldKind::Standby)
     }
 
+    /// Returns true if the clock stands still, and nothing is archived. A switch needs the archive.
+    pub(crate) fn stops_clock(&self) -> bool {
+        !matches!(self.kind(), None | Some(HoldKind::Stopped | HoldKind::Switched))
+    }
+
+    pub(crate) fn record(&self) -> Record {
+        self.record.borrow().clone()
+    }
+
+    /// Copies the hold of the cluster. Returns true if it has changed.
+    pub(super) fn refresh(&self, state: &State) -> bool {
+        let kind = state.hold().map(HoldKind::of);
+        self.of_cluster.send_if_modified(|known| std::mem::replace(known, kind) != kind)
+    }
+
     pub(super) fn release(&self) {
         self.is_released.store(true, Ordering::Release);
     }
 
-    /// Returns true if a command may enter the log.
+    /// Returns true if the hold of this node lets a command enter the log.
     pub(super) fn permits(&self, command: &Command) -> bool {
-        match self.kind() {
-            None => true,
-            Some(HoldKind::Held) => command.operations().all(|operation| {
-                matches!(
-                    operation,
-                    Command::Query(_)
-                        | Command::OpenSession(_)
-                        | Command::CloseSession(_)
-                        | Command::RegisterNode(_)
-                        | Command::RegisterRedisAddress(_)
-                        | Command::ReportSubscribers(_)
-                        | Command::ChangeUsers(_)
-                        | Command::Offload(Offload::Load(..))
-                )
-            }),
-            Some(HoldKind::Standby | HoldKind::Promoted) => false,
-        }
+        self.of_node().is_none_or(|kind| kind == HoldKind::Held && command.passes(&ClusterHold::Restored))
     }
 }

@@ -44,12 +44,16 @@ mod time;
 mod users;
 mod write;
 
-pub use archive::history::{History, HistoryEvent};
+pub use archive::events::HistoryEvent;
+pub use archive::history::History;
 pub use archive::progress::ArchiveStatus;
 pub use archive::replay::{OnProgress, Replay, Replayer};
 pub use archive::restore::restore_archive;
+pub use archive::restore_at_start::restore_at_start;
 pub use archive::segments::read::SEGMENT_WAIT;
-pub use archive::standby::{Released, promote};
+pub use archive::sites::convert::promote;
+pub use archive::sites::release::Released;
+pub use archive::sites::switch::Site;
 pub use archive::verify::Verification;
 pub use handle::Replica;
 pub use health::Unhealthy;

@@ -13,7 +13,9 @@ use openraft::SnapshotPolicy;
 use tokio::sync::{Semaphore, watch};
 
 use super::archive::segments::{offload, repair};
-use super::archive::{standby, tasks};
+use super::archive::sites::record::Record;
+use super::archive::sites::{other, release, switch};
+use super::archive::{restore_at_start, standby, tasks};
 use super::calls::Calls;
 use super::checkpoint::blocks::Uncached;
 use super::checkpoint::{gc, migrate, schedule};
@@ -69,10 +71,12 @@ impl Replica {
         send::prepare_spool(&world, &data_dir.spool_path()).map_err(StartError::Spool)?;
         let recovered = recover::recover(&world, &config, &data_dir, &log).await?;
         let Recovered { state_dir, store, machine, checkpoint } = recovered;
-        let is_empty = checkpoint.is_none() && log.vote().is_none();
+        let record = Record::load(&world, &data_dir).map_err(|error| StartError::Store(error.into()))?;
+        let is_empty = checkpoint.is_none() && log.vote().is_none() && record.chosen.is_none();
         let hold =
             hold_at_start(&world, &config, &data_dir, is_empty).map_err(|error| StartError::Store(error.into()))?;
-        if hold != Some(HoldKind::Standby) {
+        // A cluster that has switched accepts no writes, and becomes the standby when it finds its successor.
+        if hold != Some(HoldKind::Standby) && machine.state.switch().is_none() {
             check_standby_flag(&world, &config, &data_dir, machine.state.is_restored())?;
         }
         let options = NetworkOptions::default();
@@ -91,6 +95,7 @@ impl Replica {
             hold,
             watch,
         });
+        data.hold.record.send_replace(record);
         let shared = Subsystems::new(data);
         if checkpoint_index.is_some() {
             let machine = shared.machine();
@@ -132,6 +137,7 @@ impl Replica {
         let replica = Self { inner: Arc::new(inner) };
         if replica.inner.shared.hold.is_standby() {
             standby::follow_archive(&replica);
+            release::complete_release(&replica);
         } else {
             formation::form_cluster(&replica).await?;
             replica.start_member_tasks();
@@ -159,6 +165,10 @@ impl Replica {
         migrate::migrate_store(self);
         tasks::run_archive(self);
         offload::offload_segments(self);
+        restore_at_start::release_when_formed(self);
+        release::elect_founder(self);
+        switch::watch_hold(self);
+        other::watch_first_site(self);
     }
 
     /// Starts the tasks that look after the data of this node.
@@ -213,7 +223,12 @@ impl Replica {
 /// Reads the hold of the data directory. Only an empty node becomes a standby, so that a released one can keep its flags.
 fn hold_at_start(world: &World, config: &Config, data_dir: &DataDir, is_empty: bool) -> io::Result<Option<HoldKind>> {
     if is_empty && config.archive.source.is_some() {
-        hold::store(world, data_dir, Some(HoldKind::Standby))?;
+        if config.joins() {
+            // It replaces a node of a released standby, or is added to it.
+            Locations::new(config).store(world, data_dir)?;
+        } else {
+            hold::store(world, data_dir, Some(HoldKind::Standby))?;
+        }
     }
     let kind = hold::load(world, data_dir)?;
     if let Some(kind) = kind {

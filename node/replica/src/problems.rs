@@ -70,8 +70,9 @@ impl Replica {
         facts.clock_offset_ms = status.clock_offset_ms;
         facts.cluster_time_offset_ms = status.cluster_time_offset_ms;
         facts.archive_problems = status.archive.as_ref().map(|archive| archive.problems.clone()).unwrap_or_default();
+        facts.archive_problems.extend(status.hold.and_then(HoldKind::problem).map(str::to_owned));
         // A standby is meant to stay one.
-        facts.held = status.hold.is_some_and(|hold| hold != HoldKind::Standby);
+        facts.held = status.hold == Some(HoldKind::Held);
         facts.reached_members = ids().filter(|id| reach.is_reached(*id)).collect();
         facts.unreachable_members = ids().filter(|id| reach.is_unreachable(*id)).collect();
         facts.flags = self.config().common_flags(self.users().anonymous(false).is_ok());

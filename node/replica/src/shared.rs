@@ -126,7 +126,7 @@ impl Shared {
         let blocks = StoredBlocks::new(store).reporting_to(Arc::downgrade(&failure));
         let shared = Arc::new(Self {
             clock: ClusterClock::new(world.clock.clone(), config.raft.lease()),
-            hold: Hold::new(hold),
+            hold: Hold::new(hold, &machine.state),
             world,
             config,
             data_dir,
@@ -148,7 +148,7 @@ impl Shared {
             has_policies,
             failure,
         });
-        shared.clock.set_stopped(hold.is_some());
+        shared.clock.set_stopped(shared.hold.stops_clock());
         shared.refresh_identities();
         shared
     }
@@ -245,12 +245,15 @@ impl Shared {
         self.has_policies.load(Ordering::Acquire)
     }
 
-    /// Copies the users, limits and rules from the state. The caller holds its lock, so that no query sees a state
+    /// Copies the users, limits, rules and hold from the state. The caller holds its lock, so that no query sees a state
     /// that is newer than the permissions.
     pub(crate) fn refresh_settings(&self, state: &State) {
         *self.limits.write() = limits_of(state);
         *self.rules.write() = state.rules();
         self.has_policies.store(state.has_policies(), Ordering::Release);
+        if self.hold.refresh(state) {
+            self.clock.set_stopped(self.hold.stops_clock());
+        }
         if state.users_changed_at() != self.users_changed_at() {
             self.users.send_replace(Arc::new(Users::of(state)));
             self.users_changed_at.store(state.users_changed_at(), Ordering::Release);
@@ -276,7 +279,14 @@ impl Shared {
 
     /// Writes the cluster's id to the data directory if it is not there yet. Blocks in that case.
     pub(crate) fn keep_cluster_id(&self, cluster_id: &str) {
-        match self.data_dir.set_cluster_id(cluster_id) {
+        let stored = match self.data_dir.set_cluster_id(cluster_id) {
+            // It has loaded a base of a successor.
+            Err(DataDirError::OtherCluster { .. }) if self.hold.is_standby() => {
+                self.data_dir.replace_cluster_id(cluster_id)
+            }
+            stored => stored,
+        };
+        match stored {
             Ok(()) => {}
             // Written at the next start, or when the next node registers.
             Err(DataDirError::Io { source, .. }) if is_disk_full(&source) => {

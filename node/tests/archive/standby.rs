@@ -223,3 +223,22 @@ fn a_released_standby_reports_that_the_first_site_has_taken_over_again() {
     first.boot(1).expect("it starts");
     wait_for_problem(&second, &format!("does not follow the newer cluster {id}"));
 }
+
+#[test]
+fn the_holds_that_version_0_4_has_written_stay_valid() {
+    let (mut held, store) = start(1);
+    write(&held, &["XADD s 1 f v"]);
+    let mut promoted = start_standby(store);
+    wait_for_length(&promoted, 1);
+    for (cluster, word) in [(&mut held, "held\n"), (&mut promoted, "promoted\n")] {
+        cluster.stop(1);
+        std::fs::write(cluster.data_dir(1).join("state/HOLD"), word).expect("written");
+        cluster.boot(1).expect("it starts");
+        cluster.leader();
+    }
+    assert!(ask(&held, "XADD s 2 f v").starts_with("-READONLY"));
+    assert!(call(&held, pb::ReleaseRequest {}).expect("released").was_held);
+    for cluster in [held, promoted] {
+        assert_eq!(["XADD s 2 f v", "XLEN s"].map(|it| ask(&cluster, it)), [r#""2-0""#, ":2"]);
+    }
+}

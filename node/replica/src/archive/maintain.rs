@@ -139,7 +139,9 @@ async fn delete_expired(ownership: &Ownership<'_>, bases: &Bases) -> Result<(), 
 /// The id of another cluster that has archived a command after this Unix time in milliseconds.
 async fn other_writer(archive: &Archive, since_ms: u64) -> Result<Option<String>, ArchiveError> {
     for other in archive.others().await? {
-        if other.end().await?.is_some_and(|end| since_ms < end.unix_ms) {
+        if other.end().await?.is_some_and(|end| since_ms < end.unix_ms)
+            && other.heartbeat().await?.is_none_or(|it| !it.is_stopped)
+        {
             return Ok(Some(other.cluster_id().to_owned()));
         }
     }

@@ -214,12 +214,20 @@ impl<'a> Ownership<'a> {
             log_index: known.newest.back().map_or(0, |(name, _)| name.last).max(progress.index()),
             newest: announces.then(|| known.newest.iter().copied().collect()),
             uptime: uptime.clone(),
+            is_stopped: self.replica.hold().is_some(),
         };
-        let content =
-            |it: &Heartbeat| (it.is_waiting, it.is_idle, it.is_behind, it.newest.as_ref().map(|_| it.log_index));
-        let is_current = |(written, at): &(Heartbeat, Instant)| {
-            content(written) == content(&heartbeat) && at.elapsed() < options.heartbeat_interval()
+        let content = |it: &Heartbeat| {
+            (it.is_waiting, it.is_idle, it.is_behind, it.is_stopped, it.newest.as_ref().map(|_| it.log_index))
         };
+        // A released standby needs a new heartbeat to see that this cluster still runs.
+        let is_watched = progress.problem(Subject::ReleasedStandby).is_some();
+        let interval = options.heartbeat_interval().min(if is_watched {
+            IDLE_INTERVALS * options.interval
+        } else {
+            Duration::MAX
+        });
+        let is_current =
+            |(written, at): &(Heartbeat, Instant)| content(written) == content(&heartbeat) && at.elapsed() < interval;
         if !known.written.as_ref().is_some_and(is_current) {
             self.look_for_copy(known).await?;
             self.archive.put_heartbeat(&heartbeat).await?;

@@ -47,8 +47,14 @@ pub(super) enum Subject {
     Standby,
     Source,
     Successor,
+    Release,
+    FirstSite,
+    ReleasedStandby,
     Offload,
     Segments,
+    FutureArchive,
+    StandbyCopies,
+    EarlierCluster,
 }
 
 #[derive(Default)]
@@ -155,9 +161,17 @@ impl Progress {
 
     /// Forgets the problems that a leader finds. The next leader reports those that remain.
     pub(super) fn forget_problems(&self) {
-        self.problems
-            .lock()
-            .retain(|subject, _| matches!(subject, Subject::Emptied | Subject::Sharing | Subject::Window));
+        self.problems.lock().retain(|subject, _| {
+            matches!(
+                subject,
+                Subject::FirstSite
+                    | Subject::Emptied
+                    | Subject::Sharing
+                    | Subject::Window
+                    | Subject::FutureArchive
+                    | Subject::StandbyCopies
+            )
+        });
     }
 
     /// Why the archive that a standby follows may lack what clients have written.

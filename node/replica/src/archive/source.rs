@@ -112,6 +112,7 @@ impl<'a> Source<'a> {
     /// Reports why the archive may lack what clients have written.
     pub(super) async fn report(&mut self, archive: &Archive) {
         let (progress, location) = (&self.shared.archive, archive.location());
+        *self.shared.hold.source_seen.lock() = self.silence().is_none().then_some(self.alive);
         let problem = match (self.silence(), &self.heartbeat) {
             (Some(silence), heartbeat) => Some(format!(
                 "the cluster that this standby follows has given no sign of life at {location} for {}: it is down, was restored, or \
@@ -145,8 +146,8 @@ impl<'a> Source<'a> {
         let since_ms = unix_ms.saturating_sub(self.shared.config.archive.silence_max().as_millis() as u64);
         if let Some(id) = archive.newer_cluster(applied.max(index), since_ms).await? {
             return Ok(Some(format!(
-                "the newer cluster {id} has written to {location}, and this standby does not follow it; if it is the successor, start \
-                 the standby with an empty data directory and --source-cluster {id}"
+                "the newer cluster {id} has written to {location}, and this standby does not follow it; if it is the successor, \
+                 restart the standby with --source-cluster {id}"
             )));
         }
         Ok(archive.conflict().await?.and(self.heartbeat.as_ref()).map(|Heartbeat { writer, .. }| {
@@ -166,7 +167,7 @@ pub(super) async fn watch_former_source(shared: &Subsystems, cluster_id: &str) -
         let since_ms = shared.world.clock.wall_ms().saturating_sub(options.silence_max().as_millis() as u64);
         // That location may have been lost with its site.
         let newer = archive.newer_cluster(applied, since_ms).await.ok().flatten();
-        let problem = newer.map(|id| {
+        let problem = newer.filter(|_| shared.hold.kind().is_none()).map(|id| {
             format!(
                 "this node was released, and does not follow the newer cluster {id} at {}, so both accept writes; a standby needs an \
                  empty data directory",

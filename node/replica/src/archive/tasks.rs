@@ -11,8 +11,10 @@ use super::maintain::maintain;
 use super::ownership::Ownership;
 use super::progress::{ArchiveStatus, Subject};
 use super::replay::{OnProgress, Replayer};
+use super::segments::copies;
 use super::segments::sweep::sweep_segments;
 use super::sharing::watch_sharing;
+use super::sites::other::watch_released_standby;
 use super::source::watch_former_source;
 use super::upload::Uploader;
 use crate::handle::Replica;
@@ -31,7 +33,7 @@ pub(crate) fn run_archive(replica: &Replica) {
         while replica.is_ready() {
             let leadership = replica.leadership();
             // A held node may be a trial that is never released.
-            let archive = || replica.archive().filter(|_| shared.hold.kind().is_none());
+            let archive = || replica.archive().filter(|_| !shared.hold.stops_clock());
             let had_archive = archive().is_some();
             let changed = async {
                 while replica.is_ready() && replica.leadership() == leadership && archive().is_some() == had_archive {
@@ -82,6 +84,7 @@ async fn lead(replica: &Replica, archive: &Archive, term: u64) {
             biased;
             evidence = ownership.keep().boxed() => evidence,
             evidence = uploader.run().boxed() => evidence,
+            never = watch_released_standby(shared, archive).boxed() => match never {},
             never = maintain(&ownership).boxed() => match never {},
             never = sweep_segments(&ownership).boxed() => match never {},
         },
@@ -97,9 +100,11 @@ impl Replica {
         let (options, is_standby) = (&shared.config.archive, shared.hold.is_standby());
         if is_standby || options.store.is_some() {
             let mut status = shared.archive.status(is_standby);
-            status.problems.extend(options.source.as_ref().filter(|_| is_standby && has_segments).map(|source| {
+            let lacks_copies = is_standby && has_segments && copies::target(self).is_none();
+            status.problems.extend(options.source.as_ref().filter(|_| lacks_copies).map(|source| {
                 format!(
-                    "this standby has no copy of the offloaded entries, so they are lost if {} is lost",
+                    "this standby has no copy of the offloaded entries, so they are lost if {} is lost; give it an --archive \
+                     at another location",
                     source.location()
                 )
             }));
@@ -117,7 +122,7 @@ impl Replica {
 
     /// The archive, if a leader of this cluster has found that it belongs to the cluster.
     pub fn own_archive(&self) -> Option<Archive> {
-        self.archive().filter(|_| self.hold().is_none() && self.inner.shared.archive.index() != 0)
+        self.archive().filter(|_| !self.inner.shared.hold.stops_clock() && self.inner.shared.archive.index() != 0)
     }
 
     /// The archive of this cluster, or the one that a standby follows. `None` if there is none, or the cluster has no id yet.

@@ -37,6 +37,12 @@ pub(crate) async fn form_cluster(replica: &Replica) -> Result<(), StartError> {
     if members.keys().next() != Some(&shared.node_id()) {
         return Ok(());
     }
+    if shared.config.archive.restore.is_some() || shared.config.archive.source.is_some() {
+        tracing::warn!(
+            "this node waits for a leader, because with --restore or --standby-of it forms no empty cluster"
+        );
+        return Ok(());
+    }
     if members.len() == 1 || millstream_streams::mutant!(FormsWithoutAsking) {
         return initialize(replica, members).await;
     }

@@ -67,6 +67,10 @@ impl PeerContext for Identity {
                 envelope.to
             )));
         }
+        // The nodes of a site change their role one after another.
+        if self.0.hold.is_standby() {
+            return Err(IdentityError::misdirected(format!("node {me} is a standby")));
+        }
         if envelope.group_id != GROUP {
             return Err(IdentityError::misdirected(format!("group {} is not served here", envelope.group_id)));
         }

@@ -76,7 +76,7 @@ impl Replica {
     /// Boxed, because a proposal calls it, and it makes a proposal.
     fn correct_time(&self) -> BoxFuture<'_, Result<(), Unavailable>> {
         Box::pin(async move {
-            if self.inner.shared.hold.kind().is_some() {
+            if self.inner.shared.hold.stops_clock() {
                 return Ok(());
             }
             let correct = async {

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use millstream_node_types::Proposal;
 use millstream_streams::limits::COMMAND_BYTES_MAX;
-use millstream_streams::{Applied, Command, Decoded, Part, Refusal, State};
+use millstream_streams::{Applied, Command, Decoded, Part, Refusal, RequestId, State};
 use openraft::errors::RaftError;
 use tokio::sync::oneshot;
 
@@ -15,7 +15,7 @@ use crate::disk::pressure;
 use crate::handle::Replica;
 use crate::leader::leadership::{is_alone, not_written};
 use crate::membership::feature_levels::without_newer_fields;
-use crate::outcome::{Committed, Leadership, Unavailable};
+use crate::outcome::{Committed, Freshness, Leadership, Unavailable};
 
 /// How long a command waits to be proposed if its caller sets no timeout: 2 s. Clients usually wait longer for an
 /// answer.
@@ -43,6 +43,11 @@ impl Replica {
         }
         if !inner.shared.hold.permits(&command) {
             return Ok(Committed::refused(Refusal::Held));
+        }
+        if self.hold().is_some()
+            && let Some(refusal) = Box::pin(self.refusal_by_hold(request, &command)).await?
+        {
+            return Ok(Committed::refused(refusal));
         }
         let arrived = inner.shared.config.traces.as_ref().map(|_| inner.shared.world.clock.monotonic());
         let probe = &*inner.shared.world.probe;
@@ -108,6 +113,23 @@ impl Replica {
             Some(Applied { outcome, entries, .. }) => Ok(Committed { log_index: index, term, outcome, entries }),
             None => Err(Unavailable::CommitUnknown("the log entry held another payload".into())),
         }
+    }
+
+    /// Keeps the commands that a held cluster would refuse out of its log.
+    async fn refusal_by_hold(
+        &self,
+        request: Option<RequestId>,
+        command: &Command,
+    ) -> Result<Option<Refusal>, Unavailable> {
+        let refusal = |state: &State| {
+            state.refusal_by_hold(command).filter(|_| !request.is_some_and(|it| state.request_recorded(&it)))
+        };
+        if self.with_state(refusal).is_none() {
+            return Ok(None);
+        }
+        // Another leader may have ended the hold, and applied an earlier attempt of this request.
+        self.read_barrier(Freshness::Linearizable).await?;
+        Ok(self.with_state(refusal))
     }
 
     /// The command as the log gets it: without the fields that a member would ignore.
