@@ -75,6 +75,7 @@ pub use requests::scheduled::*;
 pub use requests::settings::*;
 pub use requests::settlements::*;
 pub use requests::streams::*;
+pub use requests::switch::*;
 pub use transport::connect::*;
 #[cfg(feature = "tls")]
 pub use transport::tls::*;

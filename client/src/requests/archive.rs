@@ -42,7 +42,10 @@ requests! {
     "VerifyArchive" VerifyArchiveRequest => VerifyArchiveResponse: Verification;
     "GetHistory" GetHistoryRequest => GetHistoryResponse: History;
     "RecoverKey" RecoverKeyRequest => RecoverKeyResponse: Recovery;
+    "Undo" UndoRequest => UndoResponse: Undone;
+    "ListAuditRecords" ListAuditRecordsRequest => ListAuditRecordsResponse: AuditRecords;
     "Release" ReleaseRequest => ReleaseResponse: Released;
+    "SwitchSite" SwitchSiteRequest => SwitchSiteResponse: Site;
     "ConfigureOffload" ConfigureOffloadRequest => ConfigureOffloadResponse: OffloadInfo;
 }
 

@@ -37,7 +37,7 @@ pub struct StatusReport {
     pub archive_lag: Option<Duration>,
     /// What needs attention in the archive, as sentences for people.
     pub archive_problems: Vec<String>,
-    /// Why the node accepts no writes: `held` or `standby`. `None`: it does.
+    /// Why the node accepts no writes: `held`, `forming`, `stopped`, `switched` or `standby`. `None`: it does.
     pub hold: Option<String>,
     /// The facts from which the problems of the cluster follow: those of this node, and then those that it has recently received
     /// from other members. Nodes up to version 0.4.0 report none.

@@ -18,4 +18,5 @@ pub(crate) mod scheduled;
 pub(crate) mod settings;
 pub(crate) mod settlements;
 pub(crate) mod streams;
+pub(crate) mod switch;
 mod users;

@@ -8,43 +8,39 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use futures::{Stream, StreamExt};
-use millstream_node_archive::{Content, Point, Until, Window};
-use millstream_node_replica::{HistoryEvent, HoldKind, OnProgress, Released, Verification};
-use millstream_node_service::{Caller, Error, Recovery, Service, Unavailable};
+use millstream_node_archive::Content;
+use millstream_node_replica::{HoldKind, Released, Site, Verification};
+use millstream_node_service::{Caller, Error, Service, SwitchStep, Unavailable};
 use millstream_node_transport::grpc::Handler;
 use millstream_node_world::spawn;
 use millstream_proto::admin::v1 as pb;
-use millstream_proto::admin::v1::recover_key_request::Before;
-use millstream_streams::limits::DATABASES;
-use millstream_streams::{Key, LocalLimits, OffloadInfo};
+use millstream_streams::{LocalLimits, OffloadInfo, Switch};
 use parking_lot::Mutex;
 use prost::Message;
 use tonic::{Request, Response, Status};
 
+use super::archive_call::{Call, key, point, window};
 use super::call::Encoded;
 use super::codec::{self, decode};
 use super::credentials;
 use super::errors::{ApiError, Result};
+use super::{audit, undo};
 
 /// Time between two messages with the progress.
 const INTERVAL: Duration = Duration::from_secs(1);
 
-struct Call {
-    service: Service,
-    caller: Caller,
-    request: Bytes,
-    on_progress: OnProgress,
-}
-
 /// Returns the last message of a call.
 type Rpc = fn(Call) -> BoxFuture<'static, Result<Encoded>>;
 
-const RPCS: [(&str, Rpc); 6] = [
+const RPCS: &[(&str, Rpc)] = &[
     ("GetArchive", |call| Box::pin(get_archive(call))),
     ("VerifyArchive", |call| Box::pin(verify_archive(call))),
-    ("GetHistory", |call| Box::pin(get_history(call))),
-    ("RecoverKey", |call| Box::pin(recover_key(call))),
+    ("GetHistory", |call| Box::pin(undo::get_history(call))),
+    ("RecoverKey", |call| Box::pin(undo::recover_key(call))),
+    ("Undo", |call| Box::pin(undo::undo(call))),
+    ("ListAuditRecords", |call| Box::pin(audit::list(call))),
     ("Release", |call| Box::pin(release(call))),
+    ("SwitchSite", |call| Box::pin(switch_site(call))),
     ("ConfigureOffload", |call| Box::pin(configure_offload(call))),
 ];
 
@@ -84,20 +80,6 @@ fn messages(
     })
 }
 
-fn point(Point { log_index, unix_ms }: Point) -> Option<pb::RestorePoint> {
-    Some(pb::RestorePoint { log_index, unix_ms })
-}
-
-fn window(Window { first, last }: Window) -> pb::RestoreWindow {
-    pb::RestoreWindow { first: point(first), last: point(last) }
-}
-
-fn key(field: &str, database: u32, name: &[u8]) -> Result<Key> {
-    let db = u8::try_from(database).ok().filter(|db| *db < DATABASES);
-    let db = db.ok_or_else(|| ApiError::invalid("database", format!("must be less than {DATABASES}")))?;
-    Key::from_bytes(db, name).map_err(|error| ApiError::invalid(field, error.to_string()))
-}
-
 async fn get_archive(call: Call) -> Result<Encoded> {
     let pb::GetArchiveRequest {} = decode(call.request)?;
     let Content { location, cluster_id, windows, bases, bytes, other_cluster_ids, problems } =
@@ -125,47 +107,6 @@ async fn configure_offload(call: Call) -> Result<Encoded> {
     Ok(pb::ConfigureOffloadResponse { progress: None, result: Some(result) }.encode_to_vec())
 }
 
-async fn get_history(call: Call) -> Result<Encoded> {
-    let pb::GetHistoryRequest { key: name, database, since_unix_ms } = decode(call.request)?;
-    let key = key("key", database, &name)?;
-    let (history, records) = call.service.history(&call.caller, &key, since_unix_ms, call.on_progress).await?;
-    let events = history.events.into_iter().zip(records).map(|(event, record)| {
-        let HistoryEvent { at, command, effect, removed, commands, .. } = event;
-        let (user, address) = record.map(|record| (record.user, record.address)).unwrap_or_default();
-        pb::HistoryEvent { at: point(at), command, effect: effect.to_owned(), removed, commands, user, address }
-    });
-    let result = pb::History {
-        events: events.collect(),
-        omitted: history.omitted,
-        searched: history.searched.into_iter().map(window).collect(),
-        problems: history.problems,
-        exists: history.last.is_some(),
-    };
-    Ok(pb::GetHistoryResponse { progress: None, result: Some(result) }.encode_to_vec())
-}
-
-async fn recover_key(call: Call) -> Result<Encoded> {
-    let pb::RecoverKeyRequest { key: name, database, target, before } = decode(call.request)?;
-    let source = key("key", database, &name)?;
-    let target = key("target", database, &target.unwrap_or(name))?;
-    let until = match before.ok_or_else(|| ApiError::invalid("before", "a time or a log index is needed"))? {
-        Before::BeforeUnixMs(unix_ms) => Until::BeforeTime(unix_ms),
-        Before::BeforeLogIndex(index) => Until::BeforeIndex(index),
-    };
-    let Recovery { from, summary, was_present, notes } =
-        call.service.recover(&call.caller, source, &target, until, call.on_progress).await?;
-    let key_type = summary.kind.name().to_owned();
-    let result = pb::Recovery {
-        from: point(from),
-        key_type,
-        length: summary.length,
-        groups: summary.groups,
-        was_present,
-        notes,
-    };
-    Ok(pb::RecoverKeyResponse { progress: None, result: Some(result) }.encode_to_vec())
-}
-
 async fn release(Call { service, caller, request, .. }: Call) -> Result<Encoded> {
     let pb::ReleaseRequest {} = decode(request)?;
     // In a task, so that a client that leaves cannot stop it between the file and the memory.
@@ -178,4 +119,35 @@ async fn release(Call { service, caller, request, .. }: Call) -> Result<Encoded>
         problem: problem.unwrap_or_default(),
     };
     Ok(pb::ReleaseResponse { progress: None, result: Some(result) }.encode_to_vec())
+}
+
+async fn switch_site(Call { service, caller, request, .. }: Call) -> Result<Encoded> {
+    let pb::SwitchSiteRequest { step, cluster_id, site_switch } = decode(request)?;
+    let step = match pb::SwitchStep::try_from(step).map_err(|_| ApiError::invalid("step", "is not known"))? {
+        pb::SwitchStep::Unspecified => None,
+        pb::SwitchStep::Stop => Some(SwitchStep::Stop),
+        pb::SwitchStep::CatchUp => Some(SwitchStep::CatchUp),
+        pb::SwitchStep::HandOver => Some(SwitchStep::HandOver),
+        pb::SwitchStep::TakeOver => Some(SwitchStep::TakeOver),
+        pb::SwitchStep::Abort => Some(SwitchStep::Abort),
+        pb::SwitchStep::ForceAbort => Some(SwitchStep::ForceAbort),
+    };
+    let pb::SiteSwitch { successor_id, standby, log_index, is_final } = site_switch.unwrap_or_default();
+    let switch = Switch { successor_id, standby, stopped_at: log_index, is_final };
+    let Site { cluster_id, standby, log_index, switch, source_seen } = match step {
+        None => service.site().await?,
+        // In a task, so that a step gets its audit record also if the client leaves.
+        Some(step) => spawn(async move { service.switch_site(&caller, step, &cluster_id, switch).await })
+            .await
+            .unwrap_or(Err(Error::from(Unavailable::Stopped)))?,
+    };
+    let site_switch = switch.map(|Switch { successor_id, standby, stopped_at, is_final }| pb::SiteSwitch {
+        successor_id,
+        standby,
+        log_index: stopped_at,
+        is_final,
+    });
+    let source_seen_ms = source_seen.map(|time| time.as_millis() as u64);
+    let result = pb::Site { cluster_id, standby: standby.unwrap_or_default(), log_index, site_switch, source_seen_ms };
+    Ok(pb::SwitchSiteResponse { progress: None, result: Some(result) }.encode_to_vec())
 }

@@ -1,4 +1,4 @@
-//! `archive status|verify` and `cluster release`.
+//! `archive status|verify`.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 
 use crate::clock;
 use crate::error::CliError;
-use crate::output::{Format, Output, warn};
+use crate::output::{Format, Output};
 
 const NODE: &str = "millstream-node";
 
@@ -108,18 +108,4 @@ fn verify_file(file: &Path, format: Format) -> Result<(), CliError> {
         Some(0) => Ok(()),
         code => Err(CliError::Reported { exit_code: if code == Some(1) { 1 } else { 2 } }),
     }
-}
-
-pub(super) async fn release(client: &Client, out: &mut Output) -> Result<(), CliError> {
-    let pb::Released { was_held, was_standby, at, problem } = call(client, pb::ReleaseRequest {}).await?;
-    if !problem.is_empty() {
-        warn(format_args!("the standby may lack the end of the archive: {}", escape::line(&problem)));
-    }
-    let next = "It is the only voter: add and promote further nodes";
-    let text = match (was_held, was_standby) {
-        (false, _) => "the node is not held".to_owned(),
-        (_, false) => format!("the node accepts writes, and its clock runs. {next}"),
-        (_, true) => format!("the standby restarts as a new cluster with the data up to {}. {next}", point_text(at)),
-    };
-    Ok(out.result(text, json!({ "was_held": was_held, "was_standby": was_standby, "at": point_json(at) }))?)
 }

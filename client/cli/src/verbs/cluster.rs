@@ -1,4 +1,4 @@
-//! `cluster status|health|add|promote|remove|keep|transfer`.
+//! `cluster status|health|add|promote|remove|keep|release|switch|transfer`.
 
 use std::io::{self, IsTerminal};
 use std::time::Duration;
@@ -9,10 +9,12 @@ use serde_json::{Value, json};
 
 use crate::dangers::dangers;
 use crate::error::CliError;
+use crate::login::Login;
 use crate::output::{Output, say};
 use crate::parse;
 use crate::reach::Reach;
 use crate::verbs::health::Health;
+use crate::verbs::sites::{Release, Switch};
 use crate::view::View;
 
 #[derive(Subcommand)]
@@ -56,8 +58,8 @@ pub(crate) enum Cluster {
         #[arg(long)]
         yes: bool,
     },
-    /// Lets a node that was restored with --hold accept writes, or turns a standby into a new cluster. Stop the old cluster first
-    Release,
+    Release(Release),
+    Switch(Switch),
     /// Transfers leadership to a node and waits until it leads
     Transfer {
         #[arg(value_parser = clap::value_parser!(u64).range(1..))]
@@ -66,7 +68,14 @@ pub(crate) enum Cluster {
 }
 
 impl Cluster {
-    pub(crate) async fn run(self, client: &Client, reach: &Reach, out: &mut Output) -> Result<(), CliError> {
+    pub(crate) async fn run(
+        self,
+        client: &Client,
+        reach: &Reach,
+        login: &Login,
+        timeout: Duration,
+        out: &mut Output,
+    ) -> Result<(), CliError> {
         match self {
             Self::Status => status(&View::of(client, reach).await, out),
             Self::Health(health) => health.run(&View::of(client, reach).await, out),
@@ -82,7 +91,8 @@ impl Cluster {
             Self::Keep { peer_addresses, yes } => {
                 keep(client, &View::when_reachable(client, reach).await?, &peer_addresses, yes, out).await
             }
-            Self::Release => super::archive::release(client, out).await,
+            Self::Release(release) => release.run(client, out).await,
+            Self::Switch(switch) => switch.run(client, login, timeout, out).await,
             Self::Transfer { node_id } => {
                 let term = client.transfer_leader(node_id).await?;
                 Ok(out.result(format!("node {node_id} leads"), json!({ "leader_id": node_id, "term": term }))?)

@@ -2,6 +2,7 @@
 
 pub(crate) mod append;
 pub(crate) mod archive;
+pub(crate) mod audit;
 pub(crate) mod backup;
 pub(crate) mod batch;
 pub(crate) mod bench;
@@ -12,6 +13,7 @@ pub(crate) mod dev;
 pub(crate) mod explain;
 pub(crate) mod groups;
 pub(crate) mod health;
+pub(crate) mod history;
 pub(crate) mod info;
 pub(crate) mod migrate;
 pub(crate) mod offload;
@@ -25,6 +27,7 @@ pub(crate) mod recover;
 pub(crate) mod report;
 pub(crate) mod schedule;
 pub(crate) mod settings;
+mod sites;
 pub(crate) mod streams;
 pub(crate) mod top;
 pub(crate) mod users;

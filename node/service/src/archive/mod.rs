@@ -1,19 +1,21 @@
 //! The calls of operators that read the archive, and the release of a held node.
 
+mod history;
+mod import;
 pub(crate) mod offload;
 pub(crate) mod recover;
+pub(crate) mod sites;
+pub(crate) mod undo;
 
 use std::time::Duration;
 
 use millstream_node_archive::{Archive, ArchiveError, Content};
-use millstream_node_replica::{History, HoldKind, OnProgress, Released, Replayer, Verification};
+use millstream_node_replica::{HoldKind, OnProgress, Replayer, Verification};
 use millstream_objects::Retries;
 use millstream_streams::Key;
 use millstream_streams::redis::table;
 use tokio::sync::MutexGuard;
 
-use crate::audit::find_record;
-use crate::audit::log::{Action, Record};
 use crate::{Caller, Denied, Result, Service, Unavailable};
 
 /// How long a call waits for the archive to get the newest commands.
@@ -21,9 +23,19 @@ const FLUSH_TIME: Duration = Duration::from_secs(5);
 
 pub(crate) const BEHIND: &str = "the archive lacks the newest commands of the cluster";
 
+/// An archive at one of the locations in the node's flags. The default is the present one.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Source {
+    pub location: Option<String>,
+    pub cluster_id: Option<String>,
+}
+
 /// The right to replay the archive on this node.
 pub(crate) struct Replaying<'a> {
     pub(crate) replayer: Replayer,
+    pub(crate) archive: Archive,
+    /// The archive continues with the commands of this cluster.
+    pub(crate) is_present: bool,
     /// The archive has the log up to this index, which includes all commands before the call. `None`: it is behind.
     pub(crate) end: Option<u64>,
     _alone: MutexGuard<'a, ()>,
@@ -38,7 +50,7 @@ impl Service {
     pub(crate) fn archive(&self) -> Result<Archive> {
         let options = &self.replica.config().archive;
         let problem = match (self.replica.hold(), self.replica.archive()) {
-            (Some(HoldKind::Held), _) => "a held node has no archive yet",
+            (Some(HoldKind::Held | HoldKind::Forming), _) => "a held node has no archive yet",
             (_, Some(archive)) => return Ok(archive),
             (None, None) if options.store.is_none() => "this node has no archive; start all nodes with --archive",
             // The id of the cluster is not known yet.
@@ -47,13 +59,26 @@ impl Service {
         Err(ArchiveError::Invalid(problem.to_owned()).into())
     }
 
-    pub(crate) async fn begin_replay(&self, on_progress: OnProgress) -> Result<Replaying<'_>> {
-        let archive = self.archive()?.with_retries(Retries::reporting_to(&on_progress));
+    pub(crate) async fn begin_replay(&self, source: &Source, on_progress: OnProgress) -> Result<Replaying<'_>> {
+        let archive = match source {
+            Source { location: None, cluster_id: None } => self.archive()?,
+            Source { location, cluster_id } => {
+                self.replica.earlier_archive(location.as_deref(), cluster_id.as_deref()).await?
+            }
+        };
+        let is_present = self.archive().is_ok_and(|present| present == archive);
+        let archive = archive.with_retries(Retries::reporting_to(&on_progress));
         let alone = self.replaying.try_lock().map_err(|_| Unavailable::Overloaded { limit: 1 })?;
         // The archive can also be read without a leader.
         self.catch_up(FLUSH_TIME).await;
-        let end = self.replica.flush_archive(FLUSH_TIME).await;
-        Ok(Replaying { replayer: self.replica.replayer(archive, on_progress).await?, end, _alone: alone })
+        let end = if is_present { self.replica.flush_archive(FLUSH_TIME).await } else { Some(0) };
+        Ok(Replaying {
+            replayer: self.replica.replayer(archive.clone(), on_progress).await?,
+            archive,
+            is_present,
+            end,
+            _alone: alone,
+        })
     }
 
     /// What can be restored, with the problems that the members have found.
@@ -64,42 +89,11 @@ impl Service {
     }
 
     pub async fn verify_archive(&self, all: bool, on_progress: OnProgress) -> Result<Verification> {
-        let replaying = self.begin_replay(on_progress).await?;
+        let replaying = self.begin_replay(&Source::default(), on_progress).await?;
         let verification = replaying.replayer.verify(all, replaying.end).await?;
         match replaying.end {
             Some(_) => Ok(verification),
             None => Err(ArchiveError::Damaged(BEHIND.to_owned()).after(verification.window.last).into()),
         }
-    }
-
-    /// What was removed from a key since a Unix time in milliseconds, and the audit record of each event.
-    pub async fn history(
-        &self,
-        caller: &Caller,
-        key: &Key,
-        since_ms: u64,
-        on_progress: OnProgress,
-    ) -> Result<(History, Vec<Option<Record>>)> {
-        check_readable(caller, key)?;
-        let replaying = self.begin_replay(on_progress.clone()).await?;
-        // Each node uploads its audit records within this time.
-        let uploaded = tokio::time::sleep(self.replica.config().archive.interval);
-        let mut history = replaying.replayer.history(key, since_ms).await?;
-        history.problems.extend(replaying.end.is_none().then(|| BEHIND.to_owned()));
-        uploaded.await;
-        let archive = self.archive()?.with_retries(Retries::reporting_to(&on_progress));
-        let mut records = Vec::new();
-        for event in &history.events {
-            records.push(find_record(&archive, key, event).await?);
-        }
-        Ok((history, records))
-    }
-
-    pub async fn release(&self, caller: &Caller) -> Result<Released> {
-        let released = self.replica.release().await?;
-        if let Some(kind) = released.kind {
-            self.audit(caller, Action::administrative("cluster|release", kind.name()));
-        }
-        Ok(released)
     }
 }

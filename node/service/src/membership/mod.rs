@@ -76,7 +76,7 @@ impl Service {
         users_at: u64,
     ) -> Result<ChangeOutcome, MembershipError> {
         let replica = &self.replica;
-        if replica.hold().is_some() {
+        if replica.is_held_alone() {
             return Err(MembershipError::Refused { node_id: self.node_id(), problem: Refusal::Held.to_string() });
         }
         // A new leader may not have applied the last change of the users yet.

@@ -1,0 +1,158 @@
+//! The release of a held cluster or a standby, and the steps of a planned switch.
+
+use millstream_node_archive::ArchiveError;
+use millstream_node_replica::{Freshness, HoldKind, Released, Site};
+use millstream_streams::{ClusterHold, HoldSet, Reply, SetHold, Switch, mutant};
+
+use crate::audit::log::Action;
+use crate::{Caller, Error, Result, Service, Unavailable};
+
+/// A step of a planned switch. `archive_service.proto` describes them.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum SwitchStep {
+    Stop,
+    CatchUp,
+    HandOver,
+    TakeOver,
+    Abort,
+    ForceAbort,
+}
+
+fn invalid(problem: impl Into<String>) -> Error {
+    ArchiveError::Invalid(problem.into()).into()
+}
+
+fn check_abort(switch: &Switch) -> Result<()> {
+    if switch.is_final && !mutant!(FinalSwitchAborted) {
+        return Err(invalid(
+            "this cluster has switched to its standby, which may accept writes; repeat `millstream cluster switch`, or, if the \
+             standby is lost, use `millstream cluster release --force`",
+        ));
+    }
+    Ok(())
+}
+
+impl Service {
+    /// Ends the hold of this node or of its cluster, if there is one.
+    pub async fn release(&self, caller: &Caller) -> Result<Released> {
+        let mut released = self.replica.release().await?;
+        if released.kind.is_none()
+            && let Some(hold) = self.cluster_hold().await?
+        {
+            if let ClusterHold::Switch(switch) = &hold {
+                check_abort(switch)?;
+            }
+            released.kind = Some(HoldKind::of(&hold));
+            self.set_hold(Some(hold), None).await?;
+        }
+        if let Some(kind) = released.kind {
+            self.audit(caller, Action::administrative("cluster|release", kind.name()));
+        }
+        Ok(released)
+    }
+
+    /// The site of this node. For a cluster, this is a linearizable read.
+    pub async fn site(&self) -> Result<Site> {
+        if !self.is_standby() {
+            self.replica.read_barrier(Freshness::Linearizable).await?;
+        }
+        Ok(self.replica.site())
+    }
+
+    /// Makes a step of the switch that leaves the cluster `cluster_id`.
+    pub async fn switch_site(
+        &self,
+        caller: &Caller,
+        step: SwitchStep,
+        cluster_id: &str,
+        switch: Switch,
+    ) -> Result<Site> {
+        let site = self.site().await?;
+        let is_for_standby = matches!(step, SwitchStep::CatchUp | SwitchStep::TakeOver);
+        if is_for_standby && site.standby.is_none() && site.cluster_id == switch.successor_id {
+            return Ok(site);
+        }
+        if site.cluster_id != cluster_id || site.standby.is_some() != is_for_standby {
+            let role = if is_for_standby { "standby" } else { "member" };
+            return Err(invalid(format!("this node is no {role} of the cluster {cluster_id}")));
+        }
+        let done = match step {
+            SwitchStep::CatchUp => {
+                return self
+                    .replica
+                    .wait_for_standby(switch.stopped_at)
+                    .await
+                    .map(|()| self.replica.site())
+                    .map_err(Error::from);
+            }
+            SwitchStep::Stop => self.stop_writes(&switch.standby).await.map(|()| "stop the writes"),
+            SwitchStep::TakeOver => self.take_over(&switch).await.map(|()| "take over"),
+            SwitchStep::HandOver | SwitchStep::Abort | SwitchStep::ForceAbort => {
+                self.decide(step, site.switch.filter(|it| it.successor_id == switch.successor_id)).await
+            }
+        }?;
+        self.audit(caller, Action::administrative("cluster|switch", format!("{done}; standby {}", switch.standby)));
+        self.site().await
+    }
+
+    async fn stop_writes(&self, standby: &str) -> Result<()> {
+        self.archive()?;
+        match self.cluster_hold().await? {
+            _ if standby.is_empty() => Err(invalid("the name of the standby is missing")),
+            None => {
+                let successor_id = self.replica.new_cluster_id();
+                let switch = Switch { successor_id, standby: standby.to_owned(), stopped_at: 0, is_final: false };
+                self.set_hold(None, Some(ClusterHold::Switch(switch))).await
+            }
+            Some(ClusterHold::Switch(switch)) if switch.standby == standby => Ok(()),
+            Some(ClusterHold::Switch(switch)) => {
+                Err(invalid(format!("the cluster has begun a switch to another standby: {}", switch.standby)))
+            }
+            Some(ClusterHold::Restored | ClusterHold::Forming) => Err(invalid("the cluster is held")),
+        }
+    }
+
+    /// Makes a switch final, or aborts it. `present` is `None` if it was aborted before. Returns the words for the audit log.
+    async fn decide(&self, step: SwitchStep, present: Option<Switch>) -> Result<&'static str> {
+        if step == SwitchStep::HandOver {
+            let present = present.ok_or_else(|| invalid("the switch was aborted"))?;
+            let hold = ClusterHold::Switch(Switch { is_final: true, ..present.clone() });
+            self.set_hold(Some(ClusterHold::Switch(present)), Some(hold)).await?;
+            return Ok("hand over");
+        }
+        if let Some(present) = present {
+            if step == SwitchStep::Abort {
+                check_abort(&present)?;
+            }
+            self.set_hold(Some(ClusterHold::Switch(present)), None).await?;
+        }
+        Ok(if step == SwitchStep::Abort { "abort" } else { "abort by force" })
+    }
+
+    async fn take_over(&self, switch: &Switch) -> Result<()> {
+        if self.replica.site().log_index < switch.stopped_at {
+            self.replica.wait_for_standby(switch.stopped_at).await?;
+        }
+        let site = self.replica.site();
+        let is_named =
+            |it: &Switch| it.successor_id == switch.successor_id && Some(&it.standby) == site.standby.as_ref();
+        let Some(logged) = site.switch.filter(is_named).filter(|_| switch.is_final) else {
+            return Err(invalid("the cluster has not switched to this standby"));
+        };
+        self.replica.release_standby(logged.successor_id, logged.stopped_at).await?;
+        Ok(())
+    }
+
+    async fn cluster_hold(&self) -> Result<Option<ClusterHold>> {
+        self.replica.read_barrier(Freshness::Linearizable).await?;
+        Ok(self.replica.with_state(|state| state.hold().cloned()))
+    }
+
+    async fn set_hold(&self, expected: Option<ClusterHold>, hold: Option<ClusterHold>) -> Result<()> {
+        match self.execute_for_node(&SetHold { expected, hold }.into()).await?.outcome? {
+            Reply::HoldSet(HoldSet { is_set: true }) => Ok(()),
+            // Another call has changed the hold. The client repeats this one, which then sees that.
+            _ => Err(Unavailable::NotReady.into()),
+        }
+    }
+}
