@@ -23,13 +23,16 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
 
+use futures::StreamExt;
+use futures::channel::mpsc;
+use futures::future::LocalBoxFuture;
 use millstream_client::Connector;
 use millstream_node::config::Config;
 use millstream_node::world::Net;
 use parking_lot::Mutex;
 use turmoil::Sim;
 
-pub use self::archive_view::{ArchiveView, VIEW_INTERVAL};
+pub use self::archive_view::{ArchiveView, SITE_STREAM, VIEW_INTERVAL};
 use self::host::{Host, Stops, Timers};
 use crate::checks::Check;
 use crate::clock::NodeClock;
@@ -121,6 +124,8 @@ pub struct Cluster {
     applied_links: BTreeMap<(String, String), Between>,
     workload: Workload,
     admin: Admin,
+    /// Further tasks for the host of the clients.
+    client_tasks: mpsc::UnboundedSender<LocalBoxFuture<'static, ()>>,
     observer: Observer,
     stops: Stops,
     /// Nodes that have stopped because of an injected fault, with their message, until
@@ -256,11 +261,13 @@ impl Cluster {
         let clients = workload.clone().run();
         let admin = Admin::new(connector(net.at(CLIENTS)), endpoints.clone(), seed, workload.history().clone());
         let orders = admin.clone().run();
+        let (client_tasks, tasks) = mpsc::unbounded();
         sim.client(CLIENTS, async move {
             tokio::select! {
                 biased;
                 () = orders => Ok(()),
                 done = clients => Ok(done?),
+                () = tasks.for_each_concurrent(None, |task| task) => Ok(()),
             }
         });
         let observer = Observer::default();
@@ -282,6 +289,7 @@ impl Cluster {
             applied_links: Default::default(),
             workload,
             admin,
+            client_tasks,
             observer,
             stops,
             stopped: Default::default(),

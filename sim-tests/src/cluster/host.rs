@@ -18,7 +18,7 @@ use millstream_node::storage::SnapshotFile;
 use millstream_node::world::{
     Abort, FixedLogging, FlushTask, Fs, NoProbe, NoTap, OpenMode, Probe, Random, Spawn, StateAccess, World,
 };
-use millstream_streams::{Blocks, Outcome, RowKey, State};
+use millstream_streams::{Blocks, Outcome, Reply, RowKey, State};
 use parking_lot::{Mutex, MutexGuard};
 use tokio::runtime::{RngSeed, Runtime};
 use tokio::sync::Notify;
@@ -185,6 +185,7 @@ impl Host {
         let Self { name, disk, data_dir, clock, timers, net, random, config, stops, witness, events, rpc, view } = self;
         let config = config.lock().clone();
         let has_archive = config.archive.store.is_some() || config.archive.source.is_some();
+        view.lock().wants_restart = false;
         let leaps = timers.new_life();
         let probe: Arc<dyn Probe> = match config.data_dir == data_dir {
             true => Arc::new(Probes { witness: witness.probe(&name), events: events.listener(config.node_id) }),
@@ -206,6 +207,11 @@ impl Host {
                 Ok(server) => tokio::select! {
                     biased;
                     problem = server.failed() => format!("stopped: {problem}"),
+                    () = server.replica().promoted() => {
+                        let _ = server.shutdown().await;
+                        view.lock().wants_restart = true;
+                        std::future::pending().await
+                    }
                     never = configure_offloading(server.replica()), if has_archive => match never {},
                     never = publish_view(server.replica(), &view), if has_archive => match never {},
                 },
@@ -343,6 +349,12 @@ impl Probe for Probes {
 struct OnlyMarks(Arc<dyn Probe>);
 
 impl Probe for OnlyMarks {
+    fn applied(&self, _: u64, _: u64, _: &[u8], outcome: Option<&Outcome>, repeated: bool) {
+        if matches!(outcome, Some(Ok(Reply::Imported(_)))) && !repeated {
+            self.mark("import_step");
+        }
+    }
+
     fn mark(&self, name: &'static str) {
         self.0.mark(name);
     }

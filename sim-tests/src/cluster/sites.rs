@@ -1,23 +1,29 @@
 //! Nodes on spare machines that are no members of the simulated cluster: copies of its nodes, a standby, or a restored cluster.
 //!
-//! Clients do not reach them, and the witness does not see them. The driver sees the [`ArchiveView`] of each node.
+//! The clients of the workload do not reach them, and the witness does not see them. The driver sees the [`ArchiveView`] of each node.
 
 use std::collections::BTreeMap;
 use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use futures::FutureExt;
+use futures::future::RemoteHandle;
+use millstream_client::ClientOptions;
 use millstream_node::archive::{Archive, Until};
 use millstream_node::config::{ArchiveOptions, Config};
 use millstream_node::replica::{Restore, restore_archive};
-use millstream_node::world::{Fs, World};
+use millstream_node::world::{Fs, Random, World};
 use millstream_timeline::FaultKind;
 
 use super::archive_view::ArchiveView;
-use super::{Cluster, Failure, Life, failure, host};
+use super::{CLIENTS, Cluster, Failure, Life, connector, failure, host};
 use crate::checks::Check;
+use crate::entropy::{Rng, SimRandom};
 
 const PREPARED: Check = Check::MachineIsPrepared;
+/// The port for clients, which those of the workload do not know.
+const PORT: u16 = 7520;
 
 impl Cluster {
     /// The last view of a node that has an archive.
@@ -78,6 +84,42 @@ impl Cluster {
         self.set_lives(&[(machine.to_owned(), Life::Runs)].into())
     }
 
+    /// Starts empty nodes that have each other as initial members, and the simulated store as their archive.
+    pub fn start_site(&mut self, machines: &[&str], change: impl Fn(&mut ArchiveOptions)) -> Result<(), Failure> {
+        let members: BTreeMap<_, _> = machines.iter().map(|it| (self.id(it), self.peer_address(it))).collect();
+        for machine in machines {
+            let mut config = self.node(machine).config.lock().clone();
+            (config.initial_members, config.advertise) = (members.clone(), format!("{machine}:{PORT}"));
+            config.archive = ArchiveOptions { store: Some(self.objects.clone()), ..ArchiveOptions::default() };
+            change(&mut config.archive);
+            self.prepare_outsider(machine, config);
+        }
+        self.set_lives(&machines.iter().map(|machine| (machine.to_string(), Life::Runs)).collect())
+    }
+
+    /// The options of a client of such a site.
+    pub fn site_client(&mut self, machines: &[&str]) -> ClientOptions {
+        let random = SimRandom::new(Rng::stream(self.rng.next_u64(), "site client"));
+        ClientOptions {
+            connector: connector(self.nodes[0].net.at(CLIENTS)),
+            random: Arc::new(move || random.next_u64()),
+            ..ClientOptions::new(machines.iter().map(|machine| format!("{machine}:{PORT}")))
+        }
+    }
+
+    /// Runs a task on the host of the clients, until the handle is dropped.
+    pub fn spawn_client<T: 'static>(&self, task: impl Future<Output = T> + 'static) -> RemoteHandle<T> {
+        let (task, handle) = task.remote_handle();
+        // If that host has ended, the next step reports why.
+        let _ = self.client_tasks.unbounded_send(task.boxed_local());
+        handle
+    }
+
+    /// Returns true, once, if a node has stopped to change its role.
+    pub fn take_restart(&self, node: &str) -> bool {
+        std::mem::take(&mut self.node(node).view.lock().wants_restart)
+    }
+
     fn single_node(&self, machine: &str) -> Config {
         let config = self.node(machine).config.lock().clone();
         Config { initial_members: [(config.node_id, config.peer_advertise.clone())].into(), ..config }
@@ -86,7 +128,7 @@ impl Cluster {
     /// Gives a machine this configuration, but a new data directory, which it returns, and a port that clients do not know.
     fn prepare_outsider(&self, machine: &str, mut config: Config) -> PathBuf {
         let directory = host::data_dir().with_file_name(format!("site-{}", self.elapsed().as_millis()));
-        (config.data_dir, config.listen, config.resp.listen) = (directory.clone(), "0.0.0.0:7520".to_owned(), None);
+        (config.data_dir, config.listen, config.resp.listen) = (directory.clone(), format!("0.0.0.0:{PORT}"), None);
         let node = self.node(machine);
         (*node.config.lock(), *node.view.lock()) = (config, ArchiveView::default());
         directory

@@ -168,11 +168,22 @@ table! {
     SegmentDeletedWithinWindow: ArchiveRestores, ["segments_under_faults"];
     MissingSegmentEvicted: NoMistakeDestroysData, ["segments_lost_while_loaded"];
 
+    // Merges.
+    MergeDropsNewestEntries: AcknowledgedAppendsStay, ["merge_with_crashes"];
+    MergeForgetsReadEntries: AcknowledgedEntriesRest, ["merge_with_crashes"];
+    MergeIgnoresLaterAcks: AcknowledgedEntriesRest, ["merge_with_crashes"];
+
     // Mistakes of operators.
     CopyNotNoticed: HealthReportsEachDanger, ["cloned_cluster"];
     OwnWindowUsed: NoMistakeDestroysData, ["differing_windows"];
     EmptiedArchiveTrusted: NoMistakeDestroysData, ["empty_and_hanging_store"];
     SilentSourceIgnored: HealthReportsEachDanger, ["restored_source"];
+
+    // The switch to a standby.
+    WritesInFlightPassHold: OneSiteWrites, ["switch_with_crashes"];
+    HoldNotStored: OneSiteWrites, ["switch_with_crashes"];
+    FinalSwitchAborted: OneSiteWrites, ["switch_and_abort"];
+    LaggingStandbyFounds: SwitchLosesNothing, ["switch_and_abort"];
 
     // Members and damage.
     WipedNodeAccepted: LeaderCompleteness, ["wiped_node_does_not_vote"];

@@ -15,15 +15,19 @@ mod first;
 mod formation;
 mod links;
 mod membership;
+mod merge;
+mod merge_clients;
 mod mistakes;
 mod pacing;
 mod planted;
 mod policies;
 mod reads;
 mod resp;
+mod sites;
 mod snapshots;
 mod tails;
 mod tools;
+mod two_sites;
 mod users;
 mod values;
 
@@ -81,6 +85,11 @@ pub const SCENARIOS: &[Scenario] = &[
     mistakes::EMPTY_STORE,
     mistakes::LOST_WHILE_LOADED,
     mistakes::RESTORED_SOURCE,
+    merge::WITH_CRASHES,
+    sites::SWITCH_WITH_CRASHES,
+    sites::SWITCH_AND_ABORT,
+    sites::CONCURRENT_RELEASES,
+    sites::RESTORE_WITH_CRASHES,
     membership::LEARNER_AWAY_WHILE_PURGED,
     membership::REMOVE_THE_LEADER,
     membership::WIPED_AND_REJOINED,

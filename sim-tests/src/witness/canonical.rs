@@ -119,6 +119,7 @@ pub(super) fn of_command(command: &Command) -> Option<String> {
         | Command::ChangeUsers(_)
         | Command::FireTimers(_)
         | Command::SetTimeOffset(_)
+        | Command::SetHold(_)
         | Command::Import(_)
         | Command::Offload(_)
         | Command::ReportSubscribers(_)
