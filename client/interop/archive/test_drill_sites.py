@@ -1,0 +1,196 @@
+"""The procedures of docs/operations/standby.md and the restore of backup.md, while an application runs."""
+
+import os
+import pty
+import shutil
+import subprocess
+import unittest
+from contextlib import ExitStack
+from functools import cache
+
+import launcher
+from application import Application
+from launcher import HOST
+from servers import Nodes, RedisError, Seaweed, eventually, run
+
+
+@cache
+def store():
+    return Seaweed(unittest.enterModuleContext(ExitStack()))
+
+
+def endpoints(nodes):
+    return ",".join(f"{HOST}:{port}" for port in nodes.grpc_ports.values())
+
+
+def start(nodes, *ids):
+    for node in ids or nodes.ids:
+        nodes.start_node(node)
+    return nodes
+
+
+def stop(nodes):
+    for process in nodes.processes.values():
+        process.terminate()
+    for process in nodes.processes.values():
+        process.wait()
+
+
+def wait_for_standby(standby, nodes):
+    """Returns when each node of the standby has all that the cluster has acknowledged."""
+    mark = str(eventually("a write", lambda: nodes.call("INCR", "mark")))
+    eventually("the standby follows", lambda: all(standby.call("GET", "mark", node=node) == mark for node in standby.ids))
+
+
+class Sites(unittest.TestCase):
+    def setUp(self):
+        self.stack = self.enterContext(ExitStack())
+
+    def url(self, site):
+        return f"{store().url}/{self._testMethodName}/{site}"
+
+    def site(self, name, *flags, count=3):
+        return Nodes(self.stack, count, f"--archive={self.url(name)}", *store().flags, *flags)
+
+    def application(self, nodes):
+        application = Application(self.stack, nodes.resp_ports.values(), interval=0.02)
+        application.wait_for_progress()
+        return application
+
+    def assert_refuses_writes(self, nodes):
+        with self.assertRaisesRegex(RedisError, "^READONLY"):
+            nodes.call("SET", "refused", 1)
+
+    def assert_voters(self, nodes, count):
+        nodes.wait_until("healthy")
+        self.assertEqual(sorted(row["role"] for row in nodes.cli("cluster", "status")), ["follower"] * (count - 1) + ["leader"])
+
+    def switch(self, application, first, second):
+        wait_for_standby(second, first)
+        application.move_to([*second.resp_ports.values(), *first.resp_ports.values()])
+        application.longest_pause = 0
+        [switched] = first.cli("cluster", "switch", "--to", endpoints(second))
+        application.wait_for_progress()
+        print(f"\npause of the switch: {switched['pause_ms'] / 1000:.1f} s; for the producer: {application.longest_pause:.1f} s")
+        # The first site may be restarting as a standby.
+        repeated = eventually("the repeated command", lambda: first.cli("cluster", "switch", "--to", endpoints(second), code=None))
+        self.assertEqual(repeated, [{**switched, "pause_ms": None}])
+        self.assert_voters(second, 3)
+
+    def test_a_planned_switch_and_the_way_back(self):
+        first = self.site("first").start_all()
+        second = self.site("second", f"--standby-of={self.url('first')}").start_all()
+        application = self.application(first)
+        first.cli("cluster", "switch", "--to", endpoints(first), code=1)
+        self.switch(application, first, second)
+        first.wait_for_problem("has switched to its standby")
+        first.cli("cluster", "release", code=1)
+        self.assert_refuses_writes(first)
+
+        stop(first)
+        first.flags += (f"--standby-of={self.url('second')}",)
+        self.switch(application, second, start(first))
+        wait_for_standby(second, first)
+        second.wait_until("healthy")
+        application.check()
+
+    def test_the_loss_of_the_first_site_and_its_return(self):
+        first = self.site("first").start_all()
+        second = self.site("second", f"--standby-of={self.url('first')}").start_all()
+        application = self.application(first)
+        stored = set(application.acknowledged.copy())
+        wait_for_standby(second, first)
+
+        terminal, device = pty.openpty()
+        self.addCleanup(os.close, terminal)
+        self.addCleanup(os.close, device)
+        os.write(terminal, b"n\n")
+        release = ["--endpoints", endpoints(second), "cluster", "release"]
+        asked = subprocess.run([os.environ["MILLSTREAM_CLI"], *release], stdin=device, stderr=device, env=launcher.ENVIRONMENT, timeout=120)
+        self.assertEqual(asked.returncode, 2)
+        self.assertIn(b"Release the standby?", os.read(terminal, 4096))
+
+        second.kill(1)
+        application.wait_for_progress()
+        first.kill()
+        _, warning = run("MILLSTREAM_CLI", *release)
+        # On a slow machine, the standby has noticed the loss by now.
+        self.assertRegex(warning, "both sites will accept writes|no sign of life")
+        earlier = set(application.acknowledged.copy()) | application.processed.copy()
+        application.move_to(second.resp_ports.values())
+        application.wait_for_progress()
+        self.assert_voters(start(second, 1), 3)
+        application.check(may_be_lost=earlier - stored, may_repeat=earlier)
+
+        start(first).wait_for_problem("a standby of this cluster was released")
+        second.wait_for_problem("this cluster was the standby of")
+        eventually("the first site accepts writes", lambda: first.call("SET", "accepted", 1))
+
+    def test_a_restore_in_one_step_which_the_standby_then_follows(self):
+        nodes = self.site("first").start_all()
+        standby = self.site("second", f"--standby-of={self.url('first')}", count=1).start_all()
+        application = self.application(nodes)
+        stored = set(application.acknowledged.copy())
+        wait_for_standby(standby, nodes)
+        nodes.kill()
+        for node in nodes.ids:
+            shutil.rmtree(nodes.folder / f"node-{node}")
+        nodes.flags += ("--restore=latest",)
+        start(nodes, 1, 2)
+        eventually("the wait for node 3", lambda: "waits until all initial members run" in nodes.logs())
+        earlier = set(application.acknowledged.copy()) | application.processed.copy()
+        self.assert_voters(start(nodes, 3), 3)
+        application.wait_for_progress()
+
+        stop(standby)
+        standby.flags += (f"--source-cluster={nodes.cli('archive', 'status', code=None)[0]['cluster_id']}",)
+        wait_for_standby(start(standby), nodes)
+
+        # The flag stays, and the node that has restored the archive loses its disk while all are down.
+        nodes.kill()
+        shutil.rmtree(nodes.folder / "node-1")
+        start(nodes)
+        application.check(may_be_lost=earlier - stored, may_repeat=earlier)
+        eventually("node 1 finds the cluster", lambda: "because an initial member has a cluster" in nodes.logs())
+        self.assertEqual(nodes.logs().count("restored the archive"), 1)
+
+    def test_a_held_cluster_accepts_members_users_and_retention(self):
+        old = self.site("first", count=1).start_all()
+        application = self.application(old)
+        stored = set(application.acknowledged.copy())
+        stop(old)
+
+        nodes = self.site("second", "--restore=latest", f"--restore-from={self.url('first')}", "--restore-hold")
+        del nodes.advertised_peer_ports[3]
+        start(nodes, 1, 2).wait_for_problem("is held")
+        ports = {"listen": nodes.grpc_ports, "peer-listen": nodes.peer_ports, "resp-listen": nodes.resp_ports}
+        command = [os.environ["MILLSTREAM_NODE"], "--join", "--node-id=3", f"--data-dir={nodes.folder}/node-3", *nodes.flags]
+        launcher.start(self.stack, command + [f"--{flag}={HOST}:{port[3]}" for flag, port in ports.items()], nodes.folder / "node-3.log")
+        eventually("a learner", lambda: nodes.cli("cluster", "add", 3, f"{HOST}:{nodes.peer_ports[3]}", code=None))
+        nodes.cli("cluster", "promote", 3)
+        nodes.cli("cluster", "transfer", 3)
+        self.assert_refuses_writes(nodes)
+        self.assertEqual(nodes.call("ACL", "SETUSER", "reader", "off"), "OK")
+        # This would delete all entries if the timers ran.
+        nodes.cli("configure", "orders", "--maxlen=0")
+        nodes.cli("configure", "orders", "--no-retention")
+        self.assertTrue(nodes.cli("cluster", "release")[0]["was_held"])
+        earlier = set(application.acknowledged.copy()) | application.processed.copy()
+        application.move_to(nodes.resp_ports.values())
+        self.assert_voters(nodes, 3)
+        application.check(may_be_lost=earlier - stored, may_repeat=earlier)
+
+    def test_a_standby_follows_a_moved_archive_and_is_lost_after_the_switch(self):
+        first = self.site("first", count=1).start_all()
+        second = self.site("second", f"--standby-of={self.url('first')}", count=1).start_all()
+        application = self.application(first)
+        for nodes in (first, second):
+            stop(nodes)
+            nodes.flags = [flag.replace(self.url("first"), self.url("moved")) for flag in nodes.flags]
+            start(nodes)
+        wait_for_standby(second, first)
+        first.cli("cluster", "switch", "--to", endpoints(second))
+        second.kill()
+        self.assert_refuses_writes(first)
+        self.assertTrue(first.cli("cluster", "release", "--force")[0]["was_held"])
+        application.check()
