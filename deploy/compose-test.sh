@@ -94,6 +94,17 @@ check_saved_image() {
   docker run --rm --pull never --network none "millstream:${version##* }" --version
 }
 
+# The steps of docs/operations/archive.md.
+check_restore() {
+  millstream range orders >"$work/before"
+  compose down
+  docker volume rm millstream_node-{1,2,3} >/dev/null
+  MILLSTREAM_RESTORE=latest compose -f "$here/compose.archive.yaml" up --detach --wait
+  millstream range orders | cmp - "$work/before" || cluster_fail "the restored cluster has other entries"
+  millstream append orders customer=Ada >/dev/null
+  (($(millstream cluster status | grep -cE '"role":"(leader|follower)"') == 3)) || cluster_fail "all restored nodes should vote"
+}
+
 run_test() {
   local file line leader="" writer lost
   start_engine
@@ -145,6 +156,7 @@ run_test() {
     ((SECONDS < deadline)) || cluster_fail "the archive cannot be restored"
     cluster_pause 0.5
   done
+  check_restore
   compose down
   check_saved_image
 }

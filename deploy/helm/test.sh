@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Tests the Helm chart with the API server and the controllers of Kubernetes: installs it, changes the number of nodes, replaces
-# a lost disk, restarts the nodes, and restores a backup. pods.py runs the pods as processes. Needs Linux, python3, openssl and
-# micromamba. Only the programs that it downloads remain, in the user's cache folder.
+# a lost disk, restarts the nodes, and restores a backup and an archive. pods.py runs the pods as processes. Needs Linux, python3,
+# openssl and micromamba. Only the programs that it downloads remain, in the user's cache folder.
 #
 # MILLSTREAM_KUBERNETES: the version, 1.29 or newer. The default is the last one that ignores minReadySeconds for these pods.
 set -euo pipefail
@@ -123,6 +123,7 @@ networkPolicy:
 archive: { url: s3://bucket/streams, existingSecret: keys, virtualHosted: true }
 serviceAccount: { create: true, annotations: { eks.amazonaws.com/role-arn: archive } }
 backup: { existingClaim: backups }
+restore: { point: "before-index:7", from: "s3://old/streams?region=west", existingSecret: old-keys, sourceCluster: "0123", hold: true }
 podSecurityContext: { runAsUser: 1000, runAsGroup: null, fsGroup: null }
 securityContext: { runAsGroup: 2000 }
 YAML
@@ -228,7 +229,23 @@ back_up_and_restore() {
   kubectl delete pvc -l app.kubernetes.io/name=millstream,app.kubernetes.io/instance=streams
   "${upgrade[@]}" restore.file=daily.backup
   kubectl wait --for=condition=complete --timeout 60s job/streams-millstream-restore
-  helm upgrade streams "$here/millstream" --reuse-values --set restore.file=
+  helm upgrade streams "$here/millstream" --reuse-values --set restore.file= \
+    --set "extraEnv[0].name=MILLSTREAM_ARCHIVE,extraEnv[0].value=$work/archive"
+}
+
+# The restore in one step. A directory takes the place of the bucket.
+restore_archive() {
+  local values=restore.point=latest,restore.from=$work/archive
+  wait_for millstream archive verify
+  refuses restore.point=yesterday "does not match pattern"
+  refuses restore.point=latest "needs archive.url"
+  refuses "$values,restore.withoutUsers=true" "restore.point excludes"
+  refuses "$values" "uninstall this release"
+  helm uninstall streams
+  wait_for is_gone pods -l app.kubernetes.io/name=millstream
+  refuses "$values" "data-streams-millstream-0 exists"
+  kubectl delete pvc -l app.kubernetes.io/name=millstream,app.kubernetes.io/instance=streams
+  "${upgrade[@]}" "$values"
 }
 
 # Upgrades a release of the chart of commit b2219df, whose values lack the later keys. pods.py does not run its pods.
@@ -273,3 +290,7 @@ helm get notes streams | grep 'port-forward service/streams-millstream-console 7
   cluster_fail "the notes should say how to reach the console"
 change 3 roll_out
 change 3 back_up_and_restore
+change 3 restore_archive
+# Empty nodes that still have the flag join the cluster, and restore nothing.
+change 3 lose_disk
+change 4 helm upgrade streams "$here/millstream" --reuse-values --set replicas=4

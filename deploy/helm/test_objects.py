@@ -72,6 +72,14 @@ archive_flags = {"--archive=s3://bucket/streams", "--archive-credentials-file=/e
 assert archive_flags <= set(node["spec"]["containers"][0]["args"])
 assert "--archive-virtual-hosted" in node["spec"]["containers"][0]["args"]
 
+restore_from = "--restore-from=s3://old/streams?region=west&credentials-file=/etc/millstream/restore-credentials"
+restore_flags = {"--restore=before-index:7", restore_from, "--source-cluster=0123", "--restore-hold"}
+assert restore_flags <= set(node["spec"]["containers"][0]["args"])
+restore_keys = {"name": "old-keys", "items": [{"key": "credentials", "path": "restore-credentials"}]}
+assert {"secret": restore_keys} in node["spec"]["volumes"][0]["projected"]["sources"]
+startup = node["spec"]["containers"][0]["startupProbe"]
+assert startup["periodSeconds"] * startup["failureThreshold"] == 24 * 3600
+
 # Only the pods that use the archive get its role.
 assert objects["ServiceAccount", "streams-millstream"]["metadata"]["annotations"]["eks.amazonaws.com/role-arn"] == "archive"
 assert [pod["spec"].get("serviceAccountName") for pod in (node, scale_down, backup)] == ["streams-millstream", None, None]

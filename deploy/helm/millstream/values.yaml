@@ -125,6 +125,18 @@ backup:
 
 # See "Restore" in docs/kubernetes.md.
 restore:
+  # Nodes with empty volumes restore this point of the archive, and form a new cluster: latest, before:TIME, before-index:N or
+  # index:N. The next four values belong to it.
+  point: ""
+  # The s3:// URL of that archive, which may have its own region and endpoint. Empty: archive.url.
+  from: ""
+  # The keys for `from`, in the form of archive.existingSecret. Empty: those of the archive.
+  existingSecret: ""
+  # The id of the cluster, if the archive has several.
+  sourceCluster: ""
+  # The cluster serves only reads until `millstream cluster release`.
+  hold: false
+
   # A file on backup.existingClaim, or the s3:// URL of an archive. While this is set, the chart has no nodes, but a job that fills
   # the volume of the first one.
   file: ""

@@ -82,6 +82,13 @@ volumes:
               - key: credentials
                 path: archive-credentials
         {{- end }}
+        {{- with (.Values.restore).existingSecret }}
+        - secret:
+            name: {{ . }}
+            items:
+              - key: credentials
+                path: restore-credentials
+        {{- end }}
         {{- with .Values.tls.existingSecret }}
         - secret:
             name: {{ . }}
@@ -198,5 +205,35 @@ resources:
 {{- end }}
 {{- if (.Values.archive).cloudRole }}
 - --archive-cloud-role
+{{- end }}
+{{- end }}
+
+{{- /* The flags for restore.point. Nodes with data would ignore them, so this fails if there are any. */}}
+{{- define "millstream.restoreArgs" -}}
+{{- $fullname := include "millstream.fullname" . }}
+{{- $restore := .Values.restore }}
+{{- $flag := printf "--restore=%s" $restore.point }}
+{{- $present := lookup "apps/v1" "StatefulSet" .Release.Namespace $fullname }}
+{{- if not (or $restore.from (.Values.archive).url) }}
+{{- fail "restore.point needs archive.url or restore.from" }}
+{{- else if and $present (not (has $flag (index $present.spec.template.spec.containers 0).args)) }}
+{{- fail "a restore creates a new cluster: uninstall this release and delete its volumes, or choose another name" }}
+{{- end }}
+{{- range $ordinal := until 9 }}
+{{- $claim := printf "data-%s-%d" $fullname $ordinal }}
+{{- if and (not $present) (lookup "v1" "PersistentVolumeClaim" $.Release.Namespace $claim) }}
+{{- fail (printf "the volume %s exists, but a restore needs empty ones: delete it, or clear restore.point to keep its data" $claim) }}
+{{- end }}
+{{- end }}
+- {{ quote $flag }}
+{{- with $restore.from }}
+{{- $keys := printf "%scredentials-file=/etc/millstream/restore-credentials" (ternary "&" "?" (contains "?" .)) }}
+- {{ printf "--restore-from=%s%s" . (ternary "" $keys (empty $restore.existingSecret)) | quote }}
+{{- end }}
+{{- with $restore.sourceCluster }}
+- {{ printf "--source-cluster=%s" . | quote }}
+{{- end }}
+{{- if $restore.hold }}
+- --restore-hold
 {{- end }}
 {{- end }}

@@ -11,7 +11,11 @@
 {{- else if and .Release.IsInstall (lt (int .Values.replicas) (int .Values.initialReplicas)) }}
 {{- fail "replicas is less than initialReplicas: set both" }}
 {{- end }}
-{{- if not (.Values.restore).file }}
+{{- $restore := .Values.restore | default dict }}
+{{- if and $restore.point (or $restore.file $restore.extraArgs $restore.withoutUsers) }}
+{{- fail "restore.point excludes restore.file, restore.extraArgs and restore.withoutUsers" }}
+{{- end }}
+{{- if not $restore.file }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -83,7 +87,12 @@ spec:
             {{- with .Values.archive.encryption }}
             - {{ printf "--archive-encryption=%s" . | quote }}
             {{- end }}
+            {{- end }}
+            {{- if or (.Values.archive).url $restore.point }}
             {{- include "millstream.archiveArgs" . | trim | nindent 12 }}
+            {{- end }}
+            {{- if $restore.point }}
+            {{- include "millstream.restoreArgs" . | trim | nindent 12 }}
             {{- end }}
           env:
             - name: POD_NAME
@@ -125,13 +134,13 @@ spec:
             - name: console
               containerPort: 7424
             {{- end }}
-          # Up to 15 minutes: a node first reads its log, or fetches its state from another one.
+          # Up to 15 minutes: a node first reads its log, or fetches its state from another one. A restore may take a day.
           startupProbe:
             httpGet:
               path: /livez
               port: http
             periodSeconds: 3
-            failureThreshold: 300
+            failureThreshold: {{ if $restore.point }}28800{{ else }}300{{ end }}
           # Succeeds without a majority: a restart would not help.
           livenessProbe:
             httpGet:
