@@ -19,6 +19,7 @@ trap cluster_stop EXIT
 secure_begin "$CLUSTER_DIR" --days 90
 cluster_pick_base_port "${FIRST_PORT:-27100}"
 if conflict=$(cluster_port_conflict console "${CLUSTER_NODES[@]}"); then cluster_fail "$conflict; set FIRST_PORT"; fi
+export MILLSTREAM_ARCHIVE=$CLUSTER_DIR/archive
 cluster_start
 nodes=()
 for node in "${CLUSTER_NODES[@]}"; do

@@ -5,6 +5,7 @@ import { join } from "node:path";
 import AxeBuilder from "@axe-core/playwright";
 import { expect } from "@playwright/test";
 
+import { REPLAY, waitForArchive } from "./archive.mjs";
 import { test } from "./cluster.mjs";
 
 const LOOKS = {
@@ -68,6 +69,24 @@ async function prepare(cluster) {
   };
 }
 
+/** Searches for a mistake, and previews its undo, which has a conflict. Returns the pages by their names. */
+async function prepareArchive(page, cluster) {
+  await waitForArchive(page, cluster);
+  await cluster.call("XADD", "invoices", "*", "total", "19.90");
+  await cluster.call("XGROUP", "CREATE", "invoices", "mail", "0");
+  await cluster.call("SET", "invoices:state", "open");
+  await cluster.call("DEL", "invoices", "invoices:state");
+  await cluster.call("SET", "invoices:state", "closed");
+  const finishedTask = async (name) => {
+    await expect(page.getByRole("heading", { name })).toBeVisible(REPLAY);
+    return `/archive/task${new URL(page.url()).search}`;
+  };
+  await page.getByRole("button", { name: "Search" }).click();
+  const search = await finishedTask("Finished");
+  await page.getByRole("row", { name: "invoices" }).first().getByRole("button").click();
+  return { archive: "/archive", audit: "/archive/audit", search, preview: await finishedTask("Conflicts") };
+}
+
 for (const [look, options] of Object.entries(LOOKS)) {
   test.describe(look, () => {
     test.use({ ...options, reducedMotion: "reduce" });
@@ -76,6 +95,7 @@ for (const [look, options] of Object.entries(LOOKS)) {
       test.slow();
       const pages = await prepare(cluster);
       await cluster.logIn(page);
+      Object.assign(pages, await prepareArchive(page, cluster));
       for (const [name, path] of Object.entries(pages)) {
         const response = await page.goto(cluster.url(1, path));
         expect(response.status(), name).toBe(name === "not-found" ? 404 : 200);
