@@ -94,7 +94,7 @@ fn as_json(record: &pb::AuditRecord) -> Value {
         "protocol": record.protocol,
         "command": record.command,
         "key": record.key,
-        "db": record.database,
+        "database": record.database,
         "detail": record.detail,
         "removed": record.removed,
         "keys": record.keys,
