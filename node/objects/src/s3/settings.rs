@@ -48,7 +48,10 @@ impl<'a> Place<'a> {
                     options.endpoint = Some(value);
                 }
                 _ => {
-                    return Err(format!("a location has only the settings {}; keys belong in a file", NAMES.join(", ")));
+                    return Err(format!(
+                        "a location has only the settings {}; keys belong in a file",
+                        NAMES.join(", ")
+                    ));
                 }
             }
             if !given.insert(key) {
