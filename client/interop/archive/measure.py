@@ -174,7 +174,49 @@ def backlog(stack):
     print(f"appends meanwhile: {filling.result()[0]:,.0f} entries/s")
 
 
-MEASUREMENTS = {measurement.__name__: measurement for measurement in (cost, restore, offload, backlog)}
+def undo(stack):
+    """The recovery of 1,000 keys and of one beside a million entries, and then the merge of those entries."""
+    store = Seaweed(stack)
+    nodes = Nodes(stack, 3, f"--archive={store.url}", *store.flags).start_all()
+    redis, entries = stack.enter_context(nodes.redis()), 1_000_000
+    fill(nodes, "large", entries)
+
+    def delete(*keys):
+        """Returns the flag for the undo. `history` also waits for the upload, which must not count."""
+        redis.call("DEL", *keys)
+        return f"--before-index={nodes.cli('history', keys[0])[-1]['at']['log_index']}"
+
+    def recovery_seconds(count, command, *arguments):
+        keys = [f"{command}:{count}:{number}" for number in range(count)]
+        redis.socket.sendall(b"".join(encode(command, key, *arguments) for key in keys))
+        for _ in keys:
+            redis.reply()
+        point, began = delete(*keys), time.monotonic()
+        [undone] = nodes.cli("recover", "--all", "--merge", point)
+        assert undone["recovered"] == count, undone
+        return time.monotonic() - began
+
+    for kind, request in {"hashes": ["HSET", "f", "v"], "streams": ["XADD", "*", "f", "v"]}.items():
+        rounds = [[recovery_seconds(count, *request) for count in (1, 1_000)] for _ in range(3)]
+        one, many = map(statistics.median, zip(*rounds, strict=True))
+        print(f"recovery of {kind}: one in {one:.2f} s, 1,000 in {many:.2f} s, ratio {many / one:.2f}")
+
+    point, delays = delete("large"), {"other": [], "large": []}
+    redis.call("XADD", "large", "*", "f", "v")
+    with ThreadPoolExecutor() as threads, timed("merge of a million entries"):
+        merging = threads.submit(nodes.cli, "recover", "large", "--merge", point)
+        while not merging.done():
+            for stream, seconds in delays.items():
+                began = time.monotonic()
+                redis.call("XADD", stream, "*", "f", "v")
+                seconds.append(time.monotonic() - began)
+                time.sleep(0.002)
+        merging.result()
+    assert redis.call("XLEN", "large") == entries + 1 + len(delays["large"])
+    print(f"longest append meanwhile: {max(delays['other']):.3f} s to another stream, {max(delays['large']):.3f} s to that one")
+
+
+MEASUREMENTS = {measurement.__name__: measurement for measurement in (cost, restore, offload, backlog, undo)}
 
 if __name__ == "__main__":
     for name in sys.argv[1:] or MEASUREMENTS:
