@@ -10,7 +10,7 @@ from pathlib import Path
 import baseline
 import programs
 from json_shapes import Recorder
-from nodes import Node, programs_in
+from nodes import Node, programs_in, wait_until
 
 # The verbs that accept --output, as all of `millstream` do, but never print JSON.
 TEXT_ONLY = {"millstream completions", "millstream man-pages"}
@@ -135,6 +135,32 @@ def archive(cli: Recorder) -> None:
     )
 
 
+def undo(cli: Recorder) -> None:
+    cli.run_all("append lost item=book", "group create lost billing 0")
+    [deleted] = cli.run("delete-stream lost")
+    point = f"--before-index={deleted.get('log_index')}"
+    cli.run("append lost item=pen")
+    cli.repeat("history", ".undo", ".user", ".address")
+    # Without --merge, the new stream is a conflict.
+    cli.run(f"recover --match lo* {point}", exit_codes=(1,))
+    cli.run(f"recover --all {point}", exit_codes=(1,))
+    cli.run_all(f"recover --all --merge --dry-run {point}", f"recover lost --merge {point}")
+
+
+def sites(cli: Recorder) -> None:
+    east, west = (cli.programs.folder / f"{name}-archive" for name in ("east", "west"))
+    east.mkdir()
+    west.mkdir()
+    cli.programs.use(cli.programs.start("east", f"--archive={east}"))
+    cli.run_all("append first item=pen", "append second item=pen", "delete-stream first", "delete-all --yes")
+    cli.repeat("audit", ".key", ".removed", ".keys", ".log_index")
+    standby = cli.programs.start("west", f"--archive={west} --standby-of={east}")
+    wait_until("a standby that serves", lambda: standby.get("/readyz") is not None)
+    cli.repeat(f"cluster switch --to={standby.grpc}", ".cluster_id")
+    standby.stop()
+    cli.run("cluster release --force")
+
+
 def benchmarks(cli: Recorder, node: Node) -> None:
     readers = [f"{name} --fill=200" for name in ("range", "group --count=1", "consume --window=1", "mixed")]
     for workload in ("append", "batch", "tail", *readers):
@@ -186,12 +212,13 @@ def describe(inputs: list[Path]) -> set[str]:
         flags = f"--archive={built.folder / 'archive'}"
         node = built.start("first", flags)
         built.use(node)
-        for part in (streams, groups, deliveries, settings, archive):
+        for part in (streams, groups, deliveries, settings, archive, undo):
             part(cli)
         migration(cli, node)
         members(cli, node, flags)
         node.stop()
         files(cli)
+        sites(cli)
     return cli.facts | {f"{NOT_COVERED}{verb}" for verb in cli.verbs - cli.covered}
 
 
