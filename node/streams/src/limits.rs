@@ -232,3 +232,5 @@ pub const FIELD_EXPIRY_MS_MAX: u64 = (1 << 46) - 1;
 
 /// The temporary key of an [`Import`](crate::Import) expires this many milliseconds after its last step: 10 minutes.
 pub const IMPORT_EXPIRY_MS: u64 = 600_000;
+/// The names of the keys of unfinished imports begin with this.
+pub const TEMPORARY_PREFIX: &str = "millstream-recover:";

@@ -1,4 +1,4 @@
-//! Builds a key in several log entries from the steps that [`State::export`](crate::State::export) makes of another state.
+//! Builds a key in several log entries from the steps that a [`KeyCopy`](crate::undo::KeyCopy) makes of another state.
 //!
 //! The key has a temporary name until the last step. Each step postpones its expiry, so an import that is given up leaves nothing
 //! behind, and one whose key was deleted meanwhile is refused.
@@ -6,7 +6,9 @@
 use minicbor::{Decode, Encode};
 
 use super::common::apply::{Apply, Context, Stop};
+use super::merge::Merge;
 use super::values::{KeyWrite, ValueWrite, WriteValues};
+use crate::encoding::block::BlockError;
 use crate::encoding::codec;
 use crate::levels;
 use crate::limits::IMPORT_EXPIRY_MS;
@@ -38,7 +40,11 @@ pub struct Import {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
-pub struct Imported {}
+pub struct Imported {
+    /// `Some(true)`: a merge has more live entries to copy, so the same step must be sent again.
+    #[n(0)]
+    pub must_repeat: Option<bool>,
+}
 
 /// A part of a key. It is encoded, because it consists of private types.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
@@ -46,7 +52,7 @@ pub struct Imported {}
 pub struct ImportStep(#[n(0)] Blob);
 
 #[derive(Debug, Encode, Decode)]
-pub(super) enum Step {
+pub(crate) enum Step {
     #[n(0)]
     Stream(#[n(0)] StreamPart),
     #[n(1)]
@@ -54,11 +60,13 @@ pub(super) enum Step {
     /// Completes the policies, and gives the key this name.
     #[n(2)]
     Finish(#[n(0)] Key, #[n(1)] Vec<(GroupName, Policy)>),
+    #[n(3)]
+    Merge(#[n(0)] Merge),
 }
 
-/// The parts of a stream, in the order of an import.
+/// The parts of a stream.
 #[derive(Debug, Encode, Decode)]
-pub(super) enum StreamPart {
+pub(crate) enum StreamPart {
     #[n(0)]
     Entries(#[n(0)] Vec<(EntryId, Fields)>),
     /// The last number is that of the last ticket.
@@ -75,12 +83,22 @@ pub(super) enum StreamPart {
 }
 
 impl ImportStep {
-    /// Appends entries. These steps come before all others.
+    /// Appends entries. Only groups may come before these steps.
     pub fn entries(entries: Vec<Entry>) -> ImportStep {
         Self::of(Step::Stream(StreamPart::Entries(entries.into_iter().map(|it| (it.id, it.fields)).collect())))
     }
 
-    pub(super) fn of(step: Step) -> ImportStep {
+    /// Whether this is a [`Step::Merge`]. It decodes only the number of the variant.
+    pub(crate) fn is_merge(&self) -> bool {
+        let mut decoder = minicbor::Decoder::new(codec::body(&self.0).unwrap_or_default());
+        decoder.array().and_then(|_| decoder.u32()).is_ok_and(|variant| variant == 3)
+    }
+
+    pub(crate) fn merge(&self) -> Option<Merge> {
+        if let Ok(Step::Merge(merge)) = self.is_merge().then(|| codec::decode(&self.0))? { Some(merge) } else { None }
+    }
+
+    pub(crate) fn of(step: Step) -> ImportStep {
         ImportStep(codec::encode(&step)[..].into())
     }
 }
@@ -106,9 +124,10 @@ impl Apply for Import {
         if self.is_first == context.state.value_type(&self.key).is_some() {
             return Err(changed().into());
         }
+        let is_merge = matches!(step, Step::Merge(_));
         context.undone_if_refused(|context| self.apply_step(step, context))?;
-        context.state.require_level(levels::VERSION_0_4);
-        Ok(Imported {})
+        context.state.require_level(if is_merge { levels::VERSION_0_5 } else { levels::VERSION_0_4 });
+        Ok(Imported { must_repeat: (is_merge && context.state.value_type(&self.key).is_some()).then_some(true) })
     }
 }
 
@@ -128,6 +147,12 @@ impl Import {
                     .apply(context)?;
             }
             Step::Finish(target, policies) => return self.finish(target, &policies, context),
+            Step::Merge(merge) => match merge.apply(&self.key, context) {
+                Ok(false) => {}
+                // The target is not a key of this command, so no caller expects its segments.
+                Err(Stop::Failed(BlockError::Offloaded(segment))) => return Err(Refusal::Offloaded(segment).into()),
+                ended => return ended.map(drop),
+            },
         }
         let expiry_ms = context.now_ms.saturating_add(IMPORT_EXPIRY_MS);
         context.state.keyspace.set_expiry(&self.key, Some(expiry_ms), context.index);

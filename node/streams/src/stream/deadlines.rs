@@ -1,7 +1,7 @@
 //! Keeps the timers of a stream's groups and of its schedule up to date.
 
 use super::{Stream, StreamTimers};
-use crate::limits::{APPEND_RETRY_MS, DELIVERY_INTERVAL_MS};
+use crate::limits::{APPEND_RETRY_MS, DELIVERY_INTERVAL_MS, TEMPORARY_PREFIX};
 use crate::timers::{Timer, Timers, updated_tick};
 use crate::types::change::Change;
 use crate::types::names::{GroupName, StreamName};
@@ -30,6 +30,8 @@ impl Stream {
         };
         let own = self.timers.get_or_insert_default();
         let due_ms = self.schedule.as_ref().and_then(|schedule| Some(offset.to_clock(schedule.first()?.0.ms)));
+        // A merge continues after the last id of its temporary stream, so nothing else may append to that.
+        let due_ms = due_ms.filter(|_| !stream.as_bytes().starts_with(TEMPORARY_PREFIX.as_bytes()));
         set(&|| Timer::Schedule(stream.clone()), &mut own.schedule_ms, due_ms);
         while let Some(name) = own.changed.pop_first() {
             let group = self.groups.get(&name);

@@ -8,7 +8,9 @@ use super::queue::{Note, PolicyRow, Stage};
 use super::{ConsumerRow, Group};
 use crate::encoding::tracked::RowValue;
 use crate::types::entry_id::EntryId;
+use crate::types::id_ranges::IdRanges;
 use crate::types::names::ConsumerName;
+use crate::types::refusal::Refusal;
 
 /// A group without its consumers and pending entries.
 #[derive(Debug, Encode, Decode)]
@@ -24,6 +26,8 @@ pub(crate) struct ExportedGroup {
     /// It has no lease and no dead-letter stream, so that no timer removes pending entries before all have arrived.
     #[n(4)]
     policy: Option<PolicyRow>,
+    #[n(5)]
+    read_ranges: Option<IdRanges>,
 }
 
 /// A consumer, or a pending entry with its owner and its note.
@@ -61,6 +65,7 @@ impl Group {
             is_paused: self.is_paused(),
             next_token: self.next_token(),
             policy,
+            read_ranges: self.head.read_ranges.clone(),
         }
     }
 
@@ -74,13 +79,46 @@ impl Group {
     }
 
     pub(crate) fn import(incarnation: u64, exported: ExportedGroup) -> Group {
-        let ExportedGroup { last_id, entries_read, is_paused, next_token, policy } = exported;
+        let ExportedGroup { last_id, entries_read, is_paused, next_token, policy, read_ranges } = exported;
         let mut group = Group::new(incarnation, last_id, entries_read).with_tokens_from(next_token);
+        group.head.read_ranges = read_ranges;
         group.set_paused(is_paused);
         if policy.is_some() {
             *group.queue.get_or_insert_default().row_mut() = policy;
         }
         group
+    }
+
+    /// Adds the pending entries of an earlier state of this group, and takes `policy` if it has none. Its own deliveries keep their
+    /// tokens.
+    pub(crate) fn absorb(&mut self, earlier: &Group, policy: Option<&Policy>) -> Result<(), Refusal> {
+        if let Some(policy) = policy.filter(|_| self.policy().is_none()) {
+            // The entries in flight were delivered without an order, and hold no other entry back.
+            self.set_policy(Some(&Policy { ordering_key: None, ..policy.clone() }))?;
+            if let Some(row) = self.queue_mut().and_then(|queue| queue.row_mut().as_mut()) {
+                row.policy = policy.clone();
+            }
+        }
+        earlier.pending.iter_from(EntryId::MIN).for_each(|pending| self.copy_pending(earlier, pending));
+        Ok(())
+    }
+
+    /// Adds a pending entry of another state of this group, unless it is pending here.
+    pub(crate) fn copy_pending(&mut self, other: &Group, pending: &Pending) {
+        if self.pending.get(pending.id).is_some() {
+            return;
+        }
+        let owner = other.owner_name(pending).cloned();
+        let plain = || Note { stage: if owner.is_some() { Stage::Delivered } else { Stage::Ready }, ..Note::default() };
+        let mut note = other.queue().and_then(|queue| queue.note(pending.id)).cloned().unwrap_or_else(plain);
+        // Exactly one entry of each ordering key is not held.
+        match (note.key.is_some_and(|key| self.has_key(key)), note.stage) {
+            (true, Stage::Delivered | Stage::Dead) => note.key = None,
+            (true, _) => note.stage = Stage::Held,
+            (false, Stage::Held) => note.stage = Stage::Ready,
+            (false, _) => {}
+        }
+        self.import_member(Member::Pending(*pending, owner, Some(note)));
     }
 
     pub(crate) fn import_member(&mut self, member: Member) {

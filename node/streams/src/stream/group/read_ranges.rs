@@ -1,0 +1,117 @@
+//! Entries after a group's position that it has already read.
+//!
+//! A merge puts lost entries before those that the group has read since the mistake. The position then moves back, and the group
+//! remembers which ranges it must skip. So a restored backlog takes no memory, and plain group reads deliver it.
+
+use super::Group;
+use crate::encoding::block::{BlockError, Blocks, EntryRef};
+use crate::stream::entries::Entries;
+use crate::types::entry::Entry;
+use crate::types::entry_id::EntryId;
+use crate::types::id_ranges::IdRanges;
+
+impl Group {
+    /// Whether the group has passed an id, or will skip it.
+    pub(crate) fn has_passed(&self, id: EntryId) -> bool {
+        id <= self.last_id() || self.head.read_ranges.as_ref().is_some_and(|ranges| ranges.contains(id))
+    }
+
+    /// Whether the group will not take an entry for a new one.
+    pub(crate) fn has_read(&self, entry: &Entry) -> bool {
+        let is_deferred = || {
+            self.deferred().next()?;
+            let partition = self.policy()?.admit(entry.fields.packed())?.partition()?;
+            self.deferred_of(partition).filter(|deferred| deferred.after < entry.id)
+        };
+        self.head.read_ranges.as_ref().is_some_and(|ranges| ranges.contains(entry.id))
+            || entry.id <= self.last_id() && is_deferred().is_none()
+    }
+
+    /// Like [`Entries::scan`], but without the ranges. Returns the end of the last one that it has skipped.
+    #[inline]
+    pub(crate) fn scan_unread(
+        &mut self,
+        entries: &Entries,
+        mut after: EntryId,
+        blocks: &dyn Blocks,
+        mut visit: impl FnMut(&mut Group, EntryRef<'_>) -> bool,
+    ) -> Result<Option<EntryId>, BlockError> {
+        let (ranges, mut skipped) = (self.head.read_ranges.clone(), None);
+        loop {
+            let mut end = None;
+            entries.scan(after, blocks, |entry| {
+                if let Some(ranges) = &ranges {
+                    end = ranges.end_of(entry.id());
+                }
+                end.is_none() && visit(self, entry)
+            })?;
+            let Some(end) = end else { return Ok(skipped) };
+            (after, skipped) = (end, Some(end));
+        }
+    }
+
+    /// Moves the position to the result of [`Group::scan_unread`]. The entries that led up to that range may have been deleted.
+    pub(crate) fn move_past_skipped(&mut self, skipped: Option<EntryId>) {
+        if let Some(end) = skipped.filter(|end| self.last_id() < *end) {
+            self.set_position(end, None);
+        }
+    }
+
+    /// Must follow each change of the position. The number of entries in the ranges is unknown.
+    #[cold]
+    pub(super) fn skip_read_range(&mut self) {
+        let Some(ranges) = self.head.read_ranges.take() else { return };
+        self.head.last_id = ranges.skip(self.head.last_id);
+        self.head.entries_read = None;
+        let is_needed = ranges.iter().next_back().is_some_and(|(_, last)| self.unread_after() < last);
+        self.head.read_ranges = is_needed.then_some(ranges);
+    }
+
+    /// Returns true if there were any. The caller then sets the position.
+    pub(crate) fn forget_read_ranges(&mut self) -> bool {
+        self.head.read_ranges.take().is_some()
+    }
+
+    /// The ids that the group has passed or will skip.
+    fn passed(&self) -> IdRanges {
+        self.head.read_ranges.iter().flat_map(IdRanges::iter).chain([(EntryId::MIN, self.last_id())]).collect()
+    }
+
+    /// The greatest of those ids.
+    pub(crate) fn last_passed(&self) -> EntryId {
+        self.passed().iter().next_back().map_or(EntryId::MIN, |(_, last)| last)
+    }
+
+    /// Returns false if a command has moved the group, or has made it forget ranges or deferred entries.
+    pub(crate) fn has_position_of(&self, other: &Group) -> bool {
+        (self.unread_after(), self.passed()) == (other.unread_after(), other.passed())
+    }
+
+    /// Deferred entries end at the position, so that cannot move back while there are any.
+    pub(crate) fn can_deliver(&self, unread: &IdRanges) -> bool {
+        self.deferred().next().is_none() || unread.iter().all(|(after, _)| self.last_id() <= after)
+    }
+
+    /// Makes the group skip `read`, and deliver `unread`, which [`Group::can_deliver`] must accept.
+    pub(crate) fn mark(&mut self, read: &IdRanges, unread: &IdRanges) {
+        let has_deferred = self.deferred().next().is_some();
+        let before = if has_deferred { self.head.read_ranges.clone().unwrap_or_default() } else { self.passed() };
+        let after = before.iter().chain(read.iter()).collect::<IdRanges>().difference(unread);
+        if after != before {
+            let position = if has_deferred { self.last_id() } else { after.skip(EntryId::MIN) };
+            self.head.read_ranges = Some(after).filter(|_| !crate::mutant!(MergeForgetsReadEntries));
+            self.set_position(position, None);
+        }
+    }
+
+    /// Acknowledges the pending entries in these ranges.
+    pub(crate) fn remove_pending_in(&mut self, ranges: &IdRanges) {
+        let of_range = |(after, last)| {
+            let ids = self.pending.iter_from(after).map(|pending| pending.id);
+            ids.filter(move |id| after < *id).take_while(move |id| *id <= last)
+        };
+        for id in ranges.iter().flat_map(of_range).collect::<Vec<_>>() {
+            self.remove_pending(id);
+        }
+    }
+}
