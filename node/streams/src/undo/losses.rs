@@ -1,0 +1,446 @@
+//! Keeps damaged keys as they were, and follows what clients do with them afterwards.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use super::damage::{Damage, Effect, Replayed, damages};
+use crate::commands::merge::{Merge, MergedContent};
+use crate::commands::values::{End, ListWrite, StringWrite, ValueWrite};
+use crate::commands::{Ack, Command, DeleteEntries, Imported, Outcome, Reply, SettleAction};
+use crate::encoding::block::{BlockError, Blocks};
+use crate::state::State;
+use crate::stream::Stream;
+use crate::stream::references::{References, Removal};
+use crate::stream::trim::TrimPolicy;
+use crate::types::blob::Blob;
+use crate::types::entry_id::EntryId;
+use crate::types::glob;
+use crate::types::id_ranges::IdRanges;
+use crate::types::names::{ConsumerName, GroupName, Key};
+use crate::value::record::Value;
+
+/// Entries that were appended after a wrong trim and then trimmed too are kept in memory, up to this size.
+const TRIMMED_BYTES_MAX: usize = 256 << 20;
+
+/// The keys whose damage is undone.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Selection {
+    Key(Key),
+    /// The keys of a database that exist at the start, and that match a pattern of the command KEYS.
+    Pattern(u8, Blob),
+    /// All keys that the first log entry damages. If it has a flush, only the keys of that.
+    Command,
+}
+
+#[derive(Clone)]
+pub(super) enum Content {
+    Stream(Arc<Stream>),
+    Value(Value),
+}
+
+impl Content {
+    pub(super) fn of(state: &State, key: &Key) -> Option<Self> {
+        let stream = state.keyspace.stream(key).map(|stream| Self::Stream(Arc::new(stream.clone())));
+        stream.or_else(|| Some(Self::Value(state.keyspace.values.get(key)?.value.clone())))
+    }
+}
+
+/// A key just before its damage.
+#[derive(Clone)]
+pub struct Loss {
+    pub damage: Damage,
+    /// The log entry of the damage.
+    pub log_index: u64,
+    pub(super) content: Content,
+    /// In Unix time.
+    pub(super) expires_at_ms: Option<u64>,
+    pub(super) has_field_expiries: bool,
+    pub(super) since: Since,
+}
+
+/// What clients have done with a key since its damage.
+#[derive(Clone, Default)]
+pub(super) struct Since {
+    /// A merge has undone the damage already.
+    pub(super) is_undone: bool,
+    pub(super) groups: BTreeMap<GroupName, GroupSince>,
+    /// Entries and scheduled entries that must not return, because a client has deleted them.
+    pub(super) deleted: BTreeSet<EntryId>,
+    pub(super) cancelled: BTreeSet<EntryId>,
+    is_xdel_wrong: bool,
+    /// A new stream has got entries in the millisecond of the last lost one, and so may have given the same ids.
+    pub(super) reuses_ids: bool,
+    /// The trim of the last XADD, and the time of that by the state's clock.
+    pub(super) trim: Option<(TrimPolicy, u64)>,
+    pub(super) pushed_at: Option<End>,
+    /// Whether all writes were increments; `None` without writes.
+    pub(super) is_counter: Option<bool>,
+}
+
+#[derive(Clone, Default)]
+pub(super) struct GroupSince {
+    /// Only ids that the lost stream can have, or that are in `skipped`. So it does not grow with the time since the mistake.
+    pub(super) acknowledged: BTreeSet<EntryId>,
+    /// What the group has passed without reading it.
+    pub(super) skipped: IdRanges,
+    pub(super) deleted_consumers: BTreeSet<ConsumerName>,
+    /// It was created or moved, and so may read acknowledged entries again.
+    pub(super) was_moved: bool,
+    /// What the merge of an earlier mistake has given to the group.
+    pub(super) reopened: IdRanges,
+    /// How far the group had read when a later command deleted or moved it.
+    position: EntryId,
+}
+
+impl GroupSince {
+    fn skip(&mut self, after: EntryId, last: EntryId) {
+        self.skipped = self.skipped.iter().chain([(after, last)]).collect();
+    }
+}
+
+/// Collects the losses of a selection from the log entries after a point.
+pub struct Losses {
+    selection: Selection,
+    /// The log entry that the operator has named.
+    mistake: Option<u64>,
+    start: State,
+    by_key: BTreeMap<Key, Arc<Loss>>,
+    /// What is left of [`TRIMMED_BYTES_MAX`].
+    room: usize,
+    /// After [`Losses::list`]: the commands for each stream that its merge has not seen, and whether that is complete.
+    late: Option<BTreeMap<Key, (Vec<Command>, bool)>>,
+}
+
+impl Losses {
+    pub fn new(selection: Selection, mistake: Option<u64>, start: &State) -> Self {
+        Self {
+            selection,
+            mistake,
+            start: start.clone_keys(),
+            by_key: BTreeMap::new(),
+            room: TRIMMED_BYTES_MAX,
+            late: None,
+        }
+    }
+
+    /// Whether [`Losses::add`] needs the keys before this log entry.
+    pub fn needs_state_before(&self, log_index: u64, command: &Command, state: &State) -> bool {
+        let is_mistake = self.mistake == Some(log_index);
+        let is_chosen = |key: &Key| self.selection.has(key, is_mistake, &self.start) || self.by_key.contains_key(key);
+        self.late.is_none() && command.may_damage(state, &is_chosen)
+    }
+
+    /// Must be called for each log entry in order.
+    pub fn add(&mut self, entry: &Replayed<'_>) -> Result<(), BlockError> {
+        let Self { selection, mistake, start, by_key, room, late } = self;
+        if let Some(late) = late {
+            return entry
+                .for_each_operation(&|_| false, |operation, outcome, _| note_late(by_key, late, operation, outcome));
+        }
+        let (log_index, is_flush) = (entry.applied.index, |it: &Command| matches!(it, Command::DeleteAll(_)));
+        let is_mistake = *mistake == Some(log_index);
+        let only_flush =
+            is_mistake && *selection == Selection::Command && entry.command.operations_and_effects().any(is_flush);
+        entry.for_each_operation(&|_| true, |operation, outcome, states| {
+            // Streams that trim themselves would otherwise match every pattern.
+            let is_routine = !is_mistake
+                && !matches!(selection, Selection::Key(_))
+                && matches!(operation, Command::Append(_) | Command::FireTimers(_) | Command::EnforceRetention(_));
+            let may_begin = |key: &Key| {
+                !is_routine && (is_flush(operation) || !only_flush) && selection.has(key, is_mistake, start)
+            };
+            if let Some(states) = states {
+                for damage in damages(operation, states, &|key| may_begin(key) || by_key.contains_key(key)) {
+                    let is_final =
+                        |loss: &Loss| loss.since.is_undone || *mistake == Some(loss.log_index) && !is_mistake;
+                    if may_begin(&damage.key)
+                        && by_key.get(&damage.key).is_none_or(|loss| !is_final(loss) && is_worse(&damage, &loss.damage))
+                    {
+                        by_key.extend(
+                            Loss::new(damage, log_index, states[0])
+                                .map(|loss| (loss.damage.key.clone(), Arc::new(loss))),
+                        );
+                    } else if let Some(loss) = by_key.get_mut(&damage.key).filter(|loss| !loss.since.is_undone) {
+                        let loss = Arc::make_mut(loss);
+                        loss.follow_damage(damage.effect, states);
+                        if (loss.damage.effect, damage.effect) == (Effect::Trimmed, Effect::Trimmed)
+                            && !matches!(operation, Command::DeleteEntries(_))
+                        {
+                            loss.add_trimmed(states, entry.blocks, room);
+                        }
+                    }
+                }
+            }
+            if let Some(merge) = completed_merge(operation, outcome)
+                && let Some(loss) = by_key.get_mut(&merge.target)
+            {
+                Arc::make_mut(loss).follow_merge(merge);
+            }
+            for key in operation.keys() {
+                if let Some(loss) = by_key.get_mut(key).filter(|loss| !loss.since.is_undone) {
+                    Arc::make_mut(loss).follow(operation, outcome, states, entry);
+                }
+            }
+        })
+    }
+
+    /// The losses so far. Later log entries only add to [`Losses::take_late_commands`].
+    pub fn list(&mut self) -> Vec<Arc<Loss>> {
+        self.late = Some(BTreeMap::new());
+        self.by_key.values().cloned().collect()
+    }
+
+    /// The acknowledgements and deletions of clients between the plan and the end of each merge. They must be executed again.
+    pub fn take_late_commands(&mut self) -> Vec<Command> {
+        let late = self.late.replace(BTreeMap::new()).unwrap_or_default().into_values();
+        late.filter(|(_, is_merged)| *is_merged).flat_map(|(commands, _)| commands).flat_map(Command::split).collect()
+    }
+}
+
+impl Selection {
+    fn has(&self, key: &Key, is_mistake: bool, start: &State) -> bool {
+        match self {
+            Self::Key(chosen) => chosen == key,
+            Self::Pattern(db, pattern) => {
+                *db == key.db()
+                    && glob::matches(pattern, key.as_bytes())
+                    && (is_mistake || start.value_type(key).is_some())
+            }
+            Self::Command => is_mistake,
+        }
+    }
+}
+
+/// Of a series of similar trims, the first one has the most to restore.
+fn is_worse(later: &Damage, earlier: &Damage) -> bool {
+    !earlier.effect.is_deletion() && (later.effect.is_deletion() || earlier.extent.saturating_mul(4) < later.extent)
+}
+
+/// The merge that this operation has completed.
+fn completed_merge(operation: &Command, outcome: Option<&Outcome>) -> Option<Merge> {
+    let (Command::Import(import), Ok(Reply::Imported(Imported { must_repeat: None }))) = (operation, outcome?) else {
+        return None;
+    };
+    import.step.merge()
+}
+
+/// The entries that a client has finished. That is also true if the command has found no group or no pending entry.
+fn acknowledged(operation: &Command) -> Option<(&GroupName, Vec<EntryId>)> {
+    match operation {
+        Command::Ack(ack) => Some((&ack.group, ack.ids.clone())),
+        Command::AckAndDelete(ack) => Some((&ack.group, ack.ids.clone())),
+        Command::Settle(settle) => Some((
+            &settle.group,
+            settle.settlements.iter().filter(|it| it.action == SettleAction::Ack).map(|it| it.id).collect(),
+        )),
+        _ => None,
+    }
+}
+
+/// The entries that a client has deleted, or would have deleted without the mistake.
+fn deleted(operation: &Command, outcome: Option<&Outcome>) -> Vec<EntryId> {
+    let (ids, references) = match operation {
+        Command::DeleteEntries(delete) => (&delete.ids, Some(delete.references)),
+        Command::AckAndDelete(delete) => (&delete.ids, None),
+        _ => return Vec::new(),
+    };
+    let results = match outcome {
+        _ if references.is_some_and(|it| it != References::Acked) => return ids.clone(),
+        Some(Ok(Reply::EntriesDeleted(done))) => &done.results[..],
+        Some(Ok(Reply::AckedAndDeleted(done))) => &done.results,
+        _ => &[],
+    };
+    ids.iter().zip(results).filter(|(_, result)| **result == Removal::Deleted).map(|(id, _)| *id).collect()
+}
+
+fn note_late(
+    losses: &BTreeMap<Key, Arc<Loss>>,
+    late: &mut BTreeMap<Key, (Vec<Command>, bool)>,
+    operation: &Command,
+    outcome: Option<&Outcome>,
+) {
+    if let Some(Merge { target, .. }) = completed_merge(operation, outcome) {
+        late.entry(target).or_default().1 = true;
+    }
+    let Some(Loss { content: Content::Stream(lost), damage, since, .. }) =
+        operation.keys().first().and_then(|key| losses.get(key)).map(|it| &**it)
+    else {
+        return;
+    };
+    let (commands, false) = late.entry(damage.key.clone()).or_default() else { return };
+    if let Some((group, mut ids)) = acknowledged(operation) {
+        let last_id = lost.entries.counters().last_id;
+        ids.retain(|id| {
+            lost.groups.contains_key(group) && *id <= last_id && !(since.reuses_ids && id.ms == last_id.ms)
+        });
+        match commands.iter_mut().find(|it| matches!(it, Command::Ack(ack) if ack.group == *group)) {
+            _ if ids.is_empty() => {}
+            Some(Command::Ack(ack)) => ack.ids.extend(ids),
+            _ => commands.insert(0, Ack { stream: damage.key.clone(), group: group.clone(), ids }.into()),
+        }
+    }
+    let ids = deleted(operation, outcome);
+    match commands.last_mut() {
+        _ if ids.is_empty() => {}
+        Some(Command::DeleteEntries(last)) => last.ids.extend(ids),
+        _ => commands.push(DeleteEntries { stream: damage.key.clone(), ids, references: References::Keep }.into()),
+    }
+}
+
+impl Loss {
+    fn new(damage: Damage, log_index: u64, before: &State) -> Option<Self> {
+        let content = Content::of(before, &damage.key)?;
+        let expires_at_ms =
+            before.keyspace.properties(&damage.key)?.expires_at_ms.map(|ms| before.time_offset().to_unix(ms));
+        let has_field_expiries = before.keyspace.values.deadlines(&damage.key).is_some();
+        let groups = before.keyspace.stream(&damage.key).into_iter().flat_map(|stream| stream.groups.keys());
+        let since =
+            Since { groups: groups.map(|name| (name.clone(), GroupSince::default())).collect(), ..Since::default() };
+        Some(Self { damage, log_index, content, expires_at_ms, has_field_expiries, since })
+    }
+
+    /// Whether the entries of a stream return, and not only the state of its groups.
+    pub(super) fn has_entries(&self) -> bool {
+        self.damage.effect.is_deletion() || self.damage.effect == Effect::Trimmed
+    }
+
+    /// Adds the newer entries that a later trim has removed. A wrong retention or MAXLEN keeps trimming until it is corrected.
+    fn add_trimmed(&mut self, states: [&State; 2], blocks: &dyn Blocks, room: &mut usize) {
+        let (Content::Stream(lost), [Some(before), Some(after)]) =
+            (&mut self.content, states.map(|it| it.keyspace.stream(&self.damage.key)))
+        else {
+            return;
+        };
+        let (lost, kept) = (Arc::make_mut(lost), after.entries.counters());
+        // The plan counts the entries that are missing here, such as offloaded ones.
+        let _ = before.entries.scan(lost.entries.counters().last_id, blocks, |entry| {
+            if *room == 0 || 0 < kept.length && kept.first_id <= entry.id() {
+                return false;
+            }
+            *room = room.saturating_sub(entry.packed_len() + 32 * (1 + self.since.groups.len()));
+            let entry = entry.to_entry();
+            lost.entries.append(entry.id, &entry.fields);
+            for (name, since) in &mut self.since.groups {
+                let is_finished = before
+                    .groups
+                    .get(name)
+                    .is_some_and(|it| it.has_read(&entry) && it.pending().get(entry.id).is_none());
+                since.acknowledged.extend((is_finished && !since.skipped.contains(entry.id)).then_some(entry.id));
+            }
+            true
+        });
+    }
+
+    /// Notes how far the groups have read before a later damage.
+    fn follow_damage(&mut self, effect: Effect, states: [&State; 2]) {
+        let (Content::Stream(lost), [Some(before), after]) =
+            (&self.content, states.map(|it| it.keyspace.stream(&self.damage.key)))
+        else {
+            return;
+        };
+        for (name, since) in &mut self.since.groups {
+            match (before.groups.get(name), after.and_then(|stream| stream.groups.get(name))) {
+                (Some(old), new) if new.is_none_or(|new| effect == Effect::GroupMoved && !new.has_position_of(old)) => {
+                    // Its deferred entries, as far as the acknowledgements between them are known.
+                    since.skip(old.unread_after(), old.last_passed().min(lost.entries.counters().last_id));
+                    since.position = since.position.max(old.last_passed());
+                }
+                // The undo of that damage does not know the group, and may put entries before its position.
+                (None, _) => since.skip(since.position, before.entries.counters().last_id),
+                _ => {}
+            }
+        }
+    }
+
+    fn follow_merge(&mut self, Merge { undoes, content, .. }: Merge) {
+        match content {
+            _ if undoes == self.log_index => self.since = Since { is_undone: true, ..Since::default() },
+            // That merge has seen more of the log, so its decisions stay.
+            MergedContent::Stream(merge) if undoes < self.log_index => {
+                for group in merge.groups {
+                    let Some(since) = self.since.groups.get_mut(&group.name) else { continue };
+                    since.skipped = since.skipped.difference(&group.read).difference(&group.unread);
+                    since.reopened = since.reopened.iter().chain(group.unread.iter()).collect();
+                    since.was_moved = false;
+                }
+            }
+            _ => {}
+        }
+    }
+
+    /// Notes an operation on the key, from the damaging one on.
+    fn follow(
+        &mut self,
+        operation: &Command,
+        outcome: Option<&Outcome>,
+        states: Option<[&State; 2]>,
+        entry: &Replayed<'_>,
+    ) {
+        let Self { since, content, damage: Damage { key, effect, .. }, .. } = self;
+        let Content::Stream(lost) = content else {
+            if let Command::WriteValues(write) = operation {
+                let increments = matches!(write.operation, ValueWrite::String(StringWrite::Increment(_)));
+                since.is_counter = Some(increments && since.is_counter != Some(false));
+                match write.operation {
+                    ValueWrite::List(ListWrite::Push { end, .. }) => since.pushed_at = since.pushed_at.or(Some(end)),
+                    ValueWrite::List(ListWrite::Move { to, .. }) if write.keys.last() == Some(key) => {
+                        since.pushed_at = since.pushed_at.or(Some(to))
+                    }
+                    _ => {}
+                }
+            }
+            return;
+        };
+        let last_id = lost.entries.counters().last_id;
+        if let Some((name, ids)) = acknowledged(operation).filter(|_| !crate::mutant!(MergeIgnoresLaterAcks))
+            && let Some(GroupSince { acknowledged, skipped, .. }) = since.groups.get_mut(name)
+        {
+            let ids = ids.into_iter().filter(|id| id.ms <= last_id.ms || skipped.contains(*id));
+            // An id that was given twice can mean either entry, and a repetition is better than a loss.
+            acknowledged.extend(ids.filter(|id| !(since.reuses_ids && id.ms == last_id.ms)));
+        }
+        // If XDEL is the mistake, the following ones probably belong to it.
+        since.is_xdel_wrong |= self.log_index == entry.applied.index
+            && *effect == Effect::Trimmed
+            && matches!(operation, Command::DeleteEntries(_));
+        if !(since.is_xdel_wrong && matches!(operation, Command::DeleteEntries(_))) {
+            since.deleted.extend(deleted(operation, outcome).into_iter().filter(|id| *id <= last_id));
+        }
+        match operation {
+            Command::Append(append) => {
+                since.trim = append.trim.map(|trim| (trim, entry.after.clock_ms()));
+                let now_ms = match entry.command {
+                    Command::CommitScripts(commit) => entry.after.time_offset().to_unix(commit.now_ms),
+                    _ => entry.after.unix_ms(),
+                };
+                if effect.is_deletion() && now_ms == last_id.ms {
+                    since.reuses_ids = true;
+                    since.groups.values_mut().for_each(|group| group.acknowledged.retain(|id| id.ms != now_ms));
+                }
+            }
+            Command::CancelScheduled(cancel) => {
+                let is_lost =
+                    |ticket: &&EntryId| lost.schedule.as_ref().is_some_and(|schedule| schedule.get(**ticket).is_some());
+                since.cancelled.extend(cancel.tickets.iter().filter(is_lost));
+            }
+            Command::DeleteConsumer(delete) => {
+                since
+                    .groups
+                    .get_mut(&delete.group)
+                    .map(|group| group.deleted_consumers.insert(delete.consumer.clone()));
+            }
+            Command::CreateGroup(_) | Command::SetGroupPosition(_) => {
+                for (states, (name, group)) in std::iter::from_fn(|| states).zip(&mut since.groups) {
+                    if let [old, Some(new)] =
+                        states.map(|state| state.keyspace.find_group(key, name).ok().map(|(_, group)| group))
+                        && old.is_none_or(|old| !old.has_position_of(new))
+                    {
+                        group.skip(group.position, new.last_id());
+                        group.was_moved = true;
+                    }
+                }
+            }
+            _ => {}
+        }
+    }
+}

@@ -1,0 +1,86 @@
+//! Chooses the settings of a merged stream, so that nothing deletes the restored entries at once.
+
+use super::losses::Loss;
+use crate::state::State;
+use crate::stream::Stream;
+use crate::stream::config::{Retention, StreamConfig};
+use crate::stream::counters::Counters;
+use crate::stream::references::References;
+use crate::stream::trim::{TrimPolicy, TrimThreshold};
+
+/// A producer that has not trimmed for this many milliseconds counts as corrected.
+const RECENT_MS: u64 = 10_000;
+
+/// A note about a retention that was removed; `None` if it has no limit.
+pub fn describe_retention(
+    Retention { max_length, min_id, max_age_ms, max_bytes, .. }: Retention,
+    duration: fn(u64) -> String,
+) -> Option<String> {
+    let limits = [
+        max_length.map(|length| format!("{length} entries")),
+        min_id.map(|id| format!("ids from {id}")),
+        max_age_ms.map(|ms| format!("an age of {}", duration(ms))),
+        max_bytes.map(|bytes| format!("{bytes} bytes")),
+    ];
+    let limits = limits.into_iter().flatten().collect::<Vec<_>>().join(", ");
+    (!limits.is_empty())
+        .then(|| format!("the retention was removed, because it could delete the entries at once; it was: {limits}"))
+}
+
+/// The settings, and the retention that they lack. `merged` has the length, the size and the first id after the merge.
+pub(super) fn choose(
+    loss: &Loss,
+    lost: &Stream,
+    live: Option<&Stream>,
+    merged: &Counters,
+    unix_ms: u64,
+) -> (StreamConfig, Retention) {
+    let mut config = *live.unwrap_or(lost).config();
+    if loss.damage.effect.is_deletion() {
+        let retention =
+            if config.retention == Retention::default() { lost.config().retention } else { config.retention };
+        let is_default = StreamConfig { retention: Retention::default(), ..config } == StreamConfig::default();
+        config = StreamConfig { retention, ..if is_default { *lost.config() } else { config } };
+    }
+    let Retention { max_length, min_id, max_age_ms, max_bytes, references } = config.retention;
+    let deletes = max_length.is_some_and(|length| length < merged.length)
+        || max_bytes.is_some_and(|bytes| bytes < merged.bytes)
+        || min_id.is_some_and(|id| merged.first_id < id)
+        || max_age_ms.is_some_and(|ms| merged.first_id.ms.saturating_add(ms) < unix_ms);
+    // It deletes only what all groups have finished, and was not the mistake.
+    let is_harmless = references == References::Acked && loss.damage.effect.is_deletion();
+    let removed = if deletes && 0 < merged.length && !is_harmless {
+        std::mem::take(&mut config.retention)
+    } else {
+        Retention::default()
+    };
+    (config, removed)
+}
+
+/// A note if the next XADD will delete some restored entries, or a conflict if it will delete most of them.
+pub(super) fn check_producers(
+    loss: &Loss,
+    lost: &Counters,
+    merged: &Counters,
+    state: &State,
+) -> Result<Option<String>, String> {
+    let is_recent = |(trim, at_ms): &(TrimPolicy, u64)| {
+        trim.references != References::Acked && state.clock_ms() < at_ms.saturating_add(RECENT_MS)
+    };
+    let (limit, is_most) = match loss.since.trim.filter(is_recent).map(|(trim, _)| trim.threshold) {
+        Some(TrimThreshold::MaxLength(length)) if length < merged.length => {
+            (format!("MAXLEN {length}"), length < lost.length / 2)
+        }
+        Some(TrimThreshold::MinId(id)) if merged.first_id < id => {
+            (format!("MINID {id}"), lost.first_id.ms.midpoint(lost.last_id.ms) < id.ms)
+        }
+        _ => return Ok(None),
+    };
+    // After a deletion, the limit is the application's usual one.
+    match is_most && !loss.damage.effect.is_deletion() {
+        true => Err(format!(
+            "producers append with {limit}, which would delete most of the entries again; correct them first"
+        )),
+        false => Ok(Some(format!("producers append with {limit}, which will delete the oldest restored entries"))),
+    }
+}
