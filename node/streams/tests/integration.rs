@@ -5,6 +5,7 @@ mod checkpoint_sizes;
 mod formats;
 mod goldenscripts;
 mod laws;
+mod merges;
 mod model;
 mod policies;
 mod pubsub;

@@ -29,7 +29,7 @@ mod compare;
 mod coverage;
 mod generate;
 mod offload;
-mod random;
+pub(crate) mod random;
 mod run;
 mod script;
 mod shrink;

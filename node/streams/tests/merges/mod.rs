@@ -1,0 +1,122 @@
+//! `recover --merge` on the state machine alone: values, conflicts, and cases that the [`generated`] test does not reach.
+#![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "in a test a panic is a failure")]
+
+mod application;
+mod generated;
+pub(crate) mod node;
+
+use millstream_streams::undo::Selection;
+
+use self::node::{Node, Undo};
+
+/// The last request of `before` is the mistake. Returns its log index.
+fn damaged(before: &str, after: &str) -> (Node, u64) {
+    let mut node = Node::new();
+    let mistake = node.run(before).index;
+    node.run(after);
+    (node, mistake)
+}
+
+/// The first parts of the ids in a reply.
+fn ids(node: &mut Node, request: &str) -> Vec<u64> {
+    node.run(request).entries.iter().flatten().map(|entry| entry.id.ms).collect()
+}
+
+#[test]
+fn values_are_merged_once() {
+    for (lost, live, expected, read) in [
+        ("RPUSH k a b", "RPUSH k c", "RPUSH k a b c", "LRANGE k 0 -1"),
+        ("LPUSH k a b", "LPUSH k c", "LPUSH k a b c", "LRANGE k 0 -1"),
+        ("SADD k a b", "SADD k b c", "SADD k a b c", "SMISMEMBER k a b c"),
+        ("ZADD k 1 a 2 b", "ZADD k 3 b", "ZADD k 1 a 3 b", "ZRANGE k 0 -1 WITHSCORES"),
+        ("HSET k a 1 b 2", "HSET k b 2 c 3", "HSET k a 1 b 2 c 3", "HMGET k a b c"),
+        ("SET k 40", "INCR k; INCR k", "SET k 42", "GET k"),
+        ("SET k a PXAT 9000", "SET other a", "SET k a PXAT 9000", "PEXPIRETIME k"),
+        ("SADD k a", "SADD k b; PEXPIREAT k 9000", "SET k a PXAT 9000", "PEXPIRETIME k"),
+        ("SET k a", "SET other a", "SET k a", "PEXPIRETIME k"),
+    ] {
+        let (mut node, mistake) = damaged(&format!("{lost}; FLUSHALL"), live);
+        assert_eq!([node.undo(mistake), node.undo(mistake)], [Ok(true), Ok(false)], "{lost}");
+        assert_eq!(node.run(read).outcome, Node::new().run(&format!("{expected}; {read}")).outcome, "{lost}");
+    }
+}
+
+#[test]
+fn a_lock_that_has_expired_or_was_taken_again_does_not_return() {
+    for (before, after) in [("SET k a PX 2; DEL k", "SET other a"), ("SET k a PX 9000; DEL k", "SET k b")] {
+        let (mut node, mistake) = damaged(before, after);
+        assert_eq!(node.undo(mistake), Ok(false), "{before}");
+    }
+}
+
+#[test]
+fn conflicts_are_named() {
+    for (before, after, conflict) in [
+        ("SET k a; DEL k", "SET k b", "another value"),
+        ("SET k 5; DEL k", "SET k 1; INCR k", "another value"),
+        ("HSET k f 1; DEL k", "HSET k f 2", "the field f"),
+        ("XADD k 1 a b; SET k a", "GET k", "now a string"),
+        ("XADD k 1 a b; DEL k", "XADD k 1 a c", "the id 1-0"),
+        ("XADD k 1 a b; XTRIM k MAXLEN 0", "DEL k", "deleted later"),
+        ("XADD k 1 a b; XADD k 2 a b; XTRIM k MAXLEN 0", "XADD k MAXLEN 0 3 a b", "MAXLEN 0"),
+    ] {
+        let (mut node, mistake) = damaged(before, after);
+        let found = node.undo(mistake).unwrap_err();
+        assert!(found.contains(conflict), "{before}: {found}");
+    }
+}
+
+#[test]
+fn a_conflict_during_the_merge_leaves_the_stream_unchanged() {
+    for (meanwhile, conflict) in [
+        ("XGROUP CREATE s g 0", "the group"),
+        ("DEL s; XADD s 2 a b", "the stream"),
+        ("XADD s 2 a b", "below the restored id 5-0"),
+    ] {
+        let (mut node, mistake) = damaged("XADD s 5 a b; XGROUP CREATE s g 0; DEL s", "XADD s 1 a b");
+        let mut undo = Undo::plan(&node, Selection::Command, mistake).unwrap();
+        let before = node.run(&format!("{meanwhile}; XINFO STREAM s FULL")).outcome;
+        let found = std::iter::repeat_with(|| undo.step(&mut node)).find_map(Result::err).unwrap();
+        assert!(found.contains(conflict), "{found}");
+        node.restart();
+        assert_eq!(node.run("XINFO STREAM s FULL").outcome, before);
+    }
+}
+
+#[test]
+fn large_streams_are_merged_in_several_steps_without_the_deleted_entries() {
+    let (mut node, value) = (Node::new(), "x".repeat(300_000));
+    let append = |node: &mut Node, first: u64| {
+        (first..first + 8).for_each(|id| drop(node.run(&format!("XADD s {id} a {value}"))))
+    };
+    append(&mut node, 1);
+    let mistake = node.run("DEL s").index;
+    append(&mut node, 9);
+    node.run("XDEL s 1");
+    let mut undo = Undo::plan(&node, Selection::Command, mistake).unwrap();
+    append(&mut node, 17);
+    node.run("XDEL s 2 9");
+    let mut repetitions = 0;
+    while !undo.is_merged() {
+        repetitions += u64::from(!undo.step(&mut node).unwrap());
+    }
+    undo.finish(&mut node);
+    let missing: Vec<_> = (1..=24).filter(|id| ids(&mut node, &format!("XRANGE s {id} {id}")).is_empty()).collect();
+    assert_eq!((repetitions, missing), (1, vec![1, 2, 9]));
+}
+
+#[test]
+fn the_undo_of_a_later_mistake_keeps_what_an_earlier_undo_has_decided() {
+    const READ: &str = "XREADGROUP GROUP g c STREAMS s >";
+    let mut node = Node::new();
+    let first = node.run("XADD s 1 a b; XGROUP CREATE s g 0; XGROUP SETID s g $").index;
+    let second = node.run("XADD s 2 a b; XGROUP SETID s g $").index;
+    assert_eq!([node.undo(first), node.undo(second)], [Ok(true), Ok(false)]);
+    assert_eq!(ids(&mut node, READ), [1, 2]);
+
+    let first = node.run("XACK s g 1 2; DEL s").index;
+    let second = node.run("XADD s 3 a b; XGROUP CREATE s g 0; DEL s").index;
+    node.run("XADD s 4 a b; XGROUP CREATE s g $");
+    assert_eq!([node.undo(first), node.undo(second)], [Ok(true), Ok(true)]);
+    assert_eq!(ids(&mut node, READ), [3, 4]);
+}

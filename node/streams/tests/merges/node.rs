@@ -1,0 +1,186 @@
+//! A state with its log and its store, and an undo that uses them as a node uses its archive.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+use millstream_streams::undo::{KeyCopy, Loss, Losses, Planner, Replayed, Selection, TEMPORARY_PREFIX};
+use millstream_streams::*;
+
+use crate::support::{Store, redis_command, upgrade};
+
+pub(crate) struct Node {
+    pub(crate) log: Vec<Proposal>,
+    pub(super) state: State,
+    pub(super) now_ms: u64,
+    store: Store,
+    is_freezing: bool,
+}
+
+impl Node {
+    pub(crate) fn new() -> Node {
+        let mut node =
+            Node { log: Vec::new(), state: State::new(), now_ms: 1_000, store: Store::default(), is_freezing: false };
+        node.apply(upgrade()).outcome.unwrap();
+        node.apply(WriteValues::switch_to(Rules::V0_5).into()).outcome.unwrap();
+        node
+    }
+
+    pub(super) fn apply(&mut self, command: Command) -> Applied {
+        let proposal = Proposal { at_ms: self.now_ms, request: None, command, bytes_max: 0, users_at: 0 };
+        let bytes = proposal.encode();
+        self.log.push(proposal);
+        self.state.apply(self.log.len() as u64, &bytes, &self.store, true).unwrap()
+    }
+
+    /// Executes requests that are separated by semicolons, each in a new millisecond. Returns the last result.
+    pub(crate) fn run(&mut self, requests: &str) -> Applied {
+        let mut last = None;
+        for request in requests.split("; ") {
+            self.wait(1);
+            let applied = last.insert(self.apply(redis_command(0, request)));
+            assert!(applied.outcome.is_ok(), "{request}: {:?}", applied.outcome);
+        }
+        last.unwrap()
+    }
+
+    /// Lets time pass, and fires the timers that are due then.
+    pub(super) fn wait(&mut self, ms: u64) {
+        self.now_ms += ms;
+        let due = self.state.timers().take_while(|(at_ms, _)| *at_ms <= self.now_ms);
+        let timers: Vec<_> = due.map(|(_, timer)| timer.clone()).collect();
+        if !timers.is_empty() {
+            self.apply(FireTimers { timers }.into()).outcome.unwrap();
+        }
+    }
+
+    /// Begins a checkpoint, or adds one key to the current one.
+    pub(super) fn advance_checkpoint(&mut self) {
+        if !std::mem::replace(&mut self.is_freezing, true) {
+            self.state.begin_freeze();
+        } else if let Some(frozen) = self.state.continue_freeze(1) {
+            self.is_freezing = false;
+            let (_, _, bodies) = self.store.write_frozen(frozen);
+            drop(self.state.thaw(&bodies));
+            self.store.sweep(3);
+        }
+    }
+
+    /// Restores the last checkpoint and replays the log after it. That must give the same state, and so must a new checkpoint.
+    pub(super) fn restart(&mut self) {
+        let mut state = if self.store.rows.is_empty() { State::new() } else { self.store.restore() };
+        for proposal in &self.log[state.applied_index() as usize..] {
+            state.apply(state.applied_index() + 1, &proposal.encode(), &self.store, false).unwrap();
+        }
+        assert_eq!(state.all_rows(&self.store), self.state.all_rows(&self.store));
+        (self.state, self.is_freezing) = (state, false);
+        self.store.checkpoint(&mut self.state);
+        self.store.check(&self.state);
+    }
+
+    /// Undoes a log entry while no client works. Returns whether anything has changed, or the first conflict.
+    pub(crate) fn undo(&mut self, mistake: u64) -> Result<bool, String> {
+        let mut undo = Undo::plan(self, Selection::Command, mistake)?;
+        let has_steps = !undo.is_merged();
+        while !undo.is_merged() {
+            undo.step(self)?;
+        }
+        undo.finish(self);
+        self.restart();
+        Ok(has_steps)
+    }
+}
+
+/// One run of `recover --merge`. Dropping it interrupts it.
+pub(super) struct Undo {
+    replayed: State,
+    /// It keeps the rows of deleted blocks.
+    store: Store,
+    losses: Losses,
+    steps: VecDeque<Import>,
+}
+
+impl Undo {
+    pub(super) fn plan(node: &Node, selection: Selection, mistake: u64) -> Result<Undo, String> {
+        let (mut replayed, mut store) = (State::new(), Store::default());
+        for (proposal, index) in node.log.iter().zip(1..mistake) {
+            replayed.apply(index, &proposal.encode(), &store, false).unwrap();
+        }
+        store.checkpoint(&mut replayed);
+        let losses = Losses::new(selection, Some(mistake), &replayed);
+        let mut undo = Undo { replayed, store, losses, steps: VecDeque::new() };
+        undo.catch_up(node);
+        for (n, loss) in undo.losses.list().into_iter().enumerate() {
+            let key: Key = format!("{TEMPORARY_PREFIX}{}-{n}", node.log.len()).parse().unwrap();
+            let steps = undo.compare(loss)?.map(|copy| undo.steps_of(&copy)).unwrap_or_default();
+            undo.steps.extend(steps.into_iter().zip(0..).map(|(step, n)| Import {
+                key: key.clone(),
+                is_first: n == 0,
+                step,
+            }));
+        }
+        Ok(undo)
+    }
+
+    fn catch_up(&mut self, node: &Node) {
+        let Self { replayed, store, losses, .. } = self;
+        for proposal @ Proposal { command, .. } in &node.log[replayed.applied_index() as usize..] {
+            let index = replayed.applied_index() + 1;
+            let before = losses.needs_state_before(index, command, replayed).then(|| replayed.clone_keys());
+            let applied = &replayed.apply(index, &proposal.encode(), store, false).unwrap();
+            losses
+                .add(&Replayed {
+                    command,
+                    applied,
+                    before: before.as_ref(),
+                    after: replayed,
+                    blocks: store,
+                    bytes_max: 0,
+                })
+                .unwrap();
+            if index % 32 == 0 {
+                let FrozenRows { rows, bodies } = replayed.freeze().into_rows();
+                store.rows.extend(rows.into_iter().filter_map(|(key, row)| Some((key, row?))));
+                drop(replayed.thaw(&bodies));
+            }
+        }
+    }
+
+    fn compare(&self, loss: Arc<Loss>) -> Result<Option<KeyCopy>, String> {
+        let mut planner = Planner::new(loss, Arc::new(self.replayed.clone_keys()), true)?;
+        while let Some((reader, start)) = planner.next_page() {
+            planner.examine(reader.page(start, &self.store).unwrap())?;
+        }
+        Ok(planner.finish()?.copy)
+    }
+
+    fn steps_of(&self, copy: &KeyCopy) -> Vec<ImportStep> {
+        let (mut steps, mut length, mut next) = (Vec::from_iter(copy.first_steps()), 0, Some(EntryId::MIN));
+        while let Some((reader, start)) = copy.entries.as_ref().zip(next) {
+            let page = reader.page(start, &self.store).unwrap();
+            next = page.next;
+            let entries = page.into_entries();
+            length += entries.len() as u64;
+            steps.push(ImportStep::entries(entries));
+        }
+        steps.extend(copy.last_steps(length));
+        steps
+    }
+
+    pub(super) fn is_merged(&self) -> bool {
+        self.steps.is_empty()
+    }
+
+    /// Returns false if the step must be repeated. The error is a conflict.
+    pub(super) fn step(&mut self, node: &mut Node) -> Result<bool, String> {
+        let reply = node.apply(self.steps[0].clone().into()).outcome.map_err(|refusal| refusal.to_string())?;
+        Ok(reply == Reply::Imported(Imported { must_repeat: None }) && self.steps.pop_front().is_some())
+    }
+
+    /// Repeats the acknowledgements and deletions that the plan has not seen.
+    pub(super) fn finish(mut self, node: &mut Node) {
+        self.catch_up(node);
+        for command in self.losses.take_late_commands() {
+            node.apply(command).outcome.unwrap();
+        }
+    }
+}
