@@ -57,11 +57,11 @@ pub async fn restore_at_start(world: &World, config: &Config) -> Result<(), Rest
     let on_progress = log_progress(world);
     let store = Retries::reporting_to(&on_progress).around(options.store.clone());
     let archive = Archive::select(&store, config.archive.source_cluster.as_deref()).await?;
-    let newer = newer_cluster(config, &archive).await?;
-    if let Some(newer) = &newer {
+    let doubt = doubt(world, config, &archive).await?;
+    if let Some(doubt) = &doubt {
         tracing::warn!(
-            newer,
-            "--archive has a newer cluster than the restored one, so the result stays held until `millstream cluster release`"
+            doubt,
+            "--restore may be outdated, so the cluster stays held until `millstream cluster release`"
         );
     }
     let restore = Restore {
@@ -71,7 +71,7 @@ pub async fn restore_at_start(world: &World, config: &Config) -> Result<(), Rest
         engine: config.engine,
         segment_bytes: config.log.segment_bytes,
         with_users: true,
-        is_held: options.is_held || newer.is_some(),
+        is_held: options.is_held || doubt.is_some(),
     };
     tracing::info!(location = archive.location(), cluster_id = archive.cluster_id(), "restoring the archive");
     let Restored { cluster_id, log_index, unix_ms, keys, overdue, damaged_bases, .. } =
@@ -125,11 +125,17 @@ async fn has_cluster(world: &World, config: &Config) -> bool {
     }
 }
 
-/// A cluster in this node's own archive that began after `source`. The flag may then be left from an earlier restore, whose cluster has
-/// lost all its disks.
-async fn newer_cluster(config: &Config, source: &Archive) -> Result<Option<String>, ArchiveError> {
+/// A sign that the flag is left from an earlier restore, and that the initial members have only lost their disks.
+async fn doubt(world: &World, config: &Config, source: &Archive) -> Result<Option<String>, ArchiveError> {
+    let since_ms = world.clock.wall_ms().saturating_sub(config.archive.silence_max().as_millis() as u64);
+    if source.heartbeat().await?.is_some_and(|it| since_ms < it.writer.unix_ms)
+        && config.initial_members.len() < source.nodes().await?.len()
+    {
+        return Ok(Some("the old cluster may still run on nodes that are no initial members".to_owned()));
+    }
     let (Some(store), Some(end)) = (&config.archive.store, source.end().await?) else { return Ok(None) };
-    Archive::new(store.clone(), source.cluster_id()).newer_cluster(end.log_index, 0).await
+    let newer = Archive::new(store.clone(), source.cluster_id()).newer_cluster(end.log_index, 0).await?;
+    Ok(newer.map(|id| format!("--archive has the newer cluster {id}")))
 }
 
 /// Ends the hold of a restored cluster when this node leads, and all voters have the data.

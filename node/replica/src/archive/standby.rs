@@ -7,6 +7,7 @@
 //! restart, which converts the data directory as a restore would.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use millstream_node_archive::{Archive, ArchiveError, Base, Folder, LogName, LogObject, LogReader};
 use millstream_node_types::{LogEntry, LogId, LogPayload, Proposal, SnapshotMeta, StoredMembership, Vote};
@@ -35,6 +36,8 @@ pub(super) fn log_id(index: u64) -> LogId {
 
 pub(crate) fn follow_archive(replica: &Replica) {
     copies::keep_copies(replica);
+    // Until this node has looked, the cluster may be alive.
+    *replica.inner.shared.hold.source_seen.lock() = Some((Instant::now(), Duration::ZERO));
     replica.spawn_until_stopping(|replica| async move {
         let shared = &replica.inner.shared;
         shared.archive.restart_lag(Instant::now());
@@ -66,27 +69,25 @@ pub(crate) fn follow_archive(replica: &Replica) {
 async fn change_source(replica: &Replica) -> Result<(), ArchiveError> {
     let shared = &replica.inner.shared;
     let (Some(store), Some(present)) = (&shared.config.archive.source, replica.archive()) else { return Ok(()) };
-    let mut result = Ok(());
-    // After a switch and the way back, the flag may still name an earlier cluster.
-    for id in [shared.config.archive.source_cluster.clone(), shared.hold.record().follows].into_iter().flatten() {
-        if id == present.cluster_id() {
-            return Ok(());
-        }
-        let archive = Archive::new(store.clone(), &id);
+    let successor = replica.awaited_successor();
+    let named = successor.or_else(|| shared.config.archive.source_cluster.clone());
+    let Some(id) = named.filter(|id| id != present.cluster_id()) else { return Ok(()) };
+    let archive = Archive::new(store.clone(), &id);
+    let applied = *shared.applied.borrow();
+    match archive.bases().await?.complete.pop() {
         // The log of a successor begins above those of all earlier clusters.
-        if let Some(base) =
-            archive.bases().await?.complete.pop().filter(|it| *shared.applied.borrow() < it.id.point.log_index)
-        {
+        Some(base) if applied < base.id.point.log_index => {
             tracing::warn!(from = present.cluster_id(), to = id, "the standby follows another cluster");
-            return install(replica, &archive, &base).await;
+            install(replica, &archive, &base).await
         }
-        result = Err(ArchiveError::Invalid(format!(
-            "{} has no base of the cluster {id} that is newer than the data of this standby; check --source-cluster, or start with \
-             an empty data directory",
+        // After a switch and the way back, the flag may still name an earlier cluster.
+        Some(_) if shared.hold.record().follows.is_some() => Ok(()),
+        _ => Err(ArchiveError::Invalid(format!(
+            "{} has no base of the cluster {id} that is newer than the data of this standby; correct or remove --source-cluster, or \
+             start with an empty data directory",
             store.location()
-        )));
+        ))),
     }
-    result
 }
 
 /// Applies all that the archive has.

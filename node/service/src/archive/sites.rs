@@ -1,11 +1,16 @@
 //! The release of a held cluster or a standby, and the steps of a planned switch.
 
+use std::time::Duration;
+
 use millstream_node_archive::ArchiveError;
 use millstream_node_replica::{Freshness, HoldKind, Released, Site};
 use millstream_streams::{ClusterHold, HoldSet, Reply, SetHold, Switch, mutant};
 
 use crate::audit::log::Action;
 use crate::{Caller, Error, Result, Service, Unavailable};
+
+/// How long a forced abort looks at the archive of the second site, which may be lost.
+const SEARCH_TIME: Duration = Duration::from_secs(5);
 
 /// A step of a planned switch. `archive_service.proto` describes them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -76,6 +81,10 @@ impl Service {
             let role = if is_for_standby { "standby" } else { "member" };
             return Err(invalid(format!("this node is no {role} of the cluster {cluster_id}")));
         }
+        // Only before the writes are stopped.
+        if let Some(problem) = self.replica.future_archive_problem().filter(|_| switch.successor_id.is_empty()) {
+            return Err(invalid(problem));
+        }
         let done = match step {
             SwitchStep::CatchUp => {
                 return self
@@ -123,6 +132,12 @@ impl Service {
         if let Some(present) = present {
             if step == SwitchStep::Abort {
                 check_abort(&present)?;
+            } else if let Ok(Ok(true)) =
+                tokio::time::timeout(SEARCH_TIME, self.replica.has_found_successor(&present)).await
+            {
+                return Err(invalid(
+                    "this site is becoming the standby of the second one; release it when it has caught up",
+                ));
             }
             self.set_hold(Some(ClusterHold::Switch(present)), None).await?;
         }

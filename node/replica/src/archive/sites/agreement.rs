@@ -203,6 +203,11 @@ pub(super) async fn check_majority(replica: &Replica, index: u64) -> Result<(), 
 /// Adopts the promotion that the other nodes have chosen without this one, if there is one.
 pub(super) async fn learn(replica: &Replica) -> Result<(), String> {
     let (answers, _) = send_to_others(replica, Step::Ask(0)).await;
+    // A node without data does not know its source. The promotion may be an old one, of a node that has missed the last switch.
+    let is_empty = replica.inner.shared.identities().cluster_id.is_empty();
+    if is_empty && answers.iter().any(|answer| answer.record.chosen.is_none() && answer.log_index != 0) {
+        return Ok(());
+    }
     let Some(promotion) = answers.into_iter().find_map(|answer| answer.record.chosen) else { return Ok(()) };
     answer(replica, message(replica, Step::Choose(promotion))).await.map(drop)
 }

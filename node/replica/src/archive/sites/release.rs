@@ -39,10 +39,21 @@ impl Replica {
         let shared = &self.inner.shared;
         let (kind, mut problem, mut chosen_index) = (shared.hold.of_node(), None, None);
         if shared.hold.is_standby() {
+            // This may be meant as the abort of a switch. Only if the successor is lost, the old data is better than none.
+            if self.awaited_successor().is_some() && shared.archive.problem(Subject::Standby).is_none() {
+                let problem =
+                    "the switch is complete, and this site is loading the data of the second one as its standby";
+                return Err(ArchiveError::Invalid(problem.to_owned()));
+            }
             if shared.hold.record().promised.is_none() {
                 problem = self.wait_for_archive().await;
             }
-            chosen_index = Some(self.release_standby(self.new_cluster_id(), 0).await?);
+            // The first site looks for its successor by the id of the switch.
+            let (cluster_id, least_index) = match self.site().handed_over() {
+                Some(switch) => (switch.successor_id.clone(), switch.stopped_at),
+                None => (self.new_cluster_id(), 0),
+            };
+            chosen_index = Some(self.release_standby(cluster_id, least_index).await?);
         } else if kind.is_some() {
             let _turn = shared.hold.turn.lock().await;
             self.store_hold(None).await?;
@@ -61,7 +72,10 @@ impl Replica {
             return Err(ArchiveError::Invalid("the standby has no data yet".to_owned()));
         }
         let order = Order { cluster_id, least_index };
-        let promotion = self.repeat("the standby cannot be released", || agreement::propose(self, &order)).await?;
+        // An attempt also fails if that of another node has succeeded, because the nodes then restart.
+        let chosen = || self.inner.shared.hold.record().chosen;
+        let attempt = || async { agreement::propose(self, &order).await.or_else(|problem| chosen().ok_or(problem)) };
+        let promotion = self.repeat("the standby cannot be released", attempt).await?;
         if timeout(CATCH_UP_TIME, self.promoted()).await.is_err() {
             return Err(ArchiveError::local(
                 "the standby is released, but this node cannot restart yet; check its health",

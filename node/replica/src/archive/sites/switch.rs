@@ -27,6 +27,13 @@ pub struct Site {
     pub source_seen: Option<Duration>,
 }
 
+impl Site {
+    /// The switch, if it is final and names this standby.
+    pub(super) fn handed_over(&self) -> Option<&Switch> {
+        self.switch.as_ref().filter(|switch| switch.is_final && Some(&switch.standby) == self.standby.as_ref())
+    }
+}
+
 impl Replica {
     /// The site of this node.
     pub fn site(&self) -> Site {
@@ -40,9 +47,27 @@ impl Replica {
             let archive = shared.config.archive.store.as_ref().map(|it| format!(" with the archive {}", it.location()));
             addresses + &archive.unwrap_or_default()
         });
-        let source_seen =
-            shared.hold.source_seen.lock().filter(|_| switch.is_none()).map(|(at, age)| at.elapsed() + age);
-        Site { cluster_id: shared.identities().cluster_id.to_string(), standby, log_index, switch, source_seen }
+        let cluster_id = shared.identities().cluster_id.to_string();
+        let site = Site { cluster_id, standby, log_index, switch, source_seen: None };
+        let seen = shared.hold.source_seen.lock().filter(|_| site.handed_over().is_none());
+        Site { source_seen: seen.map(|(at, age)| at.elapsed() + age), ..site }
+    }
+
+    /// The successor of this node's former cluster, until the node has loaded a base of it.
+    pub(in crate::archive) fn awaited_successor(&self) -> Option<String> {
+        let follows = self.inner.shared.hold.record().follows;
+        follows.filter(|id| self.site().switch.is_some_and(|switch| switch.successor_id == *id))
+    }
+
+    /// Returns true if the archive of `--standby-of` has a base of the successor, so that this node becomes its standby.
+    pub async fn has_found_successor(&self, switch: &Switch) -> Result<bool, ArchiveError> {
+        let Some(store) = &self.config().archive.source else { return Ok(false) };
+        Ok(!Archive::new(store.clone(), &switch.successor_id).bases().await?.complete.is_empty())
+    }
+
+    /// Why this standby could not archive anything after a switch.
+    pub fn future_archive_problem(&self) -> Option<String> {
+        self.inner.shared.archive.problem(Subject::FutureArchive)
     }
 }
 
@@ -77,17 +102,17 @@ pub(crate) fn watch_hold(replica: &Replica) {
 /// be repeated or aborted, and this cluster may have the only copy of the data.
 async fn follow_successor(replica: &Replica) -> Result<(), ArchiveError> {
     let shared = &replica.inner.shared;
-    let (Some(store), Some(switch)) = (&shared.config.archive.source, replica.site().switch) else { return Ok(()) };
-    if Archive::new(store.clone(), &switch.successor_id).bases().await?.complete.is_empty() {
+    let Some(switch) = replica.site().switch else { return Ok(()) };
+    if !replica.has_found_successor(&switch).await? {
         return Ok(());
     }
+    store_state(replica).await.map_err(ArchiveError::Local)?;
     // After a restart, the log may have a forced abort, and writes after it, that this node does not know to be committed.
     let site = replica.site();
     let unapplied = shared.log.clone().try_get_log_entries(site.log_index + 1..).await?;
     if site.switch.is_none_or(|now| now.successor_id != switch.successor_id) || unapplied.iter().any(ends_hold) {
         return Ok(());
     }
-    store_state(replica).await.map_err(ArchiveError::Local)?;
     let (data, record) = (shared.data.clone(), Record { follows: Some(switch.successor_id), ..Record::default() });
     shared.world.blocking(move || record.store(&data.world, &data.data_dir)).await?;
     replica.store_hold(Some(HoldKind::Switched)).await?;
