@@ -75,7 +75,7 @@ pub struct NoProbe;
 impl Probe for NoProbe {}
 
 /// The names of all marks, with their meaning.
-pub const MARKS: [(&str, &str); 58] = [
+pub const MARKS: [(&str, &str); 59] = [
     ("archive_base_deleted", "a base has left the window of the archive"),
     ("archive_base_uploaded", "a base was uploaded to the archive"),
     ("archive_gap", "the archive was found to lack log entries"),
@@ -121,6 +121,7 @@ pub const MARKS: [(&str, &str); 58] = [
     ("pipeline_applied", "reads and writes of any kind shared a log entry"),
     ("pipeline_divided", "a pipeline was divided, so that a waiting client got an element before the next request"),
     ("readdressed", "a member's peer address was changed"),
+    ("release_recorded", "a node of a standby stored a step of its release"),
     ("removal_noticed", "a node learned that it was removed from its cluster"),
     ("replication_paused", "the leader collected entries for a follower that commits did not wait for"),
     ("retention_due", "the leader proposed to fire timers"),

@@ -257,7 +257,7 @@ impl Reader<'_> {
         if count == 0 {
             return Ok(ids);
         }
-        entries.scan(group.last_id(), blocks, |entry| {
+        let skipped = group.scan_unread(entries, group.last_id(), blocks, |_, entry| {
             if !budget.admit(entry.packed_len() as u64) {
                 return false;
             }
@@ -275,6 +275,7 @@ impl Reader<'_> {
                 group.give(id, consumer, now_ms, 1);
             }
         }
+        group.move_past_skipped(skipped);
         if ids.len() == count && crate::mutant!(PositionSkips) {
             group.set_position(entries.counters().last_id, group.entries_read());
         }

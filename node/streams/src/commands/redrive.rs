@@ -133,7 +133,7 @@ impl Redrive {
             if let Some((id, fields)) = dead_letter::decode(letter.packed(), &self.stream, &self.group) {
                 let in_stream =
                     || cursor.get(id).map_err(|error| failure = Some(error)).ok()?.map(|it| it.to_entry().fields);
-                match fields.or_else(in_stream).filter(|_| id <= group.last_id()) {
+                match fields.or_else(in_stream).filter(|_| group.has_passed(id)) {
                     Some(fields) => {
                         kept_bytes += KEPT_ENTRY_BYTES + fields.packed_len() as u64;
                         is_full = free_bytes < kept_bytes;

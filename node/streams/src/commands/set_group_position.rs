@@ -44,7 +44,7 @@ impl Apply for SetGroupPosition {
         if position.0 < group.last_id() {
             context.changes.push(Change::GroupMovedBack { stream: self.stream.clone(), group: self.group.clone() });
         }
-        if position != (group.last_id(), group.entries_read()) {
+        if group.forget_read_ranges() || position != (group.last_id(), group.entries_read()) {
             group.forget_deferred();
             group.set_position(position.0, position.1);
             stream.touch(context.index);

@@ -5,6 +5,7 @@ use minicbor::{Decode, Encode};
 use crate::encoding::block::{Block, BlockError, Blocks, EntryRef};
 use crate::limits::PLAN_BLOCKS_MAX;
 use crate::state::State;
+use crate::stream::Stream;
 use crate::stream::entries::{PlanPart, get, is_dead};
 use crate::types::entry::Entry;
 use crate::types::entry_id::EntryId;
@@ -69,8 +70,23 @@ impl State {
     /// Plans a range, with at most [`PLAN_BLOCKS_MAX`](crate::limits::PLAN_BLOCKS_MAX) blocks.
     pub fn range(&self, query: &RangeQuery) -> EntryPlan {
         let &RangeQuery { ref stream, start, end, reverse, count } = query;
+        EntryPlan::of(self.keyspace.stream(stream), start, end, reverse, count)
+    }
+
+    /// Plans a read.
+    pub fn read(&self, query: &ReadQuery) -> EntryPlan {
+        let &ReadQuery { ref stream, after, count } = query;
+        // There is nothing after the greatest id: a range whose start is after its end is empty.
+        let (start, end) = after.next().map_or((EntryId::MAX, EntryId::MIN), |start| (start, EntryId::MAX));
+        self.range(&RangeQuery { stream: stream.clone(), start, end, reverse: false, count })
+    }
+}
+
+impl EntryPlan {
+    /// See [`RangeQuery`].
+    pub(crate) fn of(stream: Option<&Stream>, start: EntryId, end: EntryId, reverse: bool, count: u32) -> EntryPlan {
         let mut plan = EntryPlan { parts: Vec::new(), start, end, reverse, count, truncated: false };
-        let Some(stream) = self.keyspace.stream(stream) else { return plan };
+        let Some(stream) = stream else { return plan };
         // A lower bound of the entries in the plan. The first block can be partly outside the range, so it is not
         // counted; the last one does not matter.
         let mut certain = 0;
@@ -88,16 +104,6 @@ impl State {
         plan
     }
 
-    /// Plans a read.
-    pub fn read(&self, query: &ReadQuery) -> EntryPlan {
-        let &ReadQuery { ref stream, after, count } = query;
-        // There is nothing after the greatest id: a range whose start is after its end is empty.
-        let (start, end) = after.next().map_or((EntryId::MAX, EntryId::MIN), |start| (start, EntryId::MAX));
-        self.range(&RangeQuery { stream: stream.clone(), start, end, reverse: false, count })
-    }
-}
-
-impl EntryPlan {
     /// Reads the entries: at most `count` of the query and `bytes_max` packed bytes, but at least one if there is any.
     /// [`BlockError::Missing`]: the plan is stale, plan again.
     pub fn run(&self, blocks: &dyn Blocks, bytes_max: usize) -> Result<EntryPage, BlockError> {

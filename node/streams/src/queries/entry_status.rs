@@ -74,7 +74,7 @@ impl State {
             EntryStatus::Pending(status(group, pending, self.time_offset()))
         } else if stream.entries.counters().last_id < id {
             EntryStatus::NotAppended
-        } else if group.last_id() < id {
+        } else if !group.has_passed(id) {
             let before = id.prev().map_or(0, |end| estimate_count(stream, group, end));
             EntryStatus::NotDelivered { position: group.last_id(), before }
         } else {

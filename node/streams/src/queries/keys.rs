@@ -11,6 +11,16 @@ use crate::value::record::KEY_OVERHEAD_BYTES;
 pub const FIRST_VALUE_CURSOR: u64 = 1 << CURSOR_BITS;
 
 impl State {
+    /// Returns false if no key has ever existed.
+    pub fn has_had_keys(&self) -> bool {
+        0 < self.keyspace.incarnations() || !self.keyspace.values.is_unused()
+    }
+
+    /// Returns true if the key is a stream. It is faster than [`Self::value_type`], because it does not search the values.
+    pub fn is_stream(&self, key: &Key) -> bool {
+        self.keyspace.stream(key).is_some()
+    }
+
     /// The log index of the last command that changed the key, or a group of its stream; `None` if the key does not exist.
     pub fn last_change_index(&self, key: &Key) -> Option<u64> {
         self.keyspace.properties(key).map(|found| found.last_change_index)

@@ -139,12 +139,6 @@ impl State {
         Some(self.keyspace.object(segment.stream)?.stream.entries.record_of(segment)?.last)
     }
 
-    /// The smallest id that is pending in a group of a stream. No segment may have a pending entry.
-    pub fn first_pending(&self, stream: &StreamName) -> Option<EntryId> {
-        let groups = self.keyspace.stream(stream)?.groups.values();
-        groups.filter_map(|group| group.pending().iter_from(EntryId::MIN).next().map(|pending| pending.id)).min()
-    }
-
     /// The offloaded segment after this one.
     pub fn next_segment(&self, segment: SegmentRef) -> Option<SegmentId> {
         self.keyspace.object(segment.stream)?.stream.entries.next_segment(segment.first, false)

@@ -8,6 +8,7 @@ pub(crate) mod entries;
 pub(crate) mod group;
 pub(crate) mod idempotency;
 mod kept_fields;
+mod merge;
 pub(crate) mod node_size;
 pub(crate) mod producers;
 pub(crate) mod references;

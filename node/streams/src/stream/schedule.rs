@@ -44,6 +44,11 @@ impl Schedule {
         self.added
     }
 
+    /// Makes the numbers of later tickets greater than `last`.
+    pub(super) fn reserve_tickets(&mut self, last: u64) {
+        self.added = self.added.max(last);
+    }
+
     /// The sum of the [`size`] of the entries.
     pub(crate) fn bytes(&self) -> u64 {
         self.bytes

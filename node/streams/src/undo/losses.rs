@@ -17,6 +17,7 @@ use crate::types::entry_id::EntryId;
 use crate::types::glob;
 use crate::types::id_ranges::IdRanges;
 use crate::types::names::{ConsumerName, GroupName, Key};
+use crate::types::value_type::ValueType;
 use crate::value::record::Value;
 
 /// Entries that were appended after a wrong trim and then trimmed too are kept in memory, up to this size.
@@ -56,6 +57,8 @@ pub struct Loss {
     pub(super) expires_at_ms: Option<u64>,
     pub(super) has_field_expiries: bool,
     pub(super) since: Since,
+    /// Other log entries since the start that have damaged the stream, and that no merge has undone. `true`: it must be undone first.
+    pub(super) others: BTreeMap<u64, bool>,
 }
 
 /// What clients have done with a key since its damage.
@@ -156,12 +159,25 @@ impl Losses {
                     if may_begin(&damage.key)
                         && by_key.get(&damage.key).is_none_or(|loss| !is_final(loss) && is_worse(&damage, &loss.damage))
                     {
-                        by_key.extend(
-                            Loss::new(damage, log_index, states[0])
-                                .map(|loss| (loss.damage.key.clone(), Arc::new(loss))),
-                        );
-                    } else if let Some(loss) = by_key.get_mut(&damage.key).filter(|loss| !loss.since.is_undone) {
+                        let Some(mut loss) = Loss::new(damage, log_index, states[0]) else { continue };
+                        if let Some(earlier) = by_key.get(&loss.damage.key).filter(|it| it.log_index != log_index) {
+                            loss.others = earlier.others.clone();
+                            loss.others.insert(earlier.log_index, false);
+                        }
+                        by_key.insert(loss.damage.key.clone(), Arc::new(loss));
+                    } else if let Some(loss) = by_key.get_mut(&damage.key) {
                         let loss = Arc::make_mut(loss);
+                        if damage.kind == ValueType::Stream
+                            && damage.effect.is_deletion()
+                            && loss.log_index != log_index
+                        {
+                            // The undo of that deletion cannot know what a group had skipped before it.
+                            loss.others
+                                .insert(log_index, loss.since.groups.values().any(|group| 0 < group.skipped.len()));
+                        }
+                        if loss.since.is_undone {
+                            continue;
+                        }
                         loss.follow_damage(damage.effect, states);
                         if (loss.damage.effect, damage.effect) == (Effect::Trimmed, Effect::Trimmed)
                             && !matches!(operation, Command::DeleteEntries(_))
@@ -296,7 +312,7 @@ impl Loss {
         let groups = before.keyspace.stream(&damage.key).into_iter().flat_map(|stream| stream.groups.keys());
         let since =
             Since { groups: groups.map(|name| (name.clone(), GroupSince::default())).collect(), ..Since::default() };
-        Some(Self { damage, log_index, content, expires_at_ms, has_field_expiries, since })
+        Some(Self { damage, log_index, content, expires_at_ms, has_field_expiries, since, others: BTreeMap::new() })
     }
 
     /// Whether the entries of a stream return, and not only the state of its groups.
@@ -353,6 +369,7 @@ impl Loss {
     }
 
     fn follow_merge(&mut self, Merge { undoes, content, .. }: Merge) {
+        self.others.remove(&undoes);
         match content {
             _ if undoes == self.log_index => self.since = Since { is_undone: true, ..Since::default() },
             // That merge has seen more of the log, so its decisions stay.

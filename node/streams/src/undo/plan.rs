@@ -22,6 +22,7 @@ use crate::value::record::Value;
 
 /// The ranges of all groups of a stream are in one command.
 const RANGES_MAX: usize = 40_000;
+const OTHERS_SHOWN: usize = 5;
 
 /// What an undo does to one key.
 #[derive(Default)]
@@ -131,11 +132,19 @@ impl Planner {
     /// Takes time in proportion to the pending entries, or to the elements of a value.
     pub fn finish(mut self) -> Result<Plan, String> {
         let is_merge = self.state.value_type(&self.loss.damage.key).is_some();
-        let plan = match (self.reader.take(), &self.loss.content) {
+        if let Some((index, _)) =
+            self.loss.others.iter().rfind(|(_, is_first)| **is_first && !self.loss.since.is_undone)
+        {
+            return Err(format!("the stream was deleted again; undo that first, with --before-index {index}"));
+        }
+        let mut plan = match (self.reader.take(), &self.loss.content) {
             (Some(reader), _) => self.of_stream(reader)?,
             (None, Content::Value(lost)) if !self.loss.since.is_undone => self.of_value(lost)?,
             (None, _) => unchanged("this was undone before"),
         };
+        let other =
+            |index| format!("another command has also damaged this key; to undo it, use --before-index {index}");
+        plan.notes.extend(self.loss.others.keys().rev().take(OTHERS_SHOWN).map(other));
         Ok(Plan { is_merge, ..plan })
     }
 

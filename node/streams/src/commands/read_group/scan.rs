@@ -85,7 +85,7 @@ impl<'a> Scan<'a> {
             return Ok(ids);
         }
         let last_pending = group.pending().last().map(|pending| pending.id);
-        self.entries.scan(group.last_id(), self.blocks, |entry| {
+        let skipped = group.scan_unread(self.entries, group.last_id(), self.blocks, |group, entry| {
             let id = entry.id();
             if group.is_stalled() {
                 return false;
@@ -112,13 +112,14 @@ impl<'a> Scan<'a> {
             self.move_past(group, id);
             ids.len() < count
         })?;
+        group.move_past_skipped(skipped);
         Ok(ids)
     }
 
     /// Makes the entries after the group's position pending, so that they wait for their turns.
     pub(super) fn look_ahead(&mut self, group: &mut Group) -> Result<(), BlockError> {
         let last_pending = group.pending().last().map(|pending| pending.id);
-        self.entries.scan(group.last_id(), self.blocks, |entry| {
+        let skipped = group.scan_unread(self.entries, group.last_id(), self.blocks, |group, entry| {
             if group.is_stalled() || !self.examine(entry) {
                 return false;
             }
@@ -133,7 +134,9 @@ impl<'a> Scan<'a> {
             }
             self.move_past(group, entry.id());
             true
-        })
+        })?;
+        group.move_past_skipped(skipped);
+        Ok(())
     }
 
     /// Makes deferred entries pending, for the partitions that have room again.
@@ -155,7 +158,7 @@ impl<'a> Scan<'a> {
         let mut filling: BTreeSet<u64> = later.map(|(partition, _)| partition).collect();
         let mut scanned = after;
         let mut is_complete = true;
-        self.entries.scan(after, self.blocks, |entry| {
+        group.scan_unread(self.entries, after, self.blocks, |group, entry| {
             let id = entry.id();
             if group.last_id() < id {
                 return false;

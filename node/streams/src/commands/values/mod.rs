@@ -13,6 +13,7 @@ mod hashes;
 mod keys;
 mod limit;
 mod lists;
+pub(crate) mod restore;
 mod sets;
 mod sorted_sets;
 mod strings;

@@ -336,6 +336,6 @@ fn positions(mut mask: u128) -> impl Iterator<Item = u32> + Clone {
 }
 
 /// The size of an entry in bytes, as counted everywhere.
-pub(super) fn size(packed_len: usize) -> u64 {
+pub(crate) fn size(packed_len: usize) -> u64 {
     packed_len as u64 + ENTRY_OVERHEAD
 }

@@ -29,8 +29,8 @@ use crate::types::entry::Fields;
 use crate::types::entry_id::EntryId;
 use crate::types::segment::{SegmentId, SegmentRef};
 use block_map::BlockMap;
-pub(crate) use index::{BlockIndexKey, IndexRow, is_dead};
-use index::{GoneBlock, IndexedBlock, Open, View, size};
+pub(crate) use index::{BlockIndexKey, IndexRow, is_dead, size};
+use index::{GoneBlock, IndexedBlock, Open, View};
 
 #[derive(Debug, Clone)]
 pub(crate) struct Entries {

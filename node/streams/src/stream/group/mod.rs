@@ -13,6 +13,7 @@ pub(crate) mod pending;
 pub(crate) mod policy;
 pub(crate) mod queue;
 pub(crate) mod rate;
+mod read_ranges;
 pub(crate) mod retries;
 #[cfg(test)]
 mod tests;
@@ -29,6 +30,7 @@ use crate::encoding::freeze::{Piece, Rows};
 use crate::encoding::row::{DeletedKey, DeletedRow, RowKind, row_kind};
 use crate::types::cow_map::{CowMap, CowSet};
 use crate::types::entry_id::EntryId;
+use crate::types::id_ranges::IdRanges;
 use crate::types::names::{ConsumerName, GroupName};
 
 pub(crate) use consumer::{Consumer, ConsumerKey, ConsumerRow};
@@ -38,7 +40,7 @@ const CONSUMER_BYTES: u64 = 40;
 
 row_kind! {
     5 "Group" GroupKey { stream: u64, name: GroupName } => GroupHead,
-    ["incarnation", "last_id", "entries_read", "next_consumer", "next_put", "paused"]
+    ["incarnation", "last_id", "entries_read", "next_consumer", "next_put", "paused", "read_ranges"]
 }
 
 #[derive(Debug, Clone)]
@@ -62,7 +64,7 @@ pub(crate) struct Group {
     pub(super) counted_bytes: u64,
 }
 
-#[derive(Debug, Clone, Copy, Encode, Decode)]
+#[derive(Debug, Clone, Encode, Decode)]
 pub(crate) struct GroupHead {
     /// A number that is never reused, and part of the keys of its rows.
     #[n(0)]
@@ -82,6 +84,9 @@ pub(crate) struct GroupHead {
     /// `Some(true)`: the group delivers nothing.
     #[n(5)]
     paused: Option<bool>,
+    /// See [`read_ranges`].
+    #[n(6)]
+    read_ranges: Option<IdRanges>,
 }
 
 impl GroupHead {
@@ -94,7 +99,15 @@ impl GroupHead {
 impl Group {
     pub(crate) fn new(incarnation: u64, last_id: EntryId, entries_read: Option<u64>) -> Group {
         Group {
-            head: GroupHead { incarnation, last_id, entries_read, next_consumer: 0, next_put: 0, paused: None },
+            head: GroupHead {
+                incarnation,
+                last_id,
+                entries_read,
+                next_consumer: 0,
+                next_put: 0,
+                paused: None,
+                read_ranges: None,
+            },
             numbers: CowMap::default(),
             consumers: CowMap::default(),
             pending: PendingList::default(),
@@ -118,6 +131,7 @@ impl Group {
         let position = self.unread_after();
         let entries_read = self.entries_read().filter(|_| position == self.last_id());
         let mut copy = Group::new(incarnation, position, entries_read).with_tokens_from(first_token);
+        copy.head.read_ranges = self.head.read_ranges.clone();
         for consumer in self.consumers.values() {
             let (number, _) = copy.create_consumer(consumer.name(), consumer.seen_ms());
             if let Some(active_ms) = consumer.active_ms() {
@@ -151,6 +165,14 @@ impl Group {
     pub(crate) fn set_position(&mut self, last_id: EntryId, entries_read: Option<u64>) {
         self.head.last_id = last_id;
         self.head.entries_read = entries_read;
+        self.dirty_head = true;
+        if self.head.read_ranges.is_some() {
+            self.skip_read_range();
+        }
+    }
+
+    /// Marks the head row for the next freeze.
+    pub(super) fn mark_head(&mut self) {
         self.dirty_head = true;
     }
 
@@ -329,7 +351,7 @@ impl Group {
         self.dirty_name_bytes = 0;
         self.counted_bytes = 0;
         if std::mem::take(&mut self.dirty_head) {
-            let mut head = self.head;
+            let mut head = self.head.clone();
             if crate::mutant!(GroupPositionNotStored) {
                 head.last_id = EntryId::MIN;
             }
@@ -347,7 +369,7 @@ impl Group {
 
     pub(crate) fn all_rows(&self, stream: u64, name: &GroupName, frozen: &mut Piece) {
         let group = self.head.incarnation;
-        frozen.put(GroupKey { stream, name: name.clone() }, self.head);
+        frozen.put(GroupKey { stream, name: name.clone() }, self.head.clone());
         for (&consumer, Consumer { row, .. }) in &self.consumers {
             frozen.put(ConsumerKey { group, consumer }, row.clone());
         }
