@@ -10,6 +10,8 @@
 //! - [`health`]: the health service, `grpc.health.v1`.
 
 mod archive;
+mod archive_call;
+mod audit;
 mod batch;
 mod call;
 mod cluster;
@@ -29,6 +31,7 @@ mod sessions;
 mod streams;
 #[cfg(test)]
 mod tests;
+mod undo;
 mod users;
 
 use std::sync::Arc;

@@ -20,7 +20,13 @@ pub(super) fn recover(
 ) -> Result<pb::Recovery, String> {
     call(
         cluster,
-        pb::RecoverKeyRequest { key: key.into(), database: 0, target: Some(target.into()), before: Some(before) },
+        pb::RecoverKeyRequest {
+            key: key.into(),
+            database: 0,
+            target: Some(target.into()),
+            before: Some(before),
+            source: None,
+        },
     )
 }
 

@@ -94,7 +94,7 @@ fn verify_history_and_recover_repeat_their_reads() {
     let before = Some(pb::recover_key_request::Before::BeforeLogIndex(cluster.status(1).applied_index + 1));
     assert_eq!(ask("DEL old"), ":1");
     let slow_down = || *store.busy.lock() = store.content.objects().keys().cloned().collect();
-    let recover = pb::RecoverKeyRequest { key: "old".into(), database: 0, target: None, before };
+    let recover = pb::RecoverKeyRequest { key: "old".into(), database: 0, target: None, before, source: None };
     run(async {
         // The client library would repeat a call that has failed.
         let mut client = ArchiveServiceClient::new(channel(cluster.network.clone(), 1));

@@ -1,27 +1,25 @@
-//! Finds the commands that have removed data from a key.
+//! Finds the commands that have removed data from one key, or from any.
 //!
-//! It compares the key before and after each command of a replay. So it also finds the effects of scripts, retention and expiry,
+//! It compares the keys before and after each command of a replay. So it also finds the effects of scripts, retention and expiry,
 //! and leaves out commands that were refused or found nothing.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use bytes::Bytes;
 use millstream_node_archive::{ArchiveError, Point, Until, Window};
+use millstream_streams::undo::{Damage, Effect, Replayed};
 use millstream_streams::{BlockError, Command, Key, KeySummary, Proposal, Scope, State, Trial, ValueType};
 use parking_lot::Mutex;
 
-use super::replay::{Replay, Replayer, no_base};
+use super::events::HistoryEvent;
+use super::replay::{Observer, Replay, Replayer, no_base};
 
-const EVENTS_MAX: usize = 100;
-const TRIMMED: &str = "trimmed";
-
-/// What was removed from a key.
+/// What was removed.
 #[derive(Debug, Default)]
 pub struct History {
-    /// The newest events, the oldest first.
+    /// The newest events of a key, or the largest ones of all keys. The oldest is first.
     pub events: VecDeque<HistoryEvent>,
-    /// The number of earlier ones.
+    /// The number of the others.
     pub omitted: u64,
     pub searched: Vec<Window>,
     /// Why other parts of the log could not be searched.
@@ -30,34 +28,30 @@ pub struct History {
     pub last: Option<KeySummary>,
 }
 
-/// A command that has removed data, or a series of similar trims.
-#[derive(Debug, Clone)]
-pub struct HistoryEvent {
-    /// The first command.
-    pub at: Point,
-    pub command: String,
-    pub effect: &'static str,
-    /// The number of entries, elements or groups.
-    pub removed: u64,
-    /// The number of log entries in the series.
-    pub commands: u64,
-    /// The most that one of them has removed.
-    largest: u64,
+/// Decides whether a key is searched.
+type KeyFilter = Box<dyn Fn(&Key) -> bool + Send + Sync>;
+
+struct Search {
+    history: History,
+    /// `None`: all keys that `is_readable` accepts.
+    key: Option<Key>,
+    is_readable: KeyFilter,
+    since_ms: u64,
 }
 
 /// The effect of a command on a key, and the number of entries, elements or groups that it has removed.
-fn removal(before: Option<KeySummary>, after: Option<KeySummary>) -> Option<(&'static str, u64)> {
+fn removal(before: Option<KeySummary>, after: Option<KeySummary>) -> Option<(Effect, u64)> {
     let before = before.filter(|_| before != after)?;
-    let Some(after) = after else { return Some(("deleted", before.length)) };
+    let Some(after) = after else { return Some((Effect::Deleted, before.length)) };
     if (before.kind, before.incarnation) != (after.kind, after.incarnation) || before.kind == ValueType::String {
-        return Some(("replaced", before.length));
+        return Some((Effect::Replaced, before.length));
     }
     if after.groups < before.groups {
-        return Some(("group deleted", before.groups - after.groups));
+        return Some((Effect::GroupDeleted, before.groups - after.groups));
     }
     let removed =
         (before.length + after.entries_added.saturating_sub(before.entries_added)).saturating_sub(after.length);
-    (0 < removed).then_some((TRIMMED, removed))
+    (0 < removed).then_some((Effect::Trimmed, removed))
 }
 
 /// The names of the operations in a log entry that can have removed data from a key.
@@ -81,63 +75,91 @@ fn names_of(command: &Command, key: &Key) -> String {
     if let Command::CommitScripts(_) = command { format!("script: {names}") } else { names }
 }
 
-impl History {
-    fn note(&mut self, key: &Key, since_ms: u64, at: Point, proposal: &Bytes, state: &State) {
-        let before = std::mem::replace(&mut self.last, state.key_summary(key));
-        if let Some(window) = self.searched.last_mut() {
+impl Search {
+    fn is_chosen(&self, key: &Key) -> bool {
+        self.key.as_ref().map_or_else(|| (self.is_readable)(key), |chosen| chosen == key)
+    }
+}
+
+impl Observer for Search {
+    fn needs_state_before(&self, _: u64, command: &Command, state: &State) -> bool {
+        command.may_damage(state, &|key| self.is_chosen(key))
+    }
+
+    fn add(&mut self, entry: &Replayed<'_>) -> Result<(), BlockError> {
+        let at = Point { log_index: entry.applied.index, unix_ms: entry.after.unix_ms() };
+        let before =
+            std::mem::replace(&mut self.history.last, self.key.as_ref().and_then(|key| entry.after.key_summary(key)));
+        if let Some(window) = self.history.searched.last_mut() {
             window.last = at;
         }
-        let Some((effect, removed)) = removal(before, self.last).filter(|_| since_ms <= at.unix_ms) else { return };
-        let command = Proposal::decode(proposal).map(|proposal| names_of(&proposal.command, key)).unwrap_or_default();
-        // A trim that is far larger than the routine ones before it may be the mistake.
-        let mut trims = self.events.iter_mut().rev().take_while(|event| event.effect == TRIMMED && effect == TRIMMED);
-        if let Some(series) =
-            trims.find(|series| series.command == command && removed <= series.largest.saturating_mul(4))
+        if at.unix_ms < self.since_ms {
+            return Ok(());
+        }
+        // The clock may be set back later.
+        self.since_ms = 0;
+        let (mut events, prefix) =
+            (Vec::new(), if let Command::CommitScripts(_) = entry.command { "script: " } else { "" });
+        entry.for_each_damage(&|key| self.is_chosen(key), |operation, damage| {
+            HistoryEvent::new(at, format!("{prefix}{}", names_of(operation, &damage.key)), damage, true)
+                .add_to_entry(&mut events);
+        })?;
+        // Values lose elements and expire all the time, so that is shown only for one key.
+        if let (Some(key), Some(old), Some((effect, removed)), []) =
+            (&self.key, before, removal(before, self.history.last), &events[..])
         {
-            series.removed = series.removed.saturating_add(removed);
-            series.commands += 1;
-            series.largest = series.largest.max(removed);
-            return;
+            let damage = Damage { key: key.clone(), kind: old.kind, effect, removed, extent: removed };
+            events.push(HistoryEvent::new(at, names_of(entry.command, key), damage, false));
         }
-        if self.events.len() == EVENTS_MAX {
-            self.events.pop_front();
-            self.omitted += 1;
+        for event in events {
+            self.history.omitted += event.add_to_history(&mut self.history.events, self.key.is_some());
         }
-        self.events.push_back(HistoryEvent { at, command, effect, removed, commands: 1, largest: removed });
+        Ok(())
     }
 }
 
 impl Replayer {
     /// Searches the log from a time in milliseconds since the Unix epoch. After damage, it continues at the next base.
-    pub async fn history(&self, key: &Key, since_ms: u64) -> Result<History, ArchiveError> {
+    pub async fn history(
+        &self,
+        key: Option<Key>,
+        is_readable: KeyFilter,
+        since_ms: u64,
+    ) -> Result<History, ArchiveError> {
         let bases = self.archive.bases().await?.complete;
         let end = self.archive.end().await?.ok_or_else(no_base)?.log_index;
-        let first = bases.iter().rposition(|base| base.id.point.unix_ms < since_ms).unwrap_or(0);
-        let history = Arc::new(Mutex::new(History::default()));
+        // After a step of the clock, the times of the bases are not in order.
+        let first = bases.iter().take_while(|base| base.id.point.unix_ms < since_ms).count().saturating_sub(1);
+        let search = Arc::new(Mutex::new(Search { history: History::default(), key, is_readable, since_ms }));
         for base in &bases[first..] {
             let start = base.id.point;
-            if history.lock().searched.last().is_some_and(|window| start.log_index <= window.last.log_index) {
+            if search.lock().history.searched.last().is_some_and(|window| start.log_index <= window.last.log_index) {
                 continue;
             }
-            let search = async {
+            let replayed = async {
                 let mut replay = self.load(base).await?;
-                history.lock().last = replay.state.key_summary(key);
-                history.lock().searched.push(Window { first: start, last: start });
-                let (history, key) = (history.clone(), key.clone());
-                replay.on_applied = Some(Box::new(move |log_index, proposal, state| {
-                    history.lock().note(&key, since_ms, Point { log_index, unix_ms: state.unix_ms() }, proposal, state);
-                }));
+                {
+                    let Search { history, key, .. } = &mut *search.lock();
+                    if history.searched.is_empty() && since_ms < start.unix_ms && replay.state.has_had_keys() {
+                        history.problems.push(format!(
+                            "nothing before {start} could be searched, because this archive begins there"
+                        ));
+                    }
+                    history.last = key.as_ref().and_then(|key| replay.state.key_summary(key));
+                    history.searched.push(Window { first: start, last: start });
+                }
+                replay.observer = Some(search.clone());
                 replay.advance(Until::Index(end), end).await
             };
-            match search.await {
-                Err(ArchiveError::Damaged(problem)) => history.lock().problems.push(problem),
+            match replayed.await {
+                Err(ArchiveError::Damaged(problem)) => search.lock().history.problems.push(problem),
                 replay => {
                     self.discard(replay?).await;
                     break;
                 }
             }
         }
-        Ok(std::mem::take(&mut history.lock()))
+        Ok(std::mem::take(&mut search.lock().history))
     }
 }
 
@@ -154,7 +176,7 @@ impl Replay {
             let before = trial.state().trial(0, 0);
             let _outcome = trial.replay(request, self.blocks())?;
             let removed = removal(before.state().key_summary(key), trial.state().key_summary(key));
-            let weight = removed.map(|(effect, removed)| (effect != TRIMMED, removed));
+            let weight = removed.map(|(effect, removed)| (effect != Effect::Trimmed, removed));
             if largest.0 < weight {
                 largest = (weight, before);
             }

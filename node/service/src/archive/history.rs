@@ -1,0 +1,45 @@
+//! Lists the destructive commands in an archive.
+
+use millstream_node_replica::{History, OnProgress};
+use millstream_streams::Key;
+
+use crate::archive::{BEHIND, Source, check_readable};
+use crate::audit::find_record;
+use crate::audit::log::Record;
+use crate::{Caller, Result, Service};
+
+impl Service {
+    /// What was removed since a Unix time in milliseconds, and the audit record of each event. Without `key`, it searches all keys that
+    /// the caller may read.
+    pub async fn history(
+        &self,
+        caller: &Caller,
+        key: Option<Key>,
+        since_ms: u64,
+        source: &Source,
+        on_progress: OnProgress,
+    ) -> Result<(History, Vec<Option<Record>>)> {
+        key.iter().try_for_each(|key| check_readable(caller, key))?;
+        let replaying = self.begin_replay(source, on_progress).await?;
+        // Each node uploads its audit records within this time.
+        let uploaded = tokio::time::sleep(self.replica.config().archive.interval);
+        let reader = caller.clone();
+        let is_readable = Box::new(move |key: &Key| check_readable(&reader, key).is_ok());
+        let mut history = replaying.replayer.history(key, is_readable, since_ms).await?;
+        history.problems.extend(replaying.end.is_none().then(|| BEHIND.to_owned()));
+        if replaying.is_present && history.searched.first().is_none_or(|window| since_ms < window.first.unix_ms) {
+            let hint = |(location, id)| {
+                format!(
+                    "the archive of the cluster {id} at {location} was not searched; name it with --from and --source-cluster"
+                )
+            };
+            history.problems.extend(self.replica.earlier_archives().await.into_iter().map(hint));
+        }
+        uploaded.await;
+        let mut records = Vec::new();
+        for event in &history.events {
+            records.push(find_record(&replaying.archive, &event.key, event).await?);
+        }
+        Ok((history, records))
+    }
+}

@@ -1,0 +1,135 @@
+//! Sends a key of a replayed state through the log in small [steps](Import). The key has a temporary name until it is complete, so
+//! clients never see a part of it.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use millstream_node_archive::ArchiveError;
+use millstream_node_replica::{OnProgress, Replay};
+use millstream_objects::Retries;
+use millstream_streams::undo::{EntryReader, KeyCopy, Page, TEMPORARY_PREFIX};
+use millstream_streams::{DeleteStream, EntryId, Import, ImportStep, Imported, Key, Offload, Refusal, Reply};
+use millstream_units::size;
+
+use crate::{Caller, Error, Result, Service, Unavailable};
+
+/// The pause after the leader has refused a step because it is busy or absent, and before each step while uploads must make room.
+const PAUSE: Duration = Duration::from_millis(200);
+
+/// The service needs sessions.
+pub(super) struct Importer<'a> {
+    pub(super) service: &'a Service,
+    pub(super) caller: &'a Caller,
+    /// Has the stored entries.
+    pub(super) replay: Arc<Replay>,
+    pub(super) on_progress: &'a OnProgress,
+}
+
+pub(super) fn refused(field: &str, problem: impl Into<String>) -> Error {
+    Refusal::InvalidArgument { field: field.to_owned(), problem: problem.into() }.into()
+}
+
+pub(super) fn store_outage(error: &Error) -> Option<String> {
+    match error {
+        Error::Archive(ArchiveError::Unavailable(problem)) => Some(problem.clone()),
+        _ => None,
+    }
+}
+
+impl Importer<'_> {
+    /// Segments are read through the cache of the node.
+    pub(super) async fn page(&self, reader: &EntryReader, start: EntryId) -> Result<Page> {
+        let read = || async {
+            let (reader, replay) = (reader.clone(), self.replay.clone());
+            let page = self
+                .service
+                .replica
+                .with_segments(move |_, _, segments| reader.page(start, &segments.with(replay.blocks())));
+            Ok(page.await?.map_err(ArchiveError::local)?)
+        };
+        Retries::reporting_to(self.on_progress).run(store_outage, read).await
+    }
+
+    /// Refuses copies that would leave other producers without room. `value_bytes` stay in memory too.
+    pub(super) fn check_room(&self, local_bytes: u64, value_bytes: u64) -> Result<()> {
+        let replica = &self.service.replica;
+        let (used, limit) = replica.with_state(|state| state.value_memory());
+        let disk = replica.free_bytes().saturating_sub(replica.config().log.reserve_bytes);
+        let memory = if limit == 0 { u64::MAX } else { limit.saturating_sub(used) };
+        // The store needs room for its index, and for rewriting its files.
+        for (needed, free, what) in [
+            (local_bytes.saturating_add(local_bytes / 2), disk, "disk space"),
+            (value_bytes, memory, "memory for values"),
+        ] {
+            if free < needed {
+                let problem = format!(
+                    "the recovery needs about {} of {what}, and this node has {}",
+                    size::format(needed),
+                    size::format(free)
+                );
+                return Err(refused("key", problem));
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the log index of the last step. `db` is the database of the target.
+    pub(super) async fn import(&self, copy: &KeyCopy, db: u8) -> Result<u64> {
+        let name = format!("{TEMPORARY_PREFIX}{:016x}", self.service.replica.random());
+        let temporary = Key::from_bytes(db, name.as_bytes()).map_err(|_| Error::Internal("an invalid name"))?;
+        let imported = self.send_all(copy, &temporary).await;
+        if imported.is_err() {
+            // Otherwise it expires.
+            let _ = self.service.execute_permitted(None, self.caller, &DeleteStream { stream: temporary }.into()).await;
+        }
+        imported
+    }
+
+    async fn send_all(&self, copy: &KeyCopy, temporary: &Key) -> Result<u64> {
+        let (mut log_index, mut copied, mut limits) = (0, 0, copy.limits);
+        for step in copy.first_steps() {
+            self.send(temporary, step, &mut log_index, &mut limits).await?;
+        }
+        let mut next = Some(EntryId::MIN);
+        while let Some((reader, start)) = copy.entries.as_ref().zip(next) {
+            let page = self.page(reader, start).await?;
+            next = page.next;
+            let entries = page.into_entries();
+            copied += entries.len() as u64;
+            if copy.limits.is_some() && !self.service.replica.has_room_for_segment().await {
+                tokio::time::sleep(PAUSE).await;
+            }
+            (self.on_progress)(format!("copying a stream: {copied} entries so far"));
+            self.send(temporary, ImportStep::entries(entries), &mut log_index, &mut limits).await?;
+        }
+        for step in copy.last_steps(copied) {
+            self.send(temporary, step, &mut log_index, &mut limits).await?;
+        }
+        Ok(log_index)
+    }
+
+    /// Updates `log_index`, which is 0 before the first step. That step creates the key, which then gets the `limits`.
+    async fn send(
+        &self,
+        key: &Key,
+        step: ImportStep,
+        log_index: &mut u64,
+        limits: &mut Option<millstream_streams::LocalLimits>,
+    ) -> Result<()> {
+        let command = Import { key: key.clone(), is_first: *log_index == 0, step }.into();
+        *log_index = loop {
+            match self.service.execute(None, self.caller, &command).await {
+                Err(Error::Unavailable(Unavailable::Overloaded { .. } | Unavailable::NoLeader)) => {
+                    tokio::time::sleep(PAUSE).await
+                }
+                Ok(committed)
+                    if matches!(committed.outcome, Ok(Reply::Imported(Imported { must_repeat: Some(_) }))) => {}
+                committed => break committed?.log_index,
+            }
+        };
+        if let Some(limits) = limits.take() {
+            self.service.execute_for_node(&Offload::Configure(key.clone(), limits).into()).await?;
+        }
+        Ok(())
+    }
+}

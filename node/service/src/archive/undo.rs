@@ -1,0 +1,372 @@
+//! Undoes the damage to any number of keys with one replay, while clients use them.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use futures::{StreamExt, TryStreamExt};
+use millstream_node_archive::{ArchiveError, Until};
+use millstream_node_replica::{Freshness, OnProgress, Replay, Replayer};
+use millstream_streams::redis::table;
+use millstream_streams::undo::{KeyCopy, Loss, Losses, Plan, Planner, Selection, describe_retention};
+use millstream_streams::{ConfigureStream, Key, Refusal, Retention, Rules, State, ValueType, levels};
+use parking_lot::Mutex;
+
+use super::import::{Importer, refused};
+use crate::archive::{BEHIND, FLUSH_TIME, Replaying, Source, check_readable};
+use crate::audit::log::{Action, Effect};
+use crate::{Caller, Error, Result, Service};
+
+/// The keys that a result describes.
+const KEYS_SHOWN: usize = 1_000;
+/// Small keys are imported concurrently, so that their steps share commits.
+const CONCURRENT_KEYS: usize = 64;
+const SMALL_BYTES: u64 = 64 << 10;
+/// By this many milliseconds the clock of a client may be ahead.
+const CLOCK_TOLERANCE_MS: u64 = 2_000;
+
+/// See `UndoRequest` of the gRPC API.
+#[derive(Debug, Clone)]
+pub struct Undo {
+    pub selection: Selection,
+    /// [`Until::BeforeIndex`] or [`Until::BeforeTime`].
+    pub before: Until,
+    pub may_merge: bool,
+    pub is_dry_run: bool,
+    pub source: Source,
+}
+
+/// The result of an undo, with the number of keys for each outcome.
+#[derive(Debug, Clone, Default)]
+pub struct Undone {
+    /// At most 1,000: first the conflicts, then the changed keys with notes.
+    pub keys: Vec<UndoneKey>,
+    pub recovered: u64,
+    pub merged: u64,
+    pub unchanged: u64,
+    pub conflicts: u64,
+}
+
+#[derive(Debug, Clone)]
+pub struct UndoneKey {
+    pub key: Key,
+    pub kind: ValueType,
+    /// The log entry that is undone.
+    pub log_index: u64,
+    pub outcome: UndoOutcome,
+    /// The number of entries or elements that return.
+    pub restored: u64,
+    pub notes: Vec<String>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum UndoOutcome {
+    Conflict,
+    Merged,
+    Recovered,
+    Unchanged,
+}
+
+impl UndoOutcome {
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Conflict => "conflict",
+            Self::Merged => "merged",
+            Self::Recovered => "recovered",
+            Self::Unchanged => "unchanged",
+        }
+    }
+}
+
+/// The retentions that were removed before the merge. They would otherwise keep trimming entries that the replay has not seen.
+type Retentions = BTreeMap<Key, Retention>;
+
+struct Planned {
+    result: UndoneKey,
+    copy: Option<KeyCopy>,
+}
+
+impl Planned {
+    fn new(loss: &Loss, plan: std::result::Result<Plan, String>) -> Self {
+        let outcome = match &plan {
+            Err(_) => UndoOutcome::Conflict,
+            Ok(Plan { copy: None, .. }) => UndoOutcome::Unchanged,
+            Ok(Plan { is_merge: true, .. }) => UndoOutcome::Merged,
+            Ok(_) => UndoOutcome::Recovered,
+        };
+        let Plan { copy, restored, mut notes, removed_retention, .. } =
+            plan.unwrap_or_else(|conflict| Plan { notes: vec![conflict], ..Plan::default() });
+        notes.extend(describe_retention(removed_retention, millstream_units::duration::exact));
+        Self {
+            result: UndoneKey {
+                key: loss.damage.key.clone(),
+                kind: loss.damage.kind,
+                log_index: loss.log_index,
+                outcome,
+                restored,
+                notes,
+            },
+            copy,
+        }
+    }
+
+    /// A queue `jobs:wait` has the element `25` for the hash `jobs:25`. If that hash is now another job's, the element would run that
+    /// job twice, or one without data.
+    fn leave_out(&mut self, conflicts: &BTreeSet<Key>) {
+        let UndoneKey { key, outcome, restored, notes, .. } = &mut self.result;
+        let prefix =
+            &key.as_bytes()[..key.as_bytes().iter().rposition(|byte| *byte == b':').map_or(0, |colon| colon + 1)];
+        let names_conflict = |element: &[u8]| {
+            Key::from_bytes(key.db(), &[prefix, element].concat()).is_ok_and(|it| conflicts.contains(&it))
+        };
+        let Some((count, copy)) = self.copy.take().map(|copy| copy.without(names_conflict)) else { return };
+        notes.extend(
+            (0 < count).then(|| format!("{count} elements are left out, because they name hashes with a conflict")),
+        );
+        *restored = restored.saturating_sub(count);
+        *outcome = if copy.is_some() { *outcome } else { UndoOutcome::Unchanged };
+        self.copy = copy;
+    }
+
+    /// Keys return in this order: counters before the data of jobs, that before queues, and streams of dead letters before the groups
+    /// that would create them. The second part is true for a large key.
+    fn turn(&self) -> (u8, bool) {
+        let rank = match self.result.kind {
+            ValueType::String => 0,
+            ValueType::Hash => 1,
+            ValueType::Stream if self.copy.as_ref().is_some_and(|copy| !copy.has_policies()) => 2,
+            _ => 3,
+        };
+        (rank, self.copy.as_ref().is_some_and(|copy| SMALL_BYTES < copy.local_bytes || copy.limits.is_some()))
+    }
+}
+
+impl Service {
+    /// A key with a conflict is a part of the result. After an error, some keys may be done. The service needs sessions.
+    pub async fn undo(&self, caller: &Caller, undo: Undo, on_progress: OnProgress) -> Result<Undone> {
+        self.check_undo(caller, &undo).await?;
+        let mut retentions = Retentions::new();
+        loop {
+            if let Some(undone) = self.try_undo(caller, &undo, &mut retentions, on_progress.clone()).await? {
+                return Ok(undone);
+            }
+        }
+    }
+
+    /// Returns `None` if it has only removed further `retentions`.
+    async fn try_undo(
+        &self,
+        caller: &Caller,
+        undo: &Undo,
+        retentions: &mut Retentions,
+        on_progress: OnProgress,
+    ) -> Result<Option<Undone>> {
+        let replaying = self.begin_replay(&undo.source, on_progress.clone()).await?;
+        // Without the newest acknowledgements, an undo would deliver their entries again. So it waits longer than other calls.
+        let end =
+            if replaying.end.is_some() { replaying.end } else { self.replica.flush_archive(6 * FLUSH_TIME).await };
+        let end = end.ok_or_else(|| ArchiveError::Unavailable(BEHIND.to_owned()))?;
+        let (replay, losses) = replaying.replayer.find_losses(undo.selection.clone(), undo.before, end).await?;
+        let importer = Importer { service: self, caller, replay: Arc::new(replay), on_progress: &on_progress };
+        let list = losses.lock().list();
+        let mut done = importer.undo_all(&replaying, undo, list, retentions).await;
+        let has_merged = |key: &UndoneKey| {
+            key.kind == ValueType::Stream && matches!(key.outcome, UndoOutcome::Merged | UndoOutcome::Recovered)
+        };
+        match (Arc::try_unwrap(importer.replay), &mut done) {
+            // Some streams may be merged already, and a repetition skips them.
+            (Ok(replay), Err(_)) if !undo.is_dry_run && replaying.is_present => {
+                let _ = self.repeat_late_commands(caller, &replaying.replayer, replay, &losses).await;
+            }
+            (Ok(replay), Ok(Some(keys))) if !undo.is_dry_run && replaying.is_present && keys.iter().any(has_merged) => {
+                if self.repeat_late_commands(caller, &replaying.replayer, replay, &losses).await.is_err() {
+                    let note = "entries that clients have deleted during the merge may be back, and old ones that they have acknowledged then may be pending";
+                    keys.iter_mut().filter(|key| has_merged(key)).for_each(|key| key.notes.push(note.to_owned()));
+                }
+            }
+            (replay, _) => replaying.replayer.discard(replay).await,
+        }
+        replaying.replayer.discard(losses).await;
+        let Some(mut keys) = done? else { return Ok(None) };
+        for key in &mut keys {
+            key.notes.extend(
+                retentions.get(&key.key).and_then(|it| describe_retention(*it, millstream_units::duration::exact)),
+            );
+        }
+        let count = |outcome| keys.iter().filter(|key| key.outcome == outcome).count() as u64;
+        let [conflicts, merged, recovered, unchanged] =
+            [UndoOutcome::Conflict, UndoOutcome::Merged, UndoOutcome::Recovered, UndoOutcome::Unchanged].map(count);
+        keys.sort_by_key(|key| (key.outcome == UndoOutcome::Unchanged, key.notes.is_empty(), key.outcome));
+        keys.truncate(KEYS_SHOWN);
+        Ok(Some(Undone { keys, recovered, merged, unchanged, conflicts }))
+    }
+
+    async fn check_undo(&self, caller: &Caller, undo: &Undo) -> Result<()> {
+        if let Selection::Key(key) = &undo.selection {
+            check_readable(caller, key)?;
+        }
+        match (undo.before, &undo.selection) {
+            (Until::BeforeTime(_), Selection::Command) => {
+                return Err(refused("before", "the keys of one command need its log index"));
+            }
+            (Until::BeforeTime(unix_ms), _) if self.replica.unix_us() / 1_000 + CLOCK_TOLERANCE_MS < unix_ms => {
+                return Err(refused("before", "this time is in the future; check the date and the time zone"));
+            }
+            _ if undo.is_dry_run => return Ok(()),
+            _ if self.replica.hold().is_some() => return Err(Refusal::Held.into()),
+            _ => {}
+        }
+        self.barrier(Freshness::Linearizable).await?;
+        self.request_rules(Rules::V0_5).await;
+        let is_supported =
+            Rules::V0_5 <= self.replica.with_state(State::rules) || levels::VERSION_0_5 <= self.replica.feature_level();
+        is_supported.then_some(()).ok_or_else(|| refused("selection", "this needs version 0.5.0 on all members"))
+    }
+
+    /// A merge was planned from the state at the end of the replay. Clients may have finished entries since then.
+    async fn repeat_late_commands(
+        &self,
+        caller: &Caller,
+        replayer: &Replayer,
+        replay: Replay,
+        losses: &Mutex<Losses>,
+    ) -> Result<()> {
+        self.catch_up(FLUSH_TIME).await;
+        let end = self.replica.flush_archive(6 * FLUSH_TIME).await;
+        replayer.discard(replay.catch_up(end.unwrap_or(0)).await?).await;
+        let commands = losses.lock().take_late_commands();
+        for command in commands {
+            self.execute_permitted(None, caller, &command).await?;
+        }
+        end.map(drop).ok_or_else(|| ArchiveError::Unavailable(BEHIND.to_owned()).into())
+    }
+}
+
+impl Importer<'_> {
+    async fn undo_all(
+        &self,
+        replaying: &Replaying<'_>,
+        undo: &Undo,
+        losses: Vec<Arc<Loss>>,
+        retentions: &mut Retentions,
+    ) -> Result<Option<Vec<UndoneKey>>> {
+        // The names of those keys must not be revealed.
+        if losses.iter().any(|loss| check_readable(self.caller, &loss.damage.key).is_err()) {
+            return Err(refused(
+                "selection",
+                "it has keys that this user may not read; choose the others with --match",
+            ));
+        }
+        if losses.is_empty() {
+            let problem = "no such key was deleted or trimmed from this point on, and no group was damaged; `millstream history` lists the commands that can be undone";
+            return Err(refused("selection", problem));
+        }
+        let replica = &self.service.replica;
+        let at_present = |state: &State| {
+            Arc::new(state.trial(state.time_offset().to_clock(replica.unix_us() / 1_000), 0).state().clone_keys())
+        };
+        let state = if replaying.is_present { at_present(&self.replay.state) } else { replica.with_state(at_present) };
+        let (mut planned, mut trimming, total) = (Vec::new(), Vec::new(), losses.len());
+        for loss in losses {
+            (self.on_progress)(format!("comparing key {} of {total}", planned.len() + 1));
+            let key = &loss.damage.key;
+            self.caller.check(const { table::named("xadd") }, [key.as_bytes()].into_iter())?;
+            let plan = match !replaying.is_present && state.value_type(key).is_some() {
+                true => {
+                    Err("the key exists, and an earlier archive cannot be merged; recover a copy with --as".to_owned())
+                }
+                false => {
+                    self.plan(&replaying.replayer, Planner::new(loss.clone(), state.clone(), undo.may_merge)).await?
+                }
+            };
+            let removed = plan.as_ref().map_or(Retention::default(), |plan| plan.removed_retention);
+            if removed != Retention::default()
+                && !(undo.is_dry_run || loss.damage.effect.is_deletion() || retentions.contains_key(key))
+            {
+                trimming.push((key.clone(), removed));
+            }
+            planned.push(Planned::new(&loss, plan));
+        }
+        let bytes = |is_counted: fn(ValueType) -> bool| {
+            planned
+                .iter()
+                .filter(|it| is_counted(it.result.kind))
+                .filter_map(|it| Some(it.copy.as_ref()?.local_bytes))
+                .sum()
+        };
+        self.check_room(bytes(|_| true), bytes(|kind| kind != ValueType::Stream))?;
+        if !trimming.is_empty() {
+            for (stream, retention) in trimming {
+                retentions.insert(stream.clone(), retention);
+                // The result has this note too, but the call may be interrupted.
+                let note = describe_retention(retention, millstream_units::duration::exact).unwrap_or_default();
+                let action = Action { key: Some(stream.clone()), ..Action::administrative("cluster|recover", note) };
+                let remove = ConfigureStream {
+                    stream,
+                    create_stream: false,
+                    idempotency_duration_s: None,
+                    idempotency_keys_max: None,
+                    retention: Some(Retention::default()),
+                };
+                self.service.execute(None, self.caller, &remove.into()).await?;
+                self.service.audit(self.caller, action);
+            }
+            return Ok(None);
+        }
+        planned.sort_by_cached_key(Planned::turn);
+        let turns: Vec<_> = planned.chunk_by_mut(|a, b| a.turn() == b.turn()).collect();
+        let mut conflicts = BTreeSet::new();
+        for keys in turns {
+            keys.iter_mut().filter(|_| !conflicts.is_empty()).for_each(|key| key.leave_out(&conflicts));
+            (self.on_progress)(format!("restoring {} of {total} keys", keys.len()));
+            let concurrency = if keys[0].turn().1 { 1 } else { CONCURRENT_KEYS };
+            let mut running = futures::stream::FuturesUnordered::new();
+            for key in keys.iter_mut() {
+                if undo.is_dry_run {
+                    break;
+                }
+                if running.len() == concurrency {
+                    running.next().await.transpose()?;
+                }
+                running.push(self.restore(key));
+            }
+            running.try_collect::<()>().await?;
+            let hashes = keys
+                .iter()
+                .map(|key| &key.result)
+                .filter(|it| (it.kind, it.outcome) == (ValueType::Hash, UndoOutcome::Conflict));
+            conflicts.extend(hashes.map(|it| it.key.clone()));
+        }
+        Ok(Some(planned.into_iter().map(|it| it.result).collect()))
+    }
+
+    /// The inner error is a conflict.
+    async fn plan(
+        &self,
+        replayer: &Replayer,
+        mut planner: std::result::Result<Planner, String>,
+    ) -> Result<std::result::Result<Plan, String>> {
+        while let Some((reader, start)) = planner.as_ref().ok().and_then(Planner::next_page) {
+            let page = self.page(&reader, start).await?;
+            planner = replayer.blocking(move |_| Ok(planner.and_then(|mut it| it.examine(page).map(|()| it)))).await?;
+        }
+        Ok(replayer.blocking(move |_| Ok(planner.and_then(Planner::finish))).await?)
+    }
+
+    async fn restore(&self, Planned { result, copy }: &mut Planned) -> Result<()> {
+        let Some(copy) = copy else { return Ok(()) };
+        let conflict = match self.import(copy, result.key.db()).await {
+            Ok(log_index) => {
+                let action =
+                    Action::administrative("cluster|recover", format!("undoes log index {}", result.log_index));
+                let action = Action { key: Some(result.key.clone()), ..action };
+                self.service.audit_as(self.caller.name(), self.caller.origin, action, Effect::Done(Some(log_index)));
+                return Ok(());
+            }
+            Err(Error::Refused(Refusal::InvalidArgument { problem, .. })) => problem,
+            Err(Error::Refused(refusal @ Refusal::WrongType { .. })) => refusal.to_string(),
+            Err(error) => return Err(error),
+        };
+        (result.outcome, result.restored, result.notes) = (UndoOutcome::Conflict, 0, vec![conflict]);
+        Ok(())
+    }
+}
