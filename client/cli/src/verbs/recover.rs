@@ -1,4 +1,4 @@
-//! `history` and `recover`: the way from a mistake back to the data.
+//! `recover`: the way from a mistake back to the data.
 
 use std::ffi::OsString;
 use std::os::unix::ffi::OsStringExt;
@@ -6,36 +6,43 @@ use std::os::unix::ffi::OsStringExt;
 use bytes::Bytes;
 use clap::{ArgGroup, Args};
 use millstream_client::Client;
+use millstream_client::proto::admin::key_selection::Keys;
 use millstream_client::proto::admin::recover_key_request::Before;
 use millstream_client::proto::admin::{self as pb};
 use millstream_escape as escape;
 use millstream_units::time::{self, Zone};
 use serde_json::json;
 
-use super::archive::{call, point_json, point_text, window_text};
+use super::archive::{call, point_json, point_text};
 use crate::clock;
 use crate::error::CliError;
-use crate::output::{Output, say, warn};
+use crate::output::{Output, warn};
 
-/// Finds in the archive what has deleted or trimmed a stream or another key, and prints the commands that bring it back
-#[derive(Args)]
-pub(crate) struct History {
-    key: OsString,
-    /// The Redis database of the key
-    #[arg(long, value_name = "N", default_value_t = 0)]
-    db: u32,
-    /// Where the search begins, such as 14:05, 3d or 2026-12-26. A later time is faster
-    #[arg(long, value_name = "TIME", default_value = "1d", value_parser = past)]
-    since: u64,
-}
+/// Keys that are listed as text, besides those with a conflict or notes. A dry run lists all.
+const PLAIN_KEYS_SHOWN: usize = 20;
 
-/// Copies a stream with its groups, or another key, from the archive into the cluster. It never overwrites a key. The new key has
-/// no expiry and no retention
+/// Brings deleted or trimmed data back from the archive
+///
+/// With one key and without --merge, it copies the key as it was, without its expiry and retention, and never overwrites a key. Exit
+/// code: 1 if a key has a conflict
 #[derive(Args)]
-#[command(group = ArgGroup::new("point").required(true))]
+#[command(group = ArgGroup::new("point").required(true), group = ArgGroup::new("keys").required(true))]
 pub(crate) struct Recover {
-    key: OsString,
-    /// The Redis database of the key
+    #[arg(group = "keys")]
+    key: Option<OsString>,
+    /// All keys that match this pattern, such as 'jobs:*', and that were deleted or trimmed since the point
+    #[arg(long = "match", value_name = "PATTERN", group = "keys")]
+    pattern: Option<OsString>,
+    /// All keys that the command of --before-index has destroyed, such as FLUSHALL
+    #[arg(long, group = "keys", conflicts_with_all = ["before", "db"])]
+    all: bool,
+    /// Add the lost entries, groups and settings to keys that exist, while clients use them
+    #[arg(long)]
+    merge: bool,
+    /// Only show what --merge, --match or --all would change
+    #[arg(long)]
+    dry_run: bool,
+    /// The Redis database of the key or the pattern
     #[arg(long, value_name = "N", default_value_t = 0)]
     db: u32,
     /// Recover the key as it was just before this time, such as 14:05, 10m or 2026-12-26T14:05:30Z
@@ -45,87 +52,58 @@ pub(crate) struct Recover {
     #[arg(long, value_name = "N", group = "point")]
     before_index: Option<u64>,
     /// The name of the new key [default: its own name]
-    #[arg(long = "as", value_name = "KEY")]
+    #[arg(long = "as", value_name = "KEY", conflicts_with_all = ["pattern", "all", "merge", "dry_run"])]
     target: Option<OsString>,
+    #[command(flatten)]
+    source: Source,
 }
 
-fn past(text: &str) -> Result<u64, String> {
+#[derive(Args)]
+pub(super) struct Source {
+    /// Read the archive at this earlier location, which the node has in --segments-from or --standby-of
+    #[arg(long, value_name = "LOCATION")]
+    from: Option<String>,
+    /// Read the archive of this earlier cluster, as after a restore
+    #[arg(long, value_name = "ID")]
+    source_cluster: Option<String>,
+}
+
+impl Source {
+    pub(super) fn message(self) -> Option<pb::ArchiveSource> {
+        Some(pb::ArchiveSource {
+            location: self.from.unwrap_or_default(),
+            cluster_id: self.source_cluster.unwrap_or_default(),
+        })
+    }
+}
+
+pub(super) fn past(text: &str) -> Result<u64, String> {
     time::parse_past(text, Zone::Local, clock::start_ms()).map_err(|error| error.to_string())
-}
-
-impl History {
-    pub(crate) async fn run(self, client: &Client, out: &mut Output) -> Result<(), CliError> {
-        let key = Bytes::from(self.key.into_vec());
-        let request = pb::GetHistoryRequest { key: key.clone(), database: self.db, since_unix_ms: self.since };
-        let history = call(client, request).await?;
-        history.problems.iter().for_each(|problem| warn(escape::line(problem)));
-        if 0 < history.omitted {
-            say(format_args!("{} earlier events are left out", history.omitted));
-        }
-        if history.events.is_empty() {
-            let searched: Vec<_> = history.searched.iter().map(window_text).collect();
-            say(format_args!(
-                "nothing was removed from this key since {}; searched {}",
-                clock::date(self.since),
-                searched.join(" and ")
-            ));
-        }
-        for pb::HistoryEvent { at, command, effect, removed, commands, user, address } in history.events {
-            let recover = recover_command(&key, self.db, at.unwrap_or_default().log_index, history.exists);
-            let mut text = format!("{}: {effect} by {command}, {removed} removed", point_text(at));
-            text.extend((1 < commands).then(|| format!(" in {commands} commands from then on")));
-            text.extend((!user.is_empty()).then(|| format!(", user {user}")));
-            text.extend((!address.is_empty()).then(|| format!(" at {address}")));
-            let known = |text: String| Some(text).filter(|text| !text.is_empty());
-            let json = json!({
-                "at": point_json(at),
-                "command": command,
-                "effect": effect,
-                "removed": removed,
-                "commands": commands,
-                "user": known(user),
-                "address": known(address),
-                "recover": recover,
-            });
-            out.result(format!("{}\n  {recover}", escape::line(&text)), json)?;
-        }
-        Ok(())
-    }
-}
-
-/// The command that brings a key back as it was before a log index. `exists`: its name is taken.
-fn recover_command(key: &[u8], db: u32, log_index: u64, exists: bool) -> String {
-    let mut options = format!("--before-index {log_index}");
-    options.extend((db != 0).then(|| format!(" --db {db}")));
-    options.extend(exists.then(|| format!(" --as={}", shell_word(&[key, b":recovered"].concat()))));
-    match key.starts_with(b"-") {
-        true => format!("millstream recover {options} -- {}", shell_word(key)),
-        false => format!("millstream recover {} {options}", shell_word(key)),
-    }
-}
-
-/// A word that a shell reads as these bytes.
-fn shell_word(bytes: &[u8]) -> String {
-    let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"_-.:/@".contains(&byte);
-    match std::str::from_utf8(bytes) {
-        Ok(text) if !text.is_empty() && text.bytes().all(is_plain) => text.to_owned(),
-        Ok(text) if !text.contains(|c| c == '\'' || c == '\\' || char::is_control(c) || escape::is_unsafe(c)) => {
-            format!("'{text}'")
-        }
-        _ => {
-            let escaped =
-                |&byte: &u8| if is_plain(byte) { char::from(byte).to_string() } else { format!("\\{byte:03o}") };
-            format!("$'{}'", bytes.iter().map(escaped).collect::<String>())
-        }
-    }
 }
 
 impl Recover {
     pub(crate) async fn run(self, client: &Client, out: &mut Output) -> Result<(), CliError> {
-        let key = Bytes::from(self.key.into_vec());
+        if self.merge || self.key.is_none() {
+            return self.undo(client, out).await;
+        }
+        if self.dry_run {
+            return Err(CliError::Usage(
+                "--dry-run needs --merge, --match or --all; a copy of one key overwrites nothing".to_owned(),
+            ));
+        }
+        if let Some(time) = self.before.filter(|time| clock::start_ms() < *time) {
+            warn(format_args!("{} is in the future, so the copy includes every mistake up to now", clock::date(time)));
+        }
+        let key = Bytes::from(self.key.unwrap_or_default().into_vec());
         let target = self.target.map_or_else(|| key.clone(), |target| target.into_vec().into());
         let before = self.before.map(Before::BeforeUnixMs).or(self.before_index.map(Before::BeforeLogIndex));
-        let request = pb::RecoverKeyRequest { key, database: self.db, target: Some(target.clone()), before };
+        let request = pb::RecoverKeyRequest {
+            key,
+            database: self.db,
+            target: Some(target.clone()),
+            before,
+            source: self.source.message(),
+        };
         let pb::Recovery { from, key_type, length, groups, was_present, notes } = call(client, request).await?;
         let (name, time) = (escape::bytes_as_text(&target), point_text(from));
         let mut text = match was_present {
@@ -144,19 +122,55 @@ impl Recover {
         });
         Ok(out.result(text, json)?)
     }
-}
 
-#[cfg(test)]
-mod tests {
-    use super::*;
+    async fn undo(self, client: &Client, out: &mut Output) -> Result<(), CliError> {
+        use pb::undo_request::Before::{BeforeLogIndex, BeforeUnixMs};
 
-    #[test]
-    fn a_key_stays_one_word_of_the_printed_command() {
-        assert_eq!(recover_command(b"orders", 0, 7, false), "millstream recover orders --before-index 7");
-        assert_eq!(
-            recover_command(b"-a $(b)", 2, 7, true),
-            "millstream recover --before-index 7 --db 2 --as='-a $(b):recovered' -- '-a $(b)'"
-        );
-        assert_eq!(shell_word(b"it's\n\xff"), r"$'it\047s\012\377'");
+        let Self { merge, dry_run, .. } = self;
+        let [key, pattern] = [self.key, self.pattern].map(|text| text.map(|text| Bytes::from(text.into_vec())));
+        let keys = key.map(Keys::Key).or(pattern.map(Keys::Pattern)).or(Some(Keys::OfCommand(self.all)));
+        let selection = Some(pb::KeySelection { database: self.db, keys });
+        let before = self.before.map(BeforeUnixMs).or(self.before_index.map(BeforeLogIndex));
+        let request = pb::UndoRequest { selection, before, merge, dry_run, source: self.source.message() };
+        let pb::Undone { keys, recovered, merged, unchanged, conflicts } =
+            call(client, request).await.inspect_err(|error| {
+                if error.exit_code() == 3 && !dry_run {
+                    warn("some keys may be done; repeat the command, which skips them");
+                }
+            })?;
+        let (mut lines, mut objects, mut hidden) = (Vec::new(), Vec::new(), recovered + merged + unchanged + conflicts);
+        for pb::UndoneKey { key, database, key_type, log_index, outcome, restored, notes } in keys {
+            if dry_run || objects.len() < PLAIN_KEYS_SHOWN || !notes.is_empty() && outcome != "unchanged" {
+                let db = if database == 0 { String::new() } else { format!(" of database {database}") };
+                let name = escape::bytes_as_text(&key);
+                lines.push(format!(
+                    "{outcome}: the {key_type} {name}{db}, {restored} restored, undoing log index {log_index}"
+                ));
+                lines.extend(notes.iter().map(|note| format!("  {}", escape::line(note))));
+                hidden = hidden.saturating_sub(1);
+            }
+            objects.push(json!({
+                "key": escape::bytes_as_json(&key),
+                "database": database,
+                "key_type": key_type,
+                "log_index": log_index,
+                "outcome": outcome,
+                "restored": restored,
+                "notes": notes,
+            }));
+        }
+        lines.extend((0 < hidden).then(|| format!("and {hidden} more keys")));
+        lines.push(format!("{recovered} recovered, {merged} merged, {unchanged} unchanged, {conflicts} conflicts"));
+        lines.extend(dry_run.then(|| "This was a dry run: nothing has changed.".to_owned()));
+        let json = json!({
+            "keys": objects,
+            "recovered": recovered,
+            "merged": merged,
+            "unchanged": unchanged,
+            "conflicts": conflicts,
+            "dry_run": dry_run,
+        });
+        let printed = out.result(lines.join("\n"), json).and_then(|()| out.flush());
+        if conflicts == 0 { Ok(printed?) } else { Err(CliError::Reported { exit_code: 1 }) }
     }
 }
