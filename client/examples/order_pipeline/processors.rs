@@ -130,7 +130,7 @@ fn problems(orders: &[Order], period: usize, lasting: Problem) -> BTreeMap<Strin
 
 /// The name of the stream with the history of an order.
 pub(crate) fn history(order_id: &str) -> String {
-    format!("order-history/{order_id}")
+    format!("orders-history/{order_id}")
 }
 
 /// Runs one consumer until `stop` is set.

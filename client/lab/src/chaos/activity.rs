@@ -112,6 +112,16 @@ impl Activity {
         self.has_deletions && self.had_own_groups && is_complete && !self.has_own_groups()
     }
 
+    /// What the summary lacks.
+    pub(super) fn gap(&self) -> Option<String> {
+        let left_out = self.newest.streams.saturating_sub(self.newest.appended.len() as u64);
+        match self.newest.applied_index {
+            0 => Some("the figures of the program: no node has sent its metrics".to_owned()),
+            _ => (0 < left_out)
+                .then(|| format!("the figures of {left_out} streams: only the first 1,000 by name have metrics")),
+        }
+    }
+
     /// The streams and groups of a program that has ended at `end_ms`.
     pub(super) fn summary(self, end_ms: u64) -> (Vec<StreamActivity>, Vec<GroupActivity>) {
         let streams = self.streams.into_iter().filter(|(name, _)| !name.starts_with(PREFIX));

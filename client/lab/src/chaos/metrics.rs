@@ -30,7 +30,8 @@ pub(super) struct GroupSample {
 
 pub(super) async fn read(address: SocketAddr) -> io::Result<Sample> {
     let mut stream = TcpStream::connect(address).await?;
-    stream.write_all(b"GET /metrics HTTP/1.0\r\n\r\n").await?;
+    // Only this format marks its end, and a node can be killed while it answers.
+    stream.write_all(b"GET /metrics HTTP/1.0\r\nAccept: application/openmetrics-text\r\n\r\n").await?;
     let mut page = String::new();
     stream.read_to_string(&mut page).await?;
     if page.ends_with("# EOF\n") { Ok(parse(&page)) } else { Err(io::ErrorKind::UnexpectedEof.into()) }

@@ -65,7 +65,7 @@ pub struct Run {
 /// The result of a run.
 pub struct Report {
     pub timeline: Timeline,
-    /// Why each step was left out that the state of the cluster did not allow.
+    /// The steps and figures that were left out, each with the reason.
     pub skipped: Vec<String>,
     /// `None` if the data was removed.
     pub data_dir: Option<PathBuf>,
@@ -201,6 +201,7 @@ impl Driver<'_> {
         }
         let _ = verify::until_serving(cluster, workload).await;
         observer.sample_all().await;
+        self.skipped.borrow_mut().extend(observer.activity.lock().gap());
         let (streams, groups) = std::mem::take(&mut *observer.activity.lock()).summary(end_ms);
         let how = match exit.map(|status| (status.code(), status)) {
             Some((Some(code), _)) => format!("exited with code {code}"),

@@ -120,11 +120,6 @@ impl Workload {
         Self { resp_addresses, prefix, ..self }
     }
 
-    /// The stream that gets most of the entries.
-    pub fn main_stream(&self) -> String {
-        self.stream(HOT)
-    }
-
     fn stream(&self, name: &str) -> String {
         format!("{}{name}", self.prefix)
     }
