@@ -2,7 +2,7 @@
 
 use millstream_workload::history::Call;
 
-use super::{Bar, Chart, Row, WIDTH, text_width};
+use super::{Bar, Chart, ROWS_MAX, Row, WIDTH, text_width};
 use crate::operations::request;
 use crate::traffic::end_ms;
 use crate::words::{clip, length};
@@ -12,8 +12,6 @@ use crate::{Fault, NodeState, Program, Timeline};
 const LABELLED_LINES_MAX: u64 = 6;
 /// Further simultaneous faults share the last line.
 const LINES_MAX: u64 = 12;
-/// The number of streams, of groups and of calls that get a row.
-const ROWS_MAX: usize = 4;
 
 impl Chart {
     pub(super) fn add_phases(&mut self, run: &Timeline) {
@@ -30,7 +28,13 @@ impl Chart {
         for fault in &run.faults {
             let (bar, label) = (self.fault(fault), clip(&fault.description, 48));
             self.shade += &format!("M{} 0h{}v1H{0}z", bar.x, bar.width);
-            bars.push(Bar { height: 6, label_x: bar.x.min(WIDTH - text_width(&label)), label, ..bar });
+            bars.push(Bar {
+                height: 6,
+                width: bar.width.max(5),
+                label_x: bar.x.min(WIDTH - text_width(&label)),
+                label,
+                ..bar
+            });
         }
         let mut line_height = 24;
         let mut lines = pack(&mut bars);

@@ -11,6 +11,8 @@ pub(crate) const WIDTH: u64 = 1000;
 /// An estimate for the labels, since the font is not known.
 const CHAR_WIDTH: f64 = 6.2;
 const TICKS_MAX: u64 = 14;
+/// The number of streams, of groups and of calls that get a row.
+pub(crate) const ROWS_MAX: usize = 4;
 
 #[derive(Default)]
 pub(crate) struct Chart {
