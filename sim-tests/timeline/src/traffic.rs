@@ -36,6 +36,8 @@ impl Traffic {
             (None | Some(Outcome::Unknown(_)), _) => self.unknown += 1,
             (Some(Outcome::NothingChanged { .. }), _) => self.refused += 1,
             (_, Action::Read { wait_ms: 1.., .. } | Action::ReadGroup { wait_ms: 1.., .. }) => {}
+            // This can succeed without an answer from a node.
+            (_, Action::CloseSessions) => {}
             _ => self.latencies_ms.push(end_ms(call).saturating_sub(call.made_ms)),
         }
     }
