@@ -79,7 +79,7 @@ impl Node {
         self.take_file("kill");
         let log = File::options().create(true).append(true).open(self.file("log"))?;
         // A proxy must know the process when its first connection arrives.
-        let mut pids = self.network.pids.lock();
+        let mut pids = self.network.owners.pids.lock();
         let child = command.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log).spawn()?;
         let pid = *pids[self.number - 1].insert(child.id());
         drop(pids);
@@ -106,7 +106,7 @@ impl Node {
         let mut process = self.process.lock();
         let status = process.as_mut()?.child.try_wait().ok()??;
         *process = None;
-        self.network.pids.lock()[self.number - 1] = None;
+        self.network.owners.pids.lock()[self.number - 1] = None;
         self.take_file("pid");
         Some(status)
     }

@@ -133,8 +133,7 @@ pub(super) async fn collect(cluster: &Cluster, workload: &Workload) -> (Evidence
             }
             workload.read_all().await
         };
-        if let Ok(Ok(mut end)) = timeout(RECOVERY / 3, read).await {
-            end.groups.clear();
+        if let Ok(Ok(end)) = timeout(RECOVERY / 3, read).await {
             evidence = Evidence { end, calls: workload.history().calls(), ..evidence };
         }
     }
@@ -154,7 +153,6 @@ pub(super) async fn collect(cluster: &Cluster, workload: &Workload) -> (Evidence
 /// Runs the checks for which the evidence suffices. If it lacks a part, [`collect`] has reported a failure.
 pub(super) fn check(evidence: &Evidence) -> Vec<CheckResult> {
     let can_run = |check: &Check| match check {
-        Check::DeliveriesAreComplete => !evidence.end.groups.is_empty(),
         Check::EndingsAgree => !evidence.later.is_empty(),
         Check::ReplicasAgree => !evidence.replicas.is_empty(),
         _ => !evidence.end.streams.is_empty(),

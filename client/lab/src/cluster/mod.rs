@@ -23,6 +23,7 @@ use crate::directory::Directory;
 use crate::error::Error;
 use crate::guard::Guard;
 use crate::network::links::Host;
+use crate::network::owner::Owners;
 use crate::network::ports::Reservations;
 use crate::network::proxy::Network;
 use crate::node::Node;
@@ -62,7 +63,7 @@ impl Cluster {
         // A proxy needs two files for each connection. With the usual limit, the lab still works for fewer clients.
         let _ = rlimit::increase_nofile_limit(65_536);
         let directory = Directory::open(&options)?;
-        let network = Arc::new(Network { links: Default::default(), pids: Mutex::new(vec![None; options.nodes]) });
+        let network = Arc::new(Network { links: Default::default(), owners: Owners::new(options.nodes) });
         let mut reservations = Reservations::default();
         let mut nodes = Vec::new();
         for number in 1..=options.nodes {

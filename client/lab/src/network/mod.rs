@@ -1,6 +1,6 @@
 //! The ports of the nodes, and the proxies in front of them.
 
 pub(crate) mod links;
-mod owner;
+pub(crate) mod owner;
 pub(crate) mod ports;
 pub(crate) mod proxy;

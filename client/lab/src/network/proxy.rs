@@ -7,14 +7,13 @@ use std::time::Duration;
 
 use futures::FutureExt;
 use futures::future::{BoxFuture, Shared};
-use parking_lot::Mutex;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::links::{Host, LinkFault, Links};
-use super::owner;
+use super::owner::Owners;
 use super::ports::Port;
 
 const BUFFER_BYTES: usize = 32 << 10;
@@ -27,11 +26,10 @@ const RETRY_PAUSE: Duration = Duration::from_millis(10);
 /// What all proxies share.
 pub(crate) struct Network {
     pub(crate) links: watch::Sender<Links>,
-    /// The process of each node.
-    pub(crate) pids: Mutex<Vec<Option<u32>>>,
+    pub(crate) owners: Owners,
 }
 
-/// One end of a connection. The search for a node takes milliseconds, so data waits for it only during faults.
+/// One end of a connection. The search for a node takes milliseconds, so it begins only at the first fault.
 type End = Shared<BoxFuture<'static, Option<Host>>>;
 
 fn known(host: Host) -> End {
@@ -60,10 +58,11 @@ pub(crate) async fn serve(network: Arc<Network>, number: usize, port: Port, is_f
                 continue;
             };
             let source = if is_for_peers {
-                let pids = network.pids.lock().clone();
-                let search =
-                    tokio::task::spawn_blocking(move || owner::find(address.port(), port.advertised.port(), &pids));
-                search.map(|found| Some(Host::Node(found.ok()?? + 1))).boxed().shared()
+                let (network, ports, since) =
+                    (network.clone(), (address.port(), port.advertised.port()), Instant::now());
+                let search = async move { network.owners.find(ports, since).await };
+                // In a task, because other connections wait for its lock.
+                async move { Some(Host::Node(tokio::spawn(search).await.ok()?? + 1)) }.boxed().shared()
             } else {
                 known(Host::Clients)
             };
