@@ -7,7 +7,6 @@
 #   MILLSTREAM_CHROMIUM=PROGRAM   the browser [default: chromium in the PATH]
 #   MILLSTREAM_SCREENSHOTS=DIR    keeps a screenshot of every page in both themes and at the width of a phone
 #   MILLSTREAM_NODE=PROGRAM       the program of the nodes [default: the release build]
-#   FIRST_PORT=PORT               the nodes listen from this port on [default: 27100]
 set -euo pipefail
 
 suite=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
@@ -17,6 +16,8 @@ here=$suite/../redis
 source "$here/install.sh"
 # shellcheck source=SCRIPTDIR/../redis/differential/servers.sh
 source "$here/differential/servers.sh"
+# shellcheck source=SCRIPTDIR/../secure.sh
+source "$suite/../secure.sh"
 
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
@@ -32,6 +33,8 @@ node_copy "$suite/browser" "$work/browser"
 # shellcheck disable=SC2119 # nothing else to build
 cluster_build
 
-export MILLSTREAM_CHROMIUM CONSOLE_NODES_SCRIPT=$suite/nodes.sh
+secure_begin "$work/certs" --days 90
+MILLSTREAM_CLI=$(cluster_binary millstream)
+export MILLSTREAM_CHROMIUM MILLSTREAM_CLI
 cd "$work/browser"
 node_modules/.bin/playwright test "$@"

@@ -1,10 +1,8 @@
 // Three nodes on loopback with TLS, users and consoles, and the fixtures that the tests share.
 
-import { spawn } from "node:child_process";
+import { execFileSync, spawn } from "node:child_process";
 import { once } from "node:events";
-import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
+import { readFileSync } from "node:fs";
 import { createInterface } from "node:readline";
 
 import { test as base, expect } from "@playwright/test";
@@ -12,43 +10,47 @@ import Redis from "ioredis";
 
 const HOST = "127.0.0.1";
 const IDS = [1, 2, 3];
+const { MILLSTREAM_CLI, MILLSTREAM_NODE, MILLSTREAM_PASSWORD, MILLSTREAM_TLS_CA } = process.env;
+const OPTIONS = ["--temporary", "--free-ports", "--no-proxies", ...(MILLSTREAM_NODE ? ["--node-program", MILLSTREAM_NODE] : [])];
 
-/** Controls the nodes that ../nodes.sh runs. */
+/** Runs `millstream dev` with the certificates and the administrator that ../run.sh has created. */
 class Cluster {
-  folder = mkdtempSync(join(tmpdir(), "console-"));
-  script = spawn(process.env.CONSOLE_NODES_SCRIPT, [this.folder], { stdio: ["pipe", "pipe", "inherit"] });
-  exited = once(this.script, "exit");
-  password;
+  dev = spawn(MILLSTREAM_CLI, ["dev", "--output", "json", ...OPTIONS], { stdio: ["ignore", "pipe", "inherit"] });
+  exited = once(this.dev, "exit");
+  password = MILLSTREAM_PASSWORD;
+  folder;
   nodes = {};
 
   async start() {
-    const line = await createInterface(this.script.stdout)[Symbol.asyncIterator]().next();
+    const line = await createInterface(this.dev.stdout)[Symbol.asyncIterator]().next();
     if (line.done) throw new Error("the nodes did not start");
     const started = JSON.parse(line.value);
-    this.password = started.password;
-    this.nodes = started.nodes;
+    this.folder = started.data_dir;
+    for (const { node, redis, console } of started.nodes) this.nodes[node] = { resp: redis, console };
     await this.leader();
   }
 
+  fault(command, id) {
+    execFileSync(MILLSTREAM_CLI, ["dev", command, `${id}`], { env: { ...process.env, MILLSTREAM_LOCAL_DIR: this.folder } });
+  }
+
   boot(id) {
-    writeFileSync(join(this.folder, `${id}.start`), "");
+    this.fault("restart", id);
     this.nodes[id].isDown = false;
   }
 
-  async kill(id) {
+  kill(id) {
     const node = this.nodes[id];
     node.redis?.disconnect();
     node.redis = undefined;
     node.isDown = true;
-    writeFileSync(join(this.folder, `${id}.kill`), "");
-    await expect.poll(() => existsSync(join(this.folder, `${id}.pid`)), { intervals: [50] }).toBe(false);
+    this.fault("kill", id);
   }
 
   async stop() {
     for (const node of Object.values(this.nodes)) node.redis?.disconnect();
-    this.script.stdin.end();
+    this.dev.kill();
     await this.exited;
-    rmSync(this.folder, { recursive: true });
   }
 
   running() {
@@ -62,10 +64,10 @@ class Cluster {
 
   callAt(id, ...words) {
     const node = this.nodes[id];
-    const tls = { ca: readFileSync(join(this.folder, "ca.pem")) };
-    const options = { host: HOST, port: node.resp, username: "admin", password: this.password, tls, protocol: 2 };
+    const tls = { ca: readFileSync(MILLSTREAM_TLS_CA) };
+    const options = { username: "admin", password: this.password, tls, protocol: 2 };
     // The client connects again by itself while the node starts.
-    node.redis ??= new Redis({ ...options, maxRetriesPerRequest: 100, retryStrategy: () => 200 }).on("error", () => {});
+    node.redis ??= new Redis(node.resp, { ...options, maxRetriesPerRequest: 100, retryStrategy: () => 200 }).on("error", () => {});
     return node.redis.call(...words);
   }
 
@@ -82,7 +84,7 @@ class Cluster {
   }
 
   url(id, path = "/") {
-    return `https://${HOST}:${this.nodes[id].console}${path}`;
+    return `https://${this.nodes[id].console}${path}`;
   }
 
   /** Opens a page of a node's console, which first asks for a login. */

@@ -268,7 +268,7 @@ test("the console continues through the loss of the leader, and shows it", async
   await cluster.logIn(atLeader, "/cluster", { id: leader });
   await expect(atLeader.getByText("3 of 3 voters work.")).toBeVisible();
 
-  await cluster.kill(leader);
+  cluster.kill(leader);
   await expect(page.getByText(`has replaced node ${leader} as the leader`)).toBeVisible();
   await expect(atLeader.getByText("This node does not answer.")).toBeVisible();
   await cluster.call("XADD", "orders", "*", "customer", "Grace");
@@ -280,7 +280,7 @@ test("the console continues through the loss of the leader, and shows it", async
   await expect(page.getByText("The next failure stops the cluster.")).toBeVisible();
 
   const third = (follower % 3) + 1;
-  await cluster.kill(third);
+  cluster.kill(third);
   await expect(page.getByText("reaches no leader")).toBeVisible();
   for (const id of [leader, third]) cluster.boot(id);
   await expect(page.getByText("3 of 3 voters work.")).toBeVisible();
