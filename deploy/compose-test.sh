@@ -10,7 +10,6 @@ here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 # shellcheck source=SCRIPTDIR/local/cluster.sh
 source "$here/local/cluster.sh"
 CLUSTER_PROFILE=dist # as in the Containerfile
-CLUSTER_BASE_PORT=7420 # as in compose.yaml
 tools=${XDG_CACHE_HOME:-$HOME/.cache}/millstream/docker
 # Without this, the first process of a namespace ignores signals.
 trap 'exit 143' INT TERM
@@ -44,7 +43,7 @@ start_engine() {
   dockerd --data-root /run/images </dev/null >"$work/dockerd.log" 2>&1 &
   until docker version >/dev/null 2>&1; do
     ((SECONDS < deadline)) || cluster_fail "the Docker engine does not start: $(tail -n 1 "$work/dockerd.log")"
-    cluster_pause 0.2
+    sleep 0.2
   done
 }
 
@@ -69,7 +68,7 @@ write() {
   local line
   while [[ ! -e $work/stop ]]; do
     line=$(millstream append orders customer=Ada 2>>"$work/client.log") || continue
-    printf '%s %s\n' "$EPOCHREALTIME" "$(cluster_field id "$line")" >>"$work/acknowledged"
+    printf '%s %s\n' "$EPOCHREALTIME" "$(cluster_field id <<<"$line")" >>"$work/acknowledged"
   done
 }
 
@@ -78,7 +77,7 @@ await_writes() {
   lines=$(($(wc -l <"$work/acknowledged") + 20))
   while (($(wc -l <"$work/acknowledged") < lines)); do
     ((SECONDS < deadline)) || cluster_fail "the cluster acknowledges no entries"
-    cluster_pause 0.1
+    sleep 0.1
   done
 }
 
@@ -95,14 +94,14 @@ check_saved_image() {
 }
 
 run_test() {
-  local file line leader="" writer lost
+  local file leader writer lost
   start_engine
   import_base
   compose up --detach --wait
   docker images --format '{{.Repository}}: {{.Size}}' 'millstream*'
 
   for file in ca.pem password; do compose cp "node-1:/etc/millstream/$file" "$work"; done
-  MILLSTREAM_ENDPOINTS=$(cluster_endpoints)
+  MILLSTREAM_ENDPOINTS=$(cluster_join 127.0.0.1:74{2,3,4}0) # as in compose.yaml
   export MILLSTREAM_ENDPOINTS MILLSTREAM_TLS_CA=$work/ca.pem
   ! millstream append orders customer=Eve 2>/dev/null || cluster_fail "a client without a password can write"
   export MILLSTREAM_USER=admin MILLSTREAM_PASSWORD_FILE=$work/password
@@ -111,10 +110,7 @@ run_test() {
   write &
   writer=$!
   await_writes
-  cluster_status
-  for line in "${CLUSTER_STATUS[@]}"; do
-    if [[ $(cluster_field role "$line") == leader ]]; then leader=$(cluster_field node "$line"); fi
-  done
+  leader=$(cluster_leader)
   cluster_say "killing node $leader, the leader"
   compose kill "node-$leader"
   await_writes
@@ -143,7 +139,7 @@ run_test() {
   local deadline=$((SECONDS + 30))
   until millstream archive verify 2>>"$work/client.log"; do
     ((SECONDS < deadline)) || cluster_fail "the archive cannot be restored"
-    cluster_pause 0.5
+    sleep 0.5
   done
   compose down
   check_saved_image

@@ -78,10 +78,10 @@ if [[ -z $missing ]]; then
 else
   cluster_say "skipped: the Debian package and the tarball, as no clean Debian can be started: $missing"
   download_dependencies "$(python3 -c 'import platform; print(platform.python_version())')"
-  CLUSTER_NODES=(1)
-  cluster_pick_base_port 29420
-  install_test wheel env "MILLSTREAM_LISTEN=$(cluster_endpoints)" "MILLSTREAM_ENDPOINTS=$(cluster_endpoints)" \
-    "MILLSTREAM_PEER_LISTEN=$CLUSTER_HOST:$(cluster_peer_port 1)" "MILLSTREAM_RESP_LISTEN=$(cluster_redis_endpoints)" \
+  port=$(cluster_free_port 29420)
+  peer_port=$(cluster_free_port $((port + 1)))
+  install_test wheel env "MILLSTREAM_LISTEN=$CLUSTER_HOST:$port" "MILLSTREAM_ENDPOINTS=$CLUSTER_HOST:$port" \
+    "MILLSTREAM_PEER_LISTEN=$CLUSTER_HOST:$peer_port" "MILLSTREAM_RESP_LISTEN=$CLUSTER_HOST:$(cluster_free_port $((peer_port + 1)))" \
     "$work/install-test.sh"
   exit 77
 fi

@@ -19,26 +19,7 @@ for name in "${names[@]}"; do
   [[ -f $here/tests/$name.test.mjs ]] || cluster_fail "usage: client/node/test.sh [NAME...]; there is no tests/$name.test.mjs" || exit 2
 done
 
-work=$(mktemp -d)
-CLUSTER_DIR=$work/cluster
-tests_pid=
-# shellcheck disable=SC2317,SC2329 # called by the trap
-clean_up() {
-  local status=$?
-  trap - EXIT
-  trap '' INT TERM
-  # `timeout` leads a process group, which contains the programs of the tests.
-  [[ -z $tests_pid ]] || kill -KILL -- "-$tests_pid" 2>/dev/null || true
-  # An interrupted test may have left a node frozen.
-  kill -CONT "${CLUSTER_PIDS[@]}" 2>/dev/null || true
-  cluster_stop || status=1
-  if ((status != 0)); then tail -n 10 "$CLUSTER_DIR"/*.log >&2 2>/dev/null || true; fi
-  rm -rf "$work"
-  exit "$status"
-}
-trap clean_up EXIT
-trap 'exit 130' INT
-trap 'exit 143' TERM
+cluster_begin
 
 mkdir "$work"/{user,orders-express}
 cp "$here"/tests/* "$work/user"
@@ -51,19 +32,7 @@ wait $!
 
 # shellcheck disable=SC2119 # no further packages
 cluster_build
-cluster_pick_base_port 23420
 secure_begin "$work/certs"
 export MILLSTREAM_TLS_CLIENT_AUTH=required
-cluster_start
-cluster_wait_agreed 60
-
-files=("${names[@]/%/.test.mjs}")
-MILLSTREAM_ENDPOINTS=$(cluster_endpoints) PROGRAMS=$(cluster_binary '') CLUSTER_DIR=$CLUSTER_DIR \
-  timeout --kill-after=5 400 env --chdir="$work/user" node --test --test-concurrency=1 --test-timeout=180000 --test-reporter=spec \
-  "${files[@]}" </dev/null &
-tests_pid=$!
-while kill -0 "$tests_pid" 2>/dev/null; do
-  cluster_tend >/dev/null 2>&1
-  cluster_pause 0.05
-done
-wait "$tests_pid"
+CLUSTER_DIR=$CLUSTER_DIR PROGRAMS=$(cluster_binary '') cluster_run timeout --kill-after=5 400 env --chdir="$work/user" \
+  node --test --test-concurrency=1 --test-timeout=180000 --test-reporter=spec "${names[@]/%/.test.mjs}"

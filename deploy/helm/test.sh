@@ -46,7 +46,7 @@ wait_for() {
   local end=$((SECONDS + 60))
   until "$@" >"$work/wait.log" 2>&1; do
     if ((SECONDS >= end)); then cluster_fail "this did not succeed within a minute: $*" || return; fi
-    cluster_pause 0.2
+    sleep 0.2
   done
 }
 

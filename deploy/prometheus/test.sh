@@ -8,28 +8,7 @@ here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 # shellcheck source=SCRIPTDIR/../local/cluster.sh
 source "$here/../local/cluster.sh"
 
-work=$(mktemp -d)
-CLUSTER_DIR=$work/cluster
-CLUSTER_BASE_PORT=
-CLUSTER_HTTP=1
-pids=()
-# shellcheck disable=SC2317,SC2329 # called by the trap
-clean_up() {
-  local status=$? pid
-  trap - EXIT
-  trap '' INT TERM
-  for pid in "${pids[@]}"; do
-    kill "$pid" 2>/dev/null || true
-    wait "$pid" 2>/dev/null || true
-  done
-  cluster_stop || status=1
-  if ((status != 0)); then tail -n 5 "$work"/*.log "$CLUSTER_DIR"/*.log >&2 2>/dev/null || true; fi
-  rm -rf "$work"
-  exit "$status"
-}
-trap clean_up EXIT
-trap 'exit 130' INT
-trap 'exit 143' TERM
+cluster_begin
 
 # Unpacked, not installed: the packages would start services.
 if ! { command -v prometheus && command -v promtool && command -v prometheus-redis-exporter; } >/dev/null; then
@@ -50,14 +29,12 @@ promtool check rules "$here/alerts.yaml"
 (cd "$here" && promtool test rules alerts.test.yaml)
 
 cluster_build
-cluster_pick_base_port 26420
 cluster_start
-cluster_wait_agreed 60
-cluster_print_table
 
-port=$((CLUSTER_BASE_PORT + 4))
+port=$(cluster_free_port 26420)
+exporter_port=$(cluster_free_port $((port + 1)))
 targets=()
-for node in "${CLUSTER_NODES[@]}"; do targets+=("'$(cluster_http_address "$node")'"); done
+for node in 1 2 3; do targets+=("'$(cluster_address metrics "$node")'"); done
 cat >"$work/prometheus.yaml" <<YAML
 global: { scrape_interval: 1s, evaluation_interval: 1s }
 rule_files: ['$here/alerts.yaml']
@@ -65,17 +42,15 @@ scrape_configs:
   - job_name: millstream
     static_configs: [{ targets: [$(cluster_join "${targets[@]}")] }]
   - job_name: redis
-    static_configs: [{ targets: ['$CLUSTER_HOST:$((port + 1))'] }]
+    static_configs: [{ targets: ['$CLUSTER_HOST:$exporter_port'] }]
 YAML
 prometheus --config.file="$work/prometheus.yaml" --storage.tsdb.path="$work/data" --log.level=warn \
   --web.listen-address="$CLUSTER_HOST:$port" </dev/null >"$work/prometheus.log" 2>&1 &
-pids+=($!)
-prometheus-redis-exporter --redis.addr="redis://$CLUSTER_HOST:$(cluster_redis_port 1)" --check-streams=orders \
-  --web.listen-address="$CLUSTER_HOST:$((port + 1))" </dev/null >"$work/exporter.log" 2>&1 &
-pids+=($!)
+prometheus-redis-exporter --redis.addr="redis://$(cluster_address redis 1)" --check-streams=orders \
+  --web.listen-address="$CLUSTER_HOST:$exporter_port" </dev/null >"$work/exporter.log" 2>&1 &
 
 ask() { timeout 60 python3 "$here/queries.py" "http://$CLUSTER_HOST:$port" "$@" </dev/null; }
-millstream() { timeout 30 "$(cluster_binary millstream)" --endpoints "$(cluster_endpoints)" "$@" </dev/null >/dev/null; }
+millstream() { timeout 30 "$(cluster_binary millstream)" "$@" </dev/null >/dev/null; }
 millstream append orders customer=Ada
 millstream group create orders billing 0
 millstream append orders customer=Bob
@@ -88,18 +63,12 @@ ask 'count(millstream_failures_tolerated == 1) == 3' 'count(millstream_engine_in
   'redis_memory_used_bytes / redis_memory_max_bytes < 0.001'
 ask --dashboard "$here/grafana.json"
 
-cluster_status
-leader=
-for line in "${CLUSTER_STATUS[@]}"; do
-  if [[ $(cluster_field role "$line") == leader ]]; then leader=$(cluster_field node "$line"); fi
-done
-touch "$CLUSTER_DIR/$leader.kill"
-cluster_tend
+leader=$(cluster_leader)
+cluster_fault kill "$leader"
 cluster_say "waiting for the next leader"
 ask 'count(up{job="millstream"} == 1) == 2' 'sum(millstream_is_leader) == 1' 'count(ALERTS{alertname="MillstreamNodeDown"}) == 1' \
   "ALERTS{alertname=\"MillstreamMemberDown\", member=\"$leader\"}" 'ALERTS{alertname="MillstreamNoFailureTolerated"}' \
   'absent(ALERTS{alertname!~"Millstream(Node|Member)Down", alertstate="firing"})'
-touch "$CLUSTER_DIR/$leader.start"
-cluster_tend
+cluster_fault restart "$leader"
 ask 'count(up{job="millstream"} == 1) == 3' 'absent(ALERTS{alertname=~"Millstream(NodeDown|MemberDown|NoFailureTolerated)"})'
 cluster_say "the metrics, the alerts and the dashboard work"

@@ -1,6 +1,6 @@
-"""Starts nodes and other processes on loopback, for suites that signal the processes or put a proxy between them.
+"""Starts nodes and other processes on loopback, for suites that need other flags or programs for each node.
 
-Other suites use deploy/local/cluster.sh. MILLSTREAM_NODE names the program of the nodes, and FIRST_PORT the first port to try.
+Other suites use `millstream dev`. MILLSTREAM_NODE names the program of the nodes, and FIRST_PORT the first port to try.
 """
 
 import itertools

@@ -133,25 +133,7 @@ if [[ $servers == redis ]]; then parts=(plain); fi
 # Prints the parts that the program $1 runs.
 parts_of() { if is_backlog "$1"; then echo plain; else echo "${parts[*]}"; fi; }
 
-work=$(mktemp -d)
-program_pid=
-# shellcheck disable=SC2317,SC2329 # called by the trap
-clean_up() {
-  local status=$?
-  trap - EXIT
-  trap '' INT TERM
-  if [[ -n $program_pid ]]; then
-    kill "$program_pid" 2>/dev/null || true
-    wait "$program_pid" 2>/dev/null || true
-  fi
-  servers_stop || status=1
-  if ((status != 0 && status != 77)); then tail -n 5 "$work"/servers/*.log 2>/dev/null | cut -c 1-200 >&2 || true; fi
-  rm -rf "$work"
-  exit "$status"
-}
-trap clean_up EXIT
-trap 'exit 130' INT
-trap 'exit 143' TERM
+cluster_begin
 
 # Prints the path of Redis 8.8. In a subshell, because that file defines other functions with the names of servers.sh.
 find_redis() (
@@ -173,21 +155,30 @@ version() {
 choose_address() {
   if [[ $servers == cluster ]]; then
     servers_choose_leader
-    address=$CLUSTER_HOST:$(cluster_redis_port $((leader % ${#CLUSTER_NODES[@]} + 1)))
+    address=$(cluster_address redis $((leader % 3 + 1)))
   else
     address=$(servers_addresses)
   fi
 }
 
-# Restarts the leader if it has ended, and waits until all nodes have the same data. Fails if another node has ended.
+# Succeeds if three nodes answer, and have the same data at the same position of the log.
+nodes_agree() {
+  local status name
+  status=$(cluster_status | grep -E '"role":"(leader|follower)"')
+  for name in term applied_index digest; do
+    [[ $(cluster_field "$name" <<<"$status" | uniq -c) =~ ^\ *3\  ]] || return 1
+  done
+}
+
+# Restarts the leader after a failover, and waits until all nodes have the same data. Fails if another node has ended.
 restore_nodes() {
   [[ $servers == cluster ]] || return 0
-  cluster_tend >/dev/null
-  if [[ $1 == failover ]] && ! cluster_is_running "$leader"; then cluster_start_node "$leader"; fi
-  # A request for the status waits several seconds for a node that does not listen yet.
+  if [[ $1 == failover ]]; then servers_start_leader; fi
   local deadline=$((SECONDS + 60))
-  while ((SECONDS < deadline)) && cluster_is_running "$leader" && ! servers_leader_listens; do cluster_pause 0.1; done
-  cluster_wait_agreed 60
+  until nodes_agree; do
+    ((SECONDS < deadline)) || cluster_fail "the nodes do not agree: $(cluster_status)" || return
+    sleep 0.3
+  done
 }
 
 # By program and part: the cell of the table.
@@ -199,17 +190,11 @@ run_program() {
   local name=$1 part=$2 output=$work/output status=0 victim='' began=$SECONDS problem='' limit=90
   if is_backlog "$name"; then limit=$((limit + ${size:-0} / 500)); fi
   choose_address
-  [[ $part == plain ]] || victim=${CLUSTER_PIDS[leader]}
+  [[ $part == plain ]] || victim=$(<"$CLUSTER_DIR/$leader.pid")
   cluster_say "--- $name, $part"
   LEADER_PID=$victim BACKLOG_SIZE=$size timeout --kill-after=5 "$limit" "${command[@]}" "${address%:*}" "${address##*:}" \
     </dev/null >"$output" 2>&1 &
-  program_pid=$!
-  while kill -0 "$program_pid" 2>/dev/null; do
-    servers_tend >/dev/null
-    cluster_pause 0.1
-  done
-  wait "$program_pid" || status=$?
-  program_pid=
+  wait $! || status=$?
   tail -n 60 "$output" | cut -c 1-300
 
   if ((status != 0)); then

@@ -272,7 +272,7 @@ def main() -> None:
         "--cluster-dir",
         required=True,
         type=Path,
-        help="where N.kill and N.start do as they say (deploy/local/cluster.sh)",
+        help="where N.kill and N.start do as they say (docs/chaos.md)",
     )
     arguments = parser.parse_args()
     nodes = [Node(address) for address in arguments.endpoints.split(",")]

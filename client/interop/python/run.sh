@@ -16,24 +16,7 @@ case ${1:-} in
   ?*) cluster_fail "unknown argument $1" || exit 2 ;;
 esac
 
-work=$(mktemp -d)
-CLUSTER_DIR=$work/cluster
-CLUSTER_BASE_PORT=
-program_pid=
-# shellcheck disable=SC2317,SC2329 # called by the trap
-clean_up() {
-  local status=$?
-  trap - EXIT
-  trap '' INT TERM
-  [[ -z $program_pid ]] || kill "$program_pid" 2>/dev/null || true
-  cluster_stop || status=1
-  if ((status != 0)); then tail -n 20 "$CLUSTER_DIR"/*.log >&2 2>/dev/null || true; fi
-  rm -rf "$work"
-  exit "$status"
-}
-trap clean_up EXIT
-trap 'exit 130' INT
-trap 'exit 143' TERM
+cluster_begin
 
 # The name contains the versions, so that changed requirements use a new environment. The file `complete` marks a
 # finished installation.
@@ -52,22 +35,12 @@ mkdir "$work/stubs"
 (cd "$CLUSTER_ROOT/proto" && "$venv/bin/python" -m grpc_tools.protoc --proto_path=. --python_out="$work/stubs" \
   --grpc_python_out="$work/stubs" millstream/v1/*.proto millstream/admin/v1/*.proto)
 
-cluster_pick_base_port 27420
 if $secure; then secure_begin "$work/certs"; fi
 cluster_start
-cluster_wait_agreed 60
-cluster_print_table
 PYTHONPATH=$work/stubs PYTHONDONTWRITEBYTECODE=1 timeout --kill-after=5 90 "$venv/bin/python" -u "$here/interop.py" \
-  --endpoints "$(cluster_endpoints)" --cluster-dir "$CLUSTER_DIR" </dev/null &
-program_pid=$!
-while kill -0 "$program_pid" 2>/dev/null; do
-  cluster_tend
-  cluster_pause 0.1
-done
-status=0
-wait "$program_pid" || status=$?
-program_pid=
-if $secure && ((status == 0)); then
+  --endpoints "$MILLSTREAM_ENDPOINTS" --cluster-dir "$CLUSTER_DIR" </dev/null &
+wait $!
+if $secure; then
   packages=$cache/grpc-node-$(cat "$here/../node/package-lock.json" <(node --version) | cksum | cut -d ' ' -f 1)
   if [[ ! -f $packages/complete ]]; then
     rm -rf "$packages"
@@ -78,6 +51,5 @@ if $secure && ((status == 0)); then
   fi
   # Node looks for packages beside the file.
   cp "$here/../node/interop.mjs" "$packages"
-  timeout 30 node "$packages/interop.mjs" "$(cluster_endpoints | cut -d , -f 1)" "$CLUSTER_ROOT/proto" || status=$?
+  timeout 30 node "$packages/interop.mjs" "$(cluster_address grpc 1)" "$CLUSTER_ROOT/proto"
 fi
-exit "$status"

@@ -74,56 +74,26 @@ done
 if $quick && $all; then cluster_fail "--quick and --all cannot be combined" || exit 2; fi
 if $secure && [[ $servers != cluster ]]; then cluster_fail "--secure is for three nodes" || exit 2; fi
 
-work=$(mktemp -d)
-program_pid=
-# shellcheck disable=SC2317,SC2329 # called by the trap
-clean_up() {
-  local status=$?
-  trap - EXIT
-  trap '' INT TERM
-  if [[ -n $program_pid ]]; then
-    kill "$program_pid" 2>/dev/null || true
-    wait "$program_pid" 2>/dev/null || true
-  fi
-  servers_stop || status=1
-  if ((status != 0 && status != 77)); then tail -n 5 "$work"/servers/*.log 2>/dev/null | cut -c 1-200 >&2 || true; fi
-  rm -rf "$work"
-  exit "$status"
-}
-trap clean_up EXIT
-trap 'exit 130' INT
-trap 'exit 143' TERM
+cluster_begin
 
 # The result lines of the programs, and further failures.
 results=()
 complaints=()
 
-# Coordinates the failure with a program through the folder $1: kills the leader once the program has appended enough,
+# Coordinates the failure with the process $2 through the folder $1: kills the leader once the program has appended enough,
 # and restarts it after 3 seconds.
-fault=
-fault_step() {
+fail_leader() {
   local folder=$1 progress
-  case $fault in
-    waiting)
-      progress=$(cat "$folder/progress" 2>/dev/null) || return 0
-      ((${progress:-0} >= 200)) || return 0
-      servers_choose_leader
-      date +%s%3N >"$folder/killed.new" && mv "$folder/killed.new" "$folder/killed"
-      servers_kill_leader
-      fault=killed fault_at=$SECONDS
-      ;;
-    killed)
-      # In whole seconds, so 3 to 4 seconds have passed.
-      ((SECONDS > fault_at + 3)) || return 0
-      servers_start_leader
-      fault=started
-      ;;
-    started)
-      servers_leader_listens || return 0
-      date +%s%3N >"$folder/restored.new" && mv "$folder/restored.new" "$folder/restored"
-      fault=over
-      ;;
-  esac
+  until progress=$(cat "$folder/progress" 2>/dev/null) && ((${progress:-0} >= 200)); do
+    kill -0 "$2" 2>/dev/null || return 0
+    sleep 0.05
+  done
+  servers_choose_leader
+  date +%s%3N >"$folder/killed.new" && mv "$folder/killed.new" "$folder/killed"
+  servers_kill_leader
+  sleep 3
+  servers_start_leader
+  date +%s%3N >"$folder/restored.new" && mv "$folder/restored.new" "$folder/restored"
 }
 
 wanted() {
@@ -141,30 +111,18 @@ leave_out() {
 
 # Runs a program. Arguments: name, protocol version, part, command.
 program() {
-  local name=$1 protocol=$2 part=$3 status=0 folder output line case
+  local name=$1 protocol=$2 part=$3 status=0 folder output line case program_pid
   shift 3
   wanted "$name" || return 0
   [[ $part == plain || $servers != address ]] || return 0
   folder=$(mktemp -d "$work/program.XXXX")
   output=$folder/output
-  fault=$([[ $part == failover ]] && echo waiting || echo over)
   cluster_say "--- $name, RESP$protocol, $part"
   timeout --kill-after=5 120 "$@" --addresses "$(servers_addresses)" --protocol "$protocol" --part "$part" \
     --fault-dir "$folder" </dev/null >"$output" 2>&1 &
   program_pid=$!
-  while kill -0 "$program_pid" 2>/dev/null; do
-    servers_tend
-    fault_step "$folder"
-    cluster_pause 0.05
-  done
+  if [[ $part == failover ]]; then fail_leader "$folder" "$program_pid"; fi
   wait "$program_pid" || status=$?
-  program_pid=
-  # Restarts the leader even if the program has ended early.
-  while [[ $fault == killed || $fault == started ]]; do
-    servers_tend
-    fault_step "$folder"
-    cluster_pause 0.05
-  done
 
   grep -v -e '^ok ' -e '^result|' "$output" || true
   line=$(grep '^result|' "$output" | tail -n 1) || true
