@@ -80,6 +80,8 @@ paths node-client client/node client/examples/orders-express proto/millstream/v1
 suite languages rotation --needs=programs client/interop/languages/run.sh
 paths languages client/interop/{languages,common} client/examples/{consume-{go,java,node},order_scenario.rs}
 paths languages proto/{millstream/v1,service_config.json} client/{src,node/src,python/src}
+suite lab rotation --needs=programs client/interop/lab/run.sh
+paths lab client/{lab,cli/src/verbs/dev,interop/lab} sim-tests/timeline
 suite prometheus rotation --needs=programs deploy/prometheus/test.sh
 paths prometheus deploy/prometheus node/metrics/src node/src/http
 
@@ -117,6 +119,7 @@ suite old-node default .ci/old-node
 # The simulations use the CPU time in which `upgrade` waits. A sweep needs 20 seeds for its check of coverage.
 simulation=(--needs=programs --background "$built/sim")
 suite determinism default "${simulation[@]}" check --seeds "$seed"
+suite sled default "${simulation[@]}" check --engine sled --seeds "$seed"
 suite regressions default "${simulation[@]}" regressions --jobs "$jobs"
 suite scenarios default "${simulation[@]}" scenarios --sample 12 --sample-seed "$seed" --jobs "$jobs"
 suite sweep default "${simulation[@]}" sweep --seeds "$seed..$((seed + 19))" --jobs "$jobs"
@@ -127,6 +130,8 @@ suite upgrade default --needs=programs env MILLSTREAM_THREADS=3 .ci/hosts --upgr
 suite all-scenarios release --needs=programs "$built/sim" scenarios --jobs "$jobs"
 suite all-mutants release --needs=programs "$built/sim" mutants --jobs "$jobs"
 suite full-sweep release --needs=programs "$built/sim" sweep --seeds "$seed..$((seed + 499))" --jobs "$jobs"
+suite sled-sweep release --needs=programs "$built/sim" sweep --engine sled --seeds "$seed..$((seed + 49))" --jobs "$jobs"
+suite lab-planted-bugs release --needs=programs client/interop/lab/run.sh --planted-bugs
 suite full-determinism release --needs=programs "$built/sim" check --seeds 1..10
 suite long-model release --needs=test-build env MILLSTREAM_MODEL_COMMANDS=5000000 cargo test --workspace --test integration model::
 
