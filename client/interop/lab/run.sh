@@ -1,0 +1,33 @@
+#!/usr/bin/env bash
+# Tests `millstream dev` from the outside; see usage below.
+set -euo pipefail
+
+here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
+# shellcheck source=SCRIPTDIR/../../../deploy/local/cluster.sh
+source "$here/../../../deploy/local/cluster.sh"
+# shellcheck source=SCRIPTDIR/environment.sh
+source "$here/environment.sh"
+
+if [[ ${1:-} == -h || ${1:-} == --help ]]; then
+  cat <<'TEXT'
+Usage: client/interop/lab/run.sh [--planted-bugs] [-k TEXT]
+
+Tests the clusters, faults and chaos runs of docs/chaos.md on loopback.
+
+  --planted-bugs  instead shows that each check of `dev chaos` fails with a planted bug
+  -k TEXT         runs only the tests whose names contain this text
+
+Needs Linux, Python 3.11 and cargo. Installs redis-py into the user's cache folder, and builds a node with planted bugs.
+MILLSTREAM_NO_BUILD=1: the programs of `cargo build-sim --bin millstream-node --bin millstream` are there already.
+TEXT
+  exit 0
+fi
+
+pattern='test_*.py'
+if [[ ${1:-} == --planted-bugs ]]; then
+  pattern=planted_bugs.py
+  shift
+fi
+CLUSTER_PROFILE=release
+[[ ${MILLSTREAM_NO_BUILD:-} == 1 ]] || (cd "$CLUSTER_ROOT" && cargo build-sim --bin millstream-node --bin millstream)
+lab_python -m unittest discover --verbose --start-directory "$here" --pattern "$pattern" "$@"
