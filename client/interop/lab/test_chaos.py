@@ -1,0 +1,90 @@
+"""The reports, exit codes and scenarios of `millstream dev chaos`."""
+
+import json
+import shutil
+import signal
+import sys
+from pathlib import Path
+
+import dev
+from case import Case, step
+from launcher import ENVIRONMENT, start
+from planted_bugs import BUGS, find
+from support import wait_for
+
+
+class Chaos(Case):
+    def report(self, done, code):
+        self.assert_exit(done, code)
+        report = json.loads(done.stdout)
+        self.assertEqual(report["passed"], code == 0)
+        self.assertEqual({check["name"]: check["failure"] for check in report["checks"]}, dict.fromkeys(BUGS))
+        self.assertEqual(self.directories(), [])
+        return report
+
+    def test_random_faults_pass_and_a_running_program_is_stopped(self):
+        done = self.dev("chaos", "--seed=7", "--for=8s", "--grace=100ms", "--", "sleep", "300")
+        report = self.report(done, 0)
+        # The checks kill the three nodes.
+        self.assertGreater(len(report["faults"]), 3)
+        self.assertIn("was stopped", report["program"]["ending"])
+        self.assertIn("acknowledged appends stay", (self.folder / "timeline.html").read_text())
+
+    def test_scenario(self):
+        scenario = step(0.2, "wipe", 1) + step(0, "isolate", 2) + step(0.1, "slow", 3, 0.5, delay="20ms")
+        report = self.report(self.chaos(scenario, "--report=page.html"), 0)
+        self.assertEqual([fault["description"] for fault in report["faults"][:2]], ["isolate node 2", "slow node 3 by 20 ms"])
+        [skipped] = report["skipped"]
+        self.assertIn("wipe", skipped)
+        self.assertIn("isolate node 2", (self.folder / "page.html").read_text())
+
+    def test_report_has_the_figures_of_the_program(self):
+        done = self.chaos("", "--for=5m", "--", sys.executable, Path(__file__).with_name("known_program.py"))
+        program = self.report(done, 0)["program"]
+        self.assertIn("the program has finished", done.stderr)
+        keys = ("stream", "group", "pending", "lag", "repeated_deliveries", "dead_letters")
+        groups = [tuple(group[key] for key in keys) for group in program["groups"]]
+        self.assertCountEqual(groups, [("orders", "billing", 5, 3, 4, 0), ("jobs", "workers", 0, 0, 6, 3)])
+        streams = {stream["stream"]: stream for stream in program["streams"]}
+        appended = {name: stream["appended"] for name, stream in streams.items()}
+        self.assertEqual(appended, {"orders": 10, "jobs": 3, "dead": 3, "ticks": 40})
+        self.assertTrue(any(pause["end_ms"] - pause["start_ms"] >= 2000 for pause in streams["ticks"]["pauses"]), streams)
+
+    def test_exit_code_1_keeps_the_data_of_a_planted_bug(self):
+        report = find(self, "batches are whole")
+        self.assertTrue(Path(report["data_dir"], "1.log").exists())
+
+    def test_exit_code_2_for_wrong_use(self):
+        self.assert_exit(self.dev("chaos", "--for=2h"), 2, "1h")
+        self.assert_exit(self.dev("chaos", "--report=absent/page.html"), 2, "absent/page.html")
+        self.assert_exit(self.dev("chaos", "--", "./absent"), 2, "absent")
+        self.assert_exit(self.chaos("", "--for=5m", "--", *dev.CLI, "delete-all", "--yes"), 2, "FLUSHALL")
+        self.assertEqual(self.directories(), [])
+
+    def test_exit_code_3_if_the_nodes_do_not_start(self):
+        self.assert_exit(self.dev("chaos", f"--node-program={shutil.which('false')}"), 3, "node")
+
+    def test_exit_code_4_if_the_program_fails(self):
+        report = self.report(self.dev("chaos", "--", "sh", "-c", "exit 9"), 4)
+        self.assertIn("code 9", report["program"]["ending"])
+
+    def test_exit_code_130_after_ctrl_c(self):
+        command = [*dev.CLI, "dev", "chaos", "--", "sh", "-c", "touch started; sleep 300"]
+        process = start(self.stack, command, self.folder / "log", cwd=self.folder, env=ENVIRONMENT | {"TMPDIR": self.folder})
+        wait_for("the program", (self.folder / "started").exists)
+        process.send_signal(signal.SIGINT)
+        self.assertEqual(process.wait(dev.TIMEOUT_SECONDS), 130)
+        wait_for("the removal of the directory", lambda: not self.directories())
+
+    def test_errors_of_a_scenario_name_their_line(self):
+        for second_step, message in (
+            (step(2, "kill", 1, fro="1s"), "line 9: .*fro"),
+            (step(2, "kill", 1, delay="1s"), "line 9: .*delay"),
+            (step(2, "kill", 4), "line 8: .*4"),
+            (step(2, "explode", 1), "line 7: .*explode"),
+            (step(7200, "kill", 1), "line 6: .*1h"),
+            ("[[steps]]", "line 5: .*steps"),
+            ("[[step", "line 5: "),
+        ):
+            with self.subTest(message):
+                self.assert_exit(self.chaos(step(1, "kill", 1) + second_step), 2, f"scenario.toml: {message}")
