@@ -89,9 +89,16 @@ class Processes(FaultCase):
         self.assertEqual(int(pid_file.read_text()), self.status(2)["pid"])
 
     def test_refusals_change_nothing(self):
-        for line in ("kill 4", "kill 0", "kill 1,4", "kill leder", "kill clients", "wipe all", "slow 1 --delay=soon"):
+        for line, message in (
+            ("kill 0", "no node 0"),
+            ("kill 1,4", "no node 4"),
+            ("kill leder", "leder"),
+            ("kill clients", "clients"),
+            ("wipe all", "one node"),
+            ("slow 1 --delay=soon", "soon"),
+        ):
             with self.subTest(line):
-                self.assert_exit(self.cluster.attempt(f"dev {line}"), 2, "error")
+                self.assert_exit(self.cluster.attempt(f"dev {line}"), 2, message)
         self.assert_exit(self.cluster.attempt("dev isolate archive"), 1, "--archive")
         self.assert_exit(self.cluster.attempt("dev partition all"), 1, "no link")
         self.assertEqual(self.do("dev status")["faults"], [])
@@ -116,14 +123,20 @@ class Network(FaultCase):
         self.assert_no_write(2)
 
     def test_partition_from_clients_holds_requests_back(self):
+        client = self.enterContext(socket.create_connection(tuple(self.cluster.nodes[1]["redis"].split(":")), 60))
+        client.sendall(b"PING\r\n")
+        self.assertEqual(client.recv(100), b"+PONG\r\n")
         self.do("dev partition 1 clients")
+        client.sendall(b"SET delayed yes\r\n")
         self.assert_no_write(1)
-        self.assertEqual(reply(self.cluster, 2, "EXISTS", "unanswered", timeout=60), 0)
+        self.assertEqual(reply(self.cluster, 2, "EXISTS", "delayed", timeout=60), 0)
         applied = self.applied(1)
         await_writes(self.cluster, 2)
         wait_for("replication to the node", lambda: applied < self.applied(1))
         self.do("dev heal")
-        wait_for("the delayed write", lambda: reply(self.cluster, 2, "GET", "unanswered"))
+        self.assertEqual(client.recv(100), b"+OK\r\n")
+        # That connection has begun and ended during the partition.
+        self.assertEqual(reply(self.cluster, 2, "EXISTS", "unanswered", timeout=60), 0)
 
     def test_one_way_partition_applies_requests_without_a_reply(self):
         self.do("dev partition 1 clients --one-way")
