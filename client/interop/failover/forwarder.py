@@ -24,6 +24,10 @@ class Forwarder:
         self._is_blocked = is_blocked
         self._listener = self._listen()
 
+    def holds_back(self, source: tuple[str, int]) -> bool:
+        """Returns true while the data of the connection from this host and port must wait."""
+        return self._is_blocked(source[1], self.port)
+
     def close(self) -> None:
         self._listener.shutdown(socket.SHUT_RDWR)
         self._listener.close()
@@ -45,10 +49,10 @@ class Forwarder:
     def _accept(self, listener: socket.socket) -> None:
         with suppress(OSError):
             while True:
-                connection, (_, source) = listener.accept()
+                connection, source = listener.accept()
                 threading.Thread(target=self._forward, args=(connection, source), daemon=True).start()
 
-    def _forward(self, incoming: socket.socket, source: int) -> None:
+    def _forward(self, incoming: socket.socket, source: tuple[str, int]) -> None:
         with incoming, suppress(OSError), socket.create_connection((HOST, self._target)) as outgoing:
             self.outgoing_ports.add(outgoing.getsockname()[1])
             replies = threading.Thread(target=self._copy, args=(outgoing, incoming, source), daemon=True)
@@ -56,12 +60,12 @@ class Forwarder:
             self._copy(incoming, outgoing, source)
             replies.join()
 
-    def _copy(self, reader: socket.socket, writer: socket.socket, source: int) -> None:
+    def _copy(self, reader: socket.socket, writer: socket.socket, source: tuple[str, int]) -> None:
         with suppress(OSError):
             writer.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
             while True:
                 data = reader.recv(1 << 16)
-                while self._is_blocked(source, self.port):
+                while self.holds_back(source):
                     time.sleep(0.05)
                 if not data:
                     break
