@@ -4,16 +4,19 @@ The commands give optional keys a value. Nothing here waits for a fixed time: a 
 the node is repeated until that work is done.
 """
 
+import shlex
 import sys
 from pathlib import Path
 
 import baseline
 import programs
 from json_shapes import Recorder
-from nodes import Node, programs_in
+from nodes import Node, programs_in, wait_until
 
 # The verbs that accept --output, as all of `millstream` do, but never print JSON.
 TEXT_ONLY = {"millstream completions", "millstream man-pages"}
+# The verbs that have further verbs, and also work without one.
+RUNNABLE_GROUPS = {"millstream dev"}
 NOT_COVERED = "no command in .ci/checks/json_output.py shows the JSON of: "
 POLICY = (
     "--lease=1h --min-backoff=1h --max-backoff=2h --jitter=10 --max-deliveries=3 --dead-letter-stream=dead --max-in-flight=9"
@@ -27,7 +30,8 @@ def verbs_with_json(build: Path) -> set[str]:
     """The verbs whose help offers JSON."""
     facts = programs.describe([build / "millstream", build / "millstream-node"])
     verbs = {fact.partition(":")[0] for fact in facts if fact.endswith((": --output = json", ": --json"))}
-    return {verb for verb in verbs if not any(other.startswith(f"{verb} ") for other in verbs)} - TEXT_ONLY
+    groups = {verb for verb in verbs if any(other.startswith(f"{verb} ") for other in verbs)}
+    return verbs - (groups - RUNNABLE_GROUPS) - TEXT_ONLY
 
 
 def streams(cli: Recorder) -> None:
@@ -178,6 +182,32 @@ def files(cli: Recorder) -> None:
     )
 
 
+def local_cluster(cli: Recorder) -> None:
+    cli.repeat("dev --temporary --free-ports --nodes=1 -- true", ".nodes[].term")
+    output = cli.programs.folder / "dev.json"
+    with output.open("wb") as file:
+        cluster = cli.programs.spawn("millstream", ["dev", "--free-ports"], file, file)
+    wait_until("a local cluster", lambda: b'"endpoints"' in output.read_bytes() or cluster.poll() is not None)
+    cli.repeat("dev wipe 3", ".done")
+    cli.run_all("dev restart 2", "dev slow 2", "dev partition 2", "dev isolate 2", "dev freeze 2", "dev kill 2")
+    cli.repeat("dev status", ".faults[]", ".nodes[].term")
+    cli.run("dev heal 2")
+    cluster.terminate()
+    cluster.wait()
+
+
+def chaos(cli: Recorder) -> None:
+    """The program has pauses, exits before the scenario's step, and fails a check by making a node crash."""
+    millstream = shlex.quote(str(cli.programs.build / "millstream"))
+    (cli.programs.folder / "scenario.toml").write_text('step = [{at = "30m", do = "heal"}]')
+    (cli.programs.folder / "program.sh").write_text(
+        f"{millstream} append orders item=book; {millstream} group create orders billing 0\n"
+        'kill -ALRM "$(cat "$MILLSTREAM_LOCAL_DIR/3.pid")"; sleep 2\n'
+    )
+    paths = (".checks[].failure", ".program.streams[].pauses[]", ".program.groups[].pauses[]")
+    cli.repeat("dev chaos --scenario=scenario.toml -- sh program.sh", *paths)
+
+
 def describe(inputs: list[Path]) -> set[str]:
     """The facts about the output of a build, and its verbs that have printed nothing."""
     with programs_in(*inputs) as built:
@@ -192,6 +222,8 @@ def describe(inputs: list[Path]) -> set[str]:
         members(cli, node, flags)
         node.stop()
         files(cli)
+        local_cluster(cli)
+        chaos(cli)
     return cli.facts | {f"{NOT_COVERED}{verb}" for verb in cli.verbs - cli.covered}
 
 

@@ -36,7 +36,7 @@ class Recorder:
         """Runs a verb, by default of `millstream`, and returns its lines."""
         if not line.startswith("millstream-node "):
             line = f"millstream {line}"
-        verb = next((verb for verb in self.verbs if f"{line} ".startswith(f"{verb} ")), None)
+        verb = max((verb for verb in self.verbs if f"{line} ".startswith(f"{verb} ")), key=len, default=None)
         if verb is None:
             raise SystemExit(f"error: --help does not show the verb of: {line}")
         variant = " ".join([verb, *(word for word in shlex.split(line) if re.fullmatch(r"--[\w-]+", word))])

@@ -64,6 +64,7 @@ class Programs:
         self.folder = Path(cleanup.enter_context(tempfile.TemporaryDirectory()))
         # The endpoint is a closed port until `use` is called, so no verb can reach a node of the user at the default port.
         self.environment = {"PATH": os.defpath, "HOME": str(self.folder), "MILLSTREAM_ENDPOINTS": self.reserve_address()}
+        self.environment["TMPDIR"] = str(self.folder)
 
     def reserve_address(self) -> str:
         """A socket that is bound but does not listen keeps the port from being assigned again, and a node can still bind it."""
