@@ -18,7 +18,7 @@ checksum() { { "$program" range orders && "$program" group list orders; } | cksu
 append_at() {
   local addresses connection reply status=1
   IFS=, read -r -a addresses <<<"$MILLSTREAM_REDIS_ADDRESSES"
-  exec {connection}<>"/dev/tcp/${addresses[$1 - 1]/://}"
+  exec {connection}<>"/dev/tcp/${addresses[$1 - 1]/://}" || return 1
   printf 'XADD greetings * through node-%d\r\n' "$1" >&"$connection"
   read -r -t 30 -u "$connection" reply || reply="no reply"
   if [[ $reply == \$* ]]; then read -r -u "$connection" reply && status=0; fi
@@ -27,9 +27,9 @@ append_at() {
   return "$status"
 }
 
-# Repeats a command until it succeeds, at most ten times.
+# Repeats a command until it succeeds, at most 30 times.
 eventually() {
-  for _ in {1..9}; do
+  for _ in {1..29}; do
     if "$@"; then return; fi
     sleep 1
   done
@@ -37,6 +37,9 @@ eventually() {
 }
 
 "${@:2}" --endpoints "$MILLSTREAM_ENDPOINTS" --cluster-dir "$MILLSTREAM_LOCAL_DIR"
+
+# The node that the pipeline has killed must be back, because the next fault leaves no other one to spare.
+eventually "$program" cluster health >/dev/null
 
 printf '\nThe network cuts the leader off from the other nodes, while clients still write to it:\n'
 echo '$ millstream dev isolate leader'

@@ -88,7 +88,8 @@ millstream=$(cluster_binary millstream)
 pipeline=("$(cluster_binary examples/order_pipeline)" --orders "$CLUSTER_ROOT/client/examples/order_pipeline/orders.jsonl")
 options+=("--data-dir=$CLUSTER_DIR" "--base-port=$CLUSTER_BASE_PORT")
 if $demo; then
-  if $wipe && ! "$millstream" dev status "--data-dir=$CLUSTER_DIR" &>/dev/null; then rm -rf "$default_dir"; fi
+  if $wipe && ! kill -0 "$(cat "$default_dir/2.pid" 2>/dev/null)" 2>/dev/null &&
+    ! "$millstream" dev status "--data-dir=$CLUSTER_DIR" &>/dev/null; then rm -rf "$default_dir"; fi
   mkdir -p -- "$CLUSTER_DIR"
   # The scenario is empty, because the demo injects its own faults.
   exec "$millstream" dev chaos "${options[@]}" --seed 1 --scenario /dev/null --for 10m "--report=$CLUSTER_DIR/timeline.html" \

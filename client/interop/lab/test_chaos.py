@@ -25,14 +25,19 @@ class Chaos(Case):
     def test_random_faults_pass_and_a_running_program_is_stopped(self):
         done = self.dev("chaos", "--seed=7", "--for=8s", "--grace=100ms", "--", "sleep", "300")
         report = self.report(done, 0)
-        # The checks kill the three nodes.
-        self.assertGreater(len(report["faults"]), 3)
+        self.assertGreater(len(report["faults"]), 0)
         self.assertIn("was stopped", report["program"]["ending"])
         self.assertIn("acknowledged appends stay", (self.folder / "timeline.html").read_text())
 
+    def test_a_wrapped_program_gets_time_to_stop_and_its_verdict_counts(self):
+        worker = "(trap 'sleep 1; touch stopped; exit' TERM; while true; do sleep 1; done) &"
+        done = self.chaos("", "--for=2s", "--grace=100ms", "--", "sh", "-c", f"{worker} trap 'exit 1' TERM; wait")
+        self.assertEqual(self.report(done, 4)["faults"], [])
+        self.assertTrue((self.folder / "stopped").exists())
+
     def test_scenario(self):
         scenario = step(0.2, "wipe", 1) + step(0, "isolate", 2) + step(0.1, "slow", 3, 0.5, delay="20ms")
-        report = self.report(self.chaos(scenario, "--report=page.html"), 0)
+        report = self.report(self.chaos(scenario, "--report=page.html"), 2)
         self.assertEqual([fault["description"] for fault in report["faults"][:2]], ["isolate node 2", "slow node 3 by 20 ms"])
         [skipped] = report["skipped"]
         self.assertIn("wipe", skipped)

@@ -15,6 +15,10 @@ pub(crate) fn location(data_dir: &Path) -> PathBuf {
 }
 
 pub(crate) fn set_available(data_dir: &Path, is_available: bool) -> io::Result<()> {
+    let is_own = |target: PathBuf| [OBJECTS, LINK].map(Path::new).contains(&&*target);
+    if location(data_dir).symlink_metadata().is_ok() && !fs::read_link(location(data_dir)).is_ok_and(is_own) {
+        return Err(io::ErrorKind::AlreadyExists.into());
+    }
     fs::create_dir_all(data_dir.join(OBJECTS))?;
     let next = data_dir.join("archive.next");
     let _ = fs::remove_file(&next);

@@ -59,6 +59,19 @@ impl Directory {
             return Err(Error::Usage(format!("the cluster in {shown} needs --nodes {before}")));
         }
         fs::write(&count, format!("{}\n", options.nodes)).map_err(Error::file(&count))?;
+        // The members know each other's addresses.
+        let file = path.join("dev.port");
+        let (now, before) = (
+            options.base_port.unwrap_or(0),
+            fs::read_to_string(&file).ok().and_then(|text| text.trim().parse::<u16>().ok()),
+        );
+        if is_new {
+            fs::write(&file, format!("{now}\n")).map_err(Error::file(&file))?;
+        } else if let Some(before) = before.filter(|before| ![0, now].contains(before)) {
+            (options.say)(&format!(
+                "warning: this cluster was created with --base-port {before}; use that if its nodes do not find each other"
+            ));
+        }
         Ok(Self { path, is_new, removal, _lock: lock })
     }
 }

@@ -9,7 +9,7 @@ use std::time::Duration;
 use tokio::process::{Child, Command};
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, POLL_INTERVAL};
 use crate::error::Error;
 use crate::guard::{self, Guard};
 
@@ -57,11 +57,29 @@ impl Program {
     /// Sends SIGTERM to the process group, and kills the program if it still runs after 10 s.
     pub async fn stop(&mut self) -> io::Result<ExitStatus> {
         guard::signal(-(self.group as i32), libc::SIGTERM);
-        if tokio::time::timeout(STOP_TIMEOUT, self.child.wait()).await.is_err() {
+        let ended = async {
+            let _ = self.child.wait().await;
+            // A shell ends at once, while the worker that it has started still settles its entries.
+            while 1 < members(self.group) {
+                tokio::time::sleep(5 * POLL_INTERVAL).await;
+            }
+        };
+        if tokio::time::timeout(STOP_TIMEOUT, ended).await.is_err() && self.child.try_wait()?.is_none() {
             self.child.start_kill()?;
         }
         self.child.wait().await
     }
+}
+
+/// The number of running processes in a group, including its guard; 0 without Linux's `/proc`.
+fn members(group: u32) -> usize {
+    let is_member = |process: &std::fs::DirEntry| {
+        let stat = std::fs::read_to_string(process.path().join("stat")).unwrap_or_default();
+        // The state, the parent and the group follow the name, which may contain anything.
+        let mut fields = stat.rsplit(')').next().unwrap_or_default().split_whitespace();
+        fields.next() != Some("Z") && fields.nth(1).and_then(|id| id.parse().ok()) == Some(group)
+    };
+    std::fs::read_dir("/proc").into_iter().flatten().flatten().filter(is_member).count()
 }
 
 impl Drop for Program {
@@ -71,13 +89,16 @@ impl Drop for Program {
     }
 }
 
-/// SIGINT and SIGTERM, from the creation of this value on.
-pub struct Signals(Signal, Signal);
+/// SIGINT, SIGTERM and SIGHUP, from the creation of this value on.
+pub struct Signals(Signal, Signal, Option<Signal>);
 
 impl Signals {
     /// Installs the handlers.
     pub fn new() -> io::Result<Self> {
-        Ok(Self(signal(SignalKind::interrupt())?, signal(SignalKind::terminate())?))
+        // SAFETY: SIG_IGN is no function that could be called.
+        let is_under_nohup = unsafe { libc::signal(libc::SIGHUP, libc::SIG_IGN) } == libc::SIG_IGN;
+        let hangup = (!is_under_nohup).then(|| signal(SignalKind::hangup())).transpose()?;
+        Ok(Self(signal(SignalKind::interrupt())?, signal(SignalKind::terminate())?, hangup))
     }
 
     /// Runs `work`, or drops it and returns [`Error::Interrupted`] at the next signal.
@@ -85,6 +106,7 @@ impl Signals {
         tokio::select! {
             result = work => Ok(result),
             _ = self.0.recv() => Err(Error::Interrupted),
+            Some(()) = async { self.2.as_mut()?.recv().await } => Err(Error::Interrupted),
             _ = self.1.recv() => Err(Error::Interrupted),
         }
     }

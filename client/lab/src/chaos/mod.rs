@@ -6,7 +6,7 @@ mod observer;
 mod scenario;
 mod verify;
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::ffi::OsString;
 use std::path::PathBuf;
 use std::process::Stdio;
@@ -67,6 +67,8 @@ pub struct Report {
     pub timeline: Timeline,
     /// The steps and figures that were left out, each with the reason.
     pub skipped: Vec<String>,
+    /// A step of the user's scenario was not possible, so the run has not tested what it should.
+    pub is_scenario_refused: bool,
     /// `None` if the data was removed.
     pub data_dir: Option<PathBuf>,
 }
@@ -91,21 +93,36 @@ pub async fn run(mut options: Options, run: &Run) -> Result<Report, Error> {
     })?;
     cluster.until_ready().await?;
     let workload = verify::workload(&cluster, run.seed, duration)?;
-    let driver =
-        Driver { cluster: &cluster, observer: Observer::new(&cluster), steps, duration, skipped: RefCell::default() };
-    let (program, (evidence, recovery)) = tokio::select! {
+    let driver = Driver {
+        cluster: &cluster,
+        observer: Observer::new(&cluster),
+        steps,
+        duration,
+        skipped: RefCell::default(),
+        has_refusals: Cell::default(),
+    };
+    let ended = tokio::select! {
         result = cluster.serve_during(async {
             let program = driver.work(run, &workload).await?;
             driver.observer.begin_phase("checks", "everything is read, all nodes are killed, and everything is read again");
-            Ok::<_, Error>((program, verify::collect(&cluster, &workload).await))
-        }) => result?,
+            // The final kill is a part of the checks, so a run without faults says so.
+            let faults = cluster.faults.lock().record.clone();
+            Ok::<_, Error>((program, faults, verify::collect(&cluster, &workload).await))
+        }) => result,
         Err(error) = workload.clone().run() => return Err(error.into()),
         () = driver.observer.watch_roles() => return Err(Error::Usage("a cluster needs nodes".to_owned())),
     };
     let duration_ms = cluster.now_ms();
-    let mut faults = cluster.faults.lock().record.clone();
+    let (program, mut faults, (evidence, recovery)) = match ended {
+        // The audit records in the logs show whether it really was a client.
+        Err(Error::Usage(problem)) if driver.observer.activity.lock().is_workload_deleted() => {
+            cluster.keep_data();
+            return Err(Error::Usage(format!("{problem}. The logs are in {}", cluster.data_dir().display())));
+        }
+        ended => ended?,
+    };
     faults.iter_mut().for_each(|fault| fault.end_ms = fault.end_ms.min(duration_ms));
-    let Driver { observer, skipped, .. } = driver;
+    let Driver { observer, skipped, has_refusals, .. } = driver;
     let timeline = Timeline {
         title: format!("Chaos run with seed {}", run.seed),
         command: String::new(),
@@ -121,7 +138,12 @@ pub async fn run(mut options: Options, run: &Run) -> Result<Report, Error> {
     if is_kept {
         cluster.keep_data();
     }
-    Ok(Report { timeline, skipped: skipped.into_inner(), data_dir: is_kept.then(|| cluster.data_dir().to_owned()) })
+    Ok(Report {
+        timeline,
+        skipped: skipped.into_inner(),
+        is_scenario_refused: has_refusals.get() && run.scenario.is_some(),
+        data_dir: is_kept.then(|| cluster.data_dir().to_owned()),
+    })
 }
 
 impl Run {
@@ -152,6 +174,7 @@ struct Driver<'a> {
     steps: Vec<Step>,
     duration: Duration,
     skipped: RefCell<Vec<String>>,
+    has_refusals: Cell<bool>,
 }
 
 impl Driver<'_> {
@@ -190,7 +213,9 @@ impl Driver<'_> {
             () = observer.watch_activity() => return Err(deleted),
         };
         let exit = exit.transpose()?;
-        program.stop().await?;
+        // A program may verify its work when it is told to stop. The usual codes after a signal are no verdict.
+        let stopped = program.stop().await?;
+        let exit = exit.or(Some(stopped).filter(|status| !matches!(status.code(), None | Some(0 | 130 | 143))));
         drop(program);
         // The program can inject faults too. A restarted node shows the final figures only after it has caught up, and the checks
         // report one that does not.
@@ -248,6 +273,7 @@ impl Driver<'_> {
                 (Err(error), _) => {
                     let reason = format!("the step at {:.1} s: {error}", step.at.as_secs_f64());
                     cluster.say(&format!("skipped {reason}"));
+                    self.has_refusals.set(true);
                     self.skipped.borrow_mut().push(reason);
                 }
             }

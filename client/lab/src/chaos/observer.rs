@@ -37,8 +37,13 @@ impl<'a> Observer<'a> {
     /// Never returns.
     pub(super) async fn watch_roles(&self) {
         let watch = async |node: &Node| {
+            let mut pid = node.pid();
             loop {
                 let asked_ms = self.cluster.now_ms();
+                // A new process accepts the call at once, but answers it only after its start.
+                if std::mem::replace(&mut pid, node.pid()) != pid && pid.is_some() {
+                    self.lanes.lock()[node.number - 1].record(asked_ms, NodeState::NoAnswer);
+                }
                 let status = self.cluster.ask(node).await.ok();
                 let at_ms = if status.is_some() { self.cluster.now_ms() } else { asked_ms };
                 let state = node.pid().map_or(NodeState::Down, |_| NodeState::of(status.as_ref()));

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use millstream_client::TcpConnector;
+use millstream_client::{Client, ClientOptions, TcpConnector};
 use millstream_timeline::{CheckResult, Failure};
 use millstream_units::number::grouped;
 use millstream_workload::checks::{self, Check, Evidence, ReplicaEnd};
@@ -79,6 +79,13 @@ async fn eventually<T>(cluster: &Cluster, attempt: impl AsyncFn() -> Result<T, S
 /// Waits until all nodes serve, and new entries are appended and delivered.
 pub(super) async fn until_serving(cluster: &Cluster, workload: &Workload) -> Result<(), String> {
     eventually(cluster, async || cluster.agreement().await).await?;
+    for (node, endpoint) in cluster.members().zip(cluster.endpoints()) {
+        let reads = async || Client::connect(ClientOptions::new([&endpoint]))?.list_streams(PREFIX, None).await;
+        eventually(cluster, async || {
+            reads().await.map_err(|error| format!("node {} serves no read: {error}", node.number))
+        })
+        .await?;
+    }
     let before = workload.history().tally();
     let works = async || {
         let now = workload.history().tally();
@@ -120,7 +127,7 @@ async fn read_twice(cluster: &Cluster, workload: &Workload, replicas: &mut Vec<R
 
 /// Collects the final state of a repaired cluster, and checks that it has recovered.
 pub(super) async fn collect(cluster: &Cluster, workload: &Workload) -> (Evidence, Vec<CheckResult>) {
-    let mut replicas = Vec::new();
+    let (mut replicas, faults) = (Vec::new(), grouped(cluster.faults.lock().record.len() as u64));
     let stalled = read_twice(cluster, workload, &mut replicas).await.err().map(|problem| (cluster.now_ms(), problem));
     let mut evidence = Evidence { replicas, clock_skew_ms: Some(CLOCK_SKEW_MS), ..workload.evidence() };
     if workload.readings() == 0 {
@@ -142,7 +149,6 @@ pub(super) async fn collect(cluster: &Cluster, workload: &Workload) -> (Evidence
         counted,
         failure: problem.map(|(at_ms, problem)| Failure { problem, at_ms: Some(at_ms), calls: Vec::new() }),
     };
-    let faults = grouped(cluster.faults.lock().record.len() as u64);
     let results = vec![
         result(Check::NodesKeepRunning, format!("{} nodes", cluster.nodes.len()), cluster.first_crash.lock().clone()),
         result(Check::ServiceReturns, format!("{faults} faults"), stalled),
@@ -158,5 +164,12 @@ pub(super) fn check(evidence: &Evidence) -> Vec<CheckResult> {
         _ => !evidence.end.streams.is_empty(),
     };
     let violations = checks::check(evidence);
-    CHECKS.into_iter().filter(can_run).map(|check| CheckResult::of(check, evidence, &violations)).collect()
+    // The workload gives the other checks little to examine, so they appear only if they fail.
+    let others = violations.iter().map(|violation| violation.property).filter(|check| !CHECKS.contains(check));
+    CHECKS
+        .into_iter()
+        .chain(others)
+        .filter(can_run)
+        .map(|check| CheckResult::of(check, evidence, &violations))
+        .collect()
 }

@@ -50,6 +50,10 @@ impl Faults {
         ended
     }
 
+    pub(super) fn descriptions(&self) -> Vec<String> {
+        self.active.iter().map(|fault| self.record[fault.id].description.clone()).collect()
+    }
+
     pub(super) fn has(&self, effect: &Effect) -> bool {
         self.active.iter().any(|fault| fault.effect == *effect)
     }

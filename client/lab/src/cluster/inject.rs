@@ -1,6 +1,7 @@
 //! Begins and ends faults.
 
 use std::collections::BTreeSet;
+use std::os::unix::process::ExitStatusExt;
 use std::time::Duration;
 
 use futures::future::join_all;
@@ -100,6 +101,12 @@ impl Cluster {
             }
             Fault::Heal(_) => {
                 let is_all = hosts.is_empty() || fault.targets()[0] == [Target::All];
+                let active = self.faults.lock().descriptions().join("; ");
+                let is_unnamed = self.faults.lock().active.iter().all(|fault| fault.named.is_disjoint(&hosts));
+                // After `isolate leader`, another node leads.
+                if !is_all && is_unnamed && !active.is_empty() {
+                    return Err(Error::Refused(format!("no fault names {}; these are active: {active}", list(&hosts))));
+                }
                 let description = self.end_faults(|fault| is_all || !fault.named.is_disjoint(&hosts)).await?;
                 return Ok(Injected { description, nodes, ids });
             }
@@ -165,7 +172,7 @@ impl Cluster {
         let ending = nodes.iter().map(async |&number| {
             let id = self.note_down(number, format!("{verb} node {number}"));
             let status = self.stop_node(self.node(number), signal).await;
-            if let Some(status) = status.filter(|status| signal == libc::SIGTERM && !is_clean(*status)) {
+            if let Some(status) = status.filter(|status| status.signal() != Some(signal) && !is_clean(*status)) {
                 self.note_crash(self.node(number), status);
             }
             id

@@ -197,7 +197,14 @@ impl Cluster {
                     if !is_intended {
                         self.note_crash(node, status);
                     }
-                    self.note_down(number, format!("{} node {number}", if is_intended { "kill" } else { "crash of" }));
+                    let cause = if is_killed {
+                        "kill"
+                    } else if is_intended {
+                        "signal from outside to"
+                    } else {
+                        "crash of"
+                    };
+                    self.note_down(number, format!("{cause} node {number}"));
                     self.say(&format!(
                         "node {number} has ended with {status}. To start it again: touch {}",
                         node.file("start").display()

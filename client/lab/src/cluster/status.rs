@@ -101,8 +101,7 @@ impl Cluster {
             }
         });
         let nodes = nodes.collect();
-        let faults = self.faults.lock();
-        let faults = faults.active.iter().map(|fault| faults.record[fault.id].description.clone()).collect();
+        let faults = self.faults.lock().descriptions();
         Status { data_dir: self.data_dir().display().to_string(), endpoints: self.endpoints().join(","), faults, nodes }
     }
 

@@ -56,7 +56,8 @@ impl Chaos {
         let seed = self.seed.unwrap_or_else(|| RandomState::new().hash_one(()) % 1_000_000);
         let run = Run { seed, duration, scenario, program, grace, redirects_output: out.format() == Format::Json };
         let running = Box::pin(chaos::run(self.nodes.options(data_dir), &run));
-        let Report { mut timeline, skipped, data_dir } = Signals::new()?.or_interrupted(running).await??;
+        let Report { mut timeline, skipped, is_scenario_refused, data_dir } =
+            Signals::new()?.or_interrupted(running).await??;
         timeline.command = command(self.seed.is_none().then_some(seed));
         let written = std::fs::write(&page, timeline.html()).map_err(unwritable);
 
@@ -68,7 +69,7 @@ impl Chaos {
         lines.extend(data_dir.iter().map(|path| format!("The data and the logs are in {path}")));
         lines.extend(written.is_ok().then(|| format!("The timeline is in {page}")));
         let json = json!({
-            "passed": has_passed && !has_program_failed,
+            "passed": has_passed && !has_program_failed && !is_scenario_refused,
             "seed": seed,
             "duration_ms": timeline.duration_ms,
             "report": page,
@@ -83,6 +84,9 @@ impl Chaos {
         match (has_passed, has_program_failed) {
             (false, _) => Err(CliError::Reported { exit_code: 1 }),
             (true, true) => Err(CliError::Reported { exit_code: 4 }),
+            (true, false) if is_scenario_refused => {
+                Err(CliError::Usage("a step of the scenario was not possible".to_owned()))
+            }
             (true, false) => written.and(printed.map_err(CliError::from)),
         }
     }

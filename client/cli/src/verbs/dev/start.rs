@@ -110,6 +110,7 @@ pub(super) fn print(status: &Status, out: &mut Output) -> std::io::Result<()> {
 
 fn first_steps(status: &Status, is_temporary: bool, has_proxies: bool) -> String {
     let Status { endpoints, data_dir, nodes, .. } = status;
+    let data_dir = quoted(&[data_dir.into()]);
     let port = nodes.first().map_or(0, |node| node.redis.port());
     // A program that was started by its path is probably not in PATH.
     let by_path = std::env::args_os().next().filter(|name| name.as_encoded_bytes().contains(&b'/'));
@@ -118,14 +119,13 @@ fn first_steps(status: &Status, is_temporary: bool, has_proxies: bool) -> String
     format!(
         "
 Talk to them in another terminal:{}
-  export MILLSTREAM_ENDPOINTS={endpoints} MILLSTREAM_LOCAL_DIR={}
+  export MILLSTREAM_ENDPOINTS={endpoints}
   millstream append greetings name=Zoë text=hello
   redis-cli -p {port} XRANGE greetings - +
-  millstream dev {} leader
-  millstream dev heal
+  millstream dev {} leader --data-dir {data_dir}
+  millstream dev heal --data-dir {data_dir}
 Logs and process ids are in that directory. Ctrl-C stops the nodes{}.",
         alias.map(|path| format!("\n  alias millstream={path}")).unwrap_or_default(),
-        quoted(&[data_dir.into()]),
         if has_proxies { "isolate" } else { "kill" },
         if is_temporary { ", and removes it" } else { "; their data stay" },
     )
