@@ -122,6 +122,16 @@ impl Plan {
                 return Err(format!("`heal` cannot be `dark`: {reason}"));
             }
         }
+        let names_clients = |step: &&Step| {
+            !matches!(step.action, Action::OneWay { .. }) && step.action.target() == Some(Target::Clients)
+        };
+        if let Some(step) = self.steps.iter().find(names_clients) {
+            return Err(format!(
+                "the step `{}` at {} ms cannot have the target `clients`; only `one_way` can",
+                step.action.name(),
+                step.at_ms
+            ));
+        }
         let bounds = [
             (matches!(tick_ms, 1 | 2 | 5 | 10)).then_some(()).ok_or("tick_ms is 1, 2, 5 or 10"),
             matches!(setup.nodes, 3 | 5).then_some(()).ok_or("nodes is 3 or 5"),

@@ -67,6 +67,10 @@ impl Directory {
         );
         if is_new {
             fs::write(&file, format!("{now}\n")).map_err(Error::file(&file))?;
+        } else if before == Some(0) && 1 < options.nodes {
+            return Err(Error::Usage(format!(
+                "the cluster in {shown} had free ports, and cannot start again; `millstream-node dump` and `backup` read its data"
+            )));
         } else if let Some(before) = before.filter(|before| ![0, now].contains(before)) {
             (options.say)(&format!(
                 "warning: this cluster was created with --base-port {before}; use that if its nodes do not find each other"

@@ -11,7 +11,7 @@ import Redis from "ioredis";
 const HOST = "127.0.0.1";
 const IDS = [1, 2, 3];
 const { MILLSTREAM_CLI, MILLSTREAM_NODE, MILLSTREAM_PASSWORD, MILLSTREAM_TLS_CA } = process.env;
-const OPTIONS = ["--temporary", "--free-ports", "--no-proxies", ...(MILLSTREAM_NODE ? ["--node-program", MILLSTREAM_NODE] : [])];
+const OPTIONS = ["--archive", "--temporary", "--free-ports", "--no-proxies", ...(MILLSTREAM_NODE ? ["--node-program", MILLSTREAM_NODE] : [])];
 
 /** Runs `millstream dev` with the certificates and the administrator that ../run.sh has created. */
 class Cluster {

@@ -5,7 +5,7 @@ export default defineConfig({
   // The tests share one cluster.
   workers: 1,
   timeout: 120_000,
-  globalTimeout: 600_000,
+  globalTimeout: 900_000,
   expect: { timeout: 20_000 },
   reporter: "list",
   use: {

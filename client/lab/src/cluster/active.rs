@@ -59,11 +59,22 @@ impl Faults {
     }
 
     /// The sum of the active faults, so that the end of one does not heal another.
-    pub(super) fn links(&self) -> Links {
+    pub(super) fn links(&self, nodes: usize) -> Links {
         let mut links = Links::default();
         for fault in &self.active {
-            if let Effect::Links(directions, fault) = &fault.effect {
-                directions.iter().for_each(|direction| links.add(*direction, *fault));
+            match &fault.effect {
+                Effect::Links(directions, fault) => {
+                    directions.iter().for_each(|direction| links.add(*direction, *fault))
+                }
+                // New connections wait in the proxy. With a full backlog, the system would deliver abandoned requests minutes after the repair.
+                Effect::Frozen(number) => {
+                    let senders = (1..=nodes)
+                        .filter(|other| other != number && cfg!(target_os = "linux"))
+                        .map(Host::Node)
+                        .chain([Host::Clients]);
+                    senders.for_each(|sender| links.add((sender, Host::Node(*number)), LinkFault::Cut));
+                }
+                Effect::Down(_) | Effect::ArchiveOutage => {}
             }
         }
         links

@@ -143,7 +143,7 @@ impl Cluster {
     /// Gives the proxies and the archive the state that the active faults demand.
     pub(super) fn apply_faults(&self) -> Result<(), Error> {
         let faults = self.faults.lock();
-        self.network.links.send_replace(faults.links());
+        self.network.links.send_replace(faults.links(self.nodes.len()));
         if self.options.has_archive {
             archive::set_available(self.data_dir(), !faults.has(&Effect::ArchiveOutage))?;
         }

@@ -175,6 +175,7 @@ impl Cluster {
         let mut faults = self.faults.lock();
         faults
             .end(self.now_ms(), |fault| matches!(fault.effect, Effect::Frozen(it) | Effect::Down(it) if it == number));
+        self.network.links.send_replace(faults.links(self.nodes.len()));
         faults.begin(self.now_ms(), description, [Host::Node(number)].into(), Effect::Down(number))
     }
 

@@ -3,19 +3,30 @@
 use super::{Evidence, Finding, Ledger};
 
 pub(super) fn check(evidence: &Evidence, ledger: &Ledger<'_>) -> Result<(), Finding> {
-    for (place, later) in evidence.later.iter().enumerate() {
+    for later in &evidence.later {
         for (name, entries) in &evidence.end.streams {
             let found = later.streams.get(name).map_or(&[][..], Vec::as_slice);
             if found != entries {
                 let lost = entries.iter().find(|entry| !found.contains(entry)).map(|entry| entry.id);
-                let (before, after) = (entries.len(), found.len());
-                let problem =
-                    format!("reading {place} of {name}: {after} entries instead of {before}; lost first: {lost:?}");
-                return Err(Finding::from(problem).with(lost.into_iter().flat_map(|id| ledger.origin(name, id))));
+                let added = found.iter().find(|entry| !entries.contains(entry)).map(|entry| entry.id);
+                let mut problem =
+                    format!("after the restart, {name} has {} entries instead of {}", found.len(), entries.len());
+                problem.extend(
+                    lost.map(|id| format!("; {id} is missing"))
+                        .into_iter()
+                        .chain(added.map(|id| format!("; {id} is new"))),
+                );
+                return Err(
+                    Finding::from(problem).with(lost.or(added).into_iter().flat_map(|id| ledger.origin(name, id)))
+                );
             }
         }
         if later.streams.len() != evidence.end.streams.len() || later.groups != evidence.end.groups {
-            return Err(format!("reading {place}: {:?} instead of {:?}", later.groups, evidence.end.groups).into());
+            return Err(format!(
+                "after the restart, the groups are {:?} instead of {:?}",
+                later.groups, evidence.end.groups
+            )
+            .into());
         }
     }
     Ok(())
