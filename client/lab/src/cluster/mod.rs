@@ -23,6 +23,7 @@ use crate::directory::Directory;
 use crate::error::Error;
 use crate::guard::Guard;
 use crate::network::links::Host;
+use crate::network::owner::Owners;
 use crate::network::ports::Reservations;
 use crate::network::proxy::Network;
 use crate::node::Node;
@@ -62,7 +63,7 @@ impl Cluster {
         // A proxy needs two files for each connection. With the usual limit, the lab still works for fewer clients.
         let _ = rlimit::increase_nofile_limit(65_536);
         let directory = Directory::open(&options)?;
-        let network = Arc::new(Network { links: Default::default(), pids: Mutex::new(vec![None; options.nodes]) });
+        let network = Arc::new(Network { links: Default::default(), owners: Owners::new(options.nodes) });
         let mut reservations = Reservations::default();
         let mut nodes = Vec::new();
         for number in 1..=options.nodes {
@@ -174,6 +175,7 @@ impl Cluster {
         let mut faults = self.faults.lock();
         faults
             .end(self.now_ms(), |fault| matches!(fault.effect, Effect::Frozen(it) | Effect::Down(it) if it == number));
+        self.network.links.send_replace(faults.links(self.nodes.len()));
         faults.begin(self.now_ms(), description, [Host::Node(number)].into(), Effect::Down(number))
     }
 
@@ -196,7 +198,14 @@ impl Cluster {
                     if !is_intended {
                         self.note_crash(node, status);
                     }
-                    self.note_down(number, format!("{} node {number}", if is_intended { "kill" } else { "crash of" }));
+                    let cause = if is_killed {
+                        "kill"
+                    } else if is_intended {
+                        "signal from outside to"
+                    } else {
+                        "crash of"
+                    };
+                    self.note_down(number, format!("{cause} node {number}"));
                     self.say(&format!(
                         "node {number} has ended with {status}. To start it again: touch {}",
                         node.file("start").display()
