@@ -1,10 +1,28 @@
 # mypy: ignore-errors
 from google.protobuf.internal import containers as _containers
+from google.protobuf.internal import enum_type_wrapper as _enum_type_wrapper
 from google.protobuf import descriptor as _descriptor
 from google.protobuf import message as _message
 from typing import ClassVar as _ClassVar, Iterable as _Iterable, Mapping as _Mapping, Optional as _Optional, Union as _Union
 
 DESCRIPTOR: _descriptor.FileDescriptor
+
+class SwitchStep(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
+    __slots__ = ()
+    SWITCH_STEP_UNSPECIFIED: _ClassVar[SwitchStep]
+    SWITCH_STEP_STOP: _ClassVar[SwitchStep]
+    SWITCH_STEP_CATCH_UP: _ClassVar[SwitchStep]
+    SWITCH_STEP_HAND_OVER: _ClassVar[SwitchStep]
+    SWITCH_STEP_TAKE_OVER: _ClassVar[SwitchStep]
+    SWITCH_STEP_ABORT: _ClassVar[SwitchStep]
+    SWITCH_STEP_FORCE_ABORT: _ClassVar[SwitchStep]
+SWITCH_STEP_UNSPECIFIED: SwitchStep
+SWITCH_STEP_STOP: SwitchStep
+SWITCH_STEP_CATCH_UP: SwitchStep
+SWITCH_STEP_HAND_OVER: SwitchStep
+SWITCH_STEP_TAKE_OVER: SwitchStep
+SWITCH_STEP_ABORT: SwitchStep
+SWITCH_STEP_FORCE_ABORT: SwitchStep
 
 class Progress(_message.Message):
     __slots__ = ("text",)
@@ -82,15 +100,27 @@ class Verification(_message.Message):
     digests_compared: int
     def __init__(self, window: _Optional[_Union[RestoreWindow, _Mapping]] = ..., log_entries: _Optional[int] = ..., digests_compared: _Optional[int] = ...) -> None: ...
 
+class ArchiveSource(_message.Message):
+    __slots__ = ("location", "cluster_id")
+    LOCATION_FIELD_NUMBER: _ClassVar[int]
+    CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
+    location: str
+    cluster_id: str
+    def __init__(self, location: _Optional[str] = ..., cluster_id: _Optional[str] = ...) -> None: ...
+
 class GetHistoryRequest(_message.Message):
-    __slots__ = ("key", "database", "since_unix_ms")
+    __slots__ = ("key", "database", "since_unix_ms", "all_keys", "source")
     KEY_FIELD_NUMBER: _ClassVar[int]
     DATABASE_FIELD_NUMBER: _ClassVar[int]
     SINCE_UNIX_MS_FIELD_NUMBER: _ClassVar[int]
+    ALL_KEYS_FIELD_NUMBER: _ClassVar[int]
+    SOURCE_FIELD_NUMBER: _ClassVar[int]
     key: bytes
     database: int
     since_unix_ms: int
-    def __init__(self, key: _Optional[bytes] = ..., database: _Optional[int] = ..., since_unix_ms: _Optional[int] = ...) -> None: ...
+    all_keys: bool
+    source: ArchiveSource
+    def __init__(self, key: _Optional[bytes] = ..., database: _Optional[int] = ..., since_unix_ms: _Optional[int] = ..., all_keys: bool = ..., source: _Optional[_Union[ArchiveSource, _Mapping]] = ...) -> None: ...
 
 class GetHistoryResponse(_message.Message):
     __slots__ = ("progress", "result")
@@ -101,21 +131,23 @@ class GetHistoryResponse(_message.Message):
     def __init__(self, progress: _Optional[_Union[Progress, _Mapping]] = ..., result: _Optional[_Union[History, _Mapping]] = ...) -> None: ...
 
 class History(_message.Message):
-    __slots__ = ("events", "omitted", "searched", "problems", "exists")
+    __slots__ = ("events", "omitted", "searched", "problems", "exists", "all_keys")
     EVENTS_FIELD_NUMBER: _ClassVar[int]
     OMITTED_FIELD_NUMBER: _ClassVar[int]
     SEARCHED_FIELD_NUMBER: _ClassVar[int]
     PROBLEMS_FIELD_NUMBER: _ClassVar[int]
     EXISTS_FIELD_NUMBER: _ClassVar[int]
+    ALL_KEYS_FIELD_NUMBER: _ClassVar[int]
     events: _containers.RepeatedCompositeFieldContainer[HistoryEvent]
     omitted: int
     searched: _containers.RepeatedCompositeFieldContainer[RestoreWindow]
     problems: _containers.RepeatedScalarFieldContainer[str]
     exists: bool
-    def __init__(self, events: _Optional[_Iterable[_Union[HistoryEvent, _Mapping]]] = ..., omitted: _Optional[int] = ..., searched: _Optional[_Iterable[_Union[RestoreWindow, _Mapping]]] = ..., problems: _Optional[_Iterable[str]] = ..., exists: bool = ...) -> None: ...
+    all_keys: bool
+    def __init__(self, events: _Optional[_Iterable[_Union[HistoryEvent, _Mapping]]] = ..., omitted: _Optional[int] = ..., searched: _Optional[_Iterable[_Union[RestoreWindow, _Mapping]]] = ..., problems: _Optional[_Iterable[str]] = ..., exists: bool = ..., all_keys: bool = ...) -> None: ...
 
 class HistoryEvent(_message.Message):
-    __slots__ = ("at", "command", "effect", "removed", "commands", "user", "address")
+    __slots__ = ("at", "command", "effect", "removed", "commands", "user", "address", "key", "database", "keys", "undo")
     AT_FIELD_NUMBER: _ClassVar[int]
     COMMAND_FIELD_NUMBER: _ClassVar[int]
     EFFECT_FIELD_NUMBER: _ClassVar[int]
@@ -123,6 +155,10 @@ class HistoryEvent(_message.Message):
     COMMANDS_FIELD_NUMBER: _ClassVar[int]
     USER_FIELD_NUMBER: _ClassVar[int]
     ADDRESS_FIELD_NUMBER: _ClassVar[int]
+    KEY_FIELD_NUMBER: _ClassVar[int]
+    DATABASE_FIELD_NUMBER: _ClassVar[int]
+    KEYS_FIELD_NUMBER: _ClassVar[int]
+    UNDO_FIELD_NUMBER: _ClassVar[int]
     at: RestorePoint
     command: str
     effect: str
@@ -130,21 +166,27 @@ class HistoryEvent(_message.Message):
     commands: int
     user: str
     address: str
-    def __init__(self, at: _Optional[_Union[RestorePoint, _Mapping]] = ..., command: _Optional[str] = ..., effect: _Optional[str] = ..., removed: _Optional[int] = ..., commands: _Optional[int] = ..., user: _Optional[str] = ..., address: _Optional[str] = ...) -> None: ...
+    key: bytes
+    database: int
+    keys: int
+    undo: KeySelection
+    def __init__(self, at: _Optional[_Union[RestorePoint, _Mapping]] = ..., command: _Optional[str] = ..., effect: _Optional[str] = ..., removed: _Optional[int] = ..., commands: _Optional[int] = ..., user: _Optional[str] = ..., address: _Optional[str] = ..., key: _Optional[bytes] = ..., database: _Optional[int] = ..., keys: _Optional[int] = ..., undo: _Optional[_Union[KeySelection, _Mapping]] = ...) -> None: ...
 
 class RecoverKeyRequest(_message.Message):
-    __slots__ = ("key", "database", "target", "before_unix_ms", "before_log_index")
+    __slots__ = ("key", "database", "target", "before_unix_ms", "before_log_index", "source")
     KEY_FIELD_NUMBER: _ClassVar[int]
     DATABASE_FIELD_NUMBER: _ClassVar[int]
     TARGET_FIELD_NUMBER: _ClassVar[int]
     BEFORE_UNIX_MS_FIELD_NUMBER: _ClassVar[int]
     BEFORE_LOG_INDEX_FIELD_NUMBER: _ClassVar[int]
+    SOURCE_FIELD_NUMBER: _ClassVar[int]
     key: bytes
     database: int
     target: bytes
     before_unix_ms: int
     before_log_index: int
-    def __init__(self, key: _Optional[bytes] = ..., database: _Optional[int] = ..., target: _Optional[bytes] = ..., before_unix_ms: _Optional[int] = ..., before_log_index: _Optional[int] = ...) -> None: ...
+    source: ArchiveSource
+    def __init__(self, key: _Optional[bytes] = ..., database: _Optional[int] = ..., target: _Optional[bytes] = ..., before_unix_ms: _Optional[int] = ..., before_log_index: _Optional[int] = ..., source: _Optional[_Union[ArchiveSource, _Mapping]] = ...) -> None: ...
 
 class RecoverKeyResponse(_message.Message):
     __slots__ = ("progress", "result")
@@ -168,6 +210,130 @@ class Recovery(_message.Message):
     was_present: bool
     notes: _containers.RepeatedScalarFieldContainer[str]
     def __init__(self, key_type: _Optional[str] = ..., length: _Optional[int] = ..., groups: _Optional[int] = ..., was_present: bool = ..., notes: _Optional[_Iterable[str]] = ..., **kwargs) -> None: ...
+
+class KeySelection(_message.Message):
+    __slots__ = ("database", "key", "pattern", "of_command")
+    DATABASE_FIELD_NUMBER: _ClassVar[int]
+    KEY_FIELD_NUMBER: _ClassVar[int]
+    PATTERN_FIELD_NUMBER: _ClassVar[int]
+    OF_COMMAND_FIELD_NUMBER: _ClassVar[int]
+    database: int
+    key: bytes
+    pattern: bytes
+    of_command: bool
+    def __init__(self, database: _Optional[int] = ..., key: _Optional[bytes] = ..., pattern: _Optional[bytes] = ..., of_command: bool = ...) -> None: ...
+
+class UndoRequest(_message.Message):
+    __slots__ = ("selection", "before_unix_ms", "before_log_index", "merge", "dry_run", "source")
+    SELECTION_FIELD_NUMBER: _ClassVar[int]
+    BEFORE_UNIX_MS_FIELD_NUMBER: _ClassVar[int]
+    BEFORE_LOG_INDEX_FIELD_NUMBER: _ClassVar[int]
+    MERGE_FIELD_NUMBER: _ClassVar[int]
+    DRY_RUN_FIELD_NUMBER: _ClassVar[int]
+    SOURCE_FIELD_NUMBER: _ClassVar[int]
+    selection: KeySelection
+    before_unix_ms: int
+    before_log_index: int
+    merge: bool
+    dry_run: bool
+    source: ArchiveSource
+    def __init__(self, selection: _Optional[_Union[KeySelection, _Mapping]] = ..., before_unix_ms: _Optional[int] = ..., before_log_index: _Optional[int] = ..., merge: bool = ..., dry_run: bool = ..., source: _Optional[_Union[ArchiveSource, _Mapping]] = ...) -> None: ...
+
+class UndoResponse(_message.Message):
+    __slots__ = ("progress", "result")
+    PROGRESS_FIELD_NUMBER: _ClassVar[int]
+    RESULT_FIELD_NUMBER: _ClassVar[int]
+    progress: Progress
+    result: Undone
+    def __init__(self, progress: _Optional[_Union[Progress, _Mapping]] = ..., result: _Optional[_Union[Undone, _Mapping]] = ...) -> None: ...
+
+class Undone(_message.Message):
+    __slots__ = ("keys", "recovered", "merged", "unchanged", "conflicts")
+    KEYS_FIELD_NUMBER: _ClassVar[int]
+    RECOVERED_FIELD_NUMBER: _ClassVar[int]
+    MERGED_FIELD_NUMBER: _ClassVar[int]
+    UNCHANGED_FIELD_NUMBER: _ClassVar[int]
+    CONFLICTS_FIELD_NUMBER: _ClassVar[int]
+    keys: _containers.RepeatedCompositeFieldContainer[UndoneKey]
+    recovered: int
+    merged: int
+    unchanged: int
+    conflicts: int
+    def __init__(self, keys: _Optional[_Iterable[_Union[UndoneKey, _Mapping]]] = ..., recovered: _Optional[int] = ..., merged: _Optional[int] = ..., unchanged: _Optional[int] = ..., conflicts: _Optional[int] = ...) -> None: ...
+
+class UndoneKey(_message.Message):
+    __slots__ = ("key", "database", "key_type", "log_index", "outcome", "restored", "notes")
+    KEY_FIELD_NUMBER: _ClassVar[int]
+    DATABASE_FIELD_NUMBER: _ClassVar[int]
+    KEY_TYPE_FIELD_NUMBER: _ClassVar[int]
+    LOG_INDEX_FIELD_NUMBER: _ClassVar[int]
+    OUTCOME_FIELD_NUMBER: _ClassVar[int]
+    RESTORED_FIELD_NUMBER: _ClassVar[int]
+    NOTES_FIELD_NUMBER: _ClassVar[int]
+    key: bytes
+    database: int
+    key_type: str
+    log_index: int
+    outcome: str
+    restored: int
+    notes: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, key: _Optional[bytes] = ..., database: _Optional[int] = ..., key_type: _Optional[str] = ..., log_index: _Optional[int] = ..., outcome: _Optional[str] = ..., restored: _Optional[int] = ..., notes: _Optional[_Iterable[str]] = ...) -> None: ...
+
+class ListAuditRecordsRequest(_message.Message):
+    __slots__ = ("since_unix_ms", "before_unix_ms", "count")
+    SINCE_UNIX_MS_FIELD_NUMBER: _ClassVar[int]
+    BEFORE_UNIX_MS_FIELD_NUMBER: _ClassVar[int]
+    COUNT_FIELD_NUMBER: _ClassVar[int]
+    since_unix_ms: int
+    before_unix_ms: int
+    count: int
+    def __init__(self, since_unix_ms: _Optional[int] = ..., before_unix_ms: _Optional[int] = ..., count: _Optional[int] = ...) -> None: ...
+
+class ListAuditRecordsResponse(_message.Message):
+    __slots__ = ("progress", "result")
+    PROGRESS_FIELD_NUMBER: _ClassVar[int]
+    RESULT_FIELD_NUMBER: _ClassVar[int]
+    progress: Progress
+    result: AuditRecords
+    def __init__(self, progress: _Optional[_Union[Progress, _Mapping]] = ..., result: _Optional[_Union[AuditRecords, _Mapping]] = ...) -> None: ...
+
+class AuditRecords(_message.Message):
+    __slots__ = ("records", "more")
+    RECORDS_FIELD_NUMBER: _ClassVar[int]
+    MORE_FIELD_NUMBER: _ClassVar[int]
+    records: _containers.RepeatedCompositeFieldContainer[AuditRecord]
+    more: bool
+    def __init__(self, records: _Optional[_Iterable[_Union[AuditRecord, _Mapping]]] = ..., more: bool = ...) -> None: ...
+
+class AuditRecord(_message.Message):
+    __slots__ = ("unix_ms", "user", "address", "protocol", "command", "key", "database", "detail", "removed", "log_index", "outcome", "omitted", "keys")
+    UNIX_MS_FIELD_NUMBER: _ClassVar[int]
+    USER_FIELD_NUMBER: _ClassVar[int]
+    ADDRESS_FIELD_NUMBER: _ClassVar[int]
+    PROTOCOL_FIELD_NUMBER: _ClassVar[int]
+    COMMAND_FIELD_NUMBER: _ClassVar[int]
+    KEY_FIELD_NUMBER: _ClassVar[int]
+    DATABASE_FIELD_NUMBER: _ClassVar[int]
+    DETAIL_FIELD_NUMBER: _ClassVar[int]
+    REMOVED_FIELD_NUMBER: _ClassVar[int]
+    LOG_INDEX_FIELD_NUMBER: _ClassVar[int]
+    OUTCOME_FIELD_NUMBER: _ClassVar[int]
+    OMITTED_FIELD_NUMBER: _ClassVar[int]
+    KEYS_FIELD_NUMBER: _ClassVar[int]
+    unix_ms: int
+    user: str
+    address: str
+    protocol: str
+    command: str
+    key: str
+    database: int
+    detail: str
+    removed: int
+    log_index: int
+    outcome: str
+    omitted: int
+    keys: int
+    def __init__(self, unix_ms: _Optional[int] = ..., user: _Optional[str] = ..., address: _Optional[str] = ..., protocol: _Optional[str] = ..., command: _Optional[str] = ..., key: _Optional[str] = ..., database: _Optional[int] = ..., detail: _Optional[str] = ..., removed: _Optional[int] = ..., log_index: _Optional[int] = ..., outcome: _Optional[str] = ..., omitted: _Optional[int] = ..., keys: _Optional[int] = ...) -> None: ...
 
 class ReleaseRequest(_message.Message):
     __slots__ = ()
@@ -234,3 +400,47 @@ class OffloadInfo(_message.Message):
     offloaded_bytes: int
     segments: int
     def __init__(self, limits: _Optional[_Union[LocalLimits, _Mapping]] = ..., local_entries: _Optional[int] = ..., local_bytes: _Optional[int] = ..., offloaded_entries: _Optional[int] = ..., offloaded_bytes: _Optional[int] = ..., segments: _Optional[int] = ...) -> None: ...
+
+class SiteSwitch(_message.Message):
+    __slots__ = ("successor_id", "standby", "log_index", "is_final")
+    SUCCESSOR_ID_FIELD_NUMBER: _ClassVar[int]
+    STANDBY_FIELD_NUMBER: _ClassVar[int]
+    LOG_INDEX_FIELD_NUMBER: _ClassVar[int]
+    IS_FINAL_FIELD_NUMBER: _ClassVar[int]
+    successor_id: str
+    standby: str
+    log_index: int
+    is_final: bool
+    def __init__(self, successor_id: _Optional[str] = ..., standby: _Optional[str] = ..., log_index: _Optional[int] = ..., is_final: bool = ...) -> None: ...
+
+class SwitchSiteRequest(_message.Message):
+    __slots__ = ("step", "cluster_id", "site_switch")
+    STEP_FIELD_NUMBER: _ClassVar[int]
+    CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
+    SITE_SWITCH_FIELD_NUMBER: _ClassVar[int]
+    step: SwitchStep
+    cluster_id: str
+    site_switch: SiteSwitch
+    def __init__(self, step: _Optional[_Union[SwitchStep, str]] = ..., cluster_id: _Optional[str] = ..., site_switch: _Optional[_Union[SiteSwitch, _Mapping]] = ...) -> None: ...
+
+class SwitchSiteResponse(_message.Message):
+    __slots__ = ("progress", "result")
+    PROGRESS_FIELD_NUMBER: _ClassVar[int]
+    RESULT_FIELD_NUMBER: _ClassVar[int]
+    progress: Progress
+    result: Site
+    def __init__(self, progress: _Optional[_Union[Progress, _Mapping]] = ..., result: _Optional[_Union[Site, _Mapping]] = ...) -> None: ...
+
+class Site(_message.Message):
+    __slots__ = ("cluster_id", "standby", "log_index", "site_switch", "source_seen_ms")
+    CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
+    STANDBY_FIELD_NUMBER: _ClassVar[int]
+    LOG_INDEX_FIELD_NUMBER: _ClassVar[int]
+    SITE_SWITCH_FIELD_NUMBER: _ClassVar[int]
+    SOURCE_SEEN_MS_FIELD_NUMBER: _ClassVar[int]
+    cluster_id: str
+    standby: str
+    log_index: int
+    site_switch: SiteSwitch
+    source_seen_ms: int
+    def __init__(self, cluster_id: _Optional[str] = ..., standby: _Optional[str] = ..., log_index: _Optional[int] = ..., site_switch: _Optional[_Union[SiteSwitch, _Mapping]] = ..., source_seen_ms: _Optional[int] = ...) -> None: ...

@@ -38,10 +38,25 @@ class ArchiveServiceStub(object):
                 request_serializer=millstream_dot_admin_dot_v1_dot_archive__service__pb2.RecoverKeyRequest.SerializeToString,
                 response_deserializer=millstream_dot_admin_dot_v1_dot_archive__service__pb2.RecoverKeyResponse.FromString,
                 )
+        self.Undo = channel.unary_stream(
+                '/millstream.admin.v1.ArchiveService/Undo',
+                request_serializer=millstream_dot_admin_dot_v1_dot_archive__service__pb2.UndoRequest.SerializeToString,
+                response_deserializer=millstream_dot_admin_dot_v1_dot_archive__service__pb2.UndoResponse.FromString,
+                )
+        self.ListAuditRecords = channel.unary_stream(
+                '/millstream.admin.v1.ArchiveService/ListAuditRecords',
+                request_serializer=millstream_dot_admin_dot_v1_dot_archive__service__pb2.ListAuditRecordsRequest.SerializeToString,
+                response_deserializer=millstream_dot_admin_dot_v1_dot_archive__service__pb2.ListAuditRecordsResponse.FromString,
+                )
         self.Release = channel.unary_stream(
                 '/millstream.admin.v1.ArchiveService/Release',
                 request_serializer=millstream_dot_admin_dot_v1_dot_archive__service__pb2.ReleaseRequest.SerializeToString,
                 response_deserializer=millstream_dot_admin_dot_v1_dot_archive__service__pb2.ReleaseResponse.FromString,
+                )
+        self.SwitchSite = channel.unary_stream(
+                '/millstream.admin.v1.ArchiveService/SwitchSite',
+                request_serializer=millstream_dot_admin_dot_v1_dot_archive__service__pb2.SwitchSiteRequest.SerializeToString,
+                response_deserializer=millstream_dot_admin_dot_v1_dot_archive__service__pb2.SwitchSiteResponse.FromString,
                 )
         self.ConfigureOffload = channel.unary_stream(
                 '/millstream.admin.v1.ArchiveService/ConfigureOffload',
@@ -72,7 +87,7 @@ class ArchiveServiceServicer(object):
         raise NotImplementedError('Method not implemented!')
 
     def GetHistory(self, request, context):
-        """Finds the commands that have removed data from a key.
+        """Finds the commands that have removed data from a key, or from any key.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -86,8 +101,31 @@ class ArchiveServiceServicer(object):
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
+    def Undo(self, request, context):
+        """Puts back what commands have destroyed, for any number of keys, while clients use them. Each key changes at one moment. A key with
+        a conflict stays unchanged, and is a part of the result. The call can be repeated.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def ListAuditRecords(self, request, context):
+        """Lists the audit records of all nodes, as far as they are in the archive.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
     def Release(self, request, context):
-        """Ends the hold of a restored node, or turns a standby into a new cluster. It needs no archive.
+        """Ends the hold of a restored cluster, aborts a switch that is not final, or turns a standby into a new cluster. It needs no archive.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def SwitchSite(self, request, context):
+        """Makes one step of a planned switch from a cluster to its standby. Each step can be repeated.
+        Errors: INVALID_ARGUMENT if the site is not in the state that the step needs.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -124,10 +162,25 @@ def add_ArchiveServiceServicer_to_server(servicer, server):
                     request_deserializer=millstream_dot_admin_dot_v1_dot_archive__service__pb2.RecoverKeyRequest.FromString,
                     response_serializer=millstream_dot_admin_dot_v1_dot_archive__service__pb2.RecoverKeyResponse.SerializeToString,
             ),
+            'Undo': grpc.unary_stream_rpc_method_handler(
+                    servicer.Undo,
+                    request_deserializer=millstream_dot_admin_dot_v1_dot_archive__service__pb2.UndoRequest.FromString,
+                    response_serializer=millstream_dot_admin_dot_v1_dot_archive__service__pb2.UndoResponse.SerializeToString,
+            ),
+            'ListAuditRecords': grpc.unary_stream_rpc_method_handler(
+                    servicer.ListAuditRecords,
+                    request_deserializer=millstream_dot_admin_dot_v1_dot_archive__service__pb2.ListAuditRecordsRequest.FromString,
+                    response_serializer=millstream_dot_admin_dot_v1_dot_archive__service__pb2.ListAuditRecordsResponse.SerializeToString,
+            ),
             'Release': grpc.unary_stream_rpc_method_handler(
                     servicer.Release,
                     request_deserializer=millstream_dot_admin_dot_v1_dot_archive__service__pb2.ReleaseRequest.FromString,
                     response_serializer=millstream_dot_admin_dot_v1_dot_archive__service__pb2.ReleaseResponse.SerializeToString,
+            ),
+            'SwitchSite': grpc.unary_stream_rpc_method_handler(
+                    servicer.SwitchSite,
+                    request_deserializer=millstream_dot_admin_dot_v1_dot_archive__service__pb2.SwitchSiteRequest.FromString,
+                    response_serializer=millstream_dot_admin_dot_v1_dot_archive__service__pb2.SwitchSiteResponse.SerializeToString,
             ),
             'ConfigureOffload': grpc.unary_stream_rpc_method_handler(
                     servicer.ConfigureOffload,
@@ -217,6 +270,40 @@ class ArchiveService(object):
             insecure, call_credentials, compression, wait_for_ready, timeout, metadata)
 
     @staticmethod
+    def Undo(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_stream(request, target, '/millstream.admin.v1.ArchiveService/Undo',
+            millstream_dot_admin_dot_v1_dot_archive__service__pb2.UndoRequest.SerializeToString,
+            millstream_dot_admin_dot_v1_dot_archive__service__pb2.UndoResponse.FromString,
+            options, channel_credentials,
+            insecure, call_credentials, compression, wait_for_ready, timeout, metadata)
+
+    @staticmethod
+    def ListAuditRecords(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_stream(request, target, '/millstream.admin.v1.ArchiveService/ListAuditRecords',
+            millstream_dot_admin_dot_v1_dot_archive__service__pb2.ListAuditRecordsRequest.SerializeToString,
+            millstream_dot_admin_dot_v1_dot_archive__service__pb2.ListAuditRecordsResponse.FromString,
+            options, channel_credentials,
+            insecure, call_credentials, compression, wait_for_ready, timeout, metadata)
+
+    @staticmethod
     def Release(request,
             target,
             options=(),
@@ -230,6 +317,23 @@ class ArchiveService(object):
         return grpc.experimental.unary_stream(request, target, '/millstream.admin.v1.ArchiveService/Release',
             millstream_dot_admin_dot_v1_dot_archive__service__pb2.ReleaseRequest.SerializeToString,
             millstream_dot_admin_dot_v1_dot_archive__service__pb2.ReleaseResponse.FromString,
+            options, channel_credentials,
+            insecure, call_credentials, compression, wait_for_ready, timeout, metadata)
+
+    @staticmethod
+    def SwitchSite(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_stream(request, target, '/millstream.admin.v1.ArchiveService/SwitchSite',
+            millstream_dot_admin_dot_v1_dot_archive__service__pb2.SwitchSiteRequest.SerializeToString,
+            millstream_dot_admin_dot_v1_dot_archive__service__pb2.SwitchSiteResponse.FromString,
             options, channel_credentials,
             insecure, call_credentials, compression, wait_for_ready, timeout, metadata)
 
