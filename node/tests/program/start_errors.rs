@@ -115,7 +115,7 @@ fn start_errors() -> Vec<StartError> {
     all.extend(replica_errors().into_iter().map(StartError::Replica));
     for error in &all {
         match error {
-            StartError::Promotion(_) => {}
+            StartError::Promotion(_) | StartError::Restore(_) => {}
             StartError::DataDir(_)
             | StartError::Wal(_)
             | StartError::Replica(_)

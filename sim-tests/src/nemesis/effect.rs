@@ -17,7 +17,7 @@ pub(super) struct Effect {
 
 impl Action {
     /// The affected nodes; `None` if the action affects links in general.
-    pub(super) fn target(&self) -> Option<Target> {
+    pub(crate) fn target(&self) -> Option<Target> {
         match self {
             Self::Isolate { target, .. }
             | Self::Split { target, .. }

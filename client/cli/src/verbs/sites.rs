@@ -114,9 +114,10 @@ impl Switch {
             }
             failure.error
         })?;
-        let paused = pause.map(|pause| format!(" after a pause of {:.1} s", pause.as_secs_f64())).unwrap_or_default();
+        let paused = pause.map(|pause| format!(" after a pause of {:.1} s", pause.as_secs_f64()));
+        let paused = paused.unwrap_or_else(|| ", and this command has stopped no writes".to_owned());
         let text = format!(
-            "the second site accepts writes as the cluster {}{paused}. Move the clients there",
+            "the site of --to accepts writes as the cluster {}{paused}. Move the clients there",
             escape::line(&cluster_id)
         );
         Ok(out.result(

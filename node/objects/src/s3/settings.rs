@@ -77,14 +77,15 @@ mod tests {
     fn settings_replace_only_their_own_defaults() {
         let defaults =
             S3Options { region: Some("west".into()), credentials_file: Some("keys".into()), ..S3Options::default() };
-        let place = Place::parse("b/p/?credentials-file=/a%26b&endpoint=http://127.0.0.1:9/", &defaults).unwrap();
+        let place =
+            Place::parse("b/p/?credentials-file=/a%26b&endpoint=http://127.0.0.1:9/", &defaults).expect("it succeeds");
         assert_eq!((place.path, &*place.name), ("b/p/", "s3://b/p?endpoint=http://127.0.0.1:9"));
         assert_eq!((place.options.region, place.options.credentials_file), (Some("west".into()), Some("/a&b".into())));
 
-        let place = Place::parse("b?region=east&cloud-role=true", &defaults).unwrap();
+        let place = Place::parse("b?region=east&cloud-role=true", &defaults).expect("it succeeds");
         assert_eq!((&*place.name, place.ignores_keys), ("s3://b", true));
         assert_eq!((place.options.region, place.options.credentials_file), (Some("east".into()), None));
-        assert_eq!(Place::parse("b/why?not", &defaults).unwrap().path, "b/why?not");
+        assert_eq!(Place::parse("b/why?not", &defaults).expect("it succeeds").path, "b/why?not");
     }
 
     #[test]

@@ -147,21 +147,21 @@ mod tests {
     async fn only_listed_clusters_at_known_locations_are_selected() {
         let store: Arc<dyn ObjectStore> = Arc::new(MemoryStore::default());
         let [present, earlier, third] = ["aa", "bb", "cc"].map(|id| Archive::new(store.clone(), id));
-        present.register().await.unwrap();
-        earlier.register().await.unwrap();
+        present.register().await.expect("it succeeds");
+        earlier.register().await.expect("it succeeds");
         let find = |location, id| select(vec![store.clone()], Some(present.clone()), location, id);
-        assert_eq!(find(None, None).await.unwrap(), present);
-        assert_eq!(find(None, Some("aa")).await.unwrap(), present);
-        assert_eq!(find(None, Some("bb")).await.unwrap(), earlier);
-        assert_eq!(find(Some("memory/"), None).await.unwrap(), earlier);
+        assert_eq!(find(None, None).await.expect("it succeeds"), present);
+        assert_eq!(find(None, Some("aa")).await.expect("it succeeds"), present);
+        assert_eq!(find(None, Some("bb")).await.expect("it succeeds"), earlier);
+        assert_eq!(find(Some("memory/"), None).await.expect("it succeeds"), earlier);
 
-        third.register().await.unwrap();
+        third.register().await.expect("it succeeds");
         for (location, id, part) in [
             (Some("elsewhere"), None, "which are: memory;"),
             (None, Some("../bb"), "cluster bb at memory"),
             (Some("memory"), None, "several archives match"),
         ] {
-            let problem = find(location, id).await.unwrap_err().to_string();
+            let problem = find(location, id).await.expect_err("it is refused").to_string();
             assert!(problem.contains(part), "{problem}");
         }
     }

@@ -107,6 +107,7 @@ impl Observer for Search {
         // Values lose elements and expire all the time, so that is shown only for one key.
         if let (Some(key), Some(old), Some((effect, removed)), []) =
             (&self.key, before, removal(before, self.history.last), &events[..])
+            && !matches!(entry.command, Command::Import(_))
         {
             let damage = Damage { key: key.clone(), kind: old.kind, effect, removed, extent: removed };
             events.push(HistoryEvent::new(at, names_of(entry.command, key), damage, false));

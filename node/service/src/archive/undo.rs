@@ -212,7 +212,9 @@ impl Service {
                 return Err(refused("before", "this time is in the future; check the date and the time zone"));
             }
             _ if undo.is_dry_run => return Ok(()),
-            _ if self.replica.hold().is_some() => return Err(Refusal::Held.into()),
+            _ if self.replica.hold().is_some() => {
+                return Err(refused("selection", "this site accepts no writes; undo the mistake at the site that does"));
+            }
             _ => {}
         }
         self.barrier(Freshness::Linearizable).await?;

@@ -159,6 +159,8 @@ impl GroupPlanner {
             changes.extend((0 < gained).then(|| format!("gets {gained} entries that it has not received")));
             changes.extend((0 < spared).then(|| format!("skips {spared} entries that it has received")));
             changes.extend((0 < pending).then(|| format!("gets {pending} pending entries back")));
+            restored.set_paused(lost.is_paused() && !is_same && !live.is_paused());
+            changes.extend(restored.is_paused().then(|| "is paused again".to_owned()));
             changes.extend(policy.is_some().then(|| "gets its policy back".to_owned()));
         } else {
             if 0 < read.len() + unread.len() {

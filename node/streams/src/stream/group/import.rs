@@ -92,6 +92,7 @@ impl Group {
     /// Adds the pending entries of an earlier state of this group, and takes `policy` if it has none. Its own deliveries keep their
     /// tokens.
     pub(crate) fn absorb(&mut self, earlier: &Group, policy: Option<&Policy>) -> Result<(), Refusal> {
+        self.set_paused(self.is_paused() || earlier.is_paused());
         if let Some(policy) = policy.filter(|_| self.policy().is_none()) {
             // The entries in flight were delivered without an order, and hold no other entry back.
             self.set_policy(Some(&Policy { ordering_key: None, ..policy.clone() }))?;
