@@ -55,6 +55,10 @@ suite optimised-demo default --needs=programs deploy/local/run.sh --release --de
 suite redis-clients default --needs=programs client/interop/redis/run.sh --quick
 suite redis-compare default --needs=programs client/interop/redis/differential/run.sh --seconds 20 --seed 1
 suite archive default --needs=programs client/interop/archive/run.sh -k ArchiveTest -k store_is_down -k its_filter
+suite undo-drills rotation --needs=programs client/interop/archive/run.sh -k test_drill_undo
+paths undo-drills client/interop/archive/{application,test_drill_undo}.py node/streams/src/{undo,commands/merge.rs} node/service/src/archive
+suite site-drills rotation --needs=programs client/interop/archive/run.sh -k test_drill_sites -k LocationsTest -k LostBucketDrill
+paths site-drills client/interop/archive/test_{drill_sites,drill_lost_bucket,locations}.py node/replica/src/archive/{sites,standby.rs,segments}
 suite redis-secure rotation --needs=programs client/interop/redis/run.sh --quick --secure
 paths redis-secure client/interop/{secure.sh,redis/run.sh} node/{access,transport}/src node/resp/src/local/{acl,hello}.rs
 paths redis-secure node/streams/src/redis/permissions.rs
