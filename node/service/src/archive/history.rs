@@ -28,12 +28,18 @@ impl Service {
         let mut history = replaying.replayer.history(key, is_readable, since_ms).await?;
         history.problems.extend(replaying.end.is_none().then(|| BEHIND.to_owned()));
         if replaying.is_present && history.searched.first().is_none_or(|window| since_ms < window.first.unix_ms) {
-            let hint = |(location, id)| {
-                format!(
-                    "the archive of the cluster {id} at {location} was not searched; name it with --from and --source-cluster"
-                )
-            };
-            history.problems.extend(self.replica.earlier_archives().await.into_iter().map(hint));
+            let others: Vec<_> = self
+                .replica
+                .earlier_archives()
+                .await
+                .iter()
+                .map(|(location, id)| format!("{id} at {location}"))
+                .collect();
+            let hint = format!(
+                "these archives were not searched; name one with --source-cluster and --from: {}",
+                others.join(", ")
+            );
+            history.problems.extend((!others.is_empty()).then_some(hint));
         }
         uploaded.await;
         let mut records = Vec::new();

@@ -213,7 +213,10 @@ impl Service {
             }
             _ if undo.is_dry_run => return Ok(()),
             _ if self.replica.hold().is_some() => {
-                return Err(refused("selection", "this site accepts no writes; undo the mistake at the site that does"));
+                return Err(refused(
+                    "selection",
+                    "this site accepts no writes; undo the mistake at the site that does",
+                ));
             }
             _ => {}
         }

@@ -88,10 +88,23 @@ impl ImportStep {
         Self::of(Step::Stream(StreamPart::Entries(entries.into_iter().map(|it| (it.id, it.fields)).collect())))
     }
 
-    /// Whether this is a [`Step::Merge`]. It decodes only the number of the variant.
+    /// The number of the variant of [`Step`]. It decodes nothing else.
+    fn variant(&self) -> Option<u32> {
+        let mut decoder = minicbor::Decoder::new(codec::body(&self.0).ok()?);
+        decoder.array().and_then(|_| decoder.u32()).ok()
+    }
+
     pub(crate) fn is_merge(&self) -> bool {
-        let mut decoder = minicbor::Decoder::new(codec::body(&self.0).unwrap_or_default());
-        decoder.array().and_then(|_| decoder.u32()).is_ok_and(|variant| variant == 3)
+        self.variant() == Some(3)
+    }
+
+    /// The key that a [`Step::Finish`] creates.
+    pub(crate) fn copy_target(&self) -> Option<Key> {
+        if let Ok(Step::Finish(target, _)) = (self.variant()? == 2).then(|| codec::decode(&self.0))? {
+            Some(target)
+        } else {
+            None
+        }
     }
 
     pub(crate) fn merge(&self) -> Option<Merge> {

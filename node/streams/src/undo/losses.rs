@@ -167,13 +167,8 @@ impl Losses {
                         by_key.insert(loss.damage.key.clone(), Arc::new(loss));
                     } else if let Some(loss) = by_key.get_mut(&damage.key) {
                         let loss = Arc::make_mut(loss);
-                        if damage.kind == ValueType::Stream
-                            && damage.effect.is_deletion()
-                            && loss.log_index != log_index
-                        {
-                            // The undo of that deletion cannot know what a group had skipped before it.
-                            loss.others
-                                .insert(log_index, loss.since.groups.values().any(|group| 0 < group.skipped.len()));
+                        if loss.log_index != log_index && loss.is_hidden_by(&damage, operation, states[1]) {
+                            loss.others.insert(log_index, true);
                         }
                         if loss.since.is_undone {
                             continue;
@@ -186,6 +181,11 @@ impl Losses {
                         }
                     }
                 }
+            }
+            if let (Command::Import(import), Some(Ok(_))) = (operation, outcome)
+                && let Some(loss) = import.step.copy_target().and_then(|target| by_key.get_mut(&target))
+            {
+                Arc::make_mut(loss).follow_copy();
             }
             if let Some(merge) = completed_merge(operation, outcome)
                 && let Some(loss) = by_key.get_mut(&merge.target)
@@ -365,6 +365,28 @@ impl Loss {
                 (None, _) => since.skip(since.position, before.entries.counters().last_id),
                 _ => {}
             }
+        }
+    }
+
+    /// Whether a later damage must be undone first, because its undo cannot know which entries a group has missed by this one.
+    fn is_hidden_by(&self, later: &Damage, operation: &Command, after: &State) -> bool {
+        let kept = after.keyspace.stream(&later.key).map(|stream| *stream.entries.counters()).unwrap_or_default();
+        let mut skipped = self.since.groups.values().flat_map(|group| group.skipped.iter());
+        // The undo of the first trim also restores what the following ones have removed.
+        let trims_skipped = matches!(operation, Command::Trim(_))
+            && self.damage.effect != Effect::Trimmed
+            && self.others.is_empty()
+            && skipped.any(|(_, last)| kept.length == 0 || last < kept.first_id);
+        [self.damage.kind, later.kind] == [ValueType::Stream; 2] && (later.effect.is_deletion() || trims_skipped)
+    }
+
+    /// A plain recovery has created the key again, so a merge must not add its elements or its scheduled entries a second time.
+    fn follow_copy(&mut self) {
+        match (self.others.last_entry().filter(|later| self.log_index < *later.key()), &self.content) {
+            (Some(later), _) => drop(later.remove()),
+            (None, Content::Value(_)) => self.since.is_undone = true,
+            // The copy may be from an earlier point, and so lack entries.
+            (None, Content::Stream(_)) => self.damage.effect = Effect::Trimmed,
         }
     }
 

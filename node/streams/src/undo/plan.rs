@@ -135,7 +135,7 @@ impl Planner {
         if let Some((index, _)) =
             self.loss.others.iter().rfind(|(_, is_first)| **is_first && !self.loss.since.is_undone)
         {
-            return Err(format!("the stream was deleted again; undo that first, with --before-index {index}"));
+            return Err(format!("the stream was damaged again; undo that first, with --before-index {index}"));
         }
         let mut plan = match (self.reader.take(), &self.loss.content) {
             (Some(reader), _) => self.of_stream(reader)?,

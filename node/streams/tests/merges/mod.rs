@@ -5,7 +5,8 @@ mod application;
 mod generated;
 pub(crate) mod node;
 
-use millstream_streams::undo::Selection;
+use millstream_streams::undo::{KeyCopy, Selection};
+use millstream_streams::{Import, Key};
 
 use self::node::{Node, Undo};
 
@@ -57,6 +58,7 @@ fn conflicts_are_named() {
         ("HSET k f 1; DEL k", "HSET k f 2", "the field f"),
         ("XADD k 1 a b; SET k a", "GET k", "now a string"),
         ("XADD k 1 a b; DEL k", "XADD k 1 a c", "the id 1-0"),
+        ("XADD k 1 a b; XGROUP CREATE k g 0; XGROUP SETID k g $", "XTRIM k MAXLEN 0", "undo that first"),
         ("XADD k 1 a b; XTRIM k MAXLEN 0", "DEL k", "deleted later"),
         ("XADD k 1 a b; XADD k 2 a b; XTRIM k MAXLEN 0", "XADD k MAXLEN 0 3 a b", "MAXLEN 0"),
     ] {
@@ -117,6 +119,28 @@ fn the_undo_of_a_later_mistake_keeps_what_an_earlier_undo_has_decided() {
     let first = node.run("XACK s g 1 2; DEL s").index;
     let second = node.run("XADD s 3 a b; XGROUP CREATE s g 0; DEL s").index;
     node.run("XADD s 4 a b; XGROUP CREATE s g $");
-    assert_eq!([node.undo(first), node.undo(second)], [Ok(true), Ok(true)]);
+    assert!(node.undo(first).unwrap_err().ends_with(&format!("--before-index {second}")));
+    assert_eq!([node.undo(second), node.undo(first)], [Ok(true), Ok(true)]);
     assert_eq!(ids(&mut node, READ), [3, 4]);
+}
+
+#[test]
+fn a_merge_after_a_plain_recovery_adds_nothing_twice() {
+    let (mut node, [key, temporary]) = (Node::new(), ["k", "t"].map(|name| Key::new(name).unwrap()));
+    node.run("RPUSH k a b");
+    let copy = KeyCopy::new(&node.state, &key, &key).unwrap();
+    let mistake = node.run("DEL k").index;
+    for (n, step) in copy.first_steps().chain(copy.last_steps(0)).enumerate() {
+        node.apply(Import { key: temporary.clone(), is_first: n == 0, step }.into()).outcome.unwrap();
+    }
+    assert_eq!(node.undo(mistake), Ok(false));
+}
+
+#[test]
+fn a_group_is_paused_again() {
+    let (mut node, mistake) =
+        damaged("XADD s 1 a b; XGROUP CREATE s g 0; XGROUP PAUSE s g; DEL s", "XGROUP CREATE s g 0 MKSTREAM");
+    assert_eq!(node.undo(mistake), Ok(true));
+    assert!(ids(&mut node, "XREADGROUP GROUP g c STREAMS s >").is_empty());
+    assert_eq!(ids(&mut node, "XGROUP RESUME s g; XREADGROUP GROUP g c STREAMS s >"), [1]);
 }
