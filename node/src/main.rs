@@ -128,7 +128,15 @@ async fn run(world: World, arguments: Arguments) -> Result<(), String> {
     };
     tracing::info!("stopping");
     let stopped = server.shutdown().await.map_err(|error| format!("did not stop cleanly: {error}"));
-    if is_promoted {
+    // The new process would not know of a signal that has arrived during the shutdown.
+    let must_restart = is_promoted
+        && tokio::select! {
+            biased;
+            _ = terminate.recv() => false,
+            _ = interrupt.recv() => false,
+            () = tokio::task::yield_now() => true,
+        };
+    if must_restart {
         return Err(format!("the node has a new role, but cannot restart by itself: {}; start it again", restart()));
     }
     failure.map_or(stopped, Err)

@@ -40,7 +40,13 @@ pub async fn restore_at_start(world: &World, config: &Config) -> Result<(), Rest
         tracing::info!("--restore does nothing, because the data directory is not empty");
         return Ok(());
     }
-    if config.initial_members.keys().next() != Some(&config.node_id) || has_cluster(world, config).await {
+    if config.initial_members.keys().next() != Some(&config.node_id) {
+        tracing::warn!(
+            "the member with the lowest id restores the archive; without --restore there, the cluster starts empty"
+        );
+        return Ok(());
+    }
+    if has_cluster(world, config).await {
         return Ok(());
     }
     let until = match options.point {
