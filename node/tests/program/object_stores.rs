@@ -182,7 +182,7 @@ fn the_check_of_a_backup_finds_missing_and_damaged_segments() {
         assert!(code == Some(expected_code) && output.contains(part), "{flags}: {code:?}: {output}");
     };
     check("--archive archive --all --json", 0, r#""segments_not_contained":3,"segments_in_archive":3"#);
-    check("--archive other", 2, "there is no archive at other");
+    check("--archive other", 2, "there is no archive at /");
     let segment = segments.read_dir().expect("a folder").flatten().next().expect("a segment").path();
     std::fs::write(&segment, "damaged").expect("written");
     check("--archive archive --all", 1, "is damaged");

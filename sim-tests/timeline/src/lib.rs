@@ -16,3 +16,15 @@ mod words;
 pub use model::{
     CheckResult, Failure, Fault, FaultKind, GroupActivity, Lane, NodeState, Period, Program, StreamActivity, Timeline,
 };
+
+impl Timeline {
+    /// A page that needs no other file.
+    pub fn html(&self) -> String {
+        page::render(self)
+    }
+
+    /// The short version for a terminal.
+    pub fn text(&self) -> String {
+        terminal::render(self)
+    }
+}

@@ -25,18 +25,6 @@ pub struct Timeline {
     pub program: Option<Program>,
 }
 
-impl Timeline {
-    /// A page that needs no other file.
-    pub fn html(&self) -> String {
-        crate::page::render(self)
-    }
-
-    /// The short version for a terminal.
-    pub fn text(&self) -> String {
-        crate::terminal::render(self)
-    }
-}
-
 /// The states of a node over time.
 #[derive(Debug, Clone, Default)]
 pub struct Lane {

@@ -20,6 +20,7 @@ pub(super) mod progress;
 pub(super) mod replay;
 pub(super) mod restore;
 pub(super) mod restore_at_start;
+mod seek;
 pub(super) mod segments;
 mod sharing;
 pub(super) mod sites;

@@ -15,7 +15,6 @@ use millstream_streams::undo::Replayed;
 use millstream_streams::{BlockError, Blocks, Command, Decoded, FrozenRows, Part, Parts, Proposal, SegmentRef, State};
 use parking_lot::Mutex;
 
-use super::crossing::Crossing;
 use crate::checkpoint::blocks::StoredBlocks;
 use crate::checkpoint::{gc, rows};
 use crate::snapshot::install::{restore_state, why_not_restored};
@@ -123,46 +122,6 @@ impl Replayer {
     /// Makes a replay fail before less than this much disk space is free.
     pub(super) fn leaving_free(self, reserve_bytes: u64) -> Self {
         Self { reserve_bytes, ..self }
-    }
-
-    /// Rebuilds the state at `until`, from the newest base before it that is not damaged.
-    ///
-    /// # Errors
-    ///
-    /// [`ArchiveError::Damaged`] names the latest point that can be restored. [`ArchiveError::Invalid`]: `until` is outside the
-    /// archive, or is a time across which the clock was set.
-    pub async fn replay(&self, until: Until) -> Result<Replay, ArchiveError> {
-        let bases = self.archive.bases().await?;
-        let mut all: Vec<_> = bases.complete.iter().chain(&bases.damaged).collect();
-        all.sort_by_key(|base| base.id.point.log_index);
-        let end = all.last().map_or(0, |base| base.id.point.log_index);
-        let mut damaged_bases = Vec::new();
-        let crossing = match (until, all.first()) {
-            (Until::BeforeTime(unix_ms), Some(oldest)) => Some(Crossing::find(self, oldest.id.point, unix_ms).await?),
-            _ => None,
-        };
-        all.retain(|base| crossing.map_or(until.includes(base.id.point), |it| it.follows(base.id.point)));
-        for base in all.iter().rev() {
-            match self.load(base).await {
-                Err(ArchiveError::Damaged(problem)) => damaged_bases.push(problem),
-                replay => {
-                    let replay = Replay { damaged_bases, ..replay? };
-                    return match crossing {
-                        Some(crossing) => crossing.reach(self, replay, end).await,
-                        None => replay.advance(until, end).await,
-                    };
-                }
-            }
-        }
-        Err(match (damaged_bases.first(), bases.complete.first()) {
-            (Some(problem), _) => {
-                ArchiveError::Damaged(format!("{problem}; no point up to the requested one can be restored"))
-            }
-            (None, Some(base)) => {
-                ArchiveError::Invalid(format!("the earliest point that can be restored is {}", base.id.point))
-            }
-            (None, None) => no_base(),
-        })
     }
 
     /// Downloads a base, and builds its state.

@@ -165,11 +165,14 @@ mod tests {
     use crate::audit::upload::objects;
 
     const RECORDS: u64 = 12_000;
+    /// Names sort as text, so all times need the same number of digits, as real ones have.
+    const START_MS: u64 = 1_798_000_000_000;
 
     /// Three nodes have a record in each second, and upload two at a time. `omitted` numbers the records.
     async fn archive(index_of: fn(u64) -> u64) -> Archive {
         let archive = Archive::new(Arc::new(MemoryStore::default()), "c");
-        let record = |n: u64| (index_of(n), Record { unix_ms: n / 3 * 1_000, omitted: n, ..Record::default() });
+        let record =
+            |n: u64| (index_of(n), Record { unix_ms: START_MS + n / 3 * 1_000, omitted: n, ..Record::default() });
         for n in (0..RECORDS).filter(|n| n % 6 < 3) {
             for (name, lines) in objects(&[record(n), record(n + 3)]) {
                 archive.put(Folder::Audit, name, lines).await.expect("stored");
@@ -185,7 +188,9 @@ mod tests {
             let archive = archive(index_of).await;
             let (mut before, mut found) = (Some(u64::MAX), Vec::new());
             while let Some(end) = before {
-                let page = newest_records(&archive, index_of(RECORDS), 5_000..end, 1_000, Some).await.expect("read");
+                let page = newest_records(&archive, index_of(RECORDS), START_MS + 5_000..end, 1_000, Some)
+                    .await
+                    .expect("read");
                 assert!(page.records.len() <= 1_000 && page.records.is_sorted_by_key(|record| record.unix_ms));
                 found.extend(page.records.iter().map(|record| record.omitted));
                 before = page.more_before_ms;
@@ -198,6 +203,6 @@ mod tests {
     #[tokio::test]
     async fn a_search_that_finds_nothing_ends_early_and_says_where() {
         let page = newest_records(&archive(|n| n).await, RECORDS, 0..u64::MAX, 10, |_| None).await.expect("read");
-        assert!(page.more_before_ms.is_some_and(|ms| (3_300_000..3_900_000).contains(&ms)), "{page:?}");
+        assert!(page.more_before_ms.is_some_and(|ms| (3_300_000..3_900_000).contains(&(ms - START_MS))), "{page:?}");
     }
 }

@@ -3,13 +3,13 @@
 pub(crate) mod limit_refusals;
 pub(crate) mod redeliveries;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use millstream_node_metrics::{Metrics, Outcome};
 use millstream_node_replica::{Committed, Unavailable};
-use millstream_streams::{Command, Query, Refusal};
+use millstream_streams::{Command, GroupName, Query, Refusal, StreamName};
 use tokio::time::Instant;
 
 use crate::{Error, Result, Service};
@@ -29,6 +29,13 @@ pub struct Measured {
 }
 
 impl Service {
+    /// For each group, the entries that clients of this node have received again since its start. Forgets deleted groups.
+    pub fn redeliveries(&self) -> BTreeMap<(StreamName, GroupName), u64> {
+        let mut counts = self.redeliveries.0.lock();
+        self.replica.with_state(|state| counts.retain(|(stream, group), _| state.policy_info(stream, group).is_ok()));
+        counts.clone()
+    }
+
     /// Measures a call with everything that it needs, such as a read barrier.
     pub fn measure(&self, operation: &'static str) -> Measured {
         let metrics = self.metrics.clone().map(|metrics| (metrics, Instant::now()));

@@ -5,13 +5,11 @@ use std::collections::BTreeMap;
 use millstream_streams::{Command, GroupName, GroupReadFrom, Outcome, Reply, StreamName};
 use parking_lot::Mutex;
 
-use crate::Service;
-
 /// Twice the number of groups that have metrics.
 const GROUPS_MAX: usize = 2_000;
 
 #[derive(Default)]
-pub(crate) struct Redeliveries(Mutex<BTreeMap<(StreamName, GroupName), u64>>);
+pub(crate) struct Redeliveries(pub(super) Mutex<BTreeMap<(StreamName, GroupName), u64>>);
 
 impl Redeliveries {
     /// Adds the entries of a result. A claim of ids only is no delivery: consumers keep their entries in that way.
@@ -52,14 +50,5 @@ impl Redeliveries {
         if GROUPS_MAX < counts.len() {
             counts.pop_last();
         }
-    }
-}
-
-impl Service {
-    /// For each group, the entries that clients of this node have received again since its start. Forgets deleted groups.
-    pub fn redeliveries(&self) -> BTreeMap<(StreamName, GroupName), u64> {
-        let mut counts = self.redeliveries.0.lock();
-        self.replica.with_state(|state| counts.retain(|(stream, group), _| state.policy_info(stream, group).is_ok()));
-        counts.clone()
     }
 }

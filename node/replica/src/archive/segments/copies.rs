@@ -14,8 +14,8 @@ use futures::{FutureExt, StreamExt, TryStreamExt};
 use millstream_node_archive::{Archive, ArchiveError, Copies, CopiesStatus, Folder, LogObject, Unused, decode_segment};
 use millstream_streams::{Command, Offload, Proposal, SegmentId, SegmentRef};
 
+use super::records::{LOST_MAX, Records};
 use super::repair::find_copy;
-use super::sweep::{LOST_MAX, Records};
 use crate::archive::progress::Subject;
 use crate::handle::Replica;
 

@@ -8,5 +8,6 @@ pub(crate) mod cache;
 pub(crate) mod copies;
 pub(crate) mod offload;
 pub(crate) mod read;
+mod records;
 pub(crate) mod repair;
 pub(super) mod sweep;

@@ -15,6 +15,7 @@ use millstream_streams::{FireTimers, SegmentId, SegmentRef, Timer, mutant};
 
 use super::copies::delete_unused;
 use super::offload::{UPLOAD_TIME, WRITER_BITS};
+use super::records::{LOST_MAX, Records};
 use super::repair::find_copy;
 use crate::archive::ownership::Ownership;
 use crate::archive::progress::Subject;
@@ -22,24 +23,6 @@ use crate::handle::Replica;
 
 /// Objects that are written at the same time.
 const CONCURRENT_WRITES: usize = 8;
-/// After this many segments that are nowhere, a round looks for no further ones.
-pub(super) const LOST_MAX: usize = 100;
-
-/// The records of an applied state.
-pub(super) struct Records {
-    pub(super) segments: BTreeMap<SegmentId, SegmentRef>,
-    pub(super) log_index: u64,
-    pub(super) clock_ms: u64,
-}
-
-impl Records {
-    pub(super) async fn read(replica: &Replica) -> Result<Self, ArchiveError> {
-        let (copy, log_index, clock_ms) =
-            replica.with_state(|state| (state.trial(0, 0), state.applied_index(), state.clock_ms()));
-        let collect = move || Ok(copy.state().segments().map(|segment| (segment.id, segment)).collect());
-        Ok(Self { segments: replica.inner.shared.world.blocking(collect).await?, log_index, clock_ms })
-    }
-}
 
 /// The segments that were uploaded during the term of this leader, but not by it.
 struct ForeignUploads {
