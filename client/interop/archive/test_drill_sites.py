@@ -73,7 +73,7 @@ class Sites(unittest.TestCase):
         application.wait_for_progress()
         print(f"\npause of the switch: {switched['pause_ms'] / 1000:.1f} s; for the producer: {application.longest_pause:.1f} s")
         # The first site may be restarting as a standby.
-        repeated = eventually("the repeated command", lambda: first.cli("cluster", "switch", "--to", endpoints(second), code=None))
+        repeated = eventually("the repetition", lambda: first.cli("cluster", "switch", "--to", endpoints(second), code=None))
         self.assertEqual(repeated, [{**switched, "pause_ms": None}])
         self.assert_voters(second, 3)
 
@@ -106,7 +106,8 @@ class Sites(unittest.TestCase):
         self.addCleanup(os.close, device)
         os.write(terminal, b"n\n")
         release = ["--endpoints", endpoints(second), "cluster", "release"]
-        asked = subprocess.run([os.environ["MILLSTREAM_CLI"], *release], stdin=device, stderr=device, env=launcher.ENVIRONMENT, timeout=120)
+        command = [os.environ["MILLSTREAM_CLI"], *release]
+        asked = subprocess.run(command, stdin=device, stderr=device, env=launcher.ENVIRONMENT, timeout=120)
         self.assertEqual(asked.returncode, 2)
         self.assertIn(b"Release the standby?", os.read(terminal, 4096))
 
@@ -165,7 +166,8 @@ class Sites(unittest.TestCase):
         start(nodes, 1, 2).wait_for_problem("is held")
         ports = {"listen": nodes.grpc_ports, "peer-listen": nodes.peer_ports, "resp-listen": nodes.resp_ports}
         command = [os.environ["MILLSTREAM_NODE"], "--join", "--node-id=3", f"--data-dir={nodes.folder}/node-3", *nodes.flags]
-        launcher.start(self.stack, command + [f"--{flag}={HOST}:{port[3]}" for flag, port in ports.items()], nodes.folder / "node-3.log")
+        command += [f"--{flag}={HOST}:{port[3]}" for flag, port in ports.items()]
+        launcher.start(self.stack, command, nodes.folder / "node-3.log")
         eventually("a learner", lambda: nodes.cli("cluster", "add", 3, f"{HOST}:{nodes.peer_ports[3]}", code=None))
         nodes.cli("cluster", "promote", 3)
         nodes.cli("cluster", "transfer", 3)

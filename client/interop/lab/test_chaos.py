@@ -63,8 +63,10 @@ class Chaos(Case):
         self.assert_exit(self.dev("chaos", "--for=2h"), 2, "1h")
         self.assert_exit(self.dev("chaos", "--report=absent/page.html"), 2, "absent/page.html")
         self.assert_exit(self.dev("chaos", "--", "./absent"), 2, "absent")
-        self.assert_exit(self.chaos("", "--for=5m", "--", *dev.CLI, "delete-all", "--yes"), 2, "FLUSHALL")
         self.assertEqual(self.directories(), [])
+        self.assert_exit(self.chaos("", "--for=5m", "--", *dev.CLI, "delete-all", "--yes"), 2, "FLUSHALL")
+        # The logs stay, because they show which client has deleted the streams.
+        self.assertEqual(len(self.directories()), 1)
 
     def test_exit_code_3_if_the_nodes_do_not_start(self):
         self.assert_exit(self.dev("chaos", f"--node-program={shutil.which('false')}"), 3, "node")
