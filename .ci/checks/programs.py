@@ -55,6 +55,8 @@ def parameters(text: str) -> Iterator[str]:
 def required(text: str) -> list[str]:
     """The flags and positional arguments that the usage line shows outside of brackets."""
     usage = re.sub(r"\[[^\]]*\]|<COMMAND>", "", text.partition("Usage: ")[2].partition("\n")[0])
+    # A choice such as `<KEY|--match <PATTERN>>` is one argument, however many alternatives it has.
+    usage = re.sub(r"([<|]--[\w-]+) <[^>]*>", r"\1", usage)
     flags: list[str] = re.findall(r" (--[\w-]+)", usage)
     arguments = re.findall(r"<\S+", re.sub(r" --[\w-]+( <\S+)?", "", usage))
     return flags + [f"argument {position + 1}" for position in range(len(arguments))]
