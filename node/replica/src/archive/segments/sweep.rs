@@ -6,7 +6,7 @@
 //!
 //! A record without a segment is reported, unless this node or the archive of an earlier cluster has a copy.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::convert::Infallible;
 
 use futures::{StreamExt, TryStreamExt};
