@@ -71,7 +71,7 @@ suite failover rotation --needs=programs client/interop/failover/run.sh --quick
 paths failover client/interop/{failover,common} deploy/haproxy node/replica/src/leader node/service/src/routing
 paths failover node/resp/src/{errors,sentinel_port,local/{cluster,info,role,sentinel},server/{outage,topology}}.rs
 suite migrate rotation --needs=programs client/interop/migrate/run.sh --quick
-paths migrate client/{migrate,cli/src/verbs/migrate} client/interop/{migrate,common} 'node/streams/src/*/'{export,import}.rs
+paths migrate client/{migrate,cli/src/verbs/migrate} client/interop/{migrate,common} 'node/streams/src/*/import.rs'
 suite console rotation --needs=programs client/interop/console/run.sh
 paths console client/interop/console node/console/src
 suite grpc-clients rotation --needs=programs client/interop/python/run.sh --secure

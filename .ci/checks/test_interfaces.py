@@ -93,6 +93,8 @@ class Interfaces(unittest.TestCase):
         program = self.folder / "millstream"
         program.write_text(
             f'#!{shutil.which("bash")}\nset -o pipefail\n[[ $1 != added ]] || set -- streams --help\n'
+            # A cluster runs until a signal arrives, so a pipe would hold back its output and the signal would miss it.
+            f'[[ $1 != dev ]] || exec {real} "$@"\n'
             f'{real} "$@" | {shutil.which("sed")} -E {script}\n'
         )
         program.chmod(0o755)
