@@ -70,6 +70,7 @@ fn partition_point<K, T>(entries: &[(K, T)], is_before: impl Fn(&K) -> bool) -> 
     entries.len() - rest.len()
 }
 
+#[inline(always)]
 fn search<K: Ord, T>(entries: &[(K, T)], key: &K) -> Result<usize, usize> {
     let before = count_before(entries, key, true);
     before.checked_sub(1).filter(|&last| entries[last].0 == *key).ok_or(before)

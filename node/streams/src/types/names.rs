@@ -188,7 +188,7 @@ macro_rules! name {
         }
 
         impl Ord for $name {
-            #[inline]
+            #[inline(always)]
             fn cmp(&self, other: &Self) -> Ordering {
                 match (&self.0, &other.0) {
                     (Name::Plain(left), Name::Plain(right)) => left.as_bytes().cmp(right.as_bytes()),

@@ -151,7 +151,7 @@ impl State {
         let at_ms = at_ms + u64::from(serve && crate::mutant!(NodeLocalTime));
         self.meta.clock_ms = self.meta.clock_ms.max(at_ms);
 
-        let admission = match request {
+        let mut admission = match request {
             Some(request) if request.is_key() && Rules::V0_5 <= self.rules() => {
                 self.sessions.admit_key(request, fingerprint, self.meta.clock_ms)
             }
@@ -164,10 +164,12 @@ impl State {
         // Whether a payload is offloaded is part of the outcome, so all replicas must look for it.
         let collects = serve || command.may_need_segments(self);
         // Not recorded, like a refusal before the log. A retry of an earlier request still gets its outcome.
-        let admission = match (admission, self.refusal_by_hold(&command)) {
-            (Admission::New, Some(refusal)) if !crate::mutant!(WritesInFlightPassHold) => Admission::Refused(refusal),
-            (admission, _) => admission,
-        };
+        if matches!(admission, Admission::New)
+            && let Some(refusal) = self.refusal_by_hold(&command)
+            && !crate::mutant!(WritesInFlightPassHold)
+        {
+            admission = Admission::Refused(refusal);
+        }
         let (outcome, repeated) = match admission {
             // Not recorded: the request is repeated after another check.
             Admission::New if command.needs_permission() && users_at != self.users.changed_at() => {
