@@ -23,6 +23,8 @@ fn every_flag_is_there_with_its_default() {
     let help = Command::new(env!("CARGO_BIN_EXE_millstream-node")).arg("--help").output().expect("it runs").stdout;
     let help = String::from_utf8(help).expect("text");
     let options = help.split_once("\nOptions:").expect("options").1;
+    // The text after the options has a default that belongs to no flag.
+    let options = options.split_once("Further variables:").expect("variables").0;
     let rows = rows(REFERENCE, "flag");
     let mut flags = 0;
     for option in options.split("\n      --").skip(1) {
