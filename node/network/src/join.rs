@@ -37,7 +37,7 @@ pub struct JoinOutcome {
     pub is_voter: bool,
     /// The leader's address for other nodes if the member does not lead; empty if it knows none.
     pub leader_address: String,
-    /// Why the asking node has no vote yet.
+    /// Why the asking node has no vote yet. If it has only asked: why it must not form an empty cluster.
     pub problem: String,
 }
 

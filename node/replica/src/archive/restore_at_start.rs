@@ -13,7 +13,7 @@ use futures::future::join_all;
 use millstream_node_archive::{Archive, ArchiveError, Until};
 use millstream_node_config::{Config, RestorePoint};
 use millstream_node_network::{JoinRequest, ask_to_join};
-use millstream_node_storage::Restoring;
+use millstream_node_storage::{DataDir, Restoring, Wal, WalOptions};
 use millstream_node_world::World;
 use millstream_objects::Retries;
 use millstream_streams::{ClusterHold, SetHold};
@@ -23,6 +23,7 @@ use super::replay::OnProgress;
 use super::restore::restore_with_members;
 use crate::handle::Replica;
 use crate::hold::HoldKind;
+use crate::membership::identity::GROUP;
 use crate::snapshot::backup::{Restore, RestoreError, Restored};
 use crate::status::MemberStatus;
 
@@ -36,18 +37,21 @@ const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
 /// Fills the data directory if this node must restore its cluster. `world` reaches the other nodes.
 pub async fn restore_at_start(world: &World, config: &Config) -> Result<(), RestoreError> {
     let Some(options) = &config.archive.restore else { return Ok(()) };
-    if !Restoring::is_possible(world, &config.data_dir)? {
+    let is_empty = Restoring::is_possible(world, &config.data_dir)?;
+    if !is_empty && !is_unused(world, config).await? {
         tracing::info!("--restore does nothing, because the data directory is not empty");
         return Ok(());
     }
     if config.initial_members.keys().next() != Some(&config.node_id) {
-        tracing::warn!(
-            "the member with the lowest id restores the archive; without --restore there, the cluster starts empty"
-        );
+        tracing::info!("this node waits for the member with the lowest id, which restores the archive");
         return Ok(());
     }
     if has_cluster(world, config).await {
         return Ok(());
+    }
+    // Checked again, because the directory was not locked during the wait.
+    if !is_empty && is_unused(world, config).await? {
+        DataDir::abandon(world, &config.data_dir)?;
     }
     let until = match options.point {
         RestorePoint::Latest => Until::End,
@@ -94,6 +98,24 @@ pub async fn restore_at_start(world: &World, config: &Config) -> Result<(), Rest
         "restored the archive"
     );
     Ok(())
+}
+
+/// Returns true if the node has run, but has never voted or received data, as after a start at which the flag was forgotten.
+async fn is_unused(world: &World, config: &Config) -> Result<bool, RestoreError> {
+    if DataDir::owner(world, &config.data_dir)?.is_none_or(|owner| owner.cluster_id.is_some()) {
+        return Ok(false);
+    }
+    let data_dir = DataDir::open(world, &config.data_dir, config.node_id)?;
+    let options = WalOptions {
+        segment_bytes: config.log.segment_bytes,
+        must_exist: data_dir.identity().has_log,
+        ..WalOptions::default()
+    };
+    let wal = Wal::open(world, &data_dir.wal_path(), options)?;
+    let log = wal.group(GROUP);
+    let is_unused = log.vote().is_none() && log.last_index() == 0;
+    wal.close().await;
+    Ok(is_unused)
 }
 
 fn log_progress(world: &World) -> OnProgress {

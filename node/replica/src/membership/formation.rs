@@ -5,11 +5,14 @@
 //! them belongs to one. If some do not answer, a majority must be empty for [`SILENT_MEMBERS_WAIT`], because a cluster
 //! must be able to start without a minority of its members. The remaining risk is that exactly those members have the
 //! data; [`super::other_clusters`] reports that when they return.
+//!
+//! A member that expects its data from an archive objects, because clients would take an empty cluster for the restored one.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use futures::future::join_all;
+use futures::future::{join, join_all};
+use millstream_node_network::{JoinRequest, ask_to_join};
 use millstream_node_types::{NodeId, PeerNode};
 use millstream_node_world::spawn;
 use tokio::time::Instant;
@@ -22,6 +25,8 @@ use crate::start_error::StartError;
 const SILENT_MEMBERS_WAIT: Duration = Duration::from_secs(5);
 /// Time between two rounds of questions.
 const INTERVAL: Duration = Duration::from_millis(100);
+/// The time limit of the question whether a member objects.
+const ASK_TIME: Duration = Duration::from_secs(2);
 
 /// Forms the cluster if this node is responsible for that: at once if it is the only member, otherwise in a task.
 pub(crate) async fn form_cluster(replica: &Replica) -> Result<(), StartError> {
@@ -66,16 +71,41 @@ async fn initialize(replica: &Replica, members: BTreeMap<NodeId, PeerNode>) -> R
     Ok(())
 }
 
+/// Why this node, which has no cluster, must not become a member of an empty one.
+pub(super) fn objection(replica: &Replica) -> Option<String> {
+    let shared = &replica.inner.shared;
+    let flag = match shared.hold.is_standby() {
+        true => "--standby-of",
+        false => shared.config.archive.restore.as_ref().map(|_| "--restore")?,
+    };
+    Some(format!("node {} was started with {flag}", shared.node_id()))
+}
+
 /// Asks the other initial members until it is decided whether this node forms a cluster.
 async fn may_form(replica: &Replica, members: &BTreeMap<NodeId, PeerNode>) -> bool {
     let raft = &replica.inner.raft;
     let peers = &replica.inner.peers;
-    let others: Vec<_> = members.iter().filter(|(id, _)| **id != replica.inner.shared.node_id()).collect();
+    let shared = &replica.inner.shared;
+    let node_id = shared.node_id();
+    let others: Vec<_> = members.iter().filter(|(id, _)| **id != node_id).collect();
+    let request = JoinRequest { node_id, incarnation: 0, peer_address: String::new(), only_ask: true };
     tracing::info!("asking the other initial members whether they belong to a cluster");
     let mut majority_since = None;
     while replica.is_ready() && raft.is_initialized().await.is_ok_and(|initialized| !initialized) {
         let ask = async |(id, node): &(&NodeId, &PeerNode)| (**id, peers.has_cluster(**id, &node.peer_address).await);
-        let answers = join_all(others.iter().map(ask)).await;
+        let ask_for_objection = |address| ask_to_join(&shared.world, address, request.clone(), ASK_TIME);
+        let asking: Vec<_> = others.iter().map(|(_, node)| ask_for_objection(&node.peer_address)).collect();
+        let (answers, objections) = join(join_all(others.iter().map(ask)), join_all(asking)).await;
+        if objections.iter().flatten().all(|it| it.cluster_id.is_empty())
+            && let Some(objection) = objections.iter().flatten().find(|it| !it.problem.is_empty())
+        {
+            shared.failure.stop_node(format!(
+                "this node forms no empty cluster, because {}: start this node again with the same flag; or, for an empty \
+                 cluster, start all initial members without it and with empty data directories",
+                objection.problem
+            ));
+            return false;
+        }
         if let Some((member, _)) = answers.iter().find(|(_, answer)| *answer == Ok(true)) {
             tracing::error!(
                 member,
@@ -85,7 +115,10 @@ async fn may_form(replica: &Replica, members: &BTreeMap<NodeId, PeerNode>) -> bo
             replica.mark("existing_cluster_found");
             return false;
         }
-        let silent: Vec<_> = answers.iter().filter(|(_, answer)| answer.is_err()).map(|(id, _)| *id).collect();
+        let both = answers.iter().zip(&objections);
+        let silent: Vec<_> = both
+            .filter_map(|((id, answer), objection)| (answer.is_err() || objection.is_err()).then_some(*id))
+            .collect();
         if silent.is_empty() {
             return true;
         }

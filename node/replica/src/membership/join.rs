@@ -17,6 +17,7 @@ use millstream_node_types::NodeId;
 use millstream_node_world::{World, spawn};
 
 use super::change::MembershipError;
+use super::formation::objection;
 use crate::handle::Replica;
 use crate::leader::leadership::peer_address;
 use crate::outcome::Leadership;
@@ -155,7 +156,8 @@ impl Replica {
         };
         let answer = JoinOutcome { node_id: me, cluster_id, is_used, is_member, ..JoinOutcome::default() };
         if only_ask {
-            return answer;
+            let problem = objection(self).filter(|_| answer.cluster_id.is_empty()).unwrap_or_default();
+            return JoinOutcome { problem, ..answer };
         }
         match self.leadership() {
             Leadership::Leader { .. } => match self.take_in(node_id, &address).await {
