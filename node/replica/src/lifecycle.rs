@@ -77,7 +77,7 @@ impl Replica {
             hold_at_start(&world, &config, &data_dir, is_empty).map_err(|error| StartError::Store(error.into()))?;
         // A cluster that has switched accepts no writes, and becomes the standby when it finds its successor.
         if hold != Some(HoldKind::Standby) && machine.state.switch().is_none() {
-            check_standby_flag(&world, &config, &data_dir, machine.state.is_restored())?;
+            check_standby_flag(&world, &config, &data_dir, &record, machine.state.is_restored())?;
         }
         let options = NetworkOptions::default();
         let raft_config = Arc::new(raft_config(&config)?);
@@ -239,11 +239,30 @@ fn hold_at_start(world: &World, config: &Config, data_dir: &DataDir, is_empty: b
 
 /// Refuses `--standby-of` for a node with its own data, unless the node was that standby. Otherwise a site that should follow its
 /// successor would accept writes on outdated data.
-fn check_standby_flag(world: &World, config: &Config, data_dir: &DataDir, is_restored: bool) -> Result<(), StartError> {
+///
+/// With the flags of its release, a node starts even if a successor exists: that may be a test, which must not stop this site. Only a
+/// changed flag shows that the operator wants a standby.
+fn check_standby_flag(
+    world: &World,
+    config: &Config,
+    data_dir: &DataDir,
+    record: &Record,
+    is_restored: bool,
+) -> Result<(), StartError> {
     let Some(source) = &config.archive.source else { return Ok(()) };
     let locations = Locations::load(world, data_dir).map_err(|error| StartError::Store(error.into()))?;
     // A standby that version 0.4.0 has released looks like any restored node.
-    if locations.map_or(is_restored, |it| it.standby_of.as_deref() == Some(source.location())) {
+    if locations.as_ref().map_or(is_restored, |it| it.standby_of.as_deref() == Some(source.location())) {
+        if let Some(id) = &config.archive.source_cluster
+            && locations.is_some_and(|it| it.source_cluster.as_ref() != Some(id))
+            && record.chosen.as_ref().is_none_or(|it| it.source_id != *id)
+        {
+            return Err(StartError::Config(format!(
+                "{} has the data of a cluster, which may have writes that the cluster {id} lacks: give the standby an empty \
+                 --data-dir, or remove --source-cluster to run the old cluster",
+                config.data_dir.display()
+            )));
+        }
         tracing::warn!("this node does not follow the archive of --standby-of, because it was released");
         return Ok(());
     }

@@ -16,6 +16,9 @@ pub(super) struct Locations {
     pub(super) archive: Option<String>,
     /// The archive that it has followed as a standby, before it was released.
     pub(super) standby_of: Option<String>,
+    /// Its `--source-cluster` at that time.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) source_cluster: Option<String>,
 }
 
 fn path(data_dir: &DataDir) -> PathBuf {
@@ -25,7 +28,11 @@ fn path(data_dir: &DataDir) -> PathBuf {
 impl Locations {
     /// For a node whose `--standby-of`, if it has that flag, is known to be right.
     pub(super) fn new(config: &Config) -> Self {
-        Self { archive: None, standby_of: config.archive.source.as_ref().map(|source| source.location().to_owned()) }
+        Self {
+            archive: None,
+            standby_of: config.archive.source.as_ref().map(|source| source.location().to_owned()),
+            source_cluster: config.archive.source_cluster.clone(),
+        }
     }
 
     /// `None` if there is no such file, as before version 0.5.0, or if it is damaged. Blocks.
@@ -49,7 +56,8 @@ mod tests {
 
     #[test]
     fn the_file_of_version_0_5_stays_readable() {
-        let expected = Locations { archive: Some("/a".into()), standby_of: Some("s3://b".into()) };
+        let expected =
+            Locations { archive: Some("/a".into()), standby_of: Some("s3://b".into()), source_cluster: None };
         assert_eq!(serde_json::from_str(r#"{"archive":"/a","standby_of":"s3://b"}"#).ok(), Some(expected));
     }
 }
