@@ -112,7 +112,8 @@ pub(crate) struct Hold {
     pub(super) of_cluster: watch::Sender<Option<HoldKind>>,
     /// Copied from its file.
     pub(super) record: watch::Sender<Record>,
-    /// When a standby has found the last sign of life of its cluster, and how old that was. `None`: too long ago.
+    /// When a standby has found the last sign of life of its cluster, and how old that was. `None`: too long ago, or the
+    /// cluster has switched to this standby.
     pub(super) source_seen: Mutex<Option<(Instant, Duration)>>,
     /// Becomes true when the node must restart in its new role.
     pub(super) restarts: watch::Sender<bool>,

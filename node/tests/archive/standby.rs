@@ -97,6 +97,28 @@ fn a_standby_reports_a_source_that_is_silent_or_has_a_successor() {
 }
 
 #[test]
+fn a_source_may_be_alive_until_the_standby_has_read_its_archive() {
+    let (mut source, store) = start(1);
+    write(&source, &["XADD s 1 f v"]);
+    let mut standby = start_standby(store);
+    wait_for_length(&standby, 1);
+    let may_be_alive =
+        |standby: &Cluster| call(standby, pb::SwitchSiteRequest::default()).expect("a site").source_seen_ms.is_some();
+    assert!(may_be_alive(&standby));
+    source.stop(1);
+    wait_for_problem(&standby, "no sign of life");
+    assert!(!may_be_alive(&standby));
+
+    // Like a directory that is not mounted.
+    standby.stop(1);
+    standby.configs.get_mut(&1).expect("a node").archive.source = Some(Arc::<MemoryStore>::default());
+    standby.boot(1).expect("it starts");
+    assert!(may_be_alive(&standby));
+    wait_for_problem(&standby, "no sign of life");
+    assert!(may_be_alive(&standby));
+}
+
+#[test]
 fn a_standby_reports_that_it_lacks_the_offloaded_entries() {
     let (_source, store) = start_with(1, |_| {});
     wait_for_problem(&start_standby(store), "has no copy of the offloaded entries");

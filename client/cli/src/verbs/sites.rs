@@ -62,7 +62,7 @@ impl Release {
     /// Without a terminal this only warns, because a script for the loss of a site must not stop here.
     fn confirm(&self, seen_ms: u64) -> Result<(), CliError> {
         warn(format_args!(
-            "the cluster that this standby follows has been silent for only {} s. If it still runs, both sites will accept writes; `millstream \
+            "the cluster that this standby follows may have been alive {} s ago. If it still runs, both sites will accept writes; `millstream \
              cluster switch` avoids that, and loses nothing",
             seen_ms / 1_000
         ));

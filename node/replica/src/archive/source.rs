@@ -11,6 +11,7 @@ use millstream_units::duration;
 use tokio::time::Instant;
 
 use super::progress::Subject;
+use super::sites::switch::Site;
 use crate::subsystems::Subsystems;
 
 /// A source that is not idle gives a sign of life within this many intervals of the archive.
@@ -110,9 +111,11 @@ impl<'a> Source<'a> {
     }
 
     /// Reports why the archive may lack what clients have written.
-    pub(super) async fn report(&mut self, archive: &Archive) {
+    pub(super) async fn report(&mut self, archive: &Archive, site: &Site) {
         let (progress, location) = (&self.shared.archive, archive.location());
-        *self.shared.hold.source_seen.lock() = self.silence().is_none().then_some(self.alive);
+        // Before this process has had all of the archive, the rest may have newer writes, or the forced abort of a switch.
+        let has_ended = self.has_caught_up && (self.silence().is_some() || site.handed_over().is_some());
+        *self.shared.hold.source_seen.lock() = (!has_ended).then_some(self.alive);
         let problem = match (self.silence(), &self.heartbeat) {
             (Some(silence), heartbeat) => Some(format!(
                 "the cluster that this standby follows has given no sign of life at {location} for {}: it is down, was restored, or \
@@ -126,6 +129,11 @@ impl<'a> Source<'a> {
             (None, _) => None,
         };
         progress.report(Subject::Source, problem);
+        if let problem @ Some(_) = site.switched_elsewhere() {
+            // After a forced abort, the next search ends the report.
+            self.searched = None;
+            return progress.report(Subject::Successor, problem);
+        }
         // If the store fails, the standby reports that it cannot follow.
         if self.searched.is_none_or(|at| SEARCH_INTERVALS * self.shared.config.archive.interval <= at.elapsed())
             && let Ok(problem) = self.find_successor(archive).await

@@ -54,7 +54,7 @@ pub(crate) fn follow_archive(replica: &Replica) {
                 shared.archive.restart_lag(began);
             }
             if let Some(archive) = replica.archive() {
-                source.report(&archive).await;
+                source.report(&archive, &replica.site()).await;
             }
             let is_asked = tokio::time::timeout(source.pause(), shared.archive.list_now.notified()).await.is_ok();
             if is_asked || result.is_err() {

@@ -13,6 +13,9 @@ use crate::archive::progress::Subject;
 use crate::handle::Replica;
 use crate::hold::HoldKind;
 
+/// In the name of a standby, these words are between its addresses and its archive.
+const WITH_ARCHIVE: &str = " with the archive ";
+
 /// A cluster or a standby, as one of its nodes knows it.
 #[derive(Debug, Clone)]
 pub struct Site {
@@ -29,8 +32,22 @@ pub struct Site {
 
 impl Site {
     /// The switch, if it is final and names this standby.
-    pub(super) fn handed_over(&self) -> Option<&Switch> {
+    pub(in crate::archive) fn handed_over(&self) -> Option<&Switch> {
         self.switch.as_ref().filter(|switch| switch.is_final && Some(&switch.standby) == self.standby.as_ref())
+    }
+
+    /// The problem of a standby whose cluster has switched to another one. The old cluster still gives signs of life.
+    pub(in crate::archive) fn switched_elsewhere(&self) -> Option<String> {
+        let Switch { standby, successor_id, .. } =
+            self.switch.as_ref().filter(|switch| switch.is_final && self.handed_over().is_none())?;
+        let (addresses, first, location) = match standby.split_once(WITH_ARCHIVE) {
+            Some((addresses, location)) => (addresses, "", location),
+            None => (standby.as_str(), "give it --archive LOCATION, and ", "LOCATION"),
+        };
+        Some(format!(
+            "the cluster that this standby follows has switched to the site at {addresses}; to follow that site, {first}restart this \
+             standby with --standby-of {location} --source-cluster {successor_id}"
+        ))
     }
 }
 
@@ -44,13 +61,12 @@ impl Replica {
         };
         let standby = shared.hold.is_standby().then(|| {
             let addresses = shared.config.initial_members.values().cloned().collect::<Vec<_>>().join(",");
-            let archive = shared.config.archive.store.as_ref().map(|it| format!(" with the archive {}", it.location()));
+            let archive = shared.config.archive.store.as_ref().map(|it| format!("{WITH_ARCHIVE}{}", it.location()));
             addresses + &archive.unwrap_or_default()
         });
         let cluster_id = shared.identities().cluster_id.to_string();
-        let site = Site { cluster_id, standby, log_index, switch, source_seen: None };
-        let seen = shared.hold.source_seen.lock().filter(|_| site.handed_over().is_none());
-        Site { source_seen: seen.map(|(at, age)| at.elapsed() + age), ..site }
+        let source_seen = shared.hold.source_seen.lock().map(|(at, age)| at.elapsed() + age);
+        Site { cluster_id, standby, log_index, switch, source_seen }
     }
 
     /// The successor of this node's former cluster, until the node has loaded a base of it.
