@@ -3,7 +3,9 @@
 import os
 import pty
 import shutil
+import signal
 import subprocess
+import time
 import unittest
 from contextlib import ExitStack
 from functools import cache
@@ -60,6 +62,10 @@ class Sites(unittest.TestCase):
     def assert_refuses_writes(self, nodes):
         with self.assertRaisesRegex(RedisError, "^READONLY"):
             nodes.call("SET", "refused", 1)
+
+    def assert_start_fails(self, nodes, reason):
+        self.assertEqual(start(nodes, 1).processes[1].wait(120), 1)
+        self.assertIn(reason, (nodes.folder / "node-1.log").read_text().splitlines()[-1])
 
     def assert_voters(self, nodes, count):
         nodes.wait_until("healthy")
@@ -196,3 +202,116 @@ class Sites(unittest.TestCase):
         self.assert_refuses_writes(first)
         self.assertTrue(first.cli("cluster", "release", "--force")[0]["was_held"])
         application.check()
+
+    def start_with_forgotten_flag(self, flag, value, *flags):
+        """Starts three nodes with automatic ids. Node 1 gets `flag` only at its second start."""
+        nodes = self.site("second")
+        nodes.has_automatic_ids = True
+        usual, complete = nodes.flags, (*nodes.flags, f"{flag}={value}", *flags)
+        nodes.flags = complete
+        start(nodes, 2, 3)
+        nodes.flags = usual
+        self.assert_start_fails(nodes, f"was started with {flag}: start this node again with the same flag")
+        nodes.flags = complete
+        return start(nodes, 1)
+
+    def replace_disk(self, nodes):
+        nodes.kill(1)
+        shutil.rmtree(nodes.folder / "node-1")
+        start(nodes, 1)
+        eventually("the new node accepts writes", lambda: nodes.call("SET", "accepted", 1))
+        eventually("the old id is gone", lambda: len(nodes.cli("cluster", "status", code=None)) == 3)
+        self.assert_voters(nodes, 3)
+
+    def test_a_restore_with_automatic_ids_and_a_forgotten_flag(self):
+        old = self.site("first", count=1).start_all()
+        old.call("SET", "count", 7)
+        stop(old)
+        nodes = self.start_with_forgotten_flag("--restore", "latest", f"--restore-from={self.url('first')}")
+        self.assert_voters(nodes, 3)
+        self.assertEqual(nodes.call("INCR", "count"), 8)
+        self.replace_disk(nodes)
+        self.assertEqual(nodes.call("GET", "count"), "8")
+
+    def test_a_standby_with_automatic_ids_and_a_forgotten_flag(self):
+        first = self.site("first", count=1).start_all()
+        second = self.start_with_forgotten_flag("--standby-of", self.url("first"))
+        application = self.application(first)
+        self.switch(application, first, second)
+        self.replace_disk(second)
+        stop(first)
+        first.flags += (f"--standby-of={self.url('second')}",)
+        wait_for_standby(start(first), second)
+        application.move_to([*first.resp_ports.values(), *second.resp_ports.values()])
+        second.cli("cluster", "switch", "--to", endpoints(first))
+        # One node of this standby has an id that --initial-members lacks.
+        self.switch(application, first, second)
+        application.check()
+
+    def test_a_second_standby_reports_the_switch_and_then_follows(self):
+        first = self.site("first", count=1).start_all()
+        second = self.site("second", f"--standby-of={self.url('first')}", count=1).start_all()
+        third = self.site("third", f"--standby-of={self.url('first')}", count=1).start_all()
+        wait_for_standby(second, first)
+        [switched] = first.cli("cluster", "switch", "--to", endpoints(second))
+        flags = f"--standby-of {self.url('second')} --source-cluster {switched['cluster_id']}"
+        third.wait_for_problem(f"restart this standby with {flags}")
+        stop(third)
+        third.flags = (*third.flags[:-1], *flags.split())
+        wait_for_standby(start(third), second)
+        third.wait_until("healthy")
+
+    def test_a_lost_site_that_once_was_the_standby_returns(self):
+        first = self.site("first", count=1).start_all()
+        source = f"--source-cluster={first.cli('archive', 'status')[0]['cluster_id']}"
+        second = self.site("second", f"--standby-of={self.url('first')}", source, count=1).start_all()
+        wait_for_standby(second, first)
+        first.cli("cluster", "switch", "--to", endpoints(second))
+        stop(first)
+        first.flags += (f"--standby-of={self.url('second')}",)
+        wait_for_standby(start(first), second)
+        second.kill()
+        first.cli("cluster", "release")
+        eventually("the release", lambda: first.call("SET", "accepted", 1))
+        first.wait_until("healthy")
+        successor = first.cli("archive", "status", code=None)[0]["cluster_id"]
+
+        # With the same flags it runs, because the release may have been a test.
+        start(second).wait_for_problem(f"does not follow the newer cluster {successor}")
+        eventually("the lost site accepts writes", lambda: second.call("SET", "accepted", 2))
+        stop(second)
+        second.flags = (*second.flags[:-1], f"--source-cluster={successor}")
+        self.assert_start_fails(second, "give the standby an empty --data-dir")
+        shutil.rmtree(second.folder / "node-1")
+        wait_for_standby(start(second), first)
+        self.assertEqual(second.call("GET", "accepted"), "1")
+
+    def test_a_release_warns_before_the_standby_has_read_the_archive(self):
+        first = self.site("first", count=1).start_all()
+        standby = self.site("second", f"--standby-of={self.url('first')}", count=1).start_all()
+        wait_for_standby(standby, first)
+        stop(standby)
+        store().process.send_signal(signal.SIGSTOP)
+        self.addCleanup(store().process.send_signal, signal.SIGCONT)
+        start(standby)
+        _, warning = run("MILLSTREAM_CLI", "--endpoints", endpoints(standby), "--timeout=60s", "cluster", "release")
+        self.assertIn("both sites will accept writes", warning)
+
+    def test_sigterm_during_a_release_stops_the_node_and_the_next_start_completes_it(self):
+        first = self.site("first", count=1).start_all()
+        standby = self.site("second", f"--standby-of={self.url('first')}", count=1).start_all()
+        first.call("SET", "count", 7)
+        wait_for_standby(standby, first)
+        stop(first)
+        release = [os.environ["MILLSTREAM_CLI"], "--endpoints", endpoints(standby), "cluster", "release"]
+        launcher.start(self.stack, release, standby.folder / "release.txt")
+        # `eventually` would miss the short shutdown before the restart.
+        end = time.monotonic() + 120
+        while "stopping" not in standby.logs():
+            self.assertLess(time.monotonic(), end)
+            time.sleep(0.001)
+        standby.processes[1].terminate()
+        # A late signal finds the new process, which may have no handler yet.
+        self.assertIn(standby.processes[1].wait(60), (0, -signal.SIGTERM))
+        self.assert_voters(start(standby), 1)
+        self.assertEqual(standby.call("INCR", "count"), 8)

@@ -52,13 +52,15 @@ class Cluster:
         self.peer_ports = {node: free_port() for node in self.ids}
         # The ports to which the other nodes connect. A suite may replace them by those of proxies before it starts the nodes.
         self.advertised_peer_ports = dict(self.peer_ports)
+        # The nodes choose their ids, as in the Helm chart.
+        self.has_automatic_ids = False
 
     def start(self, node: int, *flags: object) -> subprocess.Popen[bytes]:
         """Starts a node, with its earlier data if it has any. Does not wait until it serves."""
         members = ",".join(f"{member}={HOST}:{port}" for member, port in self.advertised_peer_ports.items())
         command = [
             os.environ["MILLSTREAM_NODE"],
-            f"--node-id={node}",
+            f"--node-id={'auto' if self.has_automatic_ids else node}",
             f"--data-dir={self._folder}/node-{node}",
             f"--listen={HOST}:{self.grpc_ports[node]}",
             f"--resp-listen={HOST}:{self.resp_ports[node]}",
