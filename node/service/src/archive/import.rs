@@ -15,6 +15,8 @@ use crate::{Caller, Error, Result, Service, Unavailable};
 
 /// The pause after the leader has refused a step because it is busy or absent, and before each step while uploads must make room.
 const PAUSE: Duration = Duration::from_millis(200);
+/// The copy of an offloaded stream slows down when this many of its segments wait for their upload.
+const WAITING_SEGMENTS_MAX: u64 = 16;
 
 /// The service needs sessions.
 pub(super) struct Importer<'a> {
@@ -51,10 +53,14 @@ impl Importer<'_> {
     }
 
     /// Refuses copies that would leave other producers without room. `value_bytes` stay in memory too.
-    pub(super) fn check_room(&self, local_bytes: u64, value_bytes: u64) -> Result<()> {
+    pub(super) async fn check_room(&self, local_bytes: u64, value_bytes: u64) -> Result<()> {
         let replica = &self.service.replica;
         let (used, limit) = replica.with_state(|state| state.value_memory());
-        let disk = replica.free_bytes().saturating_sub(replica.config().log.reserve_bytes);
+        let status = replica.status();
+        let others = status.members.iter().filter(|member| member.node_id != status.node_id);
+        let answers: Vec<_> = others.map(|member| replica.describe_peer(member.node_id, PAUSE)).collect();
+        let free = futures::future::join_all(answers).await.into_iter().flatten().map(|node| node.disk_free_bytes);
+        let disk = free.fold(replica.free_bytes(), u64::min).saturating_sub(replica.config().log.reserve_bytes);
         let memory = if limit == 0 { u64::MAX } else { limit.saturating_sub(used) };
         // The store needs room for its index, and for rewriting its files.
         for (needed, free, what) in [
@@ -63,7 +69,7 @@ impl Importer<'_> {
         ] {
             if free < needed {
                 let problem = format!(
-                    "the recovery needs about {} of {what}, and this node has {}",
+                    "the recovery needs about {} of {what}, and a node has only {}",
                     size::format(needed),
                     size::format(free)
                 );
@@ -96,7 +102,7 @@ impl Importer<'_> {
             next = page.next;
             let entries = page.into_entries();
             copied += entries.len() as u64;
-            if copy.limits.is_some() && !self.service.replica.has_room_for_segment().await {
+            if copy.limits.is_some() && self.must_wait_for_uploads(copy, temporary).await {
                 tokio::time::sleep(PAUSE).await;
             }
             (self.on_progress)(format!("copying a stream: {copied} entries so far"));
@@ -106,6 +112,13 @@ impl Importer<'_> {
             self.send(temporary, step, &mut log_index, &mut limits).await?;
         }
         Ok(log_index)
+    }
+
+    async fn must_wait_for_uploads(&self, copy: &KeyCopy, temporary: &Key) -> bool {
+        let replica = &self.service.replica;
+        let waiting_max = replica.config().archive.segment_bytes.saturating_mul(WAITING_SEGMENTS_MAX);
+        let local_bytes = self.service.offload_info(temporary).map_or(0, |info| info.local_bytes);
+        waiting_max < local_bytes.saturating_sub(copy.local_bytes) || !replica.has_room_for_segment().await
     }
 
     /// Updates `log_index`, which is 0 before the first step. That step creates the key, which then gets the `limits`.

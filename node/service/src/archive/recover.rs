@@ -89,7 +89,7 @@ impl Importer<'_> {
                 )),
             };
         }
-        self.check_room(copy.local_bytes, if summary.kind == ValueType::Stream { 0 } else { copy.local_bytes })?;
+        self.check_room(copy.local_bytes, if summary.kind == ValueType::Stream { 0 } else { copy.local_bytes }).await?;
         let log_index = self.import(&copy, target.db()).await?;
         let detail = format!("{} at log index {}", text(key.as_bytes()), from.log_index);
         let action = Action { key: Some(target.clone()), ..Action::administrative("cluster|recover", detail) };

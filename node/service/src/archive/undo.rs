@@ -271,16 +271,23 @@ impl Importer<'_> {
         };
         let state = if replaying.is_present { at_present(&self.replay.state) } else { replica.with_state(at_present) };
         let (mut planned, mut trimming, total) = (Vec::new(), Vec::new(), losses.len());
+        let undo_id = replica.random();
         for loss in losses {
             (self.on_progress)(format!("comparing key {} of {total}", planned.len() + 1));
             let key = &loss.damage.key;
             self.caller.check(const { table::named("xadd") }, [key.as_bytes()].into_iter())?;
+            if replaying.is_present && !undo.is_dry_run {
+                for command in loss.missed_acknowledgements() {
+                    self.service.execute_permitted(None, self.caller, &command).await?;
+                }
+            }
             let plan = match !replaying.is_present && state.value_type(key).is_some() {
                 true => {
                     Err("the key exists, and an earlier archive cannot be merged; recover a copy with --as".to_owned())
                 }
                 false => {
-                    self.plan(&replaying.replayer, Planner::new(loss.clone(), state.clone(), undo.may_merge)).await?
+                    self.plan(&replaying.replayer, Planner::new(loss.clone(), state.clone(), undo.may_merge, undo_id))
+                        .await?
                 }
             };
             let removed = plan.as_ref().map_or(Retention::default(), |plan| plan.removed_retention);
@@ -298,7 +305,7 @@ impl Importer<'_> {
                 .filter_map(|it| Some(it.copy.as_ref()?.local_bytes))
                 .sum()
         };
-        self.check_room(bytes(|_| true), bytes(|kind| kind != ValueType::Stream))?;
+        self.check_room(bytes(|_| true), bytes(|kind| kind != ValueType::Stream)).await?;
         if !trimming.is_empty() {
             for (stream, retention) in trimming {
                 retentions.insert(stream.clone(), retention);

@@ -35,6 +35,12 @@ pub(crate) struct Merge {
     pub(crate) expires_at_ms: Option<u64>,
     #[n(3)]
     pub(crate) content: MergedContent,
+    /// A random number that all merges of one undo share.
+    #[n(4)]
+    pub(crate) undo_id: u64,
+    /// The last log index that the plan has seen.
+    #[n(5)]
+    pub(crate) planned_at: u64,
 }
 
 #[derive(Debug, Clone, Encode, Decode)]
@@ -102,6 +108,11 @@ fn changed(what: impl std::fmt::Display) -> Refusal {
 impl Merge {
     /// Returns false if more live entries must be copied, by repeating the step. The caller undoes a refused step.
     pub(super) fn apply(&self, temporary: &Key, context: &mut Context<'_>) -> Result<bool, Stop> {
+        // That undo may have restored this key, and a list or a counter would then get its lost part twice.
+        if context.state.meta.last_merge.is_some_and(|(id, index)| id != self.undo_id && self.planned_at < index) {
+            let problem = "another undo has run at the same time; repeat the command when it has ended";
+            return Err(Refusal::invalid("target", problem).into());
+        }
         let target = &self.target;
         context.expire_key(target);
         let live = context.state.keyspace.properties(target);
@@ -131,6 +142,7 @@ impl Merge {
             }
         }
         context.state.keyspace.set_expiry(target, live.map_or(restored_ms, |live| live.expires_at_ms), context.index);
+        context.state.meta.last_merge = Some((self.undo_id, context.index));
         Ok(true)
     }
 }

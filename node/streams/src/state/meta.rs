@@ -9,7 +9,7 @@ use crate::types::rules::Rules;
 
 row_kind! {
     1 "Meta" MetaKey {} => Meta, ["clock_ms", "digest", "applied", "cluster_id", "incarnations", "users_changed_at", "feature_level", "value_memory_bytes_max",
-        "time_offset_ms", "set_back_ms", "hold"]
+        "time_offset_ms", "set_back_ms", "hold", "last_merge"]
 }
 
 row_kind! {
@@ -59,4 +59,7 @@ pub(crate) struct Meta {
     /// See [`crate::State::hold`].
     #[n(10)]
     pub(crate) hold: Option<Box<ClusterHold>>,
+    /// The id of the undo that has last merged a key, and the log index of that step.
+    #[n(11)]
+    pub(crate) last_merge: Option<(u64, u64)>,
 }

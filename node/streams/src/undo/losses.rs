@@ -66,6 +66,8 @@ pub struct Loss {
 pub(super) struct Since {
     /// A merge has undone the damage already.
     pub(super) is_undone: bool,
+    /// Entries that this merge has made pending although they were acknowledged after its plan, and that are not acknowledged again.
+    missed: BTreeMap<GroupName, BTreeSet<EntryId>>,
     pub(super) groups: BTreeMap<GroupName, GroupSince>,
     /// Entries and scheduled entries that must not return, because a client has deleted them.
     pub(super) deleted: BTreeSet<EntryId>,
@@ -190,11 +192,15 @@ impl Losses {
             if let Some(merge) = completed_merge(operation, outcome)
                 && let Some(loss) = by_key.get_mut(&merge.target)
             {
-                Arc::make_mut(loss).follow_merge(merge);
+                Arc::make_mut(loss).follow_merge(merge, entry.after);
             }
             for key in operation.keys() {
-                if let Some(loss) = by_key.get_mut(key).filter(|loss| !loss.since.is_undone) {
-                    Arc::make_mut(loss).follow(operation, outcome, states, entry);
+                match by_key.get_mut(key) {
+                    Some(loss) if !loss.since.is_undone => {
+                        Arc::make_mut(loss).follow(operation, outcome, states, entry)
+                    }
+                    Some(loss) if !loss.since.missed.is_empty() => Arc::make_mut(loss).follow_missed(operation),
+                    _ => {}
                 }
             }
         })
@@ -390,10 +396,42 @@ impl Loss {
         }
     }
 
-    fn follow_merge(&mut self, Merge { undoes, content, .. }: Merge) {
+    /// The acknowledgements that an undo has not repeated, because it was interrupted just after its merge.
+    pub fn missed_acknowledgements(&self) -> Vec<Command> {
+        let acks = self.since.missed.iter().filter(|(_, ids)| !ids.is_empty()).map(|(group, ids)| Ack {
+            stream: self.damage.key.clone(),
+            group: group.clone(),
+            ids: ids.iter().copied().collect(),
+        });
+        acks.map(Command::from).flat_map(Command::split).collect()
+    }
+
+    fn follow_missed(&mut self, operation: &Command) {
+        match (acknowledged(operation), operation) {
+            (Some((group, ids)), _) => {
+                let Some(missed) = self.since.missed.get_mut(group) else { return };
+                ids.iter().for_each(|id| _ = missed.remove(id));
+            }
+            // These can deliver an entry again on purpose.
+            (_, Command::CreateGroup(_) | Command::SetGroupPosition(_) | Command::Redrive(_)) => {
+                self.since.missed.clear()
+            }
+            _ => {}
+        }
+    }
+
+    fn follow_merge(&mut self, Merge { undoes, content, target, .. }: Merge, after: &State) {
         self.others.remove(&undoes);
         match content {
-            _ if undoes == self.log_index => self.since = Since { is_undone: true, ..Since::default() },
+            _ if undoes == self.log_index => {
+                let missed = std::mem::take(&mut self.since.groups).into_iter().filter_map(|(name, mut since)| {
+                    let (_, group) = after.keyspace.find_group(&target, &name).ok()?;
+                    // An entry with a copy may have been redriven.
+                    since.acknowledged.retain(|id| group.pending().get(*id).is_some() && group.copy_of(*id).is_none());
+                    Some((name, since.acknowledged))
+                });
+                self.since = Since { is_undone: true, missed: missed.collect(), ..Since::default() };
+            }
             // That merge has seen more of the log, so its decisions stay.
             MergedContent::Stream(merge) if undoes < self.log_index => {
                 for group in merge.groups {

@@ -43,6 +43,7 @@ pub struct Planner {
     loss: Arc<Loss>,
     state: Arc<State>,
     may_merge: bool,
+    undo_id: u64,
     reader: Option<EntryReader>,
     next: Option<EntryId>,
     groups: Vec<GroupPlanner>,
@@ -54,8 +55,9 @@ pub struct Planner {
 }
 
 impl Planner {
-    /// `state` is that at the end of the replay. Its clock is the present time.
-    pub fn new(loss: Arc<Loss>, state: Arc<State>, may_merge: bool) -> Result<Self, String> {
+    /// `state` is that at the end of the replay. Its clock is the present time. `undo_id` is a random number that all keys
+    /// of one undo share.
+    pub fn new(loss: Arc<Loss>, state: Arc<State>, may_merge: bool, undo_id: u64) -> Result<Self, String> {
         let (key, kind) = (&loss.damage.key, loss.damage.kind);
         match state.value_type(key).filter(|_| !loss.since.is_undone) {
             Some(found) if found != kind => {
@@ -85,7 +87,7 @@ impl Planner {
                 next = merged.last_id.next();
             }
         }
-        Ok(Self { loss, state, may_merge, reader, next, groups, merged, restored: merged.length, newer: 0 })
+        Ok(Self { loss, state, may_merge, undo_id, reader, next, groups, merged, restored: merged.length, newer: 0 })
     }
 
     /// The page that [`Planner::examine`] needs; `None` when the plan can be finished.
@@ -159,6 +161,8 @@ impl Planner {
             undoes: self.loss.log_index,
             expires_at_ms,
             content,
+            undo_id: self.undo_id,
+            planned_at: self.state.applied_index(),
         }))
     }
 

@@ -144,3 +144,28 @@ fn a_group_is_paused_again() {
     assert!(ids(&mut node, "XREADGROUP GROUP g c STREAMS s >").is_empty());
     assert_eq!(ids(&mut node, "XGROUP RESUME s g; XREADGROUP GROUP g c STREAMS s >"), [1]);
 }
+
+#[test]
+fn of_two_concurrent_undos_only_one_adds_the_lost_value() {
+    let (mut node, mistake) = damaged("SET k 40; DEL k", "INCR k");
+    let mut slower = Undo::plan(&node, Selection::Command, mistake).unwrap();
+    node.run("INCR k");
+    assert_eq!(node.undo(mistake), Ok(true));
+    let conflict = std::iter::repeat_with(|| slower.step(&mut node)).find_map(Result::err).unwrap();
+    assert!(conflict.contains("another undo"), "{conflict}");
+    assert_eq!(node.undo(mistake), Ok(false));
+    assert_eq!(node.run("GET k").outcome, Node::new().run("SET k 42; GET k").outcome);
+}
+
+#[test]
+fn a_repeated_undo_applies_the_acknowledgements_that_an_interrupted_one_has_missed() {
+    let before = "XADD s 1 a b; XADD s 2 a b; XGROUP CREATE s g 0; XREADGROUP GROUP g c STREAMS s >; DEL s";
+    let (mut node, mistake) = damaged(before, "XADD s 3 a b");
+    let mut interrupted = Undo::plan(&node, Selection::Command, mistake).unwrap();
+    node.run("XACK s g 1");
+    while !interrupted.is_merged() {
+        interrupted.step(&mut node).unwrap();
+    }
+    assert_eq!(node.undo(mistake), Ok(false));
+    assert_eq!(ids(&mut node, "XREADGROUP GROUP g c STREAMS s 0"), [2]);
+}

@@ -92,11 +92,13 @@ impl Node {
 
 /// One run of `recover --merge`. Dropping it interrupts it.
 pub(super) struct Undo {
+    id: u64,
     replayed: State,
     /// It keeps the rows of deleted blocks.
     store: Store,
     losses: Losses,
     steps: VecDeque<Import>,
+    missed: Vec<Command>,
 }
 
 impl Undo {
@@ -107,10 +109,12 @@ impl Undo {
         }
         store.checkpoint(&mut replayed);
         let losses = Losses::new(selection, Some(mistake), &replayed);
-        let mut undo = Undo { replayed, store, losses, steps: VecDeque::new() };
+        let mut undo =
+            Undo { id: node.log.len() as u64, replayed, store, losses, steps: VecDeque::new(), missed: Vec::new() };
         undo.catch_up(node);
         for (n, loss) in undo.losses.list().into_iter().enumerate() {
             let key: Key = format!("{TEMPORARY_PREFIX}{}-{n}", node.log.len()).parse().unwrap();
+            undo.missed.extend(loss.missed_acknowledgements());
             let steps = undo.compare(loss)?.map(|copy| undo.steps_of(&copy)).unwrap_or_default();
             undo.steps.extend(steps.into_iter().zip(0..).map(|(step, n)| Import {
                 key: key.clone(),
@@ -146,7 +150,7 @@ impl Undo {
     }
 
     fn compare(&self, loss: Arc<Loss>) -> Result<Option<KeyCopy>, String> {
-        let mut planner = Planner::new(loss, Arc::new(self.replayed.clone_keys()), true)?;
+        let mut planner = Planner::new(loss, Arc::new(self.replayed.clone_keys()), true, self.id)?;
         while let Some((reader, start)) = planner.next_page() {
             planner.examine(reader.page(start, &self.store).unwrap())?;
         }
@@ -179,7 +183,7 @@ impl Undo {
     /// Repeats the acknowledgements and deletions that the plan has not seen.
     pub(super) fn finish(mut self, node: &mut Node) {
         self.catch_up(node);
-        for command in self.losses.take_late_commands() {
+        for command in self.missed.into_iter().chain(self.losses.take_late_commands()) {
             node.apply(command).outcome.unwrap();
         }
     }
