@@ -340,7 +340,7 @@ class UndoClusterDrill(Drill):
         self.assertEqual(counts(self.undo(self.find("deleted", "orders"))), {"merged": 1})
         [offload] = self.nodes.cli("offload", "orders")
         self.assertEqual(offload["keep_bytes"], 0)
-        self.assertLess(offload["local_bytes"], local_limit)
+        eventually("the uploads of the copy", lambda: self.nodes.cli("offload", "orders")[0]["local_bytes"] < local_limit)
         application.check()
         expected = [(entry, fields) for entry in ids]
         self.assertTrue(self.redis.xrange("orders", count=len(ids)) == expected)
