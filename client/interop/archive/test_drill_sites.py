@@ -203,6 +203,45 @@ class Sites(unittest.TestCase):
         self.assertTrue(first.cli("cluster", "release", "--force")[0]["was_held"])
         application.check()
 
+    def switched_sites(self):
+        """Returns two sites after a switch that all nodes know. The archive of the second has a base."""
+        first = self.site("first").start_all()
+        second = self.site("second", f"--standby-of={self.url('first')}", count=1).start_all()
+        wait_for_standby(second, first)
+        first.cli("cluster", "switch", "--to", endpoints(second))
+        eventually("a base", lambda: any(row["bases"] for row in second.cli("archive", "status", code=None)))
+        for node in first.ids:
+            first.call("GET", "mark", node=node)
+        return first, second
+
+    def test_a_late_node_does_not_follow_the_successor_after_a_forced_abort(self):
+        first, second = self.switched_sites()
+        second.kill()
+        stop(first)
+        start(first, 1, 2)
+        eventually("the abort", lambda: first.cli("cluster", "release", "--force", code=None))
+        eventually("a write", lambda: first.call("SET", "accepted", 1))
+        stop(first)
+
+        # Node 3 can see the base, but not the abort.
+        usual = first.flags
+        first.flags += (f"--standby-of={self.url('second')}",)
+        start(first, 3)
+        eventually("node 3 runs", lambda: first.call("PING", node=3))
+        time.sleep(8)
+        self.assertFalse("has become a standby" in first.logs())
+        first.flags = usual
+        start(first, 1)
+        eventually("node 3 has the write", lambda: first.call("GET", "accepted", node=3) == "1")
+
+    def test_a_late_node_follows_the_successor_when_its_cluster_is_gone(self):
+        first, second = self.switched_sites()
+        stop(first)
+        first.flags += (f"--standby-of={self.url('second')}",)
+        start(first, 1, 2)
+        eventually("two standby nodes", lambda: first.logs().count("has become a standby") == 2)
+        wait_for_standby(start(first, 3), second)
+
     def start_with_forgotten_flag(self, flag, value, *flags):
         """Starts three nodes with automatic ids. Node 1 gets `flag` only at its second start."""
         nodes = self.site("second")

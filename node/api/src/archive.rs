@@ -133,7 +133,7 @@ async fn switch_site(Call { service, caller, request, .. }: Call) -> Result<Enco
         pb::SwitchStep::ForceAbort => Some(SwitchStep::ForceAbort),
     };
     let pb::SiteSwitch { successor_id, standby, log_index, is_final } = site_switch.unwrap_or_default();
-    let switch = Switch { successor_id, standby, stopped_at: log_index, is_final };
+    let switch = Switch { successor_id, standby, stopped_at: log_index, is_final, found_by: None };
     let Site { cluster_id, standby, log_index, switch, source_seen } = match step {
         None => service.site().await?,
         // In a task, so that a step gets its audit record also if the client leaves.
@@ -141,7 +141,7 @@ async fn switch_site(Call { service, caller, request, .. }: Call) -> Result<Enco
             .await
             .unwrap_or(Err(Error::from(Unavailable::Stopped)))?,
     };
-    let site_switch = switch.map(|Switch { successor_id, standby, stopped_at, is_final }| pb::SiteSwitch {
+    let site_switch = switch.map(|Switch { successor_id, standby, stopped_at, is_final, .. }| pb::SiteSwitch {
         successor_id,
         standby,
         log_index: stopped_at,

@@ -567,7 +567,8 @@ fn story_of_imports() -> Vec<Proposal> {
 
 /// It ends with a hold, so no other story can follow it.
 fn story_of_holds() -> Vec<Proposal> {
-    let switch = Switch { successor_id: "b".into(), standby: "b:1".into(), stopped_at: 0, is_final: false };
+    let switch =
+        Switch { successor_id: "b".into(), standby: "b:1".into(), stopped_at: 0, is_final: false, found_by: None };
     let commands = [
         SetHold { expected: None, hold: Some(ClusterHold::Restored) }.into(),
         SetHold { expected: Some(ClusterHold::Forming), hold: None }.into(),

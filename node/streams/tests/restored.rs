@@ -124,7 +124,8 @@ fn the_row_with_the_origin_stays_readable() {
 fn a_hold_refuses_writes_after_a_restart_but_not_in_the_next_cluster() {
     let mut old = Replica::default();
     old.send("XADD s 1 a b");
-    let switch = Switch { successor_id: "new".into(), standby: "b:1".into(), stopped_at: 0, is_final: false };
+    let switch =
+        Switch { successor_id: "new".into(), standby: "b:1".into(), stopped_at: 0, is_final: false, found_by: None };
     old.apply(SetHold { expected: None, hold: Some(ClusterHold::Switch(switch.clone())) }.into());
     old.apply(SetHold { expected: Some(ClusterHold::Forming), hold: None }.into());
     old.restored(RESTORED_AT).send("XADD s 2 a b");

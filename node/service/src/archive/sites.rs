@@ -110,7 +110,13 @@ impl Service {
             _ if standby.is_empty() => Err(invalid("the name of the standby is missing")),
             None => {
                 let successor_id = self.replica.new_cluster_id();
-                let switch = Switch { successor_id, standby: standby.to_owned(), stopped_at: 0, is_final: false };
+                let switch = Switch {
+                    successor_id,
+                    standby: standby.to_owned(),
+                    stopped_at: 0,
+                    is_final: false,
+                    found_by: None,
+                };
                 self.set_hold(None, Some(ClusterHold::Switch(switch))).await
             }
             Some(ClusterHold::Switch(switch)) if switch.standby == standby => Ok(()),
@@ -132,6 +138,10 @@ impl Service {
         if let Some(present) = present {
             if step == SwitchStep::Abort {
                 check_abort(&present)?;
+            } else if present.found_by.is_some() {
+                return Err(invalid(
+                    "this site is becoming the standby of the second one; start all its nodes with --standby-of, and release it then",
+                ));
             } else if let Ok(Ok(true)) =
                 tokio::time::timeout(SEARCH_TIME, self.replica.has_found_successor(&present)).await
             {

@@ -31,4 +31,7 @@ pub struct Switch {
     /// The standby may accept writes, so the switch can no longer be aborted.
     #[n(3)]
     pub is_final: bool,
+    /// The node that has found a base of the successor. Nodes may be its standby from then on, so not even force aborts the switch.
+    #[n(4)]
+    pub found_by: Option<u64>,
 }

@@ -149,7 +149,10 @@ pub(super) fn others_needed(replica: &Replica) -> usize {
 
 /// Returns the answers of the other nodes, and why some are missing.
 async fn send_to_others(replica: &Replica, step: Step) -> (Vec<Answer>, Vec<String>) {
-    let message = &message(replica, step);
+    send_message(replica, &message(replica, step)).await
+}
+
+async fn send_message(replica: &Replica, message: &Message) -> (Vec<Answer>, Vec<String>) {
     let mut calls = FuturesUnordered::new();
     for address in replica.config().other_initial_members() {
         calls.push(async move {
@@ -198,6 +201,13 @@ async fn send_to_all(replica: &Replica, step: Step, agrees: impl Fn(&Record) -> 
 /// Succeeds if this node and a majority have the log up to `index`.
 pub(super) async fn check_majority(replica: &Replica, index: u64) -> Result<(), String> {
     send_to_all(replica, Step::Ask(index), |_| true).await.map(drop)
+}
+
+/// Returns true if the switch to this successor has turned another node into a standby.
+pub(super) async fn another_follows(replica: &Replica, successor_id: &str) -> bool {
+    // Without a source, because that node may have the data of either cluster.
+    let (answers, _) = send_message(replica, &Message { source_id: String::new(), step: Step::Ask(0) }).await;
+    answers.iter().any(|answer| answer.record.follows.as_deref() == Some(successor_id))
 }
 
 /// Adopts the promotion that the other nodes have chosen without this one, if there is one.

@@ -3,11 +3,9 @@
 use std::time::Duration;
 
 use millstream_node_archive::{Archive, ArchiveError};
-use millstream_node_types::{LogEntry, LogPayload};
-use millstream_streams::{Command, Proposal, Switch};
-use openraft::RaftLogReader;
+use millstream_streams::{ClusterHold, SetHold, Switch};
 
-use super::agreement::store_state;
+use super::agreement::{another_follows, store_state};
 use super::record::Record;
 use crate::archive::progress::Subject;
 use crate::handle::Replica;
@@ -75,7 +73,7 @@ impl Replica {
         follows.filter(|id| self.site().switch.is_some_and(|switch| switch.successor_id == *id))
     }
 
-    /// Returns true if the archive of `--standby-of` has a base of the successor, so that this node becomes its standby.
+    /// Returns true if the archive of `--standby-of` has a base of the successor.
     pub async fn has_found_successor(&self, switch: &Switch) -> Result<bool, ArchiveError> {
         let Some(store) = &self.config().archive.source else { return Ok(false) };
         Ok(!Archive::new(store.clone(), &switch.successor_id).bases().await?.complete.is_empty())
@@ -114,21 +112,15 @@ pub(crate) fn watch_hold(replica: &Replica) {
     });
 }
 
-/// Lets this node restart as a standby if the archive of `--standby-of` has a base of the successor. Until then, the switch may have to
+/// Lets this node restart as a standby when its cluster has found a base of the successor. Until then, the switch may have to
 /// be repeated or aborted, and this cluster may have the only copy of the data.
 async fn follow_successor(replica: &Replica) -> Result<(), ArchiveError> {
     let shared = &replica.inner.shared;
     let Some(switch) = replica.site().switch else { return Ok(()) };
-    if !replica.has_found_successor(&switch).await? {
+    if shared.config.archive.source.is_none() || !agree_to_follow(replica, &switch).await? {
         return Ok(());
     }
     store_state(replica).await.map_err(ArchiveError::Local)?;
-    // After a restart, the log may have a forced abort, and writes after it, that this node does not know to be committed.
-    let site = replica.site();
-    let unapplied = shared.log.clone().try_get_log_entries(site.log_index + 1..).await?;
-    if site.switch.is_none_or(|now| now.successor_id != switch.successor_id) || unapplied.iter().any(ends_hold) {
-        return Ok(());
-    }
     let (data, record) = (shared.data.clone(), Record { follows: Some(switch.successor_id), ..Record::default() });
     shared.world.blocking(move || record.store(&data.world, &data.data_dir)).await?;
     replica.store_hold(Some(HoldKind::Switched)).await?;
@@ -136,7 +128,27 @@ async fn follow_successor(replica: &Replica) -> Result<(), ArchiveError> {
     std::future::pending().await
 }
 
-fn ends_hold(entry: &LogEntry) -> bool {
-    let LogPayload::Normal(proposal) = &entry.payload else { return false };
-    Proposal::decode(&proposal.0).is_ok_and(|it| matches!(it.command, Command::SetHold(set) if set.hold.is_none()))
+/// Returns true if [`Switch::found_by`] is committed; the leader proposes it. The log orders that step against a forced abort, and only
+/// the first of them has an effect. A node that decided alone could discard an abort, and the writes after it.
+async fn agree_to_follow(replica: &Replica, switch: &Switch) -> Result<bool, ArchiveError> {
+    if switch.found_by.is_some() {
+        return Ok(true);
+    }
+    if replica.leads_for().is_some() {
+        if !replica.has_found_successor(switch).await? {
+            return Ok(false);
+        }
+        let found = Switch { is_final: true, found_by: Some(replica.config().node_id), ..switch.clone() };
+        let step = SetHold {
+            expected: Some(ClusterHold::Switch(switch.clone())),
+            hold: Some(ClusterHold::Switch(found.clone())),
+        };
+        // The next look repeats what fails.
+        let _ = replica.propose(None, step.into()).await;
+        if replica.site().switch == Some(found) {
+            return Ok(true);
+        }
+    }
+    // The nodes that know of the step leave the cluster, so no leader may remain to tell this one.
+    Ok(another_follows(replica, &switch.successor_id).await)
 }
