@@ -53,7 +53,7 @@ pub(crate) struct Shared {
     /// Copied from the state. `None` before its upgrade.
     limits: RwLock<Option<ClusterLimits>>,
     rules: RwLock<Rules>,
-    has_policies: AtomicBool,
+    streams_depend_on_rules: AtomicBool,
     pub(crate) failure: Arc<NodeFailure>,
 }
 
@@ -120,7 +120,7 @@ impl Shared {
         let users = Users::of(&machine.state);
         let limits = RwLock::new(limits_of(&machine.state));
         let rules = RwLock::new(machine.state.rules());
-        let has_policies = AtomicBool::new(machine.state.has_policies());
+        let streams_depend_on_rules = AtomicBool::new(machine.state.streams_depend_on_rules());
         let state_dir = Arc::new(state_dir);
         let failure = Arc::new(NodeFailure::new(world.clone(), state_dir.clone()));
         let blocks = StoredBlocks::new(store).reporting_to(Arc::downgrade(&failure));
@@ -145,7 +145,7 @@ impl Shared {
             users: watch::Sender::new(Arc::new(users)),
             limits,
             rules,
-            has_policies,
+            streams_depend_on_rules,
             failure,
         });
         shared.clock.set_stopped(shared.hold.stops_clock());
@@ -240,9 +240,9 @@ impl Shared {
         *self.rules.read()
     }
 
-    /// See [`State::has_policies`].
-    pub(crate) fn has_policies(&self) -> bool {
-        self.has_policies.load(Ordering::Acquire)
+    /// See [`State::streams_depend_on_rules`].
+    pub(crate) fn streams_depend_on_rules(&self) -> bool {
+        self.streams_depend_on_rules.load(Ordering::Acquire)
     }
 
     /// Copies the users, limits, rules and hold from the state. The caller holds its lock, so that no query sees a state
@@ -250,7 +250,7 @@ impl Shared {
     pub(crate) fn refresh_settings(&self, state: &State) {
         *self.limits.write() = limits_of(state);
         *self.rules.write() = state.rules();
-        self.has_policies.store(state.has_policies(), Ordering::Release);
+        self.streams_depend_on_rules.store(state.streams_depend_on_rules(), Ordering::Release);
         if self.hold.refresh(state) {
             self.clock.set_stopped(self.hold.stops_clock());
         }

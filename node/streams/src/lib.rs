@@ -47,6 +47,7 @@ pub use encoding::block::{Block, BlockError, BlockFormatError, BlockKey, Blocks,
 pub use encoding::codec::DecodeError;
 pub use encoding::freeze::{Frozen, FrozenBody, FrozenRows};
 pub use encoding::row::RowKey;
+pub use keyspace::defaults::Defaults;
 pub use queries::*;
 pub use state::describe::describe;
 pub use state::restore::RestoreError;
@@ -64,6 +65,7 @@ pub use stream::settings::StreamSettings;
 pub use stream::trim::{TrimPolicy, TrimThreshold};
 pub use timers::Timer;
 pub use types::blob::Blob;
+pub use types::capacity::{Capacity, CapacityLimit};
 pub use types::change::Change;
 pub use types::channel::{ByKind, Message, SubscriptionKind};
 pub use types::cluster_limits::{ClusterLimit, ClusterLimits};

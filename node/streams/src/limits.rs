@@ -75,6 +75,10 @@ pub const RETENTION_INTERVAL_MS: u64 = 1_000;
 pub const RETENTION_DOUBLINGS_MAX: u8 = 5;
 /// Entries that a trim skips because a group refers to them, before it stops until the next trim.
 pub const TRIM_SCAN_MAX: u64 = 10_000;
+/// From the rules of 0.5.0 on, a trim or a retention skips this many entries for each work unit of [`TRIM_SCAN_MAX`].
+pub const SKIPS_PER_WORK: u64 = 10;
+/// Bytes of deleted entries that a trim reads to count those that its groups have lost: 8 MiB. It estimates the others.
+pub const COUNTED_LOSS_BYTES_MAX: u64 = 8 << 20;
 /// Entries that the trim of an append skips. The limit is smaller, because such a trim runs with every entry.
 pub const APPEND_SCAN_MAX: u64 = 1_000;
 /// Expired idempotency keys that one append removes. More than one, so that removal keeps up with new keys.
@@ -96,7 +100,29 @@ pub const POLICY_MS_MAX: u64 = 30 * 86_400_000;
 pub const HELD_ENTRIES_MAX: u64 = 100_000;
 /// Such entries with one ordering key, or with one value and priority. Further ones are deferred.
 pub const LOOKAHEAD_MAX: u64 = 1_000;
-/// Ordering keys or values of one group with deferred entries. Each check for available entries examines all of them.
+/// The same limit as [`HELD_ENTRIES_MAX`] for a group with tenants, each of which takes a few of these entries.
+pub const WAITING_ENTRIES_MAX: u64 = 500_000;
+/// The waiting entries that the partitions of a group share, and the partitions that its tenants share.
+pub const SHARED_WAITING: u64 = 20_000;
+/// From this number of waiting entries on, each partition and each tenant gets only its least share.
+pub const WAITING_ENTRIES_HIGH: u64 = 50_000;
+/// The least share of a partition. With fewer entries, each read would scan the deferred entries of all partitions.
+pub const PARTITION_ENTRIES_MIN: u64 = 8;
+/// The least and the greatest share of a tenant, in ordering keys or priorities.
+pub const TENANT_PARTITIONS: std::ops::RangeInclusive<u64> = 16..=10_000;
+/// The cost of letting an entry wait, in work units.
+pub const WAITING_WORK: u64 = 2;
+/// When more values than this take turns, a new one need not wait for the whole round.
+pub const LONG_ROUND_VALUES: usize = 100;
+/// The newest values that get such an extra turn.
+pub const NEW_VALUES_MAX: usize = 64;
+/// Offloaded entries that one read passes over to find local ones.
+pub const SKIPPED_OFFLOADED_MAX: usize = 20_000;
+/// Name patterns with defaults. The creation of a stream or group compares all of them.
+pub const DEFAULTS_MAX: u64 = 2_000;
+/// Bytes of such a pattern.
+pub const DEFAULTS_PATTERN_BYTES_MAX: u64 = 256;
+/// Under the rules of 0.4.0: ordering keys or values of one group with deferred entries. Each check for available entries examines all of them.
 pub const DEFERRED_PARTITIONS_MAX: usize = 100;
 /// The cost of making an entry pending before its turn, in work units.
 pub const LOOKAHEAD_WORK: u64 = 4;

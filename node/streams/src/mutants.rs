@@ -145,6 +145,12 @@ table! {
     LowestPriorityFirst: "Entries with a lower priority are delivered first.";
     FirstValueKeepsTurn: "The values of the field for fairness do not take turns.";
     DeferredEntriesOvertaken: "A new entry becomes pending before the deferred ones of its partition.";
+    TenantLimitIgnored: "A tenant gets more entries in flight than its limit.";
+    ChangedPolicyLosesDeferred: "After a change or the removal of its policy, a group does not find its deferred entries.";
+    AckedTrimRemovesUnread: "A trim of acknowledged entries also removes those that wait or are deferred.";
+    TrimmedUnreadNotCounted: "A group does not count the entries that were trimmed before it read them.";
+    LagOmitsWaiting: "The lag does not count the entries that wait for their turns or keys.";
+    FullStreamAccepts: "A stream accepts appends beyond its capacity.";
     PauseIgnored: "A paused group delivers entries.";
     StaleTokenAccepted: "The token of an earlier delivery settles the current one.";
     RedriveKeepsLetter: "A redriven entry stays in the dead-letter stream.";

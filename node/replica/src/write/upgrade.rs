@@ -1,7 +1,7 @@
 //! Switches the state to the newest [`Rules`] that all members support.
 //!
-//! The leader does that before the first command that may depend on them. So a cluster that has only streams without policies keeps the
-//! rules of 0.3.0.
+//! The leader does that before the first command that may depend on them. So a cluster that has only streams without policies and trims
+//! keeps the rules of 0.3.0.
 
 use millstream_streams::{ClusterLimits, Command, RequestId, Rules, WriteValues};
 
@@ -20,8 +20,8 @@ impl Replica {
         let rules = shared.rules();
         let may_depend = match rules {
             Rules::NEWEST => false,
-            _ if request.is_some_and(|request| request.is_key()) || command.has_batch_of_0_5() => true,
-            Rules::V0_3 => command.depends_on_rules_of_0_4() || shared.has_policies() && command.needs_permission(),
+            _ if request.is_some_and(|request| request.is_key()) || command.depends_on_rules_of_0_5() => true,
+            Rules::V0_3 => command.depends_on_rules_of_0_4() || shared.streams_depend_on_rules() && command.needs_permission(),
             _ => command.needs_permission() && !matches!(command, Command::Query(_)),
         };
         may_depend

@@ -1,11 +1,15 @@
 use minicbor::{Decode, Encode};
 
 use super::common::apply::{Apply, Context, Stop};
+use crate::encoding::block::BlockError;
 use crate::encoding::digest::Summary;
-use crate::limits::{APPEND_EXPIRES_MAX, APPEND_SCAN_MAX};
+use crate::limits::{APPEND_EXPIRES_MAX, APPEND_SCAN_MAX, TRIM_SCAN_MAX};
+use crate::stream::Stream;
 use crate::stream::config::StreamDefaults;
 use crate::stream::idempotency::Idempotency;
+use crate::stream::removal::Trimming;
 use crate::stream::trim::TrimPolicy;
+use crate::types::capacity::CapacityLimit;
 use crate::types::change::Change;
 use crate::types::entry::Fields;
 use crate::types::entry_id::EntryId;
@@ -91,9 +95,8 @@ impl Apply for Append {
     }
 
     fn apply(&self, context: &mut Context<'_>) -> Result<Appended, Stop> {
-        let Context { index, blocks, .. } = *context;
-        let now_ms = context.unix_ms();
-        let rules = context.state.rules();
+        let index = context.index;
+        let trimming @ Trimming { rules, unix_ms: now_ms, blocks } = context.trimming();
         let keyspace = &mut context.state.keyspace;
         let key = self.idempotency.as_ref().map(|given| (&given.producer, given.key_for(&self.fields)));
         let (id, mut stream) = match keyspace.stream_mut(&self.stream) {
@@ -112,26 +115,48 @@ impl Apply for Append {
             None => {
                 // The id is checked before the stream is created: a refusal must not leave an empty stream.
                 let id = self.id.resolve(EntryId::MIN, now_ms)?;
-                (id, keyspace.stream_or_create(&self.stream, self.defaults))
+                (id, keyspace.stream_or_create_with_defaults(&self.stream, self.defaults, None))
             }
         };
-        stream.entries.append(id, &self.fields);
+        let full = stream.full(blocks)?;
+        // A refusal forgets where a trim has stopped, so the trim of a full stream looks further.
+        let given = context.budget.available_work(if full.is_some() { TRIM_SCAN_MAX } else { APPEND_SCAN_MAX });
+        let mut passes = given;
+        if let Some((limit, value)) = full.filter(|_| context.full_streams.is_none()) {
+            if limit == CapacityLimit::Unfinished || !self.makes_room(&stream, id, &mut passes, trimming)? {
+                context.budget.spend_work(given - passes);
+                return Err(Refusal::StreamFull { stream: self.stream.clone(), limit, value }.into());
+            }
+            passes = given;
+        }
+        stream.append(id, &self.fields, false, rules);
         if let Some((producer, key)) = &key {
             stream.expire_keys(now_ms, APPEND_EXPIRES_MAX);
             let keys_max = stream.config().idempotency_keys_max;
             stream.producers_mut().record(producer, key, id, keys_max);
         }
-        let given = context.budget.available_work(APPEND_SCAN_MAX);
-        let mut passes = given;
-        let trimmed = self.trim.map_or(Ok(0), |policy| {
-            stream.trim_locally(policy.threshold.into(), policy.references, |stream| {
-                stream.trim(&policy, &mut passes, rules, blocks)
-            })
-        })?;
+        let trimmed = self.trim.map_or(Ok(0), |policy| stream.trim(&policy, true, &mut passes, trimming))?;
         context.budget.spend_work(given - passes);
         stream.touch(index);
         context.changes.push(Change::Appended { stream: self.stream.clone(), entries: 1 });
         Ok(Appended { id, trimmed, duplicate: false })
+    }
+}
+
+impl Append {
+    /// Returns true if its own trim deletes entries. A stream that only such appends trim must not stay full.
+    #[cold]
+    fn makes_room(
+        &self,
+        stream: &Stream,
+        id: EntryId,
+        passes: &mut u64,
+        trimming: Trimming<'_>,
+    ) -> Result<bool, BlockError> {
+        let Some(policy) = &self.trim else { return Ok(false) };
+        let mut copy = stream.clone();
+        copy.append(id, &self.fields, false, trimming.rules);
+        Ok(0 < copy.trim(policy, true, passes, trimming)?)
     }
 }
 

@@ -1,5 +1,6 @@
 use minicbor::{Decode, Encode};
 
+use super::claim::must_stay_apart;
 use super::common::apply::{Apply, Context, Stop};
 use crate::encoding::digest::Summary;
 use crate::limits::{AUTOCLAIM_SCAN_FACTOR, COUNT_MAX, DELIVERY_COUNT_MAX};
@@ -109,12 +110,17 @@ impl Apply for AutoClaim {
         for id in &deleted {
             group.discard_deleted(*id, now_ms);
         }
-        let mut has_suspect = false;
+        let (mut has_any, mut has_suspect, mut has_ended) = (false, false, false);
         claimed.retain(|&Pending { id, delivery_count, .. }| {
             let is_suspect = Rules::V0_4 <= rules && !self.ids_only && group.is_suspect(id);
-            if is_suspect && has_suspect || !group.admit_claim(id, consumer, !self.ids_only, now_ms) {
+            let stays_apart = has_any && must_stay_apart(is_suspect, has_suspect, rules);
+            if stays_apart && !has_ended && Rules::V0_5 <= rules {
+                (next, has_ended) = (id, true);
+            }
+            if stays_apart || has_ended || !group.admit_claim(id, consumer, !self.ids_only, now_ms) {
                 return false;
             }
+            has_any = true;
             has_suspect |= is_suspect;
             let delivery_count = delivery_count.saturating_add(u64::from(!self.ids_only)).min(DELIVERY_COUNT_MAX);
             group.give(id, consumer, now_ms, delivery_count);

@@ -145,7 +145,12 @@ impl Apply for Batch {
     fn apply(&self, context: &mut Context<'_>) -> Result<Batched, Stop> {
         context.state.check_guards(&self.guards, context.now_ms)?;
         match &self.mode {
-            BatchMode::AllOrNothing => context.undone_if_refused(|context| self.all_or_nothing(context)),
+            BatchMode::AllOrNothing => {
+                context.undone_if_refused(|context| context.within_capacities(|context| self.all_or_nothing(context)))
+            }
+            BatchMode::Transaction { wants_more } if self.cannot_be_refused(context) => {
+                self.transaction(wants_more, context)
+            }
             BatchMode::Transaction { wants_more } => {
                 context.undone_if_refused(|context| self.transaction(wants_more, context))
             }
@@ -181,6 +186,14 @@ impl Batch {
         BATCH_OPERATIONS_MAX < operations.len() || BATCH_IDS_MAX < operations.iter().map(Command::ids).sum()
     }
 
+    /// Returns true for the usual transaction of appends and acknowledgements, which then needs no clone of the key space.
+    fn cannot_be_refused(&self, context: &Context<'_>) -> bool {
+        let is_plain = |it: &Command| matches!(it, Command::Append(_) | Command::Ack(_)) && !it.may_reach_limit();
+        context.effects.is_none()
+            && !context.state.keyspace.may_have_capacities()
+            && self.operations.iter().all(is_plain)
+    }
+
     /// As in Redis, the limit on the memory of values refuses the whole batch if it is exceeded at the start.
     fn continue_on_error(&self, context: &mut Context<'_>) -> Result<Batched, Stop> {
         let ignored_before = context.ignores_memory_limit;
@@ -208,7 +221,7 @@ impl Batch {
         }
         context.ignores_memory_limit = true;
         context.budget.add_spare_work();
-        let batched = self.within_limits(wants_more, context);
+        let batched = context.within_capacities(|context| self.within_limits(wants_more, context));
         context.transaction = None;
         context.budget.spend_work(1);
         context.ignores_memory_limit = ignored_before;
@@ -228,6 +241,7 @@ impl Batch {
                 return Err(Refusal::OutOfMemory.of_operation(operation).into());
             }
             let uncounted_before = context.state.uncounted_bytes;
+            context.note_full_streams(each)?;
             let outcome = each.run(context)?;
             // A write that adds no values, such as HEXPIRE, can still publish a notification for each field.
             let has_published = matches!(each, Command::WriteValues(write) if !write.may_grow)
@@ -248,6 +262,7 @@ impl Batch {
     fn all_or_nothing(&self, context: &mut Context<'_>) -> Result<Batched, Stop> {
         let mut results = Vec::with_capacity(self.operations.len());
         for (each, operation) in self.operations.iter().zip(0..) {
+            context.note_full_streams(each)?;
             let reply = each.run(context)?.map_err(|refusal| refusal.of_operation(operation))?;
             if let (Command::Settle(settle), Reply::Settled(settled)) = (each, &reply)
                 && let Some((lost, _)) =

@@ -120,11 +120,13 @@ impl Apply for Claim {
             let count_before = match group.pending().get(id) {
                 Some(pending) if !pending.is_claimable(self.min_idle_ms, now_ms) => continue,
                 Some(pending) => pending.delivery_count,
-                None if self.force => 1,
+                None if self.force && group.waiting(id).is_none() => 1,
                 None => continue,
             };
             let is_suspect = Rules::V0_4 <= rules && !self.ids_only && group.is_suspect(id);
-            if is_suspect && has_suspect || !group.admit_claim(id, consumer, !self.ids_only, now_ms) {
+            if !ids.is_empty() && must_stay_apart(is_suspect, has_suspect, rules)
+                || !group.admit_claim(id, consumer, !self.ids_only, now_ms)
+            {
                 continue;
             }
             if !self.ids_only && !budget.admit(packed_len) {
@@ -147,6 +149,11 @@ impl Apply for Claim {
     fn delivered<'a>(&'a self, reply: &'a Claimed) -> Vec<(&'a StreamName, &'a [EntryId])> {
         if self.ids_only { Vec::new() } else { vec![(&self.stream, &reply.ids)] }
     }
+}
+
+/// Returns true if a claim that has taken entries must not take the next one, because one of them may crash the consumer.
+pub(super) fn must_stay_apart(is_suspect: bool, has_suspect: bool, rules: Rules) -> bool {
+    if rules < Rules::V0_5 { is_suspect && has_suspect } else { is_suspect || has_suspect }
 }
 
 impl DeliveryTime {

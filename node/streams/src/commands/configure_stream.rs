@@ -48,17 +48,21 @@ impl Apply for ConfigureStream {
             return Err(Refusal::invalid("settings", "at least one setting is needed"));
         }
         check_idempotency(idempotency_duration_s, idempotency_keys_max)?;
-        if retention.is_some_and(|retention| retention.max_age_ms == Some(0)) {
-            return Err(Refusal::invalid("retention.max_age_ms", "must be at least 1"));
-        }
-        Ok(())
+        retention.map_or(Ok(()), |retention| retention.check())
     }
 
     fn apply(&self, context: &mut Context<'_>) -> Result<StreamConfigured, Stop> {
         let keyspace = &mut context.state.keyspace;
         let is_missing = keyspace.stream(&self.stream).is_none();
+        if let Some(retention) = &self.retention {
+            let own = keyspace.stream(&self.stream).map(|stream| stream.extensions().capacity);
+            let by_default =
+                || keyspace.defaults.for_stream(&self.stream, None).capacity.filter(|_| self.create_stream);
+            own.or_else(by_default).unwrap_or_default().check(retention)?;
+            context.state.streams_depend_on_rules = true;
+        }
         let mut stream = match is_missing && self.create_stream {
-            true => keyspace.stream_or_create(&self.stream, None),
+            true => keyspace.stream_or_create_with_defaults(&self.stream, None, None),
             false => keyspace.find_stream_mut(&self.stream)?,
         };
         let old = *stream.config();

@@ -3,6 +3,7 @@ use minicbor::{Decode, Encode};
 use super::common::apply::{Apply, Context, Stop};
 use crate::stream::config::StreamDefaults;
 use crate::stream::counters::Counters;
+use crate::stream::dead_letter;
 use crate::stream::group::Group;
 use crate::types::entry_id::EntryId;
 use crate::types::names::{GroupName, StreamName};
@@ -58,7 +59,7 @@ impl Apply for CreateGroup {
     }
 
     fn apply(&self, context: &mut Context<'_>) -> Result<GroupCreated, Stop> {
-        let first_token = context.state.counters_start();
+        let (first_token, rules) = (context.state.counters_start(), context.state.rules());
         let keyspace = &mut context.state.keyspace;
         match keyspace.stream(&self.stream) {
             None if !self.create_stream => return Err(Refusal::StreamNotFound { stream: self.stream.clone() }.into()),
@@ -68,12 +69,21 @@ impl Apply for CreateGroup {
             _ => {}
         }
         let incarnation = keyspace.next_incarnation();
-        let mut stream = keyspace.stream_or_create(&self.stream, self.defaults);
+        let source = keyspace.stream(&self.stream).filter(|_| 0 < keyspace.defaults.len());
+        let source =
+            source.map_or(Ok(None), |it| dead_letter::source(&it.entries, self.stream.db(), context.blocks))?;
+        let policy = keyspace.defaults.for_stream(&self.stream, source.as_ref()).policy;
+        let mut stream = keyspace.stream_or_create_with_defaults(&self.stream, self.defaults, None);
         let counters = stream.entries.counters();
         let entries_read = counters.cap_entries_read(self.entries_read);
-        let group =
+        let mut group =
             Group::new(incarnation, self.position.resolve(counters), entries_read).with_tokens_from(first_token);
+        // A group without entries refuses no policy.
+        group.set_policy(policy.as_ref(), rules, context.now_ms)?;
         stream.add_group(self.group.clone(), group);
+        if policy.is_some() {
+            stream.note_policy(&self.group);
+        }
         stream.touch(context.index);
         Ok(GroupCreated {})
     }

@@ -2,9 +2,10 @@ use minicbor::{Decode, Encode};
 
 use super::common::apply::{Apply, Context, Stop};
 use crate::encoding::digest::Summary;
-use crate::stream::group::retries::{CONSUMER_DELETED, Retry};
+use crate::limits::FIRED_ENTRIES_MAX;
 use crate::types::names::{ConsumerName, GroupName, StreamName};
 use crate::types::refusal::Refusal;
+use crate::types::rules::Rules;
 
 /// Deletes a consumer and discards its pending entries, which are not delivered again (XGROUP DELCONSUMER). In a
 /// group with a [policy](crate::Policy), their deliveries fail instead.
@@ -41,19 +42,19 @@ impl Apply for DeleteConsumer {
     }
 
     fn apply(&self, context: &mut Context<'_>) -> Result<ConsumerDeleted, Stop> {
+        let rules = context.state.rules();
         let mut stream = context.state.keyspace.find_stream_mut(&self.stream)?;
         let (_, group) =
             stream.with_group(&self.group).ok_or_else(|| Refusal::group_not_found(&self.stream, &self.group))?;
-        let owned = group.number(&self.consumer).filter(|_| group.policy().is_some()).and_then(|it| group.consumer(it));
-        let failed: Vec<_> = owned
-            .iter()
-            .flat_map(|it| it.pending().iter())
-            .filter_map(|id| group.pending().get(*id).copied())
-            .collect();
-        for pending in &failed {
-            group.fail(pending.id, pending.delivery_count, CONSUMER_DELETED, Retry::AfterBackoff, context.now_ms);
-        }
-        let deleted = group.delete_consumer(&self.consumer).map(|discarded| discarded + failed.len() as u64);
+        let deleted = match group.number(&self.consumer).filter(|_| group.policy().is_some()) {
+            Some(number) => {
+                let pending = group.consumer(number).map(|consumer| consumer.pending().len() as u64);
+                let limit = if rules < Rules::V0_5 { u64::MAX } else { FIRED_ENTRIES_MAX };
+                group.fail_deliveries_of(number, group.next_token(), limit, rules, context.now_ms);
+                pending
+            }
+            None => group.delete_consumer(&self.consumer),
+        };
         if deleted.is_some() {
             stream.touch(context.index);
         }

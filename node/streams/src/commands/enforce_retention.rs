@@ -3,12 +3,14 @@ use minicbor::{Decode, Encode};
 use super::common::apply::{Apply, Context, Stop};
 use crate::encoding::block::BlockError;
 use crate::encoding::digest::Summary;
-use crate::limits::{RETENTION_ENTRIES_MAX, RETENTION_STREAMS_MAX, TRIM_SCAN_MAX};
+use crate::limits::{RETENTION_ENTRIES_MAX, RETENTION_STREAMS_MAX};
 use crate::state::State;
 use crate::stream::Stream;
+use crate::stream::removal::Trimming;
 use crate::types::events::EventFlag;
 use crate::types::names::StreamName;
 use crate::types::refusal::Refusal;
+use crate::types::rules::Rules;
 
 /// Trims streams by their retention and removes expired idempotency keys. The leader proposes it instead of
 /// [`FireTimers`](crate::FireTimers) while a member may not support that command.
@@ -68,10 +70,13 @@ pub(super) fn enforce(
     context: &mut Context<'_>,
     total: &mut RetentionEnforced,
 ) -> Result<(), BlockError> {
-    let Context { index, now_ms, blocks, .. } = *context;
+    let Context { index, now_ms, .. } = *context;
     let offset = context.state.time_offset();
-    let unix_ms = offset.to_unix(now_ms);
-    let rules = context.state.rules();
+    let trimming @ Trimming { rules, unix_ms, .. } = context.trimming();
+    // The timer stays due, so that the first streams of a command cannot use up the work of the others each time.
+    if Rules::V0_5 <= rules && context.budget.is_exhausted() {
+        return Ok(());
+    }
     let State { keyspace, timers, .. } = &mut *context.state;
     let limit = RETENTION_ENTRIES_MAX.saturating_sub(total.trimmed + total.expired);
     let mut removed = 0;
@@ -79,10 +84,8 @@ pub(super) fn enforce(
     if keyspace.stream(name).and_then(Stream::deadline_ms).is_some_and(|deadline_ms| deadline_ms <= unix_ms)
         && let Some(mut stream) = keyspace.stream_mut(name)
     {
-        let given = context.budget.available_work(TRIM_SCAN_MAX);
-        let mut passes = given;
-        let (trimmed, expired) = stream.enforce_retention(unix_ms, limit, &mut passes, rules, blocks)?;
-        context.budget.spend_work(given - passes);
+        let (trimmed, expired) =
+            context.budget.skipping(rules, |passes| stream.enforce_retention(limit, passes, trimming))?;
         total.trimmed += trimmed;
         total.expired += expired;
         removed = trimmed + expired;

@@ -13,7 +13,7 @@ use crate::encoding::codec;
 use crate::levels;
 use crate::limits::IMPORT_EXPIRY_MS;
 use crate::stream::Stream;
-use crate::stream::config::StreamConfig;
+use crate::stream::config::{Extensions, StreamConfig};
 use crate::stream::counters::Counters;
 use crate::stream::group::Group;
 use crate::stream::group::import::{ExportedGroup, Member};
@@ -80,6 +80,8 @@ pub(crate) enum StreamPart {
     Members(#[n(0)] GroupName, #[n(1)] Vec<Member>),
     #[n(5)]
     Scheduled(#[n(0)] Vec<(EntryId, Fields)>),
+    #[n(6)]
+    Extensions(#[n(0)] Extensions),
 }
 
 impl ImportStep {
@@ -177,10 +179,15 @@ impl Import {
         if context.state.value_type(&target).is_some() {
             return Err(Refusal::invalid("target", "the key was created meanwhile; choose another name").into());
         }
+        let rules = context.state.rules();
         for (name, policy) in policies {
             policy.check_options(&target)?;
-            context.state.keyspace.find_group_mut(&self.key, name)?.1.set_policy(Some(policy))?;
-            context.state.has_policies = true;
+            context.state.keyspace.find_group_mut(&self.key, name)?.1.set_policy(
+                Some(policy),
+                rules,
+                context.now_ms,
+            )?;
+            context.state.streams_depend_on_rules = true;
         }
         context.state.keyspace.set_expiry(&self.key, None, context.index);
         let rename = WriteValues::internal(vec![self.key.clone(), target], KeyWrite::Rename { replace: false });
@@ -206,6 +213,7 @@ impl StreamPart {
                 stream.set_config(config);
                 stream.schedule = (0 < last_ticket).then(|| Box::new(Schedule::new(last_ticket)));
             }
+            StreamPart::Extensions(extensions) => stream.change_extensions(|own| *own = extensions),
             StreamPart::IdempotencyKeys(keys) => {
                 keys.iter().for_each(|(producer, key, id)| stream.producers_mut().record(producer, key, *id, u32::MAX));
             }

@@ -17,6 +17,7 @@ use crate::types::entry_id::EntryId;
 use crate::types::id_ranges::IdRanges;
 use crate::types::names::{GroupName, Key};
 use crate::types::refusal::Refusal;
+use crate::types::rules::Rules;
 use crate::types::segment::{LocalLimits, SegmentRef};
 
 /// One step copies live entries until they have this size, with a constant for each.
@@ -203,12 +204,18 @@ impl StreamMerge {
         let live = Stream::clone(&live);
         // Blocked readers must not learn of this deletion.
         keyspace.delete(target, &mut Vec::new());
+        let by_default = keyspace.defaults.for_stream(target, None).capacity.unwrap_or_default();
         let mut merged = keyspace.find_stream_mut(temporary)?;
         if !merged.groups.is_empty() {
             return Err(changed("a group of the temporary key"));
         }
         groups.into_iter().for_each(|(group, name)| merged.add_group(name, group));
         merged.set_config(self.config.unwrap_or(*live.config()));
+        if let Some(settings) =
+            live.extended_settings().filter(|it| !merged.has_extensions() || it.capacity != by_default)
+        {
+            merged.change_extensions(|extensions| *extensions = settings);
+        }
         merged.add_keys_and_schedule(&live);
         let (own, other) = (*merged.entries.counters(), live.entries.counters());
         let added = other
@@ -277,21 +284,21 @@ impl GroupMerge {
         let mut source = keyspace.find_stream_mut(temporary)?;
         if self.incarnation.is_none() {
             let mut lost = source.take_group(name).ok_or_else(changed)?;
-            lost.set_policy(self.policy.as_ref())?;
+            lost.set_policy(self.policy.as_ref(), Rules::V0_5, context.now_ms)?;
             keyspace.find_stream_mut(target)?.add_group(name.clone(), lost);
         } else {
             let lost = source.groups.get(name).cloned().ok_or_else(changed)?;
             source.delete_group(name);
             let (_, live) = keyspace.find_group_mut(target, name)?;
             live.remove_pending_in(&self.finished);
-            live.absorb(&lost, self.policy.as_ref())?;
+            live.absorb(&lost, self.policy.as_ref(), context.now_ms)?;
         }
         let (_, group) = keyspace.find_group_mut(target, name)?;
         if !group.can_deliver(&self.unread) {
             return Err(changed());
         }
         group.mark(&self.read, &self.unread);
-        context.state.has_policies |= self.policy.is_some();
+        context.state.streams_depend_on_rules |= self.policy.is_some();
         context.changes.push(Change::GroupMovedBack { stream: target.clone(), group: name.clone() });
         Ok(())
     }

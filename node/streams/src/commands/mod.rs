@@ -29,6 +29,7 @@ mod configure_stream;
 mod create_cluster;
 mod create_consumer;
 mod create_group;
+mod defaults;
 mod delete_all;
 mod delete_consumer;
 mod delete_entries;
@@ -50,6 +51,7 @@ mod redrive;
 mod register_node;
 mod schedule;
 mod scripts;
+mod set_capacity;
 mod set_group_position;
 mod set_hold;
 mod set_last_id;
@@ -75,6 +77,7 @@ pub use common::proposal::{
 pub use common::read_ahead::ReadAhead;
 pub use common::removal::Takes;
 pub use create_group::GroupPosition;
+pub use defaults::{Setting, SettingChange};
 pub use fire_timers::DeliveriesFired;
 pub use import::ImportStep;
 pub use nack::NackMode;
@@ -292,7 +295,7 @@ macro_rules! command_table {
                          [CONSUMERINFLIGHT consumer-entries:integer] [JITTER percent:integer] [BREAKER \
                          breaker(failures:integer pause-ms:integer)] [FILTER condition] [RATE rate(count:integer \
                          period-ms:integer)] [RATEBY rate-field] [BURST burst:integer] [PRIORITY priority-field] [FAIRBY \
-                         fairness-field] [LOOKAHEAD lookahead:integer] [UNSET option] [NONE]"),
+                         fairness-field] [LOOKAHEAD lookahead:integer] [TENANTINFLIGHT tenant-entries:integer] [UNSET option] [NONE]"),
             ]
             /// Pauses or resumes a group.
             30 "pause_group" set_policy::PauseGroup => GroupPaused, Keys("xgroup|pause"), None, WITH_POLICIES [
@@ -363,6 +366,34 @@ macro_rules! command_table {
             44 "offload" offload::Offload => Offloaded, Node, None, VERSION_0_4 []
             /// Begins, changes or ends the hold of the cluster.
             45 "set_hold" set_hold::SetHold => HoldSet, Node, None, VERSION_0_5 []
+            /// Sets the limits at which a stream refuses new entries.
+            46 "set_capacity" set_capacity::SetCapacity => CapacitySet, Keys("xcapacity"), None, VERSION_0_5 [
+                spec("xcapacity", -3, "write fast @stream", Parse(capacity::set, encode::ok))
+                    .keys(FIRST, WRITE).rpcs(&["StreamService/SetCapacity"])
+                    .docs("stream", "0.5.0", "Millstream only: sets the limits at which a stream refuses new entries.",
+                        "key [MAXLEN length:integer] [MAXBYTES bytes:integer] [MAXUNFINISHED entries:integer] [NONE]"),
+            ]
+            /// Replaces or deletes the defaults for a pattern.
+            47 "set_defaults" defaults::SetDefaults => DefaultsSet, Keys("xdefaults|set"), Bounded, VERSION_0_5 [
+                spec("xdefaults|set", -5, "admin noscript", Parse(defaults::set, encode::ok))
+                    .rpcs(&["DefaultsService/SetDefaults"])
+                    .docs("server", "0.5.0", "Millstream only: sets what new streams and groups get, for a pattern of names.",
+                        "pattern [RETENTION retention] [CAPACITY capacity] [OFFLOAD offload] [POLICY policy]"),
+                spec("xdefaults|del", 3, "admin noscript", Parse(defaults::delete, encode::number_or_zero))
+                    .rpcs(&["DefaultsService/DeleteDefaults"])
+                    .docs("server", "0.5.0", "Millstream only: deletes the defaults for a pattern.", "pattern"),
+            ]
+            /// Gives existing streams and groups the defaults for a pattern, or lists what that would change.
+            48 "apply_defaults" defaults::ApplyDefaults => DefaultsApplied, Keys("xdefaults|apply"), Bounded, VERSION_0_5 [
+                spec("xdefaults|apply", 4, "admin noscript", Parse(defaults::apply, defaults::apply_reply))
+                    .rpcs(&["DefaultsService/ApplyDefaults"])
+                    .docs("server", "0.5.0", "Millstream only: gives existing streams and groups the defaults for a pattern.",
+                        "pattern cursor:integer"),
+                spec("xdefaults|preview", 4, "admin noscript", Parse(defaults::preview, defaults::apply_reply))
+                    .rpcs(&["DefaultsService/PreviewDefaults"])
+                    .docs("server", "0.5.0", "Millstream only: lists what XDEFAULTS APPLY would change.",
+                        "pattern cursor:integer"),
+            ]
         }
         queries {
             /// The entries between two ids. Answered with [`Answer::Entries`].
@@ -457,8 +488,33 @@ macro_rules! command_table {
             /// Values or keys. Answered with [`Answer::Values`]. The query itself names its permission, and `redis/values` has
             /// the rows of its Redis commands.
             11 "read_values" Values(#[n(0)] ReadValues), "get", WITH_VALUES []
+            /// The capacity of a stream, and its use. Answered with [`Answer::Capacity`].
+            12 "get_capacity" Capacity(#[n(0)] StreamName), "xinfo|capacity", VERSION_0_5 [
+                spec("xinfo|capacity", 3, "readonly @stream", Parse(capacity::info, capacity::info_reply))
+                    .keys(SECOND, READ).rpcs(&["StreamService/GetCapacity"])
+                    .docs("stream", "0.5.0", "Millstream only: returns the capacity of a stream, and how full it is.", "key"),
+            ]
+            /// The defaults from the pattern `start` on, in byte order. Answered with [`Answer::Defaults`].
+            13 "list_defaults" Defaults { #[n(0)] start: Blob }, "xdefaults|list", VERSION_0_5 [
+                spec("xdefaults|list", 2, "admin noscript", Parse(defaults::list, defaults::list_reply))
+                    .rpcs(&["DefaultsService/ListDefaults"])
+                    .docs("server", "0.5.0", "Millstream only: returns all patterns with their defaults.", ""),
+            ]
+            /// The ids of at most `count` entries from `start` on that wait for their first delivery. Answered with
+            /// [`Answer::Waiting`].
+            14 "list_waiting" Waiting {
+                #[n(0)] stream: StreamName, #[n(1)] group: GroupName, #[n(2)] start: EntryId, #[n(3)] count: u32
+            }, "xinfo|waiting", VERSION_0_5 [
+                spec("xinfo|waiting", 6, "readonly @stream", Parse(policy::waiting, policy::waiting_reply))
+                    .keys(SECOND, READ)
+                    .docs("stream", "0.5.0", "Millstream only: returns the ids that wait for their turns or ordering keys.",
+                        "key group start count:integer"),
+            ]
         }
         others [
+            spec("xdefaults", -2, "", Container)
+                .docs("server", "0.5.0", "Millstream only: a container for commands on the defaults of streams.", ""),
+            spec("xdefaults|help", 2, "loading stale", Help).docs("server", "0.5.0", "Prints this help.", ""),
             spec("xschedule", -2, "", Container)
                 .docs("stream", "0.3.0", "Millstream only: a container for commands on scheduled entries.", ""),
             spec("xschedule|help", 2, "loading stale @stream", Help).docs("stream", "0.3.0", "Prints this help.", ""),

@@ -107,7 +107,7 @@ impl Apply for Nack {
                 Some(pending) if pending.consumer.is_none() && self.mode == NackMode::Fatal => pending.delivery_count,
                 Some(pending) if ignores_late && group.may_be_late(pending, self.consumer.as_ref(), rules) => continue,
                 Some(pending) => pending.delivery_count,
-                None if self.force && is_unordered && cursor.contains(id)? => 0,
+                None if self.force && is_unordered && group.waiting(id).is_none() && cursor.contains(id)? => 0,
                 None => continue,
             };
             let count = self.delivery_count.unwrap_or_else(|| self.mode.count(count_before));

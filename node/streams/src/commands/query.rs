@@ -12,10 +12,11 @@ use crate::encoding::block::{BlockError, Blocks, EntryRef};
 use crate::levels;
 use crate::limits::{COUNT_MAX, ENTRY_REPLY_BYTES_MAX, READ_STREAMS_MAX};
 use crate::queries::{
-    ConsumerInfo, EntryPlan, GroupInfo, PendingPage, PendingQuery, PendingSummary, PolicyInfo, RangeQuery, ReadQuery,
-    ScheduledPage, StreamDetails, StreamInfo,
+    CapacityInfo, ConsumerInfo, DefaultsPage, EntryPlan, GroupInfo, PendingPage, PendingQuery, PendingSummary,
+    PolicyInfo, RangeQuery, ReadQuery, ScheduledPage, StreamDetails, StreamInfo,
 };
 use crate::state::State;
+use crate::types::blob::Blob;
 use crate::types::budget::Budget;
 use crate::types::cluster_limits::{ClusterLimit, ClusterLimits};
 use crate::types::datum::Datum;
@@ -157,6 +158,13 @@ pub enum Answer {
     Scheduled(#[n(0)] ScheduledPage),
     #[n(11)]
     Values(#[n(0)] Datum),
+    #[n(12)]
+    Capacity(#[n(0)] Box<CapacityInfo>),
+    #[n(13)]
+    Defaults(#[n(0)] DefaultsPage),
+    /// In ascending order.
+    #[n(14)]
+    Waiting(#[n(0)] Vec<EntryId>),
 }
 
 /// What a read returns of one stream.
@@ -189,7 +197,10 @@ impl Apply for Query {
             | Query::Consumers { stream, .. }
             | Query::Policy { stream, .. }
             | Query::Scheduled { stream, .. }
+            | Query::Waiting { stream, .. }
+            | Query::Capacity(stream)
             | Query::Length(stream) => vec![stream],
+            Query::Defaults { .. } => Vec::new(),
         }
     }
 
@@ -239,9 +250,11 @@ impl Query {
     /// The limit in bytes for one answer to a Redis request. `page_bytes` applies to the queries that a further one can continue.
     pub fn answer_bytes_max(&self, page_bytes: u64) -> u64 {
         match self {
-            Query::Stream(_) | Query::Details { .. } | Query::PendingSummary { .. } | Query::Scheduled { .. } => {
-                ENTRY_REPLY_BYTES_MAX as u64
-            }
+            Query::Stream(_)
+            | Query::Details { .. }
+            | Query::PendingSummary { .. }
+            | Query::Scheduled { .. }
+            | Query::Defaults { .. } => ENTRY_REPLY_BYTES_MAX as u64,
             _ => page_bytes,
         }
     }
@@ -260,11 +273,14 @@ impl Query {
             | Query::Pending(PendingQuery { count, .. })
             | Query::Groups { count, .. }
             | Query::Scheduled { count, .. }
+            | Query::Waiting { count, .. }
             | Query::Consumers { count, .. } => *count,
             Query::Stream(_)
             | Query::Length(_)
             | Query::PendingSummary { .. }
             | Query::Policy { .. }
+            | Query::Capacity(_)
+            | Query::Defaults { .. }
             | Query::Values(_) => 1,
         }
     }
@@ -367,6 +383,9 @@ impl QueryPlan {
             Answer::Length(_)
             | Answer::Values(_)
             | Answer::Policy(_)
+            | Answer::Capacity(_)
+            | Answer::Defaults(_)
+            | Answer::Waiting(_)
             | Answer::Scheduled(_)
             | Answer::PendingSummary(_)
             | Answer::Pending(_)
@@ -451,6 +470,12 @@ impl State {
                 (Answer::Length(self.keyspace.find_stream(stream)?.entries.counters().length), Vec::new())
             }
             Query::Policy { stream, group } => (Answer::Policy(Box::new(self.policy_info(stream, group)?)), Vec::new()),
+            Query::Capacity(stream) => (Answer::Capacity(Box::new(self.capacity_info(stream)?)), Vec::new()),
+            Query::Defaults { start } => (Answer::Defaults(self.defaults_within(start, budget)), Vec::new()),
+            Query::Waiting { stream, group, start, count } => {
+                let ids = self.waiting_ids(stream, group, *start)?.take(*count as usize);
+                (Answer::Waiting(ids.take_while(|_| budget.examine()).collect()), Vec::new())
+            }
             Query::Scheduled { stream, start, count } => {
                 (Answer::Scheduled(self.scheduled_within(stream, *start, *count, budget)), Vec::new())
             }

@@ -1,10 +1,12 @@
 mod by_policy;
+mod look_ahead;
 mod scan;
 
 use std::ops::Bound::{Excluded, Unbounded};
 
 use minicbor::{Decode, Encode};
 
+use self::by_policy::Obstacles;
 use super::common::apply::{Apply, Context, Stop};
 use crate::encoding::block::{BlockError, Blocks};
 use crate::encoding::digest::Summary;
@@ -152,7 +154,7 @@ impl Apply for ReadGroup {
         let mut streams: Vec<Delivery> = Vec::with_capacity(self.streams.len());
         let rules = context.state.rules();
         let mut has_suspect = false;
-        let mut is_unfinished = false;
+        let mut obstacles = Obstacles::default();
         for GroupRead { stream, from } in &self.streams {
             let (entries, group) = context.state.keyspace.find_group_mut(stream, &self.group)?;
             // Even if nothing is delivered.
@@ -162,12 +164,11 @@ impl Apply for ReadGroup {
                 _ if reader.group.is_paused() && !crate::mutant!(PauseIgnored) => Delivery::default(),
                 GroupReadFrom::New if reader.group.policy().is_some() && has_suspect => Delivery::default(),
                 GroupReadFrom::New if reader.group.policy().is_some() => {
-                    let (delivery, must_repeat) = reader.deliver_by_policy(self, &mut budget)?;
+                    let delivery = reader.deliver_by_policy(self, &mut budget, &mut obstacles)?;
                     has_suspect = delivery.is_suspect.is_some();
-                    is_unfinished |= must_repeat;
                     delivery
                 }
-                GroupReadFrom::New => reader.deliver(self, &mut budget)?,
+                GroupReadFrom::New => reader.deliver(self, &mut budget, &mut obstacles)?,
                 GroupReadFrom::PendingAfter(after) => {
                     let ids = reader.repeat_pending(*after, self.count(), &mut budget)?;
                     Delivery { ids, ..Delivery::default() }
@@ -176,7 +177,13 @@ impl Apply for ReadGroup {
             context.state.keyspace.touch(stream, context.index);
         }
         context.budget.settle(&budget);
-        Ok(Delivered { streams, more: budget.is_cut() || is_unfinished })
+        let delivered = Delivered { streams, more: budget.is_cut() || obstacles.is_unfinished };
+        match obstacles.missing {
+            Some(segment) if delivered.is_empty() && !obstacles.is_unfinished => {
+                Err(BlockError::Offloaded(segment).into())
+            }
+            _ => Ok(delivered),
+        }
     }
 
     fn delivered<'a>(&'a self, reply: &'a Delivered) -> Vec<(&'a StreamName, &'a [EntryId])> {
@@ -206,12 +213,22 @@ struct Reader<'a> {
 
 impl Reader<'_> {
     /// Claims idle entries if requested, then delivers new ones.
-    fn deliver(mut self, read: &ReadGroup, budget: &mut Budget) -> Result<Delivery, BlockError> {
+    fn deliver(
+        mut self,
+        read: &ReadGroup,
+        budget: &mut Budget,
+        obstacles: &mut Obstacles,
+    ) -> Result<Delivery, BlockError> {
         let (mut ids, claimed) = match read.claim_min_idle_ms {
             Some(min_idle_ms) => self.claim(min_idle_ms, read.count(), budget)?,
             None => (Vec::new(), Vec::new()),
         };
-        ids.extend(self.deliver_new(read.count() - ids.len(), read.no_ack, budget)?);
+        if self.group.unread().is_some() {
+            ids.extend(self.deliver_unread(read.count() - ids.len(), read.no_ack, budget, obstacles)?);
+        }
+        if self.group.unread().is_none() {
+            ids.extend(self.deliver_new(read.count() - ids.len(), read.no_ack, budget)?);
+        }
         let gained = !ids.is_empty() && (!read.no_ack || !claimed.is_empty());
         if gained {
             self.group.active(self.consumer, self.now_ms);

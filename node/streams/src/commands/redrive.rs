@@ -85,7 +85,7 @@ impl Apply for Redrive {
         let (_, group) = context.state.keyspace.find_group_mut(&self.stream, &self.group)?;
         let mut returned = Vec::with_capacity(letters.len());
         for (letter, id, fields) in letters {
-            if group.pending().get(id).is_some() {
+            if group.pending().get(id).is_some() || group.waiting(id).is_some() {
                 reply.skipped += 1;
                 continue;
             }

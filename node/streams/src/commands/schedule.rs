@@ -93,7 +93,10 @@ impl Apply for ScheduleEntry {
         context.state.limits_in_log().check(ClusterLimit::Scheduled, total_bytes)?;
         let counters_start = context.state.counters_start();
         // The schedule of a new stream has space for any entry, so a refusal leaves no empty stream.
-        let mut stream = context.state.keyspace.stream_or_create(&self.stream, None);
+        let mut stream = context.state.keyspace.stream_or_create_with_defaults(&self.stream, None, None);
+        if let Some((limit, value)) = stream.full(context.blocks)?.filter(|_| context.full_streams.is_none()) {
+            return Err(Refusal::StreamFull { stream: self.stream.clone(), limit, value }.into());
+        }
         let ticket = stream.schedule_mut().add(due_ms, &self.fields, counters_start)?;
         if let Some((producer, key)) = &key {
             stream.expire_keys(now_ms, APPEND_EXPIRES_MAX);
@@ -206,7 +209,7 @@ impl Apply for RunScheduled {
     }
 
     fn apply(&self, context: &mut Context<'_>) -> Result<ScheduledRun, Stop> {
-        let now_ms = context.unix_ms();
+        let (now_ms, rules) = (context.unix_ms(), context.state.rules());
         let Some(mut stream) = context.state.keyspace.stream_mut(&self.stream) else {
             return Ok(ScheduledRun { ids: Vec::new() });
         };
@@ -223,7 +226,7 @@ impl Apply for RunScheduled {
         Refusal::check_limit("bytes of the scheduled entries", bytes, RUN_SCHEDULED_BYTES_MAX)?;
         for (ticket, id, fields) in &found {
             stream.schedule_mut().set(*ticket, None);
-            stream.entries.append_copy(*id, fields);
+            stream.append(*id, fields, true, rules);
         }
         if !found.is_empty() {
             stream.touch(context.index);

@@ -75,10 +75,12 @@ impl Apply for RunScript {
         let scripts =
             context.scripts.take().ok_or_else(|| Refusal::invalid("command", "only the leader runs scripts"))?;
         let start = context.transaction.unwrap_or_else(|| context.start());
-        let replied = context.undone_if_stopped(|context| match scripts.run(self, &mut Calls { context, start }) {
-            Ok(reply) => Ok(reply),
-            Err(Stopped::Aborted(text)) => Err(Refusal::invalid("script", text).into()),
-            Err(Stopped::Failed(error)) => Err(error.into()),
+        let replied = context.undone_if_stopped(|context| {
+            context.within_capacities(|context| match scripts.run(self, &mut Calls { context, start }) {
+                Ok(reply) => Ok(reply),
+                Err(Stopped::Aborted(text)) => Err(Refusal::invalid("script", text).into()),
+                Err(Stopped::Failed(error)) => Err(error.into()),
+            })
         });
         context.scripts = Some(scripts);
         let reply = match (replied, &mut context.transaction) {
@@ -88,6 +90,9 @@ impl Apply for RunScript {
             }
             (Err(Stop::Refused(Refusal::InvalidArgument { problem, .. })), None) => {
                 format!("-{}\r\n", problem.replace(['\r', '\n'], " ")).as_str().into()
+            }
+            (Err(Stop::Refused(full @ Refusal::StreamFull { .. })), None) => {
+                format!("-FULL {}\r\n", full.to_string().replace(['\r', '\n'], " ")).as_str().into()
             }
             (replied, None) => replied?,
         };
@@ -186,7 +191,7 @@ impl Apply for CommitScripts {
         let mut summary = Summary::new();
         for effect in &self.effects {
             let context = Context::new(state, *index, self.now_ms, *blocks, changes, self.bytes_max);
-            let context = &mut Context { ignores_memory_limit: true, ..context };
+            let context = &mut context.of_script();
             context.budget.omit_large_results();
             effect.summarize_outcome(&effect.run(context)?, &mut summary);
         }

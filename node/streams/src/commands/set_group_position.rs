@@ -6,8 +6,8 @@ use crate::types::change::Change;
 use crate::types::names::{GroupName, StreamName};
 use crate::types::refusal::Refusal;
 
-/// Moves a group's position forwards or backwards (XGROUP SETID). Pending entries are unchanged. Deferred ones count as
-/// read.
+/// Moves a group's position forwards or backwards (XGROUP SETID). Pending entries are unchanged. Waiting and deferred
+/// ones count as read.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct SetGroupPosition {
     #[n(0)]
@@ -44,8 +44,9 @@ impl Apply for SetGroupPosition {
         if position.0 < group.last_id() {
             context.changes.push(Change::GroupMovedBack { stream: self.stream.clone(), group: self.group.clone() });
         }
-        if group.forget_read_ranges() || position != (group.last_id(), group.entries_read()) {
-            group.forget_deferred();
+        if group.forget_read_ranges() || group.unread().is_some() || position != (group.last_id(), group.entries_read())
+        {
+            group.forget_unread();
             group.set_position(position.0, position.1);
             stream.touch(context.index);
         }

@@ -15,8 +15,8 @@ const UPDATED_OPTIONS_MAX: u64 = 100;
 /// Replaces, changes or removes the policy of a group (XGROUP POLICY).
 ///
 /// The new lease applies to the entries in flight, from the time of their delivery. A backoff that has begun keeps its end. The
-/// ordering key can only change while no entries are pending, and the policy can only be removed while no pending entry waits,
-/// has an ordering key, or has a copy of its fields. Deferred entries also prevent both, and other fields for their turns.
+/// ordering key can only change while the group has no pending or unread entries. After a removal, the group first delivers its
+/// unread entries and its retries.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct SetPolicy {
     #[n(0)]
@@ -35,6 +35,12 @@ impl SetPolicy {
     /// Returns true if it has fields that versions before 0.4.0 would ignore.
     pub(crate) fn has_newer_fields(&self) -> bool {
         self.update.is_some() || self.policy.as_ref().is_some_and(Policy::has_newer_options)
+    }
+
+    /// Returns true if it names the limit of each tenant, which versions before 0.5.0 lack.
+    pub(crate) fn has_tenant_limit(&self) -> bool {
+        self.policy.as_ref().is_some_and(|policy| policy.max_in_flight_per_tenant.is_some())
+            || self.update.as_ref().is_some_and(|options| options.contains(&PolicyOption::MaxInFlightPerTenant))
     }
 
     /// The policy that a group with the policy `current` gets.
@@ -74,17 +80,18 @@ impl Apply for SetPolicy {
     }
 
     fn apply(&self, context: &mut Context<'_>) -> Result<PolicySet, Stop> {
+        let rules = context.state.rules();
         let mut stream = context.state.keyspace.find_stream_mut(&self.stream)?;
         let (_, group) =
             stream.with_group(&self.group).ok_or_else(|| Refusal::group_not_found(&self.stream, &self.group))?;
         let policy = self.resolve(group.policy())?;
         if group.policy() != policy.as_ref() {
-            group.set_policy(policy.as_ref())?;
+            group.set_policy(policy.as_ref(), rules, context.now_ms)?;
             stream.note_policy(&self.group);
             stream.touch(context.index);
             context.changes.push(wake_all(&self.stream, &self.group));
         }
-        context.state.has_policies = true;
+        context.state.streams_depend_on_rules = true;
         context.state.require_level(levels::WITH_POLICIES);
         Ok(PolicySet {})
     }

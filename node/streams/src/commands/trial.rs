@@ -107,7 +107,7 @@ impl Trial {
         let index = self.state.applied_index() + 1;
         let now_ms = self.state.clock_ms();
         let context = Context::new(&mut self.state, index, now_ms, blocks, &mut self.changes, self.bytes_max);
-        effect.run(&mut Context { ignores_memory_limit: true, ..context })
+        effect.run(&mut context.of_script())
     }
 
     /// The writes so far that have changed something.

@@ -2,7 +2,6 @@ use minicbor::{Decode, Encode};
 
 use super::common::apply::{Apply, Context, Stop};
 use crate::encoding::digest::Summary;
-use crate::limits::TRIM_SCAN_MAX;
 use crate::stream::trim::TrimPolicy;
 use crate::types::names::StreamName;
 use crate::types::refusal::Refusal;
@@ -43,14 +42,12 @@ impl Apply for Trim {
     }
 
     fn apply(&self, context: &mut Context<'_>) -> Result<Trimmed, Stop> {
-        let rules = context.state.rules();
+        let trimming = context.trimming();
         let Some(mut stream) = context.state.keyspace.stream_mut(&self.stream) else {
             return Ok(Trimmed { trimmed: 0 });
         };
-        let given = context.budget.available_work(TRIM_SCAN_MAX);
-        let mut passes = given;
-        let trimmed = stream.trim(&self.policy, &mut passes, rules, context.blocks)?;
-        context.budget.spend_work(given - passes);
+        let trimmed =
+            context.budget.skipping(trimming.rules, |passes| stream.trim(&self.policy, false, passes, trimming))?;
         if trimmed > 0 {
             stream.touch(context.index);
         }

@@ -26,6 +26,8 @@ pub(super) struct Changes {
     pub(super) count: u64,
     /// The size of the scheduled entries of all streams.
     pub(super) scheduled_bytes: u64,
+    /// See [`Keyspace::may_have_capacities`](super::Keyspace::may_have_capacities).
+    pub(super) may_have_capacities: bool,
     /// Objects whose timers must be updated at the end of the current log entry.
     pub(super) unscheduled: Vec<u64>,
 }
@@ -79,6 +81,7 @@ impl Changes {
         object.stream.mark_head();
         self.count_dirty(object);
         self.count_scheduled(object);
+        self.may_have_capacities |= object.stream.has_extensions();
         let incarnation = object.info.incarnation;
         if (object.timer_ms.is_some() || object.may_have_deadline()) && self.unscheduled.last() != Some(&incarnation) {
             self.unscheduled.push(incarnation);

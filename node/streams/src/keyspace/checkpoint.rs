@@ -28,6 +28,7 @@ impl Keyspace {
     pub(crate) fn begin_freeze(&mut self, mut piece: Piece) {
         self.continue_freeze(usize::MAX);
         piece.delete(std::mem::take(&mut self.gone));
+        self.defaults.freeze(&mut piece);
         self.values.begin_freeze(&mut piece);
         self.gone_unscheduled = 0;
         self.changes.taken.push(piece);
@@ -62,8 +63,9 @@ impl Keyspace {
         object_mut(&mut self.objects, body.key.stream)?.stream.entries.thaw(body)
     }
 
-    /// The rows of the streams.
+    /// The rows of the streams and of the defaults.
     pub(crate) fn all_rows(&self, blocks: &dyn Blocks, frozen: &mut Piece) -> Result<(), BlockError> {
+        self.defaults.all_rows(frozen);
         self.objects.values().try_for_each(|object| object.stream.all_rows(&object.info, blocks, frozen))
     }
 }

@@ -11,6 +11,7 @@
 mod changes;
 mod checkpoint;
 mod deadlines;
+pub(crate) mod defaults;
 mod keys;
 pub(crate) mod object;
 pub(crate) mod restore;
@@ -19,6 +20,7 @@ mod streams;
 use std::sync::Arc;
 
 use self::changes::Changes;
+use self::defaults::Patterns;
 use self::object::Object;
 use crate::types::cow_map::{CowMap, CowSet};
 use crate::types::names::{DEADLINES_DB, Key};
@@ -46,6 +48,8 @@ pub(crate) struct Keyspace {
     pub(crate) offloading: CowSet<u64>,
     /// A command must delete a stream before it sets a value under the same key.
     pub(crate) values: Values,
+    /// They outlast FLUSHALL.
+    pub(crate) defaults: Patterns,
     /// The last incarnation: the next one is greater by one.
     incarnations: u64,
     changes: Changes,
@@ -78,6 +82,12 @@ impl Keyspace {
     #[inline]
     pub(crate) fn change_count(&self) -> u64 {
         self.changes.count + self.values.changes()
+    }
+
+    /// Returns false if no stream has a capacity, or can get one from the defaults. It is not stored, so no outcome may depend on it.
+    #[inline]
+    pub(crate) fn may_have_capacities(&self) -> bool {
+        self.changes.may_have_capacities || 0 < self.defaults.len()
     }
 
     /// The size of the scheduled entries of all streams.

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
+use super::defaults::DefaultsKey;
 use super::object::Object;
 use super::{Keyspace, object_mut};
 use crate::encoding::codec::DecodeError;
@@ -15,6 +16,7 @@ use crate::stream::entries::segment_records::SegmentKey;
 use crate::stream::group::pending::PendingKey;
 use crate::stream::group::queue::{NoteKey, PolicyKey};
 use crate::stream::group::turns::BucketKey;
+use crate::stream::group::unread::{DeferredKey, WaitingKey};
 use crate::stream::group::{ConsumerKey, Group, GroupKey};
 use crate::stream::producers::{Producers, ProducersKey};
 use crate::stream::rows::StreamKey;
@@ -51,6 +53,7 @@ impl KeyspaceBuilder {
         let keyspace = &mut self.keyspace;
         let incarnation = info.incarnation;
         keyspace.streams_may_expire |= info.expires_at_ms.is_some();
+        keyspace.changes.may_have_capacities |= stream.has_extensions();
         if stream.entries.segments().is_some() {
             keyspace.offloading.insert(incarnation);
         }
@@ -129,6 +132,19 @@ impl KeyspaceBuilder {
 
     pub(crate) fn add_bucket(&mut self, BucketKey { group, value }: BucketKey, row: &[u8]) -> Result<(), RowError> {
         self.add_to_group(group, "buckets of group", |group| group.restore_bucket(value, row))
+    }
+
+    pub(crate) fn add_waiting(&mut self, WaitingKey { group, id }: WaitingKey, row: &[u8]) -> Result<(), RowError> {
+        self.add_to_group(group, "waiting entries of group", |group| group.restore_waiting(id, row))
+    }
+
+    pub(crate) fn add_deferred(&mut self, key: DeferredKey, row: &[u8]) -> Result<(), RowError> {
+        self.add_to_group(key.group, "deferred entries of group", |group| group.restore_deferred(key, row))
+    }
+
+    pub(crate) fn add_defaults(&mut self, DefaultsKey { pattern }: DefaultsKey, row: &[u8]) -> Result<(), RowError> {
+        self.keyspace.defaults.restore(pattern, DefaultsKey::decode_value(row)?);
+        Ok(())
     }
 
     pub(crate) fn add_scheduled(

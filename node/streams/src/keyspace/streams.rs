@@ -3,6 +3,7 @@
 use std::ops::{Bound, Deref, DerefMut};
 
 use super::changes::Changes;
+use super::defaults::Defaults;
 use super::object::Object;
 use super::{Keyspace, object_mut};
 use crate::stream::Stream;
@@ -12,6 +13,7 @@ use crate::stream::group::Group;
 use crate::types::key_info::KeyInfo;
 use crate::types::names::{GroupName, StreamName};
 use crate::types::refusal::Refusal;
+use crate::types::segment::LocalLimits;
 
 /// A stream that a command may change.
 pub(crate) struct StreamMut<'a> {
@@ -85,6 +87,32 @@ impl Keyspace {
         let object = object_mut(&mut self.objects, incarnation).expect("each name has an object");
         self.changes.open(object);
         StreamMut { object, changes: &mut self.changes }
+    }
+
+    /// The same, but a new stream also gets the [settings for its name](super::defaults::Patterns::for_stream).
+    pub(crate) fn stream_or_create_with_defaults(
+        &mut self,
+        name: &StreamName,
+        defaults: Option<StreamDefaults>,
+        source: Option<&StreamName>,
+    ) -> StreamMut<'_> {
+        if 0 < self.defaults.len() && self.incarnation(name).is_none() {
+            let mut settings = self.defaults.for_stream(name, source);
+            settings.offload.take_if(|limits| *limits == LocalLimits::default());
+            self.stream_or_create(name, defaults);
+            self.configure(name, &settings);
+        }
+        self.stream_or_create(name, defaults)
+    }
+
+    /// Gives an existing stream all settings but the policy. The caller touches it.
+    pub(crate) fn configure(&mut self, name: &StreamName, settings: &Defaults) {
+        let Some(mut stream) = self.stream_mut(name) else { return };
+        settings.configure(&mut stream);
+        let incarnation = stream.object.info.incarnation;
+        if settings.offload.is_some() {
+            self.offloading.insert(incarnation);
+        }
     }
 
     /// Refuses with `GroupNotFound` if the stream or the group does not exist.

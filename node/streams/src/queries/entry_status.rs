@@ -22,6 +22,7 @@ pub enum EntryStatus {
         /// The number of entries between the two, or up to 198 more. Above [`COUNTED_MAX`](super::COUNTED_MAX) it is the lag.
         before: u64,
     },
+    /// Also for an entry that waits for its first delivery.
     Pending(PendingStatus),
     /// The group has passed the id, and it is not pending.
     Passed,
@@ -39,6 +40,10 @@ pub struct PendingStatus {
     pub is_kept: bool,
     /// The entry may have crashed its last consumer, so it is delivered alone.
     pub is_suspect: bool,
+    /// No consumer has received the entry, so it counts in the lag and not as pending.
+    pub is_unread: bool,
+    /// Its tenant has as many entries in flight as the policy allows.
+    pub is_tenant_at_limit: bool,
 }
 
 /// What a pending entry waits for. Times are milliseconds since the Unix epoch.
@@ -72,6 +77,8 @@ impl State {
         let (stream, group) = self.keyspace.find_group(stream, group)?;
         Ok(if let Some(pending) = group.pending().get(id) {
             EntryStatus::Pending(status(group, pending, self.time_offset()))
+        } else if group.waiting(id).is_some() {
+            EntryStatus::Pending(status(group, &Pending::undelivered(id), self.time_offset()))
         } else if stream.entries.counters().last_id < id {
             EntryStatus::NotAppended
         } else if !group.has_passed(id) {
@@ -102,7 +109,8 @@ impl State {
 
 fn status(group: &Group, pending: &Pending, offset: TimeOffset) -> PendingStatus {
     let note = group.queue().and_then(|queue| queue.note(pending.id));
-    let stage = match (group.owner_name(pending), note.map(|note| note.stage)) {
+    let (stage, class) = group.queue().and_then(|queue| queue.stage(pending.id)).unzip();
+    let stage = match (group.owner_name(pending), stage) {
         (Some(consumer), _) => {
             PendingStage::InFlight { consumer: consumer.clone(), delivered_ms: offset.to_unix(pending.delivered_ms) }
         }
@@ -112,7 +120,7 @@ fn status(group: &Group, pending: &Pending, offset: TimeOffset) -> PendingStatus
         },
         (None, Some(Stage::Backoff(until_ms))) => PendingStage::Backoff { until_ms: offset.to_unix(until_ms) },
         (None, Some(Stage::Held)) => {
-            PendingStage::Held { behind: group.queue().and_then(|queue| queue.in_progress_with_key(note?.key?)) }
+            PendingStage::Held { behind: group.queue().and_then(|queue| queue.in_progress_with_key(class?.key?)) }
         }
         (None, Some(Stage::Dead)) => PendingStage::Dead,
     };
@@ -127,5 +135,10 @@ fn status(group: &Group, pending: &Pending, offset: TimeOffset) -> PendingStatus
         is_redriven: note.is_some_and(|note| note.copy.is_some() && note.is_kept.is_none()),
         is_kept: note.is_some_and(|note| note.is_kept.is_some()),
         is_suspect: group.is_suspect(pending.id),
+        is_unread: group.waiting(pending.id).is_some(),
+        is_tenant_at_limit: group
+            .queue()
+            .zip(class.and_then(|class| class.place))
+            .is_some_and(|(queue, place)| queue.index.turns.is_at_limit(place.value)),
     }
 }

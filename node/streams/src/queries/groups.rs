@@ -65,7 +65,7 @@ impl GroupInfo {
                 .entries
                 .counters()
                 .lag(group.entries_read(), group.last_id())
-                .map(|lag| lag + group.deferred_entries()),
+                .map(|lag| lag + group.unread_count()),
             released: group.pending().released(),
         }
     }
@@ -112,7 +112,7 @@ impl State {
     /// to 99 too many. Above a million entries it stops counting and returns an upper bound.
     pub fn estimate_lag(&self, stream: &StreamName, group: &GroupName) -> Result<u64, Refusal> {
         let (stream, group) = self.keyspace.find_group(stream, group)?;
-        Ok(estimate_count(stream, group, EntryId::MAX) + group.deferred_entries())
+        Ok(estimate_count(stream, group, EntryId::MAX) + group.unread_count())
     }
 
     /// When a group read with CLAIM can claim the next pending entry that is still in the stream, in milliseconds of

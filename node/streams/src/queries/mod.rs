@@ -13,6 +13,7 @@ mod pending;
 mod policy;
 mod report;
 mod sample;
+mod settings;
 mod streams;
 
 pub use entries::{EntryPage, EntryPlan, RangeQuery, ReadQuery};
@@ -25,6 +26,10 @@ pub use offload::{OffloadInfo, OffloadOptions, OffloadTask, SegmentPlan};
 pub use overdue::Overdue;
 pub use pending::{ConsumerPending, PendingEntry, PendingPage, PendingQuery, PendingSummary};
 pub use policy::{Availability, PolicyInfo, ScheduledPage};
-pub use report::{GroupHealth, GroupReport, InFlight, LATE_MS, ReportCursor, ReportPage, ReportQuery, age_ms};
+pub use report::{
+    GroupHealth, GroupReport, InFlight, LATE_MS, LookAheadStop, RECENT_LOSS_MS, ReportCursor, ReportPage, ReportQuery,
+    age_ms,
+};
 pub use sample::{SAMPLE_VERSION, SamplePlan};
+pub use settings::{CapacityInfo, DefaultsPage};
 pub use streams::{StreamInfo, StreamSummary};

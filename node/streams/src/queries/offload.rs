@@ -1,5 +1,7 @@
 //! Which blocks of the streams should move to the object store or back, and which segments the state names.
 
+use std::collections::BTreeMap;
+
 use crate::encoding::block::{Block, BlockError, Blocks};
 use crate::keyspace::object::Object;
 use crate::queries::entries::EntryPlan;
@@ -7,6 +9,7 @@ use crate::state::State;
 use crate::stream::Stream;
 use crate::stream::entries::segment_records::{Segment, Segments};
 use crate::stream::entries::segments::BlockRange;
+use crate::stream::group::Group;
 use crate::types::entry_id::EntryId;
 use crate::types::names::StreamName;
 use crate::types::segment::{LocalLimits, SegmentId, SegmentRef};
@@ -15,6 +18,12 @@ use crate::types::segment::{LocalLimits, SegmentId, SegmentRef};
 const TASKS_MAX: usize = 16;
 /// Retention by age deletes whole segments. It has one loaded if that would make it later than this: an hour.
 const RETENTION_DELAY_MS: u64 = 3_600_000;
+/// The segments that one group keeps on the nodes for its waiting and deferred entries.
+const GROUP_SEGMENTS_MAX: usize = 3;
+/// If it needs more, they take turns, and one is replaced after this many milliseconds.
+const SEGMENT_TURN_MS: u64 = 5_000;
+/// A group that has had no reader for this many milliseconds keeps none.
+const IDLE_MS: u64 = 60_000;
 
 /// Where the entries of a stream are.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -179,15 +188,40 @@ impl Planner<'_> {
         if self.segments.limits == LocalLimits::default() {
             return self.segments.iter().take(TASKS_MAX).map(reference).map(OffloadTask::Load).collect();
         }
+        let wanted: BTreeMap<_, _> = self.stream.groups.values().flat_map(|group| self.wanted_by(group)).collect();
         let overdue = self.segments.iter().take(1).filter(|(first, record)| {
             record.loaded_ms.is_none() && self.expires(*first, self.unix_ms.saturating_sub(RETENTION_DELAY_MS))
         });
+        let loads =
+            wanted.iter().filter(|(_, record)| record.loaded_ms.is_none()).map(|(first, record)| (*first, record));
         let unused = self.segments.loaded().filter(|(first, record)| {
             record.loaded_ms.is_some_and(|since_ms| since_ms.saturating_add(self.options.loaded_ms) <= self.now_ms)
                 && !self.is_needed(*first, record.last)
+                && !wanted.contains_key(first)
         });
         let evictions = unused.take(TASKS_MAX).map(reference).map(OffloadTask::Evict);
-        overdue.map(reference).map(OffloadTask::Load).chain(evictions).collect()
+        overdue.chain(loads.take(TASKS_MAX)).map(reference).map(OffloadTask::Load).chain(evictions).collect()
+    }
+
+    /// The segments that a group which reorders its entries needs next. Its reads pass over offloaded entries while they find local
+    /// ones, so only these loads let all tenants make progress.
+    fn wanted_by(&self, group: &Group) -> Vec<(EntryId, Segment)> {
+        let reorders = group.unread().is_some() || group.policy().is_some_and(|policy| policy.reorders());
+        let mut consumers = group.consumers().filter_map(|(_, number)| group.consumer(number));
+        if !reorders || group.is_paused() || consumers.all(|it| it.seen_ms().saturating_add(IDLE_MS) < self.now_ms) {
+            return Vec::new();
+        }
+        let after = |id| self.stream.entries.early_id_after(id);
+        let deferred =
+            group.unread().into_iter().flat_map(|it| it.to_refill(EntryId::MIN)).filter_map(|(id, _)| after(id));
+        let segments = group.next_of_each().chain(deferred).filter_map(|id| self.segments.containing(id));
+        let mut segments = Vec::from_iter(BTreeMap::from_iter(segments));
+        let turn = self.now_ms / SEGMENT_TURN_MS % segments.len().max(1) as u64;
+        segments.rotate_left(turn as usize);
+        segments.truncate(GROUP_SEGMENTS_MAX);
+        segments
+            .extend(after(group.last_id()).filter(|_| !group.is_stalled()).and_then(|id| self.segments.containing(id)));
+        segments
     }
 
     /// Returns true if `id` is the first entry, and beyond the age of the retention at this Unix time.

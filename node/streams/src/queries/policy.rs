@@ -10,7 +10,7 @@ use crate::types::entry_id::EntryId;
 use crate::types::names::{ConsumerName, GroupName, StreamName};
 use crate::types::refusal::Refusal;
 
-/// With a policy, each pending entry counts in exactly one of `in_flight`, `ready`, `in_backoff`, `held` and `dead`.
+/// With a policy, each pending or waiting entry counts in exactly one of `in_flight`, `ready`, `in_backoff`, `held` and `dead`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode)]
 pub struct PolicyInfo {
     #[n(0)]
@@ -42,6 +42,9 @@ pub struct PolicyInfo {
     /// `Some(true)`: entries of the group or of a value wait for the rate limit.
     #[n(10)]
     pub is_rate_limited: Option<bool>,
+    /// The ready and held entries that no consumer has received yet. They count in the lag, and are not pending. `None`: none.
+    #[n(11)]
+    pub waiting: Option<u64>,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode)]
@@ -60,7 +63,8 @@ pub struct ScheduledPage {
 /// What a read of new entries would find in a group.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Availability {
-    /// The read would deliver entries, or at least move the group's position.
+    /// The read would deliver entries, or at least move the group's position. `has_policy` is also true until the unread
+    /// entries of a removed policy are delivered.
     Entries { has_policy: bool },
     /// Only other consumers can get entries, because this one has as many as the policy allows.
     OnlyForOthers,
@@ -73,7 +77,13 @@ impl State {
     pub fn policy_info(&self, stream: &StreamName, group: &GroupName) -> Result<PolicyInfo, Refusal> {
         self.keyspace.find_stream(stream)?;
         let (_, group) = self.keyspace.find_group(stream, group)?;
-        let info = PolicyInfo { paused: group.is_paused(), in_flight: group.in_flight(), ..PolicyInfo::default() };
+        let info = PolicyInfo {
+            paused: group.is_paused(),
+            in_flight: group.in_flight(),
+            deferred: Some(group.deferred_entries()).filter(|entries| 0 < *entries),
+            waiting: Some(group.waiting_count()).filter(|entries| 0 < *entries),
+            ..PolicyInfo::default()
+        };
         let Some((index, row)) = group.queue().and_then(|queue| Some((&queue.index, queue.row()?))) else {
             return Ok(info);
         };
@@ -84,7 +94,6 @@ impl State {
             held: index.held,
             dead: index.dead.len() as u64,
             counters: row.counters,
-            deferred: Some(group.deferred_entries()).filter(|entries| 0 < *entries),
             is_circuit_open: group.is_circuit_open().then_some(true),
             is_rate_limited: group.is_rate_limited().then_some(true),
             ..info
@@ -94,8 +103,24 @@ impl State {
     /// Returns true if a group has passed an entry that is not pending, and will read it later.
     pub fn is_deferred(&self, stream: &StreamName, group: &GroupName, entry: &Entry) -> bool {
         let Ok((_, group)) = self.keyspace.find_group(stream, group) else { return false };
-        let partition = group.policy().and_then(|policy| policy.admit(entry.fields.packed())?.partition());
-        partition.and_then(|partition| group.deferred_of(partition)).is_some_and(|deferred| deferred.after < entry.id)
+        group.has_passed(entry.id) && !group.has_read(entry)
+    }
+
+    /// The ids from `start` on that wait for their first delivery. Refuses with `GroupNotFound`.
+    pub fn waiting_ids(
+        &self,
+        stream: &StreamName,
+        group: &GroupName,
+        start: EntryId,
+    ) -> Result<impl Iterator<Item = EntryId> + use<'_>, Refusal> {
+        let (_, group) = self.keyspace.find_group(stream, group)?;
+        Ok(group.unread().into_iter().flat_map(move |unread| unread.waiting().range(start..).map(|(id, _)| *id)))
+    }
+
+    /// The number of tenants whose entries wait because they have as many in flight as the policy allows.
+    pub fn tenants_at_limit(&self, stream: &StreamName, group: &GroupName) -> u64 {
+        let queue = self.keyspace.find_group(stream, group).ok().and_then(|(_, group)| group.queue());
+        queue.map_or(0, |queue| queue.index.turns.count_at_limit())
     }
 
     /// Refuses with `GroupNotFound` and `WrongType`.
@@ -109,7 +134,7 @@ impl State {
         let (stream, group) = self.keyspace.find_group(stream, group)?;
         let has_capacity = group.number(consumer).is_none_or(|consumer| 0 < group.capacity_for(consumer));
         Ok(match (0 < group.available(&stream.entries), has_capacity) {
-            (true, true) => Availability::Entries { has_policy: group.policy().is_some() },
+            (true, true) => Availability::Entries { has_policy: group.policy().is_some() || group.unread().is_some() },
             (true, false) => Availability::OnlyForOthers,
             (false, may_claim) => Availability::Nothing { may_claim },
         })

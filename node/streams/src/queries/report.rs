@@ -16,6 +16,8 @@ use crate::types::refusal::Refusal;
 
 /// An entry that has waited for this many milliseconds is late.
 pub const LATE_MS: u64 = 30_000;
+/// For this many milliseconds after it has lost an unread entry, a group counts as behind: an hour.
+pub const RECENT_LOSS_MS: u64 = 3_600_000;
 /// Smaller ids are counters and not times. This time is in 2001.
 const FIRST_TIME_MS: u64 = 1_000_000_000_000;
 /// Limits the search for a late entry among those that are within their lease or backoff.
@@ -26,7 +28,8 @@ const PENDING_SCAN_MAX: usize = 1_000;
 pub enum GroupHealth {
     Ok,
     DeadLetters,
-    /// An entry that is pending or not delivered is older than [`LATE_MS`], and is not within its lease or backoff.
+    /// An entry that is pending or not delivered is older than [`LATE_MS`], and is not within its lease or backoff. Or an
+    /// unread entry was trimmed within [`RECENT_LOSS_MS`].
     Behind,
     /// The group is paused, or its circuit breaker is open.
     Paused,
@@ -54,6 +57,10 @@ pub struct GroupReport {
     pub entries_added: u64,
     /// Entries that were trimmed before the group reached them, since its last read.
     pub missed: u64,
+    /// Entries that were trimmed before a consumer received them, since the group was created or the rules of 0.5.0 began.
+    pub trimmed_unread: u64,
+    /// Milliseconds since the last of those.
+    pub trimmed_unread_ago_ms: Option<u64>,
     /// The delivery that began or was extended the longest time ago.
     pub longest_delivery: Option<InFlight>,
     /// The id of the last entry that the group has passed.
@@ -61,10 +68,22 @@ pub struct GroupReport {
     /// The position is after the ids that new entries get.
     pub is_skipping: bool,
     pub is_paused: bool,
-    /// The group reads no new entries, because too many wait for their ordering keys or turns.
-    pub is_stalled: bool,
-    /// The part of the lag that is before the position.
+    /// Why the group does not look at further entries; `None` if it does.
+    pub look_ahead_stop: Option<LookAheadStop>,
+    /// The parts of the lag that are before the position. See [`PolicyInfo`](super::PolicyInfo).
     pub deferred: u64,
+    pub waiting: u64,
+}
+
+/// Why a group does not look for further tenants, priorities or ordering keys.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum LookAheadStop {
+    /// Too many entries wait for their ordering keys or turns.
+    TooManyWaiting,
+    /// It first delivers the entries that it has deferred before a change or the removal of its policy.
+    PolicyChanged,
+    /// The next entries are in the object store, and return one segment at a time.
+    Offloaded,
 }
 
 /// An entry that a consumer has.
@@ -210,7 +229,7 @@ impl State {
             *work += lag / BLOCK_ENTRIES as u64;
             lag
         });
-        let lag = lag.saturating_add(group.deferred_entries());
+        let lag = lag.saturating_add(group.unread_count());
         let age_of = |pending: &Pending| {
             let since_delivery_ms = pending.consumer.map_or(0, |_| pending.idle_ms(clock_ms));
             age_ms(pending.id, now_ms).unwrap_or(since_delivery_ms)
@@ -235,15 +254,18 @@ impl State {
             let next = stream.entries.early_id_after(group.last_id());
             let ready = if group.policy().is_some() { group.ready_count() } else { pending.released() };
             let is_late = next.is_some_and(|id| age_ms(id, now_ms).is_none_or(|ms| LATE_MS <= ms))
-                || 0 < ready && has_late_pending;
+                || 0 < ready && has_late_pending
+                || 0 < group.available(&stream.entries) && group.unread().is_some() && undelivered_ms >= Some(LATE_MS);
             is_late && !has_delivered_since(group, clock_ms.saturating_sub(LATE_MS), work)
         };
         let dead_letters = self.dead_letters(group);
+        let trimmed_unread_ago_ms = group.trimmed_unread().map(|(_, at_ms)| now_ms.saturating_sub(at_ms));
+        let has_lost = trimmed_unread_ago_ms.is_some_and(|ms| ms < RECENT_LOSS_MS);
         let health = if group.is_paused() || group.is_circuit_open() {
             GroupHealth::Paused
         } else if is_skipping || longest_delivery.as_ref().is_some_and(|it| it.is_overdue) || has_stopped() {
             GroupHealth::Stuck
-        } else if has_late_pending || undelivered_ms.is_some_and(|ms| LATE_MS <= ms) {
+        } else if has_late_pending || has_lost || undelivered_ms.is_some_and(|ms| LATE_MS <= ms) {
             GroupHealth::Behind
         } else if 0 < dead_letters {
             GroupHealth::DeadLetters
@@ -269,7 +291,10 @@ impl State {
             position: group.last_id(),
             is_skipping,
             is_paused: group.is_paused(),
-            is_stalled: group.is_stalled(),
+            look_ahead_stop: look_ahead_stop(stream, group),
+            waiting: group.waiting_count(),
+            trimmed_unread: group.trimmed_unread().map_or(0, |(count, _)| count),
+            trimmed_unread_ago_ms,
             deferred: group.deferred_entries(),
         }
     }
@@ -281,6 +306,20 @@ impl State {
         let length = letters.map_or(0, |letters| letters.entries.counters().length);
         row.counters.dead_lettered.saturating_sub(row.counters.redriven).min(length)
     }
+}
+
+fn look_ahead_stop(stream: &Stream, group: &Group) -> Option<LookAheadStop> {
+    if group.is_stalled() {
+        return Some(if group.has_earlier_partitions() {
+            LookAheadStop::PolicyChanged
+        } else {
+            LookAheadStop::TooManyWaiting
+        });
+    }
+    group.policy().filter(|policy| policy.reorders())?;
+    let mut next =
+        group.refill_after().into_iter().chain([group.last_id()]).filter_map(|id| stream.entries.early_id_after(id));
+    next.find_map(|id| stream.entries.offloaded_at(id)).map(|_| LookAheadStop::Offloaded)
 }
 
 /// A position between the last entry and the present skips nothing, unless the ids of the stream are counters.

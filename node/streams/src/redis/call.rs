@@ -397,8 +397,9 @@ pub fn transaction<'a>(requests: impl Iterator<Item = &'a Operation>, guards: Ve
         }
         operations.extend(request.commands.iter().map(first_page));
     }
-    // Both modes have the same effect if no limit can be reached, and `ContinueOnError` is faster.
-    let mode = match is_large(&operations) || operations.iter().any(Command::may_reach_limit) {
+    // Both modes have the same effect if no limit can be reached, and `ContinueOnError` is faster. An append can find its stream full.
+    let may_reach_limit = |operation: &Command| matches!(operation, Command::Append(_)) || operation.may_reach_limit();
+    let mode = match is_large(&operations) || operations.iter().any(may_reach_limit) {
         true => BatchMode::Transaction { wants_more },
         false => BatchMode::ContinueOnError,
     };

@@ -30,6 +30,8 @@ pub fn check<E>(
             });
         }
         Command::PauseGroup(pause) if !pause.paused => Some(const { named("xgroup|resume") }),
+        Command::SetDefaults(set) if set.defaults.is_none() => Some(const { named("xdefaults|del") }),
+        Command::ApplyDefaults(apply) if apply.is_preview => Some(const { named("xdefaults|preview") }),
         Command::WriteValues(WriteValues { name, .. }) | Command::Query(Query::Values(ReadValues { name, .. })) => {
             let mut words = name.splitn(2, |byte| *byte == b'|');
             words.next().and_then(|command| find(command, words.next()))

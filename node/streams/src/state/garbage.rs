@@ -15,13 +15,14 @@ use crate::stream::entries::segment_records::SegmentKey;
 use crate::stream::group::pending::PendingKey;
 use crate::stream::group::queue::{NoteKey, PolicyKey};
 use crate::stream::group::turns::BucketKey;
+use crate::stream::group::unread::{DeferredKey, WaitingKey};
 use crate::stream::group::{ConsumerKey, GroupKey};
 use crate::stream::producers::ProducersKey;
 use crate::stream::schedule::ScheduledKey;
 use crate::value::rows::{FIRST_INCARNATION, HeadKey, PartKey, ValueKey};
 
 /// The kinds whose keys start with the incarnation of a stream or of a group.
-const OWNED_KINDS: [u8; 11] = [
+const OWNED_KINDS: [u8; 13] = [
     BlockIndexKey::NUMBER,
     GroupKey::NUMBER,
     ProducersKey::NUMBER,
@@ -33,6 +34,8 @@ const OWNED_KINDS: [u8; 11] = [
     ScheduledKey::NUMBER,
     BucketKey::NUMBER,
     SegmentKey::NUMBER,
+    WaitingKey::NUMBER,
+    DeferredKey::NUMBER,
 ];
 
 row_kind! {

@@ -17,12 +17,14 @@ use crate::cluster::users::UserKey;
 use crate::encoding::block::BodyKey;
 use crate::encoding::codec::DecodeError;
 use crate::encoding::row::{DeletedKey, RowError, RowKey, RowKind};
+use crate::keyspace::defaults::DefaultsKey;
 use crate::keyspace::restore::KeyspaceBuilder;
 use crate::stream::entries::BlockIndexKey;
 use crate::stream::entries::segment_records::SegmentKey;
 use crate::stream::group::pending::PendingKey;
 use crate::stream::group::queue::{NoteKey, PolicyKey};
 use crate::stream::group::turns::BucketKey;
+use crate::stream::group::unread::{DeferredKey, WaitingKey};
 use crate::stream::group::{ConsumerKey, GroupKey};
 use crate::stream::producers::ProducersKey;
 use crate::stream::rows::StreamKey;
@@ -85,7 +87,7 @@ kinds! {
     ObsoleteBlocksKey => |_, _, _| Ok(());
     UserKey => |builder, key, row| within("user", key.name.clone(), builder.state.users.restore(key, &row));
     PolicyKey => |builder, key, row| {
-        builder.state.has_policies = true;
+        builder.state.streams_depend_on_rules = true;
         builder.keyspace.add_policy(key, &row)
     };
     NoteKey => |builder, key, row| builder.keyspace.add_note(key, &row);
@@ -105,6 +107,9 @@ kinds! {
         Ok(())
     };
     RequestKeysKey => |builder, key, row| Ok(builder.state.sessions.restore_keys(key, &row)?);
+    WaitingKey => |builder, key, row| builder.keyspace.add_waiting(key, &row);
+    DeferredKey => |builder, key, row| builder.keyspace.add_deferred(key, &row);
+    DefaultsKey => |builder, key, row| builder.keyspace.add_defaults(key, &row);
     BodyKey => |_, _, _| Ok(());
 }
 

@@ -52,8 +52,8 @@ pub struct State {
     pub(crate) uncounted_bytes: u64,
     /// See [`State::peak_value_memory`]. It is not stored.
     pub(crate) peak_value_bytes: u64,
-    /// See [`State::has_policies`]. It is not stored.
-    pub(crate) has_policies: bool,
+    /// See [`State::streams_depend_on_rules`]. It is not stored.
+    pub(crate) streams_depend_on_rules: bool,
 }
 
 impl State {
@@ -69,7 +69,7 @@ impl State {
             keyspace: self.keyspace.clone(),
             origin: self.origin,
             stored_rules: self.stored_rules,
-            has_policies: self.has_policies,
+            streams_depend_on_rules: self.streams_depend_on_rules,
             ..State::default()
         }
     }
@@ -132,9 +132,9 @@ impl State {
         }
     }
 
-    /// Returns true if a group may have a policy. Commands on streams then depend on the [rules](State::rules), too.
-    pub fn has_policies(&self) -> bool {
-        self.has_policies
+    /// Returns true if a group may have a policy, or a stream a retention. Commands on streams then depend on the [rules](State::rules), too.
+    pub fn streams_depend_on_rules(&self) -> bool {
+        self.streams_depend_on_rules
     }
 
     /// The limits that an operator has set, and the defaults of the others.

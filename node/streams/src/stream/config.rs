@@ -6,6 +6,7 @@ use super::references::References;
 use crate::limits::{
     IDEMPOTENCY_DURATION_S_DEFAULT, IDEMPOTENCY_DURATION_S_MAX, IDEMPOTENCY_KEYS_DEFAULT, IDEMPOTENCY_KEYS_MAX,
 };
+use crate::types::capacity::Capacity;
 use crate::types::entry_id::EntryId;
 use crate::types::refusal::Refusal;
 
@@ -41,6 +42,52 @@ pub struct Retention {
     /// What happens to the groups' references. With `Acked`, entries that a group refers to are kept.
     #[n(4)]
     pub references: References,
+}
+
+impl Retention {
+    pub(crate) fn check(&self) -> Result<(), Refusal> {
+        if self.max_age_ms == Some(0) {
+            Err(Refusal::invalid("retention.max_age_ms", "must be at least 1"))
+        } else {
+            Ok(())
+        }
+    }
+}
+
+/// What few streams have. A million others must take little memory.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode)]
+pub(crate) struct Extensions {
+    #[n(0)]
+    pub(crate) capacity: Capacity,
+    /// A retention of acknowledged entries deletes nothing while the stream has no group. It is set with such a retention from the
+    /// defaults, because a producer may create the stream before the workers create their group.
+    #[n(1)]
+    pub(crate) waits_for_group: bool,
+    /// Where the last trim of acknowledged entries has stopped.
+    #[n(2)]
+    pub(super) trim_after: Option<EntryId>,
+}
+
+impl Capacity {
+    /// Refuses a limit of 0, and one at which the stream would stay full because the retention never begins to delete.
+    pub(crate) fn check(&self, retention: &Retention) -> Result<(), Refusal> {
+        for (field, max, retained) in [
+            ("capacity.max_length", self.max_length, retention.max_length),
+            ("capacity.max_bytes", self.max_bytes, retention.max_bytes),
+            ("capacity.max_unfinished", self.max_unfinished, None),
+        ] {
+            if max == Some(0) {
+                return Err(Refusal::invalid(field, "must be at least 1"));
+            }
+            if let Some((max, retained)) = max.zip(retained).filter(|(max, retained)| max <= retained) {
+                let problem = format!(
+                    "{max} must be more than the {retained} that the retention keeps, or the stream stays full"
+                );
+                return Err(Refusal::invalid(field, problem));
+            }
+        }
+        Ok(())
+    }
 }
 
 /// The settings that a stream gets when a command creates it.

@@ -1,6 +1,8 @@
 //! The format of a dead letter: the fields of the entry, followed by six fields about its origin.
 
+use super::entries::Entries;
 use super::group::queue::Failure;
+use crate::encoding::block::{BlockError, Blocks};
 use crate::types::entry::Fields;
 use crate::types::entry_id::EntryId;
 use crate::types::names::{GroupName, StreamName};
@@ -68,4 +70,13 @@ impl<'a> DeadLetter<'a> {
 pub(crate) fn decode(packed: &[u8], stream: &StreamName, group: &GroupName) -> Option<(EntryId, Option<Fields>)> {
     let letter = DeadLetter::parse(Fields::iter_packed(packed), stream, group)?;
     Some((letter.id, Fields::from_pairs(letter.fields.iter().copied()).ok()))
+}
+
+/// The stream in the database `db` from which the last of these entries comes, if that is a local dead letter.
+pub(crate) fn source(entries: &Entries, db: u8, blocks: &dyn Blocks) -> Result<Option<StreamName>, BlockError> {
+    let Some(last) = entries.last_live().filter(|last| entries.offloaded_at(*last).is_none()) else { return Ok(None) };
+    let mut cursor = entries.cursor(blocks);
+    let name =
+        cursor.get(last)?.and_then(|entry| Fields::find_packed(entry.packed(), DEAD_LETTER_FIELDS[0].as_bytes()));
+    Ok(name.and_then(|name| StreamName::from_bytes(db, name).ok()))
 }

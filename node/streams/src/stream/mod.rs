@@ -1,10 +1,13 @@
 //! A stream: its entries, groups, idempotency keys and settings.
 
+mod acked_trim;
+mod capacity;
 pub(crate) mod config;
 pub(crate) mod counters;
 pub(crate) mod dead_letter;
 mod deadlines;
 pub(crate) mod entries;
+mod filtered;
 pub(crate) mod group;
 pub(crate) mod idempotency;
 mod kept_fields;
@@ -12,16 +15,17 @@ mod merge;
 pub(crate) mod node_size;
 pub(crate) mod producers;
 pub(crate) mod references;
-mod removal;
+pub(crate) mod removal;
 mod retention;
 pub(crate) mod rows;
 pub(crate) mod schedule;
 pub(crate) mod settings;
 pub(crate) mod trim;
+mod trimmed_unread;
 
 use std::sync::Arc;
 
-use self::config::StreamConfig;
+use self::config::{Extensions, StreamConfig};
 use self::entries::Entries;
 use self::group::Group;
 use self::producers::{NO_PRODUCERS, Producers};
@@ -45,6 +49,8 @@ pub(crate) struct Stream {
     pub(crate) schedule: Option<Box<Schedule>>,
     timers: Option<Box<StreamTimers>>,
     config: StreamConfig,
+    /// `None` while they have their default values.
+    extensions: Option<Box<Extensions>>,
     dirty_head: bool,
     /// Groups that may have changed since the last freeze.
     dirty_groups: CowSet<GroupName>,
@@ -103,6 +109,7 @@ impl Stream {
             schedule: None,
             timers: None,
             config,
+            extensions: None,
             dirty_head: true,
             dirty_groups: CowSet::default(),
             gone_groups: None,
@@ -119,6 +126,27 @@ impl Stream {
     pub(crate) fn set_config(&mut self, config: StreamConfig) {
         self.config = config;
         self.dirty_head = true;
+    }
+
+    #[inline]
+    pub(crate) fn has_extensions(&self) -> bool {
+        self.extensions.is_some()
+    }
+
+    pub(crate) fn extensions(&self) -> Extensions {
+        self.extensions.as_deref().copied().unwrap_or_default()
+    }
+
+    /// The extensions that another stream with the same settings has; `None` if they are the default ones.
+    pub(crate) fn extended_settings(&self) -> Option<Extensions> {
+        Some(Extensions { trim_after: None, ..self.extensions() }).filter(|it| *it != Extensions::default())
+    }
+
+    pub(crate) fn change_extensions(&mut self, change: impl FnOnce(&mut Extensions)) {
+        let mut extensions = self.extensions();
+        change(&mut extensions);
+        self.dirty_head |= extensions != self.extensions();
+        self.extensions = (extensions != Extensions::default()).then(|| Box::new(extensions));
     }
 
     /// Marks the head row for the next freeze, because it also stores what the key space knows about the key.

@@ -10,6 +10,14 @@ use crate::types::names::GroupName;
 use crate::types::rules::Rules;
 use crate::types::segment::SegmentRef;
 
+/// The environment of a trim.
+#[derive(Clone, Copy)]
+pub(crate) struct Trimming<'a> {
+    pub(crate) rules: Rules,
+    pub(crate) unix_ms: u64,
+    pub(crate) blocks: &'a dyn Blocks,
+}
+
 impl Stream {
     /// Deletes the entry.
     ///
@@ -26,18 +34,74 @@ impl Stream {
             References::Keep => {}
             References::Delete => self.forget(id),
             References::Acked => {
-                let is_undelivered = self.smallest_position().is_some_and(|position| position < id);
+                let is_undelivered =
+                    self.groups.values().any(|group| group.refers_after() < id || !group.has_passed(id));
                 if is_undelivered || self.is_pending(id) {
                     return Ok(Removal::Referenced);
                 }
             }
         }
+        let behind = self.groups.iter().filter(|(_, group)| group.unread().is_some() && group.unread_after() < id);
+        for name in behind.map(|(name, _)| name.clone()).collect::<Vec<_>>() {
+            let Some((entries, group)) = self.with_group(&name) else { continue };
+            let mut cursor = entries.cursor(blocks);
+            let Some(entry) = cursor.get(id)?.filter(|entry| group.is_unread(id, entry.packed())) else { continue };
+            if references == References::Acked {
+                return Ok(Removal::Referenced);
+            }
+            let _ = group.forget_waiting(id) || group.uncount_deferred(entry);
+        }
         let deleted = self.entries.delete(id, blocks)?;
         Ok(if deleted { Removal::Deleted } else { Removal::NotFound })
     }
 
-    /// Trims the stream and returns the number of deleted entries. `passes`: see [`Stream::trim_to`].
+    /// Trims the stream and returns the number of deleted entries. `passes`: see [`Stream::trim_to`]. `is_local`: see
+    /// [`Stream::trim_locally`].
     pub(crate) fn trim(
+        &mut self,
+        policy: &TrimPolicy,
+        is_local: bool,
+        passes: &mut u64,
+        trimming: Trimming<'_>,
+    ) -> Result<u64, BlockError> {
+        let bound = policy.threshold.into();
+        self.trim_for_groups(
+            (&[bound], policy.limit()),
+            policy.references,
+            passes,
+            trimming,
+            |stream, limit, passes| {
+                let policy = TrimPolicy { limit: limit.or(policy.limit), ..*policy };
+                let mut trim = |stream: &mut Stream| stream.trim_by(&policy, passes, trimming.rules, trimming.blocks);
+                if is_local { stream.trim_locally(bound, policy.references, trim) } else { trim(stream) }
+            },
+        )
+    }
+
+    /// Adds what the rules of 0.5.0 do for groups to `trim`, which gets what is left of the limit and of `passes`.
+    #[inline]
+    pub(super) fn trim_for_groups(
+        &mut self,
+        (bounds, limit): (&[Bound], Option<u64>),
+        references: References,
+        passes: &mut u64,
+        Trimming { rules, unix_ms, blocks }: Trimming<'_>,
+        mut trim: impl FnMut(&mut Stream, Option<u64>, &mut u64) -> Result<u64, BlockError>,
+    ) -> Result<u64, BlockError> {
+        if rules < Rules::V0_5 || self.groups.is_empty() {
+            return trim(self, limit, passes);
+        }
+        // A segment is deleted as a whole, also beyond the limit. With ACKED it only matters whether the bounds hold.
+        let examined =
+            if references == References::Acked { Some(1) } else { limit.map(|limit| limit.saturating_add(1)) };
+        match bounds.iter().filter_map(|bound| self.entries.last_trimmable(*bound, examined)).max() {
+            None => Ok(0),
+            Some(_) if references == References::Acked => self.continue_acked_trim(limit, passes, trim),
+            Some(last) => self.count_trimmed_unread(last, unix_ms, blocks, |stream| trim(stream, limit, passes)),
+        }
+    }
+
+    fn trim_by(
         &mut self,
         policy: &TrimPolicy,
         passes: &mut u64,
@@ -118,7 +182,7 @@ impl Stream {
                     self.trim_and_keep((bound, limit), rules, blocks, |entries| entries.trim(bound, limit, blocks))
                 }
                 References::Delete => self.trim_and_forget(bound, limit, blocks),
-                References::Acked => self.trim_acked(bound, limit, passes, blocks),
+                References::Acked => self.trim_acked(bound, limit, passes, rules, blocks),
             };
             match trimmed {
                 Err(BlockError::Offloaded(segment)) if self.trim_segment(segment, bound, left(self), references) => {}
@@ -165,8 +229,8 @@ impl Stream {
             return self.entries.trim(bound, limit, blocks);
         }
         let mut deleted = Vec::new();
-        let removed = self.entries.trim_where(bound, limit, blocks, |id| {
-            deleted.push(id);
+        let removed = self.entries.trim_where(EntryId::MIN, bound, limit, blocks, |entry| {
+            deleted.push(entry.id());
             Verdict::Remove
         });
         // Also if the trim has stopped at a segment.
@@ -174,28 +238,6 @@ impl Stream {
             self.forget(id);
         }
         removed
-    }
-
-    fn trim_acked(
-        &mut self,
-        bound: Bound,
-        limit: Option<u64>,
-        passes: &mut u64,
-        blocks: &dyn Blocks,
-    ) -> Result<u64, BlockError> {
-        let Some(position) = self.smallest_position() else { return self.entries.trim(bound, limit, blocks) };
-        let groups = &self.groups;
-        self.entries.trim_where(bound, limit, blocks, |id| {
-            // The group that is furthest behind has not read the entries from here on.
-            if position < id {
-                return Verdict::Stop;
-            }
-            if groups.values().all(|group| group.pending().get(id).is_none()) {
-                return Verdict::Remove;
-            }
-            *passes = passes.saturating_sub(1);
-            if *passes > 0 { Verdict::PassOver } else { Verdict::Stop }
-        })
     }
 
     /// Whether the entry is pending in any group.

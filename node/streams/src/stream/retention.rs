@@ -5,11 +5,11 @@ use super::config::{Retention, StreamConfig};
 use super::counters::Counters;
 use super::idempotency::{IdempotencyKey, ProducerId};
 use super::references::References;
+use super::removal::Trimming;
 use super::trim::Bound;
-use crate::encoding::block::{BlockError, Blocks};
+use crate::encoding::block::BlockError;
 use crate::stream::Stream;
 use crate::types::entry_id::EntryId;
-use crate::types::rules::Rules;
 
 impl StreamConfig {
     /// Idempotency keys of entries up to this millisecond have expired at `now_ms`; `None`: none has.
@@ -19,6 +19,12 @@ impl StreamConfig {
 }
 
 impl Retention {
+    /// Returns false if it deletes nothing.
+    pub fn has_limit(&self) -> bool {
+        let Retention { max_length, min_id, max_age_ms, max_bytes, references: _ } = self;
+        max_length.is_some() || min_id.is_some() || max_age_ms.is_some() || max_bytes.is_some()
+    }
+
     /// The limits that are set, as of `now_ms`.
     fn bounds(&self, now_ms: u64) -> impl Iterator<Item = Bound> + use<> {
         let Retention { max_length, min_id, max_age_ms, max_bytes, references: _ } = *self;
@@ -37,12 +43,7 @@ impl Retention {
 impl Stream {
     /// Returns true if the stream has a retention or idempotency keys, so that it can have a deadline.
     pub(crate) fn can_expire(&self) -> bool {
-        let Retention { max_length, min_id, max_age_ms, max_bytes, references: _ } = self.config.retention;
-        max_length.is_some()
-            || min_id.is_some()
-            || max_age_ms.is_some()
-            || max_bytes.is_some()
-            || self.producers().keys() > 0
+        self.config.retention.has_limit() || self.producers().keys() > 0
     }
 
     /// The time from which [`Stream::enforce_retention`] has something to delete, unless the stream changes before. It may
@@ -63,27 +64,43 @@ impl Stream {
         };
         // A group that has not read the first entry refers to all of them.
         let is_held = retention.references == References::Acked
-            && self.smallest_position().is_some_and(|position| position < first_id);
+            && self.referenced_after().map_or(self.extensions().waits_for_group, |position| position < first_id);
         (length > 0 && !is_held).then_some(deadline_ms)
+    }
+
+    /// About how many entries are beyond the limits of a retention at `now_ms`. It reads no block.
+    pub(crate) fn estimate_beyond(&self, retention: &Retention, now_ms: u64) -> u64 {
+        let &Counters { length, bytes, .. } = self.entries.counters();
+        let beyond = |bound| match bound {
+            Bound::Length(max) => length.saturating_sub(max),
+            Bound::MinId(id) => self.entries.estimate_before(id, u64::MAX),
+            Bound::Bytes(max) => bytes.saturating_sub(max).div_ceil((bytes / length.max(1)).max(1)).min(length),
+        };
+        retention.bounds(now_ms).map(beyond).max().unwrap_or(0)
     }
 
     /// Trims at most `limit` entries by the stream's retention, and removes at most `limit` expired keys; returns both
     /// numbers. `passes`: see [`Stream::trim_to`].
     pub(crate) fn enforce_retention(
         &mut self,
-        now_ms: u64,
         limit: u64,
         passes: &mut u64,
-        rules: Rules,
-        blocks: &dyn Blocks,
+        trimming: Trimming<'_>,
     ) -> Result<(u64, u64), BlockError> {
-        let retention = self.config().retention;
-        let mut trimmed = 0;
-        for bound in retention.bounds(now_ms) {
-            let left = Some(limit.saturating_sub(trimmed));
-            let trim = |stream: &mut Stream| stream.trim_to(bound, left, retention.references, passes, rules, blocks);
-            trimmed += self.trim_locally(bound, retention.references, trim)?;
-        }
+        let Trimming { rules, unix_ms: now_ms, blocks } = trimming;
+        let references = self.config.retention.references;
+        let is_held = references == References::Acked && self.groups.is_empty() && self.extensions().waits_for_group;
+        let bounds: Vec<_> = self.config.retention.bounds(now_ms).filter(|_| !is_held).collect();
+        let trimmed =
+            self.trim_for_groups((&bounds, Some(limit)), references, passes, trimming, |stream, limit, passes| {
+                let mut trimmed = 0;
+                for &bound in &bounds {
+                    let left = limit.map(|limit| limit.saturating_sub(trimmed));
+                    let trim = |stream: &mut Stream| stream.trim_to(bound, left, references, passes, rules, blocks);
+                    trimmed += stream.trim_locally(bound, references, trim)?;
+                }
+                Ok(trimmed)
+            })?;
         Ok((trimmed, self.expire_keys(now_ms, limit.saturating_sub(trimmed))))
     }
 

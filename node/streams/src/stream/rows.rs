@@ -5,7 +5,7 @@ use std::sync::Arc;
 use minicbor::{Decode, Encode};
 
 use super::Stream;
-use super::config::StreamConfig;
+use super::config::{Extensions, StreamConfig};
 use super::counters::Counters;
 use super::entries::Entries;
 use super::group::{Group, GroupKey};
@@ -27,6 +27,7 @@ row_kind! {
         "counters.bodies",
         "config", "config.idempotency_duration_s", "config.idempotency_keys_max", "config.retention",
         "last_change_index", "producers", "expires_at_ms", "scheduled", "local_limits",
+        "extensions", "extensions.capacity", "extensions.waits_for_group", "extensions.trim_after",
     ]
 }
 
@@ -50,6 +51,8 @@ pub(crate) struct StreamHead {
     /// `None` if the stream has never had any.
     #[n(7)]
     local_limits: Option<LocalLimits>,
+    #[n(8)]
+    extensions: Option<Box<Extensions>>,
 }
 
 /// The deleted groups of the stream with this incarnation.
@@ -81,12 +84,14 @@ impl Stream {
             expires_at_ms,
             scheduled,
             local_limits,
+            extensions,
         } = head;
         let mut stream = Stream {
             entries: Entries::restore(incarnation, counters),
             producers: (producers != ProducerCounters::default())
                 .then(|| Box::new(Producers::with_counters(producers))),
             schedule: scheduled.map(|added| Box::new(Schedule::new(added))),
+            extensions,
             dirty_head: false,
             stored: true,
             ..Stream::new(incarnation, config)
@@ -107,6 +112,7 @@ impl Stream {
             expires_at_ms: info.expires_at_ms,
             scheduled: self.schedule.as_ref().map(|schedule| schedule.added()).filter(|added| 0 < *added),
             local_limits: self.entries.segments().map(|segments| segments.limits),
+            extensions: self.extensions.clone(),
         };
         frozen.put(StreamKey { name: info.key.clone() }, head);
     }

@@ -4,7 +4,9 @@
 //! The arguments of a command do not determine its cost: with a count of one, it may have to skip 100,000 entries. So
 //! the actual work is counted, in the same way on every replica.
 
-use crate::limits::{RECORDED_BYTES_MAX, REPLY_ELEMENT_BYTES, REPLY_ITEM_BYTES, WORK_MAX};
+use crate::limits::{
+    RECORDED_BYTES_MAX, REPLY_ELEMENT_BYTES, REPLY_ITEM_BYTES, SKIPS_PER_WORK, TRIM_SCAN_MAX, WORK_MAX,
+};
 use crate::types::cluster_limits::{ClusterLimit, ClusterLimits};
 use crate::types::datum::Size;
 use crate::types::refusal::{Refusal, ValueError};
@@ -228,6 +230,16 @@ impl Budget {
     /// Allows one more work unit, so that a batch which needs exactly [`WORK_MAX`] does not exhaust the budget.
     pub(crate) fn add_spare_work(&mut self) {
         self.work_left = self.work_left.saturating_add(1);
+    }
+
+    /// Calls the trim of XTRIM or of a retention with the number of entries that it may skip, and counts those that it has skipped.
+    pub(crate) fn skipping<R>(&mut self, rules: Rules, trim: impl FnOnce(&mut u64) -> R) -> R {
+        let per_unit = if rules < Rules::V0_5 { 1 } else { SKIPS_PER_WORK };
+        let given = self.available_work(TRIM_SCAN_MAX) * per_unit;
+        let mut passes = given;
+        let result = trim(&mut passes);
+        self.spend_work((given - passes).div_ceil(per_unit));
+        result
     }
 
     /// The available work units, at most `max`. Report those that were used with [`Budget::spend_work`].

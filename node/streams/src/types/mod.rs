@@ -2,6 +2,7 @@
 
 pub(crate) mod blob;
 pub(crate) mod budget;
+pub(crate) mod capacity;
 pub(crate) mod change;
 pub(crate) mod channel;
 pub(crate) mod cluster_limits;

@@ -2,6 +2,7 @@
 
 use minicbor::{Decode, Decoder, Encode};
 
+use super::capacity::CapacityLimit;
 use super::cluster_limits::{ClusterLimit, ClusterLimits};
 use super::entry_id::EntryId;
 use super::names::{GroupName, StreamName};
@@ -230,6 +231,19 @@ pub enum Refusal {
     LeaseLost {
         #[n(0)]
         id: EntryId,
+    },
+    /// The stream has reached its [`Capacity`](crate::Capacity). A request key does not record this, so the client can retry with
+    /// the same key. A session records it, so the retry needs a new sequence.
+    #[n(30)]
+    #[error("stream {stream:?} has reached its capacity of {value} {}", limit.describe())]
+    StreamFull {
+        #[n(0)]
+        stream: StreamName,
+        #[n(1)]
+        limit: CapacityLimit,
+        /// The value of the limit.
+        #[n(2)]
+        value: u64,
     },
 }
 

@@ -19,7 +19,8 @@ pub enum Rules {
     #[n(1)]
     V0_4,
     /// Limits count the memory of each element of a reply, and that of notifications for single fields. A
-    /// [`Nack`](crate::Nack) without a consumer is not treated as late. Requests can have keys.
+    /// [`Nack`](crate::Nack) without a consumer is not treated as late. Requests can have keys. An entry becomes pending only
+    /// with its first delivery, trims count what groups have not read, and a trim of acknowledged entries continues where it has stopped.
     #[n(2)]
     V0_5,
 }

@@ -142,6 +142,7 @@ fn other_parts(stream: &Stream, counters: Counters) -> impl Iterator<Item = Stre
     let scheduled = stream.schedule.iter().flat_map(|schedule| schedule.iter_from(EntryId::MIN));
     let scheduled = chunks(scheduled.map(|(ticket, fields)| (ticket, fields.clone())), |(_, it)| it.packed_len());
     iter::once(StreamPart::Head(counters, config, last_ticket))
+        .chain(stream.extended_settings().map(StreamPart::Extensions))
         .chain(keys.map(StreamPart::IdempotencyKeys))
         .chain(scheduled.map(StreamPart::Scheduled))
 }

@@ -147,9 +147,7 @@ impl GroupPlanner {
             if !live.can_deliver(&unread) {
                 return Err(format!("the group {name} has deferred entries; repeat the command when it has read them"));
             }
-            let fields = |policy: &Policy| {
-                (policy.ordering_key.clone(), policy.priority_field.clone(), policy.turn_field().map(<[u8]>::to_vec))
-            };
+            let fields = Policy::partition_fields;
             let present = live.policy().or(policy.as_ref());
             if 0 < pending && lost.policy().is_some_and(|earlier| present.map(fields) != Some(fields(earlier))) {
                 return Err(format!(
@@ -164,7 +162,7 @@ impl GroupPlanner {
             changes.extend(policy.is_some().then(|| "gets its policy back".to_owned()));
         } else {
             if 0 < read.len() + unread.len() {
-                restored.forget_deferred();
+                restored.forget_unread();
             }
             changes.push(format!("returns with {pending} pending entries"));
         }

@@ -214,7 +214,7 @@ impl Planner {
         if copies_entries {
             plan.notes.extend(settings::check_producers(loss, &old, &self.merged, &self.state)?);
             let config;
-            (config, plan.removed_retention) = settings::choose(loss, lost, live, &self.merged, self.state.unix_ms());
+            (config, plan.removed_retention) = settings::choose(loss, lost, live, &self.merged, &self.state);
             let limits_of = |stream: &Stream| stream.entries.segments().map(|segments| segments.limits);
             merge.limits =
                 live.and_then(limits_of).or_else(|| limits_of(lost)).filter(|it| *it != LocalLimits::default());

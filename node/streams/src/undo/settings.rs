@@ -33,12 +33,12 @@ pub(super) fn choose(
     lost: &Stream,
     live: Option<&Stream>,
     merged: &Counters,
-    unix_ms: u64,
+    state: &State,
 ) -> (StreamConfig, Retention) {
     let mut config = *live.unwrap_or(lost).config();
     if loss.damage.effect.is_deletion() {
-        let retention =
-            if config.retention == Retention::default() { lost.config().retention } else { config.retention };
+        let by_default = state.keyspace.defaults.for_stream(&loss.damage.key, None).retention.unwrap_or_default();
+        let retention = if config.retention == by_default { lost.config().retention } else { config.retention };
         let is_default = StreamConfig { retention: Retention::default(), ..config } == StreamConfig::default();
         config = StreamConfig { retention, ..if is_default { *lost.config() } else { config } };
     }
@@ -46,7 +46,7 @@ pub(super) fn choose(
     let deletes = max_length.is_some_and(|length| length < merged.length)
         || max_bytes.is_some_and(|bytes| bytes < merged.bytes)
         || min_id.is_some_and(|id| merged.first_id < id)
-        || max_age_ms.is_some_and(|ms| merged.first_id.ms.saturating_add(ms) < unix_ms);
+        || max_age_ms.is_some_and(|ms| merged.first_id.ms.saturating_add(ms) < state.unix_ms());
     // It deletes only what all groups have finished, and was not the mistake.
     let is_harmless = references == References::Acked && loss.damage.effect.is_deletion();
     let removed = if deletes && 0 < merged.length && !is_harmless {

@@ -1,13 +1,15 @@
 //! What a command implements, and the environment in which it runs.
 
 use super::effects::Effects;
+use super::full_streams::FullStreams;
 use super::transaction_memory::TransactionMemory;
-use crate::commands::{Command, Outcome, RunScript};
+use crate::commands::{Command, Outcome, RunScript, Scope};
 use crate::encoding::block::{BlockError, Blocks};
 use crate::encoding::digest::Summary;
 use crate::keyspace::Keyspace;
 use crate::limits::IDS_MAX;
 use crate::state::State;
+use crate::stream::removal::Trimming;
 use crate::types::blob::Blob;
 use crate::types::budget::Budget;
 use crate::types::change::Change;
@@ -76,6 +78,8 @@ pub(crate) struct Context<'a> {
     pub(crate) scripts: Option<&'a mut dyn Scripts>,
     /// The start of the current transaction.
     pub(crate) transaction: Option<Start>,
+    /// Set in a transaction, a script or an effect of one. Their single appends ignore the capacity.
+    pub(crate) full_streams: Option<FullStreams>,
 }
 
 impl<'a> Context<'a> {
@@ -102,6 +106,48 @@ impl<'a> Context<'a> {
             effects: None,
             scripts: None,
             transaction: None,
+            full_streams: None,
+        }
+    }
+
+    /// For a call or an effect of a script, whose limits apply to the whole script.
+    #[inline]
+    pub(crate) fn of_script(mut self) -> Self {
+        self.ignores_memory_limit = true;
+        self.full_streams = Some(FullStreams::default());
+        self
+    }
+
+    #[inline]
+    pub(crate) fn trimming(&self) -> Trimming<'a> {
+        Trimming { rules: self.state.rules(), unix_ms: self.unix_ms(), blocks: self.blocks }
+    }
+
+    /// Runs a transaction or a script, and refuses it if it has added to a [full stream](super::full_streams). The caller undoes it.
+    pub(crate) fn within_capacities<R>(&mut self, run: impl FnOnce(&mut Self) -> Result<R, Stop>) -> Result<R, Stop> {
+        if self.full_streams.is_some() {
+            return run(self);
+        }
+        self.full_streams = Some(FullStreams::new(&self.state.keyspace));
+        let result = run(self);
+        let full = self.full_streams.take().filter(|_| result.is_ok()).unwrap_or_default();
+        full.refusal(&self.state.keyspace, self.blocks)?.map_or(result, |refusal| Err(refusal.into()))
+    }
+
+    /// Must be called before each operation within [`Context::within_capacities`].
+    #[inline]
+    pub(crate) fn note_full_streams(&mut self, operation: &Command) -> Result<(), BlockError> {
+        let keyspace = &self.state.keyspace;
+        match &mut self.full_streams {
+            // Streams become full by these without having been so at the start. An operator sends them, and not a worker.
+            Some(full) if matches!(operation, Command::SetCapacity(_) | Command::SetDefaults(_)) => {
+                full.is_watching = false;
+                Ok(())
+            }
+            Some(full) if full.is_watching && matches!(operation.scope(), Scope::Keys(_)) => {
+                operation.keys().into_iter().try_for_each(|key| full.note(key, keyspace, self.blocks))
+            }
+            _ => Ok(()),
         }
     }
 
@@ -159,7 +205,7 @@ impl<'a> Context<'a> {
         for effect in since {
             let context =
                 Context::new(self.state, self.index, self.now_ms, self.blocks, &mut changes, effects.bytes_max);
-            let _outcome = effect.run(&mut Context { ignores_memory_limit: true, ..context })?;
+            let _outcome = effect.run(&mut context.of_script())?;
         }
         Ok(())
     }
@@ -262,6 +308,7 @@ impl Calls<'_, '_> {
     /// Executes an operation with the limits that it has alone, and in [`CommitScripts`](crate::CommitScripts). The caller enforces
     /// the limit on memory.
     pub fn execute(&mut self, operation: &Command) -> Result<(Outcome, Vec<Option<Entry>>), BlockError> {
+        self.context.note_full_streams(operation)?;
         let mut entries = Vec::new();
         let bytes_max = match operation {
             Command::Query(query) => query.answer_bytes_max(self.start.bytes_max),
@@ -271,8 +318,7 @@ impl Calls<'_, '_> {
         let mut context = Context {
             payloads: Some(&mut entries),
             effects: effects.as_deref_mut(),
-            ignores_memory_limit: true,
-            ..Context::new(state, *index, *now_ms, *blocks, changes, bytes_max)
+            ..Context::new(state, *index, *now_ms, *blocks, changes, bytes_max).of_script()
         };
         let rules = context.state.rules();
         let outcome = if !operation.is_operation() {

@@ -366,6 +366,7 @@ impl Command {
             Command::WriteValues(write) => write.operation.feature_level(),
             Command::RegisterRedisAddress(register) => register.feature_level(),
             Command::RunScript(run) if run.is_call() => levels::VERSION_0_4,
+            Command::SetPolicy(set) if set.has_tenant_limit() => levels::VERSION_0_5,
             Command::SetPolicy(set) if set.has_newer_fields() => levels::VERSION_0_4,
             Command::Settle(settle) if settle.has_delay() => levels::VERSION_0_4,
             Command::ScheduleEntry(schedule) if schedule.idempotency.is_some() => levels::VERSION_0_4,
@@ -394,6 +395,16 @@ impl Command {
             _ => false,
         };
         self.operations().any(depends) || is_transaction && is_large(self.byte_len())
+    }
+
+    /// Returns true if the command needs the rules of 0.5.0 also in a cluster that has only plain streams.
+    pub fn depends_on_rules_of_0_5(&self) -> bool {
+        let depends = |operation: &Command| match operation {
+            Command::Append(append) => append.trim.is_some(),
+            Command::ConfigureStream(configure) => configure.retention.is_some(),
+            operation => matches!(operation, Command::Trim(_) | Command::SetCapacity(_) | Command::SetDefaults(_)),
+        };
+        self.has_batch_of_0_5() || self.operations().any(depends)
     }
 
     /// Returns true if a large proposal with the command may be written in [parts](crate::Part), from the rules of 0.4.0 on.

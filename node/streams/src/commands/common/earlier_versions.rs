@@ -61,7 +61,9 @@ impl Command {
             | Command::SetPolicy(SetPolicy { group, .. })
             | Command::PauseGroup(PauseGroup { group, .. })
             | Command::Redrive(Redrive { group, .. })
-            | Command::Query(Query::PendingSummary { group, .. } | Query::Policy { group, .. }) => (Some(group), None),
+            | Command::Query(
+                Query::PendingSummary { group, .. } | Query::Policy { group, .. } | Query::Waiting { group, .. },
+            ) => (Some(group), None),
             Command::CreateConsumer(CreateConsumer { group, consumer, .. })
             | Command::DeleteConsumer(DeleteConsumer { group, consumer, .. })
             | Command::ReadGroup(ReadGroup { group, consumer, .. })

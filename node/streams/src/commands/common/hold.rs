@@ -20,7 +20,10 @@ impl Command {
             | Command::Offload(Offload::Load(..)) => true,
             Command::CommitScripts(commit) => commit.only_deletes_expired(),
             // The standby may not get what follows the start of a switch.
-            Command::ChangeUsers(_) | Command::ConfigureStream(_) => !matches!(hold, ClusterHold::Switch(_)),
+            Command::ChangeUsers(_)
+            | Command::ConfigureStream(_)
+            | Command::SetCapacity(_)
+            | Command::SetDefaults(_) => !matches!(hold, ClusterHold::Switch(_)),
             _ => false,
         })
     }

@@ -193,6 +193,7 @@ impl State {
                 }
                 if let Some(request) = request
                     && !is_recorded_later(&command, &outcome)
+                    && !(request.is_key() && matches!(outcome, Err(Refusal::StreamFull { .. })))
                 {
                     let recorded = self.recorded(&outcome, RECORDED_BYTES_MAX);
                     if !request.is_key() {

@@ -12,6 +12,7 @@ pub(super) mod command;
 mod earlier_versions;
 pub(super) mod effects;
 mod expiry;
+pub(super) mod full_streams;
 pub(crate) mod guard;
 mod hold;
 pub(super) mod log;

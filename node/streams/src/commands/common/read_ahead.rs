@@ -6,10 +6,13 @@ use std::ops::Bound::{Excluded, Unbounded};
 
 use crate::commands::{AckAndDelete, AutoClaim, Claim, Command, DeleteEntries, GroupReadFrom, Nack, ReadGroup};
 use crate::encoding::block::{BlockError, BlockKey, Blocks};
-use crate::limits::{AUTOCLAIM_SCAN_FACTOR, FIRED_ENTRIES_MAX, RETENTION_ENTRIES_MAX, TRIM_SCAN_MAX, WORK_MAX};
+use crate::limits::{
+    AUTOCLAIM_SCAN_FACTOR, FIRED_ENTRIES_MAX, RETENTION_ENTRIES_MAX, SKIPS_PER_WORK, TRIM_SCAN_MAX, WORK_MAX,
+};
 use crate::queries::ReadQuery;
 use crate::state::State;
 use crate::stream::Stream;
+use crate::stream::removal::Trimming;
 use crate::stream::trim::TrimPolicy;
 use crate::timers::Timer;
 use crate::types::entry_id::EntryId;
@@ -42,10 +45,13 @@ impl ReadAhead {
             }
         }
         let mut left = RETENTION_ENTRIES_MAX;
-        let mut passes = TRIM_SCAN_MAX;
+        let mut passes = TRIM_SCAN_MAX * SKIPS_PER_WORK;
         for (stream, unix_ms) in &self.retained {
-            let (trimmed, expired) =
-                stream.clone().enforce_retention(*unix_ms, left, &mut passes, Rules::NEWEST, blocks)?;
+            let (trimmed, expired) = stream.clone().enforce_retention(
+                left,
+                &mut passes,
+                Trimming { rules: Rules::NEWEST, unix_ms: *unix_ms, blocks },
+            )?;
             left = left.saturating_sub(trimmed + expired);
         }
         Ok(())

@@ -61,7 +61,7 @@ impl Command {
         REDIS_STRING_BYTES_MAX < offset.saturating_add(bytes.len() as u64)
     }
 
-    /// Returns false for common operations that reach no limit in any state: they return a number or an id, examine no entries, and
+    /// Returns false for common operations that reach no limit but a capacity: they return a number or an id, examine no entries, and
     /// add little more memory than their own size. A transaction of those need not record how to undo its changes.
     pub(crate) fn may_reach_limit(&self) -> bool {
         let is_bounded = match self {

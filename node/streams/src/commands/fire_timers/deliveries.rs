@@ -50,8 +50,9 @@ impl Firing {
 
     /// Ends the backoffs and the leases of a group that are over.
     pub(super) fn retry(&mut self, stream: &StreamName, group: &GroupName, context: &mut Context<'_>) {
+        let rules = context.state.rules();
         let Ok((_, found)) = context.state.keyspace.find_group_mut(stream, group) else { return };
-        let (backoffs, leases) = found.fire_retries(context.now_ms, self.entries_left());
+        let (backoffs, leases) = found.fire_retries(context.now_ms, self.entries_left(), rules);
         self.fired.backoffs += backoffs;
         self.fired.leases += leases;
         if 0 < backoffs + leases {
@@ -80,7 +81,9 @@ impl Firing {
             // RENAME can give a stream the name of its own dead-letter stream.
             let letter = letter.filter(|_| target != *stream);
             context.expire_key(&target);
-            if !letter.is_some_and(|letter| crate::mutant!(DeadLetterLost) || self.append(&target, &letter, context)) {
+            if !letter.is_some_and(|letter| {
+                crate::mutant!(DeadLetterLost) || self.append(&target, &letter, Some(stream), context)
+            }) {
                 context.state.keyspace.postpone(stream, timer, &mut context.state.timers, context.now_ms);
                 break;
             }
@@ -100,7 +103,7 @@ impl Firing {
             && let Some((ticket, fields)) =
                 schedule.first().filter(|(ticket, _)| ticket.ms <= context.unix_ms() || crate::mutant!(ScheduledEarly))
         {
-            if !self.append(stream, &fields.clone(), context) {
+            if !self.append(stream, &fields.clone(), None, context) {
                 return context.state.keyspace.postpone(stream, timer, &mut context.state.timers, context.now_ms);
             }
             if let Some(mut found) = context.state.keyspace.stream_mut(stream) {
@@ -112,8 +115,14 @@ impl Firing {
     }
 
     /// Appends an entry, and creates a missing stream. Returns false if the stream has used its last id, or if the key has
-    /// another type.
-    fn append(&mut self, name: &StreamName, fields: &Fields, context: &mut Context<'_>) -> bool {
+    /// another type. It ignores the capacity, because the entry was accepted before. `source` is the stream of a dead letter.
+    fn append(
+        &mut self,
+        name: &StreamName,
+        fields: &Fields,
+        source: Option<&StreamName>,
+        context: &mut Context<'_>,
+    ) -> bool {
         if context.state.keyspace.check_stream(name).is_err() {
             return false;
         }
@@ -123,8 +132,9 @@ impl Firing {
             context.notify(EventFlag::New, "new", name);
         }
         context.notify(EventFlag::Stream, "xadd", name);
-        let mut stream = context.state.keyspace.stream_or_create(name, None);
-        stream.entries.append_copy(id, fields);
+        let rules = context.state.rules();
+        let mut stream = context.state.keyspace.stream_or_create_with_defaults(name, None, source);
+        stream.append(id, fields, true, rules);
         stream.touch(context.index);
         context.changes.push(Change::Appended { stream: name.clone(), entries: 1 });
         self.appended_bytes += fields.packed_len() as u64;

@@ -5,49 +5,114 @@ use std::ops::Bound::{Excluded, Unbounded};
 use super::scan::Scan;
 use super::{Delivery, ReadGroup, Reader, Redelivery, one_more};
 use crate::encoding::block::BlockError;
-use crate::limits::HOLD_WORK;
-use crate::stream::entries::Cursor;
+use crate::limits::{HOLD_WORK, SKIPPED_OFFLOADED_MAX};
+use crate::stream::entries::{Cursor, Entries};
 use crate::stream::group::Group;
 use crate::stream::group::pending::Pending;
-use crate::stream::group::policy::{Class, Policy};
+use crate::stream::group::policy::Policy;
 use crate::types::budget::Budget;
 use crate::types::entry_id::EntryId;
 use crate::types::rules::Rules;
+use crate::types::segment::SegmentRef;
+
+/// Why a read has delivered nothing although the group has entries.
+#[derive(Default)]
+pub(super) struct Obstacles {
+    /// It has ended in a long run of entries that it does not deliver, so it must be repeated.
+    pub(super) is_unfinished: bool,
+    /// It needs this segment.
+    pub(super) missing: Option<SegmentRef>,
+}
+
+impl Obstacles {
+    fn add(&mut self, is_unfinished: bool, missing: Option<SegmentRef>) {
+        self.is_unfinished |= is_unfinished;
+        self.missing = self.missing.or(missing);
+    }
+}
 
 impl Reader<'_> {
-    /// Delivers the entries that wait for a reader, then claims idle ones if requested, then delivers new ones. Also returns
-    /// whether the read has ended in a long run of entries that it does not deliver, so that it must be repeated.
+    /// Delivers the unread entries that a removed policy has left, the smallest ids first.
+    #[cold]
+    pub(super) fn deliver_unread(
+        &mut self,
+        count: usize,
+        no_ack: bool,
+        budget: &mut Budget,
+        obstacles: &mut Obstacles,
+    ) -> Result<Vec<EntryId>, BlockError> {
+        let &mut Reader { entries, ref mut group, consumer, now_ms, blocks, rules } = self;
+        let (mut scan, mut cursor) = (Scan::new(entries, blocks, rules, budget), entries.cursor(blocks));
+        let mut ids = Vec::new();
+        while ids.len() < count {
+            scan.refill_partitions(group)?;
+            let Some(id) = group.unread().and_then(|unread| unread.waiting().keys().next().copied()) else { break };
+            if let Some(segment) = entries.offloaded_at(id) {
+                scan.missing = Some(segment);
+                break;
+            }
+            match cursor.get(id)? {
+                Some(entry) if budget.admit(entry.packed_len() as u64) => ids.push(id),
+                None if budget.examine() => {}
+                _ => break,
+            }
+            group.forget_waiting(id);
+        }
+        ids.iter().filter(|_| !no_ack).for_each(|id| group.give(*id, consumer, now_ms, 1));
+        let missing = scan.missing;
+        obstacles.add(scan.finish(budget) && ids.is_empty(), missing);
+        Ok(ids)
+    }
+
+    /// Delivers the entries that wait for a reader, then claims idle ones if requested, then delivers new ones.
     pub(super) fn deliver_by_policy(
         self,
         read: &ReadGroup,
         budget: &mut Budget,
-    ) -> Result<(Delivery, bool), BlockError> {
+        obstacles: &mut Obstacles,
+    ) -> Result<Delivery, BlockError> {
         let Reader { entries, group, consumer, now_ms, blocks, rules } = self;
+        let keeps_unread = Rules::V0_5 <= rules && group.convert_to_unread();
         let capacity = group.capacity_for(consumer);
         if capacity == 0 {
-            return Ok((Delivery::default(), false));
+            return Ok(Delivery::default());
         }
-        let count = capacity.min(group.rate_allowance(now_ms)).min(read.count() as u64) as usize;
+        let mut count = capacity.min(group.rate_allowance(now_ms)).min(read.count() as u64) as usize;
         let looks_ahead = group.policy().is_some_and(Policy::looks_ahead);
         let is_probe = group.is_circuit_open();
         let mut scan = Scan::new(entries, blocks, rules, budget);
+        let read_new = |scan: &mut Scan<'_>, group: &mut Group, count, budget: &mut Budget| match count {
+            0 => Ok(Vec::new()),
+            _ if keeps_unread && group.policy().is_some_and(Policy::reorders) => scan.read_new(group, count, budget),
+            _ if looks_ahead => scan.make_pending(group).map(|()| Vec::new()),
+            _ => scan.take_new(group, count, budget),
+        };
         let mut new = Vec::new();
         if 0 < count {
-            scan.read_deferred(group)?;
-            if looks_ahead {
-                scan.look_ahead(group)?;
-            } else if is_probe {
-                // The entries that have failed may be the cause.
-                new = scan.take_new(group, count, budget)?;
+            if keeps_unread {
+                scan.refill_partitions(group)?
+            } else {
+                scan.read_deferred(group)?
+            }
+            // A probe is a new entry if possible, because those that have failed may be the cause.
+            if looks_ahead || is_probe {
+                new = read_new(&mut scan, group, count, budget)?;
+            }
+            // The entries that the scan has not reached may have the next turn.
+            if keeps_unread && looks_ahead && scan.is_spent() {
+                count = 1;
             }
         }
         let mut again = Selection {
+            entries,
             cursor: entries.cursor(blocks),
             count: count - new.len(),
             taken: Vec::new(),
             now_ms,
             rules,
             has_suspect: false,
+            missing: None,
+            skipped: 0,
         };
         if is_probe
             && again.has_room()
@@ -61,8 +126,9 @@ impl Reader<'_> {
             again.take_idle(group, min_idle_ms, budget)?;
         }
         if !looks_ahead && !is_probe {
-            new = scan.take_new(group, again.count - again.taken.len(), budget)?;
+            new = read_new(&mut scan, group, again.count - again.taken.len(), budget)?;
         }
+        let missing = again.missing.or(scan.missing);
         let is_unfinished = scan.finish(budget);
 
         let Selection { taken: again, mut cursor, has_suspect, .. } = again;
@@ -75,7 +141,8 @@ impl Reader<'_> {
         let ids = if again.is_empty() { new } else { again.iter().map(|pending| pending.id).chain(new).collect() };
         group.note_deliveries(ids.len() as u64, 0 < group.backlog(entries), now_ms);
         if ids.is_empty() {
-            return Ok((Delivery::default(), is_unfinished));
+            obstacles.add(is_unfinished, missing);
+            return Ok(Delivery::default());
         }
         if read.no_ack {
             for &id in &ids {
@@ -86,12 +153,13 @@ impl Reader<'_> {
             }
         }
         group.active(consumer, now_ms);
-        Ok((Delivery { ids, claimed: claimed.collect(), first_token, is_suspect: has_suspect.then_some(true) }, false))
+        Ok(Delivery { ids, claimed: claimed.collect(), first_token, is_suspect: has_suspect.then_some(true) })
     }
 }
 
-/// The pending entries that a read delivers.
+/// The pending and the waiting entries that a read delivers.
 struct Selection<'a> {
+    entries: &'a Entries,
     cursor: Cursor<'a>,
     /// The most entries that the reply may have. It is lowered to end the reply early.
     count: usize,
@@ -99,6 +167,9 @@ struct Selection<'a> {
     now_ms: u64,
     rules: Rules,
     has_suspect: bool,
+    /// The segment of the first entry that was passed over because it is offloaded, and the number of such entries.
+    missing: Option<SegmentRef>,
+    skipped: usize,
 }
 
 impl Selection<'_> {
@@ -120,10 +191,19 @@ impl Selection<'_> {
 
     /// Selects ready entries by their values and priorities.
     fn take_turns(&mut self, group: &mut Group, budget: &mut Budget) -> Result<(), BlockError> {
+        let mut before = (self.taken.len(), self.skipped);
         while self.has_room()
             && let Some(id) = group.next_in_turn()
             && self.take_in_turn(group, id, budget)?
-        {}
+        {
+            // With the extra turns of new values, a round has at most twice as many turns as values.
+            let round = 2 * group.queue().map_or(0, |queue| queue.index.turns.open_count());
+            match before {
+                (taken, _) if taken < self.taken.len() => before = (self.taken.len(), self.skipped),
+                (_, skipped) if skipped + round < self.skipped => break,
+                _ => {}
+            }
+        }
         Ok(())
     }
 
@@ -138,10 +218,7 @@ impl Selection<'_> {
         if before < self.taken.len() {
             let class = group.take_turn(id, self.now_ms);
             // Entries with a lower priority must not overtake the deferred ones.
-            if let Some(partition) = class.filter(|class| class.key.is_none()).and_then(Class::partition)
-                && group.deferred_of(partition).is_some()
-                && group.waiting_in(partition) == 0
-            {
+            if class.is_some_and(|class| class.key.is_none() && group.has_only_deferred(class)) {
                 self.count = self.taken.len();
             }
         }
@@ -160,10 +237,32 @@ impl Selection<'_> {
         Ok(())
     }
 
-    /// Selects a pending entry, unless it was deleted or has no deliveries left. Returns false at the end of the reply.
+    /// Selects a waiting entry, unless it is offloaded. Returns false at the end of the reply.
+    fn take_waiting(&mut self, group: &mut Group, id: EntryId, budget: &mut Budget) -> Result<bool, BlockError> {
+        if let Some(segment) = self.entries.offloaded_at(id) {
+            self.missing.get_or_insert(segment);
+            self.skipped += 1;
+            group.skip_turn(id);
+            return Ok(self.skipped < SKIPPED_OFFLOADED_MAX);
+        }
+        match self.cursor.get(id)? {
+            None => _ = group.forget_waiting(id),
+            Some(entry) if budget.admit(entry.packed_len() as u64) => {
+                group.take_waiting(id);
+                self.taken.push(Pending::undelivered(id));
+            }
+            Some(_) => return Ok(false),
+        }
+        Ok(true)
+    }
+
+    /// Selects an entry, unless it was deleted or has no deliveries left. Returns false at the end of the reply.
     fn take(&mut self, group: &mut Group, id: EntryId, budget: &mut Budget) -> Result<bool, BlockError> {
         if !budget.examine() {
             return Ok(false);
+        }
+        if group.waiting(id).is_some() {
+            return self.take_waiting(group, id, budget);
         }
         let is_suspect =
             Rules::V0_4 <= self.rules && group.is_suspect(id) && !crate::mutant!(SuspectsDeliveredTogether);

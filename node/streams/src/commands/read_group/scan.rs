@@ -1,4 +1,6 @@
 //! Reads the stream for a group with a policy, and decides for each entry whether it is skipped, deferred, pending or delivered.
+//!
+//! From the rules of 0.5.0 on, [`look_ahead`](super::look_ahead) does that for the groups that reorder their entries.
 
 use std::collections::BTreeSet;
 
@@ -10,15 +12,18 @@ use crate::stream::group::policy::Class;
 use crate::types::budget::Budget;
 use crate::types::entry_id::EntryId;
 use crate::types::rules::Rules;
+use crate::types::segment::SegmentRef;
 
 pub(super) struct Scan<'a> {
-    entries: &'a Entries,
-    blocks: &'a dyn Blocks,
+    pub(super) entries: &'a Entries,
+    pub(super) blocks: &'a dyn Blocks,
     rules: Rules,
     /// The work for entries that are not delivered. It is half of the budget, so that the deliveries and the later commands of a
     /// transaction have the rest.
     work_max: u64,
-    work: u64,
+    pub(super) work: u64,
+    /// The first offloaded segment at which the scan has ended.
+    pub(super) missing: Option<SegmentRef>,
 }
 
 /// What a group does with the entry after its position.
@@ -32,7 +37,7 @@ enum Verdict {
 
 impl<'a> Scan<'a> {
     pub(super) fn new(entries: &'a Entries, blocks: &'a dyn Blocks, rules: Rules, budget: &Budget) -> Self {
-        Self { entries, blocks, rules, work_max: budget.available_work(u64::MAX) / 2, work: 0 }
+        Self { entries, blocks, rules, work_max: budget.available_work(u64::MAX) / 2, work: 0, missing: None }
     }
 
     /// Counts the work in the budget. Returns true if it has reached its limit.
@@ -41,12 +46,12 @@ impl<'a> Scan<'a> {
         0 < self.work && self.is_spent()
     }
 
-    fn is_spent(&self) -> bool {
+    pub(super) fn is_spent(&self) -> bool {
         self.work_max <= self.work
     }
 
     /// Counts the work of reading an entry. Returns false if none is left.
-    fn examine(&mut self, entry: EntryRef<'_>) -> bool {
+    pub(super) fn examine(&mut self, entry: EntryRef<'_>) -> bool {
         if self.is_spent() {
             return false;
         }
@@ -68,7 +73,7 @@ impl<'a> Scan<'a> {
         }
     }
 
-    fn move_past(&self, group: &mut Group, id: EntryId) {
+    pub(super) fn move_past(&self, group: &mut Group, id: EntryId) {
         group.set_position(id, self.entries.counters().entries_read_after(group.entries_read(), group.last_id(), id));
     }
 
@@ -117,7 +122,7 @@ impl<'a> Scan<'a> {
     }
 
     /// Makes the entries after the group's position pending, so that they wait for their turns.
-    pub(super) fn look_ahead(&mut self, group: &mut Group) -> Result<(), BlockError> {
+    pub(super) fn make_pending(&mut self, group: &mut Group) -> Result<(), BlockError> {
         let last_pending = group.pending().last().map(|pending| pending.id);
         let skipped = group.scan_unread(self.entries, group.last_id(), self.blocks, |group, entry| {
             if group.is_stalled() || !self.examine(entry) {

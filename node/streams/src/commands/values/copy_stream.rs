@@ -2,7 +2,7 @@
 
 use crate::commands::common::apply::{Context, Stop};
 use crate::limits::{COPIED_ENTRIES_MAX, COPIED_STREAM_BYTES_MAX};
-use crate::stream::config::StreamConfig;
+use crate::stream::config::{Extensions, StreamConfig};
 use crate::stream::counters::Counters;
 use crate::stream::group::Group;
 use crate::types::entry::Entry;
@@ -18,6 +18,7 @@ pub(super) struct StreamCopy {
     entries: Vec<Entry>,
     counters: Counters,
     config: StreamConfig,
+    extensions: Extensions,
     groups: Vec<(GroupName, Group)>,
     memory_bytes: u64,
 }
@@ -29,7 +30,7 @@ impl StreamCopy {
         let keyspace = &mut context.state.keyspace;
         let stream = keyspace.find_stream(name)?;
         let counters = *stream.entries.counters();
-        let config = *stream.config();
+        let (config, extensions) = (*stream.config(), stream.extended_settings().unwrap_or_default());
         let in_groups: u64 = stream.groups.values().map(|it| 1 + it.pending().len() + it.consumer_count() as u64).sum();
         Refusal::check_limit("copied entries", counters.length + in_groups, COPIED_ENTRIES_MAX)?;
         Refusal::check_limit("copied bytes", counters.bytes, COPIED_STREAM_BYTES_MAX)?;
@@ -47,7 +48,7 @@ impl StreamCopy {
             .collect();
         groups.iter().for_each(|_| _ = keyspace.next_incarnation());
         let memory_bytes = counters.bytes + ITEM_BYTES * (counters.length + in_groups);
-        Ok(StreamCopy { entries, counters, config, groups, memory_bytes })
+        Ok(StreamCopy { entries, counters, config, extensions, groups, memory_bytes })
     }
 
     /// Creates the stream, whose key must not exist.
@@ -55,6 +56,7 @@ impl StreamCopy {
         let Counters { last_id, entries_added, max_deleted_id, .. } = self.counters;
         let mut stream = context.state.keyspace.stream_or_create(name, None);
         stream.set_config(self.config);
+        stream.change_extensions(|extensions| *extensions = self.extensions);
         self.entries.iter().for_each(|entry| stream.entries.append_copy(entry.id, &entry.fields));
         stream.entries.set_last_id(last_id, entries_added, max_deleted_id);
         self.groups.into_iter().for_each(|(name, group)| stream.add_group(name, group));

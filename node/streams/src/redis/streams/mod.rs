@@ -2,6 +2,8 @@
 //! reply. The command table names both in the row of the command.
 
 pub(super) mod append;
+pub(super) mod capacity;
+pub(super) mod defaults;
 pub(super) mod groups;
 pub(super) mod info;
 pub(super) mod pending;

@@ -9,6 +9,7 @@ use crate::redis::call::{Call, Encoder};
 use crate::redis::encode::{self, Payloads, integer};
 use crate::redis::resp::Resp;
 use crate::stream::group::filter::{FieldCondition, FieldTest};
+use crate::stream::group::policy::Policy;
 use crate::types::entry_id::EntryId;
 use crate::types::names::{ConsumerName, GroupName, StreamName};
 use crate::types::refusal::Refusal;
@@ -38,21 +39,13 @@ pub(crate) fn info_reply(_: &Command, outcome: &Outcome, _: &mut Payloads) -> Re
         Err(Refusal::GroupNotFound { stream, group }) => return encode::no_group_for_key(stream, group),
         Err(refusal) => return encode::refused(refusal),
     };
-    let policy = info.policy.clone().unwrap_or_default();
-    let optional = |number: Option<u64>| number.map_or(Resp::Null, integer);
-    let name = |name: Option<Vec<u8>>| name.map_or(Resp::Null, |name| Resp::Bulk(name.into()));
-    let rate = policy.rate_limit.as_ref();
-    encode::map(vec![
-        ("has-policy", integer(info.policy.is_some().into())),
-        ("paused", integer(info.paused.into())),
-        ("lease", optional(policy.lease_ms)),
-        ("backoff-min", optional(policy.backoff.map(|backoff| backoff.min_ms))),
-        ("backoff-max", optional(policy.backoff.map(|backoff| backoff.max_ms))),
-        ("max-deliveries", optional(policy.max_deliveries)),
-        ("dead-letter", policy.dead_letter_stream.map_or(Resp::Null, |name| encode::bulk(name.as_bytes()))),
-        ("order-by", name(policy.ordering_key)),
-        ("max-in-flight", optional(policy.max_in_flight)),
-        ("consumer-in-flight", optional(policy.max_in_flight_per_consumer)),
+    let mut earlier = options(info.policy.clone().unwrap_or_default());
+    let (newest, later) = (earlier.split_off(19), earlier.split_off(8));
+    // Each release has added its fields at the end.
+    let mut fields =
+        vec![("has-policy", integer(info.policy.is_some().into())), ("paused", integer(info.paused.into()))];
+    fields.extend(earlier);
+    fields.extend([
         ("in-flight", integer(info.in_flight)),
         ("ready", integer(info.ready)),
         ("in-backoff", integer(info.in_backoff)),
@@ -62,6 +55,36 @@ pub(crate) fn info_reply(_: &Command, outcome: &Outcome, _: &mut Payloads) -> Re
         ("leases-expired", integer(info.counters.leases_expired)),
         ("dead-lettered", integer(info.counters.dead_lettered)),
         ("redriven", integer(info.counters.redriven)),
+    ]);
+    fields.extend(later);
+    fields.extend([
+        ("filtered", integer(info.counters.filtered.unwrap_or(0))),
+        ("deferred", integer(info.deferred.unwrap_or(0))),
+        ("circuit-open", integer(info.is_circuit_open.is_some().into())),
+        ("rate-limited", integer(info.is_rate_limited.is_some().into())),
+    ]);
+    fields.extend(newest);
+    fields.push(("waiting", integer(info.waiting.unwrap_or(0))));
+    encode::map(fields)
+}
+
+pub(super) fn optional(number: Option<u64>) -> Resp {
+    number.map_or(Resp::Null, integer)
+}
+
+/// The options of a policy with their names in replies.
+pub(super) fn options(policy: Policy) -> Vec<(&'static str, Resp)> {
+    let name = |name: Option<Vec<u8>>| name.map_or(Resp::Null, |name| Resp::Bulk(name.into()));
+    let rate = policy.rate_limit.as_ref();
+    vec![
+        ("lease", optional(policy.lease_ms)),
+        ("backoff-min", optional(policy.backoff.map(|backoff| backoff.min_ms))),
+        ("backoff-max", optional(policy.backoff.map(|backoff| backoff.max_ms))),
+        ("max-deliveries", optional(policy.max_deliveries)),
+        ("dead-letter", policy.dead_letter_stream.map_or(Resp::Null, |name| encode::bulk(name.as_bytes()))),
+        ("order-by", name(policy.ordering_key)),
+        ("max-in-flight", optional(policy.max_in_flight)),
+        ("consumer-in-flight", optional(policy.max_in_flight_per_consumer)),
         ("jitter", optional(policy.jitter_percent)),
         ("breaker-failures", optional(policy.circuit_breaker.map(|breaker| breaker.failures))),
         ("breaker-pause", optional(policy.circuit_breaker.map(|breaker| breaker.pause_ms))),
@@ -73,11 +96,23 @@ pub(crate) fn info_reply(_: &Command, outcome: &Outcome, _: &mut Payloads) -> Re
         ("priority", name(policy.priority_field)),
         ("fair-by", name(policy.fairness_field)),
         ("lookahead", optional(policy.lookahead)),
-        ("filtered", integer(info.counters.filtered.unwrap_or(0))),
-        ("deferred", integer(info.deferred.unwrap_or(0))),
-        ("circuit-open", integer(info.is_circuit_open.is_some().into())),
-        ("rate-limited", integer(info.is_rate_limited.is_some().into())),
-    ])
+        ("tenant-in-flight", optional(policy.max_in_flight_per_tenant)),
+    ]
+}
+
+/// XINFO WAITING.
+pub(crate) fn waiting(arguments: &mut Arguments<'_>, encode: Encoder) -> Parsed<Call> {
+    let (stream, group, start) = (arguments.stream()?, arguments.group()?, interval_start(arguments.next()?)?);
+    let count = u32::try_from(positive(arguments, "the count")?).unwrap_or(u32::MAX);
+    Ok(Call::command(Query::Waiting { stream, group, start, count }, encode))
+}
+
+pub(crate) fn waiting_reply(_: &Command, outcome: &Outcome, _: &mut Payloads) -> Resp {
+    match outcome {
+        Ok(Reply::Answer(Answer::Waiting(ids))) => Resp::Array(ids.iter().copied().map(encode::id).collect()),
+        Ok(_) => encode::mismatched(),
+        Err(refusal) => encode::refused(refusal),
+    }
 }
 
 /// The field, the test, and its values.

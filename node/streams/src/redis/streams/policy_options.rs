@@ -11,7 +11,7 @@ use crate::stream::group::rate::RateLimit;
 use crate::types::blob::Blob;
 
 /// The word of each option, and the least number of arguments after it.
-const OPTIONS: [(&str, PolicyOption, usize); 14] = [
+const OPTIONS: [(&str, PolicyOption, usize); 15] = [
     ("LEASE", PolicyOption::Lease, 1),
     ("BACKOFF", PolicyOption::Backoff, 2),
     ("MAXDELIVERIES", PolicyOption::MaxDeliveries, 1),
@@ -26,6 +26,7 @@ const OPTIONS: [(&str, PolicyOption, usize); 14] = [
     ("PRIORITY", PolicyOption::PriorityField, 1),
     ("FAIRBY", PolicyOption::FairnessField, 1),
     ("LOOKAHEAD", PolicyOption::Lookahead, 1),
+    ("TENANTINFLIGHT", PolicyOption::MaxInFlightPerTenant, 1),
 ];
 
 /// The options replace the whole policy. After UPDATE, the others keep their values.
@@ -36,6 +37,15 @@ pub(crate) fn set_policy(arguments: &mut Arguments<'_>, encode: Encoder) -> Pars
         return Ok(Call::command(SetPolicy { stream, group, policy: None, update: None }, encode));
     }
     let is_update = arguments.take_option("UPDATE", 1);
+    let (policy, named) = options(arguments, is_update)?;
+    if !arguments.is_empty() {
+        return Err(arguments.invalid_tail("XGROUP"));
+    }
+    Ok(Call::command(SetPolicy { stream, group, policy: Some(policy), update: is_update.then_some(named) }, encode))
+}
+
+/// Takes options up to the first other word. Also returns which were named.
+pub(super) fn options(arguments: &mut Arguments<'_>, is_update: bool) -> Parsed<(Policy, Vec<PolicyOption>)> {
     let mut policy = Policy::default();
     let mut named = Vec::new();
     while !arguments.is_empty() {
@@ -43,7 +53,7 @@ pub(crate) fn set_policy(arguments: &mut Arguments<'_>, encode: Encoder) -> Pars
         let found = OPTIONS
             .into_iter()
             .find(|(word, _, values)| arguments.take_option(word, if is_unset { 0 } else { *values }));
-        let Some((word, option, _)) = found else { return Err(arguments.invalid_tail("XGROUP")) };
+        let Some((word, option, _)) = found else { break };
         let adds_condition = option == PolicyOption::Filter && policy.filter.is_some() && !is_unset;
         if !adds_condition {
             if named.contains(&option) {
@@ -55,7 +65,7 @@ pub(crate) fn set_policy(arguments: &mut Arguments<'_>, encode: Encoder) -> Pars
             parse_option(&mut policy, option, word, arguments)?;
         }
     }
-    Ok(Call::command(SetPolicy { stream, group, policy: Some(policy), update: is_update.then_some(named) }, encode))
+    Ok((policy, named))
 }
 
 fn parse_option(policy: &mut Policy, option: PolicyOption, word: &str, arguments: &mut Arguments<'_>) -> Parsed<()> {
@@ -79,6 +89,7 @@ fn parse_option(policy: &mut Policy, option: PolicyOption, word: &str, arguments
         PolicyOption::PriorityField => policy.priority_field = Some(arguments.next()?.to_vec()),
         PolicyOption::FairnessField => policy.fairness_field = Some(arguments.next()?.to_vec()),
         PolicyOption::Lookahead => policy.lookahead = Some(positive(arguments, word)?),
+        PolicyOption::MaxInFlightPerTenant => policy.max_in_flight_per_tenant = Some(positive(arguments, word)?),
     }
     Ok(())
 }

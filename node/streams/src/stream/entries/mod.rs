@@ -287,24 +287,53 @@ impl Entries {
         Ok(count.min(max))
     }
 
+    /// The number of entries in the blocks that end after an id. It visits the index on the side that has fewer blocks.
+    pub(crate) fn estimate_after(&self, id: EntryId) -> u64 {
+        let mut earlier = self.blocks.range(..).take_while(|(_, block)| block.meta.last_live <= id);
+        let mut later = self.blocks.range(..).rev().take_while(|(_, block)| id < block.meta.last_live);
+        let (mut before, mut after) = (0, 0);
+        loop {
+            match (earlier.next(), later.next()) {
+                (_, None) => return after,
+                (None, _) => return self.counters.length - before,
+                (Some((_, a)), Some((_, b))) => (before, after) = (before + a.meta.live(), after + b.meta.live()),
+            }
+        }
+    }
+
+    /// The number of entries after an id. An offloaded segment with that id counts as a whole. Reads one block at most.
+    pub(crate) fn count_after(&self, id: EntryId, blocks: &dyn Blocks) -> Result<u64, BlockError> {
+        let is_divided =
+            |block: &IndexedBlock| (block.meta.first_live..block.meta.last_live).contains(&id) && !block.is_segment;
+        let earlier = match self.blocks.containing(id).filter(|(_, block)| is_divided(block)) {
+            Some((first, block)) => {
+                self.view(first, block, blocks)?.live(block.meta.dead).filter(|(_, it)| it.id() <= id).count()
+            }
+            None => 0,
+        };
+        Ok(self.estimate_after(id) - earlier as u64)
+    }
+
     /// Deletes entries, the oldest first, until the bound holds or `limit` are deleted; returns their number. Does not
     /// raise `max_deleted_id`.
     pub(crate) fn trim(&mut self, bound: Bound, limit: Option<u64>, blocks: &dyn Blocks) -> Result<u64, BlockError> {
         let whole = self.trim_blocks(bound, limit);
         let limit = limit.map(|limit| limit - whole);
-        Ok(whole + self.trim_where(bound, limit, blocks, |_| Verdict::Remove)?)
+        Ok(whole + self.trim_where(EntryId::MIN, bound, limit, blocks, |_| Verdict::Remove)?)
     }
 
-    /// As [`Entries::trim`], but `judge` decides about each entry that would be deleted.
+    /// As [`Entries::trim`], but `judge` decides about each entry that would be deleted. It begins after the id `after`.
     pub(crate) fn trim_where(
         &mut self,
+        after: EntryId,
         bound: Bound,
         limit: Option<u64>,
         blocks: &dyn Blocks,
-        mut judge: impl FnMut(EntryId) -> Verdict,
+        mut judge: impl FnMut(EntryRef<'_>) -> Verdict,
     ) -> Result<u64, BlockError> {
         let mut removed = 0;
-        let mut next = self.blocks.first().map(|(first, _)| first);
+        let later = || self.blocks_from(after).find(|(_, block)| after < block.meta.last_live);
+        let mut next = if after.is_zero() { self.blocks.first() } else { later() }.map(|(first, _)| first);
         while let Some(first) = next {
             let Some(block) = self.blocks.get(first) else { break };
             let Counters { mut length, mut bytes, .. } = self.counters;
@@ -317,12 +346,12 @@ impl Entries {
             let body = self.view(first, block, blocks)?;
             let mut marks = 0u128;
             let mut stopped = false;
-            for (position, entry) in body.live(block.meta.dead) {
+            for (position, entry) in body.live(block.meta.dead).filter(|(_, entry)| after < entry.id()) {
                 stopped = is_done(length, bytes, entry.id(), removed);
                 if stopped {
                     break;
                 }
-                match judge(entry.id()) {
+                match judge(entry) {
                     Verdict::Remove => {
                         marks |= 1u128 << position;
                         length = length.saturating_sub(1);

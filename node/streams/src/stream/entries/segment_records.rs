@@ -68,7 +68,7 @@ impl Segments {
     }
 
     /// The segment whose range has an id, with the id of its first entry.
-    pub(super) fn containing(&self, id: EntryId) -> Option<(EntryId, Segment)> {
+    pub(crate) fn containing(&self, id: EntryId) -> Option<(EntryId, Segment)> {
         self.records.items().floor(&id).filter(|(_, segment)| id <= segment.last).map(|(first, it)| (*first, *it))
     }
 

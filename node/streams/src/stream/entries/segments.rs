@@ -69,6 +69,13 @@ impl Entries {
         Some(SegmentRef { stream: self.stream, first, id })
     }
 
+    /// The offloaded segment whose range has an id.
+    #[inline]
+    pub(crate) fn offloaded_at(&self, id: EntryId) -> Option<SegmentRef> {
+        let (first, record) = self.segments()?.containing(id).filter(|(_, record)| record.loaded_ms.is_none())?;
+        Some(SegmentRef { stream: self.stream, first, id: record.id })
+    }
+
     #[inline]
     pub(super) fn require_local(&self, first: EntryId, block: &IndexedBlock) -> Result<(), BlockError> {
         self.segment_of(first, block).map_or(Ok(()), |segment| Err(BlockError::Offloaded(segment)))

@@ -5,7 +5,8 @@ use super::flow_state::{Circuit, Flow};
 use super::policy::Class;
 use super::queue::{Queue, Stage};
 use super::rate::{Bucket, RateLimit};
-use crate::limits::WORK_MAX;
+use super::unread::Partition;
+use crate::limits::{LONG_ROUND_VALUES, NEW_VALUES_MAX, WORK_MAX};
 use crate::types::entry_id::EntryId;
 
 impl Queue {
@@ -14,11 +15,12 @@ impl Queue {
         breaker.zip(self.flow()).is_some_and(|(breaker, flow)| breaker.failures <= flow.circuit.failures)
     }
 
-    /// Counts a failed delivery, which may open the circuit breaker.
-    pub(super) fn note_failure(&mut self, now_ms: u64) {
+    /// Counts a failed delivery, which may open the circuit breaker. The deliveries of one `lost_batch` count once.
+    pub(super) fn note_failure(&mut self, lost_batch: Option<u64>, now_ms: u64) {
         let Some(breaker) = self.row().and_then(|row| row.policy.circuit_breaker) else { return };
         if !self.is_circuit_open()
             && let Some(Flow { circuit, .. }) = self.flow_mut()
+            && lost_batch.is_none_or(|batch| circuit.lost_batch.replace(batch) != Some(batch))
         {
             circuit.failures += 1;
             if breaker.failures <= circuit.failures {
@@ -44,6 +46,33 @@ impl Queue {
         {
             flow.bucket = Bucket::default();
         }
+    }
+
+    /// Keeps what the group and its values have used when their rate limit changes.
+    pub(super) fn convert_buckets(&mut self, old: &RateLimit, new: &RateLimit, now_ms: u64) {
+        self.index.turns.change_buckets(|bucket| new.take_over(old, bucket, now_ms));
+        if let Some(flow) = self.flow_mut() {
+            flow.bucket = new.take_over(old, flow.bucket, now_ms);
+        }
+    }
+
+    /// Passes the turn on from a value.
+    fn end_turn(&mut self, value: u64) {
+        let Some(flow) = self.flow_mut() else { return };
+        let could_be_extra = flow.had_extra_turn.take().is_none();
+        if let Some(values) = &mut flow.new_values {
+            // A limit stops the values that were passed over, so they would gain nothing from an extra turn.
+            match (could_be_extra, values.iter().position(|new| *new == value)) {
+                (true, Some(position)) => {
+                    values.drain(..=position);
+                    flow.had_extra_turn = Some(true);
+                    return;
+                }
+                (true, None) => flow.new_values = None,
+                (false, _) => values.retain(|new| *new != value),
+            }
+        }
+        flow.last_value = value;
     }
 
     /// When the first wait for the circuit breaker or for a rate limit ends, in milliseconds of the state's clock.
@@ -93,7 +122,7 @@ impl Group {
     /// When the rate limit next lets a ready entry through, in milliseconds of the state's clock; `None` if it does now.
     pub(crate) fn rate_limited_until_ms(&self, id: EntryId) -> Option<u64> {
         let queue = self.queue()?;
-        let of_value = || queue.index.turns.bucket(queue.note(id)?.place?.value).blocked_until_ms();
+        let of_value = || queue.index.turns.bucket(queue.stage(id)?.1.place?.value).blocked_until_ms();
         queue.flow()?.bucket.blocked_until_ms().or_else(of_value)
     }
 
@@ -137,15 +166,44 @@ impl Group {
     /// The ready entry that has waited longest. So each probe is another entry, and one bad entry cannot keep the circuit open.
     pub(crate) fn next_probe(&self) -> Option<EntryId> {
         let released = self.pending.in_order().take_while(|pending| pending.consumer.is_none()).take(WORK_MAX as usize);
-        released
-            .map(|pending| pending.id)
-            .find(|id| self.stage(*id) == Some(Stage::Ready) && self.rate_limited_until_ms(*id).is_none())
+        let waiting =
+            self.unread().into_iter().flat_map(|unread| unread.waiting().keys().copied()).take(WORK_MAX as usize);
+        let queue = self.queue()?;
+        waiting.chain(released.map(|pending| pending.id)).find(|id| {
+            let Some((Stage::Ready, Class { place, .. })) = queue.stage(*id) else { return false };
+            self.rate_limited_until_ms(*id).is_none() && place.is_none_or(|it| !queue.index.turns.is_at_limit(it.value))
+        })
+    }
+
+    /// Must be called before a new entry waits. If it is the first of its tenant and a round of turns is long, it gets an extra turn.
+    pub(crate) fn note_arrival(&mut self, partition: Partition) {
+        if let Some(queue) = self.queue_mut()
+            && LONG_ROUND_VALUES < queue.index.turns.open_count()
+            && queue.unread.count(partition.whole_tenant()) == 0
+            && let Some(flow) = queue.flow_mut()
+        {
+            let values = flow.new_values.get_or_insert_default();
+            values.drain(..values.len().saturating_sub(NEW_VALUES_MAX - 1));
+            values.push(partition.tenant);
+        }
+    }
+
+    /// Ends the turn of a waiting entry's value without a delivery.
+    pub(crate) fn skip_turn(&mut self, id: EntryId) {
+        if let Some((place, queue)) = self.waiting(id).and_then(|waiting| waiting.place).zip(self.queue_mut()) {
+            queue.end_turn(place.value);
+        }
     }
 
     /// The ready entry whose turn it is, among those with a [`Place`](super::turns::Place).
     pub(crate) fn next_in_turn(&self) -> Option<EntryId> {
         let queue = self.queue()?;
-        queue.index.turns.next_after(queue.flow().map_or(0, |flow| flow.last_value))
+        let (turns, flow) = (&queue.index.turns, queue.flow());
+        let new_values = flow.filter(|flow| flow.had_extra_turn.is_none()).and_then(|flow| flow.new_values.as_ref());
+        match new_values.and_then(|values| values.iter().find(|value| turns.is_open(**value))) {
+            Some(value) => turns.first_of(*value),
+            None => turns.next_after(flow.map_or(0, |flow| flow.last_value)),
+        }
     }
 
     /// Ready entries that reads of `count` entries will probably deliver.
@@ -159,7 +217,7 @@ impl Group {
     /// Returns true if the rate limit allows a delivery of the value of a ready entry. Otherwise it blocks the value.
     pub(crate) fn admit_value(&mut self, id: EntryId, now_ms: u64) -> bool {
         let Some(limit) = self.rate_limit(true) else { return true };
-        let Some((queue, place)) = self.queue().and_then(|queue| Some((queue, queue.note(id)?.place?))) else {
+        let Some((queue, place)) = self.queue().and_then(|queue| Some((queue, queue.stage(id)?.1.place?))) else {
             return true;
         };
         let is_allowed = 0 < limit.allowance(queue.index.turns.bucket(place.value), now_ms);
@@ -175,7 +233,7 @@ impl Group {
         let class = queue.take_place(id)?;
         let place = class.place?;
         queue.spend_on_value(place.value, 1, now_ms);
-        queue.flow_mut()?.last_value = place.value;
+        queue.end_turn(place.value);
         Some(class)
     }
 }

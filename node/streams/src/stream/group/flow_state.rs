@@ -18,9 +18,18 @@ pub(crate) struct Flow {
     /// The value that had the last turn.
     #[n(2)]
     pub(super) last_value: u64,
-    /// By partition.
+    /// By partition. Only the rules of 0.4.0 use it.
     #[n(3)]
     pub(super) deferred: BTreeMap<u64, Deferred>,
+    /// Values that have recently got their first entry, the oldest first. They share every second turn until each has had one.
+    #[n(4)]
+    pub(super) new_values: Option<Vec<u64>>,
+    /// `Some(true)`: one of those had the last turn.
+    #[n(5)]
+    pub(super) had_extra_turn: Option<bool>,
+    /// The numbers of deleted consumers whose deliveries a timer still has to fail, each with the first token after its deletion.
+    #[n(6)]
+    pub(super) deleted_consumers: Option<BTreeMap<u64, u64>>,
 }
 
 /// The state of a circuit breaker.
@@ -32,6 +41,9 @@ pub(crate) struct Circuit {
     /// When the next probe may be delivered, in milliseconds of the state's clock. `None`: now.
     #[n(1)]
     pub(super) paused_until_ms: Option<u64>,
+    /// A hash of the consumer and the time of the last batch that was lost.
+    #[n(2)]
+    pub(super) lost_batch: Option<u64>,
 }
 
 /// All entries of a partition between an id and the group's position are deferred.

@@ -5,12 +5,15 @@
 
 mod consumer;
 mod deferred;
+mod deleted_consumers;
 pub(crate) mod filter;
 mod flow;
 mod flow_state;
 pub(crate) mod import;
+mod look_ahead;
 pub(crate) mod pending;
 pub(crate) mod policy;
+mod policy_change;
 pub(crate) mod queue;
 pub(crate) mod rate;
 mod read_ranges;
@@ -18,12 +21,14 @@ pub(crate) mod retries;
 #[cfg(test)]
 mod tests;
 pub(crate) mod turns;
+pub(crate) mod unread;
 
 use std::ops::Bound::{Excluded, Unbounded};
 
 use minicbor::{Decode, Encode};
 
 use self::pending::{Pending, PendingList};
+use self::policy::Policy;
 use self::queue::{Queue, Stage};
 use crate::encoding::codec::DecodeError;
 use crate::encoding::freeze::{Piece, Rows};
@@ -40,7 +45,7 @@ const CONSUMER_BYTES: u64 = 40;
 
 row_kind! {
     5 "Group" GroupKey { stream: u64, name: GroupName } => GroupHead,
-    ["incarnation", "last_id", "entries_read", "next_consumer", "next_put", "paused", "read_ranges"]
+    ["incarnation", "last_id", "entries_read", "next_consumer", "next_put", "paused", "read_ranges", "deferred_by", "trimmed_unread"]
 }
 
 #[derive(Debug, Clone)]
@@ -87,6 +92,12 @@ pub(crate) struct GroupHead {
     /// See [`read_ranges`].
     #[n(6)]
     read_ranges: Option<IdRanges>,
+    /// See [`Group::has_earlier_partitions`].
+    #[n(7)]
+    deferred_by: Option<Box<Policy>>,
+    /// See [`Group::trimmed_unread`].
+    #[n(8)]
+    trimmed_unread: Option<(u64, u64)>,
 }
 
 impl GroupHead {
@@ -107,6 +118,8 @@ impl Group {
                 next_put: 0,
                 paused: None,
                 read_ranges: None,
+                deferred_by: None,
+                trimmed_unread: None,
             },
             numbers: CowMap::default(),
             consumers: CowMap::default(),
@@ -131,7 +144,7 @@ impl Group {
         let position = self.unread_after();
         let entries_read = self.entries_read().filter(|_| position == self.last_id());
         let mut copy = Group::new(incarnation, position, entries_read).with_tokens_from(first_token);
-        copy.head.read_ranges = self.head.read_ranges.clone();
+        copy.head.read_ranges = self.head.read_ranges.clone().filter(|_| self.unread().is_none());
         for consumer in self.consumers.values() {
             let (number, _) = copy.create_consumer(consumer.name(), consumer.seen_ms());
             if let Some(active_ms) = consumer.active_ms() {
@@ -168,6 +181,19 @@ impl Group {
         self.dirty_head = true;
         if self.head.read_ranges.is_some() {
             self.skip_read_range();
+        }
+    }
+
+    /// How many entries were trimmed before a consumer received them, and the Unix time of the last one in milliseconds.
+    pub(crate) fn trimmed_unread(&self) -> Option<(u64, u64)> {
+        self.head.trimmed_unread
+    }
+
+    pub(super) fn count_trimmed_unread(&mut self, entries: u64, unix_ms: u64) {
+        if 0 < entries && !crate::mutant!(TrimmedUnreadNotCounted) {
+            let before = self.head.trimmed_unread.map_or(0, |(count, _)| count);
+            self.head.trimmed_unread = Some((before.saturating_add(entries), unix_ms));
+            self.dirty_head = true;
         }
     }
 

@@ -58,10 +58,13 @@ pub struct Policy {
     #[n(12)]
     #[cbor(with = "minicbor::bytes")]
     pub fairness_field: Option<Vec<u8>>,
-    /// How many entries with one ordering key, or with one value and priority, wait as pending entries: 1 to [`LOOKAHEAD_MAX`],
+    /// How many entries with one ordering key, or with one value and priority, the group remembers by their ids: 1 to [`LOOKAHEAD_MAX`],
     /// which is the default.
     #[n(13)]
     pub lookahead: Option<u64>,
+    /// The maximum number of entries in flight with one value of the [field that takes turns](Policy::turn_field).
+    #[n(14)]
+    pub max_in_flight_per_tenant: Option<u64>,
 }
 
 /// A field of [`Policy`].
@@ -96,6 +99,8 @@ pub enum PolicyOption {
     FairnessField,
     #[n(13)]
     Lookahead,
+    #[n(14)]
+    MaxInFlightPerTenant,
 }
 
 /// After this many failed deliveries without an acknowledgement, the group delivers one entry after each pause, and failures do
@@ -118,7 +123,7 @@ pub(crate) struct Class {
 }
 
 impl Class {
-    /// Identifies the entries that are deferred together. The ordering key comes first, because its entries must stay in order.
+    /// Identifies the entries that the rules of 0.4.0 defer together. The ordering key comes first, because its entries must stay in order.
     pub(crate) fn partition(self) -> Option<u64> {
         self.key.or_else(|| self.place.map(|place| xxh3_64_with_seed(&place.rank.to_le_bytes(), place.value)))
     }
@@ -164,6 +169,7 @@ impl Policy {
             ("policy.max_deliveries", self.max_deliveries, DELIVERY_COUNT_MAX),
             ("policy.max_in_flight", self.max_in_flight, DELIVERY_COUNT_MAX),
             ("policy.max_in_flight_per_consumer", self.max_in_flight_per_consumer, DELIVERY_COUNT_MAX),
+            ("policy.max_in_flight_per_tenant", self.max_in_flight_per_tenant, DELIVERY_COUNT_MAX),
             ("policy.jitter_percent", self.jitter_percent, 100),
             ("policy.circuit_breaker.failures", breaker.map(|breaker| breaker.failures), DELIVERY_COUNT_MAX),
             ("policy.circuit_breaker.pause_ms", breaker.map(|breaker| breaker.pause_ms), POLICY_MS_MAX),
@@ -218,6 +224,10 @@ impl Policy {
         if self.priority_field.is_some() && self.priority_field.as_deref() == self.turn_field() {
             return Err(Refusal::invalid("policy.priority_field", "must not be the field whose values take turns"));
         }
+        if self.max_in_flight_per_tenant.is_some() && self.turn_field().is_none() {
+            let problem = "needs the field with the tenant: that for fairness, or that of the rate limit";
+            return Err(Refusal::invalid("policy.max_in_flight_per_tenant", problem));
+        }
         if self.lookahead.is_some() && self.ordering_key.is_none() && !self.looks_ahead() {
             let problem = "needs an ordering key, a priority, fairness, or a rate limit for each value";
             return Err(Refusal::invalid("policy.lookahead", problem));
@@ -242,6 +252,7 @@ impl Policy {
             PolicyOption::PriorityField => self.priority_field.clone_from(&from.priority_field),
             PolicyOption::FairnessField => self.fairness_field.clone_from(&from.fairness_field),
             PolicyOption::Lookahead => self.lookahead = from.lookahead,
+            PolicyOption::MaxInFlightPerTenant => self.max_in_flight_per_tenant = from.max_in_flight_per_tenant,
         }
     }
 
@@ -257,7 +268,7 @@ impl Policy {
 
     /// The bytes of its names and values.
     pub(crate) fn byte_len(&self) -> usize {
-        let fields = [self.ordering_key.as_deref(), self.priority_field.as_deref(), self.turn_field()];
+        let fields = self.partition_fields();
         self.dead_letter_stream.as_ref().map_or(0, |name| name.as_bytes().len())
             + fields.into_iter().flatten().map(<[u8]>::len).sum::<usize>()
             + self.filter.iter().flatten().map(FieldCondition::byte_len).sum::<usize>()
@@ -268,9 +279,19 @@ impl Policy {
         self.fairness_field.as_deref().or_else(|| self.rate_limit.as_ref()?.field.as_deref())
     }
 
-    /// Returns true if entries are not delivered in the order of their ids. They then become pending before their delivery.
+    /// Returns true if entries are not delivered in the order of their ids.
     pub(crate) fn looks_ahead(&self) -> bool {
         self.priority_field.is_some() || self.turn_field().is_some()
+    }
+
+    /// The fields that divide entries into partitions.
+    pub(crate) fn partition_fields(&self) -> [Option<&[u8]>; 3] {
+        [self.ordering_key.as_deref(), self.priority_field.as_deref(), self.turn_field()]
+    }
+
+    /// Returns true if entries may wait while later ones are delivered.
+    pub(crate) fn reorders(&self) -> bool {
+        self.ordering_key.is_some() || self.looks_ahead()
     }
 
     pub(super) fn lookahead(&self) -> u64 {

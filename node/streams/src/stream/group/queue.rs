@@ -1,14 +1,15 @@
 //! What a group with a policy knows about its pending entries, besides the list of pending entries itself.
 //!
-//! An entry that waits for a delivery is pending without a consumer, like one that XNACK has released. Its [`Note`] says what it
+//! An entry that waits for another delivery is pending without a consumer, like one that XNACK has released. Its [`Note`] says what it
 //! waits for. A delivered entry has a note only if it has an ordering key or a place, has failed before, or has a copy.
-//! The indexes are derived from the notes.
+//! The indexes are derived from the notes, and from the [`Unread`] entries that wait for their first delivery.
 
 use minicbor::{Decode, Encode};
 
 use super::flow_state::Flow;
 use super::policy::{Class, Policy, PolicyCounters};
 use super::turns::{Place, Turns};
+use super::unread::{Unread, Waiting};
 use crate::encoding::freeze::Piece;
 use crate::encoding::row::row_kind;
 use crate::encoding::tracked::{RowValue, TrackedMap};
@@ -31,8 +32,10 @@ row_kind! {
         "policy", "policy.lease_ms", "policy.backoff", "policy.max_deliveries", "policy.dead_letter_stream", "policy.ordering_key",
         "policy.max_in_flight", "policy.max_in_flight_per_consumer", "policy.jitter_percent", "policy.circuit_breaker",
         "policy.filter", "policy.rate_limit", "policy.priority_field", "policy.fairness_field", "policy.lookahead",
+        "policy.max_in_flight_per_tenant",
         "counters", "counters.failed", "counters.leases_expired", "counters.dead_lettered", "counters.redriven",
-        "counters.filtered", "flow", "flow.circuit", "flow.bucket", "flow.last_value", "flow.deferred",
+        "counters.filtered", "flow", "flow.circuit", "flow.bucket", "flow.last_value", "flow.deferred", "flow.new_values",
+        "flow.had_extra_turn", "flow.deleted_consumers",
     ]
 }
 
@@ -112,6 +115,7 @@ pub(crate) struct Queue {
     row: Option<PolicyRow>,
     dirty_row: bool,
     notes: TrackedMap<EntryId, Note>,
+    pub(super) unread: Unread,
     pub(crate) index: Index,
 }
 
@@ -122,7 +126,7 @@ pub(crate) struct Index {
     pub(crate) ready: CowSet<EntryId>,
     /// Those with a place.
     pub(crate) turns: Turns,
-    /// The number of entries that are held or wait for their turn, by partition.
+    /// The number of pending entries that are held or wait for their turn, by partition. Only the rules of 0.4.0 use it.
     waiting: CowMap<u64, u64>,
     pub(crate) backoff: CowSet<(u64, EntryId)>,
     pub(crate) dead: CowSet<EntryId>,
@@ -130,30 +134,46 @@ pub(crate) struct Index {
     pub(crate) held: u64,
     /// The number of entries whose notes need a policy.
     dependent: u64,
+    /// See [`Note::is_undelivered`].
+    pub(super) undelivered: u64,
     by_key: CowSet<(u64, EntryId)>,
     /// The size of the copies, as [`REDRIVEN_BYTES_MAX`](crate::limits::REDRIVEN_BYTES_MAX) counts it.
     pub(crate) copied_bytes: u64,
 }
 
+/// Adds a number to a total, or subtracts it.
+fn count(total: &mut u64, number: u64, is_added: bool) {
+    *total = if is_added { *total + number } else { *total - number };
+}
+
 impl Index {
-    /// Adds a note to the indexes, or removes it.
-    fn update(&mut self, id: EntryId, note: &Note, is_added: bool) {
+    /// Adds an entry to the indexes of stages and keys, or removes it.
+    fn update_stage(&mut self, id: EntryId, stage: Stage, Class { key, place }: Class, is_added: bool) {
         fn update<T: Ord + Clone>(set: &mut CowSet<T>, item: T, is_added: bool) {
-            if is_added {
-                set.insert(item)
-            } else {
-                set.remove(&item)
-            };
+            _ = if is_added { set.insert(item) } else { set.remove(&item) };
         }
-        let add = |total: &mut u64, number: u64| *total = if is_added { *total + number } else { *total - number };
-        match (note.stage, note.place) {
-            (Stage::Delivered, _) => {}
+        match (stage, place) {
+            (Stage::Delivered, None) => {}
+            (Stage::Delivered, Some(place)) => self.turns.count_in_flight(place.value, is_added),
             (Stage::Ready, None) => update(&mut self.ready, id, is_added),
             (Stage::Ready, Some(place)) => self.turns.update(id, place, is_added),
             (Stage::Backoff(until_ms), _) => update(&mut self.backoff, (until_ms, id), is_added),
-            (Stage::Held, _) => add(&mut self.held, 1),
+            (Stage::Held, _) => count(&mut self.held, 1, is_added),
             (Stage::Dead, _) => update(&mut self.dead, id, is_added),
         }
+        if let Some(key) = key {
+            update(&mut self.by_key, (key, id), is_added);
+        }
+    }
+
+    fn update_waiting(&mut self, id: EntryId, Waiting { key, place, is_held, .. }: Waiting, is_added: bool) {
+        self.update_stage(id, if is_held { Stage::Held } else { Stage::Ready }, Class { key, place }, is_added);
+    }
+
+    /// Adds a note to the indexes, or removes it.
+    fn update(&mut self, id: EntryId, note: &Note, is_added: bool) {
+        let add = |total: &mut u64, number: u64| count(total, number, is_added);
+        self.update_stage(id, note.stage, note.class(), is_added);
         if matches!((note.stage, note.place), (Stage::Held, _) | (Stage::Ready, Some(_)))
             && let Some(partition) = note.class().partition()
         {
@@ -163,9 +183,7 @@ impl Index {
                 None => _ = self.waiting.insert(partition, 1),
             }
         }
-        if let Some(key) = note.key {
-            update(&mut self.by_key, (key, id), is_added);
-        }
+        add(&mut self.undelivered, note.is_undelivered().into());
         add(&mut self.dependent, note.needs_policy().into());
         add(&mut self.copied_bytes, note.copied_bytes());
     }
@@ -174,7 +192,7 @@ impl Index {
         self.waiting.get(&partition).copied().unwrap_or(0)
     }
 
-    /// The smallest pending id with this ordering key.
+    /// The smallest pending or waiting id with this ordering key.
     pub(crate) fn first_with_key(&self, key: u64) -> Option<EntryId> {
         self.by_key.range((key, EntryId::MIN)..=(key, EntryId::MAX)).next().map(|(_, id)| *id)
     }
@@ -183,6 +201,13 @@ impl Index {
 impl Note {
     pub(crate) fn class(&self) -> Class {
         Class { key: self.key, place: self.place }
+    }
+
+    /// Returns true if the rules before 0.5.0 have made the entry pending ahead of its first delivery.
+    pub(super) fn is_undelivered(&self) -> bool {
+        matches!(self.stage, Stage::Ready | Stage::Held)
+            && (self.failure.is_none() && self.copy.is_none())
+            && (self.key.is_some() || self.place.is_some())
     }
 
     /// Returns false if the note only records an earlier failure or a place.
@@ -211,7 +236,7 @@ impl Queue {
         let policy = self.row.as_ref().map_or(0, |row| row.policy.byte_len() as u64);
         let flow = self.flow().map_or(0, |flow| PLACE_BYTES * (1 + flow.deferred.len() as u64));
         let row = if self.dirty_row { policy + flow } else { 0 };
-        row + self.notes.dirty_bytes() + self.index.turns.dirty_bytes()
+        row + self.notes.dirty_bytes() + self.index.turns.dirty_bytes() + self.unread.dirty_bytes()
     }
 
     pub(crate) fn row(&self) -> Option<&PolicyRow> {
@@ -240,16 +265,28 @@ impl Queue {
         }
     }
 
-    /// Removes the policy and the notes. Returns false and changes nothing if an entry needs the policy.
-    pub(super) fn remove_policy(&mut self) -> bool {
-        if 0 < self.index.dependent || self.flow().is_some_and(|flow| !flow.deferred.is_empty()) {
-            return false;
+    /// Returns true if a pending entry waits, or has an ordering key or a copy.
+    pub(super) fn has_dependent_notes(&self) -> bool {
+        0 < self.index.dependent
+    }
+
+    /// Makes the turns follow the policy's limit of entries in flight for each tenant.
+    pub(super) fn update_tenant_limit(&mut self) {
+        let limit = self.row.as_ref().and_then(|row| row.policy.max_in_flight_per_tenant);
+        let in_flight = self.notes.items().values().filter(|note| note.stage == Stage::Delivered);
+        self.index.turns.set_in_flight_max(limit, in_flight.filter_map(|note| Some(note.place?.value)));
+    }
+
+    /// Removes the policy and the notes. The waiting entries lose their keys and places.
+    pub(super) fn remove_policy(&mut self) {
+        for (&id, &waiting) in &self.unread.waiting().clone() {
+            self.set_waiting(id, Some(Waiting { key: None, place: None, is_held: false, ..waiting }));
         }
         let ids: Vec<_> = self.notes().map(|(id, _)| *id).collect();
         ids.into_iter().for_each(|id| drop(self.set_note(id, None)));
         self.clear_buckets();
         *self.row_mut() = None;
-        true
+        self.update_tenant_limit();
     }
 
     pub(super) fn count(&mut self, counter: impl FnOnce(&mut PolicyCounters) -> &mut u64) {
@@ -266,10 +303,37 @@ impl Queue {
         self.notes.items().iter()
     }
 
-    /// The pending entry with this ordering key that is not held. Only redriven entries can have smaller ids.
+    /// The entry with this ordering key that is not held. Few entries can have smaller ids, such as redriven ones.
     pub(crate) fn in_progress_with_key(&self, key: u64) -> Option<EntryId> {
         let ids = self.index.by_key.range((key, EntryId::MIN)..=(key, EntryId::MAX)).map(|(_, id)| *id);
-        ids.take(REDRIVEN_SCAN_MAX).find(|id| self.note(*id).is_some_and(|note| note.stage != Stage::Held))
+        ids.take(REDRIVEN_SCAN_MAX).find(|id| self.stage(*id).is_some_and(|(stage, _)| stage != Stage::Held))
+    }
+
+    /// The stage and the class of an entry that waits or has a note.
+    pub(crate) fn stage(&self, id: EntryId) -> Option<(Stage, Class)> {
+        match self.unread.waiting().get(&id) {
+            Some(&Waiting { key, place, is_held, .. }) => {
+                Some((if is_held { Stage::Held } else { Stage::Ready }, Class { key, place }))
+            }
+            None => self.note(id).map(|note| (note.stage, note.class())),
+        }
+    }
+
+    /// Sets or removes a waiting entry, and returns the previous one.
+    pub(super) fn set_waiting(&mut self, id: EntryId, waiting: Option<Waiting>) -> Option<Waiting> {
+        let old = self.unread.set_waiting(id, waiting);
+        old.into_iter().for_each(|old| self.index.update_waiting(id, old, false));
+        waiting.into_iter().for_each(|new| self.index.update_waiting(id, new, true));
+        old
+    }
+
+    /// Makes the first entry with an ordering key ready, after the one in progress has left.
+    pub(super) fn pass_on_key(&mut self, key: u64) {
+        let Some(next) = self.index.first_with_key(key) else { return };
+        match self.unread.waiting().get(&next) {
+            Some(&waiting) => _ = self.set_waiting(next, Some(Waiting { is_held: false, ..waiting })),
+            None => self.set_stage(next, Stage::Ready),
+        }
     }
 
     /// Sets or removes the note of an entry, and returns the previous one. A note without information is not kept.
@@ -297,7 +361,9 @@ impl Queue {
     pub(super) fn take_place(&mut self, id: EntryId) -> Option<Class> {
         let note = self.note(id).filter(|note| note.place.is_some())?;
         let class = note.class();
-        self.set_note(id, Some(Note { stage: Stage::Delivered, ..note.clone() }));
+        if note.stage != Stage::Delivered {
+            self.set_stage(id, Stage::Delivered);
+        }
         Some(class)
     }
 
@@ -314,9 +380,8 @@ impl Queue {
         let old = self.set_note(id, note);
         if let Some(Note { stage, key: Some(key), .. }) = old
             && stage != Stage::Held
-            && let Some(next) = self.index.first_with_key(key)
         {
-            self.set_stage(next, Stage::Ready);
+            self.pass_on_key(key);
         }
         old
     }
@@ -328,6 +393,7 @@ impl Queue {
         }
         self.notes.freeze(|id, note| frozen.set(NoteKey { group, id }, note));
         self.index.turns.freeze(group, frozen);
+        self.unread.freeze(group, frozen);
     }
 
     pub(super) fn all_rows(&self, group: u64, frozen: &mut Piece) {
@@ -336,10 +402,18 @@ impl Queue {
         }
         self.notes().for_each(|(&id, note)| frozen.put(NoteKey { group, id }, note.clone()));
         self.index.turns.all_rows(group, frozen);
+        self.unread.all_rows(group, frozen);
     }
 
     pub(super) fn restore(row: PolicyRow) -> Queue {
-        Queue { row: Some(row), ..Queue::default() }
+        let mut queue = Queue { row: Some(row), ..Queue::default() };
+        queue.update_tenant_limit();
+        queue
+    }
+
+    pub(super) fn restore_waiting(&mut self, id: EntryId, waiting: Waiting) {
+        self.index.update_waiting(id, waiting, true);
+        self.unread.restore_waiting(id, waiting);
     }
 
     pub(super) fn restore_note(&mut self, id: EntryId, note: Note) {

@@ -75,6 +75,16 @@ impl RateLimit {
         late_ns.map_or(0, |late_ns| late_ns / self.interval_ns() + 1)
     }
 
+    /// A bucket that has used as many deliveries of this limit as `bucket` has of an earlier one. The next delivery waits for at most
+    /// one period, so that the burst of a much higher limit does not stop the group for hours.
+    pub(super) fn take_over(&self, earlier: &RateLimit, bucket: Bucket, now_ms: u64) -> Bucket {
+        let used_ns = u128::from(bucket.next_ns.saturating_sub(earlier.earliest_ns(now_ms)));
+        let used_ns = used_ns * u128::from(self.interval_ns()) / u128::from(earlier.interval_ns());
+        let latest_ns = now_ms.saturating_add(self.period_ms).saturating_mul(NANOS_PER_MILLI);
+        let next_ns = (u128::from(self.earliest_ns(now_ms)) + used_ns).min(latest_ns.into()) as u64;
+        Bucket { next_ns, is_blocked: bucket.is_blocked && now_ms.saturating_mul(NANOS_PER_MILLI) < next_ns }
+    }
+
     /// The bucket after some deliveries. `has_more`: further entries wait.
     pub(super) fn spend(&self, bucket: Bucket, deliveries: u64, has_more: bool, now_ms: u64) -> Bucket {
         let deliveries = if crate::mutant!(RateCountsReads) { deliveries.min(1) } else { deliveries };

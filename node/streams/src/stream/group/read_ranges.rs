@@ -13,18 +13,32 @@ use crate::types::id_ranges::IdRanges;
 impl Group {
     /// Whether the group has passed an id, or will skip it.
     pub(crate) fn has_passed(&self, id: EntryId) -> bool {
-        id <= self.last_id() || self.head.read_ranges.as_ref().is_some_and(|ranges| ranges.contains(id))
+        id <= self.last_id() || self.skips(id)
+    }
+
+    pub(super) fn skips(&self, id: EntryId) -> bool {
+        self.head.read_ranges.as_ref().is_some_and(|ranges| ranges.contains(id))
     }
 
     /// Whether the group will not take an entry for a new one.
     pub(crate) fn has_read(&self, entry: &Entry) -> bool {
+        self.has_read_packed(entry.id, entry.fields.packed())
+    }
+
+    /// The same for packed fields.
+    pub(crate) fn has_read_packed(&self, id: EntryId, packed: &[u8]) -> bool {
         let is_deferred = || {
             self.deferred().next()?;
-            let partition = self.policy()?.admit(entry.fields.packed())?.partition()?;
-            self.deferred_of(partition).filter(|deferred| deferred.after < entry.id)
+            let partition = self.policy()?.admit(packed)?.partition()?;
+            self.deferred_of(partition).filter(|deferred| deferred.after < id)
         };
-        self.head.read_ranges.as_ref().is_some_and(|ranges| ranges.contains(entry.id))
-            || entry.id <= self.last_id() && is_deferred().is_none()
+        (self.skips(id) || id <= self.last_id() && is_deferred().is_none()) && !self.is_unread(id, packed)
+    }
+
+    /// The group refers to all entries after this id. It refers to an earlier one if that is pending or not read.
+    pub(crate) fn refers_after(&self) -> EntryId {
+        // The rules of 0.4.0 do not examine the entries after a deferred one.
+        self.deferred().map(|(_, deferred)| deferred.after).fold(self.last_passed(), EntryId::min)
     }
 
     /// Like [`Entries::scan`], but without the ranges. Returns the end of the last one that it has skipped.
@@ -63,7 +77,9 @@ impl Group {
         let Some(ranges) = self.head.read_ranges.take() else { return };
         self.head.last_id = ranges.skip(self.head.last_id);
         self.head.entries_read = None;
-        let is_needed = ranges.iter().next_back().is_some_and(|(_, last)| self.unread_after() < last);
+        // A scan stores the ranges that it defers only at its end, and other entries wait before them.
+        let is_needed =
+            ranges.iter().next_back().is_some_and(|(_, last)| self.unread_after() < last) || self.unread().is_some();
         self.head.read_ranges = is_needed.then_some(ranges);
     }
 
@@ -79,7 +95,8 @@ impl Group {
 
     /// The greatest of those ids.
     pub(crate) fn last_passed(&self) -> EntryId {
-        self.passed().iter().next_back().map_or(EntryId::MIN, |(_, last)| last)
+        let last = self.head.read_ranges.as_ref().and_then(|ranges| ranges.iter().next_back());
+        last.map_or(self.last_id(), |(_, last)| last.max(self.last_id()))
     }
 
     /// Returns false if a command has moved the group, or has made it forget ranges or deferred entries.
@@ -89,12 +106,13 @@ impl Group {
 
     /// Deferred entries end at the position, so that cannot move back while there are any.
     pub(crate) fn can_deliver(&self, unread: &IdRanges) -> bool {
-        self.deferred().next().is_none() || unread.iter().all(|(after, _)| self.last_id() <= after)
+        !self.has_deferred() || unread.iter().all(|(after, _)| self.last_id() <= after)
     }
 
     /// Makes the group skip `read`, and deliver `unread`, which [`Group::can_deliver`] must accept.
     pub(crate) fn mark(&mut self, read: &IdRanges, unread: &IdRanges) {
-        let has_deferred = self.deferred().next().is_some();
+        read.iter().for_each(|(after, last)| _ = self.forget_waiting_in(after, last));
+        let has_deferred = self.has_deferred();
         let before = if has_deferred { self.head.read_ranges.clone().unwrap_or_default() } else { self.passed() };
         let after = before.iter().chain(read.iter()).collect::<IdRanges>().difference(unread);
         if after != before {

@@ -1,19 +1,20 @@
 //! The rules of a group with a policy: what may be delivered, and what happens to an entry whose delivery fails.
 
+use xxhash_rust::xxh3::xxh3_64_with_seed;
+
 use super::Group;
 use super::pending::Pending;
 use super::policy::{Class, Policy};
-use super::queue::{Failure, Note, NoteKey, PolicyKey, PolicyRow, Queue, Stage};
+use super::queue::{Failure, Note, NoteKey, PolicyKey, Queue, Stage};
 use super::turns::BucketKey;
 use crate::encoding::block::{BlockError, EntryRef};
 use crate::encoding::codec::DecodeError;
 use crate::encoding::row::RowKind;
-use crate::limits::{HELD_ENTRIES_MAX, KEPT_ENTRY_BYTES, REDRIVEN_BYTES_MAX, WORK_MAX};
+use crate::limits::{HELD_ENTRIES_MAX, KEPT_ENTRY_BYTES, REDRIVEN_BYTES_MAX, WAITING_ENTRIES_MAX};
 use crate::stream::entries::{Cursor, Entries};
 use crate::types::entry::Fields;
 use crate::types::entry_id::EntryId;
 use crate::types::names::ConsumerName;
-use crate::types::refusal::Refusal;
 use crate::types::rules::Rules;
 
 /// The reasons for failures that the server detects. They are stored in dead letters.
@@ -31,7 +32,19 @@ pub(crate) enum Retry {
     AfterBackoff,
     /// After this many milliseconds.
     After(u64),
+    /// After the backoff. All deliveries with this number were lost together, and count as one failure for the circuit breaker.
+    WithBatch(u64),
     Never,
+}
+
+impl Retry {
+    /// For the deliveries that a consumer has lost without a report. `batch` distinguishes them from its others.
+    pub(super) fn of_lost(consumer: Option<&ConsumerName>, batch: u64, rules: Rules) -> Retry {
+        match consumer.filter(|_| Rules::V0_5 <= rules) {
+            Some(name) => Retry::WithBatch(xxh3_64_with_seed(name.as_bytes(), batch)),
+            None => Retry::AfterBackoff,
+        }
+    }
 }
 
 impl Group {
@@ -55,41 +68,6 @@ impl Group {
     pub(crate) fn set_paused(&mut self, is_paused: bool) {
         self.head.paused = is_paused.then_some(true);
         self.dirty_head = true;
-    }
-
-    /// Replaces or removes the policy. Refuses a change that would lose the order of pending entries, or the entries themselves.
-    pub(crate) fn set_policy(&mut self, policy: Option<&Policy>) -> Result<(), Refusal> {
-        let Some(policy) = policy else {
-            if self.queue_mut().is_some_and(|queue| !queue.remove_policy()) {
-                return Err(Refusal::invalid("policy", "cannot be removed while pending entries depend on it"));
-            }
-            return Ok(());
-        };
-        let old = self.policy().cloned().unwrap_or_default();
-        let has_deferred = self.deferred().next().is_some();
-        if old.ordering_key != policy.ordering_key && (0 < self.pending.len() || has_deferred) {
-            return Err(Refusal::invalid("policy.ordering_key", "can only be changed while no entries are pending"));
-        }
-        if has_deferred && (old.turn_field() != policy.turn_field() || old.priority_field != policy.priority_field) {
-            let problem = "cannot get another field for priorities, fairness or the rate limit until the deferred entries are read";
-            return Err(Refusal::invalid("policy", problem));
-        }
-        let is_first = self.policy().is_none();
-        Refusal::check_limit("released entries", if is_first { self.pending.released() } else { 0 }, WORK_MAX)?;
-        let queue = self.queue.get_or_insert_default();
-        let (counters, flow) = queue.row_mut().take().map(|row| (row.counters, row.flow)).unwrap_or_default();
-        *queue.row_mut() = Some(PolicyRow { policy: policy.clone(), counters, flow });
-        if old.circuit_breaker != policy.circuit_breaker {
-            queue.close_circuit();
-        }
-        if old.rate_limit != policy.rate_limit {
-            queue.clear_buckets();
-        }
-        if is_first {
-            let released = self.pending.in_order().take_while(|pending| pending.consumer.is_none());
-            released.for_each(|pending| queue.set_stage(pending.id, Stage::Ready));
-        }
-        Ok(())
     }
 
     pub(super) fn stage(&self, id: EntryId) -> Option<Stage> {
@@ -195,7 +173,11 @@ impl Group {
 
     /// Returns true if the group holds back as many entries as it can, so that it reads no new ones.
     pub(crate) fn is_stalled(&self) -> bool {
-        self.queue().is_some_and(|queue| HELD_ENTRIES_MAX <= queue.index.held + queue.index.turns.len())
+        let Some(queue) = &self.queue else { return false };
+        let count = queue.index.held + queue.index.turns.len() + queue.unread.deferred().len() as u64;
+        let has_tenants =
+            || self.unread().is_some() && self.policy().is_some_and(|policy| policy.turn_field().is_some());
+        self.has_earlier_partitions() || WAITING_ENTRIES_MAX <= count || HELD_ENTRIES_MAX <= count && !has_tenants()
     }
 
     /// Estimates how many entries a read of new entries would deliver. It is 0 only if the read would change nothing.
@@ -209,8 +191,9 @@ impl Group {
     /// The same without the limits of the whole group.
     pub(crate) fn backlog(&self, entries: &Entries) -> u64 {
         let has_new = entries.last_live().is_some_and(|last| self.last_id() < last) && !self.is_stalled();
-        let ready = self.queue().map_or(0, |queue| queue.index.ready.len() as u64 + queue.index.turns.available());
-        ready + u64::from(has_new || ready == 0 && self.to_refill().next().is_some())
+        let ready =
+            self.queue.as_ref().map_or(0, |queue| queue.index.ready.len() as u64 + queue.index.turns.available());
+        ready + u64::from(has_new || ready == 0 && self.refill_after().is_some())
     }
 
     /// The number of entries in the stage [`Stage::Ready`].
@@ -285,8 +268,7 @@ impl Group {
         let before = self.pending.get(id).copied();
         let owner = before.and_then(|pending| self.owner_name(&pending)).cloned();
         // While everything fails, a failure says nothing about the entry.
-        let is_excused =
-            owner.is_some() && self.is_circuit_open() && matches!(retry, Retry::AfterBackoff | Retry::After(_));
+        let is_excused = owner.is_some() && self.is_circuit_open() && !matches!(retry, Retry::Now | Retry::Never);
         let delivery_count = delivery_count.saturating_sub(is_excused.into());
         let after = |pause_ms: u64| Stage::Backoff(now_ms.saturating_add(pause_ms));
         let stage = match retry {
@@ -294,7 +276,7 @@ impl Group {
             _ if policy.is_exhausted(delivery_count) => Stage::Dead,
             Retry::Now | Retry::After(0) => Stage::Ready,
             Retry::After(delay_ms) if !crate::mutant!(RetryDelayIgnored) => after(delay_ms),
-            Retry::After(_) | Retry::AfterBackoff => {
+            Retry::After(_) | Retry::AfterBackoff | Retry::WithBatch(_) => {
                 policy.backoff_of_entry_ms(id, delivery_count).map_or(Stage::Ready, after)
             }
         };
@@ -306,7 +288,7 @@ impl Group {
         }
         if owner.is_some() && retry != Retry::Now {
             queue.count(|counters| &mut counters.failed);
-            queue.note_failure(now_ms);
+            queue.note_failure(if let Retry::WithBatch(batch) = retry { Some(batch) } else { None }, now_ms);
         }
         let consumer = owner.or_else(|| note.failure.take()?.consumer);
         let deliveries = before.map_or(0, |pending| pending.delivery_count);
@@ -378,6 +360,9 @@ impl Group {
     pub(crate) fn retry_deadline_ms(&self) -> Option<u64> {
         let queue = self.queue()?;
         let backoff_ms = queue.index.backoff.first().map(|(until_ms, _)| *until_ms);
+        if self.first_deleted_consumer().is_some() {
+            return Some(0);
+        }
         [backoff_ms, self.first_lease().map(|(end_ms, _)| end_ms), queue.flow_deadline_ms()].into_iter().flatten().min()
     }
 
@@ -389,8 +374,8 @@ impl Group {
     }
 
     /// Ends at most `limit` backoffs and leases that are over at `now_ms`. Returns the numbers of both. A wait for the circuit
-    /// breaker or a rate limit counts as a backoff.
-    pub(crate) fn fire_retries(&mut self, now_ms: u64, limit: u64) -> (u64, u64) {
+    /// breaker or a rate limit counts as a backoff, and a delivery of a deleted consumer as a lease.
+    pub(crate) fn fire_retries(&mut self, now_ms: u64, limit: u64, rules: Rules) -> (u64, u64) {
         let mut backoffs = 0;
         let mut leases = 0;
         while backoffs < limit && self.queue_mut().is_some_and(|queue| queue.end_flow_wait(now_ms)) {
@@ -406,11 +391,17 @@ impl Group {
         while backoffs + leases < limit
             && let Some((_, pending)) = self.first_lease().filter(|(end_ms, _)| *end_ms <= now_ms)
         {
-            self.fail(pending.id, pending.delivery_count, LEASE_EXPIRED, Retry::AfterBackoff, now_ms);
+            let retry = Retry::of_lost(self.owner_name(&pending), pending.delivered_ms, rules);
+            self.fail(pending.id, pending.delivery_count, LEASE_EXPIRED, retry, now_ms);
             if let Some(queue) = self.queue_mut() {
                 queue.count(|counters| &mut counters.leases_expired);
             }
             leases += 1;
+        }
+        while backoffs + leases < limit
+            && let Some((number, token)) = self.first_deleted_consumer()
+        {
+            leases += self.fail_deliveries_of(number, token, limit - backoffs - leases, rules, now_ms).max(1);
         }
         (backoffs, leases)
     }

@@ -10,7 +10,7 @@ use crate::encoding::freeze::Piece;
 use crate::encoding::row::row_kind;
 use crate::encoding::tracked::TrackedMap;
 use crate::limits::RATE_VALUES_MAX;
-use crate::types::cow_map::CowSet;
+use crate::types::cow_map::{CowMap, CowSet};
 use crate::types::entry_id::EntryId;
 
 /// Unused buckets that one delivery removes. More than one, so that removal keeps up with new values.
@@ -34,8 +34,11 @@ pub(crate) struct Place {
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Turns {
     ready: CowSet<(Place, EntryId)>,
-    /// The values that have ready entries, and whose buckets are not blocked.
+    /// The values that have ready entries, and that no limit stops.
     open: CowSet<u64>,
+    in_flight_max: Option<u64>,
+    /// The entries in flight by value, if they have a limit.
+    in_flight: CowMap<u64, u64>,
     buckets: TrackedMap<u64, Bucket>,
     /// The values of all buckets by the time of their next delivery.
     by_time: CowSet<(u64, u64)>,
@@ -51,7 +54,7 @@ impl Turns {
 
     /// Estimates how many entries can be delivered now. It is 0 only if none can.
     pub(super) fn available(&self) -> u64 {
-        if self.blocked.is_empty() { self.len() } else { self.open.len() as u64 }
+        if self.blocked.is_empty() && self.in_flight_max.is_none() { self.len() } else { self.open.len() as u64 }
     }
 
     /// Adds a ready entry, or removes it.
@@ -65,9 +68,10 @@ impl Turns {
     }
 
     fn update_open(&mut self, value: u64, has_ready: bool) {
-        let is_open = has_ready && (self.blocked.is_empty() || !self.bucket(value).is_blocked);
+        let is_open =
+            has_ready && (self.blocked.is_empty() || !self.bucket(value).is_blocked) && !self.is_at_limit(value);
         // A change copies a node of the tree while a clone shares it.
-        let was_open = self.open.ceiling(&value) == Some(&value);
+        let was_open = self.is_open(value);
         match (is_open, was_open) {
             (true, false) => _ = self.open.insert(value),
             (false, true) => _ = self.open.remove(&value),
@@ -75,7 +79,58 @@ impl Turns {
         }
     }
 
-    fn first_of(&self, value: u64) -> Option<EntryId> {
+    pub(super) fn is_open(&self, value: u64) -> bool {
+        self.open.ceiling(&value) == Some(&value)
+    }
+
+    /// The number of values that take turns now.
+    pub(crate) fn open_count(&self) -> usize {
+        self.open.len()
+    }
+
+    /// Returns true if a value has as many entries in flight as it may.
+    pub(crate) fn is_at_limit(&self, value: u64) -> bool {
+        let max = self.in_flight_max.filter(|_| !crate::mutant!(TenantLimitIgnored));
+        max.is_some_and(|max| self.in_flight.get(&value).is_some_and(|count| max <= *count))
+    }
+
+    /// The number of values whose ready entries wait for that limit.
+    pub(crate) fn count_at_limit(&self) -> u64 {
+        self.in_flight.keys().filter(|value| self.is_at_limit(**value) && self.first_of(**value).is_some()).count()
+            as u64
+    }
+
+    pub(super) fn count_in_flight(&mut self, value: u64, is_added: bool) {
+        if self.in_flight_max.is_none() {
+            return;
+        }
+        match (self.in_flight.get_mut(&value), is_added) {
+            (Some(count), true) => *count += 1,
+            (None, true) => _ = self.in_flight.insert(value, 1),
+            (Some(1) | None, false) => _ = self.in_flight.remove(&value),
+            (Some(count), false) => *count -= 1,
+        }
+        self.update_open(value, self.first_of(value).is_some());
+    }
+
+    /// `in_flight` has the value of each entry in flight.
+    pub(super) fn set_in_flight_max(&mut self, max: Option<u64>, in_flight: impl Iterator<Item = u64>) {
+        if std::mem::replace(&mut self.in_flight_max, max) == max {
+            return;
+        }
+        for &value in std::mem::take(&mut self.in_flight).keys() {
+            self.update_open(value, self.first_of(value).is_some());
+        }
+        in_flight.for_each(|value| self.count_in_flight(value, true));
+    }
+
+    /// The next entry of each value, whether or not a limit stops it.
+    pub(crate) fn next_of_each(&self) -> impl Iterator<Item = EntryId> {
+        let first = |value| self.ready.ceiling(&(Place { value, rank: 0 }, EntryId::MIN));
+        std::iter::successors(first(0), move |(place, _)| first(place.value.checked_add(1)?)).map(|(_, id)| *id)
+    }
+
+    pub(super) fn first_of(&self, value: u64) -> Option<EntryId> {
         let first = self.ready.ceiling(&(Place { value, rank: 0 }, EntryId::MIN));
         first.filter(|(place, _)| place.value == value).map(|(_, id)| *id)
     }
@@ -145,6 +200,12 @@ impl Turns {
         let Some(&(_, value)) = self.blocked.first().filter(|(until_ms, _)| *until_ms <= now_ms) else { return false };
         self.set_bucket(value, Some(Bucket { is_blocked: false, ..self.bucket(value) }));
         true
+    }
+
+    pub(super) fn change_buckets(&mut self, change: impl Fn(Bucket) -> Bucket) {
+        for (&value, &bucket) in &self.buckets.items().clone() {
+            self.set_bucket(value, Some(change(bucket)));
+        }
     }
 
     pub(super) fn clear_buckets(&mut self) {

@@ -33,6 +33,11 @@ pub(crate) struct Pending {
 }
 
 impl Pending {
+    /// The state of an entry before its first delivery.
+    pub(crate) fn undelivered(id: EntryId) -> Pending {
+        Pending { id, consumer: None, delivered_ms: 0, delivery_count: 0, put_number: 0 }
+    }
+
     /// Milliseconds since the last delivery; since the Unix epoch if it was released.
     pub(crate) fn idle_ms(&self, now_ms: u64) -> u64 {
         now_ms.saturating_sub(self.delivered_ms)

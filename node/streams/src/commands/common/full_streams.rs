@@ -1,0 +1,77 @@
+//! The capacity of streams in a transaction or a script.
+//!
+//! A worker that appends its result and acknowledges its job must do both or neither, so a full stream refuses the whole
+//! transaction. It is judged by the state at its start, because one with more entries than the capacity could otherwise never
+//! succeed. It also succeeds if it makes room itself, because the stream could otherwise never become empty.
+
+use std::collections::BTreeMap;
+
+use crate::encoding::block::{BlockError, Blocks};
+use crate::keyspace::Keyspace;
+use crate::stream::Stream;
+use crate::types::capacity::CapacityLimit;
+use crate::types::names::StreamName;
+use crate::types::refusal::Refusal;
+
+#[derive(Debug, Default)]
+pub(crate) struct FullStreams {
+    /// False if no further stream can have been full at the start.
+    pub(super) is_watching: bool,
+    /// The streams that the transaction has used, each with its counts at the start if it was full.
+    used: BTreeMap<StreamName, Option<Counts>>,
+}
+
+#[derive(Debug)]
+struct Counts {
+    /// The entries that were ever appended or scheduled.
+    added: u64,
+    removed: u64,
+    pending: u64,
+}
+
+impl Counts {
+    fn of(stream: &Stream) -> Counts {
+        let counters = stream.entries.counters();
+        Counts {
+            added: counters.entries_added.saturating_add(stream.schedule.as_ref().map_or(0, |it| it.added())),
+            removed: counters.entries_added.saturating_sub(counters.length),
+            pending: stream.groups.values().map(|group| group.pending().len()).sum(),
+        }
+    }
+}
+
+impl FullStreams {
+    pub(super) fn new(keyspace: &Keyspace) -> FullStreams {
+        FullStreams { is_watching: keyspace.may_have_capacities(), used: BTreeMap::new() }
+    }
+
+    /// Must be called with each key of an operation before that is applied.
+    pub(super) fn note(
+        &mut self,
+        key: &StreamName,
+        keyspace: &Keyspace,
+        blocks: &dyn Blocks,
+    ) -> Result<(), BlockError> {
+        if !self.used.contains_key(key) {
+            let stream = keyspace.stream(key);
+            let full = stream.map_or(Ok(None), |stream| stream.full(blocks))?;
+            self.used.insert(key.clone(), full.and(stream).map(Counts::of));
+        }
+        Ok(())
+    }
+
+    /// The refusal at the end of the transaction, if it has added to a full stream without making room.
+    pub(super) fn refusal(self, keyspace: &Keyspace, blocks: &dyn Blocks) -> Result<Option<Refusal>, BlockError> {
+        for (name, before) in self.used {
+            let Some((before, stream)) = before.and_then(|before| Some((before, keyspace.stream(&name)?))) else {
+                continue;
+            };
+            let (after, Some((limit, value))) = (Counts::of(stream), stream.full(blocks)?) else { continue };
+            let has_removed = before.removed < after.removed && limit != CapacityLimit::Unfinished;
+            if before.added < after.added && before.pending <= after.pending && !has_removed {
+                return Ok(Some(Refusal::StreamFull { stream: name, limit, value }));
+            }
+        }
+        Ok(None)
+    }
+}

@@ -1,0 +1,186 @@
+//! Reads the stream for a group that reorders its entries, and lets them [wait or defers them](crate::stream::group::unread).
+
+use std::collections::BTreeMap;
+
+use super::scan::Scan;
+use crate::encoding::block::BlockError;
+use crate::limits::WAITING_WORK;
+use crate::stream::group::Group;
+use crate::stream::group::policy::{Class, Policy};
+use crate::stream::group::unread::{DeferredRange, Partition};
+use crate::types::budget::Budget;
+use crate::types::entry_id::EntryId;
+
+/// The ranges that a scan changes. It stores each of them once, at its end.
+#[derive(Default)]
+struct Ranges(BTreeMap<Partition, DeferredRange>);
+
+impl Ranges {
+    fn get(&self, group: &Group, partition: Partition) -> Option<DeferredRange> {
+        self.0.get(&partition).copied().or_else(|| group.deferred_range(partition)).filter(|it| it.after < it.last)
+    }
+
+    /// Defers an entry if its partition has deferred entries or no room, and returns true then.
+    fn defer(&mut self, group: &Group, id: EntryId, partition: Partition) -> bool {
+        let range = match self.get(group, partition) {
+            Some(range) if !crate::mutant!(DeferredEntriesOvertaken) || !group.has_room(partition) => range,
+            _ if group.has_room(partition) => return false,
+            _ => DeferredRange { after: id.prev().unwrap_or_default(), last: id, entries: 0, refill_at: 0 },
+        };
+        self.0.insert(partition, DeferredRange { last: id, entries: range.entries + 1, ..range });
+        true
+    }
+
+    fn store(self, group: &mut Group) {
+        // The empty ones last: with its last range, the group forgets by which policy it has deferred entries.
+        let (others, empty): (Vec<_>, Vec<_>) = self.0.into_iter().partition(|(_, range)| range.after < range.last);
+        others.into_iter().chain(empty).for_each(|(partition, range)| group.set_deferred_range(partition, range));
+    }
+}
+
+impl Scan<'_> {
+    /// Returns `None` if the scan has ended at an offloaded segment. Other partitions may still have local entries.
+    fn up_to_segment<T>(&mut self, scanned: Result<T, BlockError>) -> Result<Option<T>, BlockError> {
+        let Err(BlockError::Offloaded(segment)) = scanned else { return scanned.map(Some) };
+        self.missing.get_or_insert(segment);
+        Ok(None)
+    }
+
+    fn add_waiting(&mut self, group: &mut Group, id: EntryId, class: Class, partition: Partition) {
+        self.work += WAITING_WORK;
+        group.add_waiting(id, class, partition);
+    }
+
+    /// Moves the group's position, until it has selected `count` entries that need not wait. With priorities or turns all entries
+    /// wait, so it continues to the end of the stream.
+    pub(super) fn read_new(
+        &mut self,
+        group: &mut Group,
+        count: usize,
+        budget: &mut Budget,
+    ) -> Result<Vec<EntryId>, BlockError> {
+        let (mut ids, mut ranges) = (Vec::new(), Ranges::default());
+        let last_pending = group.pending().last().map(|pending| pending.id);
+        let has_tenants = group.policy().and_then(Policy::turn_field).is_some();
+        let scanned = group.scan_unread(self.entries, group.last_id(), self.blocks, |group, entry| {
+            let id = entry.id();
+            if group.is_stalled() {
+                return false;
+            }
+            // The group was moved back.
+            let is_known = Some(id) <= last_pending && group.pending().get(id).is_some();
+            match group.classify(entry.packed()) {
+                Some((Class { key, place: None }, partition))
+                    if !is_known
+                        && key.is_none_or(|key| !group.has_key(key) && ranges.get(group, partition).is_none()) =>
+                {
+                    if !budget.admit(entry.packed_len() as u64) {
+                        return false;
+                    }
+                    key.into_iter().for_each(|key| group.take_key(id, key));
+                    ids.push(id);
+                }
+                _ if !self.examine(entry) => return false,
+                _ if is_known => {}
+                None => group.count_filtered(),
+                Some((_, partition)) if has_tenants && ranges.defer(group, id, partition.whole_tenant()) => {}
+                Some((_, partition)) if ranges.defer(group, id, partition) => {}
+                Some((class, partition)) => {
+                    group.note_arrival(partition);
+                    self.add_waiting(group, id, class, partition);
+                }
+            }
+            self.move_past(group, id);
+            ids.len() < count
+        });
+        ranges.store(group);
+        group.move_past_skipped(self.up_to_segment(scanned)?.flatten());
+        Ok(ids)
+    }
+
+    /// Lets deferred entries wait, for the partitions that are half empty.
+    pub(super) fn refill_partitions(&mut self, group: &mut Group) -> Result<(), BlockError> {
+        let mut from = EntryId::MIN;
+        while !self.is_spent()
+            && let Some((start, partition)) = group.unread().and_then(|unread| unread.to_refill(from).next())
+        {
+            self.work += 1;
+            let refilled = self.refill_partition(group, start, partition);
+            if let Err(BlockError::Offloaded(segment)) = refilled {
+                from = self.entries.record_of(segment).map_or(EntryId::MAX, |record| record.last);
+            }
+            self.up_to_segment(refilled)?;
+        }
+        Ok(())
+    }
+
+    /// Reads the range of the `wanted` partition until that is full. The ranges that begin later are read on the way, so that
+    /// interleaved backlogs do not read the same blocks once each.
+    fn refill_partition(&mut self, group: &mut Group, start: EntryId, wanted: Partition) -> Result<(), BlockError> {
+        let Some(range) = group.deferred_range(wanted) else { return Ok(()) };
+        let mut ranges = Ranges([(wanted, range)].into());
+        let (mut reached, mut has_room, mut is_complete) = (start, group.has_room(wanted), true);
+        let scanned = group.scan_unread(self.entries, start, self.blocks, |group, entry| {
+            if range.last < entry.id() {
+                return false;
+            }
+            is_complete = has_room && self.examine(entry);
+            if is_complete {
+                reached = entry.id();
+                if let Some(classified) = group.classify(entry.packed())
+                    && self.take_deferred(group, &mut ranges, start, reached, classified)
+                {
+                    has_room = group.has_room(wanted);
+                }
+            }
+            is_complete && reached < range.last
+        });
+        reached = match &scanned {
+            Ok(_) if is_complete => range.last,
+            Err(BlockError::Offloaded(segment)) => segment.first.prev().unwrap_or_default().clamp(reached, range.last),
+            _ => reached,
+        };
+        // A partition that still has room has got all its entries up to there, unless this scan has deferred further ones.
+        let is_extended =
+            |it| ranges.0.get(&it).zip(group.deferred_range(it)).is_some_and(|(new, old)| old.last < new.last);
+        let passed = group.unread().into_iter().flat_map(|unread| unread.to_refill(start));
+        let passed = passed.take_while(|(after, _)| *after < reached).map(|(_, partition)| partition);
+        let passed: Vec<_> = passed.chain([wanted]).filter(|partition| !is_extended(*partition)).collect();
+        ranges.store(group);
+        for partition in passed {
+            self.work += 1;
+            if let Some(range) = group.deferred_range(partition).filter(|_| group.has_room(partition)) {
+                group.set_deferred_range(partition, DeferredRange { after: reached.max(range.after), ..range });
+            }
+        }
+        scanned.map(drop)
+    }
+
+    /// Takes an entry out of its range, if the scan from `start` has seen all of that range so far and there is room. Returns true then.
+    fn take_deferred(
+        &mut self,
+        group: &mut Group,
+        ranges: &mut Ranges,
+        start: EntryId,
+        id: EntryId,
+        (class, partition): (Class, Partition),
+    ) -> bool {
+        let containing = |owner| Some((owner, ranges.get(group, owner).filter(|range| range.contains(id))?));
+        let Some((owner, range)) = containing(partition).or_else(|| containing(partition.whole_tenant())) else {
+            return false;
+        };
+        if range.after < start || !group.has_room(owner) {
+            return false;
+        }
+        // A redrive or a forced claim has been faster, or the group was moved back.
+        let is_known = group.pending().get(id).is_some() || group.waiting(id).is_some();
+        ranges.0.insert(
+            owner,
+            DeferredRange { after: id, entries: range.entries.saturating_sub((!is_known).into()), ..range },
+        );
+        if !(is_known || owner.is_whole_tenant() && ranges.defer(group, id, partition)) {
+            self.add_waiting(group, id, class, partition);
+        }
+        true
+    }
+}

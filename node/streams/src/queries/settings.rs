@@ -1,0 +1,83 @@
+//! The capacity of a stream, and the defaults.
+
+use std::convert::Infallible;
+
+use minicbor::{Decode, Encode};
+
+use crate::keyspace::defaults::Defaults;
+use crate::state::State;
+use crate::stream::Stream;
+use crate::types::blob::Blob;
+use crate::types::budget::Budget;
+use crate::types::capacity::{Capacity, CapacityLimit};
+use crate::types::names::StreamName;
+use crate::types::refusal::Refusal;
+
+/// The approximate size of the numbers in [`Defaults`].
+const DEFAULTS_BYTES: usize = 256;
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode)]
+pub struct CapacityInfo {
+    #[n(0)]
+    pub capacity: Capacity,
+    #[n(1)]
+    pub length: u64,
+    #[n(2)]
+    pub bytes: u64,
+    /// See [`Capacity::max_unfinished`]. If a lag is unknown, it can include up to 99 finished entries.
+    #[n(3)]
+    pub unfinished: u64,
+}
+
+impl CapacityInfo {
+    pub(super) fn of(stream: &Stream) -> CapacityInfo {
+        let counters = stream.entries.counters();
+        let unfinished = stream.groups.values().map(|group| {
+            let Ok(count) =
+                stream.unfinished_of(group, || Ok::<_, Infallible>(stream.entries.estimate_after(group.last_id())));
+            count
+        });
+        let (capacity, unfinished) = (stream.extensions().capacity, unfinished.max().unwrap_or(0));
+        CapacityInfo { capacity, length: counters.length, bytes: counters.bytes, unfinished }
+    }
+
+    /// The limit that the stream has reached, with its value; `None` if it is not full.
+    pub fn reached(&self) -> Option<(CapacityLimit, u64)> {
+        self.capacity.reached(self.length, self.bytes, self.unfinished)
+    }
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode)]
+pub struct DefaultsPage {
+    /// In byte order of the patterns.
+    #[n(0)]
+    pub defaults: Vec<(Blob, Defaults)>,
+    /// The pattern with which to continue; `None` at the end.
+    #[n(1)]
+    pub next: Option<Blob>,
+}
+
+impl State {
+    /// Visits each group. Refuses with `StreamNotFound`.
+    pub fn capacity_info(&self, stream: &StreamName) -> Result<CapacityInfo, Refusal> {
+        self.keyspace.find_stream(stream).map(CapacityInfo::of)
+    }
+
+    /// `None` if the stream does not exist or has no capacity.
+    pub fn capacity(&self, stream: &StreamName) -> Option<Capacity> {
+        Some(self.keyspace.stream(stream)?.extensions().capacity).filter(|it| *it != Capacity::default())
+    }
+
+    pub(crate) fn defaults_within(&self, start: &Blob, budget: &mut Budget) -> DefaultsPage {
+        let mut page = DefaultsPage::default();
+        for (pattern, defaults) in self.keyspace.defaults.iter_from(start) {
+            let bytes = DEFAULTS_BYTES + pattern.len() + defaults.policy.as_ref().map_or(0, |policy| policy.byte_len());
+            if !budget.admit(bytes as u64) {
+                page.next = Some(pattern.clone());
+                break;
+            }
+            page.defaults.push((pattern.clone(), defaults.clone()));
+        }
+        page
+    }
+}

@@ -1,0 +1,41 @@
+//! Whether a stream is full.
+
+use super::Stream;
+use super::counters::Counters;
+use super::group::Group;
+use crate::encoding::block::{BlockError, Blocks};
+use crate::types::capacity::CapacityLimit;
+
+impl Stream {
+    /// The entries that a group has not acknowledged. `count_new` counts those after its position, if the counters cannot.
+    pub(crate) fn unfinished_of<E>(&self, group: &Group, count_new: impl FnOnce() -> Result<u64, E>) -> Result<u64, E> {
+        let counters = self.entries.counters();
+        // Clients can set the counters, and a wrong number must not keep the stream full.
+        let new = match self.entries.last_live().is_some_and(|last| group.last_id() < last) {
+            true => counters.lag(group.entries_read(), group.last_id()).map_or_else(count_new, Ok)?,
+            false => 0,
+        };
+        Ok(new.saturating_add(group.unread_count()).min(counters.length) + group.pending().len())
+    }
+
+    /// The limit of its capacity that the stream has reached, with its value.
+    #[inline]
+    pub(crate) fn full(&self, blocks: &dyn Blocks) -> Result<Option<(CapacityLimit, u64)>, BlockError> {
+        if self.has_extensions() && !crate::mutant!(FullStreamAccepts) {
+            self.compare_with_capacity(blocks)
+        } else {
+            Ok(None)
+        }
+    }
+
+    fn compare_with_capacity(&self, blocks: &dyn Blocks) -> Result<Option<(CapacityLimit, u64)>, BlockError> {
+        let (capacity, &Counters { length, bytes, .. }) = (self.extensions().capacity, self.entries.counters());
+        let mut most = 0;
+        if let Some(max) = capacity.max_unfinished {
+            for group in self.groups.values().filter(|group| max <= length + group.pending().len()) {
+                most = most.max(self.unfinished_of(group, || self.entries.count_after(group.last_id(), blocks))?);
+            }
+        }
+        Ok(capacity.reached(length, bytes, most))
+    }
+}

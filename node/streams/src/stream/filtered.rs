@@ -1,0 +1,42 @@
+//! Moves idle groups past a new entry that their filters reject. Otherwise each of their waiting readers would write a log entry only
+//! to skip it.
+
+use super::Stream;
+use super::group::Group;
+use crate::types::entry::Fields;
+use crate::types::entry_id::EntryId;
+use crate::types::rules::Rules;
+
+impl Stream {
+    /// Appends an entry for a producer. `is_copy`: see [`Entries::append_copy`](super::entries::Entries::append_copy).
+    #[inline]
+    pub(crate) fn append(&mut self, id: EntryId, fields: &Fields, is_copy: bool, rules: Rules) {
+        let previous =
+            (self.has_timers() && Rules::V0_5 <= rules).then(|| self.entries.last_live().unwrap_or_default());
+        if is_copy {
+            self.entries.append_copy(id, fields)
+        } else {
+            self.entries.append(id, fields)
+        }
+        if let Some(previous) = previous {
+            self.skip_filtered(previous, id, fields);
+        }
+    }
+
+    /// A group without consumers, or a paused one, skips nothing, so that a wrong filter can still be corrected.
+    fn skip_filtered(&mut self, previous: EntryId, id: EntryId, fields: &Fields) {
+        let skips = |group: &Group| {
+            (previous..id).contains(&group.last_id())
+                && group.policy().is_some_and(|policy| policy.filter.is_some() && !policy.accepts(fields))
+                && 0 < group.consumer_count()
+                && !group.is_paused()
+        };
+        let names: Vec<_> =
+            self.groups.iter().filter(|(_, group)| skips(group)).map(|(name, _)| name.clone()).collect();
+        for name in &names {
+            let Some((entries, group)) = self.with_group(name) else { continue };
+            group.set_position(id, entries.counters().entries_read_after(group.entries_read(), group.last_id(), id));
+            group.count_filtered();
+        }
+    }
+}

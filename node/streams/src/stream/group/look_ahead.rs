@@ -1,0 +1,184 @@
+//! How a group uses its [`Unread`] entries.
+
+use super::Group;
+use super::policy::{Class, Policy};
+use super::queue::Note;
+use super::unread::{DeferredKey, DeferredRange, Partition, Unread, Waiting, WaitingKey};
+use crate::encoding::block::EntryRef;
+use crate::encoding::codec::DecodeError;
+use crate::encoding::row::RowKind;
+use crate::limits::LOOKAHEAD_MAX;
+use crate::types::entry_id::EntryId;
+
+impl Group {
+    /// `None` if there are none. They outlast the removal of the policy.
+    #[inline]
+    pub(crate) fn unread(&self) -> Option<&Unread> {
+        self.queue.as_deref().map(|queue| &queue.unread).filter(|unread| !unread.is_empty())
+    }
+
+    pub(crate) fn waiting(&self, id: EntryId) -> Option<Waiting> {
+        self.unread()?.waiting().get(&id).copied()
+    }
+
+    pub(crate) fn waiting_count(&self) -> u64 {
+        self.unread().map_or(0, |unread| unread.waiting().len() as u64)
+    }
+
+    /// The waiting and the deferred entries, which are the part of the lag that is before the position.
+    pub(crate) fn unread_count(&self) -> u64 {
+        self.deferred_entries() + if crate::mutant!(LagOmitsWaiting) { 0 } else { self.waiting_count() }
+    }
+
+    pub(crate) fn deferred_range(&self, partition: Partition) -> Option<DeferredRange> {
+        self.unread()?.deferred().get(&partition).copied()
+    }
+
+    /// Returns true if entries are deferred, also by the rules of 0.4.0.
+    pub(super) fn has_deferred(&self) -> bool {
+        self.deferred().next().is_some() || self.unread().is_some_and(|unread| !unread.deferred().is_empty())
+    }
+
+    /// Returns true if the deferred entries were divided by other fields than the policy now has. New entries then wait for them.
+    pub(crate) fn has_earlier_partitions(&self) -> bool {
+        self.head.deferred_by.is_some()
+    }
+
+    /// The class of an entry, and the partition in which it is deferred; `None` if it does not pass the filter.
+    pub(crate) fn classify(&self, packed: &[u8]) -> Option<(Class, Partition)> {
+        let class = self.policy().map_or(Some(Class::default()), |policy| policy.admit(packed))?;
+        let deferred_as = self.head.deferred_by.as_ref().map_or(Some(class), |earlier| earlier.admit(packed))?;
+        Some((class, Partition::of(deferred_as)))
+    }
+
+    /// The range in which an entry is deferred, if it is.
+    fn range_of(&self, id: EntryId, packed: &[u8]) -> Option<(Partition, DeferredRange)> {
+        self.unread()?.deferred().first_key_value()?;
+        let (_, partition) = self.classify(packed).filter(|_| !self.skips(id) && self.pending.get(id).is_none())?;
+        let mut ranges =
+            [partition.whole_tenant(), partition].into_iter().filter_map(|it| Some((it, self.deferred_range(it)?)));
+        ranges.find(|(_, range)| range.contains(id))
+    }
+
+    /// Returns true if an entry waits or is deferred.
+    pub(crate) fn is_unread(&self, id: EntryId, packed: &[u8]) -> bool {
+        self.waiting(id).is_some() || self.range_of(id, packed).is_some()
+    }
+
+    /// The next ready entry of each tenant, and the first one that needs no turn.
+    pub(crate) fn next_of_each(&self) -> impl Iterator<Item = EntryId> {
+        self.queue.iter().flat_map(|queue| queue.index.turns.next_of_each().chain(queue.index.ready.first().copied()))
+    }
+
+    fn count_max(&self, partition: Partition) -> u64 {
+        let lookahead = self.policy().map_or(LOOKAHEAD_MAX, Policy::lookahead);
+        self.queue.as_ref().map_or(lookahead, |queue| queue.unread.count_max(partition, lookahead))
+    }
+
+    /// Returns true if a partition can take another waiting entry, or a tenant another partition.
+    pub(crate) fn has_room(&self, partition: Partition) -> bool {
+        self.unread().is_none_or(|unread| unread.count(partition) < self.count_max(partition))
+    }
+
+    /// Lets an entry wait for its delivery. It is held if another entry has its key.
+    pub(crate) fn add_waiting(&mut self, id: EntryId, Class { key, place }: Class, partition: Partition) {
+        let is_held = key.is_some_and(|key| self.has_key(key));
+        self.queue.get_or_insert_default().set_waiting(id, Some(Waiting { partition, key, place, is_held }));
+    }
+
+    /// Stores a range, which the group reads when the partition is half empty. An empty range is removed.
+    pub(crate) fn set_deferred_range(&mut self, partition: Partition, range: DeferredRange) {
+        let range =
+            (range.after < range.last).then(|| DeferredRange { refill_at: self.count_max(partition) / 2, ..range });
+        let unread = &mut self.queue.get_or_insert_default().unread;
+        unread.set_deferred(partition, range);
+        if unread.deferred().is_empty() && self.head.deferred_by.take().is_some() {
+            self.mark_head();
+        }
+    }
+
+    /// Ends the wait of an entry, which keeps its key and its place. The caller delivers it in the same command.
+    pub(crate) fn take_waiting(&mut self, id: EntryId) {
+        if let Some(queue) = &mut self.queue
+            && let Some(Waiting { key, place, .. }) = queue.set_waiting(id, None)
+        {
+            queue.set_note(id, Some(Note { key, place, ..Note::default() }));
+        }
+    }
+
+    /// Removes a waiting entry without a delivery. Returns false if there is none.
+    pub(crate) fn forget_waiting(&mut self, id: EntryId) -> bool {
+        let Some(queue) = &mut self.queue else { return false };
+        let Some(waiting) = queue.set_waiting(id, None) else { return false };
+        if let Some(key) = waiting.key.filter(|_| !waiting.is_held) {
+            queue.pass_on_key(key);
+        }
+        true
+    }
+
+    /// Removes the waiting entries with ids after `after` and up to `last`, and returns their number.
+    pub(crate) fn forget_waiting_in(&mut self, after: EntryId, last: EntryId) -> u64 {
+        let Some((unread, first)) = self.unread().zip(after.next().filter(|first| *first <= last)) else { return 0 };
+        // The newest first, so that no key is passed on to an entry that is removed next.
+        let ids: Vec<_> = unread.waiting().range(first..=last).rev().map(|(id, _)| *id).collect();
+        ids.iter().for_each(|id| _ = self.forget_waiting(*id));
+        ids.len() as u64
+    }
+
+    /// Takes an entry that leaves the stream out of the lag. Returns false if it was not deferred.
+    pub(crate) fn uncount_deferred(&mut self, entry: EntryRef<'_>) -> bool {
+        let Some((partition, range)) = self.range_of(entry.id(), entry.packed()) else { return false };
+        self.set_deferred_range(partition, DeferredRange { entries: range.entries.saturating_sub(1), ..range });
+        true
+    }
+
+    /// The same for the entries after `after` and up to `last`, without reading them. Returns an estimate of their number, which
+    /// assumes that each partition has got its entries at a constant rate.
+    pub(crate) fn uncount_deferred_in(&mut self, after: EntryId, last: EntryId) -> u64 {
+        let ranges = self.unread().into_iter().flat_map(Unread::ranges).take_while(|(_, range)| range.after < last);
+        let mut total = 0;
+        for (partition, range) in ranges.collect::<Vec<_>>() {
+            let [removed_ms, all_ms] =
+                [last, range.last].map(|end| u128::from(end.ms.saturating_sub(range.after.max(after).ms)));
+            let removed = match range.last <= last {
+                true => range.entries,
+                false => (u128::from(range.entries) * removed_ms / all_ms.max(1)) as u64,
+            };
+            total += removed;
+            self.set_deferred_range(
+                partition,
+                DeferredRange { after: last, entries: range.entries - removed, ..range },
+            );
+        }
+        total
+    }
+
+    /// Makes the waiting and the deferred entries count as read.
+    pub(crate) fn forget_unread(&mut self) {
+        self.forget_deferred();
+        self.forget_waiting_in(EntryId::MIN, EntryId::MAX);
+        self.uncount_deferred_in(EntryId::MIN, EntryId::MAX);
+    }
+
+    /// Adds a waiting entry from its row, after the pending entries and the policy.
+    pub(crate) fn restore_waiting(&mut self, id: EntryId, row: &[u8]) -> Result<(), DecodeError> {
+        if self.pending.get(id).is_some() {
+            return Err(DecodeError::malformed(format!("{id} is both waiting and pending")));
+        }
+        self.queue.get_or_insert_default().restore_waiting(id, WaitingKey::decode_value(row)?);
+        Ok(())
+    }
+
+    /// Adds a range from its row, after the waiting entries.
+    pub(crate) fn restore_deferred(
+        &mut self,
+        DeferredKey { tenant, part, .. }: DeferredKey,
+        row: &[u8],
+    ) -> Result<(), DecodeError> {
+        self.queue
+            .get_or_insert_default()
+            .unread
+            .restore_deferred(Partition { tenant, part }, DeferredKey::decode_value(row)?);
+        Ok(())
+    }
+}

@@ -1,0 +1,82 @@
+//! Replaces or removes the policy of a group that has entries.
+
+use super::Group;
+use super::policy::{Class, Policy};
+use super::queue::{PolicyRow, Stage};
+use super::unread::{Partition, Waiting};
+use crate::limits::WORK_MAX;
+use crate::types::refusal::Refusal;
+use crate::types::rules::Rules;
+
+impl Group {
+    /// Refuses a change that would lose the order of entries, or the entries themselves. `now_ms` is the state's clock.
+    pub(crate) fn set_policy(&mut self, policy: Option<&Policy>, rules: Rules, now_ms: u64) -> Result<(), Refusal> {
+        let Some(policy) = policy else { return self.remove_policy(rules) };
+        let old = self.policy().cloned().unwrap_or_default();
+        let has_entries = 0 < self.pending.len() || self.has_deferred() || self.unread().is_some();
+        if old.ordering_key != policy.ordering_key && has_entries {
+            let problem = match self.unread() {
+                Some(_) => "can only be changed while no entries are pending, wait or are deferred",
+                None => "can only be changed while no entries are pending",
+            };
+            return Err(Refusal::invalid("policy.ordering_key", problem));
+        }
+        if self.deferred().next().is_some() && old.partition_fields() != policy.partition_fields() {
+            let problem = "cannot get another field for priorities, fairness or the rate limit until the deferred entries are read";
+            return Err(Refusal::invalid("policy", problem));
+        }
+        let is_first = self.policy().is_none();
+        Refusal::check_limit("released entries", if is_first { self.pending.released() } else { 0 }, WORK_MAX)?;
+        self.keep_partitions(policy);
+        let queue = self.queue.get_or_insert_default();
+        let (counters, flow) = queue.row_mut().take().map(|row| (row.counters, row.flow)).unwrap_or_default();
+        *queue.row_mut() = Some(PolicyRow { policy: policy.clone(), counters, flow });
+        queue.update_tenant_limit();
+        if old.circuit_breaker != policy.circuit_breaker {
+            queue.close_circuit();
+        }
+        match (&old.rate_limit, &policy.rate_limit) {
+            (old, new) if old == new => {}
+            (Some(old), Some(new)) if old.field == new.field && Rules::V0_5 <= rules => {
+                queue.convert_buckets(old, new, now_ms)
+            }
+            _ => queue.clear_buckets(),
+        }
+        if is_first {
+            let released = self.pending.in_order().take_while(|pending| pending.consumer.is_none());
+            released.for_each(|pending| queue.set_stage(pending.id, Stage::Ready));
+        }
+        Ok(())
+    }
+
+    /// Remembers the policy by which entries were deferred, unless the `next` one finds them too.
+    pub(super) fn keep_partitions(&mut self, next: &Policy) {
+        if self.unread().is_some() && self.has_deferred() && !crate::mutant!(ChangedPolicyLosesDeferred) {
+            let earlier = self.head.deferred_by.take().or_else(|| self.policy().cloned().map(Box::new));
+            self.head.deferred_by = earlier.filter(|earlier| earlier.partition_fields() != next.partition_fields());
+            self.mark_head();
+        }
+    }
+
+    /// Entries that wait for a retry become unread, because a worker that has relied on the policy claims none.
+    fn remove_policy(&mut self, rules: Rules) -> Result<(), Refusal> {
+        let Some(queue) = self.queue() else { return Ok(()) };
+        if self.deferred().next().is_some() || rules < Rules::V0_5 && queue.has_dependent_notes() {
+            return Err(Refusal::invalid("policy", "cannot be removed while pending entries depend on it"));
+        }
+        if 0 < queue.index.copied_bytes {
+            let problem =
+                "cannot be removed until the redriven or trimmed entries are acknowledged, whose fields it keeps";
+            return Err(Refusal::invalid("policy", problem));
+        }
+        let retries = queue.notes().filter(|(_, note)| !matches!(note.stage, Stage::Delivered | Stage::Dead));
+        // The group will reach an entry after its position in any case.
+        for id in retries.map(|(id, _)| *id).filter(|id| self.has_passed(*id)).collect::<Vec<_>>() {
+            let partition = Partition::of(Class::default());
+            self.make_waiting(id, Waiting { partition, key: None, place: None, is_held: false });
+        }
+        self.keep_partitions(&Policy::default());
+        self.queue.iter_mut().for_each(|queue| queue.remove_policy());
+        Ok(())
+    }
+}

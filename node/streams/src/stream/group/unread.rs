@@ -1,0 +1,251 @@
+//! The entries that a group has passed, and that no consumer has received.
+//!
+//! A group with ordering keys, priorities or turns delivers entries in another order than that of the stream. It remembers the ids
+//! of the next few entries of each [`Partition`], which *wait*. The further ones are *deferred*: the group stores only their range
+//! and their number, and reads that range again when there is room. Neither kind is pending, so both count in the lag, and neither
+//! keeps a segment on the nodes.
+
+use minicbor::{Decode, Encode};
+
+use super::policy::Class;
+use super::turns::Place;
+use crate::encoding::freeze::Piece;
+use crate::encoding::row::row_kind;
+use crate::encoding::tracked::{RowValue, TrackedMap};
+use crate::limits::{LOOKAHEAD_MAX, PARTITION_ENTRIES_MIN, SHARED_WAITING, TENANT_PARTITIONS, WAITING_ENTRIES_HIGH};
+use crate::types::cow_map::{CowMap, CowSet};
+use crate::types::entry_id::EntryId;
+
+row_kind! {
+    28 "Waiting" WaitingKey { group: u64, id: EntryId } => Waiting, ["partition", "key", "place", "is_held"]
+}
+
+row_kind! {
+    29 "Deferred" DeferredKey { group: u64, tenant: u64, part: u64 } => DeferredRange, ["after", "last", "entries", "refill_at"]
+}
+
+/// The entries of one tenant with one ordering key, or else with one priority. They are delivered in the order of their ids.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
+pub(crate) struct Partition {
+    /// See [`Place::value`].
+    #[n(0)]
+    pub(super) tenant: u64,
+    /// The key or the rank. 0 stands for the whole tenant, which is deferred if it has too many partitions.
+    #[n(1)]
+    pub(super) part: u64,
+}
+
+impl Partition {
+    const MIN: Partition = Partition { tenant: 0, part: 0 };
+
+    pub(crate) fn of(Class { key, place }: Class) -> Partition {
+        let part = key.or(place.map(|place| place.rank)).unwrap_or(1).max(1);
+        Partition { tenant: place.map_or(0, |place| place.value), part }
+    }
+
+    pub(crate) fn whole_tenant(self) -> Partition {
+        Partition { part: 0, ..self }
+    }
+
+    pub(crate) fn is_whole_tenant(self) -> bool {
+        self.part == 0
+    }
+}
+
+#[derive(Debug, Clone, Copy, Encode, Decode)]
+pub(crate) struct Waiting {
+    /// After a change of the policy, it need not follow from the key and the place.
+    #[n(0)]
+    pub(crate) partition: Partition,
+    #[n(1)]
+    pub(crate) key: Option<u64>,
+    #[n(2)]
+    pub(crate) place: Option<Place>,
+    /// Another entry with its ordering key comes first.
+    #[n(3)]
+    pub(crate) is_held: bool,
+}
+
+/// All entries of a partition in this range are deferred. The range of a tenant follows those of its partitions.
+#[derive(Debug, Clone, Copy, Encode, Decode)]
+pub(crate) struct DeferredRange {
+    /// Exclusive.
+    #[n(0)]
+    pub(crate) after: EntryId,
+    #[n(1)]
+    pub(crate) last: EntryId,
+    /// Only for the lag. It is an estimate after a change of the filter, or a trim of very many entries.
+    #[n(2)]
+    pub(crate) entries: u64,
+    /// The group reads the range when [`Unread::count`] has fallen to this number.
+    #[n(3)]
+    pub(crate) refill_at: u64,
+}
+
+impl DeferredRange {
+    pub(crate) fn contains(&self, id: EntryId) -> bool {
+        self.after < id && id <= self.last
+    }
+}
+
+impl RowValue for Waiting {
+    fn stored_bytes(&self) -> u64 {
+        size_of::<Self>() as u64
+    }
+}
+
+impl RowValue for DeferredRange {
+    fn stored_bytes(&self) -> u64 {
+        size_of::<Self>() as u64
+    }
+}
+
+/// Only the first two fields are stored.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Unread {
+    waiting: TrackedMap<EntryId, Waiting>,
+    deferred: TrackedMap<Partition, DeferredRange>,
+    /// See [`Unread::count`].
+    counts: CowMap<Partition, u64>,
+    /// The number of tenants with waiting entries.
+    tenants: u64,
+    deferred_entries: u64,
+    /// The ranges by their starts.
+    by_start: CowSet<(EntryId, Partition)>,
+    /// Those that have reached [`DeferredRange::refill_at`].
+    to_refill: CowSet<(EntryId, Partition)>,
+}
+
+impl Unread {
+    pub(crate) fn is_empty(&self) -> bool {
+        self.waiting().is_empty() && self.deferred().is_empty()
+    }
+
+    pub(crate) fn waiting(&self) -> &CowMap<EntryId, Waiting> {
+        self.waiting.items()
+    }
+
+    pub(crate) fn deferred(&self) -> &CowMap<Partition, DeferredRange> {
+        self.deferred.items()
+    }
+
+    pub(super) fn deferred_entries(&self) -> u64 {
+        self.deferred_entries
+    }
+
+    /// The waiting entries of a partition, or the partitions of a tenant that have any.
+    pub(crate) fn count(&self, partition: Partition) -> u64 {
+        self.counts.get(&partition).copied().unwrap_or(0)
+    }
+
+    /// The limit of [`Unread::count`]. It never grows when entries are added, so a scan that has passed over an entry of a
+    /// partition takes no later one.
+    pub(super) fn count_max(&self, partition: Partition, lookahead: u64) -> u64 {
+        let shared = if (self.waiting().len() as u64) < WAITING_ENTRIES_HIGH { SHARED_WAITING } else { 0 };
+        if partition.is_whole_tenant() {
+            return (shared / self.tenants.max(1)).clamp(*TENANT_PARTITIONS.start(), *TENANT_PARTITIONS.end());
+        }
+        let partitions = self.counts.len() as u64 - self.tenants;
+        (shared / partitions.max(1)).clamp(PARTITION_ENTRIES_MIN, LOOKAHEAD_MAX).min(lookahead)
+    }
+
+    /// The ranges in the order of their starts.
+    pub(crate) fn ranges(&self) -> impl Iterator<Item = (Partition, DeferredRange)> {
+        self.by_start.iter().filter_map(|(_, partition)| Some((*partition, *self.deferred().get(partition)?)))
+    }
+
+    /// The starts of the ranges that the group should read, from an id on.
+    pub(crate) fn to_refill(&self, from: EntryId) -> impl Iterator<Item = (EntryId, Partition)> {
+        self.to_refill.range((from, Partition::MIN)..).copied()
+    }
+
+    /// No entry up to this id is unread.
+    pub(super) fn after(&self) -> EntryId {
+        let waiting = self.waiting().first_key_value().and_then(|(id, _)| id.prev());
+        waiting.into_iter().chain(self.by_start.first().map(|(after, _)| *after)).min().unwrap_or(EntryId::MAX)
+    }
+
+    /// Returns false if no entry from `first` to `last` is unread.
+    pub(crate) fn overlaps(&self, first: EntryId, last: EntryId) -> bool {
+        self.waiting().range(first..=last).next().is_some()
+            || self.ranges().take_while(|(_, range)| range.after < last).any(|(_, range)| first <= range.last)
+    }
+
+    /// Returns the previous value.
+    pub(super) fn set_waiting(&mut self, id: EntryId, waiting: Option<Waiting>) -> Option<Waiting> {
+        let old = self.waiting.set(id, waiting);
+        if old.map(|it| it.partition) != waiting.map(|it| it.partition) {
+            old.into_iter().for_each(|it| self.change_count(it.partition, false));
+            waiting.into_iter().for_each(|it| self.change_count(it.partition, true));
+        }
+        old
+    }
+
+    fn change_count(&mut self, partition: Partition, is_added: bool) {
+        // The count without the item that is added or removed.
+        let others = match self.counts.get_mut(&partition) {
+            Some(count) if is_added => std::mem::replace(count, *count + 1),
+            Some(count) => std::mem::replace(count, *count - 1) - 1,
+            None => 0,
+        };
+        if let Some(range) = self.deferred.items().get(&partition).filter(|range| range.refill_at == others) {
+            let start = (range.after, partition);
+            _ = if is_added { self.to_refill.remove(&start) } else { self.to_refill.insert(start) };
+        }
+        if 0 < others {
+            return;
+        }
+        _ = if is_added { self.counts.insert(partition, 1) } else { self.counts.remove(&partition) };
+        match (partition.is_whole_tenant(), is_added) {
+            (true, true) => self.tenants += 1,
+            (true, false) => self.tenants -= 1,
+            (false, _) => self.change_count(partition.whole_tenant(), is_added),
+        }
+    }
+
+    pub(super) fn set_deferred(&mut self, partition: Partition, range: Option<DeferredRange>) {
+        if let Some(old) = self.deferred.set(partition, range) {
+            self.deferred_entries -= old.entries;
+            self.by_start.remove(&(old.after, partition));
+            self.to_refill.remove(&(old.after, partition));
+        }
+        range.into_iter().for_each(|range| self.index_range(partition, range));
+    }
+
+    fn index_range(&mut self, partition: Partition, range: DeferredRange) {
+        self.deferred_entries += range.entries;
+        self.by_start.insert((range.after, partition));
+        if self.count(partition) <= range.refill_at {
+            self.to_refill.insert((range.after, partition));
+        }
+    }
+
+    /// The approximate size of the rows that the next freeze takes.
+    pub(super) fn dirty_bytes(&self) -> u64 {
+        self.waiting.dirty_bytes() + self.deferred.dirty_bytes()
+    }
+
+    /// Takes the changes since the last freeze. `group` is the group's incarnation.
+    pub(super) fn freeze(&mut self, group: u64, frozen: &mut Piece) {
+        self.waiting.freeze(|id, waiting| frozen.set(WaitingKey { group, id }, waiting));
+        self.deferred
+            .freeze(|Partition { tenant, part }, range| frozen.set(DeferredKey { group, tenant, part }, range));
+    }
+
+    pub(super) fn all_rows(&self, group: u64, frozen: &mut Piece) {
+        self.waiting().iter().for_each(|(&id, &waiting)| frozen.put(WaitingKey { group, id }, waiting));
+        for (&Partition { tenant, part }, &range) in self.deferred() {
+            frozen.put(DeferredKey { group, tenant, part }, range);
+        }
+    }
+
+    pub(super) fn restore_waiting(&mut self, id: EntryId, waiting: Waiting) {
+        self.waiting.restore(id, waiting);
+        self.change_count(waiting.partition, true);
+    }
+
+    pub(super) fn restore_deferred(&mut self, partition: Partition, range: DeferredRange) {
+        self.deferred.restore(partition, range);
+        self.index_range(partition, range);
+    }
+}
