@@ -68,6 +68,9 @@ pub(crate) fn check(command: &Command) -> Vec<Refusal> {
                 require(value.is_none_or(|value| value <= limit), invalid());
             }
         }
+        Command::SetCapacity(SetCapacity { capacity, .. }) => {
+            require(![capacity.max_length, capacity.max_bytes, capacity.max_unfinished].contains(&Some(0)), invalid());
+        }
         Command::EnforceRetention(EnforceRetention { streams }) => {
             require(!streams.is_empty(), invalid());
             require(streams.len() <= RETENTION_STREAMS_MAX, too_large(RETENTION_STREAMS_MAX as u64));
@@ -88,6 +91,7 @@ pub(crate) fn check(command: &Command) -> Vec<Refusal> {
             require(update.is_some() || crate::flow::is_coherent(policy), invalid());
             let rate = policy.rate_limit.as_ref();
             for (number, limit) in [
+                (policy.max_in_flight_per_tenant, DELIVERY_COUNT_MAX),
                 (policy.jitter_percent, 100),
                 (policy.circuit_breaker.map(|breaker| breaker.failures), DELIVERY_COUNT_MAX),
                 (policy.circuit_breaker.map(|breaker| breaker.pause_ms), POLICY_MS_MAX),
@@ -162,11 +166,14 @@ fn count_of(query: &Query) -> u32 {
         | Query::Pending(PendingQuery { count, .. })
         | Query::Groups { count, .. }
         | Query::Scheduled { count, .. }
+        | Query::Waiting { count, .. }
         | Query::Consumers { count, .. } => *count,
         Query::Stream(_)
         | Query::Length(_)
         | Query::PendingSummary { .. }
         | Query::Policy { .. }
+        | Query::Capacity(_)
+        | Query::Defaults { .. }
         | Query::Values(_) => 0,
     }
 }

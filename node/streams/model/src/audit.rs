@@ -174,7 +174,8 @@ impl Audit {
         Ok(())
     }
 
-    /// An entry is in flight only after all earlier ones with its key have finished, and alone.
+    /// An entry is in flight only after all earlier ones with its key have finished, and alone. With tenants, the order applies within
+    /// each.
     fn check_order(&self, policy: &Policy, all: &[Entry], pending: &[PendingEntry]) -> Result<(), String> {
         let delivered: BTreeSet<_> = pending.iter().filter(|it| it.consumer.is_some()).map(|it| it.id).collect();
         let (mut first_unfinished, mut in_flight) = (BTreeMap::new(), BTreeMap::new());
@@ -182,13 +183,14 @@ impl Audit {
             let Some((_, key)) = fields.iter().find(|(name, _)| Some(*name) == policy.ordering_key.as_deref()) else {
                 continue;
             };
+            let tenant = fields.iter().find(|(name, _)| Some(*name) == policy.turn_field());
             if delivered.contains(id)
-                && let Some(earlier) = in_flight.insert(key, id).or(first_unfinished.get(key).copied())
+                && let Some(earlier) = in_flight.insert(key, id).or(first_unfinished.get(&(tenant, key)).copied())
             {
                 return Err(format!("{id} is in flight before {earlier}, which has the same key, has finished"));
             }
             if !self.finished.contains(id) {
-                first_unfinished.entry(key).or_insert(id);
+                first_unfinished.entry((tenant, key)).or_insert(id);
             }
         }
         Ok(())

@@ -43,7 +43,13 @@ impl Model {
         let mut results = Vec::new();
         // The first approximate trim whose extent is unknown: the outcome of a refused batch does not contain it.
         let mut unsure_after = None;
+        let (mut used, mut is_watching) = (BTreeMap::new(), self.ignores_capacity);
         for (at, operation) in operations.iter().enumerate() {
+            is_watching &= !matches!(operation, Command::SetCapacity(_));
+            for key in operation.keys().into_iter().filter(|_| is_watching && !matches!(operation, Command::Query(_))) {
+                let stream = self.streams.get(key).filter(|stream| stream.capacity != Capacity::default());
+                used.entry(key.clone()).or_insert_with(|| stream.cloned().unwrap_or_default());
+            }
             if observed_of(at).is_none() && trims_approximately(operation) {
                 unsure_after.get_or_insert(at);
             }
@@ -106,6 +112,11 @@ impl Model {
             self.undo(before);
             return Err(refusal.into());
         }
+        if let Some(refusal) = self.refusal_of_transaction(&used) {
+            self.corners.reach("capacity: a transaction was refused");
+            self.undo(before);
+            return Err(refusal.into());
+        }
         self.corners.reach_if(!guards.is_empty(), "batch: guards held");
         Ok(Batched { results })
     }
@@ -146,6 +157,7 @@ fn trims_approximately(command: &Command) -> bool {
 fn any_refusal_after(unsure_after: Option<usize>, observed: Option<&Refusal>) -> Option<Refusal> {
     match observed {
         Some(Refusal::OperationRefused { operation, .. }) if unsure_after? < *operation as usize => observed.cloned(),
+        Some(Refusal::StreamFull { .. }) => unsure_after.and(observed.cloned()),
         _ => None,
     }
 }

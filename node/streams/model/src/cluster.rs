@@ -139,7 +139,8 @@ impl Cluster {
         let is_nothing = matches!(outcome, Ok(Reply::Delivered(delivered)) if delivered.streams.iter().all(|one| one.ids.is_empty()));
         let waits = matches!(command, Command::WriteValues(WriteValues { waits: true, .. }));
         let is_null = matches!(outcome, Ok(Reply::ValuesWritten(ValuesWritten(Datum::Null | Datum::NullArray))));
-        if is_nothing || waits && is_null {
+        let is_retried = RequestId::is_key_session(*id) && matches!(outcome, Err(Refusal::StreamFull { .. }));
+        if is_nothing || is_retried || waits && is_null {
             return;
         }
         if RequestId::is_key_session(*id) {

@@ -39,6 +39,7 @@ pub(crate) fn is_coherent(policy: &Policy) -> bool {
         && (policy.jitter_percent.is_none() || policy.backoff.is_some())
         && (rate_field.is_none() || rate_field == turn_field(policy))
         && (policy.priority_field.is_none() || policy.priority_field != turn_field(policy))
+        && (policy.max_in_flight_per_tenant.is_none() || turn_field(policy).is_some())
         && (policy.lookahead.is_none() || policy.ordering_key.is_some() || looks_ahead(policy))
 }
 
@@ -59,7 +60,7 @@ fn pace(limit: &RateLimit, now_ms: u64) -> (u128, u128) {
 }
 
 impl Pending {
-    fn partition(&self) -> Option<Partition> {
+    pub(crate) fn partition(&self) -> Option<Partition> {
         self.key.clone().map(Partition::Key).or(self.place.map(Partition::Place))
     }
 }
@@ -92,6 +93,17 @@ impl Flow {
     pub(crate) fn close_circuit(&mut self) {
         self.failures = 0;
         self.probe_ms = None;
+        self.lost_batch = None;
+    }
+
+    /// Keeps the used deliveries when the rate limit changes, but waits for at most one period.
+    pub(crate) fn change_rate(&mut self, old: &RateLimit, new: &RateLimit, now_ms: u64) {
+        let ((old_interval, old_start), (interval, start)) = (pace(old, now_ms), pace(new, now_ms));
+        for bucket in self.buckets.values_mut() {
+            let next_ns = start + bucket.next_ns.saturating_sub(old_start) * interval / old_interval;
+            bucket.next_ns = next_ns.min(u128::from(now_ms + new.period_ms) * NANOS_PER_MILLI);
+            bucket.is_blocked &= u128::from(now_ms) * NANOS_PER_MILLI < bucket.next_ns;
+        }
     }
 }
 
@@ -122,8 +134,13 @@ impl Group {
         }
     }
 
-    pub(crate) fn count_failure(&mut self) {
-        if self.policy.as_ref().is_some_and(|policy| policy.circuit_breaker.is_some()) && !self.is_circuit_open() {
+    pub(crate) fn count_failure(&mut self, lost_batch: Option<(String, u64)>) {
+        let is_counted = lost_batch.is_some() && lost_batch == self.flow.lost_batch;
+        if self.policy.as_ref().is_some_and(|policy| policy.circuit_breaker.is_some())
+            && !self.is_circuit_open()
+            && !is_counted
+        {
+            self.flow.lost_batch = lost_batch.or(self.flow.lost_batch.take());
             self.flow.failures += 1;
             self.pause_if_open();
         }
@@ -162,10 +179,20 @@ impl Group {
         bucket.is_blocked = has_more && u128::from(self.now_ms) * NANOS_PER_MILLI < bucket.next_ns;
     }
 
-    /// The ready entries that do not wait for the rate limit of their value, in the order of their release.
+    /// The ready entries that do not wait for a limit of their value: the waiting ones, and the others in the order of their release.
     pub(crate) fn deliverable(&self) -> impl Iterator<Item = &Pending> {
-        let is_free = |it: &&Pending| it.place.is_none_or(|place| !self.flow.is_blocked(Some(place.value)));
-        self.pending.iter().filter(|it| it.wait == Some(Wait::Reader)).filter(is_free)
+        let is_at_limit = move |value: u64| {
+            let in_flight =
+                self.pending.iter().filter(|it| it.wait.is_none() && it.place.is_some_and(|it| it.value == value));
+            self.policy
+                .as_ref()
+                .and_then(|it| it.max_in_flight_per_tenant)
+                .is_some_and(|max| max <= in_flight.count() as u64)
+        };
+        let is_free = move |it: &&Pending| {
+            it.place.is_none_or(|it| !self.flow.is_blocked(Some(it.value)) && !is_at_limit(it.value))
+        };
+        self.known().filter(|it| it.wait == Some(Wait::Reader)).filter(is_free)
     }
 
     /// The entry with the highest priority of the value whose turn it is.
@@ -180,7 +207,7 @@ impl Group {
 
     /// Returns false and blocks the value of a ready entry if it has reached its rate limit.
     pub(crate) fn admit_value(&mut self, id: EntryId) -> bool {
-        let Some(place) = self.find(id).unwrap().place else { return true };
+        let Some(place) = self.known().find(|it| it.id == id).unwrap().place else { return true };
         let is_allowed = self.allowance(Some(place.value), 1) == 1;
         if !is_allowed {
             self.spend(Some(place.value), 0, true);
@@ -194,17 +221,18 @@ impl Group {
         let Some(place) = pending.place else { return true };
         pending.wait = None;
         let is_ordered = pending.key.is_some();
-        let has_more = self
-            .pending
-            .iter()
-            .any(|it| it.wait == Some(Wait::Reader) && it.place.is_some_and(|it| it.value == place.value));
+        let has_more =
+            self.known().any(|it| it.wait == Some(Wait::Reader) && it.place.is_some_and(|it| it.value == place.value));
         self.spend(Some(place.value), 1, has_more);
         self.flow.last_value = place.value;
         let partition = Partition::Place(place);
+        if self.has_unread() {
+            return is_ordered || !self.has_only_deferred(self.find(id).unwrap());
+        }
         is_ordered || 0 < self.waiting_in(&partition) || self.flow.deferred.iter().all(|it| it.partition != partition)
     }
 
-    fn lookahead(&self) -> usize {
+    pub(crate) fn lookahead(&self) -> usize {
         self.policy.as_ref().and_then(|policy| policy.lookahead).unwrap_or(LOOKAHEAD_MAX) as usize
     }
 
@@ -229,7 +257,25 @@ impl Group {
     }
 
     pub(crate) fn deferred_entries(&self) -> u64 {
-        self.flow.deferred.iter().map(|deferred| deferred.entries).sum()
+        self.flow
+            .deferred
+            .iter()
+            .map(|deferred| deferred.entries)
+            .chain(self.ranges.values().map(|it| it.entries))
+            .sum()
+    }
+
+    /// The part of the lag that is before the position.
+    pub(crate) fn unread_entries(&self) -> u64 {
+        self.deferred_entries() + self.waiting.len() as u64
+    }
+
+    /// Returns true if an entry passes the filter, and is after the position or deferred by the rules of 0.4.0.
+    pub(crate) fn will_read(&self, Entry { id, fields }: &Entry) -> bool {
+        let is_deferred =
+            |it: &Deferred| it.after < *id && self.classify(*id, fields).partition().as_ref() == Some(&it.partition);
+        (self.last_id < *id || self.flow.deferred.iter().any(is_deferred))
+            && self.policy.as_ref().is_none_or(|it| passes(it, fields))
     }
 
     /// The group has read all entries up to this id.
@@ -243,7 +289,8 @@ impl Group {
 
     /// Returns true if a read would find something to do, apart from the limits of the whole group.
     pub fn has_backlog(&self, stream: &Stream) -> bool {
-        stream.entries.last().is_some_and(|last| self.last_id < last.id)
+        stream.entries.last().is_some_and(|last| self.last_id < last.id && self.deferred_by.is_none())
+            || self.to_refill().next().is_some()
             || self.deliverable().next().is_some()
             || self.half_empty().next().is_some()
     }

@@ -10,6 +10,8 @@ pub struct Flow {
     pub failures: u64,
     /// When the next probe may be delivered.
     pub probe_ms: Option<u64>,
+    /// The consumer of the last batch that was lost, and a number that distinguishes its batches.
+    pub lost_batch: Option<(String, u64)>,
     /// By value. `None`: the whole group.
     pub buckets: BTreeMap<Option<u64>, Bucket>,
     /// The value that had the last turn.
@@ -45,4 +47,17 @@ pub struct Deferred {
     /// The entries between this id and the group's position are deferred.
     pub after: EntryId,
     pub entries: u64,
+}
+
+/// A partition under the rules of 0.5.0: numbers for the tenant, and for the ordering key or the priority.
+pub(crate) type TenantPart = (u64, u64);
+
+/// The deferred entries of such a partition.
+#[derive(Debug, Clone, Copy)]
+pub struct Range {
+    pub(crate) after: EntryId,
+    pub(crate) last: EntryId,
+    pub(crate) entries: u64,
+    /// The number of waiting entries at which the range is read.
+    pub(crate) refill_at: usize,
 }

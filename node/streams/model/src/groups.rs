@@ -51,7 +51,8 @@ impl Model {
         let (last_id, entries_read) = stream.place(*position, *entries_read);
         let group = stream.groups.get_mut(group_name).ok_or_else(|| group_not_found(name, group_name))?;
         let backwards = last_id < group.last_id;
-        if (last_id, entries_read) != (group.last_id, group.entries_read) {
+        if (last_id, entries_read) != (group.last_id, group.entries_read) || group.has_unread() {
+            group.forget_unread();
             (group.last_id, group.entries_read) = (last_id, entries_read);
             group.flow.deferred.clear();
             stream.last_change_index = index;
@@ -91,10 +92,15 @@ impl Model {
     /// XGROUP DELCONSUMER: discards the consumer's pending entries. With a policy, their deliveries fail instead.
     pub(crate) fn delete_consumer(&mut self, index: u64, command: &DeleteConsumer) -> Step<ConsumerDeleted> {
         let DeleteConsumer { stream: name, group, consumer } = command;
-        let failure = Failure { mode: NackMode::Fail, reason: "consumer deleted", delay_ms: None };
         let stream = self.named_stream(name)?;
         let group = stream.groups.get_mut(group).ok_or_else(|| group_not_found(name, group))?;
         let own: Vec<Pending> = group.of_consumer(consumer).into_iter().cloned().collect();
+        let failure = Failure {
+            mode: NackMode::Fail,
+            reason: "consumer deleted",
+            delay_ms: None,
+            lost_batch: Some(!group.next_token),
+        };
         for pending in &own {
             match group.policy {
                 Some(_) => group.fail(pending.id, pending.delivery_count, failure),
@@ -233,14 +239,14 @@ impl Model {
                     self.corners.reach_if(!stream.is_live(*id), "4.14 gave back a dangling one");
                     pending.delivery_count
                 }
-                None if *force && stream.is_live(*id) && !group.is_ordered() => {
+                None if *force && stream.is_live(*id) && !group.is_ordered() && !group.waiting.contains_key(id) => {
                     self.corners.reach("4.14 FORCE");
                     self.corners.reach_if(*id > group.last_id, "4.14 FORCE beyond the group's position");
                     0
                 }
                 None => continue,
             };
-            let failure = Failure { mode: *mode, reason: "released", delay_ms: None };
+            let failure = Failure { mode: *mode, reason: "released", delay_ms: None, lost_batch: None };
             group.fail(*id, delivery_count.unwrap_or(count_after(*mode, count)), failure);
             released += 1;
         }
@@ -302,14 +308,14 @@ impl Model {
                     self.corners.reach_if(pending.consumer.is_none(), "4.16 claimed one that was given back");
                     pending.delivery_count
                 }
-                None if *force => {
+                None if *force && !group.waiting.contains_key(id) => {
                     self.corners.reach("4.16 FORCE");
                     self.corners.reach_if(*id > group.last_id, "4.16 FORCE beyond the group's position");
                     1
                 }
                 None => continue,
             };
-            if !ids_only && group.is_suspect(*id) && claimed.iter().any(|id| group.is_suspect(*id)) {
+            if !ids_only && group.keeps_apart(*id, &claimed) {
                 continue;
             }
             if !group.may_claim(*id, consumer, !ids_only, &mut self.corners) {
@@ -375,7 +381,11 @@ impl Model {
             group.discard(*id, &mut self.corners);
         }
         for pending in found {
-            if !ids_only && group.is_suspect(pending.id) && reply.ids.iter().any(|id| group.is_suspect(*id)) {
+            if !ids_only && group.keeps_apart(pending.id, &reply.ids) {
+                if Rules::V0_5 <= self.rules {
+                    reply.cursor = pending.id;
+                    break;
+                }
                 continue;
             }
             if group.may_claim(pending.id, consumer, !ids_only, &mut self.corners) {
@@ -476,6 +486,21 @@ impl Reader<'_, '_> {
 
     /// "`>` (new messages)".
     fn deliver(&mut self, count: usize, no_ack: bool, delivery: &mut Delivery) {
+        // What a removed policy has left comes first.
+        while delivery.ids.len() < count {
+            self.group.read_ranges(self.stream, self.corners);
+            let Some(entry) = self.group.waiting.keys().next().map(|id| self.stream.entry(*id)) else { break };
+            if !entry.map_or(!self.budget.cut, |entry| self.budget.admit(packed_len(&entry.fields))) {
+                return;
+            }
+            self.corners.reach("unread: delivered after the removal of the policy");
+            self.group.waiting.pop_first();
+            delivery.ids.extend(entry.map(|entry| entry.id));
+            if let Some(entry) = entry.filter(|_| !no_ack) {
+                self.group.put(entry.id, Some(self.consumer), self.now_ms, 1);
+                self.group.activate(self.consumer, self.now_ms);
+            }
+        }
         for entry in &self.stream.entries {
             if entry.id <= self.group.last_id {
                 continue;

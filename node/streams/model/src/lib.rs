@@ -10,7 +10,8 @@
 //! sessions and node records ([`Cluster`]).
 //!
 //! The model does not implement the limits on what a command examines (`WORK_MAX`, `TRIM_SCAN_MAX` and others), nor
-//! those on held, redriven and scheduled entries: its users must stay below them.
+//! those on held, redriven and scheduled entries: its users must stay below them. A group must have at most 20 partitions with a
+//! backlog and 100 tenants, and its unread entries must not be offloaded. The model has no defaults by pattern.
 //!
 //! Nor does it implement values and the expiry of keys. A log that has them must keep them outside database 0; see
 //! [`Model::ignores_other_databases`].
@@ -23,6 +24,7 @@ mod arguments;
 mod audit;
 mod batch;
 mod budget;
+mod capacity;
 mod cluster;
 mod flow;
 mod flow_state;
@@ -40,6 +42,7 @@ mod state;
 mod step;
 mod streams;
 mod trimming;
+mod unread;
 
 pub use audit::Audit;
 pub use cluster::{Cluster, Done, Session};

@@ -3,10 +3,11 @@
 use millstream_streams::limits::{DELIVERY_COUNT_MAX, FIRED_ENTRIES_MAX};
 use millstream_streams::*;
 
-use crate::flow::{is_coherent, turn_field, with_jitter};
+use crate::flow::{is_coherent, with_jitter};
 use crate::flow_state::Flow;
 use crate::outcome::{Step, invalid};
 use crate::state::{Corners, Group, Model, Pending, Stream, Wait};
+use crate::unread::partition_fields;
 
 /// How a delivery ends without an acknowledgement.
 #[derive(Clone, Copy)]
@@ -15,6 +16,8 @@ pub(crate) struct Failure<'a> {
     pub(crate) reason: &'a str,
     /// Replaces the backoff.
     pub(crate) delay_ms: Option<u64>,
+    /// Equal for the deliveries that a consumer has lost together.
+    pub(crate) lost_batch: Option<u64>,
 }
 
 pub(crate) fn count_after(mode: NackMode, count: u64) -> u64 {
@@ -43,7 +46,7 @@ impl Group {
     }
 
     pub(crate) fn has_key(&self, key: Option<&Vec<u8>>) -> bool {
-        key.is_some() && self.pending.iter().any(|pending| pending.key.as_ref() == key)
+        key.is_some() && self.known().any(|pending| pending.key.as_ref() == key)
     }
 
     /// Returns true if an entry waits for something other than a reader.
@@ -60,6 +63,12 @@ impl Group {
     /// Returns true if an entry may have crashed its last consumer.
     pub(crate) fn is_suspect(&self, id: EntryId) -> bool {
         self.silent_consumer(id).is_some()
+    }
+
+    /// Returns true if a claim must not add an entry to those that it has taken.
+    pub(crate) fn keeps_apart(&self, id: EntryId, taken: &[EntryId]) -> bool {
+        let suspects = |other: &EntryId| [id, *other].iter().filter(|id| self.is_suspect(**id)).count();
+        taken.iter().any(|other| suspects(other) >= if self.rules < Rules::V0_5 { 2 } else { 1 })
     }
 
     /// Returns true if an XNACK has no effect on an entry, because it may be meant for an earlier delivery.
@@ -117,7 +126,12 @@ impl Group {
     }
 
     /// Releases an entry with a new delivery count. With a policy, the entry then waits.
-    pub(crate) fn fail(&mut self, id: EntryId, count: u64, Failure { mode, reason, delay_ms }: Failure<'_>) {
+    pub(crate) fn fail(
+        &mut self,
+        id: EntryId,
+        count: u64,
+        Failure { mode, reason, delay_ms, lost_batch }: Failure<'_>,
+    ) {
         let before = self.find(id).cloned().unwrap_or_default();
         let is_excused = before.consumer.is_some() && mode == NackMode::Fail && self.is_circuit_open();
         let count = count.saturating_sub(is_excused.into());
@@ -139,13 +153,15 @@ impl Group {
         pending.failure = Some([consumer, before.delivery_count.to_string(), reason.to_owned()]);
         if before.consumer.is_some() && mode != NackMode::Silent {
             self.counters.failed += 1;
-            self.count_failure();
+            self.count_failure(
+                before.consumer.map(|it| it.to_string()).zip(lost_batch).filter(|_| Rules::V0_5 <= self.rules),
+            );
         }
     }
 
     fn give_up(&mut self, id: EntryId, reason: &str) {
         let count = self.find(id).unwrap().delivery_count;
-        self.fail(id, count, Failure { mode: NackMode::Fatal, reason, delay_ms: None });
+        self.fail(id, count, Failure { mode: NackMode::Fatal, reason, delay_ms: None, lost_batch: None });
     }
 
     /// Makes a pending entry a dead letter if it has no deliveries left, and returns true then.
@@ -241,9 +257,10 @@ impl Model {
             return Ok(PolicySet {});
         }
         let key = |policy: &Option<Policy>| policy.clone().and_then(|policy| policy.ordering_key);
-        let depends = |pending: &Pending| pending.wait.is_some() || pending.key.is_some() || pending.copy.is_some();
+        let depends =
+            |it: &Pending| (it.wait.is_some() || it.key.is_some()) && self.rules < Rules::V0_5 || it.copy.is_some();
         let new = policy.clone().unwrap_or_default();
-        let fields = |policy: &Policy| [policy.ordering_key.clone(), policy.priority_field.clone(), turn_field(policy)];
+        let fields = partition_fields;
         if !group.flow.deferred.is_empty() && (policy.is_none() || fields(&old) != fields(&new)) {
             self.corners.reach("policy: not changed, because entries are deferred");
             return Err(invalid().into());
@@ -251,8 +268,16 @@ impl Model {
         if old.circuit_breaker != new.circuit_breaker {
             group.flow.close_circuit();
         }
-        if old.rate_limit != new.rate_limit {
-            group.flow.buckets.clear();
+        match (&old.rate_limit, &new.rate_limit) {
+            (old, new) if old == new => {}
+            (Some(old), Some(new)) if old.field == new.field && Rules::V0_5 <= self.rules => {
+                group.flow.change_rate(old, new, self.clock_ms)
+            }
+            _ => group.flow.buckets.clear(),
+        }
+        if !group.ranges.is_empty() {
+            group.deferred_by =
+                Some(group.deferred_by.unwrap_or(old)).filter(|earlier| fields(earlier) != fields(&new));
         }
         if policy.is_none() {
             if group.pending.iter().any(depends) {
@@ -261,15 +286,16 @@ impl Model {
             }
             group.counters = PolicyCounters::default();
             group.flow = Flow::default();
-            for pending in &mut group.pending {
-                pending.failure = None;
-                pending.place = None;
-            }
-        } else if key(policy) != key(&group.policy) && !group.pending.is_empty() {
+            group.release_from_policy();
+        } else if key(policy) != key(&group.policy) && (!group.pending.is_empty() || group.has_unread()) {
             self.corners.reach("policy: the key was not changed, because entries are pending");
             return Err(invalid().into());
         }
-        for pending in group.pending.iter_mut().filter(|pending| pending.consumer.is_none() && pending.wait.is_none()) {
+        for pending in group
+            .pending
+            .iter_mut()
+            .filter(|pending| pending.consumer.is_none() && pending.wait.is_none() && policy.is_some())
+        {
             self.corners.reach("policy: took over a released entry");
             pending.wait = Some(Wait::Reader);
         }
@@ -298,7 +324,7 @@ impl Model {
     /// XINFO POLICY.
     pub fn policy_info(&self, stream: &StreamName, group: &GroupName) -> Result<PolicyInfo, Refusal> {
         let group = self.named_group(stream, group)?;
-        let count = |wait| group.waiting_for(wait).len() as u64;
+        let count = |wait| group.known().filter(|it| it.wait == Some(wait) && group.policy.is_some()).count() as u64;
         Ok(PolicyInfo {
             policy: group.policy.clone(),
             paused: group.paused,
@@ -309,6 +335,7 @@ impl Model {
             dead: count(Wait::DeadLetter),
             counters: group.counters,
             deferred: Some(group.deferred_entries()).filter(|entries| *entries != 0),
+            waiting: Some(group.waiting.len() as u64).filter(|entries| *entries != 0),
             is_circuit_open: group.is_circuit_open().then_some(true),
             is_rate_limited: group.flow.is_rate_limited().then_some(true),
         })
@@ -343,7 +370,7 @@ impl Model {
                 SettleAction::Fail(reason) => (NackMode::Fail, reason.as_str()),
                 SettleAction::Reject(reason) => (NackMode::Fatal, reason.as_str()),
             };
-            group.fail(*id, count_after(mode, count), Failure { mode, reason, delay_ms: *delay_ms });
+            group.fail(*id, count_after(mode, count), Failure { mode, reason, delay_ms: *delay_ms, lost_batch: None });
             released += 1;
         }
         *self.group_mut(stream, name).unwrap() = group;
@@ -375,7 +402,7 @@ impl Model {
             let fields = fields.or_else(|| Some(self.streams[stream].entry(id)?.fields.clone()));
             let fields = fields.filter(|_| id <= group.last_id);
             left -= u32::from(fields.is_some());
-            let Some(fields) = fields.filter(|_| group.find(id).is_none()) else {
+            let Some(fields) = fields.filter(|_| group.known().all(|it| it.id != id)) else {
                 self.corners.reach("policy: a redrive skipped a dead letter");
                 reply.skipped += 1;
                 continue;
@@ -418,7 +445,12 @@ impl Model {
                 fired.backoffs += 1;
             } else {
                 self.corners.reach("policy: a lease expired");
-                let failure = Failure { mode: NackMode::Fail, reason: "lease expired", delay_ms: None };
+                let failure = Failure {
+                    mode: NackMode::Fail,
+                    reason: "lease expired",
+                    delay_ms: None,
+                    lost_batch: Some(pending.delivered_ms),
+                };
                 group.fail(pending.id, pending.delivery_count, failure);
                 group.counters.leases_expired += 1;
                 fired.leases += 1;
@@ -471,7 +503,8 @@ fn updated(old: Policy, new: Policy, options: &[PolicyOption]) -> Policy {
         lease_ms: Lease, backoff: Backoff, max_deliveries: MaxDeliveries, dead_letter_stream: DeadLetterStream,
         ordering_key: OrderingKey, max_in_flight: MaxInFlight, max_in_flight_per_consumer: MaxInFlightPerConsumer,
         jitter_percent: Jitter, circuit_breaker: CircuitBreaker, filter: Filter, rate_limit: RateLimit,
-        priority_field: PriorityField, fairness_field: FairnessField, lookahead: Lookahead
+        priority_field: PriorityField, fairness_field: FairnessField, lookahead: Lookahead,
+        max_in_flight_per_tenant: MaxInFlightPerTenant
     }
 }
 

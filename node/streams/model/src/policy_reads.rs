@@ -27,6 +27,7 @@ impl Selected {
 impl Reader<'_, '_> {
     /// The entries that wait for a reader, then idle ones if requested, then new ones.
     pub(crate) fn deliver_by_policy(&mut self, wanted: usize, min_idle_ms: Option<u64>, no_ack: bool) -> Delivery {
+        let keeps_unread = Rules::V0_5 <= self.group.rules && self.group.convert(self.corners);
         let capacity = self.group.capacity(self.consumer).min(wanted as u64);
         self.corners.reach_if(capacity == 0, "policy: a read reached a limit in flight");
         if capacity == 0 {
@@ -39,13 +40,14 @@ impl Reader<'_, '_> {
         let mut new = Vec::new();
         if 0 < count {
             self.group.refill(self.stream, self.corners);
+            self.group.read_ranges(self.stream, self.corners);
             if looks_ahead || is_probe {
-                new = self.select_new(count);
+                new = self.select_new(count, keeps_unread);
             }
         }
         let again = self.select_pending(count - new.len(), is_probe, min_idle_ms);
         if !looks_ahead && !is_probe {
-            new = self.select_new(again.free());
+            new = self.select_new(again.free(), keeps_unread);
         }
         let mut delivery = Delivery::default();
         let previous =
@@ -123,6 +125,9 @@ impl Reader<'_, '_> {
             return false;
         }
         let Some(fields) = self.group.fields(self.stream, id) else {
+            if let Some(waiting) = self.group.waiting.remove(&id) {
+                self.group.pass_on_key(&waiting);
+            }
             self.group.discard(id, self.corners);
             if let Some(previous) = self.group.find(id).cloned().filter(|_| Rules::V0_4 <= self.group.rules) {
                 self.group.find_mut(id).unwrap().key = None;
@@ -142,6 +147,7 @@ impl Reader<'_, '_> {
             return false;
         }
         self.corners.reach_if(!self.stream.is_live(id), "policy: a redriven entry was delivered from its copy");
+        self.group.pending.extend(self.group.waiting.remove(&id).map(|waiting| Pending { wait: None, ..waiting }));
         selected.entries.extend(self.group.find(id).cloned());
         if is_suspect {
             self.corners.reach("policy: a suspect was delivered alone");
@@ -150,18 +156,21 @@ impl Reader<'_, '_> {
         true
     }
 
-    /// Selects new entries and moves the position. An entry becomes pending without a delivery if its ordering key is in use, or
+    /// Selects new entries and moves the position. An entry waits if its ordering key is in use, or
     /// if it must wait for its turn.
-    fn select_new(&mut self, count: usize) -> Vec<Pending> {
+    fn select_new(&mut self, count: usize, keeps_unread: bool) -> Vec<Pending> {
+        let keeps_unread =
+            keeps_unread && (self.group.is_ordered() || looks_ahead(self.group.policy.as_ref().unwrap()));
         let mut selected = Vec::<Pending>::new();
         let after = self.group.last_id;
         for &Entry { id, ref fields } in self.stream.entries.iter().filter(|entry| entry.id > after) {
-            if selected.len() == count {
+            if selected.len() == count || self.group.deferred_by.is_some() {
                 break;
             }
             let entry = self.group.classify(id, fields);
             let key = entry.key.as_ref();
-            let is_ended = self.budget.cut && entry.place.is_none();
+            let is_ended = self.budget.cut && entry.place.is_none() && !keeps_unread;
+            let is_held = self.group.has_key(key) || (key.is_some() && selected.iter().any(|it| it.key == entry.key));
             if self.group.find(id).is_some() {
                 if is_ended {
                     break;
@@ -170,13 +179,15 @@ impl Reader<'_, '_> {
             } else if !passes(self.group.policy.as_ref().unwrap(), fields) {
                 self.corners.reach("policy: an entry was filtered");
                 *self.group.counters.filtered.get_or_insert(0) += 1;
-            } else if self.group.defer(&entry) {
+            } else if keeps_unread && (entry.place.is_some() || is_held || self.group.has_range_for(&entry)) {
+                self.group.wait_or_defer(entry, is_held, self.corners);
+            } else if !keeps_unread && self.group.defer(&entry) {
                 self.corners.reach("policy: an entry was deferred");
             } else if is_ended {
                 break;
             } else if entry.place.is_some() {
                 self.group.enqueue(entry);
-            } else if self.group.has_key(key) || (key.is_some() && selected.iter().any(|it| it.key == entry.key)) {
+            } else if is_held {
                 self.corners.reach("policy: an entry was held back");
                 let held = self.group.put(id, None, 0, 0);
                 (held.wait, held.key) = (Some(Wait::Key), entry.key);

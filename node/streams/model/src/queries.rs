@@ -34,6 +34,10 @@ impl Model {
             }
             Query::Length(name) => Answer::Length(self.stream(name)?.length()),
             Query::Policy { stream, group } => Answer::Policy(Box::new(self.policy_info(stream, group)?)),
+            Query::Waiting { stream, group, start, count } => Answer::Waiting(
+                self.group(stream, group)?.waiting.range(start..).map(|(id, _)| *id).take(*count as usize).collect(),
+            ),
+            Query::Capacity(_) | Query::Defaults { .. } => panic!("not of the model"),
             Query::Scheduled { stream, start, count } => {
                 Answer::Scheduled(self.list_scheduled(stream, *start, *count, &mut budget))
             }
@@ -285,7 +289,7 @@ impl Stream {
             pending: group.pending.len() as u64,
             last_delivered_id: group.last_id,
             entries_read: group.entries_read,
-            lag: lag(self, group).map(|lag| lag + group.deferred_entries()),
+            lag: lag(self, group).map(|lag| lag + group.unread_entries()),
             released: group.pending.iter().filter(|pending| pending.consumer.is_none()).count() as u64,
         };
         self.groups.iter().map(describe).collect()

@@ -21,15 +21,17 @@ impl Model {
         }
         let now_ms = self.unix_ms();
         let stream = self.streams.entry(command.stream.clone()).or_default();
-        stream.last_change_index = index;
         let keyed =
             command.idempotency.as_ref().map(|it| (&it.producer, Key::Scheduled(key_of(it, &command.fields).into())));
         let found = keyed.as_ref().and_then(|(producer, key)| stream.producers.find(producer, key));
         if let Some(ticket) = found.filter(|ticket| !is_expired(stream, *ticket, now_ms)) {
             self.corners.reach("schedule: a duplicate");
             stream.producers.duplicates += 1;
+            stream.last_change_index = index;
             return Ok(EntryScheduled { ticket, duplicate: Some(true) });
         }
+        stream.refusal(&command.stream).filter(|_| !self.ignores_capacity).map_or(Ok(()), Err)?;
+        stream.last_change_index = index;
         stream.tickets += 1;
         let ticket = EntryId::new(due_ms, stream.tickets);
         stream.scheduled.push((ticket, command.fields.clone()));
@@ -61,7 +63,7 @@ impl Model {
         let stream = stream.clone();
         let append =
             Append { stream, id: NewId::Auto, fields, no_create: false, trim: None, idempotency: None, defaults: None };
-        self.append(index, &append, None)
+        self.append_unchecked(index, &append, None)
     }
 
     /// XSCHEDULE CANCEL.

@@ -36,6 +36,7 @@ impl Cluster {
             outcome.as_ref().map_err(|refusal| format!("{effect:?} is refused: {refusal}"))?;
             self.model.begin(&Proposal { command: effect.clone(), bytes_max: commit.bytes_max, ..*proposal });
             self.model.clock_ms = commit.now_ms;
+            self.model.ignores_capacity = true;
             self.model.judge(index, effect, outcome)?;
         }
         self.model.clock_ms = after_ms;

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use millstream_streams::*;
 
 use crate::budget::ByteLimit;
-use crate::flow_state::{Flow, Place};
+use crate::flow_state::{Flow, Place, Range, TenantPart};
 
 #[derive(Debug, Clone, Default)]
 pub struct Model {
@@ -26,6 +26,8 @@ pub struct Model {
     pub payloads: Vec<Option<Entry>>,
     /// The limit in bytes of everything that the command, or its whole batch, returns.
     pub(crate) shared: ByteLimit,
+    /// Set in a transaction, a script or a timer.
+    pub(crate) ignores_capacity: bool,
 }
 
 impl Model {
@@ -69,6 +71,7 @@ pub struct Stream {
     pub entries_added: u64,
     pub groups: BTreeMap<GroupName, Group>,
     pub config: StreamConfig,
+    pub capacity: Capacity,
     pub producers: Producers,
     /// The log index of the last command that changed the stream or one of its groups.
     pub last_change_index: u64,
@@ -124,6 +127,13 @@ pub struct Group {
     /// The number of deliveries and releases so far.
     pub next_token: u64,
     pub flow: Flow,
+    /// The entries that wait for their first delivery. They are not pending.
+    pub waiting: BTreeMap<EntryId, Pending>,
+    pub ranges: BTreeMap<TenantPart, Range>,
+    /// The policy by which `ranges` were made, if the present one has other fields.
+    pub deferred_by: Option<Policy>,
+    /// Entries that were trimmed before a consumer received them.
+    pub trimmed_unread: u64,
     /// A copy of [`Model::rules`], made before each command.
     pub rules: Rules,
     /// The same of [`Model::clock_ms`].
@@ -150,6 +160,8 @@ pub struct Pending {
     /// The fields of a redriven or trimmed entry.
     pub copy: Option<Fields>,
     pub place: Option<Place>,
+    /// Only while the entry waits for its first delivery.
+    pub part: TenantPart,
 }
 
 /// What a released entry of a group with a policy waits for.
@@ -216,12 +228,21 @@ impl Stream {
     /// Whether a group has yet to deliver or acknowledge the entry.
     pub fn is_referenced(&self, id: EntryId) -> bool {
         let Some(min) = self.groups.values().map(Group::unread_after).min() else { return false };
-        id > min || self.groups.values().any(|group| group.find(id).is_some())
+        id > min
+            || self.groups.values().any(|group| {
+                group.find(id).is_some() || group.has_unread() && self.entry(id).is_some_and(|it| group.is_unread(it))
+            })
     }
 
     /// Deletes the entry at a position, as a trim does. Groups with a policy keep its fields if it is pending.
     pub(crate) fn trim_at(&mut self, at: usize, corners: &mut Corners) {
-        let Entry { id, fields } = self.entries.remove(at);
+        let entry = self.entries.remove(at);
+        for group in self.groups.values_mut().filter(|group| Rules::V0_5 <= group.rules) {
+            let is_lost = group.forget(&entry) || group.will_read(&entry);
+            corners.reach_if(is_lost, "unread: an entry was trimmed");
+            group.trimmed_unread += u64::from(is_lost);
+        }
+        let Entry { id, fields } = entry;
         let keeping = self.groups.values_mut().filter(|group| group.policy.is_some() && Rules::V0_4 <= group.rules);
         for pending in keeping.filter_map(|group| group.find_mut(id)) {
             corners.reach("policy: the fields of a trimmed entry were kept");
@@ -244,6 +265,11 @@ impl Group {
         self.pending.iter().find(|pending| pending.id == id)
     }
 
+    /// The waiting and the pending entries.
+    pub(crate) fn known(&self) -> impl Iterator<Item = &Pending> {
+        self.waiting.values().chain(&self.pending)
+    }
+
     pub(crate) fn find_mut(&mut self, id: EntryId) -> Option<&mut Pending> {
         self.pending.iter_mut().find(|pending| pending.id == id)
     }
@@ -263,7 +289,9 @@ impl Group {
     pub(crate) fn pass_on_key(&mut self, previous: &Pending) {
         let is_next =
             |it: &&mut Pending| previous.key.is_some() && previous.wait != Some(Wait::Key) && it.key == previous.key;
-        if let Some(next) = self.pending.iter_mut().filter(is_next).min_by_key(|pending| pending.id) {
+        if let Some(next) =
+            self.pending.iter_mut().chain(self.waiting.values_mut()).filter(is_next).min_by_key(|pending| pending.id)
+        {
             next.wait = Some(Wait::Reader);
         }
     }

@@ -29,6 +29,7 @@ impl Model {
         self.clock_ms = self.clock_ms.max(proposal.at_ms);
         self.changes.clear();
         self.payloads.clear();
+        self.ignores_capacity = false;
         self.shared = ByteLimit::new(proposal.bytes_max);
     }
 
@@ -75,6 +76,7 @@ impl Model {
             Command::SetLastId(command) => self.set_last_id(index, command)?.into(),
             Command::ConfigureStream(command) => self.configure_stream(index, command)?.into(),
             Command::RecordIdempotency(command) => self.record_idempotency(index, command)?.into(),
+            Command::SetCapacity(command) => self.set_capacity(index, command)?.into(),
             Command::DeleteAll(command) => self.delete_all(command)?.into(),
             Command::EnforceRetention(command) => self.enforce_retention(index, command)?.into(),
             Command::FireTimers(command) => {
@@ -105,7 +107,12 @@ impl Model {
             Command::SetTimeOffset(SetTimeOffset { offset_ms }) => {
                 TimeOffsetSet { step_ms: offset_ms - std::mem::replace(&mut self.offset_ms, *offset_ms) }.into()
             }
-            Command::Batch(command) => self.batch(index, command, observed)?.into(),
+            Command::Batch(command) => {
+                self.ignores_capacity = command.mode != BatchMode::ContinueOnError;
+                let batched = self.batch(index, command, observed);
+                self.ignores_capacity = false;
+                batched?.into()
+            }
             Command::Pipeline(command) => self.pipeline(index, command, observed)?.into(),
             Command::Query(query) => self.query(query)?.into(),
             Command::OpenSession(_)
@@ -114,6 +121,8 @@ impl Model {
             | Command::RegisterNode(_)
             | Command::RegisterRedisAddress(_)
             | Command::SetHold(_)
+            | Command::SetDefaults(_)
+            | Command::ApplyDefaults(_)
             | Command::Import(_)
             | Command::Offload(_)
             | Command::WriteValues(_)

@@ -3,14 +3,40 @@
 use millstream_streams::limits::ENTRIES_ADDED_MAX;
 use millstream_streams::*;
 
+use crate::flow::passes;
 use crate::idempotency::{expire, is_expired, key_of};
-use crate::outcome::{Step, Stop};
+use crate::lag::entries_read_after;
+use crate::outcome::{Step, Stop, invalid};
 use crate::state::{Corners, Key, Model, Stream};
-use crate::trimming;
+use crate::{capacity, trimming};
 
 impl Model {
-    /// XADD.
+    /// XADD. A full stream accepts a duplicate, and an append whose own trim makes room.
     pub(crate) fn append(&mut self, index: u64, command: &Append, observed: Option<&Outcome>) -> Step<Appended> {
+        let stream = self.streams.get(&command.stream).filter(|_| !self.ignores_capacity);
+        let Some(refusal) = stream.and_then(|stream| stream.refusal(&command.stream)) else {
+            return self.append_unchecked(index, command, observed);
+        };
+        let mut after = self.clone();
+        let is_unfinished = matches!(refusal, Refusal::StreamFull { limit: CapacityLimit::Unfinished, .. });
+        let appended = after.append_unchecked(
+            index,
+            &Append { trim: command.trim.filter(|_| !is_unfinished), ..command.clone() },
+            observed,
+        )?;
+        if !appended.duplicate && appended.trimmed == 0 {
+            return Err(refusal.into());
+        }
+        *self = after;
+        Ok(appended)
+    }
+
+    pub(crate) fn append_unchecked(
+        &mut self,
+        index: u64,
+        command: &Append,
+        observed: Option<&Outcome>,
+    ) -> Step<Appended> {
         let Append { stream: name, id, fields, no_create, trim, idempotency, defaults } = command;
         let now_ms = self.unix_ms();
         let new = Stream::new(*defaults);
@@ -37,10 +63,22 @@ impl Model {
         let id = choose_id(stream.last_id, *id, now_ms, &mut self.corners)?;
 
         let stream = self.streams.entry(name.clone()).or_insert(new);
+        let previous = stream.entries.last().map_or(EntryId::MIN, |entry| entry.id);
         stream.entries.push(Entry { id, fields: fields.clone() });
         stream.entries_added = (stream.entries_added + 1).min(ENTRIES_ADDED_MAX);
         stream.last_id = id;
         stream.last_change_index = index;
+        let mut groups = std::mem::take(&mut stream.groups);
+        for group in
+            groups.values_mut().filter(|it| Rules::V0_5 <= self.rules && !it.paused && !it.consumers.is_empty())
+        {
+            if (previous..id).contains(&group.last_id) && group.policy.as_ref().is_some_and(|it| !passes(it, fields)) {
+                self.corners.reach("policy: an idle group skipped a new entry");
+                (group.entries_read, group.last_id) = (entries_read_after(stream, group, id), id);
+                *group.counters.filtered.get_or_insert(0) += 1;
+            }
+        }
+        stream.groups = groups;
         if let Some((producer, key)) = keyed {
             self.corners.reach_if(matches!(key, Key::Content(_)), "4.2 key from the content");
             let expired = expire(stream, now_ms);
@@ -163,6 +201,9 @@ impl Model {
             return Err(Refusal::StreamNotFound { stream: name.clone() }.into());
         }
         let stream = self.streams.entry(name.clone()).or_default();
+        if retention.is_some_and(|retention| !capacity::fits(stream.capacity, retention)) {
+            return Err(invalid().into());
+        }
         let before = stream.config;
         let config = &mut stream.config;
         config.idempotency_duration_s = idempotency_duration_s.unwrap_or(before.idempotency_duration_s);
@@ -245,7 +286,8 @@ impl Stream {
         let Some(at) = self.entries.iter().position(|entry| entry.id == id) else {
             return (Removal::NotFound, dropped);
         };
-        self.entries.remove(at);
+        let entry = self.entries.remove(at);
+        self.groups.values_mut().for_each(|group| _ = group.forget(&entry));
         self.max_deleted_id = self.max_deleted_id.max(id);
         (Removal::Deleted, true)
     }

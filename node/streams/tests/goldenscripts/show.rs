@@ -76,7 +76,12 @@ fn reply(reply: &Reply) -> String {
         Reply::SessionOpened(SessionOpened { session }) => format!("session {session}"),
         Reply::SessionClosed(SessionClosed { existed }) => format!("session existed: {existed}"),
         Reply::ClusterCreated(ClusterCreated { cluster_id }) => format!("cluster {cluster_id}"),
-        Reply::Imported(_) | Reply::HoldSet(_) | Reply::Offloaded(_) => unreachable!("no script has these commands"),
+        Reply::CapacitySet(_)
+        | Reply::DefaultsSet(_)
+        | Reply::DefaultsApplied(_)
+        | Reply::Imported(_)
+        | Reply::HoldSet(_)
+        | Reply::Offloaded(_) => unreachable!("no script has these commands"),
         Reply::TimeOffsetSet(TimeOffsetSet { step_ms }) => format!("time moved by {step_ms} ms"),
         Reply::NodeRegistered(NodeRegistered {}) => "node registered".to_owned(),
         Reply::UsersChanged(UsersChanged { deleted }) => format!("users changed, {deleted} deleted"),
@@ -119,6 +124,7 @@ fn reply(reply: &Reply) -> String {
 
 fn answer(answer: &Answer) -> String {
     match answer {
+        Answer::Capacity(_) | Answer::Defaults(_) | Answer::Waiting(_) => unreachable!("no script has these queries"),
         Answer::Values(result) => format!("{result:?}"),
         Answer::Entries { ids, more } => format!("entries {}{}", self::ids(ids), and_more(*more)),
         Answer::Read(found) => {

@@ -34,7 +34,7 @@ pub(crate) type Reader = (StreamName, GroupName, ConsumerName);
 pub(crate) fn readers_with_work(model: &Model) -> Vec<Reader> {
     let mut readers = Vec::new();
     for (stream_name, stream) in &model.streams {
-        for (name, group) in stream.groups.iter().filter(|(_, group)| group.policy.is_some()) {
+        for (name, group) in stream.groups.iter().filter(|(_, group)| group.policy.is_some() || group.has_unread()) {
             if group.has_backlog(stream) {
                 let consumers = group.consumers.keys().filter(|consumer| group.capacity(consumer) > 0);
                 readers.extend(consumers.map(|consumer| (stream_name.clone(), name.clone(), consumer.clone())));
@@ -46,7 +46,9 @@ pub(crate) fn readers_with_work(model: &Model) -> Vec<Reader> {
 
 /// A command that gives a reader work must have an event that wakes it.
 pub(crate) fn readers_are_woken(before: &[Reader], model: &Model, applied: &Applied) -> Result<(), String> {
-    for reader in readers_with_work(model).iter().filter(|reader| !before.contains(reader)) {
+    // A new consumer has no call that waits, and only a group with a policy reports each change.
+    let has_policy = |(stream, group, _): &Reader| model.streams[stream].groups[group].policy.is_some();
+    for reader in readers_with_work(model).iter().filter(|reader| !before.contains(reader) && has_policy(reader)) {
         let wakes = |change: &Change| match change {
             Change::Appended { stream, .. } => *stream == reader.0,
             Change::Available { stream, group, .. } => (stream, group) == (&reader.0, &reader.1),
@@ -225,6 +227,12 @@ fn questions(name: &StreamName, model: &Model, core: &State) -> Result<(), Strin
             min_idle_ms: 0,
         };
         same("pending list", &model.pending_list(&query), &core.pending_list(&query, model.clock_ms))?;
+        same("policy", &model.policy_info(name, group_name), &core.policy_info(name, group_name))?;
+        same(
+            "trimmed unread",
+            &Ok(group.trimmed_unread),
+            &core.group_report(name, group_name, 0).map(|it| it.trimmed_unread),
+        )?;
         let has_new = last.is_some_and(|last| last > group.last_id);
         same("has new", &Ok(has_new), &core.group_has_new(name, group_name))?;
         same("has entries after", &has_new, &core.has_entries_after(name, group.last_id))?;

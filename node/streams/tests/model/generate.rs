@@ -77,6 +77,7 @@ enum Kind {
     Cancel,
     FireDeliveries,
     PolicyQuery,
+    SetCapacity,
 }
 
 const KINDS: &[(u64, Kind)] = &[
@@ -114,10 +115,11 @@ const POLICY_KINDS: &[(u64, Kind)] = &[
     (2, Kind::Cancel),
     (30, Kind::FireDeliveries),
     (3, Kind::PolicyQuery),
+    (2, Kind::SetCapacity),
     (20, Kind::ReadGroup),
 ];
 
-const OPTIONS: [PolicyOption; 14] = {
+const OPTIONS: [PolicyOption; 15] = {
     use PolicyOption::*;
     [
         Lease,
@@ -134,6 +136,7 @@ const OPTIONS: [PolicyOption; 14] = {
         PriorityField,
         FairnessField,
         Lookahead,
+        MaxInFlightPerTenant,
     ]
 };
 
@@ -370,6 +373,14 @@ impl Generator {
                 timers.retain(|_| !self.random.once_in(4));
                 FireTimers { timers }.into()
             }
+            Kind::SetCapacity => {
+                let [max_length, max_bytes, max_unfinished] =
+                    [20, 500, 10].map(|max| self.random.seldom(4, |it| it.below(max)));
+                SetCapacity { stream: name, capacity: Capacity { max_length, max_bytes, max_unfinished } }.into()
+            }
+            Kind::PolicyQuery if self.random.once_in(5) => {
+                Query::Waiting { stream: name, group, start: self.id(stream), count: 2 }.into()
+            }
             Kind::PolicyQuery if self.random.once_in(2) => Query::Policy { stream: name, group }.into(),
             Kind::PolicyQuery => {
                 let start = EntryId::new(self.random.pick(&[0, self.at_ms]), 0);
@@ -428,11 +439,13 @@ impl Generator {
             priority_field: random.seldom(4, name),
             fairness_field: random.seldom(4, name),
             lookahead: random.seldom(1, |random| random.pick(&[1, 1, 2, 4])),
+            max_in_flight_per_tenant: random.seldom(3, |random| random.between(1, 2)),
             ..policy
         };
         if !random.once_in(10) {
             let has_partitions = [&policy.ordering_key, &policy.priority_field, &policy.fairness_field] != [&None; 3];
             policy.lookahead = policy.lookahead.filter(|_| has_partitions);
+            policy.max_in_flight_per_tenant = policy.max_in_flight_per_tenant.filter(|_| policy.turn_field().is_some());
             policy.jitter_percent = policy.jitter_percent.filter(|_| policy.backoff.is_some());
         }
         policy

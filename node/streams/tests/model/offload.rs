@@ -79,7 +79,20 @@ impl Offloading {
                 Command::FireTimers(_) | Command::EnforceRetention(_) | Command::Append(Append { trim: Some(_), .. })
             )
         };
-        if proposal.command.operations().any(trims_locally) {
+        // Groups that reorder their entries pass over offloaded ones, and a capacity counts whole segments. See `queues`.
+        let may_skip = |key: &StreamName| {
+            let groups = self.state.groups(key, None, 10).unwrap_or_default();
+            let mut infos = groups.iter().map(|it| self.state.policy_info(key, &it.group).unwrap());
+            self.state.capacity(key).is_some()
+                || Rules::V0_5 <= self.state.rules()
+                    && infos.any(|it| it.policy.is_some() || it.waiting.or(it.deferred).is_some())
+        };
+        let needs_all = |it: &Command| {
+            trims_locally(it)
+                || matches!(it, Command::SetPolicy(_) | Command::SetCapacity(_))
+                || it.keys().into_iter().any(may_skip)
+        };
+        if proposal.command.operations().any(needs_all) {
             self.state.segments().collect::<Vec<_>>().into_iter().for_each(|segment| self.load(segment));
         }
         let bytes = proposal.encode();

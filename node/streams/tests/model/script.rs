@@ -398,7 +398,8 @@ fn tell(text: &mut String, command: &Command) {
 fn ask(query: &Query) -> Line {
     let line = Line::new("ask");
     match query {
-        Query::Values(_) => panic!("not of the model"),
+        Query::Waiting { stream, group, .. } => line.word("waiting").word(stream).word(group),
+        Query::Values(_) | Query::Capacity(_) | Query::Defaults { .. } => panic!("not of the model"),
         Query::Range(RangeQuery { stream, start, end, reverse, count }) => {
             line.word("range").word(stream).word(start).word(end).key("count", count).tag(*reverse, "reverse")
         }
