@@ -477,6 +477,42 @@ fn merges_of_version_11_stay_readable() {
     assert_eq!(entries.iter().flatten().map(|entry| entry.id.ms).collect::<Vec<_>>(), [3, 5]);
 }
 
+#[test]
+fn queues_of_version_11_stay_readable() {
+    let now = || Fixture::of(&story_of_queues());
+    let fixture = fixture("version-11-queues", now);
+    check(&fixture, &story_of_queues());
+    assert_eq!(fixture, now());
+    let report = fixture.store().restore().group_report(&stream("s"), &"g".parse().unwrap(), 0).unwrap();
+    assert_eq!((report.waiting, report.deferred, report.trimmed_unread), (1, 2, 1));
+}
+
+/// Ends with defaults, a full stream, and a group that has deferred entries by an earlier policy.
+fn story_of_queues() -> Vec<Proposal> {
+    let requests = [
+        "XGROUP CREATE earlier g 0 MKSTREAM",
+        "XDEFAULTS SET * RETENTION MAXLEN 1 ACKED CAPACITY MAXBYTES 999 OFFLOAD KEEPAGE 9 POLICY FAIRBY t TENANTINFLIGHT 1 LOOKAHEAD 3 BREAKER 5 9",
+        "XDEFAULTS PREVIEW * 0",
+        "XDEFAULTS APPLY * 0",
+        "XDEFAULTS LIST",
+        "XGROUP CREATE s g 0 MKSTREAM",
+        "XCAPACITY s MAXLEN 5 MAXUNFINISHED 9",
+    ];
+    let later = [
+        "XREADGROUP GROUP g c STREAMS s >",
+        "XGROUP DELCONSUMER s g c",
+        "XINFO CAPACITY s",
+        "XINFO WAITING s g - 9",
+        "XTRIM s MAXLEN 3",
+        "XGROUP POLICY s g UPDATE PRIORITY p TENANTINFLIGHT 2",
+        "XINFO POLICY s g",
+    ];
+    let commands =
+        requests.into_iter().chain(["XADD s * t a"; 6]).chain(later).map(|request| redis_command(0, request));
+    let commands = [WriteValues::switch_to(Rules::V0_5).into()].into_iter().chain(commands);
+    commands.map(|command| Proposal { at_ms: 1_000, request: None, command, bytes_max: 0, users_at: 0 }).collect()
+}
+
 /// Merges a flush, and then a move of the group, which has ranges by then.
 fn story_of_merges() -> Vec<Proposal> {
     let mut node = Node::new();
@@ -863,6 +899,7 @@ fn the_stories_are_complete() {
         story_of_time_steps(),
         story_of_policy_options(),
         story_of_imports(),
+        story_of_queues(),
         story_of_holds(),
     ]
     .concat();
@@ -888,7 +925,7 @@ fn the_stories_are_complete() {
         };
     }
     assert_eq!(replies, (0..Command::NAMES.len() as u32).collect());
-    assert_eq!(refusals, (0..=22).chain([25, 26]).collect());
+    assert_eq!(refusals, (0..=22).chain([25, 26, 30]).collect());
     let kinds = |fixture: &Fixture| fixture.rows.iter().map(|(key, _)| key[0]).collect::<BTreeSet<u8>>();
     assert_eq!(kinds(&fixture), (1..=10).chain([240]).collect());
     assert_eq!(kinds(&of_users), [1, 13].into());

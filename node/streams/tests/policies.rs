@@ -1,4 +1,4 @@
-//! The rules of policies after the upgrade, with Redis requests and a simulated clock.
+//! The rules of policies of 0.4.0, with Redis requests and a simulated clock.
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "in a test a panic is a failure")]
 
 use std::collections::BTreeSet;
@@ -6,109 +6,8 @@ use std::collections::BTreeSet;
 use millstream_streams::limits::{DELIVERY_INTERVAL_MS, LOOKAHEAD_MAX, REASON_BYTES_MAX, REDRIVEN_BYTES_MAX};
 use millstream_streams::*;
 
-use crate::support::{Store, redis_command, upgrade};
-
-/// The stream `s` with the group `g`. The ids of its entries are 1-0, 2-0 and so on.
-struct Jobs {
-    state: State,
-    store: Store,
-    now_ms: u64,
-    added: u64,
-}
-
-impl Jobs {
-    fn new(policy: &str) -> Jobs {
-        let mut jobs = Jobs { state: State::new(), store: Store::default(), now_ms: 1_800_000_000_000, added: 0 };
-        jobs.apply(upgrade()).outcome.unwrap();
-        jobs.run("XGROUP CREATE s g 0 MKSTREAM");
-        jobs.run(&format!("XGROUP POLICY s g {policy}"));
-        jobs
-    }
-
-    fn apply(&mut self, command: Command) -> Applied {
-        let proposal = Proposal { at_ms: self.now_ms, request: None, command, bytes_max: 0, users_at: 0 };
-        self.state.apply(self.state.applied_index() + 1, &proposal.encode(), &self.store, true).unwrap()
-    }
-
-    fn run(&mut self, request: &str) -> Reply {
-        self.apply(redis_command(0, request)).outcome.unwrap_or_else(|refusal| panic!("{request}: {refusal}"))
-    }
-
-    fn refusal(&mut self, request: &str) -> String {
-        self.apply(redis_command(0, request)).outcome.unwrap_err().to_string()
-    }
-
-    fn add(&mut self, count: u64, fields: &str) {
-        let Command::Append(append) = redis_command(0, &format!("XADD s 1 {fields}")) else { panic!() };
-        for _ in 0..count {
-            self.added += 1;
-            let id = NewId::Explicit(EntryId::new(self.added, 0));
-            self.apply(Append { id, ..append.clone() }.into()).outcome.unwrap();
-        }
-    }
-
-    /// Reads new entries as a node does: again while the read has only skipped entries.
-    fn read(&mut self, consumer: &str, count: u32) -> Vec<u64> {
-        loop {
-            let request = format!("XREADGROUP GROUP g {consumer} COUNT {count} STREAMS s >");
-            let Reply::Delivered(delivered) = self.run(&request) else { panic!() };
-            if !delivered.is_empty() || !delivered.more {
-                return delivered.streams[0].ids.iter().map(|id| id.ms).collect();
-            }
-        }
-    }
-
-    fn ack(&mut self, ids: &[u64]) {
-        let (stream, group) = names();
-        if !ids.is_empty() {
-            let ids = ids.iter().map(|ms| EntryId::new(*ms, 0)).collect();
-            self.apply(Ack { stream, group, ids }.into()).outcome.unwrap();
-        }
-    }
-
-    /// Lets time pass, and fires each timer when it is due.
-    fn wait(&mut self, ms: u64) {
-        let end_ms = self.now_ms + ms;
-        while let Some((at_ms, timer)) = self.next_timer().filter(|(at_ms, _)| *at_ms <= end_ms) {
-            self.now_ms = self.now_ms.max(at_ms);
-            self.apply(FireTimers { timers: vec![timer] }.into()).outcome.unwrap();
-        }
-        self.now_ms = end_ms;
-    }
-
-    fn next_timer(&self) -> Option<(u64, Timer)> {
-        self.state.timers().next().map(|(at_ms, timer)| (at_ms, timer.clone()))
-    }
-
-    fn restart(&mut self) {
-        self.store.checkpoint(&mut self.state);
-        self.state = self.store.restore();
-    }
-
-    fn info(&self) -> PolicyInfo {
-        let (stream, group) = names();
-        self.state.policy_info(&stream, &group).unwrap()
-    }
-
-    fn lag(&self) -> Option<u64> {
-        self.state.groups(&names().0, None, 1).unwrap()[0].lag
-    }
-
-    /// The ids in the dead letters, each with its number of own fields and its reason.
-    fn dead_letters(&mut self) -> Vec<(u64, usize, String)> {
-        let (stream, group) = names();
-        let letters = self.apply(redis_command(0, "XRANGE dead - + COUNT 10000")).entries;
-        let describe = |entry: &Entry| {
-            let letter = DeadLetter::parse(entry.fields.iter(), &stream, &group).unwrap();
-            (letter.id.ms, letter.fields.len(), String::from_utf8(letter.reason.to_vec()).unwrap())
-        };
-        letters.iter().flatten().map(describe).collect()
-    }
-}
-
-fn names() -> (StreamName, GroupName) {
-    (StreamName::new("s").unwrap(), GroupName::new("g").unwrap())
-}
+use crate::jobs::{Jobs, names};
+use crate::support::redis_command;
 
 #[test]
 fn a_loop_over_pending_entries_waits_for_the_lease_and_the_backoff() {

@@ -1,0 +1,91 @@
+use millstream_streams::*;
+
+use crate::jobs::{Jobs, names};
+
+fn max_length(jobs: &Jobs, stream: &str) -> Option<u64> {
+    jobs.state.stream_info(&stream.parse().unwrap()).unwrap().config.retention.max_length
+}
+
+/// All steps of XDEFAULTS APPLY or PREVIEW.
+fn changes(jobs: &mut Jobs, request: &str) -> Vec<SettingChange> {
+    let (mut all, mut next) = (Vec::new(), Some(0));
+    while let Some(cursor) = next {
+        let Reply::DefaultsApplied(step) = jobs.run(&format!("XDEFAULTS {request} {cursor}")) else { panic!() };
+        all.extend(step.changes);
+        next = Some(step.cursor).filter(|cursor| *cursor != 0);
+    }
+    all
+}
+
+#[test]
+fn a_new_stream_gets_each_setting_from_the_longest_pattern() {
+    let mut jobs = Jobs::newest("NONE");
+    jobs.run("XDEFAULTS SET * RETENTION MAXLEN 10 CAPACITY MAXUNFINISHED 7 OFFLOAD KEEPBYTES 5");
+    jobs.run("XDEFAULTS SET jobs:* RETENTION MAXLEN 20");
+    jobs.run("XDEFAULTS SET jobs:audit RETENTION NONE");
+    assert_eq!(max_length(&jobs, "s"), None);
+    for create in ["XADD {} * a b", "XGROUP CREATE {} g 0 MKSTREAM", "XSCHEDULE ADD {} DELAY 9 a b"] {
+        jobs.run("FLUSHALL");
+        jobs.restart();
+        for (stream, expected) in [("s", Some(10)), ("jobs:mail", Some(20)), ("jobs:audit", None)] {
+            jobs.run(&create.replace("{}", stream));
+            let unfinished = jobs.state.capacity(&stream.parse().unwrap()).unwrap().max_unfinished;
+            assert_eq!((max_length(&jobs, stream), unfinished), (expected, Some(7)), "{create}");
+        }
+        assert_eq!(jobs.state.offload_infos().count(), 3);
+    }
+    assert_eq!(jobs.run("XDEFAULTS DEL jobs:*"), DefaultsSet { existed: true }.into());
+    jobs.restart();
+    jobs.run("XADD jobs:new * a b");
+    assert_eq!(max_length(&jobs, "jobs:new"), Some(10));
+}
+
+#[test]
+fn defaults_delete_neither_entries_before_the_first_group_nor_dead_letters() {
+    let mut jobs = Jobs::newest("NONE");
+    jobs.run("XDEFAULTS SET s* RETENTION MAXLEN 0 ACKED POLICY LEASE 100 MAXDELIVERIES 1 DEADLETTER *:dead");
+    jobs.run("DEL s");
+    jobs.add(1, "n 1");
+    jobs.restart();
+    jobs.wait(9_000);
+    jobs.run("XGROUP CREATE s g 0");
+    assert_eq!(jobs.read("ada", 1), [1]);
+    jobs.wait(9_000);
+    assert_eq!((jobs.length("s"), jobs.length("s:dead"), max_length(&jobs, "s:dead")), (0, 1, None));
+    assert_eq!(changes(&mut jobs, "APPLY s*"), []);
+}
+
+#[test]
+fn a_preview_lists_what_applying_changes() {
+    let mut jobs = Jobs::newest("LEASE 9000");
+    jobs.add(5, "n 1");
+    jobs.read("ada", 1);
+    (0..300).for_each(|n| drop(jobs.run(&format!("XGROUP CREATE s{n} g 0 MKSTREAM"))));
+    jobs.run("XDEFAULTS SET s* RETENTION MAXLEN 2 POLICY ORDERBY key");
+    let preview = changes(&mut jobs, "PREVIEW s*");
+    assert_eq!((preview.len(), max_length(&jobs, "s")), (602, None));
+    assert_eq!(
+        preview[0],
+        SettingChange { stream: names().0, setting: Setting::Retention(3), replaces: false, problem: None }
+    );
+    assert!(preview[1].replaces && preview[1].problem.as_ref().unwrap().contains("pending"));
+    assert_eq!(changes(&mut jobs, "APPLY s*"), preview);
+    jobs.restart();
+    jobs.wait(1_000);
+    assert_eq!((changes(&mut jobs, "APPLY s*"), jobs.length("s")), (preview[1..2].to_vec(), 2));
+}
+
+#[test]
+fn invalid_defaults_are_refused() {
+    let mut jobs = Jobs::newest("NONE");
+    for (request, problem) in [
+        ("SET * RETENTION MAXLEN 5 CAPACITY MAXLEN 5", "stays full"),
+        ("SET * CAPACITY MAXBYTES 0", "at least 1"),
+        ("SET * POLICY MAXDELIVERIES 1", "needs a dead-letter stream"),
+        ("SET * POLICY DEADLETTER *", "must not be the stream of the group"),
+        ("APPLY * 0", "has no defaults"),
+    ] {
+        let refusal = jobs.refusal(&format!("XDEFAULTS {request}"));
+        assert!(refusal.contains(problem), "{request}: {refusal}");
+    }
+}

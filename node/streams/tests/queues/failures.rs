@@ -1,0 +1,80 @@
+use millstream_streams::limits::FIRED_ENTRIES_MAX;
+use millstream_streams::*;
+
+use crate::jobs::{Jobs, names};
+
+#[test]
+fn one_lost_batch_counts_once_for_the_circuit_breaker() {
+    let mut jobs = Jobs::newest("LEASE 100 BACKOFF 9000 9000 BREAKER 3 9000");
+    jobs.add(150, "n 1");
+    jobs.read("ada", 50);
+    jobs.run("XGROUP DELCONSUMER s g ada");
+    for is_open in [None, Some(true)] {
+        assert_eq!(jobs.read("bob", 50).len(), 50);
+        jobs.wait(100);
+        assert_eq!(jobs.info().is_circuit_open, is_open);
+    }
+}
+
+#[test]
+fn a_changed_rate_limit_keeps_what_was_used() {
+    for by in ["", " RATEBY tenant"] {
+        let mut jobs = Jobs::newest("NONE");
+        jobs.add(500, "tenant a");
+        let delivered = [100, 90, 80, 120].map(|rate| {
+            jobs.run(&format!("XGROUP POLICY s g RATE {rate} 3600000 BURST {rate}{by}"));
+            jobs.read("ada", 500).len()
+        });
+        assert_eq!(delivered, [100, 0, 0, 20], "{by}");
+    }
+}
+
+#[test]
+fn an_entry_that_matches_no_filter_gives_a_reader_nothing_to_do() {
+    let mut jobs = Jobs::newest("FILTER type EQ order");
+    jobs.read("ada", 1);
+    jobs.add(3, "type other");
+    let found = jobs.state.availability(&names().0, &names().1, &"ada".parse().unwrap());
+    assert_eq!(
+        (found, jobs.lag(), jobs.info().counters.filtered),
+        (Ok(Availability::Nothing { may_claim: true }), Some(0), Some(3))
+    );
+    jobs.add(1, "type order");
+    jobs.add(1, "type other");
+    assert_eq!(jobs.read("ada", 9), [4]);
+}
+
+#[test]
+fn a_claim_returns_a_suspect_alone() {
+    let mut jobs = Jobs::newest("LEASE 9000");
+    jobs.add(4, "n 1");
+    for consumer in ["ada", "gone", "ada", "ada"] {
+        jobs.read(consumer, 1);
+    }
+    jobs.run("XGROUP DELCONSUMER s g gone");
+    let ms = |ids: Vec<EntryId>| ids.iter().map(|id| id.ms).collect::<Vec<_>>();
+    for (start, expected, cursor) in [(0, &[1][..], 2), (2, &[2], 3), (3, &[3, 4], 0)] {
+        let Reply::AutoClaimed(claimed) = jobs.run(&format!("XAUTOCLAIM s g bob 0 {start}")) else { panic!() };
+        assert_eq!((&ms(claimed.ids)[..], claimed.cursor.ms), (expected, cursor));
+    }
+    for (ids, expected) in [("1 2 3", &[1, 3][..]), ("2 3", &[2])] {
+        let Reply::Claimed(claimed) = jobs.run(&format!("XCLAIM s g bob 0 {ids}")) else { panic!() };
+        assert_eq!(ms(claimed.ids), expected);
+    }
+}
+
+#[test]
+fn a_consumer_with_many_entries_is_deleted_in_steps() {
+    for returns in [0, 1] {
+        let mut jobs = Jobs::newest("BREAKER 2 9000");
+        jobs.add_each(12_000, |n| (0, n));
+        (0..2).for_each(|_| drop(jobs.read("ada", 6_000)));
+        assert_eq!(jobs.run("XGROUP DELCONSUMER s g ada"), ConsumerDeleted { pending: 12_000 }.into());
+        assert_eq!(jobs.info().ready, FIRED_ENTRIES_MAX);
+        (0..returns).for_each(|_| drop(jobs.read("ada", 1)));
+        jobs.restart();
+        jobs.wait(50);
+        let found = (jobs.info().in_flight, jobs.report().consumers, jobs.info().is_circuit_open, jobs.next_timer());
+        assert_eq!(found, (returns, returns, None, None));
+    }
+}

@@ -1,0 +1,9 @@
+//! Groups with large backlogs, full streams and defaults, under the rules of 0.5.0.
+#![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "in a test a panic is a failure")]
+
+mod backlogs;
+mod capacity;
+mod defaults;
+mod failures;
+mod pairs;
+mod trims;
