@@ -6,6 +6,16 @@ use serde::{Deserialize, Serialize};
 
 use crate::entropy::Rng;
 
+/// Where the entries of the [queues](crate::clients::queues) are.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Queues {
+    /// On the nodes. The model follows these queues.
+    Local,
+    /// The entries are large, and a cluster with an archive offloads them.
+    Offloaded,
+}
+
 /// Missing fields have their default value.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
@@ -50,6 +60,9 @@ pub struct Load {
     pub job_producers: u64,
     /// Longest pause between two entries of such a client, in milliseconds.
     pub job_pause_max_ms: u64,
+    /// Queues with pairs of options, each with a RESP client. They need `resp_one_in`. No seed draws them.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub queues: Option<Queues>,
     /// RESP clients of each kind that uses values and scripts. They need `resp_one_in`.
     pub value_clients: u64,
     /// Of those kinds, only the clients with scripts run, so that rounds of scripts follow each other directly.
@@ -102,6 +115,7 @@ impl Default for Load {
             job_work_max_ms: 400,
             job_producers: 1,
             job_pause_max_ms: 500,
+            queues: None,
             value_clients: 0,
             only_transfers: false,
             has_plain_stubs: false,
@@ -158,6 +172,7 @@ impl Load {
             job_work_max_ms: 400,
             job_producers: 1,
             job_pause_max_ms: 500,
+            queues: None,
             value_clients: 0,
             only_transfers: false,
             has_plain_stubs: false,

@@ -82,6 +82,7 @@ checks! {
     LoadedSegmentsAreUnchanged: "loaded segments are unchanged",
     LogHasNoGaps: "the log has no gaps",
     PolicyIsKept: "the policy is kept",
+    QueuesKeepGuarantees: "queues keep their guarantees",
     OutcomesMatchModel: "outcomes are the model's",
     QueriesMatchModel: "questions are answered as by the model",
     AnswersMatchLog: "answers are the log's",

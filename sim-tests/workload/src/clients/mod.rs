@@ -16,6 +16,7 @@ mod observer;
 mod perform;
 mod pipeliners;
 mod producers;
+pub mod queues;
 mod readers;
 pub mod resp;
 mod start;
@@ -31,7 +32,7 @@ use millstream_client::Connector;
 use parking_lot::Mutex;
 
 use crate::checks::{Ending, Evidence};
-use crate::history::{GroupName, History, JOBS, JobReceipts};
+use crate::history::{GroupName, History, JobReceipts};
 use crate::load::Load;
 use crate::marks::Marks;
 
@@ -227,9 +228,10 @@ impl Workload {
     }
 }
 
-/// The streams whose old entries a cluster with an archive offloads.
-pub fn offloaded_streams() -> [String; 8] {
-    [HOT, GUARDED, EXPLICIT, KEYED, DELETED, PIPELINED, JOBS.0, &changed(1)].map(str::to_owned)
+/// The streams whose old entries a cluster with an archive offloads. That of the jobs is not among them: its reads would pass
+/// over offloaded entries, unlike those of the model.
+pub fn offloaded_streams() -> [String; 7] {
+    [HOT, GUARDED, EXPLICIT, KEYED, DELETED, PIPELINED, &changed(1)].map(str::to_owned)
 }
 
 fn small(number: u64) -> String {

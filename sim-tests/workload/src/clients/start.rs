@@ -7,7 +7,7 @@ use tokio::task::JoinSet;
 use super::worker::Worker;
 use super::{
     Stage, Workload, changers, consumers, deleters, drain, guarded, impatient, jobs, keyed, pipeliners, producers,
-    readers, tailers, trimmers, values,
+    queues, readers, tailers, trimmers, values,
 };
 
 /// Smallest number of initial nodes.
@@ -58,6 +58,11 @@ impl Workload {
         }
         if 0 < self.load.job_workers {
             workers.spawn(jobs::run(self.clone()));
+        }
+        if let Some(kind) = self.load.queues {
+            for number in 0..queues::COUNT {
+                workers.spawn(queues::run(self.clone(), kind, number).map(Ok));
+            }
         }
         if 0 < self.load.value_clients {
             workers.spawn(values::run(self.clone()).map(Ok));
