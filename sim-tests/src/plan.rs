@@ -10,11 +10,11 @@
 mod action;
 mod setup;
 
-pub use millstream_workload::load::Load;
+pub use millstream_workload::load::{Load, Queues};
 use serde::{Deserialize, Serialize};
 
 pub use self::action::{ACTIONS, Action, ClientSide, ClockFault, Direction, Step, Target};
-pub use self::setup::{EnginePlan, SetupPlan};
+pub use self::setup::{EnginePlan, OFFLOAD_SEGMENT_BYTES, SetupPlan};
 use crate::json;
 
 /// The current version of the format. Plans of other versions are refused, since they would give another run.

@@ -30,7 +30,7 @@ use crate::disk::Disk;
 use crate::entropy::{Rng, SimRandom, Time};
 use crate::invariants::{Events, Listener};
 use crate::net::{Faults, SimNet};
-use crate::plan::{EnginePlan, SetupPlan};
+use crate::plan::{EnginePlan, OFFLOAD_SEGMENT_BYTES, SetupPlan};
 use crate::rpc::RpcFaults;
 use crate::trace::Trace;
 use crate::witness::Witness;
@@ -131,7 +131,7 @@ pub(super) fn config(setup: &SetupPlan, node_id: u64, name: &str, names: &[Strin
             check_interval: Duration::from_secs(3),
             object_bytes: 32 << 10,
             base_log_bytes: 128 << 10,
-            segment_bytes: 16 << 10,
+            segment_bytes: OFFLOAD_SEGMENT_BYTES,
             cache_bytes: 64 << 10,
             ..ArchiveOptions::default()
         },

@@ -3,6 +3,9 @@
 use millstream_node::config::{Engine, Limits, LogOptions, RaftTimes};
 use serde::{Deserialize, Serialize};
 
+/// The bytes of entries in a segment of the object store.
+pub const OFFLOAD_SEGMENT_BYTES: u64 = 16 << 10;
+
 /// Configuration of the nodes. Sizes are so small that segments are rolled, logs are purged, snapshots are sent and
 /// backpressure occurs within a minute.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

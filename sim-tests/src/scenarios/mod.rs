@@ -21,6 +21,7 @@ mod mistakes;
 mod pacing;
 mod planted;
 mod policies;
+mod queues;
 mod reads;
 mod resp;
 mod sites;
@@ -124,6 +125,8 @@ pub const SCENARIOS: &[Scenario] = &[
     policies::LEADER_FAILS_WITH_PLAIN_STUBS,
     policies::SLOW_WORKER,
     policies::FULL_DISKS,
+    queues::LOCAL,
+    queues::OFFLOADED,
     values::LEADERS_FAIL,
     values::WITHOUT_ANSWER,
     values::CLOCKS_DIFFER,

@@ -6,7 +6,7 @@
 //! must give the same outcomes. Then the clients' calls are checked: responses agree with the log, each command was
 //! sent by a client and took effect at most once, and calls reported to have had no effect had none ([`responses`]);
 //! the log keeps the order in real time ([`order`]); queries were answered as by the model ([`queries`]); the state's
-//! clock advances ([`time`]); the group with a policy keeps its guarantees ([`jobs`]); blocking pops have returned
+//! clock advances ([`time`]); groups with policies keep their guarantees ([`jobs`], [`queues`]); blocking pops have returned
 //! the elements that they took ([`pops`]); subscribers have received the messages of the log ([`messages`]).
 //!
 //! Entries that no node has applied are not checked here. The [`invariants`](crate::invariants) check logs on disks.
@@ -23,6 +23,7 @@ mod permissions;
 mod pops;
 mod probe;
 mod queries;
+mod queues;
 mod replay;
 mod responses;
 mod segments;
@@ -282,6 +283,9 @@ fn hold(log: &Committed, states: &States, evidence: &Evidence) -> (Replay, Vec<(
         problems.extend(problem.map(|problem| (property, problem)));
     };
     found(Check::PolicyIsKept, replay.policy.take());
+    if !replay.ledgers.is_empty() {
+        found(Check::QueuesKeepGuarantees, replay.queues.take());
+    }
     found(Check::OutcomesMatchModel, replay.outcomes.take());
     found(Check::ReplicasAreTheSame, replay.states.take());
     if !problems.is_empty() {

@@ -10,6 +10,7 @@ use millstream_streams_model::{Audit, Cluster, Done};
 use super::finding::{Finding, Place};
 use super::log::Committed;
 use super::permissions;
+use super::queues::Ledgers;
 use super::states::States;
 use crate::checks::Check;
 
@@ -56,6 +57,9 @@ pub(super) struct Replay {
     pub permissions: Option<Finding>,
     /// The first broken guarantee of the group with a policy.
     pub policy: Option<Finding>,
+    /// The same of the queues.
+    pub queues: Option<Finding>,
+    pub ledgers: Ledgers,
     /// The first error of [`Ask`].
     pub responses: Option<Finding>,
     /// Number of queries compared.
@@ -130,6 +134,10 @@ pub(super) fn replay(log: &Committed, states: &States, mut audit: Option<&mut Au
                     let took_effect = done.done == Done::Now && done.outcome.is_ok();
                     if took_effect && replay.permissions.is_none() {
                         replay.permissions = permissions::check(index, &cluster, &done.command).err().map(here);
+                    }
+                    if replay.queues.is_none() {
+                        let checked = replay.ledgers.step(&done, &fresh);
+                        replay.queues = checked.err().map(|problem| here(format!("entry {index}: {problem}")));
                     }
                     replay.commands.insert(index, done);
                 }

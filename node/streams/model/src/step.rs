@@ -16,6 +16,10 @@ fn rules_set_by(write: &WriteValues) -> Option<Rules> {
     }
 }
 
+fn is_of_group_in_other_database(timer: &Timer) -> bool {
+    matches!(timer, Timer::Retries { stream, .. } | Timer::DeadLetters { stream, .. } if stream.db() != DEFAULT_DB)
+}
+
 impl Model {
     /// Applies a command. The error describes how `observed`, the outcome of the state machine, is wrong.
     pub fn step(&mut self, index: u64, proposal: &Proposal, observed: &Outcome) -> Result<(), String> {
@@ -80,11 +84,14 @@ impl Model {
             Command::DeleteAll(command) => self.delete_all(command)?.into(),
             Command::EnforceRetention(command) => self.enforce_retention(index, command)?.into(),
             Command::FireTimers(command) => {
-                let keys = match observed {
-                    Some(Ok(Reply::TimersFired(fired))) if self.ignores_other_databases => fired.keys,
-                    _ => 0,
-                };
-                TimersFired { keys, ..self.fire_timers(index, command)? }.into()
+                let mut expected = self.fire_timers(index, command)?;
+                if let Some(Ok(Reply::TimersFired(fired))) = observed.filter(|_| self.ignores_other_databases) {
+                    expected.keys = fired.keys;
+                    if command.timers.iter().any(is_of_group_in_other_database) {
+                        expected.deliveries = fired.deliveries;
+                    }
+                }
+                expected.into()
             }
             Command::CreateGroup(command) => self.create_group(index, command)?.into(),
             Command::SetGroupPosition(command) => self.set_group_position(index, command)?.into(),
