@@ -62,6 +62,37 @@ def a_selection_without_keys_is_not_equal(servers: Servers) -> None:
     assert [it["reason"] for it in notes] == ["--key order:* selects no key of the source"]
 
 
+def no_copy_gets_the_defaults_of_the_target(servers: Servers) -> None:
+    source, node = servers.redis(), servers.node()
+    client, target = source.client(), node.client()
+    for stream in ("jobs:a", "jobs:exempt", "other"):
+        append(client, stream, 5)
+        client("XGROUP", "CREATE", stream, "g", "0")
+    target("XDEFAULTS", "SET", "jobs:exempt", "RETENTION", "NONE", "CAPACITY", "NONE", "POLICY", "NONE")
+    for setting, option in (("retention", "MAXLEN"), ("capacity", "MAXLEN"), ("policy", "MAXINFLIGHT")):
+        target("XDEFAULTS", "SET", "jobs:*", setting, option, 2)
+        for options, verdict in ((["--dry-run"], None), ([], "different")):
+            [refused] = Migration(servers, source.url, node.url, *options).end(1, verdict).all("not_copied")
+            assert refused["key"] == "jobs:a" and f"the {setting} for" in refused["reason"], refused
+        assert [target("XLEN", stream) for stream in ("jobs:a", "jobs:exempt", "other")] == [0, 5, 5]
+    target("XDEFAULTS", "DEL", "jobs:*")
+    Migration(servers, source.url, node.url).end()
+
+
+def a_full_target_ends_the_migration(servers: Servers) -> None:
+    source, node = servers.redis(), servers.node()
+    target = node.client()
+    # More than one transaction.
+    append(source.client(), "s", 10_000)
+    target("XDEFAULTS", "SET", "s", "CAPACITY", "MAXLEN", 2)
+    target("ACL", "SETUSER", "default", "-xdefaults")
+    migration = Migration(servers, source.url, node.url).end(1, "different")
+    assert "cannot list the defaults" in migration.reasons("note")[0], migration.events
+    assert "millstream capacity STREAM --off" in migration.reasons("not_copied")[0], migration.events
+    target("XCAPACITY", "s", "NONE")
+    Migration(servers, source.url, node.url).end()
+
+
 def the_verdict_names_connected_writers(servers: Servers) -> None:
     redis, nodes = servers.redis(), servers.nodes(2)
     # On the way back, the clients use another node than the migration.

@@ -496,6 +496,8 @@ def tests() -> list[Test]:
         safeguards.an_empty_source_deletes_nothing,
         safeguards.the_way_back_keeps_what_was_never_copied,
         safeguards.a_selection_without_keys_is_not_equal,
+        safeguards.no_copy_gets_the_defaults_of_the_target,
+        safeguards.a_full_target_ends_the_migration,
         safeguards.the_verdict_names_connected_writers,
         sources.reads_a_cluster_behind_one_address,
         sources.reads_a_cluster_with_tls_that_announces_ip_addresses,
@@ -503,6 +505,8 @@ def tests() -> list[Test]:
         sources.leaves_the_idle_times_of_the_source,
         way_back.reports_retries_that_cannot_be_handed_over,
         way_back.reports_deferred_entries_until_workers_have_read_them,
+        way_back.hands_over_waiting_entries,
+        way_back.reports_a_capacity,
         way_back.hands_over_each_entry_once_while_entries_become_due,
         way_back.a_handover_continues_after_a_failure,
     ]

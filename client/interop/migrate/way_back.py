@@ -77,6 +77,34 @@ def reports_deferred_entries_until_workers_have_read_them(servers: Servers) -> N
     assert work(redis.client(), "s", "g") == []
 
 
+def hands_over_waiting_entries(servers: Servers) -> None:
+    node, redis = servers.node(), servers.redis()
+    # More than one page of XINFO WAITING.
+    client, target, count = node.client(), redis.client(), 1500
+    client.pipeline(("XADD", "s", "*", "n", number, "key", number % 3) for number in range(count))
+    client("XGROUP", "CREATE", "s", "g", "0")
+    client("XGROUP", "POLICY", "s", "g", "ORDERBY", "key")
+    assert work(client, "s", "g") == [0, 1, 2]
+    assert len(client("XINFO", "WAITING", "s", "g", "-", count)) == count - 3
+    for has_policy in (True, False):
+        if not has_policy:
+            client("XGROUP", "POLICY", "s", "g", "NONE")
+        reasons = Migration(servers, node.url, redis.url, "--replace").end(1, "incomplete").reasons("not_copied")
+        assert len(reasons) == 1 + has_policy and f"{count - 3} waiting entries" in reasons[-1], reasons
+        for method in ("append", "rewind"):
+            migration = Migration(servers, node.url, redis.url, "--replace", "--retries", method).end()
+            assert [it["retries"] for it in migration.all("handed_over")] == [count - 3]
+            assert work(target, "s", "g") == list(range(3, count)) and target("XPENDING", "s", "g")[0] == 0
+
+
+def reports_a_capacity(servers: Servers) -> None:
+    node, redis = servers.node(), servers.redis()
+    append(node.client(), "s", 3)
+    node.client()("XCAPACITY", "s", "MAXUNFINISHED", 10)
+    reasons = Migration(servers, node.url, redis.url).end(1, "incomplete").reasons("not_copied")
+    assert len(reasons) == 1 and "the capacity" in reasons[0] and redis.client()("XLEN", "s") == 3, reasons
+
+
 def hands_over_each_entry_once_while_entries_become_due(servers: Servers) -> None:
     node, redis = servers.node(), servers.redis()
     client, count = node.client(), 3000

@@ -14,6 +14,7 @@ use crate::options::RetryMethod;
 use crate::report::Report;
 use crate::selection::Selection;
 use crate::source::Source;
+use crate::stream::defaults::Defaults;
 use crate::stream::retries::Retries;
 use crate::stream::schedule::Snapshot;
 use crate::writer::Writer;
@@ -24,6 +25,8 @@ pub(crate) struct Context<'a> {
     /// The limits of the target.
     pub(crate) limits: Limits,
     pub(crate) source_limits: Limits,
+    /// The defaults of the target at the start of the pass.
+    pub(crate) defaults: Defaults,
     /// Overwrite keys that the migration has not written.
     pub(crate) replaces: bool,
     /// Delete selected keys that the source lacks, even if the migration has not written them.

@@ -39,9 +39,18 @@ impl Error {
             | b"NOREPLICAS" | b"MOVED" | b"ASK" => Error::Unavailable(message),
             b"WRONGTYPE" | b"NOGROUP" | b"BUSYGROUP" => Error::Changed(message),
             b"NOAUTH" | b"WRONGPASS" | b"OOM" | b"MISCONF" | b"DENIED" => Error::Refused(message),
+            // Waiting would not help: no worker reads the target yet.
+            b"FULL" => Error::Rejected(format!(
+                "{message}. Remove the capacity with `millstream capacity STREAM --off`, and repeat the migration"
+            )),
             _ if reply == b"ERR no such key" => Error::Changed(message),
             _ => Error::Rejected(message),
         }
+    }
+
+    /// Whether the server is too old for a command or a subcommand.
+    pub(crate) fn is_unknown_command(&self) -> bool {
+        matches!(self, Error::Rejected(message) if message.contains(": ERR unknown "))
     }
 
     pub(crate) fn malformed() -> Self {
@@ -71,6 +80,8 @@ mod tests {
         assert!(matches!(of("UNKNOWN the leader did not answer"), Error::Unavailable(_)));
         assert!(matches!(of("ERR no such key"), Error::Changed(_)));
         assert!(matches!(of("OOM command not allowed"), Error::Refused(_)));
+        assert!(matches!(of("FULL stream"), Error::Rejected(message) if message.contains("--off")));
+        assert!(of("ERR unknown subcommand 'CAPACITY'").is_unknown_command() && !of("NOPERM").is_unknown_command());
         assert_eq!(of("NOPERM key '\x1b[2J'"), Error::Rejected("target: NOPERM key '\\u{1b}[2J'".to_owned()));
     }
 }

@@ -77,6 +77,7 @@ async fn migrate(options: Options, events: &mut dyn Events) -> Result<(), Error>
         selection: Selection::new(options.included, options.excluded),
         limits: Limits::new(&target.info, options.entry_bytes_max),
         source_limits: Limits::new(&source.info, options.entry_bytes_max),
+        defaults: Default::default(),
         replaces: options.replaces,
         deletes_others: options.deletes_others,
         allows_empty_source: options.allows_empty_source,

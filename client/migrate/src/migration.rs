@@ -53,6 +53,8 @@ pub(crate) struct Migration<'a> {
     pub(crate) context: Context<'a>,
     source: Probed,
     target: Probed,
+    /// For what belongs to no database.
+    target_server: Link,
     /// By their numbers in the source. They keep their connections between passes.
     databases: RefCell<BTreeMap<u32, Rc<Database>>>,
     /// The numbers of the databases in which the migration has taken the lock.
@@ -80,7 +82,8 @@ impl<'a> Migration<'a> {
         if source.info.is_same_server(&target.info) && to.is_none_or(|to| Some(to) == from) {
             return usage("the source and the target are the same");
         }
-        Ok(Self { context, source, target, databases: RefCell::default(), written: RefCell::default() })
+        let target_server = Link::new(target.side.servers.clone(), 0);
+        Ok(Self { context, source, target, target_server, databases: RefCell::default(), written: RefCell::default() })
     }
 
     /// Applies a step to all selected keys, and shows its progress.
@@ -110,6 +113,10 @@ impl<'a> Migration<'a> {
 
     async fn pass_databases(&self, step: Step) -> Result<()> {
         let context = &self.context;
+        if matches!(step, Step::DryRun | Step::Copy) && self.target.info.is_millstream() {
+            retry(context.timeout, async |_| context.defaults.refresh(&self.target_server, &context.report).await)
+                .await?;
+        }
         for number in retry(context.timeout, async |_| self.database_numbers().await).await? {
             let database = self.database(number);
             if let Some(reason) = retry(context.timeout, async |_| refusal(&database.target).await).await? {

@@ -71,7 +71,7 @@ pub struct Follow {
     pub is_quick: bool,
 }
 
-/// How the pending entries that a policy would deliver again become new entries for their group in the target.
+/// How waiting entries, and pending ones that a policy would deliver again, become new entries for their group in the target.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum RetryMethod {
     /// Appends them again with new ids.

@@ -142,7 +142,8 @@ impl<'a, 'out> Visit<'a, 'out> {
                 };
                 self.report_omissions(source).await?;
                 self.count(source, stream_bytes);
-                Ok(())
+                let target = self.target.as_ref().and_then(State::stream);
+                source.stream().map_or(Ok(()), |source| stream::copy::check_defaults(self.key, source, target))
             }
             Step::Check | Step::Compare => Ok(()),
         }

@@ -37,6 +37,7 @@ pub(crate) type Stream<'a> = (&'a StreamInfo, Option<i64>);
 /// deleted and created again. The next attempt copies it from the start.
 pub(crate) async fn copy(key: &Key<'_, '_>, source: Stream<'_>, target: Option<Stream<'_>>) -> Result<bool> {
     let (source, expiry_ms) = source;
+    check_defaults(key, source, target.map(|(target, _)| target))?;
     let mut copy = StreamCopy { key, source, writes: Writes::new(key, source.last_id) };
     let empty = StreamInfo::default();
     let (target, target_expiry_ms) = match target.filter(|(target, _)| can_continue(source, target)) {
@@ -72,6 +73,11 @@ pub(crate) async fn copy(key: &Key<'_, '_>, source: Stream<'_>, target: Option<S
     }
     key.database.writer.write(commands).await?;
     Ok(true)
+}
+
+/// Fails with [`Error::Limit`] if [`copy`] would create a stream or a group that gets [defaults](super::defaults).
+pub(crate) fn check_defaults(key: &Key<'_, '_>, source: &StreamInfo, target: Option<&StreamInfo>) -> Result<()> {
+    key.context.defaults.check(key.name, source, target.filter(|target| can_continue(source, target)))
 }
 
 /// Whether appends and deletions can turn the target into the source.

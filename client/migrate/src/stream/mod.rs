@@ -2,6 +2,7 @@
 
 pub(super) mod compare;
 pub(super) mod copy;
+pub(super) mod defaults;
 mod entries;
 mod groups;
 pub(super) mod handover;

@@ -1,6 +1,7 @@
-//! Finds the pending entries that a group's policy would deliver again.
+//! Finds the pending entries that a group's policy would deliver again, and the entries that wait for their first delivery.
 //!
-//! The target has no policies. It keeps such an entry pending, so a worker that reads only new entries would never get it.
+//! The target has no policies. It keeps the former pending and treats the latter as acknowledged, so a worker that reads only new
+//! entries would never get them. Both are handed over as *retries*.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,6 +18,7 @@ use crate::options::RetryMethod;
 use crate::report::Finding;
 
 const PENDING_COUNT: usize = 1_000;
+const WAITING_COUNT: usize = 1_000;
 
 /// The ids of the entries to deliver again, by group. No set is empty.
 pub(crate) type Retries = BTreeMap<Vec<u8>, BTreeSet<EntryId>>;
@@ -36,17 +38,22 @@ pub(super) async fn plan(key: &Key<'_, '_>, source: &StreamInfo) -> Result<()> {
         if let Some(deferred) = policy.optional_field("deferred")? {
             report_deferred(key, name, deferred.parse()?)?;
         }
-        if policy.field("has-policy")?.parse::<u64>()? == 0 {
-            continue;
-        }
-        match method {
-            Some(_) => {
-                key.report(Finding::Note, &format!("the policy of the group {shown} does not apply in the target"))?
+        // Nodes before 0.5.0 lack the field, and keep these entries pending. They remain when a policy is removed.
+        let waiting = match policy.optional_field("waiting")? {
+            Some(count) if 0 < count.parse::<u64>()? => waiting_ids(key, name).await?,
+            _ => BTreeSet::new(),
+        };
+        let mut pending = BTreeSet::new();
+        if policy.field("has-policy")?.parse::<u64>()? != 0 {
+            match method {
+                Some(_) => {
+                    key.report(Finding::Note, &format!("the policy of the group {shown} does not apply in the target"))?
+                }
+                None => key.report(Finding::NotCopied, &format!("the policy of the group {shown}"))?,
             }
-            None => key.report(Finding::NotCopied, &format!("the policy of the group {shown}"))?,
+            pending = pending_ids(key, name, group, policy.optional_field("lease")?.is_some()).await?;
         }
-        let waiting = waiting_ids(key, name, group, policy.optional_field("lease")?.is_some()).await?;
-        let deliverable = plan_group(key, source, name, group, waiting).await?;
+        let deliverable = plan_group(key, source, name, group, &pending, &waiting).await?;
         if !deliverable.is_empty() {
             retries.insert(name.clone(), deliverable);
         }
@@ -83,9 +90,23 @@ pub(super) fn skips_appended(stream: &StreamInfo, name: &[u8], group: &Group, re
     !retries.contains_key(name) && stream.ends[1].is_none_or(|(last, _)| last <= group.last_id)
 }
 
+/// The entries that the group has passed, and that wait for a turn or an ordering key.
+async fn waiting_ids(key: &Key<'_, '_>, name: &[u8]) -> Result<BTreeSet<EntryId>> {
+    let mut ids = BTreeSet::new();
+    let mut next = Some(EntryId::MIN);
+    while let Some(start) = next {
+        let [page] = key.source.call(command!["XINFO", "WAITING", key.name, name, start, WAITING_COUNT]).await?;
+        let page = page.element().items()?.map(|id| id.parse()).collect::<Result<Vec<EntryId>>>()?;
+        // The node may shorten a page, so only an empty one is the last.
+        next = page.last().and_then(|last| last.next()).filter(|next| start < *next);
+        ids.extend(page);
+    }
+    Ok(ids)
+}
+
 /// The pending entries before the group's position that have no consumer, or a lease that will expire.
-async fn waiting_ids(key: &Key<'_, '_>, name: &[u8], group: &Group, has_lease: bool) -> Result<BTreeSet<EntryId>> {
-    let mut waiting = BTreeSet::new();
+async fn pending_ids(key: &Key<'_, '_>, name: &[u8], group: &Group, has_lease: bool) -> Result<BTreeSet<EntryId>> {
+    let mut ids = BTreeSet::new();
     let mut rejected = 0;
     let mut next = (0 < group.pending).then_some(EntryId::MIN);
     while let Some(start) = next.filter(|start| *start <= group.last_id) {
@@ -95,7 +116,7 @@ async fn waiting_ids(key: &Key<'_, '_>, name: &[u8], group: &Group, has_lease: b
             if pending.deliveries == DELIVERY_COUNT_MAX {
                 rejected += 1;
             } else if pending.consumer.is_none() || has_lease {
-                waiting.insert(pending.id);
+                ids.insert(pending.id);
             }
         }
     }
@@ -103,20 +124,22 @@ async fn waiting_ids(key: &Key<'_, '_>, name: &[u8], group: &Group, has_lease: b
         let shown = bytes_as_text(name);
         key.report(Finding::Note, &format!("group {shown}: {rejected} entries that failed with FATAL stay pending"))?;
     }
-    Ok(waiting)
+    Ok(ids)
 }
 
-/// Reports what happens to the waiting entries of a group, and returns those that can be delivered again.
+/// Reports what happens to these entries of a group, and returns those that can be handed over.
 async fn plan_group(
     key: &Key<'_, '_>,
     source: &StreamInfo,
     name: &[u8],
     group: &Group,
-    waiting: BTreeSet<EntryId>,
+    pending: &BTreeSet<EntryId>,
+    waiting: &BTreeSet<EntryId>,
 ) -> Result<BTreeSet<EntryId>> {
     let report = |finding, reason: String| key.report(finding, &format!("group {}: {reason}", bytes_as_text(name)));
     let mut found = BTreeSet::new();
-    let Some(&first) = waiting.first() else { return Ok(found) };
+    let ids = pending | waiting;
+    let Some(&first) = ids.first() else { return Ok(found) };
     let method = match key.context.retries {
         // The group would not read the appended entries.
         Some(RetryMethod::Append) if source.last_id < group.last_id => {
@@ -128,10 +151,13 @@ async fn plan_group(
     let method = match method {
         Ok(method) => method,
         Err(advice) => {
-            let count = waiting.len();
-            let problem =
-                format!("the retries of {count} pending entries, which no read of new entries gets in the target");
-            report(Finding::NotCopied, format!("{problem}; {advice}"))?;
+            let problem = format!("which no read of new entries gets in the target; {advice}");
+            if !pending.is_empty() {
+                report(Finding::NotCopied, format!("the retries of {} pending entries, {problem}", pending.len()))?;
+            }
+            if !waiting.is_empty() {
+                report(Finding::NotCopied, format!("{} waiting entries, {problem}", waiting.len()))?;
+            }
             return Ok(found);
         }
     };
@@ -140,17 +166,18 @@ async fn plan_group(
     let mut others = 0;
     while let Some(page) = pages.next(key).await? {
         for entry in entries::parse(&page)? {
-            if waiting.contains(&entry.id) {
+            if ids.contains(&entry.id) {
                 found.insert(entry.id);
             } else if !found.is_empty() {
                 others += 1;
             }
         }
         if method == RetryMethod::Append {
-            pages.skip_to(&waiting);
+            pages.skip_to(&ids);
         }
     }
-    let missing = waiting.len() - found.len();
+    // A waiting entry that was deleted is not delivered in the source either.
+    let missing = pending.difference(&found).count();
     if 0 < missing {
         let advice = "the group may still have their fields, so let workers process them before the final step";
         report(
@@ -158,15 +185,18 @@ async fn plan_group(
             format!("the retries of {missing} pending entries that the stream no longer has; {advice}"),
         )?;
     }
-    match (method, found.len()) {
-        (_, 0) => {}
-        (RetryMethod::Append, count) => {
-            report(Finding::Note, format!("{count} pending entries will be appended again"))?
-        }
-        (RetryMethod::Rewind, count) => {
+    let counts = match (pending.len() - missing, found.difference(pending).count()) {
+        (0, 0) => return Ok(found),
+        (pending, 0) => format!("{pending} pending"),
+        (0, waiting) => format!("{waiting} waiting"),
+        (pending, waiting) => format!("{pending} pending and {waiting} waiting"),
+    };
+    match method {
+        RetryMethod::Append => report(Finding::Note, format!("{counts} entries will be appended again"))?,
+        RetryMethod::Rewind => {
             report(
                 Finding::Note,
-                format!("it will be moved back, and gets {count} pending entries and {others} others again"),
+                format!("it will be moved back, and gets {counts} entries and {others} others again"),
             )?;
         }
     }

@@ -8,6 +8,7 @@ use super::{entries, retries, schedule};
 use crate::error::{Error, Result};
 use crate::key::Key;
 use crate::limits::Limits;
+use crate::net::commands::command;
 use crate::net::link::Link;
 use crate::report::Finding;
 
@@ -68,8 +69,24 @@ pub(crate) async fn report_omissions(key: &Key<'_, '_>, source: &StreamInfo) -> 
         key.report(Finding::NotCopied, "the settings of XCFGSET")?;
     }
     if key.context.source_limits.is_millstream() {
+        report_capacity(key).await?;
         schedule::report(key).await?;
         retries::plan(key, source).await?;
+    }
+    Ok(())
+}
+
+async fn report_capacity(key: &Key<'_, '_>) -> Result<()> {
+    let [capacity] = match key.source.call(command!["XINFO", "CAPACITY", key.name]).await {
+        // Nodes before 0.5.0 have no capacities.
+        Err(error) if error.is_unknown_command() => return Ok(()),
+        Err(Error::Rejected(cause)) => return key.report(Finding::Note, &format!("cannot read its capacity: {cause}")),
+        outcome => outcome?,
+    };
+    for limit in ["max-length", "max-bytes", "max-unfinished"] {
+        if capacity.element().optional_field(limit)?.is_some() {
+            return key.report(Finding::NotCopied, "the capacity, so the target accepts any number of entries");
+        }
     }
     Ok(())
 }
