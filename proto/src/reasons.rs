@@ -9,7 +9,10 @@ pub const DOMAIN: &str = "millstream";
 /// How a caller can treat an error.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Traits {
+    /// `Unspecified` for a reason that is newer than the Rust enum, which programs may match exhaustively.
     pub reason: ErrorReason,
+    /// Its number in `errors.proto`.
+    pub number: i32,
     /// Its name in `ErrorInfo.reason`.
     pub name: &'static str,
     /// The number of the gRPC status code.
@@ -21,11 +24,14 @@ pub struct Traits {
 }
 
 const fn row(reason: ErrorReason, name: &'static str, code: i32, retryable: bool, no_side_effects: bool) -> Traits {
-    Traits { reason, name, code, retryable, no_side_effects }
+    Traits { reason, number: reason as i32, name, code, retryable, no_side_effects }
 }
 
+/// The stream has reached its capacity.
+pub const STREAM_FULL: Traits = Traits { number: 30, ..row(ErrorReason::Unspecified, "STREAM_FULL", 8, true, true) };
+
 /// All reasons, in the order of the enum.
-pub const TABLE: [Traits; 29] = [
+pub const TABLE: [Traits; 30] = [
     row(ErrorReason::InvalidArgument, "INVALID_ARGUMENT", 3, false, true),
     row(ErrorReason::LimitExceeded, "LIMIT_EXCEEDED", 3, false, true),
     row(ErrorReason::IdZero, "ID_ZERO", 3, false, true),
@@ -55,11 +61,17 @@ pub const TABLE: [Traits; 29] = [
     row(ErrorReason::DeadlineExceeded, "DEADLINE_EXCEEDED", 4, true, false),
     row(ErrorReason::Unauthenticated, "UNAUTHENTICATED", 16, false, true),
     row(ErrorReason::PermissionDenied, "PERMISSION_DENIED", 7, false, true),
+    STREAM_FULL,
 ];
 
 /// `None` for UNSPECIFIED, which is not used.
 pub fn traits(reason: ErrorReason) -> Option<&'static Traits> {
-    TABLE.iter().find(|row| row.reason == reason)
+    by_number(reason.into())
+}
+
+/// Finds a reason by its number in `errors.proto`. `None` if this version does not know it.
+pub fn by_number(number: i32) -> Option<&'static Traits> {
+    TABLE.iter().find(|row| row.number == number)
 }
 
 /// Finds a reason by `ErrorInfo.reason`. `None` if this version does not know it.

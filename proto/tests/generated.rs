@@ -10,13 +10,14 @@ use prost_types::{DescriptorProto, FileDescriptorSet};
 
 const GENERATED: &str = "src/generated";
 const SERVICES: &str = r#"#[cfg(feature = "services")]"#;
-const FILES: [&str; 11] = [
+const FILES: [&str; 12] = [
     "millstream/v1/errors.proto",
     "millstream/v1/session_service.proto",
     "millstream/v1/stream_service.proto",
     "millstream/v1/consumer_group_service.proto",
     "millstream/v1/batch_service.proto",
     "millstream/v1/delivery_service.proto",
+    "millstream/v1/defaults_service.proto",
     "millstream/v1/diagnostics_service.proto",
     "millstream/admin/v1/cluster_service.proto",
     "millstream/admin/v1/user_service.proto",
@@ -59,6 +60,18 @@ fn split_status(mut files: FileDescriptorSet) -> FileDescriptorSet {
     files
 }
 
+/// The highest number in the Rust enum `ErrorReason`.
+const REASON_MAX: i32 = 29;
+
+/// The client library exports `ErrorReason`, so a new variant would break programs that match all of them. The newer reasons
+/// are constants in `src/reasons.rs`.
+fn without_newer_reasons(mut files: FileDescriptorSet) -> FileDescriptorSet {
+    let mut enums = files.file.iter_mut().flat_map(|file| &mut file.enum_type);
+    let reasons = enums.find(|it| it.name() == "ErrorReason").expect("defined");
+    reasons.value.retain(|value| value.number() <= REASON_MAX);
+    files
+}
+
 /// Compiles with protox, so that `protoc` is not needed.
 fn generate(out: &Path) {
     // Encoded by the compiler itself: prost's types would drop the error traits, which are custom options.
@@ -78,7 +91,7 @@ fn generate(out: &Path) {
         .message_attribute(".millstream.admin.v1.HealthFacts", "#[non_exhaustive]")
         .emit_rerun_if_changed(false)
         .out_dir(out)
-        .compile_fds(split_status(protox::compile(FILES, ["."]).expect("valid files")))
+        .compile_fds(without_newer_reasons(split_status(protox::compile(FILES, ["."]).expect("valid files"))))
         .expect("generated");
 }
 

@@ -12,7 +12,7 @@ fn table_equals_annotations() {
     assert_eq!(annotated.len(), TABLE.len(), "every reason has a row");
 
     for (value, row) in annotated.iter().zip(TABLE) {
-        assert_eq!(value.number(), row.reason as i32);
+        assert_eq!(value.number(), row.number);
         assert_eq!(value.name().strip_prefix("ERROR_REASON_"), Some(row.name));
         let options = value.options();
         let option = options.get_extension(&traits);

@@ -232,8 +232,7 @@ pub struct TrimPolicy {
     #[prost(uint64, optional, tag = "4")]
     pub limit: ::core::option::Option<u64>,
     /// What happens to the groups' references. Default: KEEP. With ACKED, entries that a group refers to are kept, and the
-    /// oldest others are deleted instead; a trim skips at most 10,000 such entries, and at most 1,000 as part of an
-    /// append.
+    /// oldest others are deleted instead.
     #[prost(enumeration = "References", tag = "5")]
     pub references: i32,
     /// One must be set.
@@ -305,7 +304,7 @@ pub struct RequestIdentity {
     /// server keeps the first result for at least 5 minutes, also if that was a refusal such as GUARD_FAILED. Each user
     /// has separate keys, which cover all streams and calls. The same key with another request is refused with
     /// IDEMPOTENCY_CONFLICT. While the kept results of the cluster take 256 MiB, new keys are refused with OVERLOADED.
-    /// Until all members run 0.5.0, keys are refused with INVALID_ARGUMENT.
+    /// Until all members run 0.5.0, keys are refused with INVALID_ARGUMENT. STREAM_FULL is not kept as a result.
     #[prost(string, tag = "4")]
     pub key: ::prost::alloc::string::String,
 }
@@ -1400,6 +1399,75 @@ pub struct ConfigureStreamResponse {
     #[prost(message, optional, tag = "3")]
     pub receipt: ::core::option::Option<Receipt>,
 }
+/// A stream that has reached one of these limits refuses new entries with STREAM_FULL. Each is at least 1.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Capacity {
+    /// Number of entries. It must be greater than Retention.max_length. Absent: no limit.
+    #[prost(uint64, optional, tag = "1")]
+    pub max_length: ::core::option::Option<u64>,
+    /// Size in bytes, as in GetStreamResponse.bytes; the last entry can exceed it. It must be greater than
+    /// Retention.max_bytes. Absent: no limit.
+    #[prost(uint64, optional, tag = "2")]
+    pub max_bytes: ::core::option::Option<u64>,
+    /// The lag and the pending entries of the group that has the most. A stream without groups has none. Absent: no limit.
+    #[prost(uint64, optional, tag = "3")]
+    pub max_unfinished: ::core::option::Option<u64>,
+}
+/// Request of StreamService.SetCapacity.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SetCapacityRequest {
+    /// The stream's name, 1 to 1,024 bytes.
+    #[prost(string, tag = "1")]
+    pub stream: ::prost::alloc::string::String,
+    /// Replaces all limits. Absent or empty: removes them.
+    #[prost(message, optional, tag = "2")]
+    pub capacity: ::core::option::Option<Capacity>,
+    /// Makes the call safe to retry. Absent: a repeated call is applied again.
+    #[prost(message, optional, tag = "3")]
+    pub request: ::core::option::Option<RequestIdentity>,
+}
+/// Response of StreamService.SetCapacity.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SetCapacityResponse {
+    /// The answering node and the log index of its state.
+    #[prost(message, optional, tag = "1")]
+    pub header: ::core::option::Option<ResponseHeader>,
+    /// The position of the command in the log.
+    #[prost(message, optional, tag = "2")]
+    pub receipt: ::core::option::Option<Receipt>,
+}
+/// Request of StreamService.GetCapacity.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GetCapacityRequest {
+    /// The stream's name, 1 to 1,024 bytes.
+    #[prost(string, tag = "1")]
+    pub stream: ::prost::alloc::string::String,
+    /// How current the answer must be. Absent: linearizable.
+    #[prost(message, optional, tag = "2")]
+    pub options: ::core::option::Option<ReadOptions>,
+}
+/// Response of StreamService.GetCapacity.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GetCapacityResponse {
+    /// The answering node and the log index of its state.
+    #[prost(message, optional, tag = "1")]
+    pub header: ::core::option::Option<ResponseHeader>,
+    /// The limits. Empty if the stream has none.
+    #[prost(message, optional, tag = "2")]
+    pub capacity: ::core::option::Option<Capacity>,
+    /// Number of entries.
+    #[prost(uint64, tag = "3")]
+    pub length: u64,
+    /// Size of all entries in bytes.
+    #[prost(uint64, tag = "4")]
+    pub bytes: u64,
+    /// See Capacity.max_unfinished. If a lag is unknown, it can include up to 99 finished entries.
+    #[prost(uint64, tag = "5")]
+    pub unfinished: u64,
+    /// One of these numbers has reached its limit.
+    #[prost(bool, tag = "6")]
+    pub full: bool,
+}
 /// Request of StreamService.RecordIdempotency.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RecordIdempotencyRequest {
@@ -1612,7 +1680,7 @@ pub mod stream_service_client {
             self
         }
         /// Appends one entry (XADD). Returns when a majority of the voters has the entry on stable storage.
-        /// Errors: ID_ZERO, ID_NOT_GREATER, ID_EXHAUSTED, STREAM_NOT_FOUND (only with no_create).
+        /// Errors: ID_ZERO, ID_NOT_GREATER, ID_EXHAUSTED, STREAM_NOT_FOUND (only with no_create), STREAM_FULL.
         pub async fn append(
             &mut self,
             request: impl tonic::IntoRequest<super::AppendRequest>,
@@ -1833,6 +1901,58 @@ pub mod stream_service_client {
                 );
             self.inner.unary(req, path, codec).await
         }
+        /// Replaces the limits at which a stream refuses new entries (XCAPACITY). Deletes no entry. Needs 0.5.0 on all members.
+        /// Errors: STREAM_NOT_FOUND.
+        pub async fn set_capacity(
+            &mut self,
+            request: impl tonic::IntoRequest<super::SetCapacityRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::SetCapacityResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::SmallBuffers::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/millstream.v1.StreamService/SetCapacity",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("millstream.v1.StreamService", "SetCapacity"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Returns the capacity of a stream, and how full it is (XINFO CAPACITY).
+        /// Errors: STREAM_NOT_FOUND.
+        pub async fn get_capacity(
+            &mut self,
+            request: impl tonic::IntoRequest<super::GetCapacityRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::GetCapacityResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::SmallBuffers::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/millstream.v1.StreamService/GetCapacity",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("millstream.v1.StreamService", "GetCapacity"));
+            self.inner.unary(req, path, codec).await
+        }
         /// Records that an existing entry was appended under an idempotency key (XIDMPRECORD). Used to migrate data. Errors:
         /// STREAM_NOT_FOUND, ENTRY_NOT_FOUND, IDEMPOTENCY_CONFLICT.
         pub async fn record_idempotency(
@@ -1953,7 +2073,7 @@ pub mod stream_service_server {
     #[async_trait]
     pub trait StreamService: std::marker::Send + std::marker::Sync + 'static {
         /// Appends one entry (XADD). Returns when a majority of the voters has the entry on stable storage.
-        /// Errors: ID_ZERO, ID_NOT_GREATER, ID_EXHAUSTED, STREAM_NOT_FOUND (only with no_create).
+        /// Errors: ID_ZERO, ID_NOT_GREATER, ID_EXHAUSTED, STREAM_NOT_FOUND (only with no_create), STREAM_FULL.
         async fn append(
             &self,
             request: tonic::Request<super::AppendRequest>,
@@ -2017,6 +2137,24 @@ pub mod stream_service_server {
             request: tonic::Request<super::ConfigureStreamRequest>,
         ) -> std::result::Result<
             tonic::Response<super::ConfigureStreamResponse>,
+            tonic::Status,
+        >;
+        /// Replaces the limits at which a stream refuses new entries (XCAPACITY). Deletes no entry. Needs 0.5.0 on all members.
+        /// Errors: STREAM_NOT_FOUND.
+        async fn set_capacity(
+            &self,
+            request: tonic::Request<super::SetCapacityRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::SetCapacityResponse>,
+            tonic::Status,
+        >;
+        /// Returns the capacity of a stream, and how full it is (XINFO CAPACITY).
+        /// Errors: STREAM_NOT_FOUND.
+        async fn get_capacity(
+            &self,
+            request: tonic::Request<super::GetCapacityRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::GetCapacityResponse>,
             tonic::Status,
         >;
         /// Records that an existing entry was appended under an idempotency key (XIDMPRECORD). Used to migrate data. Errors:
@@ -2526,6 +2664,96 @@ pub mod stream_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ConfigureStreamSvc(inner);
+                        let codec = crate::codec::SmallBuffers::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/millstream.v1.StreamService/SetCapacity" => {
+                    #[allow(non_camel_case_types)]
+                    struct SetCapacitySvc<T: StreamService>(pub Arc<T>);
+                    impl<
+                        T: StreamService,
+                    > tonic::server::UnaryService<super::SetCapacityRequest>
+                    for SetCapacitySvc<T> {
+                        type Response = super::SetCapacityResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::SetCapacityRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as StreamService>::set_capacity(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = SetCapacitySvc(inner);
+                        let codec = crate::codec::SmallBuffers::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/millstream.v1.StreamService/GetCapacity" => {
+                    #[allow(non_camel_case_types)]
+                    struct GetCapacitySvc<T: StreamService>(pub Arc<T>);
+                    impl<
+                        T: StreamService,
+                    > tonic::server::UnaryService<super::GetCapacityRequest>
+                    for GetCapacitySvc<T> {
+                        type Response = super::GetCapacityResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::GetCapacityRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as StreamService>::get_capacity(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = GetCapacitySvc(inner);
                         let codec = crate::codec::SmallBuffers::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
@@ -5008,7 +5236,7 @@ pub struct Policy {
     #[prost(string, optional, tag = "4")]
     pub dead_letter_stream: ::core::option::Option<::prost::alloc::string::String>,
     /// The name of a field, 1 to 1,024 bytes. Entries with the same value in it are delivered in order, one at a time. It
-    /// can only be changed while no entries are pending.
+    /// can only be changed while no entries are pending, waiting or deferred.
     #[prost(bytes = "bytes", optional, tag = "5")]
     pub ordering_key: ::core::option::Option<::prost::bytes::Bytes>,
     /// Maximum number of entries that the consumers of the group have together.
@@ -5037,10 +5265,14 @@ pub struct Policy {
     /// The name of a field, 1 to 1,024 bytes. Its values take turns, so that the backlog of one does not delay the others.
     #[prost(bytes = "bytes", optional, tag = "13")]
     pub fairness_field: ::core::option::Option<::prost::bytes::Bytes>,
-    /// How many entries of one ordering key, or with one value and priority, may wait as pending entries: 1 to 1,000.
+    /// How many entries of one ordering key, or with one value and priority, may wait for their delivery: 1 to 1,000.
     /// Further ones are deferred: they stay in the stream until there is room. Absent: 1,000.
     #[prost(uint64, optional, tag = "14")]
     pub lookahead: ::core::option::Option<u64>,
+    /// Maximum number of entries of one tenant that the consumers have together. A tenant is a value of `fairness_field` or
+    /// of the field of `rate_limit`, one of which is required. Nodes before 0.5.0 ignore this field.
+    #[prost(uint64, optional, tag = "15")]
+    pub max_in_flight_per_tenant: ::core::option::Option<u64>,
 }
 /// While a circuit breaker is open, the group delivers one entry after each pause, and failed deliveries do not count
 /// against `max_deliveries`. The first acknowledgement closes it.
@@ -5126,7 +5358,7 @@ pub struct SetPolicyRequest {
     /// The group's name, 0 to 1,024 bytes.
     #[prost(string, tag = "2")]
     pub group: ::prost::alloc::string::String,
-    /// The whole new policy. Absent: remove the policy, which is refused while pending entries depend on it.
+    /// The whole new policy. Absent: remove the policy. The group then first delivers the entries that wait.
     #[prost(message, optional, tag = "3")]
     pub policy: ::core::option::Option<Policy>,
     /// Makes the call safe to retry. Absent: a repeated call is applied again.
@@ -5160,8 +5392,8 @@ pub struct GetPolicyRequest {
     #[prost(message, optional, tag = "3")]
     pub options: ::core::option::Option<ReadOptions>,
 }
-/// Response of DeliveryService.GetPolicy. With a policy, each pending entry counts in exactly one of `in_flight`,
-/// `ready`, `in_backoff`, `held` and `dead`.
+/// Response of DeliveryService.GetPolicy. With a policy, each pending or waiting entry counts in exactly one of
+/// `in_flight`, `ready`, `in_backoff`, `held` and `dead`.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct GetPolicyResponse {
     /// The answering node and the log index of its state.
@@ -5176,7 +5408,7 @@ pub struct GetPolicyResponse {
     /// Entries that consumers have.
     #[prost(uint64, tag = "4")]
     pub in_flight: u64,
-    /// Pending entries that the next reader gets.
+    /// Entries that the next reader gets.
     #[prost(uint64, tag = "5")]
     pub ready: u64,
     /// Entries that wait for the end of their backoff.
@@ -5213,6 +5445,9 @@ pub struct GetPolicyResponse {
     /// The rate limit holds entries back: those of the group, or those of at least one value.
     #[prost(bool, tag = "16")]
     pub rate_limited: bool,
+    /// The ready and held entries that no consumer has received yet. They are not pending, and count in the lag.
+    #[prost(uint64, tag = "17")]
+    pub waiting: u64,
 }
 /// Request of DeliveryService.PauseGroup.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -5706,6 +5941,8 @@ pub enum PolicyOption {
     FairnessField = 13,
     /// `lookahead`.
     Lookahead = 14,
+    /// `max_in_flight_per_tenant`.
+    MaxInFlightPerTenant = 15,
 }
 impl PolicyOption {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -5729,6 +5966,7 @@ impl PolicyOption {
             Self::PriorityField => "POLICY_OPTION_PRIORITY_FIELD",
             Self::FairnessField => "POLICY_OPTION_FAIRNESS_FIELD",
             Self::Lookahead => "POLICY_OPTION_LOOKAHEAD",
+            Self::MaxInFlightPerTenant => "POLICY_OPTION_MAX_IN_FLIGHT_PER_TENANT",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
@@ -5751,6 +5989,7 @@ impl PolicyOption {
             "POLICY_OPTION_PRIORITY_FIELD" => Some(Self::PriorityField),
             "POLICY_OPTION_FAIRNESS_FIELD" => Some(Self::FairnessField),
             "POLICY_OPTION_LOOKAHEAD" => Some(Self::Lookahead),
+            "POLICY_OPTION_MAX_IN_FLIGHT_PER_TENANT" => Some(Self::MaxInFlightPerTenant),
             _ => None,
         }
     }
@@ -6042,6 +6281,7 @@ pub mod delivery_service_client {
             self.inner.unary(req, path, codec).await
         }
         /// Stores an entry that the server appends after a delay or at a time (XSCHEDULE ADD).
+        /// Errors: STREAM_FULL.
         pub async fn schedule(
             &mut self,
             request: impl tonic::IntoRequest<super::ScheduleRequest>,
@@ -6251,6 +6491,7 @@ pub mod delivery_service_server {
             request: tonic::Request<super::RedriveRequest>,
         ) -> std::result::Result<tonic::Response<super::RedriveResponse>, tonic::Status>;
         /// Stores an entry that the server appends after a delay or at a time (XSCHEDULE ADD).
+        /// Errors: STREAM_FULL.
         async fn schedule(
             &self,
             request: tonic::Request<super::ScheduleRequest>,
@@ -7344,6 +7585,8 @@ pub mod batch_service_client {
         /// "operation", the index from 0. In both modes INVALID_ARGUMENT and LIMIT_EXCEEDED for a malformed request, of which
         /// nothing is applied. COMMIT_UNKNOWN, NO_LEADER, NOT_LEADER, NOT_READY, OVERLOADED, DISK_FULL, NODE_STOPPED,
         /// DEADLINE_EXCEEDED, SESSION_NOT_FOUND, SEQUENCE_OUT_OF_WINDOW, SEQUENCE_REUSED.
+        /// ALL_OR_NOTHING fails with STREAM_FULL, without "operation", if it adds to a stream that was full at its start and
+        /// makes no room there. With CONTINUE_ON_ERROR, each append can be refused with it.
         pub async fn batch(
             &mut self,
             request: impl tonic::IntoRequest<super::BatchRequest>,
@@ -7386,6 +7629,8 @@ pub mod batch_service_server {
         /// "operation", the index from 0. In both modes INVALID_ARGUMENT and LIMIT_EXCEEDED for a malformed request, of which
         /// nothing is applied. COMMIT_UNKNOWN, NO_LEADER, NOT_LEADER, NOT_READY, OVERLOADED, DISK_FULL, NODE_STOPPED,
         /// DEADLINE_EXCEEDED, SESSION_NOT_FOUND, SEQUENCE_OUT_OF_WINDOW, SEQUENCE_REUSED.
+        /// ALL_OR_NOTHING fails with STREAM_FULL, without "operation", if it adds to a stream that was full at its start and
+        /// makes no room there. With CONTINUE_ON_ERROR, each append can be refused with it.
         async fn batch(
             &self,
             request: tonic::Request<super::BatchRequest>,
@@ -7553,6 +7798,822 @@ pub mod batch_service_server {
         const NAME: &'static str = SERVICE_NAME;
     }
 }
+/// The settings for one pattern. A stream gets each setting from the longest matching pattern that has it. An empty
+/// message therefore makes an exception from a shorter pattern, and an absent one does not.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Defaults {
+    /// Which entries the server deletes by itself.
+    #[prost(message, optional, tag = "1")]
+    pub retention: ::core::option::Option<Retention>,
+    /// When the stream refuses new entries.
+    #[prost(message, optional, tag = "2")]
+    pub capacity: ::core::option::Option<Capacity>,
+    /// Which entries move to the object store. A node without an archive refuses limits with INVALID_ARGUMENT.
+    #[prost(message, optional, tag = "3")]
+    pub offload: ::core::option::Option<OffloadLimits>,
+    /// For new groups. The first `*` in `dead_letter_stream` stands for the name of the group's stream.
+    #[prost(message, optional, tag = "4")]
+    pub policy: ::core::option::Option<Policy>,
+}
+/// How much of a stream stays on the nodes. An entry moves to the object store when it is beyond one of the limits.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct OffloadLimits {
+    /// By the time in an entry's id, in milliseconds. Absent: no limit.
+    #[prost(uint64, optional, tag = "1")]
+    pub max_age_ms: ::core::option::Option<u64>,
+    /// The size of the newest entries in bytes. Absent: no limit.
+    #[prost(uint64, optional, tag = "2")]
+    pub max_bytes: ::core::option::Option<u64>,
+}
+/// Request of DefaultsService.SetDefaults.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct SetDefaultsRequest {
+    /// A pattern as for the Redis command KEYS, such as `jobs:*`: 1 to 256 bytes. It applies in all databases.
+    #[prost(bytes = "bytes", tag = "1")]
+    pub pattern: ::prost::bytes::Bytes,
+    /// At least one setting is required.
+    #[prost(message, optional, tag = "2")]
+    pub defaults: ::core::option::Option<Defaults>,
+    /// Makes the call safe to retry. Absent: a repeated call is applied again.
+    #[prost(message, optional, tag = "3")]
+    pub request: ::core::option::Option<RequestIdentity>,
+}
+/// Response of DefaultsService.SetDefaults.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SetDefaultsResponse {
+    /// The answering node and the log index of its state.
+    #[prost(message, optional, tag = "1")]
+    pub header: ::core::option::Option<ResponseHeader>,
+    /// The position of the command in the log.
+    #[prost(message, optional, tag = "2")]
+    pub receipt: ::core::option::Option<Receipt>,
+    /// The pattern had defaults before.
+    #[prost(bool, tag = "3")]
+    pub replaced: bool,
+}
+/// Request of DefaultsService.DeleteDefaults.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DeleteDefaultsRequest {
+    /// The pattern, 1 to 256 bytes.
+    #[prost(bytes = "bytes", tag = "1")]
+    pub pattern: ::prost::bytes::Bytes,
+    /// Makes the call safe to retry. Absent: a repeated call is applied again.
+    #[prost(message, optional, tag = "2")]
+    pub request: ::core::option::Option<RequestIdentity>,
+}
+/// Response of DefaultsService.DeleteDefaults.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DeleteDefaultsResponse {
+    /// The answering node and the log index of its state.
+    #[prost(message, optional, tag = "1")]
+    pub header: ::core::option::Option<ResponseHeader>,
+    /// The position of the command in the log.
+    #[prost(message, optional, tag = "2")]
+    pub receipt: ::core::option::Option<Receipt>,
+    /// False if the pattern had no defaults.
+    #[prost(bool, tag = "3")]
+    pub deleted: bool,
+}
+/// Request of DefaultsService.ListDefaults.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListDefaultsRequest {
+    /// `next_page_token` of the previous response. Empty: from the start.
+    #[prost(bytes = "bytes", tag = "1")]
+    pub page_token: ::prost::bytes::Bytes,
+    /// How current the answer must be. Absent: linearizable.
+    #[prost(message, optional, tag = "2")]
+    pub options: ::core::option::Option<ReadOptions>,
+}
+/// A pattern in a list.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct PatternDefaults {
+    /// The pattern.
+    #[prost(bytes = "bytes", tag = "1")]
+    pub pattern: ::prost::bytes::Bytes,
+    /// Its settings.
+    #[prost(message, optional, tag = "2")]
+    pub defaults: ::core::option::Option<Defaults>,
+}
+/// Response of DefaultsService.ListDefaults.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ListDefaultsResponse {
+    /// The answering node and the log index of its state.
+    #[prost(message, optional, tag = "1")]
+    pub header: ::core::option::Option<ResponseHeader>,
+    /// In byte order of the patterns.
+    #[prost(message, repeated, tag = "2")]
+    pub patterns: ::prost::alloc::vec::Vec<PatternDefaults>,
+    /// Use this as `page_token` for the next page. Empty: this is the last page.
+    #[prost(bytes = "bytes", tag = "3")]
+    pub next_page_token: ::prost::bytes::Bytes,
+}
+/// A setting of a stream or group that differs from the defaults.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SettingChange {
+    /// The stream's name.
+    #[prost(string, tag = "1")]
+    pub stream: ::prost::alloc::string::String,
+    /// The field of Defaults: "retention", "capacity", "offload" or "policy".
+    #[prost(string, tag = "2")]
+    pub setting: ::prost::alloc::string::String,
+    /// For a policy: the group's name.
+    #[prost(string, optional, tag = "3")]
+    pub group: ::core::option::Option<::prost::alloc::string::String>,
+    /// For a retention: about so many entries are beyond its limits now.
+    #[prost(uint64, optional, tag = "4")]
+    pub entries_beyond: ::core::option::Option<u64>,
+    /// The stream or group has had another setting of this kind.
+    #[prost(bool, tag = "5")]
+    pub replaces: bool,
+    /// Why the setting stays as it is. Absent: it changes.
+    #[prost(string, optional, tag = "6")]
+    pub problem: ::core::option::Option<::prost::alloc::string::String>,
+}
+/// Request of DefaultsService.PreviewDefaults.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PreviewDefaultsRequest {
+    /// A pattern that has defaults.
+    #[prost(bytes = "bytes", tag = "1")]
+    pub pattern: ::prost::bytes::Bytes,
+    /// 0, or the `cursor` of the previous response.
+    #[prost(uint64, tag = "2")]
+    pub cursor: u64,
+    /// Makes the call safe to retry. Absent: a repeated call is applied again.
+    #[prost(message, optional, tag = "3")]
+    pub request: ::core::option::Option<RequestIdentity>,
+}
+/// Response of DefaultsService.PreviewDefaults.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct PreviewDefaultsResponse {
+    /// The answering node and the log index of its state.
+    #[prost(message, optional, tag = "1")]
+    pub header: ::core::option::Option<ResponseHeader>,
+    /// The position of the command in the log.
+    #[prost(message, optional, tag = "2")]
+    pub receipt: ::core::option::Option<Receipt>,
+    /// It can be empty although more follow.
+    #[prost(message, repeated, tag = "3")]
+    pub changes: ::prost::alloc::vec::Vec<SettingChange>,
+    /// Continue with this cursor. 0: this was the last step.
+    #[prost(uint64, tag = "4")]
+    pub cursor: u64,
+}
+/// Request of DefaultsService.ApplyDefaults.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ApplyDefaultsRequest {
+    /// A pattern that has defaults.
+    #[prost(bytes = "bytes", tag = "1")]
+    pub pattern: ::prost::bytes::Bytes,
+    /// 0, or the `cursor` of the previous response.
+    #[prost(uint64, tag = "2")]
+    pub cursor: u64,
+    /// Makes the call safe to retry. Absent: a repeated call is applied again.
+    #[prost(message, optional, tag = "3")]
+    pub request: ::core::option::Option<RequestIdentity>,
+}
+/// Response of DefaultsService.ApplyDefaults.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ApplyDefaultsResponse {
+    /// The answering node and the log index of its state.
+    #[prost(message, optional, tag = "1")]
+    pub header: ::core::option::Option<ResponseHeader>,
+    /// The position of the command in the log.
+    #[prost(message, optional, tag = "2")]
+    pub receipt: ::core::option::Option<Receipt>,
+    /// It can be empty although more follow.
+    #[prost(message, repeated, tag = "3")]
+    pub changes: ::prost::alloc::vec::Vec<SettingChange>,
+    /// Continue with this cursor. 0: this was the last step.
+    #[prost(uint64, tag = "4")]
+    pub cursor: u64,
+}
+/// Generated client implementations.
+#[cfg(feature = "services")]
+pub mod defaults_service_client {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    use tonic::codegen::http::Uri;
+    /// Defaults by name pattern. docs/defaults.md explains the rules. Every call needs administrative rights.
+    ///
+    /// The errors of all calls are those of StreamService. Until all members run 0.5.0, the commands among them are refused
+    /// with INVALID_ARGUMENT.
+    #[derive(Debug, Clone)]
+    pub struct DefaultsServiceClient<T> {
+        inner: tonic::client::Grpc<T>,
+    }
+    impl<T> DefaultsServiceClient<T>
+    where
+        T: tonic::client::GrpcService<tonic::body::Body>,
+        T::Error: Into<StdError>,
+        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
+        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
+    {
+        pub fn new(inner: T) -> Self {
+            let inner = tonic::client::Grpc::new(inner);
+            Self { inner }
+        }
+        pub fn with_origin(inner: T, origin: Uri) -> Self {
+            let inner = tonic::client::Grpc::with_origin(inner, origin);
+            Self { inner }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> DefaultsServiceClient<InterceptedService<T, F>>
+        where
+            F: tonic::service::Interceptor,
+            T::ResponseBody: Default,
+            T: tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+                Response = http::Response<
+                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
+                >,
+            >,
+            <T as tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
+        {
+            DefaultsServiceClient::new(InterceptedService::new(inner, interceptor))
+        }
+        /// Compress requests with the given encoding.
+        ///
+        /// This requires the server to support it otherwise it might respond with an
+        /// error.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.send_compressed(encoding);
+            self
+        }
+        /// Enable decompressing responses.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.accept_compressed(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_decoding_message_size(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_encoding_message_size(limit);
+            self
+        }
+        /// Replaces the defaults for a pattern (XDEFAULTS SET). Existing streams and groups keep their settings. A cluster has
+        /// at most 2,000 patterns.
+        pub async fn set_defaults(
+            &mut self,
+            request: impl tonic::IntoRequest<super::SetDefaultsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::SetDefaultsResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::SmallBuffers::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/millstream.v1.DefaultsService/SetDefaults",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("millstream.v1.DefaultsService", "SetDefaults"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Deletes the defaults for a pattern (XDEFAULTS DEL). Existing streams and groups keep their settings.
+        pub async fn delete_defaults(
+            &mut self,
+            request: impl tonic::IntoRequest<super::DeleteDefaultsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::DeleteDefaultsResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::SmallBuffers::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/millstream.v1.DefaultsService/DeleteDefaults",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("millstream.v1.DefaultsService", "DeleteDefaults"),
+                );
+            self.inner.unary(req, path, codec).await
+        }
+        /// Lists the patterns in byte order, page by page (XDEFAULTS LIST).
+        pub async fn list_defaults(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ListDefaultsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListDefaultsResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::SmallBuffers::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/millstream.v1.DefaultsService/ListDefaults",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("millstream.v1.DefaultsService", "ListDefaults"),
+                );
+            self.inner.unary(req, path, codec).await
+        }
+        /// Lists what ApplyDefaults would change, step by step (XDEFAULTS PREVIEW).
+        pub async fn preview_defaults(
+            &mut self,
+            request: impl tonic::IntoRequest<super::PreviewDefaultsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::PreviewDefaultsResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::SmallBuffers::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/millstream.v1.DefaultsService/PreviewDefaults",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("millstream.v1.DefaultsService", "PreviewDefaults"),
+                );
+            self.inner.unary(req, path, codec).await
+        }
+        /// Gives existing streams and groups the settings that new ones would get from a pattern, step by step
+        /// (XDEFAULTS APPLY). It replaces their own settings of those kinds.
+        pub async fn apply_defaults(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ApplyDefaultsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ApplyDefaultsResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::SmallBuffers::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/millstream.v1.DefaultsService/ApplyDefaults",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("millstream.v1.DefaultsService", "ApplyDefaults"),
+                );
+            self.inner.unary(req, path, codec).await
+        }
+    }
+}
+/// Generated server implementations.
+#[cfg(feature = "services")]
+pub mod defaults_service_server {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    /// Generated trait containing gRPC methods that should be implemented for use with DefaultsServiceServer.
+    #[async_trait]
+    pub trait DefaultsService: std::marker::Send + std::marker::Sync + 'static {
+        /// Replaces the defaults for a pattern (XDEFAULTS SET). Existing streams and groups keep their settings. A cluster has
+        /// at most 2,000 patterns.
+        async fn set_defaults(
+            &self,
+            request: tonic::Request<super::SetDefaultsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::SetDefaultsResponse>,
+            tonic::Status,
+        >;
+        /// Deletes the defaults for a pattern (XDEFAULTS DEL). Existing streams and groups keep their settings.
+        async fn delete_defaults(
+            &self,
+            request: tonic::Request<super::DeleteDefaultsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::DeleteDefaultsResponse>,
+            tonic::Status,
+        >;
+        /// Lists the patterns in byte order, page by page (XDEFAULTS LIST).
+        async fn list_defaults(
+            &self,
+            request: tonic::Request<super::ListDefaultsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListDefaultsResponse>,
+            tonic::Status,
+        >;
+        /// Lists what ApplyDefaults would change, step by step (XDEFAULTS PREVIEW).
+        async fn preview_defaults(
+            &self,
+            request: tonic::Request<super::PreviewDefaultsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::PreviewDefaultsResponse>,
+            tonic::Status,
+        >;
+        /// Gives existing streams and groups the settings that new ones would get from a pattern, step by step
+        /// (XDEFAULTS APPLY). It replaces their own settings of those kinds.
+        async fn apply_defaults(
+            &self,
+            request: tonic::Request<super::ApplyDefaultsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ApplyDefaultsResponse>,
+            tonic::Status,
+        >;
+    }
+    /// Defaults by name pattern. docs/defaults.md explains the rules. Every call needs administrative rights.
+    ///
+    /// The errors of all calls are those of StreamService. Until all members run 0.5.0, the commands among them are refused
+    /// with INVALID_ARGUMENT.
+    #[derive(Debug)]
+    pub struct DefaultsServiceServer<T> {
+        inner: Arc<T>,
+        accept_compression_encodings: EnabledCompressionEncodings,
+        send_compression_encodings: EnabledCompressionEncodings,
+        max_decoding_message_size: Option<usize>,
+        max_encoding_message_size: Option<usize>,
+    }
+    impl<T> DefaultsServiceServer<T> {
+        pub fn new(inner: T) -> Self {
+            Self::from_arc(Arc::new(inner))
+        }
+        pub fn from_arc(inner: Arc<T>) -> Self {
+            Self {
+                inner,
+                accept_compression_encodings: Default::default(),
+                send_compression_encodings: Default::default(),
+                max_decoding_message_size: None,
+                max_encoding_message_size: None,
+            }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> InterceptedService<Self, F>
+        where
+            F: tonic::service::Interceptor,
+        {
+            InterceptedService::new(Self::new(inner), interceptor)
+        }
+        /// Enable decompressing requests with the given encoding.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.accept_compression_encodings.enable(encoding);
+            self
+        }
+        /// Compress responses with the given encoding, if the client supports it.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.send_compression_encodings.enable(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.max_decoding_message_size = Some(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.max_encoding_message_size = Some(limit);
+            self
+        }
+    }
+    impl<T, B> tonic::codegen::Service<http::Request<B>> for DefaultsServiceServer<T>
+    where
+        T: DefaultsService,
+        B: Body + std::marker::Send + 'static,
+        B::Error: Into<StdError> + std::marker::Send + 'static,
+    {
+        type Response = http::Response<tonic::body::Body>;
+        type Error = std::convert::Infallible;
+        type Future = BoxFuture<Self::Response, Self::Error>;
+        fn poll_ready(
+            &mut self,
+            _cx: &mut Context<'_>,
+        ) -> Poll<std::result::Result<(), Self::Error>> {
+            Poll::Ready(Ok(()))
+        }
+        fn call(&mut self, req: http::Request<B>) -> Self::Future {
+            match req.uri().path() {
+                "/millstream.v1.DefaultsService/SetDefaults" => {
+                    #[allow(non_camel_case_types)]
+                    struct SetDefaultsSvc<T: DefaultsService>(pub Arc<T>);
+                    impl<
+                        T: DefaultsService,
+                    > tonic::server::UnaryService<super::SetDefaultsRequest>
+                    for SetDefaultsSvc<T> {
+                        type Response = super::SetDefaultsResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::SetDefaultsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as DefaultsService>::set_defaults(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = SetDefaultsSvc(inner);
+                        let codec = crate::codec::SmallBuffers::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/millstream.v1.DefaultsService/DeleteDefaults" => {
+                    #[allow(non_camel_case_types)]
+                    struct DeleteDefaultsSvc<T: DefaultsService>(pub Arc<T>);
+                    impl<
+                        T: DefaultsService,
+                    > tonic::server::UnaryService<super::DeleteDefaultsRequest>
+                    for DeleteDefaultsSvc<T> {
+                        type Response = super::DeleteDefaultsResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::DeleteDefaultsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as DefaultsService>::delete_defaults(&inner, request)
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = DeleteDefaultsSvc(inner);
+                        let codec = crate::codec::SmallBuffers::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/millstream.v1.DefaultsService/ListDefaults" => {
+                    #[allow(non_camel_case_types)]
+                    struct ListDefaultsSvc<T: DefaultsService>(pub Arc<T>);
+                    impl<
+                        T: DefaultsService,
+                    > tonic::server::UnaryService<super::ListDefaultsRequest>
+                    for ListDefaultsSvc<T> {
+                        type Response = super::ListDefaultsResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ListDefaultsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as DefaultsService>::list_defaults(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ListDefaultsSvc(inner);
+                        let codec = crate::codec::SmallBuffers::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/millstream.v1.DefaultsService/PreviewDefaults" => {
+                    #[allow(non_camel_case_types)]
+                    struct PreviewDefaultsSvc<T: DefaultsService>(pub Arc<T>);
+                    impl<
+                        T: DefaultsService,
+                    > tonic::server::UnaryService<super::PreviewDefaultsRequest>
+                    for PreviewDefaultsSvc<T> {
+                        type Response = super::PreviewDefaultsResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::PreviewDefaultsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as DefaultsService>::preview_defaults(&inner, request)
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = PreviewDefaultsSvc(inner);
+                        let codec = crate::codec::SmallBuffers::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/millstream.v1.DefaultsService/ApplyDefaults" => {
+                    #[allow(non_camel_case_types)]
+                    struct ApplyDefaultsSvc<T: DefaultsService>(pub Arc<T>);
+                    impl<
+                        T: DefaultsService,
+                    > tonic::server::UnaryService<super::ApplyDefaultsRequest>
+                    for ApplyDefaultsSvc<T> {
+                        type Response = super::ApplyDefaultsResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ApplyDefaultsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as DefaultsService>::apply_defaults(&inner, request)
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ApplyDefaultsSvc(inner);
+                        let codec = crate::codec::SmallBuffers::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                _ => {
+                    Box::pin(async move {
+                        let mut response = http::Response::new(
+                            tonic::body::Body::default(),
+                        );
+                        let headers = response.headers_mut();
+                        headers
+                            .insert(
+                                tonic::Status::GRPC_STATUS,
+                                (tonic::Code::Unimplemented as i32).into(),
+                            );
+                        headers
+                            .insert(
+                                http::header::CONTENT_TYPE,
+                                tonic::metadata::GRPC_CONTENT_TYPE,
+                            );
+                        Ok(response)
+                    })
+                }
+            }
+        }
+    }
+    impl<T> Clone for DefaultsServiceServer<T> {
+        fn clone(&self) -> Self {
+            let inner = self.inner.clone();
+            Self {
+                inner,
+                accept_compression_encodings: self.accept_compression_encodings,
+                send_compression_encodings: self.send_compression_encodings,
+                max_decoding_message_size: self.max_decoding_message_size,
+                max_encoding_message_size: self.max_encoding_message_size,
+            }
+        }
+    }
+    /// Generated gRPC service name
+    pub const SERVICE_NAME: &str = "millstream.v1.DefaultsService";
+    impl<T> tonic::server::NamedService for DefaultsServiceServer<T> {
+        const NAME: &'static str = SERVICE_NAME;
+    }
+}
 /// Request of DiagnosticsService.Explain.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ExplainRequest {
@@ -7657,9 +8718,18 @@ pub struct GroupReport {
     #[prost(uint64, tag = "10")]
     pub consumers: u64,
     /// Entries that were ever appended to the stream. Its growth is the rate of appends, and the growth of
-    /// `entries_added - lag - pending` is the rate at which the group completes entries.
+    /// `entries_added - lag - pending - trimmed_unread` is the rate at which the group completes entries.
     #[prost(uint64, tag = "11")]
     pub entries_added: u64,
+    /// Entries that were ever trimmed before a consumer of the group received them.
+    #[prost(uint64, tag = "12")]
+    pub trimmed_unread: u64,
+    /// Milliseconds since the last of those was trimmed. Absent: there is none.
+    #[prost(uint64, optional, tag = "13")]
+    pub trimmed_unread_ago_ms: ::core::option::Option<u64>,
+    /// The stream is at its capacity, and refuses appends.
+    #[prost(bool, tag = "14")]
+    pub stream_full: bool,
 }
 /// Sums over all streams and groups that match a request.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -7717,7 +8787,7 @@ pub enum Finding {
     NotDelivered = 2,
     /// A consumer has the entry.
     InFlight = 3,
-    /// The entry is pending without a consumer, and waits for a reader or a claim.
+    /// The entry has no consumer, and waits for a reader or a claim.
     Ready = 4,
     /// The entry waits for the end of its backoff.
     InBackoff = 5,
@@ -7753,6 +8823,14 @@ pub enum Finding {
     CircuitOpen = 20,
     /// The position of the group is after the end of the stream, so it skips new entries.
     Skipping = 21,
+    /// In the last hour, entries were trimmed before the group read them.
+    TrimmedUnread = 22,
+    /// The entry or the group waits because tenants have as many entries in flight as the policy allows.
+    TenantAtLimit = 23,
+    /// The stream is at its capacity, and refuses appends.
+    StreamFull = 24,
+    /// The filter of the group matches none of the newest entries.
+    FilterMatchesNothing = 25,
 }
 impl Finding {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -7783,6 +8861,10 @@ impl Finding {
             Self::RateLimited => "FINDING_RATE_LIMITED",
             Self::CircuitOpen => "FINDING_CIRCUIT_OPEN",
             Self::Skipping => "FINDING_SKIPPING",
+            Self::TrimmedUnread => "FINDING_TRIMMED_UNREAD",
+            Self::TenantAtLimit => "FINDING_TENANT_AT_LIMIT",
+            Self::StreamFull => "FINDING_STREAM_FULL",
+            Self::FilterMatchesNothing => "FINDING_FILTER_MATCHES_NOTHING",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
@@ -7810,6 +8892,10 @@ impl Finding {
             "FINDING_RATE_LIMITED" => Some(Self::RateLimited),
             "FINDING_CIRCUIT_OPEN" => Some(Self::CircuitOpen),
             "FINDING_SKIPPING" => Some(Self::Skipping),
+            "FINDING_TRIMMED_UNREAD" => Some(Self::TrimmedUnread),
+            "FINDING_TENANT_AT_LIMIT" => Some(Self::TenantAtLimit),
+            "FINDING_STREAM_FULL" => Some(Self::StreamFull),
+            "FINDING_FILTER_MATCHES_NOTHING" => Some(Self::FilterMatchesNothing),
             _ => None,
         }
     }
@@ -7825,7 +8911,7 @@ pub enum GroupHealth {
     Ok = 1,
     /// The group has dead letters.
     DeadLetters = 2,
-    /// An entry that is not processed is older than 30 s.
+    /// An entry that is not processed is older than 30 s, or unread entries were trimmed in the last hour.
     Behind = 3,
     /// The group is paused.
     Paused = 4,
