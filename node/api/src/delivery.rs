@@ -69,6 +69,7 @@ impl Call for pb::GetPolicyRequest {
             redriven: info.counters.redriven,
             filtered: info.counters.filtered.unwrap_or(0),
             deferred: info.deferred.unwrap_or(0),
+            waiting: info.waiting.unwrap_or(0),
             circuit_open: info.is_circuit_open.is_some(),
             rate_limited: info.is_rate_limited.is_some(),
         })

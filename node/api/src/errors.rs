@@ -25,13 +25,16 @@ const REASON_TRAILER: &str = "millstream-reason";
 const OVERLOAD_DELAY: Duration = Duration::from_millis(100);
 /// When a client should repeat a call that was refused for full disks. Free space is measured once a second.
 const DISK_FULL_DELAY: Duration = Duration::from_secs(1);
+/// When a client should repeat a call that a full stream refused. Each attempt costs a log entry.
+const STREAM_FULL_DELAY: Duration = Duration::from_millis(200);
 
 pub(crate) type Result<T> = std::result::Result<T, ApiError>;
 
 /// The error of a call.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct ApiError {
-    reason: ErrorReason,
+    /// Its number in `errors.proto`.
+    reason: i32,
     message: String,
     /// Sorted, so that equal failures are equal bytes.
     metadata: BTreeMap<&'static str, String>,
@@ -41,8 +44,14 @@ pub(crate) struct ApiError {
 }
 
 impl ApiError {
-    fn new(reason: ErrorReason, message: impl Into<String>) -> Self {
-        Self { reason, message: message.into(), metadata: BTreeMap::new(), retry_delay: None, code: None }
+    fn new(reason: impl Into<i32>, message: impl Into<String>) -> Self {
+        Self {
+            reason: reason.into(),
+            message: message.into(),
+            metadata: BTreeMap::new(),
+            retry_delay: None,
+            code: None,
+        }
     }
 
     fn with(mut self, key: &'static str, value: impl ToString) -> Self {
@@ -130,13 +139,13 @@ impl ApiError {
 
     /// Whether the same call can succeed later.
     pub(crate) fn is_retryable(&self) -> bool {
-        reasons::traits(self.reason).is_some_and(|traits| traits.retryable)
+        reasons::by_number(self.reason).is_some_and(|traits| traits.retryable)
     }
 
     /// The reason, and the field it is about.
     #[cfg(test)]
     pub(crate) fn details(&self) -> (ErrorReason, Option<&str>) {
-        (self.reason, self.metadata.get("field").map(String::as_str))
+        (ErrorReason::try_from(self.reason).unwrap_or_default(), self.metadata.get("field").map(String::as_str))
     }
 }
 
@@ -150,6 +159,11 @@ impl From<Refusal> for ApiError {
             }
             Refusal::LimitReached { limit, value } => {
                 Self::new(ErrorReason::LimitExceeded, message).with("field", limit.name()).with("limit", value)
+            }
+            Refusal::StreamFull { stream, limit, value } => {
+                let error =
+                    Self { retry_delay: Some(STREAM_FULL_DELAY), ..Self::new(reasons::STREAM_FULL.number, message) };
+                error.with("stream", stream).with("field", limit.name()).with("limit", value)
             }
             Refusal::IdZero => Self::new(ErrorReason::IdZero, message),
             Refusal::IdNotGreater { last_id } => Self::new(ErrorReason::IdNotGreater, message).with("last_id", last_id),
@@ -352,7 +366,7 @@ impl From<ApiError> for OperationError {
     fn from(error: ApiError) -> Self {
         let ApiError { reason, message, metadata, retry_delay: _, code: _ } = error;
         let metadata = metadata.into_iter().map(|(key, value)| (key.to_owned(), value)).collect();
-        Self { reason: reason.into(), message: shortened(&message), metadata }
+        Self { reason, message: shortened(&message), metadata }
     }
 }
 
@@ -361,7 +375,8 @@ impl From<ApiError> for Status {
         let ApiError { reason, message, metadata, retry_delay, code } = error;
         let message = shortened(&message);
         // Every reason but UNSPECIFIED has a row, and nothing above makes that one.
-        let (name, usual_code) = reasons::traits(reason).map_or(("", Code::Unknown as i32), |row| (row.name, row.code));
+        let (name, usual_code) =
+            reasons::by_number(reason).map_or(("", Code::Unknown as i32), |row| (row.name, row.code));
         let code = code.map_or(usual_code, i32::from);
         let metadata = metadata.into_iter().map(|(key, value)| (key.to_owned(), value)).collect();
         let info = ErrorInfo { reason: name.to_owned(), domain: reasons::DOMAIN.to_owned(), metadata };

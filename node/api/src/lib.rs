@@ -1,6 +1,6 @@
 //! The gRPC API.
 //!
-//! - [`streams`], [`groups`], [`delivery`], [`diagnostics`], [`batch`], [`sessions`], [`cluster`], [`archive`]: a file for each service,
+//! - [`streams`], [`groups`], [`delivery`], [`defaults`], [`diagnostics`], [`batch`], [`sessions`], [`cluster`], [`archive`]: a file for each service,
 //!   with the conversions of its messages. [`consume`]: the streaming call of deliveries.
 //! - [`call`]: the one handler for all calls that are one command or query of the state machine.
 //! - [`parse`], [`response`]: parts of requests and responses. [`codec`]: their bytes.
@@ -14,10 +14,12 @@ mod archive_call;
 mod audit;
 mod batch;
 mod call;
+mod capacity;
 mod cluster;
 mod codec;
 mod consume;
 mod credentials;
+mod defaults;
 mod delivery;
 mod diagnostics;
 mod errors;
@@ -42,8 +44,8 @@ use millstream_node_transport::grpc::Handler;
 use millstream_proto::admin::v1::user_service_server::UserServiceServer;
 use millstream_proto::admin::v1::{archive_service_server, cluster_service_server};
 use millstream_proto::v1::{
-    batch_service_server, consumer_group_service_server, delivery_service_server, diagnostics_service_server,
-    session_service_server, stream_service_server,
+    batch_service_server, consumer_group_service_server, defaults_service_server, delivery_service_server,
+    diagnostics_service_server, session_service_server, stream_service_server,
 };
 use prost::Message;
 use prost_types::FileDescriptorSet;
@@ -87,6 +89,7 @@ pub fn handler(service: Service, stopping: watch::Receiver<bool>) -> Result<Hand
         .rpcs(consumer_group_service_server::SERVICE_NAME, groups::RPCS)
         .method(consume::PATH, consume::handler(&api.service, request_bytes_max, stopping))
         .rpcs(delivery_service_server::SERVICE_NAME, delivery::RPCS)
+        .rpcs(defaults_service_server::SERVICE_NAME, defaults::RPCS)
         .rpcs(diagnostics_service_server::SERVICE_NAME, diagnostics::RPCS)
         .rpcs(batch_service_server::SERVICE_NAME, batch::RPCS)
         .rpcs(session_service_server::SERVICE_NAME, sessions::RPCS)

@@ -20,6 +20,7 @@ pub(super) fn parse(policy: pb::Policy) -> Result<Policy> {
         ordering_key: policy.ordering_key.map(Vec::from),
         max_in_flight: policy.max_in_flight,
         max_in_flight_per_consumer: policy.max_in_flight_per_consumer,
+        max_in_flight_per_tenant: policy.max_in_flight_per_tenant,
         jitter_percent: policy.jitter_percent,
         circuit_breaker: policy
             .circuit_breaker
@@ -68,6 +69,7 @@ pub(super) fn options(numbers: &[i32]) -> Result<Option<Vec<PolicyOption>>> {
             pb::PolicyOption::PriorityField => PolicyOption::PriorityField,
             pb::PolicyOption::FairnessField => PolicyOption::FairnessField,
             pb::PolicyOption::Lookahead => PolicyOption::Lookahead,
+            pb::PolicyOption::MaxInFlightPerTenant => PolicyOption::MaxInFlightPerTenant,
         })
     };
     let options = numbers.iter().enumerate().map(option).collect::<Result<Vec<_>>>()?;
@@ -83,6 +85,7 @@ pub(super) fn message(policy: Policy) -> pb::Policy {
         ordering_key: policy.ordering_key.map(Bytes::from),
         max_in_flight: policy.max_in_flight,
         max_in_flight_per_consumer: policy.max_in_flight_per_consumer,
+        max_in_flight_per_tenant: policy.max_in_flight_per_tenant,
         jitter_percent: policy.jitter_percent,
         circuit_breaker: policy
             .circuit_breaker

@@ -38,6 +38,8 @@ pub(super) const RPCS: Rpcs = &[
     ("InspectStream", call::<pb::InspectStreamRequest>),
     ("SetLastId", call::<pb::SetLastIdRequest>),
     ("ConfigureStream", call::<pb::ConfigureStreamRequest>),
+    ("SetCapacity", call::<pb::SetCapacityRequest>),
+    ("GetCapacity", call::<pb::GetCapacityRequest>),
     ("RecordIdempotency", call::<pb::RecordIdempotencyRequest>),
     ("ListStreams", |api, caller, request| Box::pin(api.list_all_streams(caller, request))),
     ("DeleteStream", call::<pb::DeleteStreamRequest>),
@@ -219,6 +221,10 @@ fn described(name: &StreamName, info: &StreamInfo) -> pb::GetStreamResponse {
 
 fn config(config: &StreamConfig) -> pb::StreamConfig {
     let StreamConfig { idempotency_duration_s, idempotency_keys_max, retention } = *config;
+    pb::StreamConfig { idempotency_duration_s, idempotency_keys_max, retention: Some(retention_message(retention)) }
+}
+
+pub(super) fn retention_message(retention: Retention) -> pb::Retention {
     let Retention { max_length, min_id, max_age_ms, max_bytes, references } = retention;
     let references = match references {
         References::Keep => pb::References::Keep,
@@ -226,8 +232,7 @@ fn config(config: &StreamConfig) -> pb::StreamConfig {
         References::Acked => pb::References::Acked,
     };
     let min_id = min_id.map(response::id);
-    let retention = pb::Retention { max_length, min_id, max_age_ms, max_bytes, references: references.into() };
-    pb::StreamConfig { idempotency_duration_s, idempotency_keys_max, retention: Some(retention) }
+    pb::Retention { max_length, min_id, max_age_ms, max_bytes, references: references.into() }
 }
 
 impl Call for pb::InspectStreamRequest {
@@ -330,7 +335,7 @@ impl Call for pb::ConfigureStreamRequest {
     }
 }
 
-fn retention(retention: pb::Retention) -> Result<Retention> {
+pub(super) fn retention(retention: pb::Retention) -> Result<Retention> {
     Ok(Retention {
         max_length: retention.max_length,
         min_id: retention.min_id.map(id),

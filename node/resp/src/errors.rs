@@ -57,7 +57,11 @@ pub(crate) fn outcome_of(reply: &Resp) -> metrics::Outcome {
 pub(crate) fn failed(error: &Error) -> Resp {
     Resp::Error(match error {
         Error::Refused(
-            refusal @ (Refusal::WrongType { .. } | Refusal::OutOfMemory | Refusal::Held | Refusal::ReplyNotKept),
+            refusal @ (Refusal::WrongType { .. }
+            | Refusal::OutOfMemory
+            | Refusal::Held
+            | Refusal::ReplyNotKept
+            | Refusal::StreamFull { .. }),
         ) => {
             return encode::refused(refusal);
         }

@@ -72,7 +72,9 @@ impl Connection {
 
     /// Checks the permission of a read again, because the state that was read may be newer than the permission.
     pub(crate) fn still_permits(&self, found: &'static CommandSpec, request: &[Bytes]) -> Result<(), Denied> {
-        if self.server.service.replica.users_changed_at() == self.users_at || !found.has(Flag::ReadOnly) {
+        // XDEFAULTS LIST lacks the flag, because @read would otherwise permit it.
+        let is_read = || found.has(Flag::ReadOnly) || found.index == const { table::named("xdefaults|list") }.index;
+        if self.server.service.replica.users_changed_at() == self.users_at || !is_read() {
             return Ok(());
         }
         // The connection keeps its caller: the writes that wait in its pipeline were checked with that.

@@ -21,6 +21,7 @@ use crate::{Caller, Denied, Result, Service, Unavailable};
 /// How long a call waits for the archive to get the newest commands.
 const FLUSH_TIME: Duration = Duration::from_secs(5);
 
+const NO_ARCHIVE: &str = "this node has no archive; start all nodes with --archive";
 pub(crate) const BEHIND: &str = "the archive lacks the newest commands of the cluster";
 
 /// An archive at one of the locations in the node's flags. The default is the present one.
@@ -52,7 +53,7 @@ impl Service {
         let problem = match (self.replica.hold(), self.replica.archive()) {
             (Some(HoldKind::Held | HoldKind::Forming), _) => "a held node has no archive yet",
             (_, Some(archive)) => return Ok(archive),
-            (None, None) if options.store.is_none() => "this node has no archive; start all nodes with --archive",
+            (None, None) if options.store.is_none() => NO_ARCHIVE,
             // The id of the cluster is not known yet.
             (_, None) => return Err(Unavailable::NotReady.into()),
         };

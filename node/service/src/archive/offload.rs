@@ -9,7 +9,7 @@ use millstream_node_replica::{Freshness, SEGMENT_WAIT};
 use millstream_streams::redis::table;
 use millstream_streams::{Command, EntryId, Key, LocalLimits, Offload, OffloadInfo, Refusal, SegmentRef};
 
-use crate::archive::check_readable;
+use crate::archive::{NO_ARCHIVE, check_readable};
 use crate::audit::log::{Action, Effect};
 use crate::{Caller, Error, Result, Service, Unavailable};
 
@@ -63,6 +63,18 @@ impl Service {
         }
         self.barrier(Freshness::Linearizable).await?;
         Ok(self.offload_info(stream).ok_or_else(|| Refusal::StreamNotFound { stream: stream.clone() })?)
+    }
+
+    /// Refuses defaults with offloading if this node has no archive, which the state machine cannot know.
+    pub(crate) fn check_offload_defaults(&self, command: &Command) -> Result<()> {
+        let offloads = |operation: &Command| {
+            let Command::SetDefaults(set) = operation else { return false };
+            set.defaults.as_ref().and_then(|it| it.offload).is_some_and(|limits| limits != LocalLimits::default())
+        };
+        if command.operations().any(offloads) && self.replica.config().archive.store.is_none() {
+            return Err(Refusal::InvalidArgument { field: "offload".to_owned(), problem: NO_ARCHIVE.to_owned() }.into());
+        }
+        Ok(())
     }
 
     /// Where the entries of a stream are, in the state as it is.

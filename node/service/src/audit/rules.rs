@@ -9,6 +9,7 @@ use crate::audit::log::{Action, Loss, text};
 
 /// If a request destroys more keys than this, they share one record.
 const NAMED_KEYS_MAX: usize = 10;
+const DELETE_DEFAULTS: &str = "xdefaults|del";
 
 /// An operation that replaces keys of any type.
 pub(crate) struct Overwrite<'a> {
@@ -109,6 +110,12 @@ impl Action {
             Command::RunScheduled(it) => on_key("xschedule|run", &it.stream, b""),
             Command::SetLastId(it) => on_key("xsetid", &it.stream, b""),
             Command::ConfigureStream(it) => on_key("xcfgset", &it.stream, it.retention.map_or(b"", |_| b"retention")),
+            Command::SetCapacity(it) => on_key("xcapacity", &it.stream, b""),
+            Command::SetDefaults(it) if it.defaults.is_none() => {
+                Self::administrative(DELETE_DEFAULTS, text(&it.pattern))
+            }
+            Command::SetDefaults(it) => Self::administrative("xdefaults|set", text(&it.pattern)),
+            Command::ApplyDefaults(it) if !it.is_preview => Self::administrative("xdefaults|apply", text(&it.pattern)),
             Command::ChangeUsers(it) if it.set.is_empty() => Self::administrative("acl|deluser", it.delete.join(" ")),
             Command::ChangeUsers(it) => {
                 Self::administrative("acl|setuser", it.set.iter().map(|user| &*user.name).collect::<Vec<_>>().join(" "))
@@ -145,6 +152,8 @@ impl Action {
             Reply::ConsumerDeleted(it) => it.pending,
             Reply::StreamDeleted(it) => return it.existed.then_some(self),
             Reply::GroupDeleted(it) => return it.existed.then_some(self),
+            Reply::DefaultsSet(it) if self.command == DELETE_DEFAULTS => return it.existed.then_some(self),
+            Reply::DefaultsApplied(it) => return it.changes.iter().any(|it| it.problem.is_none()).then_some(self),
             Reply::ScriptRun(it) => return (!it.reply.starts_with(b"-")).then_some(self),
             Reply::AllDeleted(it) => return Some(Self { keys: Some(it.streams), ..self }),
             Reply::ValuesWritten(_) if self.loss == Some(Loss::Stored) => return Some(self),

@@ -90,7 +90,12 @@ impl<'a> Round<'a> {
             return Ok(Tried { outcome: Err(Refusal::UsersChanged { changed_at }), entries: Vec::new() });
         }
         let actions = self.node.actions.borrow().len();
+        let effects = trial.effects().len();
         let tried = trial.run(command, self.sandbox.blocks(), self)?;
+        if trial.effects().len() == effects {
+            // A full stream undoes a script after its end.
+            self.node.actions.borrow_mut().truncate(actions);
+        }
         if matches!(tried.outcome, Err(Refusal::Offloaded(_))) {
             // The request was undone, and comes again with the same id.
             self.node.actions.borrow_mut().truncate(actions);
