@@ -86,7 +86,10 @@ pub struct Client {
     pub(crate) deadline: Duration,
     pub(crate) freshness: Freshness,
     pub(crate) request_key: Option<String>,
+    pub(crate) on_full_stream: Option<ErrorCallback>,
 }
+
+type ErrorCallback = Arc<dyn Fn(&Error) + Send + Sync>;
 
 pub(crate) struct Shared {
     pub(crate) endpoints: Endpoints,
@@ -111,7 +114,13 @@ impl Client {
             waiting: Lane::default(),
             random,
         };
-        Ok(Self { shared: Arc::new(shared), deadline, freshness: Freshness::default(), request_key: None })
+        Ok(Self {
+            shared: Arc::new(shared),
+            deadline,
+            freshness: Freshness::default(),
+            request_key: None,
+            on_full_stream: None,
+        })
     }
 
     /// Returns a handle of this client with another [`ClientOptions::deadline`].
@@ -131,6 +140,12 @@ impl Client {
     /// [`Producer`](crate::Producer) and a [`Consumer`](crate::Consumer) ignore the key. Needs 0.5.0 on all members.
     pub fn with_request_key(&self, key: impl Into<String>) -> Self {
         Self { request_key: Some(key.into()), ..self.clone() }
+    }
+
+    /// Returns a handle of this client that calls `callback` with the [`Error::StreamFull`] before each pause in which a call or a
+    /// [`Producer`](crate::Producer) waits for room. The callback must not block.
+    pub fn with_full_stream_callback(&self, callback: impl Fn(&Error) + Send + Sync + 'static) -> Self {
+        Self { on_full_stream: Some(Arc::new(callback)), ..self.clone() }
     }
 
     /// The endpoints from the options, as `host:port`.
@@ -164,12 +179,29 @@ impl Client {
             }
             let has_key = self.request_key.is_some()
                 || matches!(request.identity(), Some(Some(identity)) if !identity.key.is_empty());
-            if has_key || !request.mutates() || !self.shared.sessions {
-                return self.exchange(&mut *request, deadline).await;
-            }
             let lane = if wait.is_some() { &self.shared.waiting } else { &self.shared.quick };
-            self.call_in_session(lane, &mut *request, deadline).await
+            let lane = (!has_key && request.mutates() && self.shared.sessions).then_some(lane);
+            match self.call_in(lane, &mut *request, deadline).await {
+                // Boxed, because the future of every call would otherwise be larger.
+                Err(full @ Error::StreamFull { .. }) => {
+                    Box::pin(self.wait_for_room(full, lane, &mut *request, deadline)).await
+                }
+                outcome => outcome,
+            }
         })
+    }
+
+    /// Sends a call in the session of `lane`, or as it is.
+    pub(crate) async fn call_in(
+        &self,
+        lane: Option<&Lane>,
+        request: &mut dyn Request,
+        deadline: Instant,
+    ) -> Result<Bytes, Error> {
+        match lane {
+            Some(lane) => self.call_in_session(lane, request, deadline).await,
+            None => self.exchange(request, deadline).await,
+        }
     }
 
     /// Sends a call that changes data with a number in the session of `lane`.

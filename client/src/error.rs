@@ -42,14 +42,30 @@ pub enum Error {
         /// Why it is invalid.
         problem: &'static str,
     },
+    /// The stream has reached its [`Capacity`](crate::Capacity) (STREAM_FULL). The call changed nothing, and can succeed later.
+    #[non_exhaustive]
+    StreamFull {
+        /// The name of the stream.
+        stream: String,
+        /// A description for people.
+        message: String,
+        /// `field` names the limit that was reached, and `limit` is its value.
+        metadata: BTreeMap<String, String>,
+    },
 }
 
 impl Error {
+    pub(crate) fn stream_full(message: String, metadata: BTreeMap<String, String>) -> Self {
+        Error::StreamFull { stream: metadata.get("stream").cloned().unwrap_or_default(), message, metadata }
+    }
+
     /// Whether the same call may succeed later or on another node. It does not mean that repeating it is safe.
     pub fn is_retryable(&self) -> bool {
         match self {
             Error::Refused { reason, .. } => reasons::traits(*reason).is_some_and(|traits| traits.retryable),
-            Error::Unavailable { .. } | Error::OutcomeUnknown { .. } | Error::Deadline => true,
+            Error::Unavailable { .. } | Error::OutcomeUnknown { .. } | Error::Deadline | Error::StreamFull { .. } => {
+                true
+            }
             Error::InvalidEndpoint { .. } => false,
         }
     }
@@ -62,17 +78,22 @@ impl Error {
     /// A detail of a refusal by its documented name, for instance `field`, `last_id`, or `operation` for a batch.
     pub fn metadata(&self, name: &str) -> Option<&str> {
         match self {
-            Error::Refused { metadata, .. } => metadata.get(name).map(String::as_str),
+            Error::Refused { metadata, .. } | Error::StreamFull { metadata, .. } => {
+                metadata.get(name).map(String::as_str)
+            }
             _ => None,
         }
     }
 
-    /// The reason returned by a node, if any.
+    /// The reason returned by a node, if any. [`Error::StreamFull`] has none.
     pub fn reason(&self) -> Option<ErrorReason> {
         match self {
             Error::Refused { reason, .. } => Some(*reason),
             Error::Unavailable { reason, .. } => *reason,
-            Error::OutcomeUnknown { .. } | Error::Deadline | Error::InvalidEndpoint { .. } => None,
+            Error::OutcomeUnknown { .. }
+            | Error::Deadline
+            | Error::InvalidEndpoint { .. }
+            | Error::StreamFull { .. } => None,
         }
     }
 }
@@ -85,6 +106,7 @@ impl fmt::Display for Error {
             Error::Refused { reason, message, .. } => write!(f, "refused: {message} ({})", name(*reason)),
             Error::Unavailable { message, .. } => write!(f, "unavailable: {message}"),
             Error::OutcomeUnknown { message } => write!(f, "outcome unknown: {message}"),
+            Error::StreamFull { message, .. } => write!(f, "refused: {message} ({})", reasons::STREAM_FULL.name),
             Error::Deadline => f.write_str("deadline exceeded"),
             Error::InvalidEndpoint { endpoint, problem } => write!(f, "invalid endpoint {endpoint:?}: {problem}"),
         }

@@ -4,6 +4,7 @@
 //! its own, so each batch declares the previous one complete. A batch whose outcome is unknown can therefore not be applied
 //! after a later one.
 
+use std::collections::BTreeMap;
 use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
@@ -13,6 +14,7 @@ use prost::Message;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 use tokio::time::Instant;
 
+use crate::call::backoff::Backoff;
 use crate::call::session::Lane;
 use crate::types::Response;
 use crate::{Append, Appended, Batch, BatchMode, Client, Error, ErrorReason, OperationResult, Rpc};
@@ -29,6 +31,9 @@ const BATCH_BYTES_MAX: usize = 1 << 20;
 /// A batch is retried until the client's [deadline](crate::ClientOptions::deadline), and the store applies it once, also
 /// across a change of the leader. A producer always uses a session for this. If an entry fails, later ones are still
 /// appended.
+///
+/// While a stream is [full](crate::Capacity), the producer waits without a time limit, and keeps the order of each stream's
+/// entries. Later batches wait too, also for other streams, and [`send`](Self::send) waits when the buffer is full.
 ///
 /// ```no_run
 /// # use millstream_client::{Append, Client, Error, Producer};
@@ -174,7 +179,12 @@ impl Batcher {
     /// Appends the entries in their order, and reports the result of each.
     async fn append(&mut self, entries: Vec<Buffered>) {
         let mut parts = vec![entries];
+        let mut entries_max = BATCH_ENTRIES_MAX;
+        let mut delays = Backoff::new(&*self.client.shared.random);
         while let Some(mut part) = parts.pop() {
+            if entries_max < part.len() {
+                parts.push(part.split_off(entries_max));
+            }
             let results = match self.try_append(&part).await {
                 Ok(results) => results,
                 Err(error) if 1 < part.len() && may_concern_one_entry(&error) => {
@@ -184,12 +194,28 @@ impl Batcher {
                 }
                 Err(error) => vec![Err(error); part.len()],
             };
+            let (mut refused, mut full) = (Vec::new(), None);
             for (entry, result) in part.into_iter().zip(results) {
+                if let Err(error @ Error::StreamFull { .. }) = result {
+                    refused.push(entry);
+                    full = Some(error);
+                    continue;
+                }
                 if let Err(error) = &result {
                     self.first_error.get_or_insert_with(|| error.clone());
                 }
                 // The caller need not wait for the result.
                 let _ = entry.result.send(result);
+            }
+            if let Some(full) = full {
+                parts.push(refused);
+                // Refused entries pass through the log too, so one entry finds out whether there is room again.
+                entries_max = 1;
+                self.client.report_full_stream(&full);
+                tokio::time::sleep(delays.next().unwrap_or_default()).await;
+            } else {
+                entries_max = entries_max.saturating_mul(2);
+                delays = Backoff::new(&*self.client.shared.random);
             }
         }
     }
@@ -201,7 +227,7 @@ impl Batcher {
             [entry] => return Ok(vec![Ok(self.call(entry.append.0.clone()).await?.value())]),
             _ => entries.iter().fold(Batch::new(), |batch, entry| batch.add(entry.append.clone())),
         };
-        let results = self.call(batch.mode(BatchMode::ContinueOnError).0).await?.value().results;
+        let results = self.call(batch.mode(mode_of(entries)).0).await?.value().results;
         let mismatch = || Error::OutcomeUnknown { message: "the results do not match the batch".to_owned() };
         if results.len() != entries.len() {
             return Err(mismatch());
@@ -220,8 +246,19 @@ impl Batcher {
     }
 }
 
+/// A full stream accepts an append whose trim makes room. It would overtake a refused one with another trim, so such entries are
+/// appended together or not at all.
+fn mode_of(entries: &[Buffered]) -> BatchMode {
+    let mut appends = entries.iter().map(|entry| &entry.append.0);
+    let mut trims = BTreeMap::new();
+    let trims_differ = appends.clone().any(|append| append.trim.is_some())
+        && appends.any(|append| *trims.entry(&append.stream).or_insert(append.trim) != append.trim);
+    if trims_differ { BatchMode::AllOrNothing } else { BatchMode::ContinueOnError }
+}
+
 /// A node refuses a whole batch, and applies nothing, if one entry is malformed, too large or not permitted.
 fn may_concern_one_entry(error: &Error) -> bool {
     use ErrorReason::{InvalidArgument, LimitExceeded, PermissionDenied};
     matches!(error, Error::Refused { reason: InvalidArgument | LimitExceeded | PermissionDenied, .. })
+        || error.metadata("operation").is_some()
 }

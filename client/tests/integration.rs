@@ -3,6 +3,7 @@
 mod calls;
 mod consumer;
 mod diagnostics;
+mod full_stream;
 mod policies;
 mod producer;
 mod retries;

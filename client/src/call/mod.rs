@@ -1,6 +1,7 @@
 //! A call of any type, from its first attempt to its outcome: the table of RPCs, sessions and retries.
 
 pub(crate) mod backoff;
+mod full_stream;
 pub(crate) mod message;
 pub(crate) mod retry;
 pub(crate) mod rpc;

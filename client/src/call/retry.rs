@@ -90,6 +90,13 @@ impl Client {
                 AttemptError::Refused { traits, message, metadata } if !traits.retryable => {
                     return Err(refusal(maybe_applied, traits.reason, message, metadata));
                 }
+                AttemptError::Refused { traits, message, metadata } if *traits == reasons::STREAM_FULL => {
+                    // A request key does not record this refusal, so a lost attempt can still be applied after it.
+                    if !(has_key && maybe_applied) {
+                        return Err(Error::stream_full(message, metadata));
+                    }
+                    LastError { reason: None, message }
+                }
                 AttemptError::Refused { traits, message, metadata } => {
                     maybe_applied |= mutates && !traits.no_side_effects;
                     match traits.reason {

@@ -128,6 +128,8 @@ rpcs! {
         "InspectStream" InspectStreamRequest => InspectStreamResponse: query;
         "SetLastId" SetLastIdRequest => SetLastIdResponse: mutation;
         "ConfigureStream" ConfigureStreamRequest => ConfigureStreamResponse: mutation;
+        "SetCapacity" SetCapacityRequest => SetCapacityResponse: mutation;
+        "GetCapacity" GetCapacityRequest => GetCapacityResponse: query;
         "RecordIdempotency" RecordIdempotencyRequest => RecordIdempotencyResponse: mutation;
         "ListStreams" ListStreamsRequest => ListStreamsResponse: query;
         "DeleteStream" DeleteStreamRequest => DeleteStreamResponse: mutation;
@@ -161,6 +163,13 @@ rpcs! {
         "ListScheduled" ListScheduledRequest => ListScheduledResponse: query;
         "CancelScheduled" CancelScheduledRequest => CancelScheduledResponse: mutation;
         "RunScheduled" RunScheduledRequest => RunScheduledResponse: mutation;
+    }
+    "millstream.v1.DefaultsService" pb {
+        "SetDefaults" SetDefaultsRequest => SetDefaultsResponse: mutation;
+        "DeleteDefaults" DeleteDefaultsRequest => DeleteDefaultsResponse: mutation;
+        "ListDefaults" ListDefaultsRequest => ListDefaultsResponse: query;
+        "PreviewDefaults" PreviewDefaultsRequest => PreviewDefaultsResponse: plain;
+        "ApplyDefaults" ApplyDefaultsRequest => ApplyDefaultsResponse: mutation;
     }
     "millstream.v1.DiagnosticsService" pb {
         "Explain" ExplainRequest => ExplainResponse: query;

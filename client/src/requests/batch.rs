@@ -1,6 +1,7 @@
 //! Batches: several operations as one command, like MULTI, EXEC and WATCH in Redis.
 
 use bytes::Bytes;
+use millstream_proto::reasons;
 use millstream_proto::v1 as pb;
 use millstream_proto::v1::batch_operation::Operation as Sent;
 use millstream_proto::v1::batch_result::Result as Received;
@@ -91,7 +92,7 @@ impl From<BatchMode> for pb::BatchMode {
 #[derive(Debug, Clone, PartialEq)]
 pub struct BatchDone {
     /// The result of each operation, in their order. With [`BatchMode::ContinueOnError`], that of a refused operation
-    /// is [`Error::Refused`].
+    /// is [`Error::Refused`] or [`Error::StreamFull`].
     ///
     /// The results have a size limit in total. What exceeds it is left out, which `more`, `truncated` or `next`
     /// reports; deliveries and claims that exceed it deliver and claim nothing. The first and last entry of a stream
@@ -300,6 +301,9 @@ operations! {
 }
 
 fn refusal(error: pb::OperationError) -> Error {
+    if error.reason == reasons::STREAM_FULL.number {
+        return Error::stream_full(error.message, error.metadata);
+    }
     let reason = ErrorReason::try_from(error.reason).unwrap_or_default();
     Error::Refused { reason, message: error.message, metadata: error.metadata }
 }
@@ -316,6 +320,7 @@ impl Response for pb::BatchResponse {
 impl Client {
     /// Executes several operations as one command. With [`BatchMode::AllOrNothing`], a refused operation refuses the
     /// batch; the error's metadata `operation` is its position, counted from 0.
+    /// In that mode, it waits for room in a full stream like [`Client::append`].
     pub async fn batch(&self, batch: Batch) -> Result<BatchDone, Error> {
         self.send(batch.0).await
     }

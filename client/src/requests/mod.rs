@@ -3,7 +3,9 @@
 pub(crate) mod archive;
 pub(crate) mod backup;
 pub(crate) mod batch;
+pub(crate) mod capacity;
 pub(crate) mod cluster;
+pub(crate) mod defaults;
 pub(crate) mod deliveries;
 pub(crate) mod describe;
 pub(crate) mod diagnostics;

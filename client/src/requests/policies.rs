@@ -9,7 +9,9 @@ use millstream_proto::v1 as pb;
 
 use crate::call::retry;
 use crate::types::{Response, bound, id, ms, receipt};
-use crate::{CircuitBreaker, Client, EntryId, Error, ErrorReason, FieldCondition, PolicyOption, RateLimit, Receipt};
+use crate::{
+    CircuitBreaker, Client, EntryId, Error, ErrorReason, FieldCondition, PolicyOption, RateLimit, Receipt, Rpc,
+};
 
 /// How the server retries, limits and orders the deliveries of a group (XGROUP POLICY). Each setting is optional. A
 /// number must be at least 1, and times count in whole milliseconds.
@@ -25,7 +27,7 @@ pub struct Policy {
     /// The stream that receives the dead letters. It is created when it is needed, and must not be the group's stream.
     pub dead_letter_stream: Option<String>,
     /// The name of a field, 1 to 1,024 bytes. Entries with the same value in it are delivered in order, one at a time.
-    /// It can only be changed while no entries are pending.
+    /// It can only be changed while no entries are pending, waiting or deferred.
     pub ordering_key: Option<Bytes>,
     /// Maximum number of entries that the consumers of the group have together.
     pub max_in_flight: Option<u64>,
@@ -45,9 +47,12 @@ pub struct Policy {
     pub priority_field: Option<Bytes>,
     /// The name of a field. Its values take turns, so that the backlog of one does not delay the others.
     pub fairness_field: Option<Bytes>,
-    /// How many entries of one ordering key, or with one value and priority, may wait as pending entries: 1 to 1,000,
+    /// How many entries of one ordering key, or with one value and priority, may wait for their delivery: 1 to 1,000,
     /// which is the default. Further ones are [deferred](PolicyInfo::deferred).
     pub lookahead: Option<u64>,
+    /// Maximum number of entries of one tenant that the consumers have together. A tenant is a value of the fairness field or of
+    /// the field of the rate limit, one of which is required. Needs 0.5.0 on all members.
+    pub max_in_flight_per_tenant: Option<u64>,
 }
 
 /// The exponential backoff of a [`Policy`].
@@ -99,6 +104,11 @@ impl Policy {
     /// Sets the [limit for each consumer](field@Self::max_in_flight_per_consumer).
     pub fn max_in_flight_per_consumer(self, entries: u64) -> Self {
         Self { max_in_flight_per_consumer: Some(entries), ..self }
+    }
+
+    /// Sets the [limit for each tenant](field@Self::max_in_flight_per_tenant).
+    pub fn max_in_flight_per_tenant(self, entries: u64) -> Self {
+        Self { max_in_flight_per_tenant: Some(entries), ..self }
     }
 
     /// Sets the [jitter](field@Self::jitter_percent) of the backoff.
@@ -156,6 +166,7 @@ impl Policy {
             (PolicyOption::PriorityField, self.priority_field.is_some()),
             (PolicyOption::FairnessField, self.fairness_field.is_some()),
             (PolicyOption::Lookahead, self.lookahead.is_some()),
+            (PolicyOption::MaxInFlightPerTenant, self.max_in_flight_per_tenant.is_some()),
         ] {
             if is_set {
                 options.push(option);
@@ -171,7 +182,7 @@ fn invalid(field: &str, problem: &str) -> Error {
     Error::Refused { reason: ErrorReason::InvalidArgument, message: format!("{field}: {problem}"), metadata }
 }
 
-fn to_policy(policy: Policy) -> pb::Policy {
+pub(super) fn to_policy(policy: Policy) -> pb::Policy {
     pb::Policy {
         lease_ms: policy.lease.map(ms),
         backoff: policy.backoff.map(|backoff| pb::Backoff { min_ms: ms(backoff.min), max_ms: ms(backoff.max) }),
@@ -180,6 +191,7 @@ fn to_policy(policy: Policy) -> pb::Policy {
         ordering_key: policy.ordering_key,
         max_in_flight: policy.max_in_flight,
         max_in_flight_per_consumer: policy.max_in_flight_per_consumer,
+        max_in_flight_per_tenant: policy.max_in_flight_per_tenant,
         jitter_percent: policy.jitter_percent,
         circuit_breaker: policy
             .circuit_breaker
@@ -192,7 +204,7 @@ fn to_policy(policy: Policy) -> pb::Policy {
     }
 }
 
-fn policy(policy: pb::Policy) -> Policy {
+pub(super) fn policy(policy: pb::Policy) -> Policy {
     let time = Duration::from_millis;
     Policy {
         lease: policy.lease_ms.map(time),
@@ -202,6 +214,7 @@ fn policy(policy: pb::Policy) -> Policy {
         ordering_key: policy.ordering_key,
         max_in_flight: policy.max_in_flight,
         max_in_flight_per_consumer: policy.max_in_flight_per_consumer,
+        max_in_flight_per_tenant: policy.max_in_flight_per_tenant,
         jitter_percent: policy.jitter_percent,
         circuit_breaker: policy
             .circuit_breaker
@@ -222,8 +235,8 @@ impl Response for pb::SetPolicyResponse {
     }
 }
 
-/// The policy of a group, its pending entries and its counters (XINFO POLICY). With a policy, each pending entry counts
-/// in exactly one of `in_flight`, `ready`, `in_backoff`, `held` and `dead`.
+/// The policy of a group, its pending entries and its counters (XINFO POLICY). With a policy, each pending or waiting
+/// entry counts in exactly one of `in_flight`, `ready`, `in_backoff`, `held` and `dead`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct PolicyInfo {
@@ -233,7 +246,7 @@ pub struct PolicyInfo {
     pub paused: bool,
     /// Entries that consumers have.
     pub in_flight: u64,
-    /// Pending entries that the next reader gets.
+    /// Entries that the next reader gets.
     pub ready: u64,
     /// Entries that wait for the end of their backoff.
     pub in_backoff: u64,
@@ -254,6 +267,8 @@ pub struct PolicyInfo {
     /// Entries that the group has passed and will read later, because enough entries with their key or value wait. They
     /// are not pending, and count in the lag.
     pub deferred: u64,
+    /// The ready and held entries that no consumer has received yet. They are not pending, and count in the lag.
+    pub waiting: u64,
     /// The circuit breaker is open.
     pub circuit_open: bool,
     /// The rate limit holds entries back: those of the group, or those of at least one value.
@@ -278,6 +293,7 @@ impl Response for pb::GetPolicyResponse {
             redriven: self.redriven,
             filtered: self.filtered,
             deferred: self.deferred,
+            waiting: self.waiting,
             circuit_open: self.circuit_open,
             rate_limited: self.rate_limited,
         }
@@ -367,15 +383,17 @@ impl Response for pb::RedriveResponse {
 impl Client {
     /// Replaces the policy of a group. The user needs permission to write to the dead-letter stream. An invalid policy
     /// is refused with INVALID_ARGUMENT or LIMIT_EXCEEDED, and changes nothing. So is an option that the node does not
-    /// know, because it is older than version 0.4.0.
+    /// know, because it is too old.
     pub async fn set_policy(
         &self,
         stream: impl Into<String>,
         group: impl Into<String>,
         policy: Policy,
     ) -> Result<Receipt, Error> {
-        if policy.options().into_iter().any(PolicyOption::needs_0_4) {
-            self.require_0_4("policy").await?;
+        if policy.max_in_flight_per_tenant.is_some() {
+            self.require_version::<pb::SetCapacityRequest>("0.5.0", "policy.max_in_flight_per_tenant").await?;
+        } else if policy.options().into_iter().any(PolicyOption::needs_0_4) {
+            self.require_version::<pb::RunScheduledRequest>("0.4.0", "policy").await?;
         }
         let policy = Some(to_policy(policy));
         self.send(pb::SetPolicyRequest { stream: stream.into(), group: group.into(), policy, ..Default::default() })
@@ -409,20 +427,20 @@ impl Client {
         if update.is_empty() {
             return Err(invalid("update", "at least one option is needed"));
         }
-        self.require_0_4("update").await?;
+        self.require_version::<pb::RunScheduledRequest>("0.4.0", "update").await?;
         let policy = Some(to_policy(changes));
         self.send(pb::SetPolicyRequest { stream: stream.into(), group: group.into(), policy, request: None, update })
             .await
     }
 
-    /// Refuses `field` if the node is older than 0.4.0: it would ignore what it does not know, and store another policy.
+    /// Refuses `field` if the node is older than `version`: it would ignore what it does not know, and store another policy.
     ///
-    /// The version in the status needs a permission of its own. An empty request for a call of 0.4.0 needs none, and
+    /// The version in the status needs a permission of its own. An empty request `R` of that version needs none, and
     /// changes nothing.
-    async fn require_0_4(&self, field: &str) -> Result<(), Error> {
-        match self.call(pb::RunScheduledRequest::default()).await {
+    async fn require_version<R: Rpc + Default>(&self, version: &str, field: &str) -> Result<(), Error> {
+        match self.call(R::default()).await {
             Err(error) if retry::is_unimplemented(&error) => {
-                Err(invalid(field, "needs version 0.4.0 or later on all nodes"))
+                Err(invalid(field, &format!("needs version {version} or later on all nodes")))
             }
             Ok(_)
             | Err(Error::Refused {
@@ -434,7 +452,7 @@ impl Client {
         }
     }
 
-    /// Removes the policy of a group. This is refused while pending entries depend on it.
+    /// Removes the policy of a group. The group then first delivers the entries that wait, and its retries.
     pub async fn remove_policy(&self, stream: impl Into<String>, group: impl Into<String>) -> Result<Receipt, Error> {
         self.send(pb::SetPolicyRequest { stream: stream.into(), group: group.into(), ..Default::default() }).await
     }

@@ -40,6 +40,8 @@ pub enum PolicyOption {
     FairnessField,
     /// The lookahead.
     Lookahead,
+    /// Each tenant's limit for entries in flight.
+    MaxInFlightPerTenant,
 }
 
 impl PolicyOption {
@@ -64,6 +66,7 @@ impl PolicyOption {
             Self::PriorityField => pb::PolicyOption::PriorityField,
             Self::FairnessField => pb::PolicyOption::FairnessField,
             Self::Lookahead => pb::PolicyOption::Lookahead,
+            Self::MaxInFlightPerTenant => pb::PolicyOption::MaxInFlightPerTenant,
         }
     }
 }

@@ -249,6 +249,8 @@ impl Response for pb::ListStreamsResponse {
 
 impl Client {
     /// Appends an entry. Returns when a majority of the nodes has stored it.
+    ///
+    /// While the stream is full, it waits until shortly before the deadline, and then fails with [`Error::StreamFull`].
     pub async fn append(&self, append: Append) -> Result<Appended, Error> {
         self.send(append.0).await
     }

@@ -36,6 +36,8 @@ pub(crate) enum Step {
     AnswerAndName(&'static str),
     /// Returns an error with a reason.
     Refuse(ErrorReason, &'static [(&'static str, &'static str)]),
+    /// Returns STREAM_FULL.
+    Full,
     /// Returns a status without a reason, like a proxy.
     Foreign(Code),
     /// Closes the connections of the node without an answer.
@@ -229,6 +231,9 @@ impl Node {
                 Ok(response)
             }
             Step::Refuse(reason, metadata) => Err(refusal(reason, metadata)),
+            Step::Full => {
+                Err(status(&reasons::STREAM_FULL, &[("stream", "s"), ("field", "max_length"), ("limit", "3")]))
+            }
             Step::Foreign(code) => Err(Status::new(code, "not by a node")),
             Step::Cut => {
                 self.cluster.cut(self.address);
@@ -241,7 +246,10 @@ impl Node {
 
 /// An error as returned by servers.
 pub(crate) fn refusal(reason: ErrorReason, metadata: &[(&str, &str)]) -> Status {
-    let traits = reasons::traits(reason).expect("a reason that is sent");
+    status(reasons::traits(reason).expect("a reason that is sent"), metadata)
+}
+
+fn status(traits: &reasons::Traits, metadata: &[(&str, &str)]) -> Status {
     let metadata: HashMap<String, String> = metadata.iter().map(|(k, v)| ((*k).to_owned(), (*v).to_owned())).collect();
     let details = ErrorDetails::with_error_info(traits.name, reasons::DOMAIN, metadata);
     Status::with_error_details(Code::from(traits.code), format!("because of {}", traits.name), details)
@@ -373,6 +381,8 @@ impl StreamService for Node {
         inspect_stream(InspectStreamRequest) -> InspectStreamResponse = |_world| details();,
         set_last_id(SetLastIdRequest) -> SetLastIdResponse,
         configure_stream(ConfigureStreamRequest) -> ConfigureStreamResponse,
+        set_capacity(SetCapacityRequest) -> SetCapacityResponse,
+        get_capacity(GetCapacityRequest) -> GetCapacityResponse,
         record_idempotency(RecordIdempotencyRequest) -> RecordIdempotencyResponse,
         delete_all(DeleteAllRequest) -> DeleteAllResponse,
         list_streams(ListStreamsRequest) -> ListStreamsResponse,
