@@ -23,6 +23,7 @@ POLICY = (
     " --max-in-flight-per-consumer=9 --circuit-breaker-failures=9 --circuit-breaker-pause=1s --filter=item=book"
     " --filter-one-of=item=book,pen --filter-prefix=item=b --filter-exists=item --rate-limit=100/1s --rate-limit-field=item"
     " --rate-limit-burst=9 --priority-field=rank --fairness-field=item --lookahead=9 --ordering-key=item"
+    " --max-in-flight-per-tenant=9"
 )
 
 
@@ -49,7 +50,10 @@ def streams(cli: Recorder) -> None:
         "configure orders --maxlen=100 --minid=1-0 --max-bytes=1000000",
         "configure other --max-age=1d",
         "record-idempotency orders shop first 3-0",
+        "capacity orders --maxlen=1000 --max-bytes=2000000 --max-unfinished=1000",
+        "capacity orders",
         "info orders",
+        "capacity orders --off",
         "info other",
         "streams",
     )
@@ -109,6 +113,22 @@ def deliveries(cli: Recorder) -> None:
     for verb in ("cancel", "run"):
         [added] = cli.run("schedule add jobs --delay=1h item=pen")
         cli.run_all("schedule list jobs", f"schedule {verb} jobs {added.get('ticket', '1-0')}")
+
+
+def defaults(cli: Recorder) -> None:
+    cli.run_all(
+        "append mail:1 item=book",
+        "group create mail:1 senders 0",
+        "defaults set mail:* --maxlen=100 --minid=1-0 --max-age=1d --max-bytes=1MiB --capacity-maxlen=200"
+        f" --capacity-max-bytes=2MiB --max-unfinished=50 --keep-bytes=1GiB --keep-age=1d {POLICY}",
+        "defaults list",
+        "defaults apply mail:* --yes",
+        # This capacity conflicts with the retention that the stream has now.
+        "defaults set mail:* --capacity-maxlen=1",
+        "defaults apply mail:* --dry-run",
+        "defaults delete mail:*",
+        "delete-stream mail:1",
+    )
 
 
 def settings(cli: Recorder) -> None:
@@ -242,7 +262,7 @@ def describe(inputs: list[Path]) -> set[str]:
         flags = f"--archive={built.folder / 'archive'}"
         node = built.start("first", flags)
         built.use(node)
-        for part in (streams, groups, deliveries, settings, archive, undo):
+        for part in (streams, groups, deliveries, defaults, settings, archive, undo):
             part(cli)
         migration(cli, node)
         members(cli, node, flags)

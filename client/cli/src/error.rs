@@ -85,7 +85,7 @@ impl CliError {
     pub(crate) fn exit_code(&self) -> u8 {
         match self {
             CliError::Client(error) | CliError::Stopped(error) | CliError::Line { error, .. } => match error {
-                Error::Refused { .. } => 1,
+                Error::Refused { .. } | Error::StreamFull { .. } => 1,
                 Error::InvalidEndpoint { .. } => 2,
                 _ => 3,
             },

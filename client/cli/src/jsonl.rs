@@ -18,6 +18,7 @@ use serde_json::json;
 use tokio::sync::mpsc;
 
 use crate::error::CliError;
+use crate::full_stream;
 use crate::lines::{Line, Lines};
 use crate::output::{Output, say, warn};
 use crate::record::Record;
@@ -163,7 +164,8 @@ async fn append_items(client: &Client, items: Vec<Item>) -> (Vec<Item>, Vec<Resu
     let mut outcomes = Vec::with_capacity(entries.len());
     let mut size = entries.len();
     while outcomes.len() < entries.len() {
-        let part = &entries[outcomes.len()..entries.len().min(outcomes.len() + size)];
+        let start = outcomes.len();
+        let part = &entries[start..entries.len().min(start + size)];
         if let [entry] = part {
             outcomes.push(client.append((*entry).clone()).await);
         } else {
@@ -182,6 +184,15 @@ async fn append_items(client: &Client, items: Vec<Item>) -> (Vec<Item>, Vec<Resu
                 }
                 Err(error) => outcomes.push(Err(error)),
             }
+        }
+        if let Some(full) = outcomes.iter().skip(start).position(|it| matches!(it, Err(Error::StreamFull { .. }))) {
+            // The entries after the first refused one are sent again when that has found room, unless one of them was appended.
+            let appended = outcomes.iter().rposition(|it| it.as_ref().is_ok_and(|done| !done.duplicate));
+            outcomes.truncate(1 + appended.unwrap_or(0).max(start + full));
+            for (outcome, entry) in outcomes.iter_mut().skip(start).zip(part) {
+                full_stream::repeat(client, entry, outcome).await;
+            }
+            size = 1;
         }
         if let Some(Err(error)) = outcomes.last()
             && !matches!(error, Error::Refused { .. })

@@ -6,12 +6,14 @@
 //! [`verbs`] has the options and the code of each verb. The other modules are the utilities that the verbs use.
 
 mod clock;
+mod confirm;
 mod cpu;
 mod dangers;
 mod error;
 mod exec;
 mod filter;
 mod first_byte;
+mod full_stream;
 mod help;
 mod jsonl;
 mod lines;
@@ -43,8 +45,8 @@ use crate::output::{Format, Output, say};
 use crate::reach::Reach;
 use crate::verbs::profile::Target;
 use crate::verbs::{
-    archive, audit, backup, batch, bench, certs, cluster, consume, dev, explain, history, migrate, offload, operation,
-    policy, profile, read, recover, report, schedule, streams, top, users,
+    archive, audit, backup, batch, bench, capacity, certs, cluster, consume, defaults, dev, explain, history, migrate,
+    offload, operation, policy, profile, read, recover, report, schedule, streams, top, users,
 };
 
 const AFTER_HELP: &str = "\
@@ -120,6 +122,10 @@ enum Verb {
     History(history::History),
     Recover(recover::Recover),
     Offload(offload::Offload),
+    Capacity(capacity::CapacityVerb),
+    /// Manages the settings that new streams and groups get, by patterns of the streams' names
+    #[command(subcommand)]
+    Defaults(defaults::DefaultsVerb),
     Migrate(Box<migrate::Migrate>),
     /// Shows and changes users and their permissions
     #[command(subcommand)]
@@ -199,7 +205,7 @@ async fn run(cli: Cli, matches: &ArgMatches) -> Result<(), CliError> {
     let connector = Arc::new(reach.clone());
     let options =
         login.apply(ClientOptions { deadline: timeout, connector, ..ClientOptions::new(endpoints.clone()) })?;
-    let client = Client::connect(options.clone())?;
+    let client = Client::connect(options.clone())?.with_full_stream_callback(full_stream::report);
     // These report each unreachable endpoint themselves, and do not wait for it.
     let is_status = matches!(cli.verb, Verb::Cluster(cluster::Cluster::Status | cluster::Cluster::Health(_)));
     let verb = async {
@@ -220,6 +226,8 @@ async fn run(cli: Cli, matches: &ArgMatches) -> Result<(), CliError> {
             Verb::History(verb) => verb.run(&client, &mut out).await,
             Verb::Recover(verb) => verb.run(&client, &mut out).await,
             Verb::Offload(verb) => verb.run(&client, &mut out).await,
+            Verb::Capacity(verb) => verb.run(&client, &mut out).await,
+            Verb::Defaults(verb) => verb.run(&client, &mut out).await,
             Verb::Backup(verb) => verb.run(&client, &mut out).await,
             Verb::Migrate(verb) => {
                 verb.run(

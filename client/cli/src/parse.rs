@@ -327,12 +327,12 @@ pub(crate) fn unchanged(text: &str) -> Result<(String, u64), String> {
 /// What to do with consumer groups' references to removed entries.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, clap::ValueEnum)]
 pub(crate) enum References {
-    /// Keep them: pending entries stay pending without being in the stream (KEEPREF)
+    /// Remove unread and pending entries too; the ids of pending ones stay pending, without fields (KEEPREF)
     #[default]
     Keep,
-    /// Remove them: the entries are no longer pending in any group (DELREF)
+    /// Remove unread and pending entries too; they are no longer pending in any group (DELREF)
     Delete,
-    /// Keep the entries that a group has yet to deliver or acknowledge (ACKED)
+    /// Remove no entry that is unread or pending in a group (ACKED)
     Acked,
 }
 

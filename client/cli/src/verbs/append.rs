@@ -13,6 +13,8 @@ use crate::parse::{self, NewId, References, Threshold};
 use crate::verb::{Verb, mismatch};
 
 /// Appends one entry, or one for each line of a file of JSON objects (XADD)
+///
+/// While the stream is full, it waits up to --timeout; with --jsonl, without a time limit.
 #[derive(Args)]
 pub(crate) struct Append {
     /// The stream; created if it does not exist
@@ -68,8 +70,8 @@ pub(crate) struct TrimArgs {
     /// With ~N or ~ID: remove at most N entries; 0 is no limit [default: 10000]
     #[arg(long, value_name = "N", requires = "threshold")]
     limit: Option<u64>,
-    /// What to do with consumer groups' references to trimmed entries. Unless they are kept, ~ also trims entry by
-    /// entry [default: keep]
+    /// `keep` and `delete` also remove unread and pending entries, and `keep` leaves pending ids in the groups;
+    /// `acked` removes neither. Except with `keep`, ~ also trims entry by entry [default: keep]
     #[arg(long, value_enum, requires = "threshold")]
     references: Option<References>,
 }

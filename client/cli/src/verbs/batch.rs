@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use clap::{Args, Parser};
 use millstream_client::{BatchMode, Client, Error};
 use millstream_escape as escape;
+use millstream_proto::reasons;
 use serde_json::{Value, json};
 
 use crate::error::CliError;
@@ -84,6 +85,9 @@ fn print_refusal(number: u64, mut json: Value, error: &Error, out: &mut Output) 
         Error::Refused { reason, message, metadata } => {
             let reason = reason.as_str_name().trim_start_matches("ERROR_REASON_");
             json!({ "reason": reason, "message": message, "metadata": metadata })
+        }
+        Error::StreamFull { message, metadata, .. } => {
+            json!({ "reason": reasons::STREAM_FULL.name, "message": message, "metadata": metadata })
         }
         other => json!({ "message": other.to_string() }),
     };

@@ -1,12 +1,12 @@
 //! `cluster status|health|add|promote|remove|keep|release|switch|transfer`.
 
-use std::io::{self, IsTerminal};
 use std::time::Duration;
 
 use clap::Subcommand;
 use millstream_client::{Client, Member};
 use serde_json::{Value, json};
 
+use crate::confirm;
 use crate::dangers::dangers;
 use crate::error::CliError;
 use crate::login::Login;
@@ -186,15 +186,10 @@ fn status(view: &View, out: &mut Output) -> Result<(), CliError> {
 }
 
 fn ask(risk: &str) -> Result<(), CliError> {
-    if !io::stdin().is_terminal() || !io::stderr().is_terminal() {
-        return Err(CliError::Usage(format!("{risk}: use --yes to do it anyway")));
-    }
-    eprint!("{risk}. The ids of removed nodes can never be used again. Continue? [y/N] ");
-    let mut answer = String::new();
-    io::stdin().read_line(&mut answer)?;
-    match answer.trim().to_ascii_lowercase().as_str() {
-        "y" | "yes" => Ok(()),
-        _ => Err(CliError::Usage("nothing was removed".to_owned())),
+    match confirm::ask(&format!("{risk}. The ids of removed nodes can never be used again. Continue?"))? {
+        None => Err(CliError::Usage(format!("{risk}: use --yes to do it anyway"))),
+        Some(true) => Ok(()),
+        Some(false) => Err(CliError::Usage("nothing was removed".to_owned())),
     }
 }
 

@@ -1,11 +1,9 @@
 //! `info`: the description of a stream.
 
-use std::io;
-
 use clap::Args;
 use millstream_client::{
-    ConsumerDetails, Entry, GroupDetails, InspectStream, Operation, OperationResult, PendingDetails, StreamDetails,
-    StreamInfo,
+    Capacity, Client, ConsumerDetails, Entry, Error, GroupDetails, InspectStream, Operation, OperationResult,
+    PendingDetails, StreamDetails, StreamInfo,
 };
 use millstream_escape as escape;
 use serde_json::{Value, json};
@@ -13,6 +11,7 @@ use serde_json::{Value, json};
 use crate::error::CliError;
 use crate::output::{Output, entry_as_json, fields_as_text};
 use crate::verb::{Verb, mismatch};
+use crate::verbs::capacity::{capacity_as_json, capacity_as_text};
 use crate::verbs::settings::{config_as_json, idempotency_as_text, retention_as_text};
 
 /// Describes a stream (XLEN, XINFO STREAM), optionally in full (FULL)
@@ -36,16 +35,39 @@ impl Verb for Info {
     }
 
     fn print(&self, result: OperationResult, out: &mut Output) -> Result<(), CliError> {
-        match result {
-            OperationResult::GetStream(info) => print_info(&info, out)?,
-            OperationResult::InspectStream(details) => print_details(&details, out)?,
-            _ => return Err(mismatch()),
-        }
-        Ok(())
+        let (text, json) = describe(result)?;
+        Ok(out.result(text, json)?)
     }
 }
 
-fn print_info(info: &StreamInfo, out: &mut Output) -> io::Result<()> {
+impl Info {
+    /// Also shows the capacity, which a batch cannot read.
+    pub(crate) async fn run(&self, client: &Client, out: &mut Output) -> Result<(), CliError> {
+        let (mut text, mut json) = describe(client.perform(self.operation()?).await?)?;
+        match client.get_capacity(&self.stream).await {
+            Ok(info) if info.capacity != Capacity::new() => {
+                let full = if info.full { "; the stream is full" } else { "" };
+                text.push_str(&format!("\ncapacity        {}{full}", capacity_as_text(&info.capacity)));
+                json["capacity"] = capacity_as_json(&info.capacity);
+                json["capacity"]["full"] = info.full.into();
+            }
+            // The node may be older than 0.5.0, or the user may lack the permission.
+            Ok(_) | Err(Error::Refused { .. }) => {}
+            Err(error) => return Err(error.into()),
+        }
+        Ok(out.result(text, json)?)
+    }
+}
+
+fn describe(result: OperationResult) -> Result<(String, Value), CliError> {
+    match result {
+        OperationResult::GetStream(info) => Ok(describe_info(&info)),
+        OperationResult::InspectStream(details) => Ok(describe_details(&details)),
+        _ => Err(mismatch()),
+    }
+}
+
+fn describe_info(info: &StreamInfo) -> (String, Value) {
     let entry = |entry: &Option<Entry>| {
         entry.as_ref().map_or("-".to_owned(), |entry| format!("{}{}", entry.id, fields_as_text(entry)))
     };
@@ -54,7 +76,7 @@ fn print_info(info: &StreamInfo, out: &mut Output) -> io::Result<()> {
     let mut json = info_as_json(info);
     json["first_entry"] = info.first_entry.as_ref().map(entry_as_json).into();
     json["last_entry"] = info.last_entry.as_ref().map(entry_as_json).into();
-    out.result(format!("{}\nfirst entry     {first}\nlast entry      {last}", info_as_text(info)), json)
+    (format!("{}\nfirst entry     {first}\nlast entry      {last}", info_as_text(info)), json)
 }
 
 fn info_as_json(info: &StreamInfo) -> Value {
@@ -103,7 +125,7 @@ fn info_as_text(info: &StreamInfo) -> String {
     rows.map(|(name, value)| format!("{name:<16}{value}")).join("\n")
 }
 
-fn print_details(details: &StreamDetails, out: &mut Output) -> io::Result<()> {
+fn describe_details(details: &StreamDetails) -> (String, Value) {
     let mut text = vec![info_as_text(&details.info)];
     text.extend(details.entries.iter().map(|entry| format!("entry           {}{}", entry.id, fields_as_text(entry))));
     text.extend(details.groups.iter().map(group_as_text));
@@ -114,7 +136,7 @@ fn print_details(details: &StreamDetails, out: &mut Output) -> io::Result<()> {
     json["entries"] = details.entries.iter().map(entry_as_json).collect();
     json["group_details"] = details.groups.iter().map(group_as_json).collect();
     json["truncated"] = details.truncated.into();
-    out.result(text.join("\n"), json)
+    (text.join("\n"), json)
 }
 
 fn group_as_text(group: &GroupDetails) -> String {

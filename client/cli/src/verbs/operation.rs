@@ -60,6 +60,7 @@ impl OperationVerb {
         match &self {
             Self::Append(append) if append.reads_file() => return append.append_lines(client, out).await,
             Self::Range(range) => return range.run(client, out).await,
+            Self::Info(info) => return info.run(client, out).await,
             Self::Group(group) => {
                 if let Some(list) = group.all_pages(client).await? {
                     return group.print(list, out);

@@ -47,7 +47,9 @@ pub(crate) struct Ack {
     /// Also delete the entries from the stream
     #[arg(long)]
     delete: bool,
-    /// With --delete: what to do with other groups' references to the entries [default: keep]
+    /// With --delete, for the other groups:
+    /// `keep` and `delete` also remove unread and pending entries, and `keep` leaves pending ids in the groups;
+    /// `acked` removes neither [default: keep]
     #[arg(long, value_enum, requires = "delete")]
     references: Option<References>,
 }

@@ -9,6 +9,7 @@ use millstream_client::{
 };
 use serde_json::{Value, json};
 
+use super::filter_warnings;
 use super::policy_options::{OptionName, Settings, settings_of};
 use crate::clock;
 use crate::error::CliError;
@@ -58,7 +59,7 @@ pub(crate) enum Policy {
     },
     /// Prints the policy of a group, its pending entries by what they wait for, and its counters (XINFO POLICY)
     Show { stream: String, group: String },
-    /// Removes the policy of a group, unless pending entries depend on it
+    /// Removes the policy of a group; the group then first delivers the entries that wait, and its retries
     Remove { stream: String, group: String },
 }
 
@@ -109,6 +110,7 @@ async fn set(client: &Client, stream: &str, group: &str, settings: Settings) -> 
     if let Some(dropped) = dropped(previous.as_ref(), &policy, |_| true) {
         warn(format_args!("the new policy drops {dropped}. `policy update` keeps the options that are not given"));
     }
+    filter_warnings::check_recent_entries(client, stream, &policy.filter).await;
     Ok(changed("set", Some(&policy), receipt))
 }
 
@@ -142,6 +144,7 @@ async fn update(
     if let Some(dropped) = dropped(previous.as_ref(), &changes, |option| given.contains(&option)) {
         warn(format_args!("an option is replaced as a whole, so the policy drops {dropped}"));
     }
+    filter_warnings::check_recent_entries(client, stream, &changes.filter).await;
     // The update is done, so a failure of this read must not make the command fail.
     let current = client.get_policy(stream, group).await.ok().and_then(|info| info.policy);
     Ok(changed("updated", current.as_ref(), receipt))
@@ -181,12 +184,12 @@ fn changed(heading: &str, policy: Option<&GroupPolicy>, receipt: Receipt) -> (St
     (lines.join("\n"), json)
 }
 
-fn line(name: &str, value: impl Display) -> String {
+pub(super) fn line(name: &str, value: impl Display) -> String {
     format!("{:<28}{value}", name.replace('_', " "))
 }
 
 /// Adds a line for each value that the policy has, and returns them as an object.
-fn describe_policy(policy: &GroupPolicy, lines: &mut Vec<String>) -> Value {
+pub(super) fn describe_policy(policy: &GroupPolicy, lines: &mut Vec<String>) -> Value {
     let mut json = json!({});
     for setting in settings_of(policy) {
         lines.push(line(setting.name, &setting.text));
@@ -215,6 +218,7 @@ fn describe(info: &PolicyInfo) -> (String, Value) {
         ("dead_lettered", info.dead_lettered.into()),
         ("redriven", info.redriven.into()),
         ("filtered", info.filtered.into()),
+        ("waiting", info.waiting.into()),
         ("deferred", info.deferred.into()),
         ("circuit_open", info.circuit_open.into()),
         ("rate_limited", info.rate_limited.into()),

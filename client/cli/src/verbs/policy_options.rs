@@ -7,6 +7,7 @@ use millstream_client::{FieldCondition, FieldTest, Policy, PolicyOption, RateLim
 use millstream_escape::{bytes_as_json, bytes_as_text};
 use serde_json::{Value, json};
 
+use super::filter_warnings;
 use crate::error::CliError;
 use crate::parse;
 
@@ -39,6 +40,9 @@ pub(crate) struct Settings {
     /// Each consumer has at most N entries
     #[arg(long, value_name = "N")]
     max_in_flight_per_consumer: Option<u64>,
+    /// The consumers have at most N entries with one value of --fairness-field or --rate-limit-field
+    #[arg(long, value_name = "N")]
+    max_in_flight_per_tenant: Option<u64>,
     /// Stop the deliveries after N consecutive failures, until an entry is acknowledged
     #[arg(long, value_name = "N", requires = "circuit_breaker_pause")]
     circuit_breaker_failures: Option<u64>,
@@ -73,7 +77,7 @@ pub(crate) struct Settings {
     /// The values of this field take turns, so that the backlog of one does not delay the others
     #[arg(long, value_name = "FIELD")]
     fairness_field: Option<String>,
-    /// At most N entries of one ordering key, or with one value and priority, wait as pending entries; further ones are
+    /// At most N entries of one ordering key, or with one value and priority, wait for their delivery; further ones are
     /// deferred [default: 1000]
     #[arg(long, value_name = "N")]
     lookahead: Option<u64>,
@@ -132,6 +136,7 @@ impl Settings {
         for field in self.filter_exists {
             policy = policy.filter(FieldCondition::exists(field));
         }
+        filter_warnings::check_syntax(&policy.filter);
         policy.lease = self.lease;
         policy.jitter_percent = self.jitter;
         policy.max_deliveries = self.max_deliveries;
@@ -139,6 +144,7 @@ impl Settings {
         policy.ordering_key = self.ordering_key.map(Into::into);
         policy.max_in_flight = self.max_in_flight;
         policy.max_in_flight_per_consumer = self.max_in_flight_per_consumer;
+        policy.max_in_flight_per_tenant = self.max_in_flight_per_tenant;
         policy.priority_field = self.priority_field.map(Into::into);
         policy.fairness_field = self.fairness_field.map(Into::into);
         policy.lookahead = self.lookahead;
@@ -157,6 +163,7 @@ pub(crate) enum OptionName {
     OrderingKey,
     MaxInFlight,
     MaxInFlightPerConsumer,
+    MaxInFlightPerTenant,
     CircuitBreaker,
     Filter,
     RateLimit,
@@ -176,6 +183,7 @@ impl From<OptionName> for PolicyOption {
             OptionName::OrderingKey => Self::OrderingKey,
             OptionName::MaxInFlight => Self::MaxInFlight,
             OptionName::MaxInFlightPerConsumer => Self::MaxInFlightPerConsumer,
+            OptionName::MaxInFlightPerTenant => Self::MaxInFlightPerTenant,
             OptionName::CircuitBreaker => Self::CircuitBreaker,
             OptionName::Filter => Self::Filter,
             OptionName::RateLimit => Self::RateLimit,
@@ -219,6 +227,7 @@ pub(crate) fn settings_of(policy: &Policy) -> Vec<Setting> {
             "max_in_flight_per_consumer",
             policy.max_in_flight_per_consumer.map(number),
         ),
+        (PolicyOption::MaxInFlightPerTenant, "max_in_flight_per_tenant", policy.max_in_flight_per_tenant.map(number)),
         (PolicyOption::CircuitBreaker, "circuit_breaker_failures", breaker.map(|breaker| number(breaker.failures))),
         (PolicyOption::CircuitBreaker, "circuit_breaker_pause_ms", breaker.map(|breaker| ms(breaker.pause))),
         (PolicyOption::Filter, "filter", describe_filter(&policy.filter)),

@@ -16,7 +16,6 @@ use crate::verb::{Verb, mismatch};
 /// Settings that are not given are unchanged, but retention is replaced as a whole: give all its limits. Entries beyond
 /// the limits are removed within about a second.
 #[derive(Args)]
-#[command(group = clap::ArgGroup::new("bound").args(["maxlen", "minid", "max_age", "max_bytes"]).multiple(true))]
 #[command(group = clap::ArgGroup::new("setting").multiple(true).required(true).args([
     "maxlen", "minid", "max_age", "max_bytes", "no_retention", "idempotency_duration", "idempotency_keys",
 ]))]
@@ -25,6 +24,21 @@ pub(crate) struct Configure {
     /// Create the stream if it does not exist
     #[arg(long)]
     create_stream: bool,
+    #[command(flatten)]
+    retention: RetentionArgs,
+    /// How long idempotency keys are remembered, in whole seconds from 1s to 1d; initially 100s. A new value discards
+    /// all keys of the stream
+    #[arg(long, value_name = "TIME", value_parser = parse::age)]
+    idempotency_duration: Option<Duration>,
+    /// Number of idempotency keys remembered for each producer, 1 to 10,000; initially 100. A new value discards all
+    /// keys of the stream
+    #[arg(long, value_name = "N")]
+    idempotency_keys: Option<u32>,
+}
+
+#[derive(Args)]
+#[command(group = clap::ArgGroup::new("bound").args(["maxlen", "minid", "max_age", "max_bytes"]).multiple(true))]
+pub(crate) struct RetentionArgs {
     /// Retention: keep at most N entries
     #[arg(long, value_name = "N")]
     maxlen: Option<u64>,
@@ -37,20 +51,23 @@ pub(crate) struct Configure {
     /// Retention: keep at most this many bytes; an entry counts as its packed fields and 16 bytes
     #[arg(long, value_name = "BYTES", value_parser = parse::bytes::<u64>)]
     max_bytes: Option<u64>,
-    /// Retention: what to do with consumer groups' references to removed entries [default: keep]
+    /// Retention: `keep` and `delete` also remove unread and pending entries, and `keep` leaves pending ids in the groups;
+    /// `acked` removes neither [default: keep]
     #[arg(long, value_enum, requires = "bound")]
     references: Option<References>,
     /// Disable retention
     #[arg(long, conflicts_with = "bound")]
     no_retention: bool,
-    /// How long idempotency keys are remembered, in whole seconds from 1s to 1d; initially 100s. A new value discards
-    /// all keys of the stream
-    #[arg(long, value_name = "TIME", value_parser = parse::age)]
-    idempotency_duration: Option<Duration>,
-    /// Number of idempotency keys remembered for each producer, 1 to 10,000; initially 100. A new value discards all
-    /// keys of the stream
-    #[arg(long, value_name = "N")]
-    idempotency_keys: Option<u32>,
+}
+
+impl RetentionArgs {
+    /// `None` if no flag is given.
+    pub(crate) fn retention(&self) -> Option<Retention> {
+        let Self { maxlen: max_length, minid: min_id, max_age, max_bytes, references, no_retention } = *self;
+        let retention =
+            Retention { max_length, min_id, max_age, max_bytes, references: references.unwrap_or_default().into() };
+        (no_retention || retention != Retention::default()).then_some(retention)
+    }
 }
 
 impl Verb for Configure {
@@ -59,10 +76,7 @@ impl Verb for Configure {
         if self.create_stream {
             configure = configure.create_stream();
         }
-        let Self { maxlen: max_length, minid: min_id, max_age, max_bytes, .. } = *self;
-        let references = self.references.unwrap_or_default().into();
-        let retention = Retention { max_length, min_id, max_age, max_bytes, references };
-        if self.no_retention || retention != Retention::default() {
+        if let Some(retention) = self.retention.retention() {
             configure = configure.retention(retention);
         }
         if let Some(duration) = self.idempotency_duration {
@@ -86,17 +100,20 @@ impl Verb for Configure {
 }
 
 pub(crate) fn config_as_json(config: &StreamConfig) -> Value {
-    let retention = &config.retention;
     json!({
         "idempotency_duration_s": config.idempotency_duration.as_secs(),
         "idempotency_keys_max": config.idempotency_keys_max,
-        "retention": {
-            "max_length": retention.max_length,
-            "min_id": retention.min_id.map(|id| id.to_string()),
-            "max_age_ms": retention.max_age.map(|age| u64::try_from(age.as_millis()).unwrap_or(u64::MAX)),
-            "max_bytes": retention.max_bytes,
-            "references": references_as_text(retention.references),
-        },
+        "retention": retention_as_json(&config.retention),
+    })
+}
+
+pub(crate) fn retention_as_json(retention: &Retention) -> Value {
+    json!({
+        "max_length": retention.max_length,
+        "min_id": retention.min_id.map(|id| id.to_string()),
+        "max_age_ms": retention.max_age.map(|age| u64::try_from(age.as_millis()).unwrap_or(u64::MAX)),
+        "max_bytes": retention.max_bytes,
+        "references": references_as_text(retention.references),
     })
 }
 

@@ -16,7 +16,8 @@ pub(crate) struct Delete {
     stream: String,
     #[arg(value_name = "ID", required = true, value_parser = parse::id)]
     ids: Vec<EntryId>,
-    /// What to do with consumer groups' references to the entries
+    /// `keep` and `delete` also remove unread and pending entries, and `keep` leaves pending ids in the groups;
+    /// `acked` removes neither
     #[arg(long, value_enum, default_value = "keep")]
     references: References,
 }

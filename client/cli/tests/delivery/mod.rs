@@ -80,7 +80,7 @@ fn warned(node: &str, arguments: &str) -> (String, String) {
 #[tokio::test(flavor = "multi_thread")]
 async fn set_prints_the_policy_and_warns_about_what_it_drops() {
     let node = Cluster::default().start_tcp().await;
-    let set = stdout(
+    let (set, _) = warned(
         &node,
         "policy set s g --jitter 20% --circuit-breaker-failures 5 --circuit-breaker-pause 30s --filter a=1 \
          --filter-one-of b=2,3 --filter-prefix c=4 --filter-exists d --rate-limit 100/m --rate-limit-field t \
@@ -162,6 +162,9 @@ async fn wrong_usage_is_refused_before_any_call() {
         (&["policy", "set", "s", "g", "--rate-limit", "100"], "100/s"),
         (&["policy", "set", "s", "g", "--rate-limit", "100/5"], "with a unit"),
         (&["policy", "set", "s", "g", "--circuit-breaker-failures", "5"], "--circuit-breaker-pause"),
+        (&["capacity", "s", "--off", "--maxlen", "1"], "cannot be used with"),
+        (&["defaults", "set", "s*"], "at least one setting"),
+        (&["defaults", "set", "s*", "--no-policy", "--lease", "1s"], "cannot be used with"),
         (&["policy", "update", "s", "g"], "--remove"),
         (&["policy", "update", "s", "g", "--lease", "1s", "--remove", "lease"], "both set and removed"),
         (&["schedule", "add", "s", "a=b"], "--delay"),
@@ -178,6 +181,30 @@ async fn wrong_usage_is_refused_before_any_call() {
         assert!(code == 2 && stderr.contains(advice), "{arguments:?}: {code} {stderr}");
     }
     assert!(cluster.seen("consume").is_empty() && cluster.seen("open_session").is_empty());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn doubtful_filters_cause_a_warning() {
+    let node = Cluster::default().start_tcp().await;
+    stdout(&node, "policy set s g --filter n=4");
+    for (filter, advice) in [
+        ("type!=refund", "a field named `type!`"),
+        ("region=eu,uk", "--filter-one-of"),
+        ("n=9", "none of the last 2 entries"),
+    ] {
+        let (_, warning) = warned(&node, &format!("policy update s g --filter {filter}"));
+        assert!(warning.contains(advice), "{warning}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_append_says_once_that_it_waits_for_room() {
+    let cluster = Cluster::default();
+    let node = cluster.start_tcp().await;
+    cluster.script("tcp", "append", vec![Step::Full; 3]);
+    let (code, _, stderr) = millstream(&node, &["append", "s", "a=b"]);
+    assert_eq!((code, stderr.as_str()), (0, "millstream: s is full (max_length 3); waiting for room\n"));
+    assert_eq!(cluster.appended(), [" a=b"]);
 }
 
 /// `millstream consume` in a process group of its own, like a job of a shell.
