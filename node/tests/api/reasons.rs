@@ -277,6 +277,16 @@ async fn of_a_full_disk(seen: &mut Seen) {
     seen.refused(c.streams.append(append("s", None)).await, "DISK_FULL", &[("nodes", "1")]);
 }
 
+async fn of_a_full_stream(seen: &mut Seen) {
+    let node = Node::start(|_| ()).await;
+    let mut streams = node.clients.streams.clone();
+    streams.append(append("s", None)).await.expect("appended");
+    let capacity = Some(pb::Capacity { max_length: Some(1), ..Default::default() });
+    streams.set_capacity(pb::SetCapacityRequest { stream: "s".into(), capacity, request: None }).await.expect("set");
+    let metadata = [("stream", "s"), ("field", "max_length"), ("limit", "1")];
+    seen.refused(streams.append(append("s", None)).await, "STREAM_FULL", &metadata);
+}
+
 #[tokio::test]
 async fn every_error_reason_of_the_api_can_occur() {
     let mut seen = Seen::default();
@@ -284,6 +294,7 @@ async fn every_error_reason_of_the_api_can_occur() {
     of_users(&mut seen).await;
     of_a_member_without_others(&mut seen).await;
     of_a_full_disk(&mut seen).await;
+    of_a_full_stream(&mut seen).await;
     of_a_cluster(&mut seen).await;
     of_a_dying_node(&mut seen).await;
     let all: BTreeSet<_> = reasons::TABLE.iter().map(|row| row.name).collect();

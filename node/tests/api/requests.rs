@@ -1068,6 +1068,7 @@ async fn health_and_reflection_are_served() {
         "millstream.admin.v1.UserService",
         "millstream.v1.BatchService",
         "millstream.v1.ConsumerGroupService",
+        "millstream.v1.DefaultsService",
         "millstream.v1.DeliveryService",
         "millstream.v1.DiagnosticsService",
         "millstream.v1.SessionService",

@@ -91,3 +91,21 @@ fn omitted_commands_are_counted_without_a_further_command() {
     let refused = call(&cluster, pb::ListAuditRecordsRequest { count: 1_001, ..Default::default() });
     assert!(refused.is_err_and(|error| error.contains("at most 1000")));
 }
+
+#[test]
+fn capacities_and_defaults_are_recorded_but_no_preview_and_no_undone_script() {
+    let (cluster, _) = start(1);
+    write(
+        &cluster,
+        &["XADD a * f v", "XADD b * f v", "XCAPACITY a MAXLEN 1", "XDEFAULTS SET a* OFFLOAD KEEPAGE 60000"],
+    );
+    run(async {
+        let undone = "EVAL redis.call('DEL','b');redis.call('XADD','a','*','f','v') 0";
+        assert!(Redis::connect(&cluster, 1).ask(undone).await.starts_with("-FULL "));
+    });
+    write(&cluster, &["XDEFAULTS PREVIEW a* 0", "XDEFAULTS APPLY a* 0", "XDEFAULTS DEL b*", "XDEFAULTS DEL a*"]);
+    let records = records_with(&cluster, |record| record.command == "xdefaults|del");
+    let mut found: Vec<_> = records.iter().map(|record| format!("{} {}", record.command, record.detail)).collect();
+    found.sort();
+    assert_eq!(found, ["xcapacity ", "xdefaults|apply a*", "xdefaults|del a*", "xdefaults|set a*"]);
+}

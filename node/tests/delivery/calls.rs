@@ -38,6 +38,7 @@ async fn a_policy_is_returned_as_set_and_an_invalid_one_changes_nothing() {
         priority_field: Some("priority".into()),
         fairness_field: Some("tenant".into()),
         lookahead: Some(13),
+        max_in_flight_per_tenant: Some(14),
     };
     set(&policy).await.expect("set");
     let before = node.trace();
