@@ -17,7 +17,7 @@ use super::parse::{self, PAGE_DEFAULT};
 use super::{credentials, response};
 
 /// The bytes of a group in a report, besides its names.
-const ROW_BYTES: usize = 128;
+const ROW_BYTES: usize = 152;
 
 pub(super) const RPCS: Rpcs = &[
     ("Explain", |api, caller, request| Box::pin(api.explain(caller, request))),
@@ -68,14 +68,14 @@ impl Api {
             if let Some(last) = fitting.last().filter(|_| fitting.len() < groups.len()) {
                 next = Some((last.stream.clone(), Some(last.group.clone())));
             }
-            response.groups = fitting.iter().map(group).collect();
+            response.groups = self.report_rows(fitting);
             response.next = next.map(|(stream, group)| pb::ReportCursor {
                 stream: stream.to_string(),
                 group: group.map(|group| group.to_string()),
             });
         } else {
             let report = self.service.report(&caller, prefix.as_ref(), count).await.map_err(ApiError::from)?;
-            response.groups = self.fitting(&report.groups).iter().map(group).collect();
+            response.groups = self.report_rows(self.fitting(&report.groups));
             response.totals = Some(report.totals);
             response.time_ms = report.time_ms;
         }
@@ -87,6 +87,11 @@ impl Api {
     async fn after_barrier(&self, caller: &Caller, freshness: Freshness) -> Result<Caller> {
         self.service.barrier(freshness).await?;
         Ok(caller.current(&self.service.replica.users())?)
+    }
+
+    fn report_rows(&self, groups: &[GroupReport]) -> Vec<pb::GroupReport> {
+        let full = self.service.full_streams(groups);
+        groups.iter().map(|report| group(report, full.contains(&report.stream))).collect()
     }
 
     /// The first groups that fit into a response, and at least one.
@@ -108,7 +113,7 @@ fn cursor(pb::ReportCursor { stream, group }: pb::ReportCursor) -> Result<Option
     Ok(Some((parse::stream_in("by_name.stream", &stream)?, group.as_deref().map(parse::group).transpose()?)))
 }
 
-fn group(report: &GroupReport) -> pb::GroupReport {
+fn group(report: &GroupReport, stream_full: bool) -> pb::GroupReport {
     let health = match report.health {
         GroupHealth::Ok => pb::GroupHealth::Ok,
         GroupHealth::DeadLetters => pb::GroupHealth::DeadLetters,
@@ -128,5 +133,8 @@ fn group(report: &GroupReport) -> pb::GroupReport {
         dead_letters: report.dead_letters,
         consumers: report.consumers,
         entries_added: report.entries_added,
+        trimmed_unread: report.trimmed_unread,
+        trimmed_unread_ago_ms: report.trimmed_unread_ago_ms,
+        stream_full,
     }
 }

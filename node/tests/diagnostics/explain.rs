@@ -59,11 +59,11 @@ fn an_entry_is_explained_in_a_group_without_a_policy() {
         check(&cluster, Some(1), Finding::Removed, &["keeps no record"]).await;
         check(&cluster, Some(2), Finding::Ready, &["trimmed or deleted from the stream"]).await;
         check(&cluster, Some(3), Finding::RemovedBeforeDelivery, &["before the group reached it"]).await;
-        check(&cluster, None, Finding::Paused, &["1 entry was trimmed or deleted before"]).await;
+        check(&cluster, None, Finding::Paused, &["1 entry was trimmed before"]).await;
 
         prepare(redis, &["XGROUP RESUME s g", "XREADGROUP GROUP g ada STREAMS s >", "XACK s g 2 4"]).await;
         let before = cluster.status(leader).last_log_index;
-        check(&cluster, None, Finding::UpToDate, &["Nothing to do"]).await;
+        check(&cluster, None, Finding::TrimmedUnread, &["is up to date"]).await;
         assert_eq!(cluster.status(leader).last_log_index, before, "an explanation writes nothing");
     });
 }
@@ -84,6 +84,7 @@ fn an_entry_is_explained_through_retries_and_as_a_dead_letter() {
         check(&cluster, Some(1), Finding::InFlight, &["Its lease ends in", "1 delivery of at most 3"]).await;
         let held = check(&cluster, Some(2), Finding::Held, &["waits behind entry 1-0", "field \"customer\""]).await;
         assert_eq!(held.related_id, Some(pb::EntryId { ms: 1, seq: 0 }));
+        assert_eq!(held.delivery_count, None, "it is not pending");
 
         redis.send(&request(&["XFAIL", "s", "g", "ada", "no \u{1b}[2Jstock\n", "1"])).await;
         assert_eq!(redis.reply().await, ":1");
@@ -144,7 +145,7 @@ fn a_group_with_a_lag_is_stuck_behind_or_catching_up() {
 }
 
 #[test]
-fn a_group_without_a_lag_names_what_its_pending_entries_wait_for() {
+fn a_group_names_what_its_pending_and_held_entries_wait_for() {
     let cluster = Cluster::start(1, with_resp);
     run(async {
         let (redis, old) = (&mut Redis::connect(&cluster, 1), ms_ago(120));
@@ -156,7 +157,7 @@ fn a_group_without_a_lag_names_what_its_pending_entries_wait_for() {
         )
         .await;
         prepare(redis, &[&format!("XFAIL s g ada why {old}")]).await;
-        let parts = ["2 entries are still pending. The oldest is 2 min", "1 in backoff, 1 held for an ordering key"];
+        let parts = ["is 1 entry behind", "blocks its key", "1 in backoff, 1 held for an ordering key"];
         assert_eq!(
             check(&cluster, None, Finding::Behind, &parts).await.related_id,
             Some(pb::EntryId { ms: old, seq: 0 })

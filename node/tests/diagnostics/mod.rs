@@ -3,6 +3,7 @@
 mod explain;
 mod report;
 mod waiting;
+mod warnings;
 
 use std::time::{SystemTime, UNIX_EPOCH};
 

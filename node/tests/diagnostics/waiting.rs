@@ -116,3 +116,34 @@ fn an_open_circuit_breaker_is_shown_like_a_pause() {
         check(&cluster, Some(1), Finding::Ready, &[]).await;
     });
 }
+
+#[test]
+fn a_tenant_at_its_limit_is_named_and_its_entries_count_once() {
+    let cluster = Cluster::start(1, with_resp);
+    run(async {
+        let redis = &mut Redis::connect(&cluster, 1);
+        prepare(redis, &["XADD s 1 tenant a", "XADD s 2 tenant a", "XADD s 3 tenant a", "XGROUP CREATE s g 0"]).await;
+        prepare(redis, &["XGROUP POLICY s g FAIRBY tenant TENANTINFLIGHT 1", READ_ONE, READ_ONE]).await;
+        let parts = ["1 tenant has reached the limit of 1 entry", "2 entries are not delivered yet, and 1 is pending"];
+        check(&cluster, None, Finding::TenantAtLimit, &parts).await;
+        check(&cluster, Some(2), Finding::TenantAtLimit, &["cannot be acknowledged"]).await;
+        prepare(redis, &["XACK s g 1"]).await;
+        check(&cluster, None, Finding::Behind, &["is 2 entries behind"]).await;
+        prepare(redis, &["XGROUP POLICY s g NONE"]).await;
+        check(&cluster, Some(2), Finding::Ready, &["Readers get it before new entries"]).await;
+    });
+}
+
+#[test]
+fn a_stopped_look_ahead_is_named_before_the_rate_limit() {
+    let cluster = Cluster::start(1, with_resp);
+    run(async {
+        let redis = &mut Redis::connect(&cluster, 1);
+        redis.ask_all(&["XADD s * tenant a"; 10]).await;
+        let policy = "XGROUP POLICY s g RATE 1 3600000 RATEBY tenant BURST 1 LOOKAHEAD 2";
+        prepare(redis, &["XGROUP CREATE s g 0", policy, READ_ONE, READ_ONE, "XGROUP POLICY s g UPDATE PRIORITY rank"])
+            .await;
+        let explained = check(&cluster, None, Finding::Behind, &["policy was changed", "rate limit allows"]).await;
+        assert!(explained.sentences[0].starts_with("The group has stopped reading ahead"));
+    });
+}

@@ -6,7 +6,8 @@ use millstream_streams::{
 };
 
 use super::explanation::{
-    CLOSE_CIRCUIT, Explanation, GroupFacts, MOVE_BACK, RAISE_RATE, RESUME, quoted, rate, time_for, trend_time,
+    CLOSE_CIRCUIT, Explanation, GroupFacts, MOVE_BACK, PREVENT_LOSS, RAISE_RATE, RAISE_TENANT_LIMIT, RESUME, quoted,
+    rate, time_for, trend_time,
 };
 use super::words::{counted, date, duration, number};
 
@@ -53,7 +54,7 @@ pub(super) fn explain(entry: &EntryFacts, group: &GroupFacts) -> Explanation {
         EntryStatus::NotDelivered { .. } if !entry.exists => Explanation::new(
             Finding::RemovedBeforeDelivery,
             format!("Entry {id} was trimmed or deleted before the group reached it, or it never existed."),
-            "Append the entry again if it is needed. To prevent this, keep entries longer, or trim with ACKED.",
+            PREVENT_LOSS,
         ),
         EntryStatus::NotDelivered { .. } if entry.is_filtered => Explanation::new(
             Finding::NotDelivered,
@@ -61,20 +62,33 @@ pub(super) fn explain(entry: &EntryFacts, group: &GroupFacts) -> Explanation {
             "Nothing to do. If the group should process it, change the filter in the policy.",
         ),
         EntryStatus::NotDelivered { before, .. } => not_delivered(entry, *before, group),
+        EntryStatus::Pending(PendingStatus { is_unread: true, .. }) if group.info.policy.is_none() => {
+            left_by_policy(id, group)
+        }
         EntryStatus::Pending(status) => pending(entry, status, group),
         EntryStatus::Passed if entry.is_deferred => deferred(id, group),
         EntryStatus::Passed => passed(entry, group),
     }
 }
 
+/// Explains an entry that waited or was deferred when the policy was removed.
+fn left_by_policy(id: EntryId, group: &GroupFacts) -> Explanation {
+    let sentence = format!("Entry {id} was waiting when the policy was removed. Readers get it before new entries.");
+    with_obstacle(Explanation::new(Finding::Ready, sentence, "Wait for a consumer to read it."), group)
+}
+
 fn deferred(id: EntryId, group: &GroupFacts) -> Explanation {
+    if group.info.policy.is_none() {
+        return left_by_policy(id, group);
+    }
     let sentence = format!(
         "Entry {id} is deferred: enough entries with its key or value wait already. The group reads it when they are done."
     );
-    let next_step = "Wait. If it takes too long, explain the oldest pending entry.";
+    let next_step = "Wait. If it takes too long, explain the group.";
     let related_id = group.report.oldest_pending.map(|(id, _)| id);
     let explanation = Explanation { related_id, ..Explanation::new(Finding::Deferred, sentence, next_step) };
-    explanation.and(group.rate_limit()).and(stopped(group))
+    let stop = group.look_ahead_stop().map(|stop| stop.sentence);
+    explanation.and(stop).and(group.rate_limit()).and(group.tenant_limit()).and(stopped(group))
 }
 
 /// Says that the group is paused, or that its circuit breaker is open.
@@ -100,7 +114,17 @@ fn not_delivered(entry: &EntryFacts, estimate: u64, group: &GroupFacts) -> Expla
     };
     let age = age_ms(id, group.now_ms).map(|ms| format!("It was appended {} ago.", duration(ms)));
     let explanation = Explanation::new(Finding::NotDelivered, sentence, "Wait for a consumer to read it.");
-    let explanation = explanation.and(age).and(group.order());
+    let passed = Some(group.passed_unread()).filter(|count| 0 < *count).map(|count| {
+        format!(
+            "The group has also passed {} for a first delivery.",
+            counted(count, "entry that waits", "entries that wait")
+        )
+    });
+    let explanation = explanation.and(age).and(passed).and(group.order());
+    if let Some(stop) = group.look_ahead_stop() {
+        let explanation = Explanation { next_step: stop.next_step.to_owned(), ..explanation.and([stop.sentence]) };
+        return with_obstacle(explanation, group);
+    }
     let is_waiting = group.report.health == GroupHealth::Paused || waits_for_rate_limit(group);
     match group.trend.filter(|trend| 0 < trend.read && !is_waiting) {
         Some(trend) => {
@@ -152,6 +176,12 @@ fn pending(entry: &EntryFacts, status: &PendingStatus, group: &GroupFacts) -> Ex
             ),
             "Let a consumer claim it (XAUTOCLAIM), or set a policy, so that the server delivers it again.",
         ),
+        PendingStage::Ready if status.is_tenant_at_limit => {
+            let limit =
+                counted(group.setting(|policy| policy.max_in_flight_per_tenant).unwrap_or(0), "entry", "entries");
+            let sentence = format!("Entry {id} waits, because its tenant has reached the limit of {limit} in flight.");
+            Explanation::new(Finding::TenantAtLimit, sentence, RAISE_TENANT_LIMIT)
+        }
         PendingStage::Ready => {
             let sentence = match group.order() {
                 Some(order) => format!("Entry {id} is ready, and waits for its turn. {order}"),
@@ -197,7 +227,13 @@ fn pending(entry: &EntryFacts, status: &PendingStatus, group: &GroupFacts) -> Ex
             ),
         },
     };
-    explanation.delivery_count = Some(status.delivery_count);
+    if status.is_unread {
+        explanation
+            .sentences
+            .push("It counts in the lag and is not pending, so it cannot be acknowledged yet.".to_owned());
+    } else {
+        explanation.delivery_count = Some(status.delivery_count);
+    }
     if 0 < status.delivery_count {
         let limit = group.setting(|policy| policy.max_deliveries).map(|max| format!(" of at most {}", number(max)));
         let deliveries = counted(status.delivery_count, "delivery", "deliveries");
@@ -308,7 +344,7 @@ fn passed(entry: &EntryFacts, group: &GroupFacts) -> Explanation {
         let sentence = format!("The stream has no entry {id}: it was trimmed or deleted, or it never existed.");
         let next_step = "Check the id. The logs of the consumers show whether they have processed it.";
         let record = "The group has passed this id, and keeps no record of whether it was delivered.".to_owned();
-        return Explanation::new(Finding::Removed, sentence, next_step).and([record]).and(doubt);
+        return Explanation::new(Finding::Removed, sentence, next_step).and([record]).and(group.loss()).and(doubt);
     }
     let sentence = format!("The group has passed entry {id}, and it is not pending.");
     if let Some(doubt) = doubt {

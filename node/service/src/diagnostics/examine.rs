@@ -4,6 +4,7 @@ use std::ops::ControlFlow;
 use std::time::Duration;
 
 use millstream_node_access::Caller;
+use millstream_streams::limits::COUNT_MAX;
 use millstream_streams::redis::table;
 use millstream_streams::{COUNTED_MAX, Entry, EntryId, RangeQuery, StreamName};
 use tokio::time::Instant;
@@ -35,6 +36,13 @@ impl Amount {
     pub fn number(self) -> u64 {
         let (Self::Exactly(number) | Self::About(number) | Self::MoreThan(number)) = self;
         number
+    }
+
+    /// Adds an exact number.
+    pub fn plus(mut self, count: u64) -> Self {
+        let (Self::Exactly(number) | Self::About(number) | Self::MoreThan(number)) = &mut self;
+        *number = number.saturating_add(count);
+        self
     }
 }
 
@@ -93,6 +101,12 @@ impl Service {
         let query = RangeQuery { stream: stream.clone(), start, end, reverse: false, count: 0 };
         let examined = self.examine(query, Instant::now() + READ_TIME_MAX, |_| {}).await?;
         Ok(if examined.next.is_none() { Amount::Exactly(examined.count) } else { Amount::About(estimate) })
+    }
+
+    /// Returns true if all groups have passed entries after `id`, which one that reads ahead may or may not have delivered.
+    pub fn have_all_passed(&self, stream: &StreamName, id: EntryId) -> bool {
+        let groups = self.replica.with_state(|state| state.groups(stream, None, COUNT_MAX));
+        groups.is_ok_and(|groups| groups.iter().all(|group| id < group.last_delivered_id))
     }
 
     /// The id up to which all groups of a stream have read; `None` if it has no group.

@@ -3,8 +3,8 @@
 use millstream_node_access::Caller;
 use millstream_streams::redis::table;
 use millstream_streams::{
-    Answer, ConsumerName, DeadLetter, Entry, EntryId, EntryStatus, GroupHealth, GroupName, Query, RangeQuery,
-    StreamName,
+    Answer, Availability, ConsumerName, DeadLetter, Entry, EntryId, EntryStatus, GroupHealth, GroupName, Query,
+    RangeQuery, StreamName,
 };
 
 use super::entry::{self, EntryFacts, Letter};
@@ -36,24 +36,36 @@ impl Service {
         };
         let read = || {
             let now_ms = self.now_ms();
-            let (report, info, status) = self.replica.with_state(|state| {
+            let (mut facts, status) = self.replica.with_state(|state| {
                 let status = id.map(|id| state.entry_status(stream, group, id)).transpose()?;
-                Ok::<_, Error>((state.group_report(stream, group, now_ms)?, state.policy_info(stream, group)?, status))
+                let availability = consumers.first().map(|it| state.availability(stream, group, &it.consumer));
+                let facts = GroupFacts {
+                    report: state.group_report(stream, group, now_ms)?,
+                    info: state.policy_info(stream, group)?,
+                    tenants_at_limit: state.tenants_at_limit(stream, group),
+                    offers_nothing: matches!(availability, Some(Ok(Availability::Nothing { .. }))),
+                    consumers: Vec::new(),
+                    trend: None,
+                    now_ms,
+                };
+                Ok::<_, Error>((facts, status))
             })?;
-            let mut facts = GroupFacts { report, info, consumers: Vec::new(), trend: None, now_ms };
-            facts.trend = self.trends.sample(&facts.report, facts.backlog());
+            facts.trend = self.trends.sample(&facts.report);
             Ok::<_, Error>((facts, status))
         };
         let (mut facts, mut status) = read()?;
         let is_paused = facts.report.health == GroupHealth::Paused;
         let needs_trend = matches!(status, None | Some(EntryStatus::NotDelivered { .. })) && !is_paused;
-        if may_wait && needs_trend && 0 < facts.backlog() && facts.trend.is_none() {
+        if may_wait && needs_trend && 0 < facts.report.lag && facts.trend.is_none() {
             tokio::time::sleep(trend::INTERVAL).await;
             (facts, status) = read()?;
         }
         facts.consumers = consumers;
         self.count_dead_letters(std::slice::from_mut(&mut facts.report), count_letters::deadline()).await;
-        let Some((id, status)) = id.zip(status) else { return Ok(group::explain(&facts)) };
+        let Some((id, status)) = id.zip(status) else {
+            let filter = self.explain_filter(stream, facts.info.policy.as_ref()).await;
+            return Ok(group::explain(&facts, self.explain_full_stream(stream).into_iter().chain(filter)));
+        };
 
         let found = self.range_of(stream, id, id, 1).await?.entries.pop();
         let exists = found.is_some();

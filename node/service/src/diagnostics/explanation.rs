@@ -3,7 +3,9 @@
 //! Names and reasons come from users. They appear only in quotes and with escapes, and never as a part of a command.
 
 use millstream_proto::v1::Finding;
-use millstream_streams::{ConsumerInfo, ConsumerName, EntryId, GroupHealth, GroupReport, LATE_MS, Policy, PolicyInfo};
+use millstream_streams::{
+    ConsumerInfo, ConsumerName, EntryId, GroupHealth, GroupReport, LATE_MS, LookAheadStop, Policy, PolicyInfo,
+};
 
 use super::trend::Trend;
 use super::words::{counted, date, duration, number};
@@ -26,9 +28,13 @@ impl Explanation {
         Self { finding, sentences: vec![sentence.into()], next_step: next_step.into(), ..Self::default() }
     }
 
-    /// Adds further sentences.
+    /// Adds those of the sentences that it does not have yet.
     pub(super) fn and(mut self, sentences: impl IntoIterator<Item = String>) -> Self {
-        self.sentences.extend(sentences);
+        for sentence in sentences {
+            if !self.sentences.contains(&sentence) {
+                self.sentences.push(sentence);
+            }
+        }
         self
     }
 }
@@ -38,6 +44,10 @@ impl Explanation {
 pub(super) struct GroupFacts {
     pub(super) report: GroupReport,
     pub(super) info: PolicyInfo,
+    /// The tenants whose entries wait because they have as many in flight as the policy allows.
+    pub(super) tenants_at_limit: u64,
+    /// The group has consumers, and a read of new entries would find nothing.
+    pub(super) offers_nothing: bool,
     /// The first consumers by name.
     pub(super) consumers: Vec<ConsumerInfo>,
     pub(super) trend: Option<Trend>,
@@ -53,6 +63,10 @@ pub(super) struct Obstacle {
 pub(super) const RESUME: &str = "Resume the group (XGROUP RESUME).";
 pub(super) const MOVE_BACK: &str = "Move the group back to the first entry that it should process (XGROUP SETID).";
 pub(super) const RAISE_RATE: &str = "Wait, or raise the rate limit in the policy. More consumers do not help.";
+pub(super) const RAISE_TENANT_LIMIT: &str =
+    "Wait for the entries in flight, or raise the limit for each tenant in the policy. More consumers do not help.";
+pub(super) const PREVENT_LOSS: &str = "Append what is still needed again. To prevent such a loss, trim with --references acked \
+                                       (ACKED), and limit the stream with a capacity (XCAPACITY).";
 pub(super) const CLOSE_CIRCUIT: &str = "Fix the cause of the failures. The group then continues after its next pause, or at once \
                                         if you resume it (XGROUP RESUME).";
 
@@ -67,10 +81,55 @@ impl GroupFacts {
         self.info.policy.as_ref().and_then(get)
     }
 
-    /// The entries that wait for a reader. A group that chooses among entries makes them pending before it delivers them.
-    pub(super) fn backlog(&self) -> u64 {
-        let ready = if self.order().is_some() { self.info.ready } else { 0 };
-        self.report.lag.saturating_add(ready)
+    /// The part of the lag that is before the position of the group.
+    pub(super) fn passed_unread(&self) -> u64 {
+        self.report.waiting.saturating_add(self.report.deferred)
+    }
+
+    /// Returns true if the whole lag waits for pending entries with the same ordering keys.
+    pub(super) fn waits_for_keys(&self) -> bool {
+        0 < self.info.held && self.info.ready == 0 && self.report.lag <= self.passed_unread()
+    }
+
+    /// Describes the entries that were trimmed before the group read them.
+    pub(super) fn loss(&self) -> Option<String> {
+        let ago = duration(self.report.trimmed_unread_ago_ms?);
+        Some(match self.report.trimmed_unread {
+            1 => format!("1 entry was trimmed before the group read it, {ago} ago."),
+            count => {
+                format!("{} entries were trimmed before the group read them, the last one {ago} ago.", number(count))
+            }
+        })
+    }
+
+    /// Describes the tenants that are at their limit.
+    pub(super) fn tenant_limit(&self) -> Option<String> {
+        let limit = self.setting(|policy| policy.max_in_flight_per_tenant).filter(|_| 0 < self.tenants_at_limit)?;
+        Some(format!(
+            "{} reached the limit of {} in flight for each tenant.",
+            counted(self.tenants_at_limit, "tenant has", "tenants have"),
+            counted(limit, "entry", "entries")
+        ))
+    }
+
+    /// Says why the group does not look for further tenants, priorities or ordering keys.
+    pub(super) fn look_ahead_stop(&self) -> Option<Obstacle> {
+        let (cause, next_step) = match self.report.look_ahead_stop? {
+            LookAheadStop::TooManyWaiting => (
+                "too many entries wait for their ordering keys or turns",
+                "Explain the oldest pending entry, which may block its key. Otherwise add consumers, or raise the limits in the \
+                 policy.",
+            ),
+            LookAheadStop::PolicyChanged => (
+                "it first delivers the entries that it deferred before its policy was changed or removed",
+                "Let the consumers finish those entries. The group then continues by itself.",
+            ),
+            LookAheadStop::Offloaded => (
+                "further entries are in the object store, and return a few segments at a time",
+                "Wait. If the group does not advance, check the object store (millstream cluster health).",
+            ),
+        };
+        Some(Obstacle { sentence: format!("The group has stopped reading ahead: {cause}."), next_step })
     }
 
     /// Says how the group chooses among its entries, unless it takes them in the order of their ids.
@@ -147,11 +206,10 @@ impl GroupFacts {
             let sentence =
                 format!("The group has reached its limit of {} in flight.", counted(limit, "entry", "entries"));
             obstacle(sentence, "Check why the consumers do not finish their entries, or raise the limit in the policy.")
-        } else if self.report.is_stalled && self.info.ready == 0 {
-            let sentence = format!(
-                "The group holds back {} entries for their ordering keys, and reads no new ones until they proceed.",
-                number(self.info.held)
-            );
+        } else if let Some(stop) = self.look_ahead_stop().filter(|_| self.offers_nothing) {
+            Some(stop)
+        } else if self.waits_for_keys() {
+            let sentence = "All unread entries wait for earlier ones with the same ordering key.".to_owned();
             obstacle(sentence, "Explain the oldest pending entry: it probably blocks its key.")
         } else if let Some(limit) = limit_of_each.filter(|limit| self.consumers.iter().all(|it| *limit <= it.pending)) {
             let sentence =
@@ -163,6 +221,8 @@ impl GroupFacts {
         } else if let Some(idle_ms) = last_read_ms.filter(|idle_ms| LATE_MS <= *idle_ms) {
             let sentence = format!("No consumer has tried to read for {}.", duration(idle_ms));
             obstacle(sentence, "Check that the consumers run, and that they can reach the cluster.")
+        } else if self.report.look_ahead_stop == Some(LookAheadStop::Offloaded) && self.info.ready == 0 {
+            self.look_ahead_stop()
         } else if self.report.health == GroupHealth::Stuck && self.trend.is_none_or(|trend| trend.read == 0) {
             let sentence = "The group does not advance, although a consumer has tried to read recently.".to_owned();
             obstacle(sentence, "Check that the consumers ask for new entries, with the id >.")

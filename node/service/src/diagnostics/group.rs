@@ -1,17 +1,44 @@
 //! Explains a group: whether it catches up, and what holds it back.
 
 use millstream_proto::v1::Finding;
-use millstream_streams::{GroupHealth, GroupReport, InFlight, PolicyInfo};
+use millstream_streams::{GroupHealth, GroupReport, InFlight, LATE_MS, PolicyInfo, RECENT_LOSS_MS};
 
 use super::explanation::{
-    CLOSE_CIRCUIT, Explanation, GroupFacts, MOVE_BACK, RAISE_RATE, RESUME, rate, time_for, trend_time,
+    CLOSE_CIRCUIT, Explanation, GroupFacts, MOVE_BACK, PREVENT_LOSS, RAISE_RATE, RAISE_TENANT_LIMIT, RESUME, rate,
+    time_for, trend_time,
 };
 use super::words::{counted, duration, number};
 
 /// A shorter delivery is not worth a sentence.
 const SLOW_MS: u64 = 1_000;
+const NOTHING_TO_DO: &str = "Nothing to do.";
 
-pub(super) fn explain(facts: &GroupFacts) -> Explanation {
+/// `warnings` concern the stream and the filter, the most important one first.
+pub(super) fn explain(facts: &GroupFacts, warnings: impl Iterator<Item = Explanation>) -> Explanation {
+    let explanation = progress(facts);
+    let (explanation, loss) = match facts.loss() {
+        Some(sentence) if facts.report.trimmed_unread_ago_ms < Some(RECENT_LOSS_MS) => {
+            (explanation, Some(Explanation::new(Finding::TrimmedUnread, sentence, PREVENT_LOSS)))
+        }
+        earlier => (explanation.and(earlier), None),
+    };
+    loss.into_iter().chain(warnings).fold(explanation, with_warning)
+}
+
+/// The more urgent of the two gives the finding and the next step. The advice of the other one becomes a sentence.
+fn with_warning(explanation: Explanation, warning: Explanation) -> Explanation {
+    let is_warning_first = match explanation.finding {
+        Finding::UpToDate => true,
+        Finding::CatchingUp | Finding::Behind => warning.finding != Finding::FilterMatchesNothing,
+        _ => false,
+    };
+    let (consumer, related_id) = (explanation.consumer.clone(), explanation.related_id);
+    let (first, second) = if is_warning_first { (warning, explanation) } else { (explanation, warning) };
+    let advice = Some(second.next_step).filter(|step| step != NOTHING_TO_DO);
+    Explanation { consumer, related_id, ..first.and(second.sentences).and(advice) }
+}
+
+fn progress(facts: &GroupFacts) -> Explanation {
     let GroupReport { is_paused, missed, dead_letters, ref longest_delivery, .. } = facts.report;
     let mut explanation = if is_paused {
         Explanation::new(Finding::Paused, "The group is paused, so it delivers nothing.", RESUME).and([waiting(facts)])
@@ -21,22 +48,29 @@ pub(super) fn explain(facts: &GroupFacts) -> Explanation {
         Explanation::new(Finding::Skipping, sentence, MOVE_BACK)
     } else if let Some(delivery) = longest_delivery.as_ref().filter(|delivery| delivery.is_overdue) {
         held_back(facts, delivery)
-    } else if is_rate_limited(facts) {
-        let explanation = Explanation::new(Finding::RateLimited, "The group waits for its rate limit.", RAISE_RATE);
-        explanation.and(facts.rate_limit()).and([waiting(facts)])
-    } else if facts.backlog() == 0 {
+    } else if let Some(limited) = at_limit(facts) {
+        // A limit explains only the entries that the group has seen. Those of other tenants may be behind them.
+        let explanation = match facts.look_ahead_stop() {
+            Some(stop) => Explanation::new(Finding::Behind, stop.sentence, stop.next_step).and(limited.sentences),
+            None => limited,
+        };
+        explanation.and([waiting(facts)])
+    } else if facts.report.lag == 0 {
         without_lag(facts)
     } else {
-        with_lag(facts)
+        with_lag(facts).and(stages(facts).filter(|_| 0 < facts.report.waiting))
     };
-    if explanation.finding != Finding::Skipping {
-        explanation.sentences.extend(facts.skipping());
+    let stop = facts.look_ahead_stop().map(|stop| stop.sentence);
+    explanation = explanation.and(facts.skipping()).and(stop).and(facts.tenant_limit());
+    if facts.waits_for_keys() {
+        explanation.related_id = explanation.related_id.or(facts.report.oldest_pending.map(|(id, _)| id));
     }
     if let Some(deferred) = facts.info.deferred.filter(|deferred| 0 < *deferred) {
-        let entries = counted(deferred, "entry is", "entries are");
-        explanation.sentences.push(format!("{entries} deferred, because enough with the same key or value wait."));
+        let entries = counted(deferred, "entry of the lag was", "entries of the lag were");
+        explanation.sentences.push(format!("{entries} deferred, because enough with the same key or value waited."));
     }
-    if 0 < missed {
+    // This number also covers deletions, and trims under the rules of earlier versions.
+    if 0 < missed && facts.report.trimmed_unread == 0 {
         let entries = counted(missed, "entry was", "entries were");
         explanation.sentences.push(format!("{entries} trimmed or deleted before the group reached them."));
     }
@@ -48,6 +82,22 @@ pub(super) fn explain(facts: &GroupFacts) -> Explanation {
         }
     }
     explanation
+}
+
+/// Explains a group that waits for its rate limit, or for the limit of its tenants.
+fn at_limit(facts: &GroupFacts) -> Option<Explanation> {
+    if is_rate_limited(facts) {
+        let explanation = Explanation::new(Finding::RateLimited, "The group waits for its rate limit.", RAISE_RATE);
+        return Some(explanation.and(facts.rate_limit()));
+    }
+    let has_room = facts.setting(|policy| policy.max_in_flight).is_none_or(|max| facts.info.in_flight < max);
+    let sentence = facts.tenant_limit().filter(|_| facts.offers_nothing && has_room)?;
+    Some(Explanation::new(Finding::TenantAtLimit, sentence, RAISE_TENANT_LIMIT))
+}
+
+/// A group also has the condition `Behind` after a loss, although none of its entries is late.
+fn is_on_time(report: &GroupReport) -> bool {
+    report.health < GroupHealth::Behind || report.health == GroupHealth::Behind && report.waiting_ms < LATE_MS
 }
 
 /// A limit that is used up is no reason to wait if no entry needs a delivery.
@@ -90,13 +140,13 @@ fn without_lag(facts: &GroupFacts) -> Explanation {
         return Explanation::new(
             Finding::UpToDate,
             "The group is up to date: no entry waits or is pending.",
-            "Nothing to do.",
+            NOTHING_TO_DO,
         );
     };
     let pending = counted(pending, "entry is", "entries are");
-    if health < GroupHealth::Behind {
+    if is_on_time(&facts.report) {
         let sentence = format!("The group is up to date: it has read all entries, and {pending} pending.");
-        return Explanation::new(Finding::UpToDate, sentence, "Nothing to do.").and(stages(facts));
+        return Explanation::new(Finding::UpToDate, sentence, NOTHING_TO_DO).and(stages(facts));
     }
     let finding = if health == GroupHealth::Stuck { Finding::Stuck } else { Finding::Behind };
     let sentence =
@@ -105,7 +155,7 @@ fn without_lag(facts: &GroupFacts) -> Explanation {
     Explanation { related_id: Some(id), ..explanation.and(stages(facts)) }
 }
 
-/// Says what the pending entries wait for.
+/// Says what the pending and the waiting entries wait for.
 fn stages(facts: &GroupFacts) -> Option<String> {
     let PolicyInfo { in_flight, ready, in_backoff, held, dead, .. } = facts.info;
     let released = if facts.info.policy.is_none() { facts.report.pending.saturating_sub(in_flight) } else { 0 };
@@ -122,12 +172,12 @@ fn stages(facts: &GroupFacts) -> Option<String> {
         .filter(|(count, _)| 0 < *count)
         .map(|(count, stage)| format!("{} {stage}", number(*count)))
         .collect();
-    (!parts.is_empty()).then(|| format!("Pending: {}.", parts.join(", ")))
+    let label = if 0 < facts.report.waiting { "Pending or waiting" } else { "Pending" };
+    (!parts.is_empty()).then(|| format!("{label}: {}.", parts.join(", ")))
 }
 
 fn with_lag(facts: &GroupFacts) -> Explanation {
-    let GroupReport { health, ref longest_delivery, .. } = facts.report;
-    let lag = facts.backlog();
+    let GroupReport { health, lag, ref longest_delivery, .. } = facts.report;
     let entries = counted(lag, "entry", "entries");
     let slowest = longest_delivery.as_ref().filter(|delivery| SLOW_MS <= delivery.idle_ms);
     let explanation = match (facts.trend.filter(|trend| 0 < trend.read), facts.obstacle()) {
@@ -156,9 +206,9 @@ fn with_lag(facts: &GroupFacts) -> Explanation {
             let rates =
                 format!("In the last {} it read {read} entries a second, and {appended} arrived.", trend_time(trend));
             // A busy group always has some lag.
-            if health < GroupHealth::Behind && lag as f64 * trend.time.as_secs_f64() <= trend.read as f64 {
+            if is_on_time(&facts.report) && lag as f64 * trend.time.as_secs_f64() <= trend.read as f64 {
                 let sentence = format!("The group keeps up: its lag of {entries} is less than a second of work.");
-                return Explanation::new(Finding::UpToDate, sentence, "Nothing to do.").and([rates]);
+                return Explanation::new(Finding::UpToDate, sentence, NOTHING_TO_DO).and([rates]);
             }
             if trend.appended < trend.read {
                 let time = time_for(lag, trend.read - trend.appended, trend);

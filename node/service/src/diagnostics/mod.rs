@@ -4,14 +4,17 @@
 //! - [`report`] compares the groups of all streams, and [`report_cache`] limits how often it examines very many.
 //! - [`trend`] remembers earlier lags. [`browse`] reads for the console, and [`nodes`] asks the members about themselves.
 //! - [`examine`] passes over a range of entries, and [`count_letters`] uses it to update the [`letter_counts`].
+//! - [`capacity`] explains a full stream, and [`filter`] finds filters that are probably mistakes.
 //! - [`warnings`] says what endangers the cluster.
 
 mod browse;
+mod capacity;
 mod count_letters;
 mod entry;
 mod examine;
 mod explain;
 mod explanation;
+mod filter;
 mod group;
 mod letter_counts;
 mod nodes;

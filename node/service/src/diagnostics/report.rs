@@ -14,6 +14,7 @@ use crate::{Result, Service};
 const STEP_WORK: u64 = 4_000;
 /// The work for one page by name.
 const PAGE_WORK: u64 = 10 * STEP_WORK;
+const FULL_STREAMS_MAX: usize = 10;
 
 impl Service {
     /// Returns the `count` worst groups, the worst first. A report on very many streams may be some seconds old.
@@ -41,6 +42,8 @@ impl Service {
                 totals.pending += group.pending;
                 totals.dead_letters += group.dead_letters;
             }
+            let room = FULL_STREAMS_MAX - report.full_streams.len();
+            report.full_streams.extend(self.full_streams(&page.groups).into_iter().take(room).cloned());
             report.work += page.work;
             let last = report.groups.last().filter(|_| report.groups.len() == count).map(GroupReport::rank);
             let is_worse = |group: &GroupReport| last.as_ref().is_none_or(|last| group.rank() < *last);

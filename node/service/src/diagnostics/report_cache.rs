@@ -1,5 +1,6 @@
 //! Keeps reports that took long to compute, so that clients who poll cost a node a small, fixed share of its time.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -20,6 +21,8 @@ const REPORTS_MAX: usize = 16;
 pub struct Report {
     pub groups: Vec<GroupReport>,
     pub totals: ReportTotals,
+    /// The first few streams by name that have a group and are full.
+    pub full_streams: BTreeSet<StreamName>,
     /// When the report began, in milliseconds since the Unix epoch.
     pub time_ms: u64,
     /// The number of streams, groups, consumers and blocks that it examined.

@@ -21,14 +21,15 @@ pub(super) struct Trend {
     /// At least [`INTERVAL`].
     pub(super) time: Duration,
     pub(super) appended: u64,
-    /// Entries that left the lag.
+    /// Entries that left the lag, except by a trim.
     pub(super) read: u64,
 }
 
 struct Sample {
     at: Instant,
     entries_added: u64,
-    lag: u64,
+    /// The lag and the entries that were trimmed unread.
+    undelivered: u64,
 }
 
 pub(crate) struct Trends(Mutex<LruCache<(StreamName, GroupName), VecDeque<Sample>>>);
@@ -41,19 +42,24 @@ impl Trends {
         Self(Mutex::new(samples))
     }
 
-    /// Adds a sample with the entries that wait as its `lag`. Returns `None` if there is no earlier one to compare it with.
-    pub(super) fn sample(&self, report: &GroupReport, lag: u64) -> Option<Trend> {
+    /// Adds a sample. Returns `None` if there is no earlier one to compare it with.
+    pub(super) fn sample(&self, report: &GroupReport) -> Option<Trend> {
         let now = Instant::now();
         let entries_added = report.entries_added;
+        let undelivered = report.lag.saturating_add(report.trimmed_unread);
         let mut groups = self.0.lock();
         let samples = groups.get_or_insert_mut((report.stream.clone(), report.group.clone()), VecDeque::new);
         // The counter falls if the stream was deleted and created again.
         samples.retain(|sample| now - sample.at <= WINDOW && sample.entries_added <= entries_added);
         if samples.back().is_none_or(|last| INTERVAL <= now - last.at) {
-            samples.push_back(Sample { at: now, entries_added, lag });
+            samples.push_back(Sample { at: now, entries_added, undelivered });
         }
         let first = samples.front().filter(|first| INTERVAL <= now - first.at)?;
         let appended = entries_added - first.entries_added;
-        Some(Trend { time: now - first.at, appended, read: appended.saturating_add(first.lag).saturating_sub(lag) })
+        Some(Trend {
+            time: now - first.at,
+            appended,
+            read: appended.saturating_add(first.undelivered).saturating_sub(undelivered),
+        })
     }
 }

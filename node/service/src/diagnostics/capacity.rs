@@ -1,0 +1,80 @@
+//! Explains a full stream: which limit it has reached, and what makes room.
+
+use std::collections::BTreeSet;
+
+use millstream_proto::v1::Finding;
+use millstream_streams::{Capacity, CapacityLimit, GroupReport, References, State, StreamInfo, StreamName};
+
+use super::explanation::Explanation;
+use super::words::counted;
+use crate::Service;
+
+impl Service {
+    /// Returns `None` if the stream has no capacity. It checks no permission.
+    pub fn capacity_of(&self, stream: &StreamName) -> Option<Capacity> {
+        self.replica.with_state(|state| state.capacity(stream))
+    }
+
+    /// Returns `None` unless the stream is full. It checks no permission.
+    pub fn explain_full_stream(&self, stream: &StreamName) -> Option<Explanation> {
+        let ((limit, value), info) =
+            self.replica.with_state(|state| Some((reached(state, stream)?, state.stream_info(stream).ok()?)))?;
+        let capacity = match limit {
+            CapacityLimit::Length => counted(value, "entry", "entries"),
+            CapacityLimit::Bytes => counted(value, "byte", "bytes"),
+            CapacityLimit::Unfinished => counted(value, "unfinished entry", "unfinished entries"),
+        };
+        let sentence = format!("The stream is full and refuses appends: it has reached its capacity of {capacity}.");
+        let (cause, next_step) = remedy(limit, value, &info);
+        Some(Explanation::new(Finding::StreamFull, sentence, next_step).and([cause.to_owned()]))
+    }
+
+    /// The full ones among the streams of these groups.
+    pub fn full_streams<'a>(&self, groups: &'a [GroupReport]) -> BTreeSet<&'a StreamName> {
+        let mut streams: BTreeSet<_> = groups.iter().map(|group| &group.stream).collect();
+        streams.retain(|stream| self.replica.with_state(|state| reached(state, stream).is_some()));
+        streams
+    }
+}
+
+fn reached(state: &State, stream: &StreamName) -> Option<(CapacityLimit, u64)> {
+    // This spares the streams without a capacity a visit of all their groups.
+    state.capacity(stream)?;
+    state.capacity_info(stream).ok()?.reached()
+}
+
+/// What makes room, and the next step.
+fn remedy(limit: CapacityLimit, value: u64, info: &StreamInfo) -> (&'static str, &'static str) {
+    let retention = &info.config.retention;
+    let (same_limit, exceeds_other_limit) = match limit {
+        CapacityLimit::Length => (retention.max_length, retention.max_bytes.map(|max| max < info.bytes)),
+        CapacityLimit::Bytes => (retention.max_bytes, retention.max_length.map(|max| max < info.length)),
+        CapacityLimit::Unfinished => {
+            return (
+                "It has room again when the group with the most unread and pending entries acknowledges some.",
+                "Add consumers to that group, or delete it if it is abandoned, or raise the capacity (XCAPACITY).",
+            );
+        }
+    };
+    let will_trim = same_limit.is_some_and(|max| max < value)
+        || exceeds_other_limit == Some(true)
+        || retention.max_age_ms.is_some()
+        || info.first.is_some_and(|first| Some(first) < retention.min_id);
+    if !will_trim {
+        (
+            "No retention will make room, and acknowledgements remove no entries. It stays full until a client trims it.",
+            "Set a retention below the capacity with --references acked, trim the stream (XTRIM), or raise the capacity \
+             (XCAPACITY).",
+        )
+    } else if retention.references == References::Acked {
+        (
+            "Its retention makes room when entries are beyond its limits, and all groups have acknowledged them.",
+            "Check the slowest group, shorten the retention, or raise the capacity (XCAPACITY).",
+        )
+    } else {
+        (
+            "Its retention makes room when entries are beyond its limits, even if a group has not read them.",
+            "Wait, shorten the retention, or raise the capacity (XCAPACITY).",
+        )
+    }
+}

@@ -1,0 +1,73 @@
+//! Finds filters that are probably mistakes. A group skips entries for good, so nothing else would reveal them.
+
+use millstream_proto::v1::Finding;
+use millstream_streams::{Entry, EntryId, FieldCondition, FieldTest, Policy, Query, RangeQuery, StreamName};
+
+use super::explanation::{Explanation, quoted};
+use super::words::number;
+use crate::Service;
+
+/// The newest entries that are compared with a filter, and their bytes.
+const SAMPLE_ENTRIES_MAX: u64 = 1_000;
+const SAMPLE_BYTES_MAX: usize = 1 << 20;
+
+impl Service {
+    /// Warns if the filter matches none of the newest entries, or if there are none and it looks like a mistake. It checks no
+    /// permission, and quotes nothing from the entries.
+    pub async fn explain_filter(&self, stream: &StreamName, policy: Option<&Policy>) -> Option<Explanation> {
+        let policy = policy?;
+        let conditions = policy.filter.as_ref()?;
+        let entries = self.newest_entries(stream).await;
+        if entries.iter().any(|entry| policy.accepts(&entry.fields)) {
+            return None;
+        }
+        let mut sentences = match entries.len() {
+            0 => Vec::new(),
+            1 => vec!["The filter does not match the newest entry.".to_owned()],
+            count => vec![format!("The filter matches none of the {} newest entries.", number(count as u64))],
+        };
+        sentences.extend(conditions.iter().filter_map(|it| mistake(it).or_else(|| missing_field(it, &entries))));
+        let next_step = "Check the filter in the policy. If it is wrong, correct it, and move the group back to the entries \
+                         that it has skipped (XGROUP SETID).";
+        (!sentences.is_empty()).then(|| Explanation {
+            finding: Finding::FilterMatchesNothing,
+            sentences,
+            next_step: next_step.to_owned(),
+            ..Explanation::default()
+        })
+    }
+
+    /// A warning is worth neither a download from the object store nor an error, so the result may be empty.
+    async fn newest_entries(&self, stream: &StreamName) -> Vec<Entry> {
+        let local = self.offload_info(stream).map_or(u64::MAX, |info| info.local_entries);
+        let count = local.min(SAMPLE_ENTRIES_MAX) as u32;
+        if count == 0 {
+            return Vec::new();
+        }
+        let query = RangeQuery { stream: stream.clone(), start: EntryId::MIN, end: EntryId::MAX, reverse: true, count };
+        self.look_up(&Query::Range(query), SAMPLE_BYTES_MAX).await.map(|answered| answered.entries).unwrap_or_default()
+    }
+}
+
+/// Recognizes what `type!=refund`, `amount>=5` and `region=eu,uk` become.
+fn mistake(FieldCondition { field, test }: &FieldCondition) -> Option<String> {
+    let name = quoted(field);
+    if let Some(sign @ (b'!' | b'<' | b'>')) = field.last() {
+        let sign = char::from(*sign);
+        return Some(format!(
+            "The filter tests a field named {name}. There is no operator {sign}=, so list the wanted values."
+        ));
+    }
+    let FieldTest::OneOf(values) = test else { return None };
+    let value = quoted(values.iter().find(|value| value.contains(&b','))?);
+    Some(format!(
+        "The filter compares the field {name} with the single value {value}. For several values, use \
+         --filter-one-of (IN)."
+    ))
+}
+
+fn missing_field(condition: &FieldCondition, entries: &[Entry]) -> Option<String> {
+    let has_field = |entry: &Entry| entry.fields.iter().any(|(name, _)| name == condition.field);
+    let is_missing = !entries.is_empty() && !entries.iter().any(has_field);
+    is_missing.then(|| format!("No recent entry has the field {}.", quoted(&condition.field)))
+}

@@ -1,0 +1,63 @@
+//! A group without a backlog can still need attention: after a loss, with a full stream, or with a wrong filter.
+
+use millstream_proto::v1::{self as pb, Finding, GroupHealth};
+
+use super::explain::check;
+use super::{client, prepare};
+use crate::resp::support::{Redis, with_resp};
+use crate::support::{Cluster, run};
+
+const READ: &str = "XREADGROUP GROUP g ada STREAMS s >";
+
+async fn reported(cluster: &Cluster) -> pb::GroupReport {
+    client(cluster, 1).report(pb::ReportRequest::default()).await.expect("reported").into_inner().groups.remove(0)
+}
+
+#[test]
+fn a_loss_is_reported_after_the_group_has_caught_up() {
+    let cluster = Cluster::start(1, with_resp);
+    run(async {
+        let redis = &mut Redis::connect(&cluster, 1);
+        prepare(redis, &["XADD s 1 a b", "XADD s 2 a b", "XGROUP CREATE s g 0", "XADD s MAXLEN 1 3 a b", READ]).await;
+        let parts = ["2 entries were trimmed before", "is up to date", "--references acked", "XCAPACITY"];
+        let explained = check(&cluster, None, Finding::TrimmedUnread, &parts).await;
+        assert!(!format!("{explained:?}").contains("Nothing to do"));
+        let report = reported(&cluster).await;
+        assert_eq!((report.health(), report.trimmed_unread), (GroupHealth::Behind, 2));
+    });
+}
+
+#[test]
+fn a_full_stream_is_explained_with_what_makes_room() {
+    let cluster = Cluster::start(1, with_resp);
+    run(async {
+        let redis = &mut Redis::connect(&cluster, 1);
+        prepare(redis, &["XADD s 1 a b", "XGROUP CREATE s g 0", READ, "XCAPACITY s MAXUNFINISHED 1"]).await;
+        check(&cluster, None, Finding::StreamFull, &["1 unfinished entry", "acknowledges some"]).await;
+        assert!(reported(&cluster).await.stream_full);
+        prepare(redis, &["XACK s g 1"]).await;
+        check(&cluster, None, Finding::UpToDate, &["Nothing to do"]).await;
+        prepare(redis, &["XCAPACITY s MAXLEN 1"]).await;
+        check(&cluster, None, Finding::StreamFull, &["capacity of 1 entry", "No retention will make room"]).await;
+    });
+}
+
+#[test]
+fn a_filter_that_matches_nothing_is_explained() {
+    let cluster = Cluster::start(1, with_resp);
+    run(async {
+        let redis = &mut Redis::connect(&cluster, 1);
+        redis.ask_all(&["XADD s * type order region eu tags a,b"; 2]).await;
+        prepare(redis, &["XGROUP CREATE s g $"]).await;
+        for (filter, cause) in [
+            ("typ EQ order", "No recent entry has the field \"typ\""),
+            ("type! EQ refund", "no operator !="),
+            ("region EQ eu,uk", "the single value \"eu,uk\""),
+        ] {
+            prepare(redis, &[&format!("XGROUP POLICY s g FILTER {filter}")]).await;
+            check(&cluster, None, Finding::FilterMatchesNothing, &["none of the 2 newest", cause]).await;
+        }
+        prepare(redis, &["XGROUP POLICY s g FILTER tags EQ a,b"]).await;
+        check(&cluster, None, Finding::UpToDate, &["Nothing to do"]).await;
+    });
+}
