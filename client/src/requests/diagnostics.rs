@@ -54,7 +54,7 @@ named_enum! {
         NotDelivered = "not_delivered",
         /// A consumer has the entry.
         InFlight = "in_flight",
-        /// The entry is pending without a consumer, and waits for a reader or a claim.
+        /// The entry has no consumer, and waits for a reader or a claim.
         Ready = "ready",
         /// The entry waits for the end of its backoff.
         InBackoff = "in_backoff",
@@ -90,6 +90,14 @@ named_enum! {
         CircuitOpen = "circuit_open",
         /// The position of the group is after the end of the stream, so it skips new entries.
         Skipping = "skipping",
+        /// In the last hour, entries were trimmed before the group read them.
+        TrimmedUnread = "trimmed_unread",
+        /// The entry or the group waits because tenants have as many entries in flight as the policy allows.
+        TenantAtLimit = "tenant_at_limit",
+        /// The stream is at its capacity, and refuses appends.
+        StreamFull = "stream_full",
+        /// The filter of the group matches none of the newest entries.
+        FilterMatchesNothing = "filter_matches_nothing",
     }
 }
 
@@ -100,7 +108,7 @@ named_enum! {
         Ok = "ok",
         /// The group has dead letters.
         DeadLetters = "dead_letters",
-        /// An entry that is not processed is older than 30 s.
+        /// An entry that is not processed is older than 30 s, or unread entries were trimmed in the last hour.
         Behind = "behind",
         /// The group is paused.
         Paused = "paused",
@@ -205,6 +213,12 @@ pub struct GroupReport {
     pub consumers: u64,
     /// Entries that were ever appended to the stream.
     pub entries_added: u64,
+    /// Entries that were ever trimmed before a consumer of the group received them.
+    pub trimmed_unread: u64,
+    /// Milliseconds since the last of those was trimmed; `None` if there is none.
+    pub trimmed_unread_ago_ms: Option<u64>,
+    /// The stream is at its capacity, and refuses appends.
+    pub stream_full: bool,
 }
 
 fn group_report(group: pb::GroupReport) -> GroupReport {
@@ -220,6 +234,9 @@ fn group_report(group: pb::GroupReport) -> GroupReport {
         dead_letters: group.dead_letters,
         consumers: group.consumers,
         entries_added: group.entries_added,
+        trimmed_unread: group.trimmed_unread,
+        trimmed_unread_ago_ms: group.trimmed_unread_ago_ms,
+        stream_full: group.stream_full,
     }
 }
 

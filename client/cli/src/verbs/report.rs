@@ -1,7 +1,7 @@
 //! `report`: the groups of all streams, the worst first.
 
 use clap::Args;
-use millstream_client::{Client, GroupReport};
+use millstream_client::{Client, GroupHealth, GroupReport};
 use millstream_escape::bytes_as_text;
 use serde_json::{Value, json};
 
@@ -10,13 +10,19 @@ use crate::output::{Format, Output};
 use crate::table::Align::{Left, Right};
 use crate::table::Table;
 
+/// For this long after a loss, the server reports a group as behind.
+const RECENT_LOSS_MS: u64 = 3_600_000;
+
 const AFTER_HELP: &str = "\
 Conditions, the worst first:
   stuck         a consumer has kept an entry for 30s, or entries have waited that long while no consumer received any
   paused        the group is paused
-  behind        an entry that is not processed is older than 30s
+  behind        an entry that is not processed is older than 30s, or unread entries were trimmed in the last hour
   dead letters  the group has dead letters
   ok            none of these
+Notes beside a condition:
+  N lost        so many entries were trimmed before the group read them, the last one within an hour
+  stream full   the stream is at its capacity, and refuses appends
 `millstream explain STREAM GROUP` tells more.";
 
 /// Lists the groups of all streams with their lag, pending entries and dead letters, the worst first
@@ -84,11 +90,25 @@ pub(crate) fn as_json(group: &GroupReport) -> Value {
         "dead_letters": group.dead_letters,
         "consumers": group.consumers,
         "entries_added": group.entries_added,
+        "trimmed_unread": group.trimmed_unread,
+        "trimmed_unread_ago_ms": group.trimmed_unread_ago_ms,
+        "stream_full": group.stream_full,
     })
 }
 
+/// The condition with its notes. A note replaces "ok".
 pub(crate) fn health(group: &GroupReport) -> String {
-    group.health.name().replace('_', " ")
+    let mut parts = Vec::new();
+    if group.trimmed_unread_ago_ms.is_some_and(|ms| ms < RECENT_LOSS_MS) {
+        parts.push(format!("{} lost", group.trimmed_unread));
+    }
+    if group.stream_full {
+        parts.push("stream full".to_owned());
+    }
+    if parts.is_empty() || group.health != GroupHealth::Ok {
+        parts.insert(0, group.health.name().replace('_', " "));
+    }
+    parts.join(", ")
 }
 
 /// Milliseconds in their two largest units, rounded down; `-` if they are unknown.
@@ -107,6 +127,15 @@ pub(crate) fn no_groups(prefix: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_recent_loss_and_a_full_stream_are_noted() {
+        let mut group = GroupReport::default();
+        (group.health, group.trimmed_unread, group.trimmed_unread_ago_ms) = (GroupHealth::Behind, 7, Some(0));
+        assert_eq!(health(&group), "behind, 7 lost");
+        (group.health, group.stream_full, group.trimmed_unread_ago_ms) = (GroupHealth::Ok, true, Some(RECENT_LOSS_MS));
+        assert_eq!(health(&group), "stream full");
+    }
 
     #[test]
     fn ages_have_at_most_two_units() {

@@ -65,6 +65,7 @@ async fn a_report_is_a_table_or_json_lines() {
     let expected = json!({
         "stream": "orders", "group": "billing", "health": "stuck", "lag": 120, "pending": 2, "oldest_pending_id": "5-1",
         "oldest_pending_ms": 95_000, "waiting_ms": 0, "dead_letters": 3, "consumers": 4, "entries_added": 1_200,
+        "trimmed_unread": 0, "trimmed_unread_ago_ms": null, "stream_full": false,
     });
     assert_eq!(json_lines(&node, "report --count 1"), [expected]);
     assert_eq!(stdout(&node, "report --prefix x --output text"), "no groups on streams with the prefix x\n");

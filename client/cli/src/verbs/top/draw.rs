@@ -79,7 +79,7 @@ fn group_lines(screen: &mut Screen, width: usize, height: usize) -> Vec<Line<'st
     let titles = lines.next().map(|titles| Line::from(titles).bold());
     let rows = lines.zip(&groups.rows).enumerate().skip(first).take(page).map(|(index, (line, group))| {
         let style = match group.report.health {
-            GroupHealth::Ok => Style::new(),
+            GroupHealth::Ok if !group.report.stream_full => Style::new(),
             GroupHealth::Stuck => Style::new().red(),
             _ => Style::new().yellow(),
         };

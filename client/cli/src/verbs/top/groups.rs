@@ -130,7 +130,7 @@ impl Groups {
 }
 
 fn completed(report: &GroupReport) -> u64 {
-    report.entries_added.saturating_sub(report.lag).saturating_sub(report.pending)
+    report.entries_added.saturating_sub(report.lag).saturating_sub(report.pending).saturating_sub(report.trimmed_unread)
 }
 
 fn rate_as_text(rate: Rate) -> String {
