@@ -25,6 +25,8 @@ mod pages;
 mod parameters;
 mod position;
 mod reason;
+mod reason_counts;
+mod reason_ids;
 mod retention;
 mod sessions;
 mod text;

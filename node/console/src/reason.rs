@@ -2,13 +2,11 @@
 
 use millstream_node_service::Explanation;
 
-use super::text;
+use super::{reason_ids, text};
 
 const SUMMARY_BYTES: usize = 200;
 /// Any client can append an entry that looks like a dead letter, so a reason can be longer than the server's limit.
 const LINES_BYTES: usize = 4 << 10;
-/// A number with at least this many digits is probably an id or a time. A shorter one may be a status code, which is kept.
-const ID_DIGITS_MIN: usize = 4;
 
 /// A reason as a page shows it.
 pub(super) struct Reason {
@@ -34,17 +32,9 @@ fn main_line(reason: &[u8]) -> &[u8] {
     line.unwrap_or_default().trim_ascii()
 }
 
-/// The text by which dead letters are grouped: the summary with `#` in the place of long numbers. It is never empty.
+/// The text by which dead letters are grouped: the summary with `#` in the place of ids. It is never empty.
 pub(super) fn kind(reason: &[u8]) -> String {
-    let line = main_line(reason);
-    let mut kind = Vec::new();
-    for run in line.chunk_by(|a, b| a.is_ascii_digit() == b.is_ascii_digit()) {
-        if ID_DIGITS_MIN <= run.len() && run.iter().all(u8::is_ascii_digit) {
-            kind.push(b'#');
-        } else {
-            kind.extend_from_slice(run);
-        }
-    }
+    let kind = reason_ids::replace(main_line(reason));
     if kind.is_empty() { "(no reason)".to_owned() } else { text::line(&kind, SUMMARY_BYTES) }
 }
 

@@ -1,7 +1,5 @@
 //! The dead letters of a group, the newest first, and their most frequent reasons. Other groups may share their stream.
 
-use std::cmp::Reverse;
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use askama::Template;
@@ -11,12 +9,13 @@ use millstream_streams::redis::table;
 use millstream_streams::{DeadLetter, EntryId, GroupReport, RangeQuery, StreamName};
 
 use super::ROWS;
-use super::heads::{GroupHead, badge, may, policy_info};
+use super::heads::{GroupHead, may, policy_info};
 use crate::failure::Result;
 use crate::filters::LetterFilter;
 use crate::frame::Frame;
 use crate::parameters::Parameters;
 use crate::reason::{self, Reason};
+use crate::reason_counts::ReasonCounts;
 use crate::text::Preview;
 use crate::visit::{Visit, render};
 use crate::{links, text};
@@ -27,9 +26,6 @@ const FILTER: &[&str] = &["stream", "group", "reason", "text"];
 /// A page that examined more entries is not updated.
 const LIVE_EXAMINED_MAX: u64 = 1_000;
 const EXAMINE_TIME_MAX: Duration = Duration::from_millis(300);
-/// The kinds of reasons that are counted, and those that are shown.
-const KINDS_COUNTED_MAX: usize = 1_000;
-const KINDS_SHOWN_MAX: usize = 10;
 
 #[derive(Template)]
 #[template(path = "dead_letters.html")]
@@ -59,7 +55,7 @@ struct Found {
     /// The newest one that is not among those.
     next: Option<EntryId>,
     oldest: EntryId,
-    by_kind: BTreeMap<String, u64>,
+    by_kind: ReasonCounts,
 }
 
 struct Letter {
@@ -77,10 +73,7 @@ impl Found {
     fn add(&mut self, id: EntryId, letter: DeadLetter<'_>) {
         self.count += 1;
         self.oldest = id;
-        let kind = reason::kind(letter.reason);
-        if self.by_kind.len() < KINDS_COUNTED_MAX || self.by_kind.contains_key(&kind) {
-            *self.by_kind.entry(kind).or_default() += 1;
-        }
+        self.by_kind.add(reason::kind(letter.reason));
         if ROWS <= self.letters.len() {
             self.next.get_or_insert(id);
             return;
@@ -155,9 +148,7 @@ pub(crate) async fn show(visit: &Visit) -> Result<Response> {
         });
         examined = pass.await?;
     }
-    let mut kinds: Vec<_> = std::mem::take(&mut found.by_kind).into_iter().collect();
-    kinds.sort_by_key(|(_, count)| Reverse(*count));
-    kinds.truncate(KINDS_SHOWN_MAX);
+    let kinds = std::mem::take(&mut found.by_kind).into_leading();
     Ok(render(&DeadLetters {
         frame,
         parameters,
