@@ -1,6 +1,6 @@
-//! The retention of a stream as text.
+//! The retention and the capacity of a stream as text.
 
-use millstream_streams::{References, Retention};
+use millstream_streams::{Capacity, References, Retention};
 
 use super::position::exact_duration;
 use super::text;
@@ -26,8 +26,22 @@ pub(super) fn describe(retention: &Retention) -> String {
     if limits.is_empty() {
         return "No retention: entries stay until they are trimmed.".to_owned();
     }
-    let unprocessed = if retention.references == References::Acked { "stay" } else { "are deleted, too" };
-    format!("Retention: {}. Unprocessed entries {unprocessed}.", limits.join(", "))
+    let unprocessed = match retention.references {
+        References::Acked => "Unread and pending entries stay",
+        References::Keep => "Beyond that, unread entries are lost, and pending ones stay pending",
+        References::Delete => "Beyond that, unread and pending entries are lost",
+    };
+    format!("Retention: {}. {unprocessed}.", limits.join(", "))
+}
+
+pub(super) fn describe_capacity(Capacity { max_length, max_bytes, max_unfinished }: Capacity) -> String {
+    let limits = [
+        max_length.map(|length| text::counted(length, "entry", "entries")),
+        max_bytes.map(text::size),
+        max_unfinished.map(|count| text::counted(count, "unfinished entry", "unfinished entries")),
+    ];
+    let limits: Vec<_> = limits.into_iter().flatten().collect();
+    format!("Capacity: appends are refused at {}.", limits.join(" or "))
 }
 
 #[cfg(test)]

@@ -126,15 +126,20 @@ fn a_trim_and_a_move_show_their_numbers_first() {
 }
 
 #[test]
-fn a_move_shows_the_deferred_entries_that_it_drops() {
+fn actions_count_waiting_and_deferred_entries_as_unread() {
     let cluster = Cluster::start(1, with_console);
     run(async {
         let redis = &mut Redis::connect(&cluster, 1);
-        redis.ask_all(&["XADD s * key a"; 5]).await;
+        redis.ask_all(&["XADD s 1-* key a"; 5]).await;
         let policy = "XGROUP POLICY s g ORDERBY key LOOKAHEAD 1";
         prepare(redis, &["XGROUP CREATE s g 0", policy, "XREADGROUP GROUP g ada STREAMS s >"]).await;
-        let review = Browser::new(&cluster, 1).post("/action?do=move&stream=s&group=g", "to=end").await;
-        review.check(200, &["skips 0 entries", "has 3 deferred entries"]);
+        let browser = Browser::new(&cluster, 1);
+        let review = browser.post("/action?do=move&stream=s&group=g", "to=end").await;
+        review.check(200, &["skips 4 entries", "includes 4 entries that still wait"]);
+        let review = browser.post("/action?do=trim&stream=s", "length=0&delete=acknowledged").await;
+        review.check(200, &["5 entries of 5, except for those that are unread or pending"]);
+        let held = browser.get("/stream/entry?stream=s&group=g&id=1-1").await;
+        assert!(!held.check(200, &["waits behind entry 1-0"]).body.contains("do=acknowledge"));
     });
 }
 

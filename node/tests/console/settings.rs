@@ -14,14 +14,19 @@ fn a_change_of_the_policy_keeps_all_other_options() {
         let redis = &mut Redis::connect(&cluster, 1);
         let browser = Browser::new(&cluster, 1);
         prepare(redis, &["XGROUP CREATE s g 0 MKSTREAM"]).await;
-        let options = "XGROUP POLICY s g LEASE 11000 BACKOFF 1000 2000 JITTER 20 BREAKER 5 30000 RATE 100 60000 RATEBY tenant \
+        let options = "XGROUP POLICY s g LEASE 11000 BACKOFF 1000 2000 JITTER 20 TENANTINFLIGHT 3 BREAKER 5 30000 RATE 100 60000 RATEBY tenant \
                        BURST 7 PRIORITY rank FAIRBY tenant LOOKAHEAD 50 FILTER region PREFIX eu- FILTER kind IN 3 order";
         let mut words: Vec<_> = options.split(' ').map(str::as_bytes).collect();
         words.extend([&b"\xff\n"[..], b""]);
         redis.send(&request(&words)).await;
         assert!(!redis.reply().await.starts_with('-'));
-        let shown =
-            ["20 %", "pauses 30s after 5 failures", "100 in 1m for each tenant, burst 7", "region starts with eu-"];
+        let shown = [
+            "20 %",
+            "each tenant</dt><dd>3<",
+            "pauses 30s after 5 failures",
+            "100 in 1m for each tenant, burst 7",
+            "region starts with eu-",
+        ];
         browser.get("/group/policy?stream=s&group=g").await.check(200, &shown);
 
         let before = redis.ask("XINFO POLICY s g").await;
@@ -62,9 +67,30 @@ fn a_retention_is_shown_changed_and_removed() {
         prepare(redis, &["XADD s * a b"]).await;
         browser.get("/stream?stream=s").await.check(200, &["No retention"]);
         let act = async |form| browser.act_after("do=retention&stream=s", form, &["deletes 0 entries of 1."]).await;
-        act("age=7d&size=1GiB").await.check(200, &["at most 7d old, at most 1.0 GiB. Unprocessed entries stay."]);
-        let changed = "at most 1,000 entries, at most 7d old, at most 1.0 GiB. Unprocessed entries are deleted";
+        act("age=7d&size=1GiB")
+            .await
+            .check(200, &["at most 7d old, at most 1.0 GiB. Unread and pending entries stay."]);
+        let changed = "at most 1,000 entries, at most 7d old, at most 1.0 GiB. Beyond that, unread entries are lost";
         act("length=1,000&references=keep").await.check(200, &[changed]);
         act("length=&age=&size=").await.check(200, &["No retention"]);
+    });
+}
+
+#[test]
+fn a_full_stream_a_wrong_filter_and_a_loss_are_shown() {
+    let cluster = Cluster::start(1, with_console);
+    run(async {
+        let redis = &mut Redis::connect(&cluster, 1);
+        let browser = Browser::new(&cluster, 1);
+        redis.ask_all(&["XADD s * a b"; 2]).await;
+        prepare(redis, &["XGROUP CREATE s g 0", "XCAPACITY s MAXLEN 2"]).await;
+        browser.get("/").await.check(200, &["is full and refuses appends"]);
+        let retain = async |form| browser.act("do=retention&stream=s", form).await;
+        retain("length=2").await.check(200, &["appends are refused at 2 entries", "No retention will make room"]);
+        retain("length=1").await.check(200, &["all groups have acknowledged them"]);
+
+        prepare(redis, &["XTRIM s MAXLEN 0", "XGROUP POLICY s g FILTER <x>! EQ b"]).await;
+        browser.get("/").await.check(200, &["Lost entries"]);
+        browser.get("/group/policy?stream=s&group=g").await.check(200, &["no operator !=", "&#34;&#60;x&#62;!&#34;"]);
     });
 }

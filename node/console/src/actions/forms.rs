@@ -108,7 +108,8 @@ pub(super) async fn form(visit: &Visit, action: Action) -> Result<Form> {
             let (stream, group) = parameters.stream_and_group()?;
             Form {
                 title: "Change the policy",
-                effect: "This replaces the whole policy. A setting that is empty does not apply.",
+                effect: "This replaces the whole policy. A setting that is empty does not apply. If you remove the policy, \
+                         readers first get the waiting entries and the retries, regardless of keys, limits and backoffs.",
                 controls: policy::controls(policy_info(visit, &stream, &group).await?.policy),
                 button: "Save the policy",
                 is_wide: true,
@@ -192,8 +193,10 @@ fn append(stream: Option<StreamName>) -> Form {
 }
 
 fn trim_controls() -> Vec<Control> {
-    let references =
-        &[("acknowledged", "Only entries that all groups have acknowledged"), ("all", "Also unprocessed entries")];
+    let references = &[
+        ("acknowledged", "Only entries that all groups have acknowledged: unread and pending ones stay"),
+        ("all", "Also unprocessed entries: unread ones are lost, and pending ones stay pending"),
+    ];
     vec![
         input("length", "Entries to keep", "The number of newest entries that stay", None),
         input("before", "Delete entries before", PLACE, None),

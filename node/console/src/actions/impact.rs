@@ -32,8 +32,13 @@ pub(super) async fn add(visit: &Visit, action: Action, form: &mut Form) -> Resul
         }
         Action::Acknowledge | Action::Release => {
             let entry = pending::entry(visit).await?;
-            let is_affected = entry.is_some_and(|entry| action == Action::Acknowledge || entry.consumer.is_some());
+            let is_affected =
+                entry.as_ref().is_some_and(|entry| action == Action::Acknowledge || entry.consumer.is_some());
             form.impact.push(affects(is_affected.into(), "entry", "entries"));
+            if entry.is_none() {
+                form.impact
+                    .push("The entry is not pending: it is finished, or waits for its first delivery.".to_owned());
+            }
         }
         Action::ReleaseAll => {
             let (ids, has_more) = pending::of_consumer(visit).await?;
@@ -115,7 +120,17 @@ async fn deletion(visit: &Visit, stream: &StreamName, limits: &Retention) -> Res
     let Some(position) = service.read_by_all(stream).filter(|_| 0 < beyond.number()) else { return Ok(sentences) };
     let read = service.count_entries(stream, EntryId::MIN, position).await?;
     let is_unread = read.number() < beyond.number() && !matches!(read, Amount::MoreThan(_));
-    if limits.references == References::Acked {
+    if is_unread && service.have_all_passed(stream, position) {
+        // A group has read ahead, so only the fields of each entry would tell whether it was delivered.
+        if limits.references == References::Acked {
+            sentences = vec![format!(
+                "This deletes {} of {length}, except for those that are unread or pending.",
+                entries(beyond)
+            )];
+        } else {
+            sentences.push("A group may not have read some of these, which wait for their keys or turns.".to_owned());
+        }
+    } else if limits.references == References::Acked {
         let bound = if is_unread { read } else { beyond };
         sentences = vec![format!("This deletes {} of {length}, except for those that are pending.", entries(bound))];
     } else if is_unread {
@@ -140,14 +155,18 @@ async fn movement(visit: &Visit, command: &SetGroupPosition) -> Result<Vec<Strin
         None => Amount::Exactly(0),
     };
     let mut sentences = Vec::new();
+    // These are before the position, and a move forgets them.
+    let unread = report.waiting.saturating_add(report.deferred);
+    let waiting = text::counted(unread, "entry that still waits", "entries that still wait");
     if new < old {
         sentences.push(format!("The group reads {} again.", entries(between)));
+        sentences.extend(
+            (0 < unread)
+                .then(|| format!("It has passed {waiting}, and never delivers those that are before the new place.")),
+        );
     } else {
-        sentences.push(format!("The group skips {}.", entries(between)));
-    }
-    if 0 < report.deferred {
-        let deferred = text::counted(report.deferred, "deferred entry", "deferred entries");
-        sentences.push(format!("It has {deferred}, and never delivers those that are before the new place."));
+        sentences.push(format!("The group skips {}.", entries(between.plus(unread))));
+        sentences.extend((0 < unread).then(|| format!("That includes {waiting} for a key or a turn.")));
     }
     if frame.now_ms < new.ms && command.position != GroupPosition::End {
         sentences

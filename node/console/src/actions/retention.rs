@@ -11,9 +11,9 @@ use crate::retention::exact_size;
 pub(super) fn controls(retention: &Retention) -> Vec<Control> {
     let &Retention { max_length, min_id, max_age_ms, max_bytes, references } = retention;
     let options = &[
-        ("acked", "Keep them, even beyond the limits"),
-        ("keep", "Delete them; a pending id stays pending"),
-        ("delete", "Delete them, also from the pending entries"),
+        ("acked", "Keep unread and pending entries, even beyond the limits (acked)"),
+        ("keep", "Delete them: unread entries are lost, and pending ones stay pending (keep)"),
+        ("delete", "Delete them: unread and pending entries are lost (delete)"),
     ];
     let value = match references {
         // A first retention loses no work unless the user chooses that.

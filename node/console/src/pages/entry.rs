@@ -74,9 +74,15 @@ fn badge(finding: &Finding) -> (&'static str, &'static str) {
         Finding::RateLimited => ("info", "Rate limited"),
         Finding::CircuitOpen => ("warn", "Circuit open"),
         Finding::Skipping => ("bad", "Skipped"),
-        Finding::Unspecified | Finding::UpToDate | Finding::CatchingUp | Finding::Behind | Finding::Stuck => {
-            ("plain", "Unknown")
-        }
+        Finding::TenantAtLimit => ("info", "Tenant at limit"),
+        Finding::Unspecified
+        | Finding::UpToDate
+        | Finding::CatchingUp
+        | Finding::Behind
+        | Finding::Stuck
+        | Finding::TrimmedUnread
+        | Finding::StreamFull
+        | Finding::FilterMatchesNothing => ("plain", "Unknown"),
     }
 }
 

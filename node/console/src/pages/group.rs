@@ -6,7 +6,7 @@ use millstream_node_service::Explanation;
 use millstream_streams::redis::table;
 use millstream_streams::{Answer, ConsumerInfo, ConsumerName, EntryId, LATE_MS, PendingStage, PendingStatus, Query};
 
-use super::heads::{GroupHead, badge, may};
+use super::heads::{GroupHead, may};
 use super::{ROWS, take_next};
 use crate::failure::{Failure, Result, if_permitted, sentence};
 use crate::frame::Frame;
@@ -96,7 +96,7 @@ pub(crate) async fn show(visit: &Visit) -> Result<Response> {
     let may_release = may(visit, const { table::named("xnack") }, stream);
     Ok(render(&Group {
         frame,
-        head,
+        head: head.with_warning(Some(&explanation)),
         explanation,
         pending,
         next_pending,

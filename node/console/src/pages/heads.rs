@@ -1,8 +1,10 @@
 //! What all pages of a stream show at their top, and all pages of a group.
 
+use millstream_node_service::Explanation;
+use millstream_proto::v1::Finding;
 use millstream_streams::redis::{CommandSpec, table};
 use millstream_streams::{
-    Answer, GroupHealth, GroupName, GroupReport, OffloadInfo, PolicyInfo, Query, StreamInfo, StreamName,
+    Answer, GroupHealth, GroupName, GroupReport, OffloadInfo, PolicyInfo, Query, RECENT_LOSS_MS, StreamInfo, StreamName,
 };
 
 use crate::failure::{Failure, Result, if_permitted};
@@ -15,6 +17,10 @@ pub(super) struct StreamHead {
     pub(super) info: Option<(StreamInfo, u64)>,
     /// `None` unless old entries move to the object store, or are still there.
     pub(super) offload: Option<OffloadInfo>,
+    /// The capacity as a sentence; `None` if there is none, or if the user may not see the counters.
+    pub(super) capacity: Option<String>,
+    /// `None` unless the stream is full.
+    pub(super) full: Option<Explanation>,
     pub(super) may_append: bool,
     pub(super) may_trim: bool,
     pub(super) may_configure: bool,
@@ -23,8 +29,12 @@ pub(super) struct StreamHead {
 impl StreamHead {
     pub(super) fn read(visit: &Visit) -> Result<Self> {
         let name = visit.parameters.stream()?;
+        let info = if_permitted(visit.service.stream_for(&visit.caller, &name))?;
+        let capacity = visit.service.capacity_of(&name).filter(|_| info.is_some());
         Ok(Self {
-            info: if_permitted(visit.service.stream_for(&visit.caller, &name))?,
+            info,
+            capacity: capacity.map(retention::describe_capacity),
+            full: capacity.and_then(|_| visit.service.explain_full_stream(&name)),
             offload: visit.service.offload_info(&name).filter(|it| 0 < it.segments || it.limits != Default::default()),
             may_append: may(visit, const { table::named("xadd") }, &name),
             may_trim: may(visit, const { table::named("xtrim") }, &name),
@@ -48,6 +58,8 @@ impl StreamHead {
 
 pub(super) struct GroupHead {
     pub(super) report: GroupReport,
+    /// The class in the style sheet and the label beside the name.
+    pub(super) badge: (&'static str, &'static str),
     pub(super) may_pause: bool,
     pub(super) may_resume: bool,
     pub(super) may_move: bool,
@@ -60,11 +72,22 @@ impl GroupHead {
         // Resuming also closes a circuit breaker.
         let is_stopped = report.health == GroupHealth::Paused;
         Ok(Self {
+            badge: badge(&report),
             may_pause: !report.is_paused && may(visit, const { table::named("xgroup|pause") }, &stream),
             may_resume: is_stopped && may(visit, const { table::named("xgroup|resume") }, &stream),
             may_move: may(visit, const { table::named("xgroup|setid") }, &stream),
             report,
         })
+    }
+
+    /// Replaces "OK" if the page explains a problem that is no condition of the group.
+    pub(super) fn with_warning(self, explanation: Option<&Explanation>) -> Self {
+        let badge = match explanation.filter(|_| self.report.health == GroupHealth::Ok).map(|it| it.finding) {
+            Some(Finding::StreamFull) => ("warn", "Stream full"),
+            Some(Finding::FilterMatchesNothing) => ("warn", "Check the filter"),
+            _ => self.badge,
+        };
+        Self { badge, ..self }
     }
 
     pub(super) fn link(&self, path: &str) -> String {
@@ -106,6 +129,9 @@ pub(super) fn badge(report: &GroupReport) -> (&'static str, &'static str) {
     match report.health {
         GroupHealth::Ok => ("good", "OK"),
         GroupHealth::DeadLetters => ("warn", "Dead letters"),
+        GroupHealth::Behind if report.trimmed_unread_ago_ms.is_some_and(|ms| ms < RECENT_LOSS_MS) => {
+            ("bad", "Lost entries")
+        }
         GroupHealth::Behind => ("warn", "Behind"),
         GroupHealth::Paused if report.is_paused => ("info", "Paused"),
         GroupHealth::Paused => ("warn", "Circuit open"),

@@ -1,11 +1,12 @@
-//! The policy of a group, with the stages of its pending entries and its counters.
+//! The policy of a group, with the stages of its entries and its counters.
 
 use askama::Template;
 use axum::response::Response;
+use millstream_node_service::Explanation;
 use millstream_streams::redis::table;
 use millstream_streams::{Backoff, CircuitBreaker, FieldCondition, FieldTest, Policy, PolicyInfo, RateLimit};
 
-use super::heads::{GroupHead, badge, may, policy_info};
+use super::heads::{GroupHead, may, policy_info};
 use crate::failure::Result;
 use crate::frame::Frame;
 use crate::visit::{Visit, render};
@@ -19,6 +20,7 @@ struct PolicyPage<'a> {
     info: PolicyInfo,
     /// Labels and values. Empty without a policy.
     settings: Vec<(&'static str, Option<String>)>,
+    filter_warning: Option<Explanation>,
     may_change: bool,
 }
 
@@ -36,6 +38,7 @@ fn settings(policy: &Policy) -> Vec<(&'static str, Option<String>)> {
         ("Circuit breaker", policy.circuit_breaker.as_ref().map(circuit_breaker)),
         ("Maximum in flight", policy.max_in_flight.map(text::number)),
         ("Maximum for each consumer", policy.max_in_flight_per_consumer.map(text::number)),
+        ("Maximum for each tenant", policy.max_in_flight_per_tenant.map(text::number)),
         ("Rate limit", policy.rate_limit.as_ref().map(rate_limit)),
         ("Ordering key", field(&policy.ordering_key)),
         ("Priority field", field(&policy.priority_field)),
@@ -78,5 +81,7 @@ pub(crate) async fn show(visit: &Visit) -> Result<Response> {
     let info = policy_info(visit, &head.report.stream, &head.report.group).await?;
     let may_change = may(visit, const { table::named("xgroup|policy") }, &head.report.stream);
     let settings = info.policy.as_ref().map(settings).unwrap_or_default();
-    Ok(render(&PolicyPage { frame: &visit.frame, head, info, settings, may_change }))
+    let filter_warning = visit.service.explain_filter(&head.report.stream, info.policy.as_ref()).await;
+    let head = head.with_warning(filter_warning.as_ref());
+    Ok(render(&PolicyPage { frame: &visit.frame, head, info, settings, filter_warning, may_change }))
 }
