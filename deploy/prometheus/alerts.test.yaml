@@ -196,3 +196,35 @@ tests:
         exp_samples:
           - { labels: '{alertname="MillstreamMemberUnreachable"}', value: 1 }
           - { labels: '{alertname="MillstreamFlagsDiffer"}', value: 1 }
+  # A recent loss, also of a new group. An old one does not count, even on a new node.
+  - interval: 1m
+    input_series:
+      - { series: 'millstream_group_trimmed_unread_entries_total{instance="a", group="recent"}', values: "0x20 7x30" }
+      - { series: 'millstream_group_trimmed_unread_entries_total{instance="b", group="recent"}', values: "0x20 7x30" }
+      - { series: 'millstream_group_trimmed_unread_entries_total{instance="a", group="new"}', values: "_x20 7x30" }
+      - { series: 'millstream_group_trimmed_unread_entries_total{instance="a", group="old"}', values: "7x50" }
+      - { series: 'millstream_group_trimmed_unread_entries_total{instance="b", group="old"}', values: "_x20 7x30" }
+      - { series: 'millstream_group_trimmed_unread_entries_total{instance="a", group="never"}', values: "_x20 0x30" }
+    promql_expr_test:
+      - expr: 'count by (alertname, group) (ALERTS{alertstate="firing"})'
+        eval_time: 22m
+        exp_samples:
+          - { labels: '{alertname="MillstreamUnreadEntriesTrimmed", group="recent"}', value: 1 }
+          - { labels: '{alertname="MillstreamUnreadEntriesTrimmed", group="new"}', value: 1 }
+      - { expr: 'count(ALERTS) or vector(0)', eval_time: 40m, exp_samples: [{ value: 0 }] }
+  # A stream that stays full or keeps refusing appends, but not one that absorbs a burst.
+  - interval: 15s
+    input_series:
+      - { series: 'millstream_stream_full{instance="a", stream="full"}', values: "1x40" }
+      - { series: 'millstream_stream_full{instance="b", stream="full"}', values: "1x40" }
+      - { series: 'millstream_stream_full{instance="a", stream="busy"}', values: "0x40" }
+      - { series: 'millstream_stream_refused_appends_total{instance="a", stream="busy"}', values: "0+5x40" }
+      - { series: 'millstream_stream_full{instance="a", stream="burst"}', values: "1x4 0x36" }
+      - { series: 'millstream_stream_refused_appends_total{instance="a", stream="burst"}', values: "0+5x4 20x36" }
+    promql_expr_test:
+      - { expr: 'count(ALERTS{alertstate="firing"}) or vector(0)', eval_time: 4m, exp_samples: [{ value: 0 }] }
+      - expr: 'count by (alertname, stream) (ALERTS{alertstate="firing"})'
+        eval_time: 6m
+        exp_samples:
+          - { labels: '{alertname="MillstreamStreamFull", stream="full"}', value: 1 }
+          - { labels: '{alertname="MillstreamStreamFull", stream="busy"}', value: 1 }

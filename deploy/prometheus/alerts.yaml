@@ -105,6 +105,32 @@ groups:
         annotations:
           summary: "Group {{ $labels.group }} has not read {{ $value }} entries of {{ $labels.stream }}"
           description: "Start more consumers, or find out why they are slow."
+      # The second part finds a group that has lost entries before Prometheus first saw it.
+      - alert: MillstreamUnreadEntriesTrimmed
+        expr: |
+          max by (job, namespace, app_kubernetes_io_instance, stream, group) (
+            increase(millstream_group_trimmed_unread_entries_total[15m]) > 0
+              or (
+                millstream_group_trimmed_unread_entries_total > 0
+                  unless on (job, namespace, app_kubernetes_io_instance, stream, group)
+                  last_over_time(millstream_group_trimmed_unread_entries_total[1h] offset 15m)
+              )
+          )
+        labels: { severity: critical }
+        annotations:
+          summary: "Entries of {{ $labels.stream }} were trimmed before group {{ $labels.group }} read them"
+          description: "Trim with `--references acked`, and limit the stream with a capacity. See 'Unread entries were trimmed' in docs/operations/troubleshooting.md."
+      # A stream whose consumers keep making a little room may not be full at the moment of a scrape.
+      - alert: MillstreamStreamFull
+        expr: |
+          max by (job, namespace, app_kubernetes_io_instance, stream) (
+            millstream_stream_full == 1 or increase(millstream_stream_refused_appends_total[2m]) > 0
+          )
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.stream }} is at its capacity and refuses appends"
+          description: "`millstream explain` says what makes room. See 'A stream is full' in docs/operations/troubleshooting.md."
       - alert: MillstreamOldPendingEntry
         expr: max by (job, namespace, app_kubernetes_io_instance, stream, group) (millstream_group_oldest_pending_seconds) > 3600
         for: 5m
@@ -138,7 +164,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "Group {{ $labels.group }} holds back {{ $value }} entries of {{ $labels.stream }} for their ordering keys"
-          description: "At 100,000 it reads no new entries. A hundred keys or more are blocked; XPENDING shows their oldest entries."
+          description: "At 100,000, or 500,000 with tenants, it stops reading ahead. XPENDING shows the entries that block the keys, and XINFO WAITING the held ones."
       - alert: MillstreamCircuitOpen
         expr: max by (job, namespace, app_kubernetes_io_instance, stream, group) (millstream_group_circuit_open) == 1
         for: 5m

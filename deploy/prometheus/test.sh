@@ -28,6 +28,12 @@ fi
 promtool check rules "$here/alerts.yaml"
 (cd "$here" && promtool test rules alerts.test.yaml)
 
+# The query for autoscaling is tested as the manual prints it.
+scaling=$(sed -n '/^ *query: |$/,/^[^ ]/s/^ \{10\}//p' "$here/../../docs/operations/autoscaling.md" | tr '\n' ' ')
+echo "groups: [{ name: autoscaling, rules: [{ record: work, expr: '$scaling' }] }]" >"$work/autoscaling.yaml"
+cp "$here/autoscaling.test.yaml" "$work"
+(cd "$work" && promtool test rules autoscaling.test.yaml)
+
 cluster_build
 cluster_start
 
@@ -71,4 +77,26 @@ ask 'count(up{job="millstream"} == 1) == 2' 'sum(millstream_is_leader) == 1' 'co
   'absent(ALERTS{alertname!~"Millstream(Node|Member)Down", alertstate="firing"})'
 cluster_fault restart "$leader"
 ask 'count(up{job="millstream"} == 1) == 3' 'absent(ALERTS{alertname=~"Millstream(NodeDown|MemberDown|NoFailureTolerated)"})'
+
+cluster_say "following jobs with the query for autoscaling"
+for id in 1 2 3; do millstream append jobs tenant=a --id "$id-0"; done
+millstream group create jobs workers 0
+millstream policy set jobs workers --fairness-field tenant --min-backoff 1h --max-backoff 1h
+millstream read-group workers worker-1 'jobs=>' --count 1
+ask 'max(millstream_group_lag_entries{stream="jobs"}) == 2' "($scaling) == 3"
+millstream nack jobs workers 1-0
+millstream read-group workers worker-1 'jobs=>' --count 2
+millstream ack jobs workers 2-0 3-0
+ask 'min(millstream_group_stage_entries{stream="jobs", stage="in_backoff"}) == 1' "($scaling) == 1"
+millstream ack jobs workers 1-0
+millstream schedule add jobs tenant=a --delay 1h
+ask 'millstream_stream_next_scheduled_seconds{stream="jobs"} > 3000' "($scaling) == 0"
+millstream schedule add jobs tenant=a --delay 110s
+ask "($scaling) == 1"
+
+cluster_say "filling and trimming a stream"
+millstream capacity orders --maxlen 2
+ask 'ALERTS{alertname="MillstreamStreamFull", stream="orders"}'
+millstream trim orders --maxlen 0
+ask 'ALERTS{alertname="MillstreamUnreadEntriesTrimmed", group="billing"}' 'absent(ALERTS{alertname="MillstreamStreamFull"})'
 cluster_say "the metrics, the alerts and the dashboard work"

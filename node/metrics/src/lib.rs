@@ -6,6 +6,7 @@ mod calls;
 mod events;
 mod histogram;
 mod process;
+mod refused_appends;
 mod traces;
 
 use std::collections::BTreeMap;
@@ -20,6 +21,7 @@ use millstream_node_world::MARKS;
 use millstream_streams::ClusterLimit;
 use parking_lot::{Mutex, MutexGuard};
 pub use process::{cpu_times, resident_bytes};
+pub use refused_appends::RefusedAppends;
 pub use traces::{TracedEntry, Traces};
 
 pub struct Metrics {
@@ -29,6 +31,7 @@ pub struct Metrics {
     pub events: [AtomicU64; MARKS.len()],
     /// The refusals at each limit of the cluster.
     pub limit_refusals: [AtomicU64; ClusterLimit::ALL.len()],
+    pub refused_appends: RefusedAppends,
     /// Each connection of a Redis client holds a clone.
     pub redis_clients: Arc<()>,
     pub traces: Option<Traces>,
@@ -45,6 +48,7 @@ impl Metrics {
             calls: operations.map(|name| (name, Calls::default())).collect(),
             events: std::array::from_fn(|_| AtomicU64::new(0)),
             limit_refusals: Default::default(),
+            refused_appends: RefusedAppends::default(),
             redis_clients: Arc::default(),
             traces,
             certificate_expiries: Mutex::default(),

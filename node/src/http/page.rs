@@ -185,7 +185,7 @@ async fn data(service: &Service) -> Vec<Family> {
     });
     let of_stream = |stream: &StreamName| [("stream", stream.to_string())];
     let (mut lag, mut pending, mut oldest, mut deliveries) = (Vec::new(), Vec::new(), Vec::new(), Vec::new());
-    let (mut most_deliveries, mut policies) = (Vec::new(), Vec::new());
+    let (mut most_deliveries, mut policies, mut trimmed) = (Vec::new(), Vec::new(), Vec::new());
     let (redeliveries, mut redelivered) = (service.redeliveries(), Vec::new());
     for (info, stream) in &streams {
         let left = GROUPS_MAX.saturating_sub(pending.len());
@@ -205,6 +205,9 @@ async fn data(service: &Service) -> Vec<Family> {
             lag.extend(group.lag.or_else(estimate).map(|lag| (labels.clone(), lag as f64)));
             let policy = service.replica.with_state(|state| state.policy_info(stream, &group.group).ok());
             policies.extend(policy.filter(|it| it.policy.is_some() || it.paused).map(|it| (labels.clone(), it)));
+            let now_ms = service.now_ms();
+            let report = service.replica.with_state(|state| state.group_report(stream, &group.group, now_ms).ok());
+            trimmed.extend(report.map(|report| (labels.clone(), Value::Count(report.trimmed_unread))));
             let again = redeliveries.get(&(stream.clone(), group.group.clone())).copied().unwrap_or(0);
             redelivered.push((labels.clone(), Value::Count(again)));
             let first = Query::Pending(PendingQuery {
@@ -239,6 +242,8 @@ async fn data(service: &Service) -> Vec<Family> {
         let counts = streams.iter().map(|(_, stream)| (stream, state.scheduled_count(stream)));
         counts.filter(|(_, count)| 0 < *count).map(|(stream, count)| (of_stream(stream), count as f64)).collect()
     });
+    let next_due =
+        streams.iter().filter_map(|(_, stream)| Some((of_stream(stream), seconds_until_due(service, stream)?)));
     let (keys, (value_bytes, value_bytes_max)) = service
         .replica
         .with_state(|state| ((0..DATABASES).map(|db| state.key_count(db)).sum::<usize>(), state.value_memory()));
@@ -253,8 +258,11 @@ async fn data(service: &Service) -> Vec<Family> {
         Family::gauge("stream_bytes", "Bytes of the entries of a stream").rows(bytes),
         Family::counter("stream_appended", "Entries ever appended to a stream").rows(added),
         Family::gauge("stream_scheduled_entries", "Entries that are appended to a stream later").rows(scheduled),
+        Family::gauge("stream_next_scheduled_seconds", "Time until the next scheduled entry is due").rows(next_due),
+        Family::counter("group_trimmed_unread_entries", "Entries that were trimmed before a group read them")
+            .rows(trimmed),
         Family::gauge("group_lag_entries", "Entries that a group has not read yet").rows(lag),
-        Family::gauge("group_pending_entries", "Entries that a group has not acknowledged").rows(pending),
+        Family::gauge("group_pending_entries", "Entries that a group has received and not acknowledged").rows(pending),
         Family::gauge(
             "group_oldest_pending_seconds",
             "Time since the last delivery of the pending entry with the smallest id",
@@ -271,7 +279,33 @@ async fn data(service: &Service) -> Vec<Family> {
         .rows(redelivered),
     ];
     families.extend(policy_families(&policies));
+    families.extend(capacity_families(service, streams.iter().map(|(_, stream)| stream)));
     families
+}
+
+/// Returns `None` if the stream has no scheduled entries, and 0 if one is overdue.
+fn seconds_until_due(service: &Service, stream: &StreamName) -> Option<f64> {
+    let query = Query::Scheduled { stream: stream.clone(), start: EntryId::MIN, count: 1 };
+    let Answer::Scheduled(page) = service.look_up_quickly(&query, usize::MAX)?.ok()?.answer else { return None };
+    page.entries.first().map(|(ticket, _)| ticket.ms.saturating_sub(service.now_ms()) as f64 / 1_000.0)
+}
+
+/// Those of `streams` that have a capacity, and any other stream that has refused an append.
+fn capacity_families<'a>(service: &Service, streams: impl Iterator<Item = &'a StreamName>) -> [Family; 2] {
+    let has_capacity = |stream: &StreamName| service.capacity_of(stream).is_some();
+    let mut counts = service.metrics.as_ref().map(|it| it.refused_appends.read(has_capacity)).unwrap_or_default();
+    for stream in streams.filter(|stream| has_capacity(stream)) {
+        // Prometheus sees the first increase only if the counter was 0 before.
+        counts.entry(stream.clone()).or_default();
+    }
+    let labels = |stream: &StreamName| [("stream", stream.to_string())];
+    let full = counts.keys().map(|stream| (labels(stream), f64::from(service.explain_full_stream(stream).is_some())));
+    let refused = counts.iter().map(|(stream, count)| (labels(stream), Value::Count(*count)));
+    [
+        Family::gauge("stream_full", "Whether a stream has reached its capacity").rows(full),
+        Family::counter("stream_refused_appends", "Appends of this node's clients that a full stream has refused")
+            .rows(refused),
+    ]
 }
 
 /// The groups that have a policy or are paused, with their labels.
@@ -296,7 +330,7 @@ fn policy_families(groups: &[([(&'static str, String); 2], PolicyInfo)]) -> Vec<
         gauge("group_deferred_entries", "Entries that a group has passed and will read later", |it| {
             it.deferred.unwrap_or(0) as f64
         }),
-        Family::gauge("group_stage_entries", "Pending entries of a group with a policy, by what they wait for")
+        Family::gauge("group_stage_entries", "Pending and waiting entries of a group with a policy, by stage")
             .rows(stages),
         counter("group_failed_deliveries", "Deliveries that have failed, including expired leases", |it| it.failed),
         counter("group_expired_leases", "Deliveries that were not acknowledged in time", |it| it.leases_expired),

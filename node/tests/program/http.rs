@@ -176,6 +176,25 @@ fn each_command_of_a_pipeline_counts_once_under_its_own_operation() {
 }
 
 #[test]
+fn metrics_count_refused_appends_and_trimmed_unread_entries() {
+    let cluster = Cluster::start(1, |config| {
+        with_resp(config);
+        config.http_listen = Some(ADDRESS.into());
+    });
+    run(async {
+        let mut redis = Redis::connect(&cluster, 1);
+        assert_eq!(redis.ask_all(&["XGROUP CREATE s g 0 MKSTREAM", "XCAPACITY s MAXLEN 3"]).await, ["OK"; 2]);
+        redis.ask_all(&["XADD s * a b"; 5]).await;
+        assert!(redis.ask("XADD s * a b").await.starts_with("-FULL"));
+        let refused = "millstream_stream_refused_appends_total{stream=\"s\"} 3";
+        assert_metrics(&cluster, &[refused, "millstream_stream_full{stream=\"s\"} 1.0"]).await;
+        assert_eq!(redis.ask("XTRIM s MAXLEN 1").await, ":2");
+        let trimmed = "millstream_group_trimmed_unread_entries_total{stream=\"s\",group=\"g\"} 2";
+        assert_metrics(&cluster, &[trimmed, "millstream_stream_full{stream=\"s\"} 0.0"]).await;
+    });
+}
+
+#[test]
 fn a_group_has_a_lag_after_an_entry_was_deleted() {
     let cluster = Cluster::start(1, |config| {
         with_resp(config);
