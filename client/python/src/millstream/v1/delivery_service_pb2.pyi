@@ -25,6 +25,7 @@ class PolicyOption(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     POLICY_OPTION_PRIORITY_FIELD: _ClassVar[PolicyOption]
     POLICY_OPTION_FAIRNESS_FIELD: _ClassVar[PolicyOption]
     POLICY_OPTION_LOOKAHEAD: _ClassVar[PolicyOption]
+    POLICY_OPTION_MAX_IN_FLIGHT_PER_TENANT: _ClassVar[PolicyOption]
 
 class SettleAction(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     __slots__ = ()
@@ -49,6 +50,7 @@ POLICY_OPTION_RATE_LIMIT: PolicyOption
 POLICY_OPTION_PRIORITY_FIELD: PolicyOption
 POLICY_OPTION_FAIRNESS_FIELD: PolicyOption
 POLICY_OPTION_LOOKAHEAD: PolicyOption
+POLICY_OPTION_MAX_IN_FLIGHT_PER_TENANT: PolicyOption
 SETTLE_ACTION_UNSPECIFIED: SettleAction
 SETTLE_ACTION_ACK: SettleAction
 SETTLE_ACTION_EXTEND: SettleAction
@@ -57,7 +59,7 @@ SETTLE_ACTION_FAIL: SettleAction
 SETTLE_ACTION_REJECT: SettleAction
 
 class Policy(_message.Message):
-    __slots__ = ("lease_ms", "backoff", "max_deliveries", "dead_letter_stream", "ordering_key", "max_in_flight", "max_in_flight_per_consumer", "jitter_percent", "circuit_breaker", "filter", "rate_limit", "priority_field", "fairness_field", "lookahead")
+    __slots__ = ("lease_ms", "backoff", "max_deliveries", "dead_letter_stream", "ordering_key", "max_in_flight", "max_in_flight_per_consumer", "jitter_percent", "circuit_breaker", "filter", "rate_limit", "priority_field", "fairness_field", "lookahead", "max_in_flight_per_tenant")
     LEASE_MS_FIELD_NUMBER: _ClassVar[int]
     BACKOFF_FIELD_NUMBER: _ClassVar[int]
     MAX_DELIVERIES_FIELD_NUMBER: _ClassVar[int]
@@ -72,6 +74,7 @@ class Policy(_message.Message):
     PRIORITY_FIELD_FIELD_NUMBER: _ClassVar[int]
     FAIRNESS_FIELD_FIELD_NUMBER: _ClassVar[int]
     LOOKAHEAD_FIELD_NUMBER: _ClassVar[int]
+    MAX_IN_FLIGHT_PER_TENANT_FIELD_NUMBER: _ClassVar[int]
     lease_ms: int
     backoff: Backoff
     max_deliveries: int
@@ -86,7 +89,8 @@ class Policy(_message.Message):
     priority_field: bytes
     fairness_field: bytes
     lookahead: int
-    def __init__(self, lease_ms: _Optional[int] = ..., backoff: _Optional[_Union[Backoff, _Mapping]] = ..., max_deliveries: _Optional[int] = ..., dead_letter_stream: _Optional[str] = ..., ordering_key: _Optional[bytes] = ..., max_in_flight: _Optional[int] = ..., max_in_flight_per_consumer: _Optional[int] = ..., jitter_percent: _Optional[int] = ..., circuit_breaker: _Optional[_Union[CircuitBreaker, _Mapping]] = ..., filter: _Optional[_Iterable[_Union[FieldCondition, _Mapping]]] = ..., rate_limit: _Optional[_Union[RateLimit, _Mapping]] = ..., priority_field: _Optional[bytes] = ..., fairness_field: _Optional[bytes] = ..., lookahead: _Optional[int] = ...) -> None: ...
+    max_in_flight_per_tenant: int
+    def __init__(self, lease_ms: _Optional[int] = ..., backoff: _Optional[_Union[Backoff, _Mapping]] = ..., max_deliveries: _Optional[int] = ..., dead_letter_stream: _Optional[str] = ..., ordering_key: _Optional[bytes] = ..., max_in_flight: _Optional[int] = ..., max_in_flight_per_consumer: _Optional[int] = ..., jitter_percent: _Optional[int] = ..., circuit_breaker: _Optional[_Union[CircuitBreaker, _Mapping]] = ..., filter: _Optional[_Iterable[_Union[FieldCondition, _Mapping]]] = ..., rate_limit: _Optional[_Union[RateLimit, _Mapping]] = ..., priority_field: _Optional[bytes] = ..., fairness_field: _Optional[bytes] = ..., lookahead: _Optional[int] = ..., max_in_flight_per_tenant: _Optional[int] = ...) -> None: ...
 
 class CircuitBreaker(_message.Message):
     __slots__ = ("failures", "pause_ms")
@@ -169,7 +173,7 @@ class GetPolicyRequest(_message.Message):
     def __init__(self, stream: _Optional[str] = ..., group: _Optional[str] = ..., options: _Optional[_Union[_common_pb2.ReadOptions, _Mapping]] = ...) -> None: ...
 
 class GetPolicyResponse(_message.Message):
-    __slots__ = ("header", "policy", "paused", "in_flight", "ready", "in_backoff", "held", "dead", "failed", "leases_expired", "dead_lettered", "redriven", "filtered", "deferred", "circuit_open", "rate_limited")
+    __slots__ = ("header", "policy", "paused", "in_flight", "ready", "in_backoff", "held", "dead", "failed", "leases_expired", "dead_lettered", "redriven", "filtered", "deferred", "circuit_open", "rate_limited", "waiting")
     HEADER_FIELD_NUMBER: _ClassVar[int]
     POLICY_FIELD_NUMBER: _ClassVar[int]
     PAUSED_FIELD_NUMBER: _ClassVar[int]
@@ -186,6 +190,7 @@ class GetPolicyResponse(_message.Message):
     DEFERRED_FIELD_NUMBER: _ClassVar[int]
     CIRCUIT_OPEN_FIELD_NUMBER: _ClassVar[int]
     RATE_LIMITED_FIELD_NUMBER: _ClassVar[int]
+    WAITING_FIELD_NUMBER: _ClassVar[int]
     header: _common_pb2.ResponseHeader
     policy: Policy
     paused: bool
@@ -202,7 +207,8 @@ class GetPolicyResponse(_message.Message):
     deferred: int
     circuit_open: bool
     rate_limited: bool
-    def __init__(self, header: _Optional[_Union[_common_pb2.ResponseHeader, _Mapping]] = ..., policy: _Optional[_Union[Policy, _Mapping]] = ..., paused: bool = ..., in_flight: _Optional[int] = ..., ready: _Optional[int] = ..., in_backoff: _Optional[int] = ..., held: _Optional[int] = ..., dead: _Optional[int] = ..., failed: _Optional[int] = ..., leases_expired: _Optional[int] = ..., dead_lettered: _Optional[int] = ..., redriven: _Optional[int] = ..., filtered: _Optional[int] = ..., deferred: _Optional[int] = ..., circuit_open: bool = ..., rate_limited: bool = ...) -> None: ...
+    waiting: int
+    def __init__(self, header: _Optional[_Union[_common_pb2.ResponseHeader, _Mapping]] = ..., policy: _Optional[_Union[Policy, _Mapping]] = ..., paused: bool = ..., in_flight: _Optional[int] = ..., ready: _Optional[int] = ..., in_backoff: _Optional[int] = ..., held: _Optional[int] = ..., dead: _Optional[int] = ..., failed: _Optional[int] = ..., leases_expired: _Optional[int] = ..., dead_lettered: _Optional[int] = ..., redriven: _Optional[int] = ..., filtered: _Optional[int] = ..., deferred: _Optional[int] = ..., circuit_open: bool = ..., rate_limited: bool = ..., waiting: _Optional[int] = ...) -> None: ...
 
 class PauseGroupRequest(_message.Message):
     __slots__ = ("stream", "group", "request")

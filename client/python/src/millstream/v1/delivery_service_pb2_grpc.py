@@ -134,6 +134,7 @@ class DeliveryServiceServicer(object):
 
     def Schedule(self, request, context):
         """Stores an entry that the server appends after a delay or at a time (XSCHEDULE ADD).
+        Errors: STREAM_FULL.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')

@@ -32,6 +32,10 @@ class Finding(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     FINDING_RATE_LIMITED: _ClassVar[Finding]
     FINDING_CIRCUIT_OPEN: _ClassVar[Finding]
     FINDING_SKIPPING: _ClassVar[Finding]
+    FINDING_TRIMMED_UNREAD: _ClassVar[Finding]
+    FINDING_TENANT_AT_LIMIT: _ClassVar[Finding]
+    FINDING_STREAM_FULL: _ClassVar[Finding]
+    FINDING_FILTER_MATCHES_NOTHING: _ClassVar[Finding]
 
 class GroupHealth(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     __slots__ = ()
@@ -63,6 +67,10 @@ FINDING_DEFERRED: Finding
 FINDING_RATE_LIMITED: Finding
 FINDING_CIRCUIT_OPEN: Finding
 FINDING_SKIPPING: Finding
+FINDING_TRIMMED_UNREAD: Finding
+FINDING_TENANT_AT_LIMIT: Finding
+FINDING_STREAM_FULL: Finding
+FINDING_FILTER_MATCHES_NOTHING: Finding
 GROUP_HEALTH_UNSPECIFIED: GroupHealth
 GROUP_HEALTH_OK: GroupHealth
 GROUP_HEALTH_DEAD_LETTERS: GroupHealth
@@ -121,7 +129,7 @@ class ReportCursor(_message.Message):
     def __init__(self, stream: _Optional[str] = ..., group: _Optional[str] = ...) -> None: ...
 
 class GroupReport(_message.Message):
-    __slots__ = ("stream", "group", "health", "lag", "pending", "oldest_pending_id", "oldest_pending_ms", "waiting_ms", "dead_letters", "consumers", "entries_added")
+    __slots__ = ("stream", "group", "health", "lag", "pending", "oldest_pending_id", "oldest_pending_ms", "waiting_ms", "dead_letters", "consumers", "entries_added", "trimmed_unread", "trimmed_unread_ago_ms", "stream_full")
     STREAM_FIELD_NUMBER: _ClassVar[int]
     GROUP_FIELD_NUMBER: _ClassVar[int]
     HEALTH_FIELD_NUMBER: _ClassVar[int]
@@ -133,6 +141,9 @@ class GroupReport(_message.Message):
     DEAD_LETTERS_FIELD_NUMBER: _ClassVar[int]
     CONSUMERS_FIELD_NUMBER: _ClassVar[int]
     ENTRIES_ADDED_FIELD_NUMBER: _ClassVar[int]
+    TRIMMED_UNREAD_FIELD_NUMBER: _ClassVar[int]
+    TRIMMED_UNREAD_AGO_MS_FIELD_NUMBER: _ClassVar[int]
+    STREAM_FULL_FIELD_NUMBER: _ClassVar[int]
     stream: str
     group: str
     health: GroupHealth
@@ -144,7 +155,10 @@ class GroupReport(_message.Message):
     dead_letters: int
     consumers: int
     entries_added: int
-    def __init__(self, stream: _Optional[str] = ..., group: _Optional[str] = ..., health: _Optional[_Union[GroupHealth, str]] = ..., lag: _Optional[int] = ..., pending: _Optional[int] = ..., oldest_pending_id: _Optional[_Union[_common_pb2.EntryId, _Mapping]] = ..., oldest_pending_ms: _Optional[int] = ..., waiting_ms: _Optional[int] = ..., dead_letters: _Optional[int] = ..., consumers: _Optional[int] = ..., entries_added: _Optional[int] = ...) -> None: ...
+    trimmed_unread: int
+    trimmed_unread_ago_ms: int
+    stream_full: bool
+    def __init__(self, stream: _Optional[str] = ..., group: _Optional[str] = ..., health: _Optional[_Union[GroupHealth, str]] = ..., lag: _Optional[int] = ..., pending: _Optional[int] = ..., oldest_pending_id: _Optional[_Union[_common_pb2.EntryId, _Mapping]] = ..., oldest_pending_ms: _Optional[int] = ..., waiting_ms: _Optional[int] = ..., dead_letters: _Optional[int] = ..., consumers: _Optional[int] = ..., entries_added: _Optional[int] = ..., trimmed_unread: _Optional[int] = ..., trimmed_unread_ago_ms: _Optional[int] = ..., stream_full: bool = ...) -> None: ...
 
 class ReportTotals(_message.Message):
     __slots__ = ("streams", "groups", "unhealthy_groups", "entries_added", "lag", "pending", "dead_letters")

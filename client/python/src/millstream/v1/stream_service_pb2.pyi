@@ -366,6 +366,58 @@ class ConfigureStreamResponse(_message.Message):
     receipt: _common_pb2.Receipt
     def __init__(self, header: _Optional[_Union[_common_pb2.ResponseHeader, _Mapping]] = ..., config: _Optional[_Union[StreamConfig, _Mapping]] = ..., receipt: _Optional[_Union[_common_pb2.Receipt, _Mapping]] = ...) -> None: ...
 
+class Capacity(_message.Message):
+    __slots__ = ("max_length", "max_bytes", "max_unfinished")
+    MAX_LENGTH_FIELD_NUMBER: _ClassVar[int]
+    MAX_BYTES_FIELD_NUMBER: _ClassVar[int]
+    MAX_UNFINISHED_FIELD_NUMBER: _ClassVar[int]
+    max_length: int
+    max_bytes: int
+    max_unfinished: int
+    def __init__(self, max_length: _Optional[int] = ..., max_bytes: _Optional[int] = ..., max_unfinished: _Optional[int] = ...) -> None: ...
+
+class SetCapacityRequest(_message.Message):
+    __slots__ = ("stream", "capacity", "request")
+    STREAM_FIELD_NUMBER: _ClassVar[int]
+    CAPACITY_FIELD_NUMBER: _ClassVar[int]
+    REQUEST_FIELD_NUMBER: _ClassVar[int]
+    stream: str
+    capacity: Capacity
+    request: _common_pb2.RequestIdentity
+    def __init__(self, stream: _Optional[str] = ..., capacity: _Optional[_Union[Capacity, _Mapping]] = ..., request: _Optional[_Union[_common_pb2.RequestIdentity, _Mapping]] = ...) -> None: ...
+
+class SetCapacityResponse(_message.Message):
+    __slots__ = ("header", "receipt")
+    HEADER_FIELD_NUMBER: _ClassVar[int]
+    RECEIPT_FIELD_NUMBER: _ClassVar[int]
+    header: _common_pb2.ResponseHeader
+    receipt: _common_pb2.Receipt
+    def __init__(self, header: _Optional[_Union[_common_pb2.ResponseHeader, _Mapping]] = ..., receipt: _Optional[_Union[_common_pb2.Receipt, _Mapping]] = ...) -> None: ...
+
+class GetCapacityRequest(_message.Message):
+    __slots__ = ("stream", "options")
+    STREAM_FIELD_NUMBER: _ClassVar[int]
+    OPTIONS_FIELD_NUMBER: _ClassVar[int]
+    stream: str
+    options: _common_pb2.ReadOptions
+    def __init__(self, stream: _Optional[str] = ..., options: _Optional[_Union[_common_pb2.ReadOptions, _Mapping]] = ...) -> None: ...
+
+class GetCapacityResponse(_message.Message):
+    __slots__ = ("header", "capacity", "length", "bytes", "unfinished", "full")
+    HEADER_FIELD_NUMBER: _ClassVar[int]
+    CAPACITY_FIELD_NUMBER: _ClassVar[int]
+    LENGTH_FIELD_NUMBER: _ClassVar[int]
+    BYTES_FIELD_NUMBER: _ClassVar[int]
+    UNFINISHED_FIELD_NUMBER: _ClassVar[int]
+    FULL_FIELD_NUMBER: _ClassVar[int]
+    header: _common_pb2.ResponseHeader
+    capacity: Capacity
+    length: int
+    bytes: int
+    unfinished: int
+    full: bool
+    def __init__(self, header: _Optional[_Union[_common_pb2.ResponseHeader, _Mapping]] = ..., capacity: _Optional[_Union[Capacity, _Mapping]] = ..., length: _Optional[int] = ..., bytes: _Optional[int] = ..., unfinished: _Optional[int] = ..., full: bool = ...) -> None: ...
+
 class RecordIdempotencyRequest(_message.Message):
     __slots__ = ("stream", "producer_id", "key", "id", "request")
     STREAM_FIELD_NUMBER: _ClassVar[int]

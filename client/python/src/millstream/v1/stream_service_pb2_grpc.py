@@ -68,6 +68,16 @@ class StreamServiceStub(object):
                 request_serializer=millstream_dot_v1_dot_stream__service__pb2.ConfigureStreamRequest.SerializeToString,
                 response_deserializer=millstream_dot_v1_dot_stream__service__pb2.ConfigureStreamResponse.FromString,
                 )
+        self.SetCapacity = channel.unary_unary(
+                '/millstream.v1.StreamService/SetCapacity',
+                request_serializer=millstream_dot_v1_dot_stream__service__pb2.SetCapacityRequest.SerializeToString,
+                response_deserializer=millstream_dot_v1_dot_stream__service__pb2.SetCapacityResponse.FromString,
+                )
+        self.GetCapacity = channel.unary_unary(
+                '/millstream.v1.StreamService/GetCapacity',
+                request_serializer=millstream_dot_v1_dot_stream__service__pb2.GetCapacityRequest.SerializeToString,
+                response_deserializer=millstream_dot_v1_dot_stream__service__pb2.GetCapacityResponse.FromString,
+                )
         self.RecordIdempotency = channel.unary_unary(
                 '/millstream.v1.StreamService/RecordIdempotency',
                 request_serializer=millstream_dot_v1_dot_stream__service__pb2.RecordIdempotencyRequest.SerializeToString,
@@ -104,7 +114,7 @@ class StreamServiceServicer(object):
 
     def Append(self, request, context):
         """Appends one entry (XADD). Returns when a majority of the voters has the entry on stable storage.
-        Errors: ID_ZERO, ID_NOT_GREATER, ID_EXHAUSTED, STREAM_NOT_FOUND (only with no_create).
+        Errors: ID_ZERO, ID_NOT_GREATER, ID_EXHAUSTED, STREAM_NOT_FOUND (only with no_create), STREAM_FULL.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -167,6 +177,22 @@ class StreamServiceServicer(object):
     def ConfigureStream(self, request, context):
         """Changes a stream's settings for retention and idempotency keys (XCFGSET).
         Errors: STREAM_NOT_FOUND (only without create_stream).
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def SetCapacity(self, request, context):
+        """Replaces the limits at which a stream refuses new entries (XCAPACITY). Deletes no entry. Needs 0.5.0 on all members.
+        Errors: STREAM_NOT_FOUND.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def GetCapacity(self, request, context):
+        """Returns the capacity of a stream, and how full it is (XINFO CAPACITY).
+        Errors: STREAM_NOT_FOUND.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -248,6 +274,16 @@ def add_StreamServiceServicer_to_server(servicer, server):
                     servicer.ConfigureStream,
                     request_deserializer=millstream_dot_v1_dot_stream__service__pb2.ConfigureStreamRequest.FromString,
                     response_serializer=millstream_dot_v1_dot_stream__service__pb2.ConfigureStreamResponse.SerializeToString,
+            ),
+            'SetCapacity': grpc.unary_unary_rpc_method_handler(
+                    servicer.SetCapacity,
+                    request_deserializer=millstream_dot_v1_dot_stream__service__pb2.SetCapacityRequest.FromString,
+                    response_serializer=millstream_dot_v1_dot_stream__service__pb2.SetCapacityResponse.SerializeToString,
+            ),
+            'GetCapacity': grpc.unary_unary_rpc_method_handler(
+                    servicer.GetCapacity,
+                    request_deserializer=millstream_dot_v1_dot_stream__service__pb2.GetCapacityRequest.FromString,
+                    response_serializer=millstream_dot_v1_dot_stream__service__pb2.GetCapacityResponse.SerializeToString,
             ),
             'RecordIdempotency': grpc.unary_unary_rpc_method_handler(
                     servicer.RecordIdempotency,
@@ -438,6 +474,40 @@ class StreamService(object):
         return grpc.experimental.unary_unary(request, target, '/millstream.v1.StreamService/ConfigureStream',
             millstream_dot_v1_dot_stream__service__pb2.ConfigureStreamRequest.SerializeToString,
             millstream_dot_v1_dot_stream__service__pb2.ConfigureStreamResponse.FromString,
+            options, channel_credentials,
+            insecure, call_credentials, compression, wait_for_ready, timeout, metadata)
+
+    @staticmethod
+    def SetCapacity(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(request, target, '/millstream.v1.StreamService/SetCapacity',
+            millstream_dot_v1_dot_stream__service__pb2.SetCapacityRequest.SerializeToString,
+            millstream_dot_v1_dot_stream__service__pb2.SetCapacityResponse.FromString,
+            options, channel_credentials,
+            insecure, call_credentials, compression, wait_for_ready, timeout, metadata)
+
+    @staticmethod
+    def GetCapacity(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(request, target, '/millstream.v1.StreamService/GetCapacity',
+            millstream_dot_v1_dot_stream__service__pb2.GetCapacityRequest.SerializeToString,
+            millstream_dot_v1_dot_stream__service__pb2.GetCapacityResponse.FromString,
             options, channel_credentials,
             insecure, call_credentials, compression, wait_for_ready, timeout, metadata)
 
