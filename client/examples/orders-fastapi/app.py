@@ -12,12 +12,19 @@ from millstream import (
     InvalidArgumentError,
     MillstreamError,
     OutcomeUnknownError,
+    StreamFullError,
     UnavailableError,
 )
 from pydantic import BaseModel, Field
 from streams import INVOICES, ORDERS
 
-STATUS_CODES = {AlreadyExistsError: 409, InvalidArgumentError: 422, OutcomeUnknownError: 503, UnavailableError: 503}
+STATUS_CODES = {
+    AlreadyExistsError: 409,
+    InvalidArgumentError: 422,
+    OutcomeUnknownError: 503,
+    StreamFullError: 503,
+    UnavailableError: 503,
+}
 
 
 class Order(BaseModel):

@@ -56,6 +56,7 @@ class Policies(Case):
             priority_field="priority",
             fairness_field="tenant",
             lookahead=50,
+            max_in_flight_per_tenant=3,
         )
         self.client.set_policy(self.stream, "g", policy)
         self.assertEqual(self.info().policy, policy)
@@ -93,6 +94,8 @@ class Policies(Case):
         with m.Client(f"127.0.0.1:{port}") as client:
             self.assertRaisesRegex(m.InvalidArgumentError, "0.4.0", client.update_policy, "s", "g", m.Policy(lease=1))
             self.assertRaisesRegex(m.InvalidArgumentError, "0.4.0", client.set_policy, "s", "g", m.Policy(jitter_percent=1))
+            for call in (client.set_policy, client.update_policy):
+                self.assertRaisesRegex(m.InvalidArgumentError, "0.5.0", call, "s", "g", m.Policy(max_in_flight_per_tenant=1))
             client.set_policy("s", "g", m.Policy(lease=1))
         self.assertEqual(len(received), 1)
 
@@ -107,6 +110,14 @@ class Policies(Case):
         for number, key in enumerate("aaaaab"):
             self.client.append(self.stream, {"n": str(number), "key": key})
         self.assertEqual((self.read_numbers(), self.info().held, self.info().deferred), ([0, 5], 1, 3))
+
+    def test_entries_beyond_the_limit_of_their_tenant_wait_and_count_in_the_lag(self) -> None:
+        self.set_policy(fairness_field="tenant", max_in_flight_per_tenant=1)
+        for number, tenant in enumerate("aaaab"):
+            self.client.append(self.stream, {"n": number, "tenant": tenant})
+        self.assertCountEqual(self.read_numbers(), [0, 4])
+        group = self.client.info(self.stream).groups["g"]
+        self.assertEqual((self.info().waiting, group.lag, group.pending), (3, 3, 2))
 
     def test_a_rate_limit_holds_entries_back(self) -> None:
         self.set_policy(rate_limit=m.RateLimit(2, 3600, burst=2))

@@ -76,7 +76,10 @@ class Results(Case):
     async def test_a_denied_result_releases_its_entry_and_ends_the_consumer(self):
         self.fill(3)
         client = self.connect_async()
-        with mock.patch.object(client, "call", side_effect=m.AccessDeniedError("")), self.assertRaises(m.AccessDeniedError):
+        with (
+            mock.patch.object(client._calls, "call_unless_full", side_effect=m.AccessDeniedError("")),
+            self.assertRaises(m.AccessDeniedError),
+        ):
             await m.AsyncConsumer(client, self.stream, "g", self.copy).run()
         self.assert_released()
 
@@ -119,16 +122,16 @@ class Results(Case):
 
     async def test_a_result_is_repeated_after_timeouts_and_stored_once(self):
         client, attempts = self.connect_async(), []
-        call = client.call
+        call = client._calls.call_unless_full
 
-        async def unreliable(request, response_type):
+        async def unreliable(request, *arguments):
             attempts.append(request)
             if len(attempts) == 1:
                 raise m.UnavailableError("not sent")
-            await call(request, response_type)
+            await call(request, *arguments)
             raise m.OutcomeUnknownError("the answer is lost")
 
-        with mock.patch.object(client, "call", unreliable):
+        with mock.patch.object(client._calls, "call_unless_full", unreliable):
             async with self.consuming(self.copy, client):
                 self.fill(1)
         self.assertEqual((len(attempts), self.outputs(), self.info().failed), (3, [0], 0))
@@ -162,6 +165,9 @@ class Results(Case):
 
         client = self.connect_async(timeout=2)
         consumer = m.AsyncConsumer(client, self.stream, "g", handle, grace=0)
-        with mock.patch.object(client, "call", side_effect=m.UnavailableError("")), self.assertRaises(m.OutcomeUnknownError):
+        with (
+            mock.patch.object(client._calls, "call_unless_full", side_effect=m.UnavailableError("")),
+            self.assertRaises(m.OutcomeUnknownError),
+        ):
             await consumer.run()
         self.assertEqual(self.outputs(), [0])

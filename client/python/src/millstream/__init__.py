@@ -18,6 +18,7 @@ from ._errors import (
     OutcomeUnknownError,
     Reason,
     RefusedError,
+    StreamFullError,
     UnavailableError,
 )
 from ._options import Options, Tls
@@ -26,6 +27,8 @@ from ._result import Result
 from ._types import (
     Action,
     Backoff,
+    Capacity,
+    CapacityInfo,
     CircuitBreaker,
     Condition,
     Delivery,
@@ -51,6 +54,8 @@ __all__ = [
     "AsyncConsumer",
     "AsyncProducer",
     "Backoff",
+    "Capacity",
+    "CapacityInfo",
     "CircuitBreaker",
     "Client",
     "ClosedError",
@@ -80,6 +85,7 @@ __all__ = [
     "Retry",
     "Scheduled",
     "Settlement",
+    "StreamFullError",
     "StreamInfo",
     "Tls",
     "UnavailableError",

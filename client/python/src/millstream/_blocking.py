@@ -66,6 +66,8 @@ class Client:
     read = _blocking(AsyncClient.read)
     trim = _blocking(AsyncClient.trim)
     info = _blocking(AsyncClient.info)
+    set_capacity = _blocking(AsyncClient.set_capacity)
+    get_capacity = _blocking(AsyncClient.get_capacity)
     delete_stream = _blocking(AsyncClient.delete_stream)
     create_group = _blocking(AsyncClient.create_group)
     delete_group = _blocking(AsyncClient.delete_group)

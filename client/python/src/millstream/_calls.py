@@ -9,12 +9,22 @@ from typing import TypeVar
 
 from google.protobuf.message import Message
 
-from ._errors import ClosedError, MillstreamError, OutcomeUnknownError, Reason, RefusedError, UnavailableError, invalid
+from ._errors import (
+    ClosedError,
+    MillstreamError,
+    OutcomeUnknownError,
+    Reason,
+    RefusedError,
+    StreamFullError,
+    UnavailableError,
+    invalid,
+)
 from ._failure import Failure, pauses
 from ._transport import Transport
 from .v1 import (
     batch_service_pb2,
     consumer_group_service_pb2,
+    defaults_service_pb2,
     delivery_service_pb2,
     diagnostics_service_pb2,
     session_service_pb2,
@@ -31,6 +41,8 @@ SESSIONS_LOST_MAX = 3
 CLOSE_SECONDS = 1.0
 # The server keeps a request key for 5 minutes. A later retry could be applied again.
 KEY_RETRY_SECONDS_MAX = 240.0
+# The wait for a full stream ends this long before the deadline. An attempt without time for its answer has an unknown outcome.
+ANSWER_SECONDS = 0.5
 
 WaitingRequest = stream_service_pb2.ReadRequest | consumer_group_service_pb2.ReadGroupRequest
 
@@ -38,6 +50,7 @@ WaitingRequest = stream_service_pb2.ReadRequest | consumer_group_service_pb2.Rea
 _SERVICE_MODULES = (
     batch_service_pb2,
     consumer_group_service_pb2,
+    defaults_service_pb2,
     delivery_service_pb2,
     diagnostics_service_pb2,
     session_service_pb2,
@@ -63,7 +76,7 @@ def _with_wait(request: WaitingRequest, seconds: float) -> Message:
     return changed
 
 
-async def _exchange(transport: Transport, request: Message, deadline: float, *, writes: bool) -> bytes:
+async def _exchange(transport: Transport, request: Message, deadline: float, *, writes: bool, has_key: bool = False) -> bytes:
     """Repeats a request until it succeeds, is refused, or the deadline (of `time.monotonic`) passes."""
     method = _METHODS[request.DESCRIPTOR.full_name]
     path, body = f"/{method.containing_service.full_name}/{method.name}", request.SerializeToString()
@@ -81,7 +94,10 @@ async def _exchange(transport: Transport, request: Message, deadline: float, *, 
             raise
         except Failure as failure:
             maybe_applied |= writes and not failure.no_side_effects
-            if failure.retryable and failure.reason not in (Reason.OVERLOADED, Reason.DISK_FULL):
+            # A session records this refusal for all attempts. A key does not, so a lost attempt may still be applied.
+            if failure.reason is Reason.STREAM_FULL and not (has_key and maybe_applied):
+                raise StreamFullError(str(failure), failure.reason, failure.metadata) from None
+            if failure.retryable and failure.reason not in (Reason.OVERLOADED, Reason.DISK_FULL, Reason.STREAM_FULL):
                 transport.move_on(address, failure.metadata.get("leader_address"))
             pause = max(next(delays), failure.retry_delay)
             if not failure.retryable or time.monotonic() + pause >= deadline:
@@ -123,6 +139,20 @@ class Calls:
             self._process_id, self._session, self._opening = os.getpid(), None, asyncio.Lock()
 
     async def call(self, request: Message, response_type: type[Response], timeout: float) -> Response:
+        """Repeats a write while a stream is full. Each attempt gets a new sequence."""
+        deadline = time.monotonic() + timeout
+        last_start = deadline - min(ANSWER_SECONDS, timeout / 2)
+        delays = pauses()
+        while True:
+            try:
+                return await self.call_unless_full(request, response_type, deadline - time.monotonic())
+            except StreamFullError:
+                await asyncio.sleep(min(next(delays), last_start - time.monotonic()))
+                if time.monotonic() >= last_start:
+                    raise
+
+    async def call_unless_full(self, request: Message, response_type: type[Response], timeout: float) -> Response:
+        """Raises StreamFullError without waiting."""
         method = _METHODS.get(request.DESCRIPTOR.full_name) if isinstance(request, Message) else None
         if method is None:
             raise invalid("request", "must be the request of a unary call of millstream.v1")
@@ -139,7 +169,8 @@ class Calls:
         request.CopyFrom(original)
         identity: RequestIdentity = getattr(request, "request")  # noqa: B009 (Message does not declare the field)
         if identity.key:
-            return await _exchange(self._transport, request, min(deadline, time.monotonic() + KEY_RETRY_SECONDS_MAX), writes=True)
+            deadline = min(deadline, time.monotonic() + KEY_RETRY_SECONDS_MAX)
+            return await _exchange(self._transport, request, deadline, writes=True, has_key=True)
         lost = 0
         while True:
             session = await self._usable_session(deadline)

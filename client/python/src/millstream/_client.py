@@ -15,6 +15,8 @@ from ._failure import pauses
 from ._options import Options
 from ._transport import Transport
 from ._types import (
+    Capacity,
+    CapacityInfo,
     Delivery,
     Entry,
     EntryId,
@@ -39,6 +41,11 @@ log = logging.getLogger("millstream")
 PAGE_ENTRIES_MAX = 10_000
 # A longer wait takes several calls, so that an outage is reported long before the wait ends.
 CALL_WAIT_SECONDS_MAX = 10.0
+# A call that each version has added.
+_CALLS_BY_VERSION: dict[str, tuple[type[Message], type[Message]]] = {
+    "0.4.0": (delivery.RunScheduledRequest, delivery.RunScheduledResponse),
+    "0.5.0": (streams.GetCapacityRequest, streams.GetCapacityResponse),
+}
 
 
 def _waits_ms(wait: float) -> Iterator[int]:
@@ -54,6 +61,7 @@ class AsyncClient:
 
     A call is retried at the other nodes until `Options.timeout`, and a write is applied at most once. Each call can raise
     RefusedError or UnavailableError, and a write also OutcomeUnknownError. A cancelled write may still be applied.
+    A write that adds to a full stream waits for room, and raises StreamFullError near the end of that time.
     """
 
     def __init__(self, options: Options | str | Sequence[str] | None = None) -> None:
@@ -207,6 +215,22 @@ class AsyncClient:
                 return convert.from_stream_info(description, its_groups)
             request.page_token = page.next_page_token
 
+    async def set_capacity(self, stream: str, capacity: Capacity | None) -> None:
+        """Replaces the limits at which a stream refuses new entries. None removes them.
+
+        Raises NotFoundError for a missing stream. Needs version 0.5.0 on all nodes.
+        """
+        with encoding():
+            message = None if capacity is None else convert.to_capacity(capacity)
+            request = streams.SetCapacityRequest(stream=stream, capacity=message)
+        await self.call(request, streams.SetCapacityResponse)
+
+    async def get_capacity(self, stream: str) -> CapacityInfo:
+        """Returns the capacity of a stream, and how full it is. Raises NotFoundError for a missing stream."""
+        with encoding():
+            request = streams.GetCapacityRequest(stream=stream)
+        return convert.from_capacity_info(await self.call(request, streams.GetCapacityResponse))
+
     async def delete_stream(self, stream: str) -> bool:
         """Deletes a stream with its groups. Returns False if it did not exist."""
         with encoding():
@@ -301,40 +325,44 @@ class AsyncClient:
                 request.start.exclusive.CopyFrom(page.entries[-1].id)
 
     async def set_policy(self, stream: str, group: str, policy: Policy | None) -> None:
-        """Replaces the whole policy of a group. None removes it. Options of version 0.4.0 are refused with older nodes."""
+        """Replaces the whole policy of a group. None removes it. An option is refused if the node is too old for it."""
         with encoding():
             message = None if policy is None else convert.to_policy(policy)
             request = delivery.SetPolicyRequest(stream=stream, group=group, policy=message)
-        if policy is not None and any(option >= delivery.POLICY_OPTION_JITTER for option in convert.options_of(policy)):
-            await self._require_0_4("policy")
+        if policy is not None and policy.max_in_flight_per_tenant is not None:
+            await self._require("policy", "0.5.0")
+        elif policy is not None and any(option >= delivery.POLICY_OPTION_JITTER for option in convert.options_of(policy)):
+            await self._require("policy", "0.4.0")
         await self.call(request, delivery.SetPolicyResponse)
 
     async def update_policy(self, stream: str, group: str, changes: Policy | None = None, *, remove: Iterable[str] = ()) -> None:
         """Sets the options that `changes` has, removes those named in `remove`, such as "filter", and keeps the others.
 
-        An option is replaced as a whole. Raises InvalidArgumentError if the node is older than version 0.4.0.
+        An option is replaced as a whole. Raises InvalidArgumentError if the node is older than 0.4.0 or than an option.
         """
         changes = Policy() if changes is None else changes
         with encoding():
             update = convert.to_update(changes, remove)
             request = delivery.SetPolicyRequest(stream=stream, group=group, policy=convert.to_policy(changes), update=update)
-        await self._require_0_4("update")
+        await self._require("update", "0.5.0" if delivery.POLICY_OPTION_MAX_IN_FLIGHT_PER_TENANT in update else "0.4.0")
         await self.call(request, delivery.SetPolicyResponse)
 
-    async def _require_0_4(self, field: str) -> None:
-        """Refuses `field` if the node is older than 0.4.0: it would ignore what it does not know, and store another policy.
+    async def _require(self, field: str, version: str) -> None:
+        """Refuses `field` if the node is older than `version`: it would ignore what it does not know, and store another policy.
 
-        The version in the status needs a permission of its own. An empty request for a call of 0.4.0 needs none, and changes
-        nothing.
+        The version in the status needs a permission of its own. An empty request for a call of that version needs none, and
+        changes nothing.
         """
+        request_type, response_type = _CALLS_BY_VERSION[version]
         try:
-            await self.call(delivery.RunScheduledRequest(), delivery.RunScheduledResponse)
+            await self.call(request_type(), response_type)
         except OutcomeUnknownError as error:
             raise UnavailableError(str(error), error.reason, error.metadata) from None
         except RefusedError as error:
             if error.reason is Reason.UNSPECIFIED and ": UNIMPLEMENTED: " in str(error):
-                raise invalid(field, "needs version 0.4.0 or later on all nodes") from None
-            if error.reason not in (Reason.INVALID_ARGUMENT, Reason.LIMIT_EXCEEDED, Reason.PERMISSION_DENIED):
+                raise invalid(field, f"needs version {version} or later on all nodes") from None
+            expected = (Reason.INVALID_ARGUMENT, Reason.LIMIT_EXCEEDED, Reason.PERMISSION_DENIED, Reason.STREAM_NOT_FOUND)
+            if error.reason not in expected:
                 raise
 
     async def get_policy(self, stream: str, group: str) -> PolicyInfo:

@@ -16,7 +16,7 @@ from contextlib import suppress
 
 from . import _convert as convert
 from ._client import AsyncClient
-from ._errors import AccessDeniedError, ClosedError, InvalidArgumentError, OutcomeUnknownError, encoding, invalid
+from ._errors import AccessDeniedError, ClosedError, InvalidArgumentError, OutcomeUnknownError, StreamFullError, encoding, invalid
 from ._failure import Failure, pauses
 from ._result import Result, problem_of, store
 from ._transport import Stream
@@ -364,7 +364,10 @@ class AsyncConsumer:
 
     async def _store(self, delivery: Delivery, result: Result) -> None:
         try:
-            await store(self._client, self._start, delivery, result)
+            await store(self._client, self._start, delivery, result, self._stopping)
+        except StreamFullError:
+            # Unlike a failure or an expired lease, this uses up no delivery.
+            self._settle(delivery, Action.RELEASE)
         except AccessDeniedError as error:
             self._stop_with(error, delivery)
         except Exception as error:

@@ -7,6 +7,8 @@ from datetime import datetime
 from ._errors import encoding, invalid
 from ._types import (
     Backoff,
+    Capacity,
+    CapacityInfo,
     CircuitBreaker,
     Condition,
     Delivery,
@@ -48,6 +50,7 @@ POLICY_OPTIONS = {
     "priority_field": delivery.POLICY_OPTION_PRIORITY_FIELD,
     "fairness_field": delivery.POLICY_OPTION_FAIRNESS_FIELD,
     "lookahead": delivery.POLICY_OPTION_LOOKAHEAD,
+    "max_in_flight_per_tenant": delivery.POLICY_OPTION_MAX_IN_FLIGHT_PER_TENANT,
 }
 
 
@@ -139,6 +142,10 @@ def to_bound(entry_id: EntryId | str | None) -> common.IdBound | None:
     return None if entry_id is None else common.IdBound(inclusive=to_id(entry_id))
 
 
+def to_capacity(capacity: Capacity) -> streams.Capacity:
+    return streams.Capacity(max_length=capacity.max_length, max_bytes=capacity.max_bytes, max_unfinished=capacity.max_unfinished)
+
+
 def to_condition(condition: Condition) -> delivery.FieldCondition:
     tests = [condition.equals is not None, condition.one_of is not None, condition.prefix is not None, condition.exists]
     if sum(tests) != 1:
@@ -207,6 +214,7 @@ def to_policy(policy: Policy) -> delivery.Policy:
         priority_field=to_optional_bytes(policy.priority_field),
         fairness_field=to_optional_bytes(policy.fairness_field),
         lookahead=policy.lookahead,
+        max_in_flight_per_tenant=policy.max_in_flight_per_tenant,
     )
 
 
@@ -276,6 +284,17 @@ def from_stream_info(message: streams.GetStreamResponse, its_groups: Iterable[gr
     )
 
 
+def from_capacity_info(message: streams.GetCapacityResponse) -> CapacityInfo:
+    limits = message.capacity
+    # A limit that is present is never 0.
+    capacity = Capacity(
+        max_length=limits.max_length or None, max_bytes=limits.max_bytes or None, max_unfinished=limits.max_unfinished or None
+    )
+    return CapacityInfo(
+        capacity=capacity, length=message.length, size=message.bytes, unfinished=message.unfinished, full=message.full
+    )
+
+
 def from_bytes(value: bytes) -> str | bytes:
     """Returns text if the value is UTF-8."""
     try:
@@ -317,6 +336,7 @@ def from_policy(message: delivery.Policy) -> Policy:
         priority_field=from_bytes(message.priority_field) or None,
         fairness_field=from_bytes(message.fairness_field) or None,
         lookahead=message.lookahead or None,
+        max_in_flight_per_tenant=message.max_in_flight_per_tenant or None,
     )
 
 
@@ -337,4 +357,5 @@ def from_policy_info(message: delivery.GetPolicyResponse) -> PolicyInfo:
         deferred=message.deferred,
         circuit_open=message.circuit_open,
         rate_limited=message.rate_limited,
+        waiting=message.waiting,
     )

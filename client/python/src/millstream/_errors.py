@@ -38,6 +38,7 @@ class Reason(Enum):
     DEADLINE_EXCEEDED = 27
     UNAUTHENTICATED = 28
     PERMISSION_DENIED = 29
+    STREAM_FULL = 30
 
 
 class MillstreamError(Exception):
@@ -75,6 +76,13 @@ class AccessDeniedError(RefusedError):
 
 class UnavailableError(MillstreamError):
     """No node served the call in time. The call changed nothing."""
+
+
+class StreamFullError(UnavailableError):
+    """A stream stayed at its capacity. The call changed nothing, and can be repeated, also with the same key.
+
+    `metadata` has the `stream`, the `field` of its Capacity, and the value of that as `limit`.
+    """
 
 
 class OutcomeUnknownError(MillstreamError):

@@ -2,6 +2,7 @@
 
 import asyncio
 import itertools
+import logging
 import os
 from collections import deque
 from collections.abc import Iterator
@@ -11,11 +12,23 @@ from dataclasses import dataclass
 from . import _convert as convert
 from ._calls import Calls
 from ._client import AsyncClient
-from ._errors import ClosedError, InvalidArgumentError, OutcomeUnknownError, Reason, UnavailableError, encoding, refusal
+from ._errors import (
+    ClosedError,
+    InvalidArgumentError,
+    OutcomeUnknownError,
+    Reason,
+    StreamFullError,
+    UnavailableError,
+    encoding,
+    refusal,
+)
+from ._failure import pauses
 from ._process import keep
 from ._types import EntryId, Fields
 from .v1 import batch_service_pb2 as batches
 from .v1 import stream_service_pb2 as streams
+
+log = logging.getLogger("millstream")
 
 BATCH_ENTRIES_MAX = 1_000
 # Well below the 4 MiB that a node accepts in a request. A larger entry is sent alone.
@@ -57,6 +70,8 @@ class AsyncProducer:
 
     One batch is in progress at a time, and the entries that arrive meanwhile form the next one. A failed entry does not stop the
     later ones. The user needs the permissions `xadd` and `multi`.
+
+    While the stream is full, the entries wait without a time limit. Closing the client ends that wait.
     """
 
     def __init__(
@@ -160,24 +175,44 @@ class AsyncProducer:
         await self._progress.wait()
 
     async def _send_all(self) -> None:
+        limit, delays, has_warned = BATCH_ENTRIES_MAX, pauses(), False
         while self._queue:
-            batch = [self._queue.popleft()]
-            size = batch[0].size
-            while self._queue and len(batch) < BATCH_ENTRIES_MAX and size + self._queue[0].size <= BATCH_BYTES_MAX:
-                batch.append(self._queue.popleft())
-                size += batch[-1].size
-            await self._send_batch(batch)
+            batch = self._take_batch(limit)
+            refused = await self._send_batch(batch)
+            finished = len(batch) - len(refused)
+            if finished:
+                delays = pauses()
+            # A refused batch also takes space in the log, so the next one is only as large as what had room.
+            limit = max(1, finished) if refused else min(2 * limit, BATCH_ENTRIES_MAX)
+            if refused:
+                self._queue.extendleft(reversed(refused))
+                if not has_warned:
+                    log.warning("the stream %r is full; the producer waits", self._stream)
+                    has_warned = True
+                await asyncio.sleep(next(delays))
 
-    async def _send_batch(self, batch: list[_Queued]) -> None:
+    def _take_batch(self, limit: int) -> list[_Queued]:
+        batch = [self._queue.popleft()]
+        size = batch[0].size
+        while self._queue and len(batch) < limit and size + self._queue[0].size <= BATCH_BYTES_MAX:
+            batch.append(self._queue.popleft())
+            size += batch[-1].size
+        return batch
+
+    async def _send_batch(self, batch: list[_Queued]) -> list[_Queued]:
+        """Returns the entries from the first one on for which the stream had no room. The others get their results."""
         parts = _parts(batch)
         for part in parts:
-            outcomes = [await self._append_with_key(part[0])] if part[0].key() else await self._append(part)
-            self._finish(part, outcomes)
+            outcomes = await self._append_with_key(part[0]) if part[0].key() else await self._append(part)
+            self._finish(part[: len(outcomes)], outcomes)
+            if len(outcomes) < len(part):
+                return list(itertools.chain(part[len(outcomes) :], *parts))
             if isinstance(error := outcomes[-1], UnavailableError | OutcomeUnknownError):
                 # Otherwise an outage would take the whole timeout for each entry with a key.
                 rest = list(itertools.chain.from_iterable(parts))
                 unsent = UnavailableError(f"not sent, because an earlier entry failed: {error}", error.reason, error.metadata)
                 self._finish(rest, [unsent] * len(rest))
+        return []
 
     def _finish(self, entries: list[_Queued], outcomes: list[EntryId | Exception]) -> None:
         for queued, outcome in zip(entries, outcomes, strict=True):
@@ -190,14 +225,18 @@ class AsyncProducer:
         self._finished += len(entries)
         self._progress.set()
 
-    async def _append_with_key(self, queued: _Queued) -> EntryId | Exception:
+    async def _append_with_key(self, queued: _Queued) -> list[EntryId | Exception]:
+        """Returns the outcome, or none if the stream is full."""
         try:
-            return convert.from_id((await self._calls.call(queued.operation.append, streams.AppendResponse, self._timeout)).id)
+            response = await self._calls.call_unless_full(queued.operation.append, streams.AppendResponse, self._timeout)
+        except StreamFullError:
+            return []
         except Exception as error:
-            return error
+            return [error]
+        return [convert.from_id(response.id)]
 
     async def _append(self, batch: list[_Queued]) -> list[EntryId | Exception]:
-        """Returns one outcome for each entry."""
+        """Returns one outcome for each entry before the first one for which the stream has no room."""
         operations = [queued.operation for queued in batch]
         request = batches.BatchRequest(operations=operations, mode=batches.BATCH_MODE_CONTINUE_ON_ERROR)
         try:
@@ -207,12 +246,15 @@ class AsyncProducer:
                 return [error]
             # One malformed entry makes the node refuse the whole batch. Halving finds that entry.
             half = len(batch) // 2
-            return await self._append(batch[:half]) + await self._append(batch[half:])
+            first = await self._append(batch[:half])
+            return first if len(first) < half else first + await self._append(batch[half:])
         except Exception as error:
             return [error] * len(batch)
         if len(response.results) != len(batch):
             return [OutcomeUnknownError("the response does not have one result for each entry")] * len(batch)
-        return [_outcome(result) for result in response.results]
+        # Nothing in the batch makes room, so no entry after such a refusal was appended.
+        results = itertools.takewhile(lambda result: result.error.reason != Reason.STREAM_FULL.value, response.results)
+        return [_outcome(result) for result in results]
 
 
 def _parts(batch: list[_Queued]) -> Iterator[list[_Queued]]:

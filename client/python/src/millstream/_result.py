@@ -7,7 +7,7 @@ from datetime import datetime
 
 from . import _convert as convert
 from ._client import AsyncClient
-from ._errors import ConflictError, OutcomeUnknownError, UnavailableError, encoding
+from ._errors import ConflictError, OutcomeUnknownError, StreamFullError, UnavailableError, encoding
 from ._failure import pauses
 from ._types import Action, Delivery, Fields, Settlement
 from .v1.batch_service_pb2 import BatchOperation, BatchRequest, BatchResponse
@@ -20,7 +20,7 @@ class Result:
     """A handler returns this to store entries atomically with the acknowledgement: once, however often the handler runs.
 
     It can have 9,999 entries with 4 MiB together, and needs version 0.5.0 on all nodes. If a node refuses it, the delivery fails.
-    An AccessDeniedError releases the entry and ends the consumer instead.
+    An AccessDeniedError releases the entry and ends the consumer instead. While a stream is full, the result waits.
     The methods return the result itself, and raise InvalidArgumentError for invalid arguments.
     """
 
@@ -58,19 +58,29 @@ def problem_of(value: object) -> str | None:
     return None
 
 
-async def store(client: AsyncClient, start: ConsumeStart, delivery: Delivery, result: Result) -> None:
-    """Retries until the result is stored or the consumer has lost the delivery. Raises RefusedError or ClosedError."""
+async def store(client: AsyncClient, start: ConsumeStart, delivery: Delivery, result: Result, stopping: asyncio.Event) -> None:
+    """Retries until the result is stored or the consumer has lost the delivery.
+
+    Raises RefusedError or ClosedError, and StreamFullError only if `stopping` is set.
+    """
     ack = convert.to_settlement(Settlement(delivery.id, Action.ACK, delivery.token))
     settle = SettleRequest(stream=start.stream, group=start.group, consumer=start.consumer, settlements=[ack])
     # The settlement is last, so that an error has the index that the operation has in the result.
     request = BatchRequest(operations=[*result._operations, BatchOperation(settle=settle)])
+    has_warned = False
     for pause in pauses():
         try:
-            await client.call(request, BatchResponse)
+            await client._calls.call_unless_full(request, BatchResponse, client.options.timeout)
             return
         except ConflictError:
             log.warning("entry %s was settled before, or its lease is lost; this attempt stored no result", delivery.id)
             return
+        except StreamFullError as error:
+            if stopping.is_set():
+                raise
+            if not has_warned:
+                log.warning("the result of entry %s waits: %s", delivery.id, error)
+                has_warned = True
         except (UnavailableError, OutcomeUnknownError) as error:
             # Only one batch with the token can succeed.
             log.warning("repeating the result of entry %s after: %s", delivery.id, error)

@@ -91,7 +91,7 @@ class GroupInfo:
     pending: int
     last_delivered_id: EntryId
     lag: int | None
-    """Entries that the group has not read yet. None if deletions have made the number unknown."""
+    """Entries that no consumer has received yet. None if deletions have made the number unknown."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -108,6 +108,29 @@ class StreamInfo:
     entries_added: int
     """Entries that were ever appended."""
     groups: Mapping[str, GroupInfo]
+
+
+@dataclass(frozen=True, kw_only=True)
+class Capacity:
+    """A stream that has reached one of these limits refuses new entries. Each is at least 1."""
+
+    max_length: int | None = None
+    max_bytes: int | None = None
+    """The last entry can exceed it."""
+    max_unfinished: int | None = None
+    """The lag and the pending entries of the group that has the most."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class CapacityInfo:
+    """The capacity of a stream, and the numbers that it limits."""
+
+    capacity: Capacity
+    length: int
+    size: int
+    """Bytes of all entries."""
+    unfinished: int
+    full: bool
 
 
 @dataclass(frozen=True)
@@ -179,19 +202,21 @@ class Policy:
     fairness_field: str | bytes | None = None
     """The values of this field take turns, so that the backlog of one does not delay the others."""
     lookahead: int | None = None
-    """How many entries of one ordering key, or with one value and priority, may wait as pending entries. Default: 1,000."""
+    """How many entries of one ordering key, or with one value and priority, may wait for their delivery. Default: 1,000."""
+    max_in_flight_per_tenant: int | None = None
+    """A tenant is a value of `fairness_field` or of the field of `rate_limit`, one of which is required."""
 
 
 @dataclass(frozen=True, kw_only=True)
 class PolicyInfo:
-    """The policy of a group, its pending entries by state, and its counters since it got a policy."""
+    """The policy of a group, its pending and waiting entries by state, and its counters since it got a policy."""
 
     policy: Policy | None
     paused: bool
     in_flight: int
     """Entries that consumers have."""
     ready: int
-    """Pending entries that the next reader gets."""
+    """Entries that the next reader gets."""
     in_backoff: int
     held: int
     """Entries that wait for an earlier one with the same ordering key."""
@@ -209,6 +234,8 @@ class PolicyInfo:
     circuit_open: bool = False
     rate_limited: bool = False
     """The rate limit holds entries back."""
+    waiting: int = 0
+    """The ready and held entries that no consumer has received yet. They are not pending, and count in the lag."""
 
 
 class Action(Enum):
