@@ -2,8 +2,8 @@
 
 import { create, fromBinary, toBinary, type DescMethodUnary, type MessageInitShape, type MessageShape } from '@bufbuild/protobuf';
 import * as check from './check.js';
-import { ClosedError, invalid, MillstreamError, OutcomeUnknownError, RefusedError } from './errors.js';
-import { Failure } from './failure.js';
+import { ClosedError, invalid, MillstreamError, OutcomeUnknownError, RefusedError, StreamFullError } from './errors.js';
+import { Failure, fullPauseMs } from './failure.js';
 import { SessionService } from './gen/millstream/v1/session_service_pb.js';
 import { abortable } from './signals.js';
 import type { Transport } from './transport.js';
@@ -16,6 +16,8 @@ const SESSIONS_LOST_MAX = 3;
 const CLOSE_MS = 1000;
 /** The server keeps a request key for 5 minutes. A later retry could be applied again. */
 const KEY_RETRY_MS_MAX = 240_000;
+/** The wait for a full stream ends this long before the deadline. An attempt without time for its answer has an unknown outcome. */
+const ANSWER_MS = 500;
 
 type Request<M extends DescMethodUnary> = MessageInitShape<M['input']>;
 type Response<M extends DescMethodUnary> = MessageShape<M['output']>;
@@ -49,14 +51,31 @@ export class Calls {
     return this.#exchange(method, request, performance.now() + this.timeoutMs + waitMs, check.options(options).signal);
   }
 
-  /** Makes a call that is applied at most once. */
+  /** Makes a call that is applied at most once. While a stream is full, it repeats the call, each time with a new sequence. */
   async write<M extends DescMethodUnary>(method: M, request: Request<M>, options: WriteOptions): Promise<Response<M>> {
-    const { key, signal } = check.options(options, 'key');
     const deadline = performance.now() + this.timeoutMs;
+    const lastStart = deadline - Math.min(ANSWER_MS, this.timeoutMs / 2);
+    for (let refusals = 0; ; refusals++) {
+      try {
+        return await this.writeUnlessFull(method, request, options, deadline);
+      } catch (error) {
+        if (!(error instanceof StreamFullError)) throw error;
+        await this.transport.pause(Math.max(0, Math.min(fullPauseMs(refusals), lastStart - performance.now())), options.signal);
+        if (performance.now() >= lastStart) throw error;
+      }
+    }
+  }
+
+  /** The same, but fails with StreamFullError without waiting. */
+  async writeUnlessFull<M extends DescMethodUnary>(
+    method: M, request: Request<M>, options: WriteOptions, deadline = performance.now() + this.timeoutMs,
+  ): Promise<Response<M>> {
+    const { key, signal } = check.options(options, 'key');
     this.transport.checkActive(signal);
     if (key !== undefined) {
       if (check.text('key', key) === '') throw invalid('key', 'must not be empty');
-      return this.#exchange(method, { ...request, request: { key } }, Math.min(deadline, performance.now() + KEY_RETRY_MS_MAX), signal);
+      const keyDeadline = Math.min(deadline, performance.now() + KEY_RETRY_MS_MAX);
+      return this.#exchange(method, { ...request, request: { key } }, keyDeadline, signal, true);
     }
     for (let lost = 1; ; lost++) {
       // An exhausted session is not closed, because calls still use it. It expires on the server.
@@ -94,7 +113,7 @@ export class Calls {
 
   /** Repeats a request until it succeeds, is refused, or the deadline passes. */
   async #exchange<M extends DescMethodUnary>(
-    method: M, request: Request<M>, deadline: number, signal?: AbortSignal,
+    method: M, request: Request<M>, deadline: number, signal?: AbortSignal, hasKey = false,
   ): Promise<Response<M>> {
     const { transport } = this;
     const body = toBinary(method.input, create<M['input']>(method.input, request));
@@ -108,6 +127,10 @@ export class Calls {
         } catch (failure) {
           if (!(failure instanceof Failure)) throw failure;
           maybeApplied ||= writes && !failure.noSideEffects;
+          // A session records this refusal for all attempts. A key does not, so a lost attempt may still be applied.
+          if (failure.reason === 'STREAM_FULL' && !(hasKey && maybeApplied)) {
+            throw new StreamFullError(failure.message, failure.reason, failure.metadata);
+          }
           if (!failure.retryable) throw failure.toError(maybeApplied);
           transport.checkActive(signal);
           transport.moveOn(node, failure);

@@ -1,5 +1,6 @@
 import { Batch, fromResult } from './batch.js';
 import { Calls } from './calls.js';
+import { fromCapacityInfo, toCapacity } from './capacity.js';
 import * as check from './check.js';
 import { fromId, toAppend, toGroup, toId, toIds, toSchedule, toStream, toTrim } from './convert.js';
 import type { Entry } from './entry.js';
@@ -15,8 +16,8 @@ import { fromPolicyInfo, toPolicy, toUpdate } from './policy.js';
 import { Producer, type ProducerOptions } from './producer.js';
 import { Transport } from './transport.js';
 import type {
-  AppendOptions, CallOptions, ConsumerInfo, Due, EntryId, Fields, GroupInfo, ListOptions, PendingEntry, Policy, PolicyChanges,
-  PolicyInfo, RangeOptions, StreamInfo, Threshold, WriteOptions,
+  AppendOptions, CallOptions, Capacity, CapacityInfo, ConsumerInfo, Due, EntryId, Fields, GroupInfo, ListOptions, PendingEntry, Policy,
+  PolicyChanges, PolicyInfo, RangeOptions, StreamInfo, Threshold, WriteOptions,
 } from './types.js';
 import { Worker } from './worker.js';
 
@@ -24,7 +25,8 @@ import { Worker } from './worker.js';
  * A client of one cluster, which a whole program can share. It connects with the first call.
  *
  * A call is retried at the other nodes until `timeoutMs`, and a write is applied at most once. Each call can fail with RefusedError,
- * UnavailableError, AbortError or ClosedError, and a write also with OutcomeUnknownError.
+ * UnavailableError, AbortError or ClosedError, and a write also with OutcomeUnknownError. A write that adds to a full stream waits for
+ * room, and fails with StreamFullError near the end of `timeoutMs`.
  */
 export class Client {
   readonly #calls: Calls;
@@ -92,6 +94,17 @@ export class Client {
   async trim(stream: string, threshold: Threshold, options: WriteOptions = {}): Promise<number> {
     const request = { ...toStream(stream), policy: toTrim(threshold) };
     return Number((await this.#calls.write(StreamService.method.trim, request, options)).trimmed);
+  }
+
+  /** Replaces the limits at which a stream refuses new entries. null removes them. Fails with NotFoundError if it is missing. */
+  async setCapacity(stream: string, capacity: Capacity | null, options: WriteOptions = {}): Promise<void> {
+    const request = { ...toStream(stream), capacity: capacity === null ? undefined : toCapacity(capacity) };
+    await this.#calls.write(StreamService.method.setCapacity, request, options);
+  }
+
+  /** Returns the capacity of a stream, and how full it is. Fails with NotFoundError if it is missing. */
+  async getCapacity(stream: string, options: CallOptions = {}): Promise<CapacityInfo> {
+    return fromCapacityInfo(await this.#calls.read(StreamService.method.getCapacity, toStream(stream), options));
   }
 
   /** Deletes a stream with its groups. Returns false if it did not exist. */

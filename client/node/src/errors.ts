@@ -27,6 +27,8 @@ export class AlreadyExistsError extends RefusedError {}
 export class AccessDeniedError extends RefusedError {}
 /** No node served the call in time. The call changed nothing. */
 export class UnavailableError extends MillstreamError {}
+/** `metadata.stream` stayed at its capacity. The call changed nothing, and can be repeated, also with the same key. */
+export class StreamFullError extends UnavailableError {}
 /** The write may or may not have been applied. */
 export class OutcomeUnknownError extends MillstreamError {}
 /** The client or producer is closed. The call changed nothing. */

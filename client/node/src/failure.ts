@@ -55,8 +55,17 @@ export class Failure extends Error {
 
   /** The pause before the next attempt. It is random, so that clients do not retry together, and shorter than an election. */
   pauseMs(earlierFailures: number): number {
-    return Math.max(this.retryDelayMs, (Math.min(10 * 2 ** earlierFailures, 200) * (1 + Math.random())) / 2);
+    return Math.max(this.retryDelayMs, backoffMs(earlierFailures, 200));
   }
+}
+
+/** The pause before the next attempt to add to a full stream. Each attempt is an entry of the log. */
+export function fullPauseMs(earlierRefusals: number): number {
+  return backoffMs(earlierRefusals, 500);
+}
+
+function backoffMs(earlierAttempts: number, maxMs: number): number {
+  return (Math.min(10 * 2 ** earlierAttempts, maxMs) * (1 + Math.random())) / 2;
 }
 
 function detailsOf({ metadata }: StatusObject): { info?: ErrorInfo; retry?: RetryInfo } {

@@ -3,7 +3,7 @@ export { Client } from './client.js';
 export { Entry } from './entry.js';
 export {
   AbortError, AccessDeniedError, AlreadyExistsError, ClosedError, ConflictError, InvalidArgumentError, MillstreamError, NotFoundError,
-  OutcomeUnknownError, QueueFullError, RefusedError, UnavailableError, type Reason,
+  OutcomeUnknownError, QueueFullError, RefusedError, StreamFullError, UnavailableError, type Reason,
 } from './errors.js';
 export { Delivery, Reject, Retry, type ConsumeOptions, type Handler } from './handler.js';
 export { optionsFromEnv, type ClientOptions, type TlsOptions } from './options.js';

@@ -17,6 +17,7 @@ const OPTIONS: Record<keyof Policy, pb.PolicyOption> = {
   orderingKey: pb.PolicyOption.ORDERING_KEY,
   maxInFlight: pb.PolicyOption.MAX_IN_FLIGHT,
   maxInFlightPerConsumer: pb.PolicyOption.MAX_IN_FLIGHT_PER_CONSUMER,
+  maxInFlightPerTenant: pb.PolicyOption.MAX_IN_FLIGHT_PER_TENANT,
   circuitBreaker: pb.PolicyOption.CIRCUIT_BREAKER,
   filter: pb.PolicyOption.FILTER,
   rateLimit: pb.PolicyOption.RATE_LIMIT,
@@ -25,7 +26,9 @@ const OPTIONS: Record<keyof Policy, pb.PolicyOption> = {
   lookahead: pb.PolicyOption.LOOKAHEAD,
 };
 const NAMES = Object.keys(OPTIONS) as (keyof Policy)[];
-const NUMBERS = ['leaseMs', 'jitterPercent', 'maxDeliveries', 'maxInFlight', 'maxInFlightPerConsumer', 'lookahead'] as const;
+const NUMBERS = [
+  'leaseMs', 'jitterPercent', 'maxDeliveries', 'maxInFlight', 'maxInFlightPerConsumer', 'maxInFlightPerTenant', 'lookahead',
+] as const;
 const FIELD_NAMES = ['orderingKey', 'priorityField', 'fairnessField'] as const;
 
 export function toPolicy(policy: Policy): pb.Policy {
@@ -93,6 +96,7 @@ export function fromPolicyInfo(info: pb.GetPolicyResponse): PolicyInfo {
     inBackoff: Number(info.inBackoff),
     held: Number(info.held),
     dead: Number(info.dead),
+    waiting: Number(info.waiting),
     deferred: Number(info.deferred),
     failed: Number(info.failed),
     leasesExpired: Number(info.leasesExpired),

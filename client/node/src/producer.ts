@@ -4,6 +4,7 @@ import { Calls } from './calls.js';
 import * as check from './check.js';
 import { fromId, toFields } from './convert.js';
 import { ClosedError, invalid, InvalidArgumentError, OutcomeUnknownError, QueueFullError, refusal, type Reason } from './errors.js';
+import { fullPauseMs } from './failure.js';
 import { BatchMode, BatchService } from './gen/millstream/v1/batch_service_pb.js';
 import { ErrorReason } from './gen/millstream/v1/errors_pb.js';
 import { abortable, throwIfAborted } from './signals.js';
@@ -38,6 +39,8 @@ interface Queued extends Prepared {
 /**
  * Appends entries to one stream in the order of the calls, each at most once, also across a failover. One batch is in progress at a
  * time, and the entries that arrive meanwhile form the next one. A failed entry does not stop later ones.
+ *
+ * While the stream is full, the entries wait without a time limit. Closing the client ends that wait.
  */
 export class Producer {
   readonly #calls: Calls;
@@ -49,6 +52,9 @@ export class Producer {
   #bytes = 0;
   /** The batch in progress. There is one whenever the queue is not empty. */
   #sending?: Promise<void>;
+  #batchEntries = BATCH_ENTRIES_MAX;
+  /** The batches that have met a full stream since an entry last had room. */
+  #refusals = 0;
   #closed = false;
 
   /** @internal */
@@ -135,26 +141,32 @@ export class Producer {
     const batch: Queued[] = [];
     let bytes = 0;
     for (const entry of this.#queue) {
-      if (batch.length === BATCH_ENTRIES_MAX || (batch.length > 0 && bytes + entry.bytes > BATCH_BYTES_MAX)) break;
+      if (batch.length === this.#batchEntries || (batch.length > 0 && bytes + entry.bytes > BATCH_BYTES_MAX)) break;
       batch.push(entry);
       bytes += entry.bytes;
     }
     const outcomes = await this.#send(batch.map((entry) => entry.operation));
-    this.#queue.splice(0, batch.length);
-    this.#bytes -= bytes;
-    for (const [index, entry] of batch.entries()) {
+    for (const [index, entry] of this.#queue.splice(0, outcomes.length).entries()) {
+      this.#bytes -= entry.bytes;
       const outcome = outcomes[index];
       if (typeof outcome === 'string') entry.resolve(outcome);
       else entry.reject(outcome);
     }
+    if (outcomes.length > 0) this.#refusals = 0;
+    const isFull = outcomes.length < batch.length;
+    // A refused batch also takes space in the log, so the next one is only as large as what had room.
+    this.#batchEntries = isFull ? Math.max(1, outcomes.length) : Math.min(2 * this.#batchEntries, BATCH_ENTRIES_MAX);
+    if (isFull) await this.#calls.transport.pause(fullPauseMs(this.#refusals++), undefined);
     this.#sending = this.#queue.length > 0 ? this.#sendNextBatch() : undefined;
   }
 
-  /** Returns one outcome for each operation. */
+  /** Returns one outcome for each operation before the first one for which the stream has no room. */
   async #send(operations: Operation[]): Promise<(EntryId | Error)[]> {
     try {
       const { results } = await this.#calls.write(BatchService.method.batch, { operations, mode: BatchMode.CONTINUE_ON_ERROR }, {});
-      return operations.map((_, index) => {
+      // Nothing in the batch makes room, so no entry after such a refusal was appended.
+      const full = results.findIndex(({ result }) => result.case === 'error' && result.value.reason === ErrorReason.STREAM_FULL);
+      return (full < 0 ? operations : operations.slice(0, full)).map((_, index) => {
         const result = results[index]?.result;
         if (result?.case === 'append') return fromId(result.value.id);
         if (result?.case !== 'error') return new OutcomeUnknownError('the response has no result for the entry');
@@ -165,7 +177,8 @@ export class Producer {
       if (!(error instanceof InvalidArgumentError) || operations.length === 1) return operations.map(() => error as Error);
       // One malformed entry makes the node refuse the whole batch. Halving finds that entry.
       const half = operations.length >> 1;
-      return [...(await this.#send(operations.slice(0, half))), ...(await this.#send(operations.slice(half)))];
+      const first = await this.#send(operations.slice(0, half));
+      return first.length < half ? first : [...first, ...(await this.#send(operations.slice(half)))];
     }
   }
 }

@@ -30,7 +30,7 @@ export class Transport {
 
   /** Selects the leader or the next node after a retryable failure, unless another call has already left the node. */
   moveOn(failed: Connection, { reason, metadata }: Failure): void {
-    if (this.current !== failed || reason === 'OVERLOADED' || reason === 'DISK_FULL') return;
+    if (this.current !== failed || reason === 'OVERLOADED' || reason === 'DISK_FULL' || reason === 'STREAM_FULL') return;
     if (reason === 'UNSPECIFIED') this.#avoidedUntil.set(failed, performance.now() + AVOID_MS);
     this.current = this.#nodes[(this.#nodes.indexOf(failed) + 1) % this.#nodes.length]!;
     this.#prefer(metadata.leader_address);

@@ -59,6 +59,24 @@ export interface StreamInfo {
   groups: number;
 }
 
+/** A stream that has reached one of these limits refuses new entries. Each is at least 1. */
+export interface Capacity {
+  maxLength?: number;
+  /** The last entry can exceed it. */
+  maxBytes?: number;
+  /** The lag and the pending entries of the group that has the most. */
+  maxUnfinished?: number;
+}
+
+/** The capacity of a stream, and the numbers that it limits. */
+export interface CapacityInfo {
+  capacity: Capacity;
+  length: number;
+  bytes: number;
+  unfinished: number;
+  full: boolean;
+}
+
 export interface GroupInfo {
   name: string;
   /** The number of consumers. */
@@ -106,6 +124,8 @@ export interface Policy {
   /** The maximum number of entries that all consumers have together. */
   maxInFlight?: number;
   maxInFlightPerConsumer?: number;
+  /** A tenant is a value of `fairnessField` or of `rateLimit.field`, one of which is required. */
+  maxInFlightPerTenant?: number;
   /** After this many failures in a row, the group delivers one entry per pause until one succeeds. */
   circuitBreaker?: { failures: number; pauseMs: number };
   /** Entries that miss one of these conditions count as acknowledged. */
@@ -116,7 +136,7 @@ export interface Policy {
   priorityField?: string;
   /** The values of this field take turns. */
   fairnessField?: string;
-  /** How many entries of one key or value may wait as pending entries: at most 1,000, which is the default. */
+  /** How many entries of one key or value may wait for their delivery: at most 1,000, which is the default. */
   lookahead?: number;
 }
 
@@ -132,13 +152,15 @@ export interface PolicyInfo {
   rateLimited: boolean;
   /** Entries that consumers have. */
   inFlight: number;
-  /** Pending entries that the next reader gets. */
+  /** Entries that the next reader gets. */
   ready: number;
   inBackoff: number;
   /** Entries that wait for an earlier one with the same ordering key. */
   held: number;
   /** Entries that wait for their append to the dead-letter stream. */
   dead: number;
+  /** The ready and held entries that no consumer has received yet. They are not pending, and count in the lag. */
+  waiting: number;
   /** Entries beyond the lookahead, which the group will read later. */
   deferred: number;
   /** Failed deliveries. This and the following counters are totals since the group got a policy. */

@@ -9,7 +9,10 @@ import { Batch, IS_BATCH, type Operation } from './batch.js';
 import type { Calls } from './calls.js';
 import * as check from './check.js';
 import { toGroup } from './convert.js';
-import { AccessDeniedError, ConflictError, invalid, MillstreamError, OutcomeUnknownError, UnavailableError } from './errors.js';
+import {
+  AccessDeniedError, ConflictError, invalid, MillstreamError, OutcomeUnknownError, StreamFullError, UnavailableError,
+} from './errors.js';
+import { fullPauseMs } from './failure.js';
 import { BatchService } from './gen/millstream/v1/batch_service_pb.js';
 import { ConsumeStartSchema, SettleAction, type ConsumeStart, type LeasedEntry } from './gen/millstream/v1/delivery_service_pb.js';
 import { Delivery, Reject, Retry, type ConsumeOptions, type Handler } from './handler.js';
@@ -180,13 +183,19 @@ export class Worker {
     const settle: Operation = { operation: { case: 'settle', value: { stream, group, consumer, settlements } } };
     const request = { operations: [...batch.operations, settle], guards: [...batch.guards] };
     this.#committing.add(entry);
+    let refusals = 0;
     while (this.#subscription.holds(entry)) {
       try {
-        await this.calls.write(BatchService.method.batch, request, { signal: this.#ended.signal });
+        await this.calls.writeUnlessFull(BatchService.method.batch, request, { signal: this.#ended.signal });
         this.#subscription.forget(entry);
       } catch (error) {
         if (this.#ended.signal.aborted) break;
-        if (error instanceof UnavailableError || error instanceof OutcomeUnknownError) {
+        if (error instanceof StreamFullError) {
+          if (refusals === 0) void this.#report(error, delivery);
+          // Unlike a failure or an expired lease, a release uses up no delivery.
+          if (this.#stopping) this.#subscription.settle(entry, { action: SettleAction.RELEASE });
+          else await this.calls.transport.pause(fullPauseMs(refusals++), this.#ended.signal);
+        } else if (error instanceof UnavailableError || error instanceof OutcomeUnknownError) {
           // An outage is no failure of the entry. The token lets only one of the attempts succeed.
           void this.#report(error, delivery);
         } else if (error instanceof ConflictError && 'operation' in error.metadata) {
@@ -244,8 +253,8 @@ function defaultName(): string {
 }
 
 function print(error: unknown, delivery?: Delivery): void {
-  // A reconnect is routine, and its stack trace shows only the library.
-  if (!delivery && error instanceof UnavailableError) error = error.message;
+  // A reconnect and a full stream are routine, and their stack traces show only the library.
+  if (error instanceof StreamFullError || (!delivery && error instanceof UnavailableError)) error = error.message;
   console.error(delivery ? `millstream: delivery ${delivery.deliveryCount} of entry ${delivery.id}:` : 'millstream: reconnecting:', error);
 }
 

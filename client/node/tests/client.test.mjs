@@ -123,6 +123,7 @@ scenario('groups are created at a position, paused and deleted', async ({ client
 
 scenario('each option of a policy is stored, and can be removed alone', async ({ client, stream, dead, counters }) => {
   const policy = {
+    maxInFlightPerTenant: 2,
     lookahead: 7, jitterPercent: 20, backoff: { minMs: 1, maxMs: 2 }, maxDeliveries: 3, deadLetterStream: dead, orderingKey: 'customer',
     maxInFlight: 9, maxInFlightPerConsumer: 8, circuitBreaker: { failures: 4, pauseMs: 5 }, priorityField: 'urgency',
     filter: [
