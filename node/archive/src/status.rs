@@ -1,5 +1,6 @@
 //! The small objects that say who uses the archive. Unlike all others, they are replaced. They are JSON, and fields may be added.
 
+use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::fmt::{self, Display};
 
@@ -109,15 +110,23 @@ impl Archive {
         self.put_json(Folder::Status, HEARTBEAT, heartbeat).await
     }
 
-    /// Another cluster at this location that was restored after this one began, and whose heartbeat is later than the Unix time `since_ms`.
-    /// `log_index` is an index of this cluster: the log of a restored cluster begins above those of all earlier ones.
-    pub async fn newer_cluster(&self, log_index: u64, since_ms: u64) -> Result<Option<String>, ArchiveError> {
+    /// The other clusters at this location that were restored after this one began, and whose heartbeat is later than the Unix time
+    /// `since_ms`, the newest first. `log_index` is an index of this cluster: the log of a restored cluster begins above those of all
+    /// earlier ones.
+    pub async fn newer_clusters(&self, log_index: u64, since_ms: u64) -> Result<Vec<(Self, Heartbeat)>, ArchiveError> {
+        let mut newer = Vec::new();
         for other in self.others().await? {
-            if other.heartbeat().await?.is_some_and(|it| log_index < it.log_index && since_ms < it.writer.unix_ms) {
-                return Ok(Some(other.cluster_id().to_owned()));
-            }
+            let heartbeat =
+                other.heartbeat().await?.filter(|it| log_index < it.log_index && since_ms < it.writer.unix_ms);
+            newer.extend(heartbeat.map(|heartbeat| (other, heartbeat)));
         }
-        Ok(None)
+        newer.sort_by_key(|(_, heartbeat)| Reverse(heartbeat.log_index));
+        Ok(newer)
+    }
+
+    /// The id of the first of [`Self::newer_clusters`].
+    pub async fn newer_cluster(&self, log_index: u64, since_ms: u64) -> Result<Option<String>, ArchiveError> {
+        Ok(self.newer_clusters(log_index, since_ms).await?.first().map(|(newest, _)| newest.cluster_id().to_owned()))
     }
 
     /// The leader of a second cluster with this id. It does not upload, but may need the objects.
@@ -173,7 +182,33 @@ impl Archive {
 
 #[cfg(test)]
 mod tests {
+    use std::sync::Arc;
+
+    use millstream_objects::MemoryStore;
+
     use super::*;
+
+    #[tokio::test]
+    async fn the_newest_cluster_is_found_whatever_its_id() {
+        let store = Arc::new(MemoryStore::default());
+        for (id, log_index) in [("aa", 10), ("bb", 20), ("cc", 40), ("dd", 30)] {
+            let heartbeat = Heartbeat {
+                writer: Writer { id: 1, address: String::new(), unix_ms: 1 },
+                replaces: None,
+                is_waiting: false,
+                is_idle: true,
+                is_behind: false,
+                log_index,
+                newest: None,
+                uptime: Uptime::until(0),
+                is_stopped: false,
+            };
+            let archive = Archive::new(store.clone(), id);
+            archive.register().await.expect("it succeeds");
+            archive.put_heartbeat(&heartbeat).await.expect("it succeeds");
+        }
+        assert_eq!(Archive::new(store, "aa").newer_cluster(10, 0).await.expect("it succeeds").as_deref(), Some("cc"));
+    }
 
     #[test]
     fn the_objects_of_version_0_5_stay_readable() {

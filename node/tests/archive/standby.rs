@@ -97,6 +97,28 @@ fn a_standby_reports_a_source_that_is_silent_or_has_a_successor() {
 }
 
 #[test]
+fn an_outdated_standby_and_the_running_successor_report_each_other_after_a_release() {
+    let (mut source, store) = start(1);
+    write(&source, &["XADD s 1 f v"]);
+    let mut standby = start_standby(store.clone());
+    wait_for_length(&standby, 1);
+    source.stop(1);
+    let mut successor = Cluster::prepare(1, with_archive(&store));
+    let id = restore(store, Until::End, &successor, false).expect("restored").cluster_id;
+    successor.boot(1).expect("it starts");
+    wait_for_problem(&standby, "no sign of life");
+    wait_for_problem(&standby, &format!("{id} is alive"));
+    assert!(call(&standby, pb::SwitchSiteRequest::default()).expect("a site").source_seen_ms.is_some());
+
+    call(&standby, pb::ReleaseRequest {}).expect("released");
+    standby.kill(1);
+    standby.configs.get_mut(&1).expect("a node").archive.store = Some(Arc::<MemoryStore>::default());
+    standby.boot(1).expect("it starts");
+    wait_for_problem(&standby, &format!("a predecessor of the cluster {id}"));
+    wait_for_problem(&successor, "a standby of this cluster was released");
+}
+
+#[test]
 fn a_source_may_be_alive_until_the_standby_has_read_its_archive() {
     let (mut source, store) = start(1);
     write(&source, &["XADD s 1 f v"]);

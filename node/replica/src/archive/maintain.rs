@@ -11,11 +11,12 @@ use millstream_streams::mutant;
 use super::base::upload_base;
 use super::ownership::Ownership;
 use super::progress::Subject;
+use super::sites::other::is_running;
 use crate::subsystems::Subsystems;
 
 /// Log objects that are listed and deleted at a time.
 const DELETED_MAX: usize = 10_000;
-/// Another cluster counts as running if it has archived a command within this many milliseconds: an hour.
+/// Another cluster is reported only if it has archived a command within this many milliseconds: an hour.
 const RUNNING_MS: u64 = 3_600_000;
 
 /// Maintains the archive until the future is dropped.
@@ -67,7 +68,7 @@ async fn round(ownership: &Ownership<'_>) -> Result<Round, ArchiveError> {
     // The cluster that this one was restored from has ended before the first base.
     let began_ms =
         bases.complete.first().map_or(0, |base| unix_ms.saturating_sub(now_ms.saturating_sub(base.id.clock_ms)));
-    let other = other_writer(archive, began_ms.max(unix_ms.saturating_sub(RUNNING_MS))).await?;
+    let other = other_writer(shared, archive, began_ms.max(unix_ms.saturating_sub(RUNNING_MS))).await?;
     let problem = other.map(|id| format!("the cluster {id} also writes to the archive at {}", archive.location()));
     shared.archive.report(Subject::OtherCluster, problem);
     deleted.map(|()| Round::Idle)
@@ -136,11 +137,11 @@ async fn delete_expired(ownership: &Ownership<'_>, bases: &Bases) -> Result<(), 
     Ok(())
 }
 
-/// The id of another cluster that has archived a command after this Unix time in milliseconds.
-async fn other_writer(archive: &Archive, since_ms: u64) -> Result<Option<String>, ArchiveError> {
+/// The id of another cluster that may still run, and has archived a command after this Unix time in milliseconds.
+async fn other_writer(shared: &Subsystems, archive: &Archive, since_ms: u64) -> Result<Option<String>, ArchiveError> {
     for other in archive.others().await? {
         if other.end().await?.is_some_and(|end| since_ms < end.unix_ms)
-            && other.heartbeat().await?.is_none_or(|it| !it.is_stopped)
+            && other.heartbeat().await?.is_none_or(|it| is_running(shared, &it))
         {
             return Ok(Some(other.cluster_id().to_owned()));
         }

@@ -11,6 +11,7 @@ use millstream_units::duration;
 use tokio::time::Instant;
 
 use super::progress::Subject;
+use super::sites::other::{SEE, is_running};
 use super::sites::switch::Site;
 use crate::subsystems::Subsystems;
 
@@ -31,6 +32,8 @@ pub(super) struct Source<'a> {
     heartbeat: Option<Heartbeat>,
     /// When the last sign of life was found, and how old it was then.
     alive: (Instant, Duration),
+    /// The same for a newer cluster that runs at that location.
+    successor_alive: Option<(Instant, Duration)>,
     /// When a listing has last shown that this node has all entries. `None`: the next look must list.
     listed: Option<Instant>,
     searched: Option<Instant>,
@@ -41,7 +44,15 @@ pub(super) struct Source<'a> {
 impl<'a> Source<'a> {
     pub(super) fn new(shared: &'a Subsystems) -> Self {
         let alive = (Instant::now(), Duration::ZERO);
-        Self { shared, heartbeat: None, alive, listed: None, searched: None, has_caught_up: false }
+        Self {
+            shared,
+            heartbeat: None,
+            alive,
+            successor_alive: None,
+            listed: None,
+            searched: None,
+            has_caught_up: false,
+        }
     }
 
     /// Reads the heartbeat, for a standby that has the entries up to `applied`.
@@ -115,7 +126,8 @@ impl<'a> Source<'a> {
         let (progress, location) = (&self.shared.archive, archive.location());
         // Before this process has had all of the archive, the rest may have newer writes, or the forced abort of a switch.
         let has_ended = self.has_caught_up && (self.silence().is_some() || site.handed_over().is_some());
-        *self.shared.hold.source_seen.lock() = (!has_ended).then_some(self.alive);
+        let alive = (!has_ended).then_some(self.alive);
+        *self.shared.hold.source_seen.lock() = alive.or(self.successor_alive);
         let problem = match (self.silence(), &self.heartbeat) {
             (Some(silence), heartbeat) => Some(format!(
                 "the cluster that this standby follows has given no sign of life at {location} for {}: it is down, was restored, or \
@@ -131,7 +143,7 @@ impl<'a> Source<'a> {
         progress.report(Subject::Source, problem);
         if let problem @ Some(_) = site.switched_elsewhere() {
             // After a forced abort, the next search ends the report.
-            self.searched = None;
+            (self.searched, self.successor_alive) = (None, None);
             return progress.report(Subject::Successor, problem);
         }
         // If the store fails, the standby reports that it cannot follow.
@@ -139,12 +151,13 @@ impl<'a> Source<'a> {
             && let Ok(problem) = self.find_successor(archive).await
         {
             self.searched = Some(Instant::now());
+            *self.shared.hold.source_seen.lock() = alive.or(self.successor_alive);
             progress.report(Subject::Successor, problem);
         }
     }
 
-    /// Describes a cluster at the same location that clients may be using instead of the source.
-    async fn find_successor(&self, archive: &Archive) -> Result<Option<String>, ArchiveError> {
+    /// Describes a cluster at the same location that clients may be using instead of the source, and notes whether it runs.
+    async fn find_successor(&mut self, archive: &Archive) -> Result<Option<String>, ArchiveError> {
         let location = archive.location();
         let (applied, state_ms) = {
             let machine = self.shared.machine();
@@ -152,9 +165,17 @@ impl<'a> Source<'a> {
         };
         let (index, unix_ms) = self.heartbeat.as_ref().map_or((0, state_ms), |it| (it.log_index, it.writer.unix_ms));
         let since_ms = unix_ms.saturating_sub(self.shared.config.archive.silence_max().as_millis() as u64);
-        if let Some(id) = archive.newer_cluster(applied.max(index), since_ms).await? {
+        let newer = archive.newer_clusters(applied.max(index), since_ms).await?;
+        // The newest one may be a test that has ended.
+        let running = newer.iter().find(|(_, heartbeat)| is_running(self.shared, heartbeat));
+        let now_ms = self.shared.world.clock.wall_ms();
+        self.successor_alive =
+            running.map(|(_, it)| (Instant::now(), Duration::from_millis(now_ms.saturating_sub(it.writer.unix_ms))));
+        if let Some((successor, _)) = running.or(newer.first()) {
+            let id = successor.cluster_id();
+            let writes = if running.is_some() { "is alive and writes" } else { "has written" };
             return Ok(Some(format!(
-                "the newer cluster {id} has written to {location}, and this standby does not follow it; if it is the successor, \
+                "the newer cluster {id} {writes} to {location}, and this standby does not follow it; if it is the successor, \
                  restart the standby with --source-cluster {id}"
             )));
         }
@@ -165,7 +186,7 @@ impl<'a> Source<'a> {
 }
 
 /// Runs on a released standby that has kept its flag, until the future is dropped. If the first site has taken over again, the operator
-/// may believe that this node follows it.
+/// may believe that this node follows it. But the newer cluster may also be a test, so the report must not advise deleting data.
 pub(super) async fn watch_former_source(shared: &Subsystems, cluster_id: &str) -> Infallible {
     let options = &shared.config.archive;
     let Some(store) = &options.source else { return std::future::pending().await };
@@ -177,8 +198,8 @@ pub(super) async fn watch_former_source(shared: &Subsystems, cluster_id: &str) -
         let newer = archive.newer_cluster(applied, since_ms).await.ok().flatten();
         let problem = newer.filter(|_| shared.hold.kind().is_none()).map(|id| {
             format!(
-                "this node was released, and does not follow the newer cluster {id} at {}, so both accept writes; a standby needs an \
-                 empty data directory",
+                "both sites may accept writes: this cluster does not follow the newer cluster {id} at {}. If that one is a test, stop \
+                 it and change nothing here; this report ends about 3 minutes later. Otherwise {SEE}",
                 archive.location()
             )
         });

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use futures::future::join_all;
-use millstream_node_archive::{ArchiveError, Point};
+use millstream_node_archive::{Archive, ArchiveError, Point};
 use millstream_node_network::{JoinRequest, ask_to_join};
 use tokio::time::{Instant, sleep, timeout};
 
@@ -50,6 +50,9 @@ impl Replica {
             }
             // The first site looks for its successor by the id of the switch.
             let (cluster_id, least_index) = match self.site().handed_over() {
+                Some(switch) if self.is_past_cluster(&switch.successor_id).await => {
+                    (self.new_cluster_id(), switch.stopped_at)
+                }
                 Some(switch) => (switch.successor_id.clone(), switch.stopped_at),
                 None => (self.new_cluster_id(), 0),
             };
@@ -64,6 +67,15 @@ impl Replica {
         let at =
             Point { log_index: chosen_index.unwrap_or(machine.complete_index()), unix_ms: machine.state.unix_ms() };
         Ok(Released { kind, at, problem })
+    }
+
+    /// Whether this standby is outdated, and its site has already been the cluster `cluster_id`. A second cluster with that id would
+    /// write to the archive of the first.
+    async fn is_past_cluster(&self, cluster_id: &str) -> bool {
+        let is_outdated = self.inner.shared.archive.problem(Subject::Successor).is_some();
+        let Some(store) = self.config().archive.store.clone().filter(|_| is_outdated) else { return false };
+        let archive = Archive::new(store, cluster_id);
+        matches!(timeout(CATCH_UP_TIME, archive.heartbeat()).await, Ok(Ok(Some(_))))
     }
 
     /// Turns this standby into the cluster `cluster_id`, with the log at least up to `least_index`. Returns the actual index.
