@@ -61,6 +61,9 @@ impl History {
                 searched.join(" and ")
             ));
         }
+        if 1 < history.events.len() {
+            say("the oldest event is first; to undo several, begin with the newest");
+        }
         let pb::ArchiveSource { location, cluster_id } = source.unwrap_or_default();
         let flags =
             [("from", location), ("source-cluster", cluster_id)].into_iter().filter(|(_, value)| !value.is_empty());

@@ -1,20 +1,27 @@
 //! `cluster release` and `cluster switch`.
 
-use std::io::{self, IsTerminal};
-use std::time::Duration;
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
 
 use clap::Args;
 use indicatif::ProgressBar;
 use millstream_client::proto::admin::{self as pb, SwitchStep};
 use millstream_client::{Client, ClientOptions, Error, Switched};
 use millstream_escape as escape;
+use millstream_proto::v1::ErrorReason;
 use serde_json::json;
 
 use super::archive::{call, point_json, point_text};
+use crate::confirm;
 use crate::error::CliError;
 use crate::login::Login;
 use crate::output::{Output, warn};
 use crate::parse;
+
+/// How long a switch waits for the second site to become a standby.
+const STANDBY_WAIT: Duration = Duration::from_secs(60);
+/// The time between two questions meanwhile.
+const POLL: Duration = Duration::from_millis(250);
 
 /// Lets a held cluster accept writes, aborts a switch, or turns a standby into a new cluster after the loss of the first site
 #[derive(Args)]
@@ -62,19 +69,16 @@ impl Release {
     /// Without a terminal this only warns, because a script for the loss of a site must not stop here.
     fn confirm(&self, seen_ms: u64) -> Result<(), CliError> {
         warn(format_args!(
-            "the cluster that this standby follows may have been alive {} s ago. If it still runs, both sites will accept writes; `millstream \
-             cluster switch` avoids that, and loses nothing",
+            "the cluster that this standby follows, or a newer one at the same location, may have been alive {} s ago. If it still runs, \
+             both sites will accept writes; `millstream cluster switch` avoids that, and loses nothing",
             seen_ms / 1_000
         ));
-        if self.yes || !io::stdin().is_terminal() || !io::stderr().is_terminal() {
+        if self.yes {
             return Ok(());
         }
-        eprint!("Release the standby? [y/N] ");
-        let mut answer = String::new();
-        io::stdin().read_line(&mut answer)?;
-        match answer.trim().to_ascii_lowercase().as_str() {
-            "y" | "yes" => Ok(()),
-            _ => Err(CliError::Usage("the standby was not released".to_owned())),
+        match confirm::ask("Release the standby?")? {
+            None | Some(true) => Ok(()),
+            Some(false) => Err(CliError::Usage("the standby was not released".to_owned())),
         }
     }
 }
@@ -103,6 +107,8 @@ impl Switch {
             ..ClientOptions::new(self.to)
         })?)?;
         let spinner = ProgressBar::new_spinner();
+        spinner.set_message(step_text(SwitchStep::CatchUp));
+        wait_for_standby(client, &standby).await.inspect_err(|_| spinner.finish_and_clear())?;
         let result = client.switch_to(&standby, |step| spinner.set_message(step_text(step))).await;
         spinner.finish_and_clear();
         let Switched { cluster_id, pause, .. } = result.map_err(|failure| {
@@ -127,11 +133,70 @@ impl Switch {
     }
 }
 
+/// Waits while the second site is becoming a standby of the first, and says why if it is none.
+async fn wait_for_standby(client: &Client, standby: &Client) -> Result<(), Error> {
+    let first = client.site().await?;
+    // The command may be a repetition, which the switch itself detects.
+    if first.site_switch.is_some() || !first.standby.is_empty() {
+        return Ok(());
+    }
+    let end = Instant::now() + STANDBY_WAIT;
+    while let Some((message, may_end)) = obstacle(&first.cluster_id, &standby.site().await?) {
+        if !may_end || end <= Instant::now() {
+            return Err(Error::Refused { reason: ErrorReason::InvalidArgument, message, metadata: BTreeMap::new() });
+        }
+        tokio::time::sleep(POLL).await;
+    }
+    Ok(())
+}
+
+/// Why `second` is no standby of the cluster `first_id`, and whether that may end by itself.
+fn obstacle(first_id: &str, second: &pb::Site) -> Option<(String, bool)> {
+    let id = &second.cluster_id;
+    let may_end = id.is_empty() || second.site_switch.as_ref().is_some_and(|it| it.successor_id == first_id);
+    let is_standby = !second.standby.is_empty();
+    let problem = match (is_standby, may_end) {
+        (true, _) if id == first_id => return None,
+        (false, _) if id == first_id => "is the same cluster as the first; name the standby in --to".to_owned(),
+        (true, true) => "has not loaded the data of the first yet; check its health, and repeat the command".to_owned(),
+        (false, true) => "has not become a standby yet; check that its nodes have --standby-of".to_owned(),
+        (true, false) => format!(
+            "is a standby of another cluster, {id}; to follow the first site, it needs that site's archive in --standby-of, and \
+             --source-cluster {first_id}"
+        ),
+        (false, false) => format!(
+            "runs as the separate cluster {id}, as after a release; see \"Both sites accept writes\" in docs/operations/standby.md"
+        ),
+    };
+    Some((format!("the second site {problem}"), may_end))
+}
+
 fn step_text(step: SwitchStep) -> &'static str {
     match step {
         SwitchStep::Unspecified | SwitchStep::CatchUp => "waiting for the standby",
         SwitchStep::Stop => "stopping the writes",
         SwitchStep::HandOver | SwitchStep::TakeOver => "releasing the standby",
         SwitchStep::Abort | SwitchStep::ForceAbort => "aborting the switch",
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_switch_waits_only_for_a_site_that_is_becoming_its_standby() {
+        for (id, standby, successor, expected) in [
+            ("a", "b:1", None, None),
+            ("", "b:1", None, Some(true)),
+            ("b", "b:1", Some("a"), Some(true)),
+            ("b", "", Some("a"), Some(true)),
+            ("b", "b:1", None, Some(false)),
+            ("b", "", None, Some(false)),
+        ] {
+            let site_switch = successor.map(|id| pb::SiteSwitch { successor_id: id.into(), ..Default::default() });
+            let site = pb::Site { cluster_id: id.into(), standby: standby.into(), site_switch, ..Default::default() };
+            assert_eq!(obstacle("a", &site).map(|(_, may_end)| may_end), expected, "{site:?}");
+        }
     }
 }

@@ -3,12 +3,13 @@
 //! Only the locations in the flags of the node count. Otherwise a client could make the node read any directory, or send requests
 //! with its keys to any server.
 
+use std::cmp::Reverse;
 use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
-use millstream_node_archive::{Archive, ArchiveError};
+use millstream_node_archive::{Archive, ArchiveError, Point};
 use millstream_objects::ObjectStore;
 use millstream_streams::limits::DATABASES;
 use tokio::time::Instant;
@@ -35,12 +36,18 @@ impl Replica {
         select(self.config().archive.locations(), self.archive(), location, cluster_id).await
     }
 
-    /// The location and the cluster id of each archive besides the present one. Locations that do not answer are left out.
-    pub async fn earlier_archives(&self) -> Vec<(String, String)> {
-        let (archives, _) = list(&self.config().archive.locations()).await;
+    /// Each archive besides the present one, with its end if that is known, the newest first. Locations that do not answer are left out.
+    pub async fn earlier_archives(&self) -> Vec<(Archive, Option<Point>)> {
+        let (mut archives, _) = list(&self.config().archive.locations()).await;
         let present = self.archive();
-        let earlier = archives.iter().filter(|archive| Some(*archive) != present.as_ref());
-        earlier.map(|archive| (archive.location().to_owned(), archive.cluster_id().to_owned())).collect()
+        archives.retain(|archive| Some(archive) != present.as_ref());
+        let with_end = |archive: Archive| async move {
+            let end = tokio::time::timeout(LISTING_TIME, archive.end()).await;
+            (archive, end.ok().and_then(Result::ok).flatten())
+        };
+        let mut earlier = join_all(archives.into_iter().map(with_end)).await;
+        earlier.sort_by_key(|(_, end)| Reverse(end.map(|end| end.unix_ms)));
+        earlier
     }
 }
 

@@ -33,11 +33,14 @@ impl Service {
                 .earlier_archives()
                 .await
                 .iter()
-                .map(|(location, id)| format!("{id} at {location}"))
+                .map(|(archive, end)| {
+                    let end = end.map(|end| format!(" up to {end}")).unwrap_or_default();
+                    format!("{} at {}{end}", archive.cluster_id(), archive.location())
+                })
                 .collect();
             let hint = format!(
-                "these archives were not searched; name one with --source-cluster and --from: {}",
-                others.join(", ")
+                "these archives were not searched; name one with --source-cluster and --from. The newest is first: {}",
+                others.join("; ")
             );
             history.problems.extend((!others.is_empty()).then_some(hint));
         }
