@@ -92,6 +92,7 @@ impl Service {
         mut wait: Option<Wait<'_, impl Future<Output = ()>>>,
     ) -> Result<Option<Committed>> {
         command.check()?;
+        self.check_offload_defaults(command)?;
         let mut users_at = caller.users_at;
         loop {
             // A standby cannot open a session, and its scripts have no effects that a retry could repeat.
@@ -110,8 +111,13 @@ impl Service {
                     }
                 }
             };
-            if let (Some(_), Ok(Some(committed))) = (&self.metrics, &result) {
-                self.redeliveries.count(command, &committed.outcome);
+            match (&self.metrics, &result) {
+                (Some(metrics), Ok(Some(committed))) => {
+                    self.redeliveries.count(command, &committed.outcome);
+                    metrics.refused_appends.count(committed.outcome.as_ref());
+                }
+                (Some(metrics), Err(Error::Refused(refusal))) => metrics.refused_appends.count(Err(refusal)),
+                _ => {}
             }
             match (result, session) {
                 // A change of the users depends on what they were, so the caller repeats it.
