@@ -101,6 +101,11 @@ impl View {
         ours.any(|report| report.members_of_other_clusters.contains(&node_id))
     }
 
+    /// The ids of the nodes that answer as a standby.
+    pub(crate) fn standbys(&self) -> BTreeSet<u64> {
+        self.reports().filter(|it| it.hold.as_deref() == Some("standby")).map(|it| it.status.node_id).collect()
+    }
+
     /// A warning, without a final period, if the nodes belong to more than one cluster.
     pub(crate) fn split_warning(&self) -> Option<String> {
         let mut clusters = BTreeMap::<&str, BTreeSet<u64>>::new();
@@ -119,6 +124,16 @@ impl View {
             clusters.iter().map(|(id, members)| format!("{} in cluster {id}", nodes(members))).collect();
         if !reported.is_empty() {
             groups.push(format!("{} in another cluster", nodes(&reported)));
+        }
+        let standbys = self.standbys();
+        let real_clusters = clusters.values().filter(|members| !members.is_subset(&standbys)).count();
+        if !standbys.is_empty() && real_clusters == 1 && reported.is_subset(&standbys) {
+            return Some(format!(
+                "THE NODES BELONG TO DIFFERENT CLUSTERS: {}. The flag --standby-of has made a standby of {}. If that is a mistake, \
+                 restart only the standby without the flag, and with a new data directory",
+                groups.join("; "),
+                nodes(&standbys)
+            ));
         }
         Some(format!(
             "THE NODES BELONG TO DIFFERENT CLUSTERS: {}. Do not delete any data directory: it may have the only copy of its \

@@ -34,7 +34,8 @@ impl RestoreFlags {
             return Ok(None);
         };
         if archive.source.is_some() {
-            return Err("--restore and --standby-of exclude each other".to_owned());
+            return Err("--restore and --standby-of exclude each other: to restore, remove --standby-of from all nodes, and add it \
+                        again only after the next `millstream cluster switch` to the other site".to_owned());
         }
         let point = point(text).map_err(|problem| format!("--restore: {problem}"))?;
         let store = match from {

@@ -57,9 +57,9 @@ impl Health {
         };
         let leader_id = view.leader_id();
         let members = view.members().len();
-        let is_standby = view.reports().any(|report| report.hold.as_deref() == Some("standby"));
+        let standbys = view.standbys();
         let mut text = match leader_id {
-            Some(node_id) if is_standby => format!("{name}: node {node_id} is a standby"),
+            Some(node_id) if standbys.contains(&node_id) => format!("{name}: node {node_id} is a standby"),
             Some(leader_id) if verdict != Verdict::Split => {
                 format!("{name}: node {leader_id} leads; members: {members}")
             }
@@ -71,7 +71,7 @@ impl Health {
         let mut json = json!({ "health": name, "leader_id": leader_id, "members": members, "problems": problems });
         if lag_ms.is_some() {
             json["archive_lag_ms"] = json!(lag_ms);
-            json["standby"] = json!(is_standby);
+            json["standby"] = json!(!standbys.is_empty());
         }
         let printed = out.result(text, json).and_then(|()| out.flush());
         // The verdict counts even if the output is not read.
@@ -173,6 +173,20 @@ mod tests {
         ];
         check(&cluster, Verdict::Unavailable, &problems);
         check(&view(1, &[1, 2]), Verdict::Unavailable, &["n1:7420: deadline exceeded", "n2:7420: deadline exceeded"]);
+    }
+
+    #[test]
+    fn a_member_that_runs_as_a_standby_is_named() {
+        let mut cluster = view(3, &[]);
+        for node_id in 1..=4 {
+            report(&mut cluster, node_id).status.cluster_id = if node_id == 3 { "b" } else { "a" }.to_owned();
+        }
+        report(&mut cluster, 3).hold = Some("standby".to_owned());
+        let warning = cluster.split_warning().expect("a warning");
+        assert!(warning.contains("a standby of node 3.") && !warning.contains("Do not delete"), "{warning}");
+
+        report(&mut cluster, 2).status.cluster_id = "c".to_owned();
+        assert!(cluster.split_warning().expect("a warning").contains("Do not delete"));
     }
 
     #[test]
