@@ -52,7 +52,9 @@ impl Model {
         let group = stream.groups.get_mut(group_name).ok_or_else(|| group_not_found(name, group_name))?;
         let backwards = last_id < group.last_id;
         if (last_id, entries_read) != (group.last_id, group.entries_read) || group.has_unread() {
-            group.forget_unread();
+            if *position != GroupPosition::After(group.last_id) {
+                group.forget_unread();
+            }
             (group.last_id, group.entries_read) = (last_id, entries_read);
             group.flow.deferred.clear();
             stream.last_change_index = index;

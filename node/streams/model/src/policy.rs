@@ -257,8 +257,12 @@ impl Model {
             return Ok(PolicySet {});
         }
         let key = |policy: &Option<Policy>| policy.clone().and_then(|policy| policy.ordering_key);
-        let depends =
-            |it: &Pending| (it.wait.is_some() || it.key.is_some()) && self.rules < Rules::V0_5 || it.copy.is_some();
+        let has_dead_letters = old.dead_letter_stream.is_some();
+        let depends = |it: &Pending| {
+            (it.wait.is_some() || it.key.is_some()) && self.rules < Rules::V0_5
+                || it.copy.is_some()
+                || it.wait == Some(Wait::DeadLetter) && has_dead_letters
+        };
         let new = policy.clone().unwrap_or_default();
         let fields = partition_fields;
         if !group.flow.deferred.is_empty() && (policy.is_none() || fields(&old) != fields(&new)) {

@@ -13,12 +13,16 @@ use crate::{capacity, trimming};
 impl Model {
     /// XADD. A full stream accepts a duplicate, and an append whose own trim makes room.
     pub(crate) fn append(&mut self, index: u64, command: &Append, observed: Option<&Outcome>) -> Step<Appended> {
-        let stream = self.streams.get(&command.stream).filter(|_| !self.ignores_capacity);
-        let Some(refusal) = stream.and_then(|stream| stream.refusal(&command.stream)) else {
+        let Some(refusal) = self.streams.get(&command.stream).and_then(|stream| stream.refusal(&command.stream)) else {
             return self.append_unchecked(index, command, observed);
         };
-        let mut after = self.clone();
         let is_unfinished = matches!(refusal, Refusal::StreamFull { limit: CapacityLimit::Unfinished, .. });
+        let trim = command.trim.map(|trim| if is_unfinished { trim } else { trim.in_single_entries() });
+        let command = &Append { trim, ..command.clone() };
+        if self.ignores_capacity {
+            return self.append_unchecked(index, command, observed);
+        }
+        let mut after = self.clone();
         let appended = after.append_unchecked(
             index,
             &Append { trim: command.trim.filter(|_| !is_unfinished), ..command.clone() },

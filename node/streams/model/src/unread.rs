@@ -165,6 +165,10 @@ impl Group {
             corners.reach("unread: a pending entry was converted");
             self.waiting.insert(entry.id, Pending { part: part_of(&entry), delivery_count: 0, ..entry });
         }
+        while let Some(waiting) = self.waiting.last_entry().filter(|it| self.last_id < *it.key()).map(|it| it.remove())
+        {
+            self.pass_on_key(&waiting);
+        }
         self.flow.deferred.clear();
         ranges.into_iter().for_each(|(part, range)| self.store(part, range));
         true

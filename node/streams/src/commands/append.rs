@@ -122,8 +122,11 @@ impl Apply for Append {
         // A refusal forgets where a trim has stopped, so the trim of a full stream looks further.
         let given = context.budget.available_work(if full.is_some() { TRIM_SCAN_MAX } else { APPEND_SCAN_MAX });
         let mut passes = given;
+        // There may be no room for a whole node beyond the threshold.
+        let is_too_large = full.is_some_and(|(limit, _)| limit != CapacityLimit::Unfinished);
+        let trim = if is_too_large { self.trim.map(TrimPolicy::in_single_entries) } else { self.trim };
         if let Some((limit, value)) = full.filter(|_| context.full_streams.is_none()) {
-            if limit == CapacityLimit::Unfinished || !self.makes_room(&stream, id, &mut passes, trimming)? {
+            if !is_too_large || !self.makes_room(&stream, id, &mut passes, trimming)? {
                 context.budget.spend_work(given - passes);
                 return Err(Refusal::StreamFull { stream: self.stream.clone(), limit, value }.into());
             }
@@ -135,7 +138,7 @@ impl Apply for Append {
             let keys_max = stream.config().idempotency_keys_max;
             stream.producers_mut().record(producer, key, id, keys_max);
         }
-        let trimmed = self.trim.map_or(Ok(0), |policy| stream.trim(&policy, true, &mut passes, trimming))?;
+        let trimmed = trim.map_or(Ok(0), |policy| stream.trim(&policy, true, &mut passes, trimming))?;
         context.budget.spend_work(given - passes);
         stream.touch(index);
         context.changes.push(Change::Appended { stream: self.stream.clone(), entries: 1 });
@@ -156,7 +159,7 @@ impl Append {
         let Some(policy) = &self.trim else { return Ok(false) };
         let mut copy = stream.clone();
         copy.append(id, &self.fields, false, trimming.rules);
-        Ok(0 < copy.trim(policy, true, passes, trimming)?)
+        Ok(0 < copy.trim(&policy.in_single_entries(), true, passes, trimming)?)
     }
 }
 

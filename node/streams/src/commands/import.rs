@@ -96,8 +96,24 @@ impl ImportStep {
         decoder.array().and_then(|_| decoder.u32()).ok()
     }
 
-    pub(crate) fn is_merge(&self) -> bool {
+    fn is_merge(&self) -> bool {
         self.variant() == Some(3)
+    }
+
+    /// Returns true if 0.4.0 cannot decode it. It decodes no entries.
+    pub(crate) fn is_of_0_5(&self) -> bool {
+        let part = codec::body(&self.0).ok().filter(|_| self.variant() == Some(0)).and_then(|body| {
+            let mut decoder = minicbor::Decoder::new(body);
+            decoder.array().and_then(|_| decoder.u32()).and_then(|_| decoder.array()).ok()?;
+            decoder.array().and_then(|_| decoder.u32()).ok()
+        });
+        let is_new = |member: &Member| matches!(member, Member::Waiting(..) | Member::Deferred(..));
+        match part {
+            Some(4) => {
+                matches!(codec::decode(&self.0), Ok(Step::Stream(StreamPart::Members(_, all))) if all.iter().any(is_new))
+            }
+            part => part == Some(6) || self.is_merge(),
+        }
     }
 
     /// The key that a [`Step::Finish`] creates.
@@ -141,7 +157,7 @@ impl Apply for Import {
         }
         let is_merge = matches!(step, Step::Merge(_));
         context.undone_if_refused(|context| self.apply_step(step, context))?;
-        context.state.require_level(if is_merge { levels::VERSION_0_5 } else { levels::VERSION_0_4 });
+        context.state.require_level(if self.step.is_of_0_5() { levels::VERSION_0_5 } else { levels::VERSION_0_4 });
         Ok(Imported { must_repeat: (is_merge && context.state.value_type(&self.key).is_some()).then_some(true) })
     }
 }
@@ -233,5 +249,24 @@ impl StreamPart {
             }
         }
         Some(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::stream::group::unread::{Partition, Waiting};
+
+    #[test]
+    fn only_the_new_parts_of_a_stream_need_the_new_level() {
+        let waiting = Waiting { partition: Partition::of(Default::default()), key: None, place: None, is_held: false };
+        let members = |members| StreamPart::Members(GroupName::new("g").unwrap(), members);
+        let parts = [
+            StreamPart::Entries(Vec::new()),
+            members(Vec::new()),
+            members(vec![Member::Waiting(EntryId::MAX, waiting)]),
+            StreamPart::Extensions(Extensions::default()),
+        ];
+        assert_eq!(parts.map(|part| ImportStep::of(Step::Stream(part)).is_of_0_5()), [false, false, true, true]);
     }
 }

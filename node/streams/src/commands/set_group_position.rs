@@ -46,7 +46,10 @@ impl Apply for SetGroupPosition {
         }
         if group.forget_read_ranges() || group.unread().is_some() || position != (group.last_id(), group.entries_read())
         {
-            group.forget_unread();
+            // The id from XINFO GROUPS must not skip the entries that wait before it.
+            if group.unread().is_none() || self.position != GroupPosition::After(group.last_id()) {
+                group.forget_unread();
+            }
             group.set_position(position.0, position.1);
             stream.touch(context.index);
         }

@@ -38,6 +38,10 @@ pub struct Defaults {
 }
 
 impl Defaults {
+    fn dead_letter_name(&self) -> Option<&[u8]> {
+        Some(self.policy.as_ref()?.dead_letter_stream.as_ref()?.as_bytes())
+    }
+
     /// Gives a stream all settings but the policy. The caller registers a stream that is offloaded.
     pub(crate) fn configure(&self, stream: &mut Stream) {
         if let Some(retention) = self.retention {
@@ -100,10 +104,14 @@ impl Patterns {
         if self.all.is_empty() || stream.as_bytes().starts_with(TEMPORARY_PREFIX.as_bytes()) {
             return Defaults::default();
         }
-        let applies = |pattern: &Blob| {
-            glob::matches(pattern, stream.as_bytes()) && source.is_none_or(|it| !glob::matches(pattern, it.as_bytes()))
+        // A client may have appended a dead letter to its source again.
+        let source = source.filter(|it| *it != stream).map(|it| it.as_bytes()).or_else(|| self.source_by_name(stream));
+        let applies = |pattern: &Blob, defaults: &Defaults| {
+            glob::matches(pattern, stream.as_bytes())
+                && source.is_none_or(|source| !glob::matches(pattern, source))
+                && defaults.dead_letter_name() != Some(stream.as_bytes())
         };
-        let matching: Vec<_> = self.all.iter().filter(|(pattern, _)| applies(pattern)).collect();
+        let matching: Vec<_> = self.all.iter().filter(|(pattern, it)| applies(pattern, it)).collect();
         // Of patterns with the same length, the last one in byte order.
         let longest = |has: fn(&Defaults) -> bool| {
             let (pattern, defaults) =
@@ -119,6 +127,15 @@ impl Patterns {
             offload: longest(|it| it.offload.is_some()).and_then(|it| it.offload),
             policy: policy.filter(|policy| *policy != Policy::default()).map(|policy| for_groups_of(stream, policy)),
         }
+    }
+
+    /// The stream whose dead letters the defaults send to this one, which a reader may create before the first of them.
+    fn source_by_name<'a>(&self, stream: &'a StreamName) -> Option<&'a [u8]> {
+        self.all.iter().find_map(|(pattern, defaults)| {
+            let mut parts = defaults.dead_letter_name()?.splitn(2, |byte| *byte == b'*');
+            let source = stream.as_bytes().strip_prefix(parts.next()?)?.strip_suffix(parts.next()?)?;
+            glob::matches(pattern, source).then_some(source)
+        })
     }
 
     /// Takes the changes since the last freeze.

@@ -10,6 +10,7 @@ use crate::stream::Stream;
 use crate::stream::entries::segment_records::{Segment, Segments};
 use crate::stream::entries::segments::BlockRange;
 use crate::stream::group::Group;
+use crate::stream::references::References;
 use crate::types::entry_id::EntryId;
 use crate::types::names::StreamName;
 use crate::types::segment::{LocalLimits, SegmentId, SegmentRef};
@@ -188,7 +189,8 @@ impl Planner<'_> {
         if self.segments.limits == LocalLimits::default() {
             return self.segments.iter().take(TASKS_MAX).map(reference).map(OffloadTask::Load).collect();
         }
-        let wanted: BTreeMap<_, _> = self.stream.groups.values().flat_map(|group| self.wanted_by(group)).collect();
+        let wanted = self.stream.groups.values().flat_map(|group| self.wanted_by(group));
+        let wanted: BTreeMap<_, _> = wanted.chain(self.wanted_for_room()).collect();
         let overdue = self.segments.iter().take(1).filter(|(first, record)| {
             record.loaded_ms.is_none() && self.expires(*first, self.unix_ms.saturating_sub(RETENTION_DELAY_MS))
         });
@@ -224,6 +226,18 @@ impl Planner<'_> {
         segments
     }
 
+    /// The next segment to be trimmed, if the stream has less room than that. Appends and the retention delete only whole
+    /// offloaded segments, so the stream would stay full.
+    fn wanted_for_room(&self) -> Option<(EntryId, Segment)> {
+        let (capacity, counters) = (self.stream.extensions().capacity, self.stream.entries.counters());
+        capacity.max_length.or(capacity.max_bytes)?;
+        let is_acked = self.stream.config().retention.references == References::Acked;
+        let mut records = self.segments.iter();
+        let (first, record) = records.find(|(first, it)| !(is_acked && self.stream.may_be_unread(*first, it.last)))?;
+        capacity.reached(counters.length + u64::from(record.entries), counters.bytes + u64::from(record.bytes), 0)?;
+        Some((first, *record))
+    }
+
     /// Returns true if `id` is the first entry, and beyond the age of the retention at this Unix time.
     fn expires(&self, id: EntryId, unix_ms: u64) -> bool {
         let age_ms = self.stream.config().retention.max_age_ms;
@@ -237,6 +251,7 @@ impl Planner<'_> {
         self.stream.has_pending(first, last)
             || self.stream.groups.values().any(|group| positions.contains(&group.last_id()))
             || self.expires(first, self.unix_ms.saturating_add(RETENTION_DELAY_MS))
+            || first == self.stream.entries.counters().first_id && self.wanted_for_room().is_some()
     }
 
     /// Divides the old blocks into segments. The rest stays until it fills one, unless it lies before another segment.

@@ -138,7 +138,7 @@ impl GroupReport {
         if self.is_skipping {
             return 0;
         }
-        self.entries_added.saturating_sub(self.lag).saturating_sub(self.pending)
+        self.entries_added.saturating_sub(self.lag).saturating_sub(self.pending).saturating_sub(self.trimmed_unread)
     }
 
     /// Sets the number that was counted in the dead-letter stream, and the condition that follows from it.

@@ -83,12 +83,7 @@ impl Stream {
             if self.groups.values().any(|group| group.last_id() < last) || end < last {
                 return trimmed;
             }
-            if self
-                .groups
-                .values()
-                .filter_map(|group| group.unread())
-                .any(|unread| unread.overlaps(segment.first, last))
-            {
+            if self.may_be_unread(segment.first, last) || self.has_pending(segment.first, last) {
                 *passes = passes.saturating_sub(BLOCK_ENTRIES as u64);
             } else if !self.entries.trim_segment(segment.first, bound, left(self)) {
                 return trimmed;

@@ -213,10 +213,17 @@ impl Stream {
     /// Deletes the segment that a trim has reached, if it is known without its entries that the trim deletes all of them.
     fn trim_segment(&mut self, segment: SegmentRef, bound: Bound, limit: Option<u64>, references: References) -> bool {
         let Some(last) = self.entries.record_of(segment).map(|record| record.last) else { return false };
-        let is_unread =
-            references == References::Acked && self.smallest_position().is_some_and(|position| position < last);
+        let is_unread = references == References::Acked && self.may_be_unread(segment.first, last);
         let is_referenced = is_unread || references != References::Keep && self.has_pending(segment.first, last);
         !is_referenced && self.entries.trim_segment(segment.first, bound, limit)
+    }
+
+    /// Returns false if all groups have read all entries from `first` to `last`.
+    pub(crate) fn may_be_unread(&self, first: EntryId, last: EntryId) -> bool {
+        self.groups.values().any(|group| match group.unread() {
+            Some(unread) => group.last_id() < last || unread.overlaps(first, last),
+            None => group.unread_after() < last,
+        })
     }
 
     /// Returns true if a group has a pending entry with an id from `first` to `last`.

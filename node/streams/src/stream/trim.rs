@@ -82,6 +82,11 @@ impl Bound {
 }
 
 impl TrimPolicy {
+    /// The same trim, which leaves no entries beyond the threshold unless it reaches its limit.
+    pub fn in_single_entries(self) -> TrimPolicy {
+        TrimPolicy { node_size: self.approximate.then_some(NodeSize { entries: 1, bytes: 0 }), ..self }
+    }
+
     /// Refuses values that are invalid in every state. `field` is the path of the policy in its command.
     pub(crate) fn check(&self, field: &str) -> Result<(), Refusal> {
         if self.limit.is_some() && !self.approximate {

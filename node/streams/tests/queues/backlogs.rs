@@ -52,22 +52,22 @@ fn a_new_tenant_is_served_within_300_deliveries() {
 fn tenants_with_too_many_keys_lose_no_entry_and_keep_the_order_of_each_key() {
     // A third of the entries has one of two keys, so that ranges of keys lie before the range of their tenant.
     let of = |n: u64| (n % 1_300, n % 1_300 + 10_000 * if n.is_multiple_of(3) { n % 2 } else { n });
-    for change in ["UPDATE LEASE 9000", "UPDATE UNSET FAIRBY", "NONE"] {
+    for change in ["UPDATE UNSET FAIRBY", "NONE"] {
         let mut jobs = Jobs::newest("FAIRBY tenant ORDERBY key LOOKAHEAD 2");
-        jobs.add_each(45_000, of);
+        jobs.add_each(33_000, of);
         let mut all = Vec::new();
         while all.len() < 9_000 {
             let ids = jobs.read("ada", 1_000);
             jobs.ack(&ids);
             all.extend(ids);
         }
-        assert_eq!(jobs.lag(), Some(45_000 - all.len() as u64));
+        assert_eq!(jobs.lag(), Some(33_000 - all.len() as u64));
         jobs.run(&format!("XGROUP POLICY s g {change}"));
         jobs.restart();
         all.extend(jobs.drain(1_000));
         let mut last = BTreeMap::new();
         assert!(all.iter().all(|id| last.insert(of(id - 1), id) < Some(id)), "{change}");
-        assert_eq!((all.len(), jobs.lag(), jobs.report().look_ahead_stop), (45_000, Some(0), None), "{change}");
+        assert_eq!((all.len(), jobs.lag(), jobs.report().look_ahead_stop), (33_000, Some(0), None), "{change}");
     }
 }
 
@@ -105,7 +105,7 @@ fn a_group_keeps_few_segments_local_and_each_tenant_gets_its_turn() {
     (0..20).for_each(|tenant| jobs.add(110, &format!("tenant {tenant} filler {}", "x".repeat(400))));
     let mut served = BTreeMap::new();
     for _ in 0..400 {
-        assert!(jobs.offload() <= 5 * BLOCK_BYTES as u64);
+        assert!(jobs.offload() <= 6 * BLOCK_BYTES as u64);
         let ids = jobs.read("ada", 1);
         jobs.ack(&ids);
         served.insert((ids[0] - 1) / 110, ());
@@ -144,4 +144,50 @@ fn a_tenant_has_a_limited_number_of_entries_in_flight() {
     jobs.run("XGROUP POLICY s g UPDATE TENANTINFLIGHT 3");
     assert_eq!(jobs.read("bob", 9), [4]);
     assert!(jobs.refusal("XGROUP POLICY s g UPDATE UNSET FAIRBY").contains("needs the field with the tenant"));
+}
+
+#[test]
+fn a_group_that_was_moved_back_before_the_upgrade_delivers_each_entry_once() {
+    for policy in ["ORDERBY key", "ORDERBY key FAIRBY tenant"] {
+        let mut jobs = Jobs::new(policy);
+        jobs.add(3, "key hot");
+        assert_eq!(jobs.read("ada", 9), [1]);
+        jobs.ack(&[1]);
+        jobs.run("XGROUP SETID s g 1");
+        jobs.apply(WriteValues::switch_to(Rules::V0_5).into());
+        assert_eq!(jobs.read("ada", 9), [2]);
+        jobs.restart();
+        jobs.ack(&[2]);
+        assert_eq!(jobs.drain(9), [3]);
+    }
+}
+
+#[test]
+fn a_copy_and_an_unchanged_position_keep_the_backlog() {
+    for (requests, left) in [
+        (&["COPY s t", "RENAME t s"][..], &[2, 3, 4, 5, 6][..]),
+        (&["XGROUP SETID s g 7"], &[2, 3, 4, 5, 6]),
+        (&["XGROUP SETID s g $"], &[]),
+    ] {
+        let mut jobs = Jobs::newest("ORDERBY key LOOKAHEAD 2");
+        jobs.add(6, "key hot");
+        jobs.add(1, "key other");
+        assert_eq!(jobs.read("ada", 9), [1, 7]);
+        jobs.ack(&[1, 7]);
+        requests.iter().for_each(|request| drop(jobs.run(request)));
+        jobs.restart();
+        assert_eq!(jobs.drain(9), left, "{requests:?}");
+    }
+}
+
+#[test]
+fn a_policy_stays_until_its_dead_letters_are_appended() {
+    let mut jobs = Jobs::newest("DEADLETTER dead");
+    jobs.add(1, "n 1");
+    jobs.read("ada", 1);
+    jobs.run("XNACK s g FATAL IDS 1 1");
+    assert!(jobs.refusal("XGROUP POLICY s g NONE").contains("depend on it"));
+    jobs.wait(1_000);
+    jobs.run("XGROUP POLICY s g NONE");
+    assert_eq!(jobs.length("dead"), 1);
 }

@@ -48,7 +48,7 @@ fn a_transaction_is_refused_as_a_whole_unless_it_makes_room() {
     jobs.restart();
     assert_eq!(transaction(&mut jobs, &["XADD other * n 1", ADD]), full(CapacityLimit::Unfinished, 2));
     jobs.read("ada", 1);
-    transaction(&mut jobs, &[ADD, "XACK s g 1"]).unwrap();
+    transaction(&mut jobs, &[ADD, "XACK s g 1", "XREADGROUP GROUP g ada COUNT 1 STREAMS s >"]).unwrap();
     assert_eq!([jobs.length("s"), jobs.length("other")], [5, 0]);
 }
 
@@ -81,4 +81,17 @@ fn no_trim_or_retention_leaves_a_stream_full_for_good() {
     assert_eq!(jobs.apply(redis_command(0, trimming)).outcome, full(CapacityLimit::Length, 2));
     jobs.drain(2);
     assert!(matches!(jobs.run(trimming), Reply::Appended(Appended { trimmed: 1, .. })));
+}
+
+#[test]
+fn a_stream_with_less_room_than_a_node_or_a_segment_does_not_stay_full() {
+    let mut jobs = Jobs::newest("NONE");
+    jobs.run("XGROUP DESTROY s g");
+    jobs.run("XCAPACITY s MAXLEN 1010");
+    for _ in 0..2_000 {
+        jobs.run("XADD s MAXLEN ~ 1000 * n 1");
+        jobs.offload();
+    }
+    assert!((1_000..=1_010).contains(&jobs.length("s")));
+    assert_ne!(jobs.state.segments().filter(|it| jobs.state.is_offloaded(*it)).count(), 0);
 }

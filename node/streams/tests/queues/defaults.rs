@@ -89,3 +89,15 @@ fn invalid_defaults_are_refused() {
         assert!(refusal.contains(problem), "{request}: {refusal}");
     }
 }
+
+#[test]
+fn a_dead_letter_stream_is_known_by_its_name_and_a_source_is_not_mistaken_for_one() {
+    for (template, dead) in [("*:dead", "s:dead"), ("spoiled", "spoiled")] {
+        let mut jobs = Jobs::newest("NONE");
+        jobs.run(&format!("XDEFAULTS SET s* RETENTION MAXLEN 5 POLICY DEADLETTER {template}"));
+        jobs.run(&format!("XGROUP CREATE {dead} monitor $ MKSTREAM"));
+        jobs.add(1, &format!("{} s", DEAD_LETTER_FIELDS[0]));
+        changes(&mut jobs, "APPLY s*");
+        assert_eq!((max_length(&jobs, "s"), max_length(&jobs, dead)), (Some(5), None));
+    }
+}

@@ -161,7 +161,7 @@ fn run([first, second]: [&str; 2], seed: u64, is_offloaded: bool) {
     (0..CAPACITY + 3).for_each(|n| run.add(if n < BACKLOG { 0 } else { n % TENANTS }));
     for step in 0..1_000 {
         if is_offloaded {
-            assert!(run.jobs.offload() <= (5 + run.jobs.report().pending) * BLOCK_BYTES as u64);
+            assert!(run.jobs.offload() <= (6 + run.jobs.report().pending) * BLOCK_BYTES as u64);
         }
         match run.random.below(30) {
             // It is refused while the policy keeps the fields of a trimmed entry.

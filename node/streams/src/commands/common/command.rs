@@ -370,7 +370,7 @@ impl Command {
             Command::SetPolicy(set) if set.has_newer_fields() => levels::VERSION_0_4,
             Command::Settle(settle) if settle.has_delay() => levels::VERSION_0_4,
             Command::ScheduleEntry(schedule) if schedule.idempotency.is_some() => levels::VERSION_0_4,
-            Command::Import(import) if import.step.is_merge() => levels::VERSION_0_5,
+            Command::Import(import) if import.step.is_of_0_5() => levels::VERSION_0_5,
             operation => operation.level_in_table(),
         };
         if self.has_batch_of_0_5() {

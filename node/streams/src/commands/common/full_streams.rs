@@ -26,7 +26,9 @@ struct Counts {
     /// The entries that were ever appended or scheduled.
     added: u64,
     removed: u64,
+    /// Before the latest operation, because a read would hide an acknowledgement.
     pending: u64,
+    has_acknowledged: bool,
 }
 
 impl Counts {
@@ -36,7 +38,13 @@ impl Counts {
             added: counters.entries_added.saturating_add(stream.schedule.as_ref().map_or(0, |it| it.added())),
             removed: counters.entries_added.saturating_sub(counters.length),
             pending: stream.groups.values().map(|group| group.pending().len()).sum(),
+            has_acknowledged: false,
         }
+    }
+
+    fn note_pending(&mut self, stream: &Stream) {
+        let before = std::mem::replace(&mut self.pending, Counts::of(stream).pending);
+        self.has_acknowledged |= self.pending < before;
     }
 }
 
@@ -52,7 +60,9 @@ impl FullStreams {
         keyspace: &Keyspace,
         blocks: &dyn Blocks,
     ) -> Result<(), BlockError> {
-        if !self.used.contains_key(key) {
+        if let Some(counts) = self.used.get_mut(key) {
+            counts.iter_mut().zip(keyspace.stream(key)).for_each(|(counts, stream)| counts.note_pending(stream));
+        } else {
             let stream = keyspace.stream(key);
             let full = stream.map_or(Ok(None), |stream| stream.full(blocks))?;
             self.used.insert(key.clone(), full.and(stream).map(Counts::of));
@@ -63,12 +73,13 @@ impl FullStreams {
     /// The refusal at the end of the transaction, if it has added to a full stream without making room.
     pub(super) fn refusal(self, keyspace: &Keyspace, blocks: &dyn Blocks) -> Result<Option<Refusal>, BlockError> {
         for (name, before) in self.used {
-            let Some((before, stream)) = before.and_then(|before| Some((before, keyspace.stream(&name)?))) else {
+            let Some((mut before, stream)) = before.and_then(|before| Some((before, keyspace.stream(&name)?))) else {
                 continue;
             };
             let (after, Some((limit, value))) = (Counts::of(stream), stream.full(blocks)?) else { continue };
             let has_removed = before.removed < after.removed && limit != CapacityLimit::Unfinished;
-            if before.added < after.added && before.pending <= after.pending && !has_removed {
+            before.note_pending(stream);
+            if before.added < after.added && !before.has_acknowledged && !has_removed {
                 return Ok(Some(Refusal::StreamFull { stream: name, limit, value }));
             }
         }

@@ -18,6 +18,7 @@ impl Command {
             | Command::SetTimeOffset(_)
             | Command::SetHold(_)
             | Command::Offload(Offload::Load(..)) => true,
+            Command::ApplyDefaults(apply) => apply.is_preview,
             Command::CommitScripts(commit) => commit.only_deletes_expired(),
             // The standby may not get what follows the start of a switch.
             Command::ChangeUsers(_)

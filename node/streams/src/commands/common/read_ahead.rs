@@ -65,6 +65,18 @@ impl ReadAhead {
         }
     }
 
+    /// As [`ReadAhead::add_ids`], but faster for entries that share a few blocks, like the next ones of interleaved tenants.
+    fn add_nearby_ids(&mut self, stream: &Stream, ids: Vec<EntryId>, work_left: &mut usize) {
+        let Some((first, last)) = ids.iter().min().zip(ids.iter().max()) else { return };
+        let blocks: Vec<_> =
+            stream.entries.plan(*first, *last, false).take(ids.len() / 2 + 1).map(|part| part.stored).collect();
+        if ids.len() / 2 < blocks.len() {
+            return self.add_ids(stream, ids.into_iter(), work_left);
+        }
+        *work_left -= ids.len();
+        self.add(blocks.into_iter().flatten());
+    }
+
     /// Adds the blocks of single entries, and subtracts their number from `work_left`.
     fn add_ids(&mut self, stream: &Stream, ids: impl Iterator<Item = EntryId>, work_left: &mut usize) {
         let ids = ids.take(*work_left).inspect(|_| *work_left -= 1);
@@ -117,7 +129,7 @@ impl State {
         }
         for ((stream, group), count) in new {
             let Ok((found, group)) = self.keyspace.find_group(stream, group) else { continue };
-            ahead.add_ids(found, group.first_ready(count as usize), &mut work_left);
+            ahead.add_nearby_ids(found, group.first_ready(count as usize).take(work_left).collect(), &mut work_left);
             // A filter skips entries, and a group with priorities or fairness reads all that it can.
             let reads_more = group.policy().is_some_and(|policy| policy.filter.is_some() || policy.looks_ahead());
             let new = (group.last_id(), if reads_more { count.max(SKIPPED_ENTRIES) } else { count });

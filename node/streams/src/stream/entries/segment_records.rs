@@ -26,7 +26,7 @@ pub(crate) struct Segment {
     #[n(2)]
     pub(crate) entries: u32,
     #[n(3)]
-    pub(super) bytes: u32,
+    pub(crate) bytes: u32,
     /// When its blocks were loaded, by the state's clock. `None`: they are only in the object store.
     #[n(4)]
     pub(crate) loaded_ms: Option<u64>,

@@ -113,8 +113,14 @@ impl Group {
         };
         let Some(ranges) = self.deferred().map(convert).collect::<Option<Vec<_>>>() else { return false };
         self.forget_deferred();
-        for (id, class @ Class { key, place }, is_held) in entries {
+        for &(id, class @ Class { key, place }, is_held) in &entries {
             self.make_waiting(id, Waiting { partition: Partition::of(class), key, place, is_held });
+        }
+        // The group was moved back, and will reach these again.
+        for &(id, ..) in entries.iter().rev() {
+            if !self.has_passed(id) {
+                self.forget_waiting(id);
+            }
         }
         ranges.into_iter().for_each(|(partition, range)| self.set_deferred_range(partition, range));
         true

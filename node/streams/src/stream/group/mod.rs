@@ -139,12 +139,13 @@ impl Group {
     }
 
     /// A new group with the same position, consumers and pending entries, but without a policy. Its position is before the
-    /// deferred entries, so that it loses none.
+    /// entries that the rules of 0.4.0 have deferred, so that it loses none.
     pub(crate) fn copy(&self, incarnation: u64, first_token: u64) -> Group {
-        let position = self.unread_after();
+        let position = if self.unread().is_some() { self.last_id() } else { self.unread_after() };
         let entries_read = self.entries_read().filter(|_| position == self.last_id());
         let mut copy = Group::new(incarnation, position, entries_read).with_tokens_from(first_token);
-        copy.head.read_ranges = self.head.read_ranges.clone().filter(|_| self.unread().is_none());
+        copy.head.read_ranges = self.head.read_ranges.clone();
+        copy.copy_unread_of(self);
         for consumer in self.consumers.values() {
             let (number, _) = copy.create_consumer(consumer.name(), consumer.seen_ms());
             if let Some(active_ms) = consumer.active_ms() {

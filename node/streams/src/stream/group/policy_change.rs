@@ -58,10 +58,26 @@ impl Group {
         }
     }
 
+    /// Gives a new group the unread entries of another, as if its policy had been removed.
+    pub(super) fn copy_unread_of(&mut self, source: &Group) {
+        let Some(unread) = source.unread() else { return };
+        for (&id, &waiting) in unread.waiting() {
+            self.make_waiting(id, Waiting { key: None, place: None, is_held: false, ..waiting });
+        }
+        unread.ranges().for_each(|(partition, range)| self.set_deferred_range(partition, range));
+        if self.has_deferred() {
+            self.head.deferred_by = source.head.deferred_by.clone().or_else(|| source.policy().cloned().map(Box::new));
+        }
+    }
+
     /// Entries that wait for a retry become unread, because a worker that has relied on the policy claims none.
     fn remove_policy(&mut self, rules: Rules) -> Result<(), Refusal> {
         let Some(queue) = self.queue() else { return Ok(()) };
-        if self.deferred().next().is_some() || rules < Rules::V0_5 && queue.has_dependent_notes() {
+        let is_needed = match rules < Rules::V0_5 {
+            true => queue.has_dependent_notes(),
+            false => self.first_dead_letter().is_some() || self.first_deleted_consumer().is_some(),
+        };
+        if is_needed || self.deferred().next().is_some() {
             return Err(Refusal::invalid("policy", "cannot be removed while pending entries depend on it"));
         }
         if 0 < queue.index.copied_bytes {

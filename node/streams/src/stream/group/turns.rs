@@ -64,7 +64,9 @@ impl Turns {
         } else {
             self.ready.remove(&(place, id));
         }
-        self.update_open(place.value, is_added || self.first_of(place.value).is_some());
+        if is_added || self.first_of(place.value).is_none() {
+            self.update_open(place.value, is_added);
+        }
     }
 
     fn update_open(&mut self, value: u64, has_ready: bool) {
@@ -156,29 +158,26 @@ impl Turns {
     }
 
     fn set_bucket(&mut self, value: u64, bucket: Option<Bucket>) {
-        if let Some(old) = self.buckets.set(value, bucket) {
-            self.by_time.remove(&(old.next_ns, value));
-            if let Some(until_ms) = old.blocked_until_ms() {
-                self.blocked.remove(&(until_ms, value));
-            }
-        }
-        self.index_bucket(value, bucket);
+        let old = self.buckets.set(value, bucket);
+        self.index_bucket(value, old, bucket);
     }
 
-    fn index_bucket(&mut self, value: u64, bucket: Option<Bucket>) {
-        if let Some(bucket) = bucket {
-            self.by_time.insert((bucket.next_ns, value));
-            if let Some(until_ms) = bucket.blocked_until_ms() {
-                self.blocked.insert((until_ms, value));
-            }
+    fn index_bucket(&mut self, value: u64, old: Option<Bucket>, new: Option<Bucket>) {
+        old.into_iter().for_each(|old| _ = self.by_time.remove(&(old.next_ns, value)));
+        new.into_iter().for_each(|new| _ = self.by_time.insert((new.next_ns, value)));
+        let [old_ms, new_ms] = [old, new].map(|bucket| bucket?.blocked_until_ms());
+        if old_ms != new_ms {
+            old_ms.into_iter().for_each(|until_ms| _ = self.blocked.remove(&(until_ms, value)));
+            new_ms.into_iter().for_each(|until_ms| _ = self.blocked.insert((until_ms, value)));
+            self.update_open(value, self.first_of(value).is_some());
         }
-        self.update_open(value, self.first_of(value).is_some());
     }
 
     /// Counts deliveries of a value, and blocks it if its other entries must wait. Unused buckets are removed here and not by a
     /// timer, so that an idle group writes nothing.
     pub(super) fn spend(&mut self, limit: &RateLimit, value: u64, deliveries: u64, now_ms: u64) {
-        let bucket = limit.spend(self.bucket(value), deliveries, self.first_of(value).is_some(), now_ms);
+        let mut bucket = limit.spend(self.bucket(value), deliveries, true, now_ms);
+        bucket.is_blocked = bucket.is_blocked && self.first_of(value).is_some();
         self.set_bucket(value, Some(bucket));
         for _ in 0..EXPIRIES_MAX {
             let Some(&(next_ns, oldest)) = self.by_time.first() else { break };
@@ -232,6 +231,6 @@ impl Turns {
 
     pub(super) fn restore_bucket(&mut self, value: u64, bucket: Bucket) {
         self.buckets.restore(value, bucket);
-        self.index_bucket(value, Some(bucket));
+        self.index_bucket(value, None, Some(bucket));
     }
 }
