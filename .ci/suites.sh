@@ -138,6 +138,8 @@ suite sled-sweep release --needs=programs "$built/sim" sweep --engine sled --see
 suite lab-planted-bugs release --needs=programs client/interop/lab/run.sh --planted-bugs
 suite full-determinism release --needs=programs "$built/sim" check --seeds 1..10
 suite long-model release --needs=test-build env MILLSTREAM_MODEL_COMMANDS=5000000 cargo test --workspace --test integration model::
+suite long-queues release --needs=test-build env MILLSTREAM_BACKLOG=1000000 MILLSTREAM_PAIR_ROUNDS=5 \
+  cargo test --workspace --test integration queues::
 
 # The whole form of suites that run only in part above.
 suite all-redis-clients release --needs=programs client/interop/redis/run.sh

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Measures what each option of a policy costs, how fast a filter skips entries, and how well a rate limit is met, on three nodes.
+# Measures what defaults and each option of a policy cost, how fast a filter skips entries, and how well a rate limit is met, on three nodes.
 # Prints the figures of docs/performance.md. Takes about three minutes.
 # Downloads Redis 8.8 with micromamba for redis-cli, and builds Millstream unless MILLSTREAM_NO_BUILD=1.
 #
@@ -14,6 +14,7 @@ rounds=${1:-5}
 [[ $# -le 1 && $rounds =~ ^[1-9][0-9]?$ ]] || servers_fail "usage: deploy/bench/policies.sh [ROUNDS]" || exit 2
 entries=100000
 skipped_entries=2000000
+patterns=1000
 rate=1000
 rate_seconds=10
 # Each of them is added to a policy with a lease, backoff and dead letters. The limits are too high to hold anything back.
@@ -70,6 +71,24 @@ printf '| none | %s |\n' "$(cell "$(median "${rates[0]}")" "$(median "${costs[0]
 for ((i = 1; i < ${#options[@]}; i++)); do
   printf '| %s | %s |\n' "${options[i]}" "$(cell "$(median "${rates[i]}")" "$(median "${costs[i]}")" "$(median "${rates[0]}")")"
 done
+
+# Sends XDEFAULTS with the subcommand $1 and the settings $2 for each pattern.
+change_defaults() { seq -f "xdefaults $1 *pattern-%g:* ${2:-}" "$patterns" | call >/dev/null; }
+
+rates=() costs=()
+for ((round = 0; round < rounds; round++)); do
+  for i in 0 1; do
+    ((i == 0)) || change_defaults set 'retention maxlen 9'
+    cpu=$(cpu_ns "${SERVERS_NODE_PIDS[*]}")
+    read -r per_second _ appends <<<"$(load pipeline 16 2)"
+    rates[i]+=" $per_second"
+    costs[i]+=" $(awk "BEGIN { print ($(cpu_ns "${SERVERS_NODE_PIDS[*]}") - $cpu) / 1000 / $appends }")"
+  done
+  change_defaults del
+done
+printf '\nAppends per second (µs of CPU): %s without defaults, and %s with %d patterns.\n' \
+  "$(cell "$(median "${rates[0]}")" "$(median "${costs[0]}")")" \
+  "$(cell "$(median "${rates[1]}")" "$(median "${costs[1]}")" "$(median "${rates[0]}")")" "$patterns"
 
 load policy-fill "$skipped_entries" >/dev/null
 call xadd bench-policy '*' tenant last >/dev/null
