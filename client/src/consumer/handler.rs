@@ -34,11 +34,27 @@ impl Delivery {
     /// delivered. The acknowledgement is the last operation of the batch. After a success, the result of the handler has no effect.
     ///
     /// If the lease is lost, nothing is stored, and the error is GUARD_FAILED. Needs 0.5.0 on all members.
+    ///
+    /// It waits for room in a full stream like [`Client::batch`]. If it finds none, and the handler then times out or returns
+    /// [`Failure::retry`], the entry is released, so the delivery does not count.
     pub async fn ack_with(&self, client: &Client, results: Batch) -> Result<BatchDone, Error> {
         let pb::ConsumeStart { stream, group, consumer, .. } = &*self.start;
         let ack = Settle::new(stream, group, consumer).delivery(self.entry.id, self.token, SettleAction::Ack);
         let before = self.loss.may_be_acknowledged.swap(true, Ordering::SeqCst);
+        // The handler's timeout can cancel this call while it waits.
+        let (loss, callback) = (Arc::clone(&self.loss), client.on_full_stream.clone());
+        let client = client.with_full_stream_callback(move |full| {
+            loss.lacks_room.store(true, Ordering::SeqCst);
+            if let Some(callback) = &callback {
+                callback(full);
+            }
+        });
         let done = client.batch(results.add(ack)).await;
+        match &done {
+            Err(Error::StreamFull { .. }) => self.loss.lacks_room.store(true, Ordering::SeqCst),
+            Ok(_) | Err(Error::Refused { .. }) => self.loss.lacks_room.store(false, Ordering::SeqCst),
+            Err(_) => {}
+        }
         match &done {
             Ok(_) => self.loss.is_acknowledged.store(true, Ordering::SeqCst),
             Err(error) if error.has_no_side_effects() => self.loss.may_be_acknowledged.store(before, Ordering::SeqCst),
@@ -72,6 +88,8 @@ pub(super) struct LeaseLoss {
     pub(super) may_be_acknowledged: AtomicBool,
     /// That batch has succeeded.
     pub(super) is_acknowledged: AtomicBool,
+    /// The last answer to that batch was a full stream, which is not the fault of the entry.
+    lacks_room: AtomicBool,
 }
 
 impl LeaseLoss {
@@ -132,6 +150,7 @@ pub(super) type Handler = Arc<dyn Fn(Delivery) -> BoxFuture<'static, Result<(), 
 
 /// Runs the handler, and returns the settlement for its result.
 pub(super) async fn handle(handler: Handler, delivery: Delivery, timeout: Option<Duration>) -> SettleAction {
+    let loss = Arc::clone(&delivery.loss);
     let limited = async {
         let Some(timeout) = timeout else { return handler(delivery).await };
         let result = tokio::time::timeout(timeout, handler(delivery)).await;
@@ -139,6 +158,7 @@ pub(super) async fn handle(handler: Handler, delivery: Delivery, timeout: Option
     };
     match AssertUnwindSafe(limited).catch_unwind().await {
         Ok(Ok(())) => SettleAction::Ack,
+        Ok(Err(Failure(SettleAction::Fail(_)))) if loss.lacks_room.load(Ordering::SeqCst) => SettleAction::Release,
         Ok(Err(failure)) => failure.0,
         Err(panic) => Failure::retry(format_args!("panicked: {}", panic_message(&*panic))).0,
     }
