@@ -182,7 +182,8 @@ impl Batcher {
         let mut entries_max = BATCH_ENTRIES_MAX;
         let mut delays = Backoff::new(&*self.client.shared.random);
         while let Some(mut part) = parts.pop() {
-            if entries_max < part.len() {
+            // With different trims, a later entry may be the one that makes room.
+            if entries_max < part.len() && matches!(mode_of(&part), BatchMode::ContinueOnError) {
                 parts.push(part.split_off(entries_max));
             }
             let results = match self.try_append(&part).await {
