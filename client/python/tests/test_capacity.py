@@ -69,6 +69,14 @@ class FullStreams(Case):
             time.sleep(0.2)
         self.assertIsInstance(results[2].exception(PATIENCE), m.ClosedError)
 
+    def test_an_interrupt_limits_the_wait_of_a_producer(self) -> None:
+        self.limit(1)
+        with self.assertRaises(KeyboardInterrupt), m.Producer(self.client, self.stream, timeout=2) as producer:
+            results = [producer.send({"n": number}) for number in range(3)]
+            raise KeyboardInterrupt
+        self.assertIsInstance(results[2].exception(0), m.StreamFullError)
+        self.assertEqual(self.numbers(), [0])
+
     async def test_a_result_uses_up_no_delivery(self) -> None:
         output = f"{self.stream}:output"
         self.client.append(output, {"n": -1})

@@ -100,7 +100,7 @@ class Producer:
         return self
 
     def __exit__(self, *exception: object) -> None:
-        self.close()
+        wait(self._inner.__aexit__(*exception))
 
     def send(self, fields: Fields, *, key: str | None = None) -> Future[EntryId]:
         """Queues an entry, and blocks while the queue is full. Returns the future of its id, whose callbacks must not block.

@@ -3,7 +3,9 @@
 import asyncio
 import itertools
 import logging
+import math
 import os
+import time
 from collections import deque
 from collections.abc import Iterator
 from concurrent.futures import Future
@@ -71,7 +73,8 @@ class AsyncProducer:
     One batch is in progress at a time, and the entries that arrive meanwhile form the next one. A failed entry does not stop the
     later ones. The user needs the permissions `xadd` and `multi`.
 
-    While the stream is full, the entries wait without a time limit. Closing the client ends that wait.
+    While the stream is full, the entries wait without a time limit. Closing the client ends that wait. If a cancellation,
+    KeyboardInterrupt or SystemExit ends the `with` block, they wait for `timeout`, and then fail with StreamFullError.
     """
 
     def __init__(
@@ -86,6 +89,7 @@ class AsyncProducer:
         # abandoned batch, which would break the order.
         self._calls = Calls(client._transport)
         self._closed = False
+        self._room_deadline = math.inf
         self._start_empty()
 
     def _start_empty(self) -> None:
@@ -108,7 +112,15 @@ class AsyncProducer:
         return self
 
     async def __aexit__(self, *exception: object) -> None:
-        await self.close()
+        if not any(isinstance(it, BaseException) and not isinstance(it, Exception) for it in exception):
+            await self.close()
+            return
+        self._room_deadline = time.monotonic() + self._timeout
+        try:
+            await self.close()
+        except Exception as error:
+            # Raising it would replace the cancellation or the interrupt.
+            log.warning("the interrupted producer of the stream %r has failed entries: %s", self._stream, error)
 
     async def send(self, fields: Fields, *, key: str | None = None) -> asyncio.Future[EntryId]:
         """Queues an entry, and waits while the queue is full. Returns the future of its id; cancelling that has no effect.
@@ -186,6 +198,12 @@ class AsyncProducer:
             limit = max(1, finished) if refused else min(2 * limit, BATCH_ENTRIES_MAX)
             if refused:
                 self._queue.extendleft(reversed(refused))
+                if self._room_deadline <= time.monotonic():
+                    rest = list(self._queue)
+                    self._queue.clear()
+                    full = StreamFullError("the stream stayed full after an interrupt", Reason.STREAM_FULL, {"stream": self._stream})
+                    self._finish(rest, [full] * len(rest))
+                    return
                 if not has_warned:
                     log.warning("the stream %r is full; the producer waits", self._stream)
                     has_warned = True
