@@ -30,11 +30,20 @@ pub(crate) async fn repeat(client: &Client, entry: &Append, outcome: &mut Result
         report(full);
         tokio::time::sleep(pause).await;
         pause = PAUSE_MAX.min(pause * 2);
-        // The library does not repeat such a batch, so each attempt has the whole time limit to survive a failover.
-        let done = client.batch(Batch::new().mode(BatchMode::ContinueOnError).add(entry.clone())).await;
-        *outcome = done.and_then(|mut done| match done.results.pop().transpose()? {
+        *outcome = attempt(client, entry).await;
+    }
+}
+
+/// Appends an entry, and leaves the wait for room to [`repeat`].
+pub(crate) async fn attempt(client: &Client, entry: &Append) -> Result<Appended, Error> {
+    // The library does not repeat such a batch, so each attempt has the whole time limit to survive a failover.
+    match client.batch(Batch::new().mode(BatchMode::ContinueOnError).add(entry.clone())).await {
+        Ok(mut done) => match done.results.pop().transpose()? {
             Some(OperationResult::Append(appended)) => Ok(appended),
             _ => Err(mismatch()),
-        });
+        },
+        // A plain append needs no permission for batches, and its error names no operation.
+        Err(Error::Refused { .. }) => client.append(entry.clone()).await,
+        Err(error) => Err(error),
     }
 }

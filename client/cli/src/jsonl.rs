@@ -167,7 +167,7 @@ async fn append_items(client: &Client, items: Vec<Item>) -> (Vec<Item>, Vec<Resu
         let start = outcomes.len();
         let part = &entries[start..entries.len().min(start + size)];
         if let [entry] = part {
-            outcomes.push(client.append((*entry).clone()).await);
+            outcomes.push(full_stream::attempt(client, entry).await);
         } else {
             let batch = Batch::new().mode(BatchMode::ContinueOnError);
             let batch = part.iter().fold(batch, |batch, entry| batch.add((*entry).clone()));
