@@ -119,6 +119,19 @@ fn an_entry_is_explained_through_retries_and_as_a_dead_letter() {
 }
 
 #[test]
+fn a_filter_is_compared_only_with_entries_that_the_user_may_read() {
+    let cluster = Cluster::start(1, with_resp);
+    run(async {
+        let redis = &mut Redis::connect(&cluster, 1);
+        prepare(redis, &["XADD s * a b", "XGROUP CREATE s g $", "XGROUP POLICY s g FILTER a EQ c"]).await;
+        check(&cluster, None, Finding::FilterMatchesNothing, &[]).await;
+        prepare(redis, &["ACL SETUSER watcher on >secret ~s +@read -xrange"]).await;
+        let explained = client(&cluster, 1).explain(as_user("watcher", about(None))).await.expect("explained");
+        assert_eq!(explained.into_inner().finding(), Finding::UpToDate);
+    });
+}
+
+#[test]
 fn a_group_with_a_lag_is_stuck_behind_or_catching_up() {
     let cluster = Cluster::start(1, with_resp);
     run(async {

@@ -1,6 +1,8 @@
 //! Finds filters that are probably mistakes. A group skips entries for good, so nothing else would reveal them.
 
+use millstream_node_access::Caller;
 use millstream_proto::v1::Finding;
+use millstream_streams::redis::table;
 use millstream_streams::{Entry, EntryId, FieldCondition, FieldTest, Policy, Query, RangeQuery, StreamName};
 
 use super::explanation::{Explanation, quoted};
@@ -12,12 +14,18 @@ const SAMPLE_ENTRIES_MAX: u64 = 1_000;
 const SAMPLE_BYTES_MAX: usize = 1 << 20;
 
 impl Service {
-    /// Warns if the filter matches none of the newest entries, or if there are none and it looks like a mistake. It checks no
-    /// permission, and quotes nothing from the entries.
-    pub async fn explain_filter(&self, stream: &StreamName, policy: Option<&Policy>) -> Option<Explanation> {
+    /// Warns if the filter matches none of the newest entries, or if there are none and it looks like a mistake. It reads entries
+    /// only if the caller may run XRANGE, and quotes nothing from them.
+    pub async fn explain_filter(
+        &self,
+        caller: &Caller,
+        stream: &StreamName,
+        policy: Option<&Policy>,
+    ) -> Option<Explanation> {
         let policy = policy?;
         let conditions = policy.filter.as_ref()?;
-        let entries = self.newest_entries(stream).await;
+        let may_read = caller.check(const { table::named("xrange") }, [stream.as_bytes()].into_iter()).is_ok();
+        let entries = if may_read { self.newest_entries(stream).await } else { Vec::new() };
         if entries.iter().any(|entry| policy.accepts(&entry.fields)) {
             return None;
         }
