@@ -6,7 +6,6 @@ use std::ops::Bound::{Excluded, Unbounded};
 
 use minicbor::{Decode, Encode};
 
-use self::by_policy::Obstacles;
 use super::common::apply::{Apply, Context, Stop};
 use crate::encoding::block::{BlockError, Blocks};
 use crate::encoding::digest::Summary;
@@ -18,6 +17,7 @@ use crate::types::entry_id::EntryId;
 use crate::types::names::{ConsumerName, GroupName, StreamName};
 use crate::types::refusal::Refusal;
 use crate::types::rules::Rules;
+use crate::types::segment::SegmentRef;
 
 /// Delivers new entries to a consumer, or returns its own pending entries again (XREADGROUP).
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
@@ -116,6 +116,22 @@ pub enum GroupReadFrom {
     /// The consumer's own pending entries with greater ids.
     #[n(1)]
     PendingAfter(#[n(0)] EntryId),
+}
+
+/// Why a read has delivered nothing although the group has entries.
+#[derive(Default)]
+struct Obstacles {
+    /// It has ended in a long run of entries that it does not deliver, so it must be repeated.
+    is_unfinished: bool,
+    /// It needs this segment.
+    missing: Option<SegmentRef>,
+}
+
+impl Obstacles {
+    fn add(&mut self, is_unfinished: bool, missing: Option<SegmentRef>) {
+        self.is_unfinished |= is_unfinished;
+        self.missing = self.missing.or(missing);
+    }
 }
 
 impl Apply for ReadGroup {

@@ -98,8 +98,8 @@ impl Changes {
 
     pub(super) fn count_scheduled(&mut self, object: &mut Object) {
         if let Some(schedule) = &object.stream.schedule {
-            let before = std::mem::replace(&mut object.scheduled_bytes, schedule.bytes());
-            self.scheduled_bytes = self.scheduled_bytes + schedule.bytes() - before;
+            let before = std::mem::replace(&mut object.scheduled_bytes, schedule.bytes() as u32);
+            self.scheduled_bytes = self.scheduled_bytes + u64::from(object.scheduled_bytes) - u64::from(before);
         }
     }
 
@@ -109,7 +109,7 @@ impl Changes {
         self.dirty_bytes = self.dirty_bytes + deletion - counted;
         self.count += 1;
         self.deleted_bytes += counted;
-        self.scheduled_bytes -= object.scheduled_bytes;
+        self.scheduled_bytes -= u64::from(object.scheduled_bytes);
     }
 
     /// Returns true if the current freeze has not taken the changes of an object yet.

@@ -113,9 +113,12 @@ impl Patterns {
         };
         let matching: Vec<_> = self.all.iter().filter(|(pattern, it)| applies(pattern, it)).collect();
         // Of patterns with the same length, the last one in byte order.
+        let of_any = |has: fn(&Defaults) -> bool| {
+            matching.iter().filter(|(_, it)| has(it)).max_by_key(|(pattern, _)| pattern.len())
+        };
+        let kept = of_any(|it| it.retention.is_some()).and_then(|(_, it)| it.retention).unwrap_or_default();
         let longest = |has: fn(&Defaults) -> bool| {
-            let (pattern, defaults) =
-                matching.iter().filter(|(_, it)| has(it)).max_by_key(|(pattern, _)| pattern.len())?;
+            let (pattern, defaults) = of_any(has)?;
             only.is_none_or(|only| only == *pattern).then_some(*defaults)
         };
         let retention = longest(|it| it.retention.is_some()).and_then(|it| it.retention);
@@ -123,7 +126,7 @@ impl Patterns {
         let policy = longest(|it| it.policy.is_some()).and_then(|it| it.policy.clone());
         Defaults {
             retention,
-            capacity: capacity.map(|capacity| above(capacity, retention.unwrap_or_default())),
+            capacity: capacity.map(|capacity| above(capacity, kept)),
             offload: longest(|it| it.offload.is_some()).and_then(|it| it.offload),
             policy: policy.filter(|policy| *policy != Policy::default()).map(|policy| for_groups_of(stream, policy)),
         }

@@ -17,8 +17,8 @@ pub(crate) struct Object {
     pub(super) dirty_for: Option<u64>,
     /// What it adds to the dirty bytes of the key space until that freeze.
     pub(super) counted_bytes: u64,
-    /// What it adds to the size of all scheduled entries.
-    pub(super) scheduled_bytes: u64,
+    /// What it adds to the size of all scheduled entries; at most [`SCHEDULED_BYTES_MAX`](crate::limits::SCHEDULED_BYTES_MAX).
+    pub(super) scheduled_bytes: u32,
     /// The deadline of its timer; `None`: it has none.
     pub(super) timer_ms: Option<u64>,
     /// How often its timer has fired without effect since the last change.

@@ -101,3 +101,13 @@ fn a_dead_letter_stream_is_known_by_its_name_and_a_source_is_not_mistaken_for_on
         assert_eq!((max_length(&jobs, "s"), max_length(&jobs, dead)), (Some(5), None));
     }
 }
+
+#[test]
+fn a_capacity_is_applied_above_the_retention_of_another_pattern() {
+    let mut jobs = Jobs::newest("NONE");
+    jobs.run("XDEFAULTS SET * RETENTION MAXLEN 10");
+    jobs.run("XDEFAULTS SET s* CAPACITY MAXLEN 5");
+    changes(&mut jobs, "APPLY *");
+    changes(&mut jobs, "APPLY s*");
+    assert_eq!(jobs.state.capacity(&names().0).unwrap().max_length, Some(15));
+}

@@ -3,7 +3,7 @@
 use std::ops::Bound::{Excluded, Unbounded};
 
 use super::scan::Scan;
-use super::{Delivery, ReadGroup, Reader, Redelivery, one_more};
+use super::{Delivery, Obstacles, ReadGroup, Reader, Redelivery, one_more};
 use crate::encoding::block::BlockError;
 use crate::limits::{HOLD_WORK, SKIPPED_OFFLOADED_MAX};
 use crate::stream::entries::{Cursor, Entries};
@@ -14,22 +14,6 @@ use crate::types::budget::Budget;
 use crate::types::entry_id::EntryId;
 use crate::types::rules::Rules;
 use crate::types::segment::SegmentRef;
-
-/// Why a read has delivered nothing although the group has entries.
-#[derive(Default)]
-pub(super) struct Obstacles {
-    /// It has ended in a long run of entries that it does not deliver, so it must be repeated.
-    pub(super) is_unfinished: bool,
-    /// It needs this segment.
-    pub(super) missing: Option<SegmentRef>,
-}
-
-impl Obstacles {
-    fn add(&mut self, is_unfinished: bool, missing: Option<SegmentRef>) {
-        self.is_unfinished |= is_unfinished;
-        self.missing = self.missing.or(missing);
-    }
-}
 
 impl Reader<'_> {
     /// Delivers the unread entries that a removed policy has left, the smallest ids first.
