@@ -7,7 +7,7 @@ use millstream_streams_model::{Audit, Done};
 
 use super::canonical::{content, is_about_jobs, seen_id};
 use super::replay::Commands;
-use super::responses::parts;
+use super::replayed::parts;
 use crate::history::{JOBS, JobReceipts};
 
 /// An audit of the group with a policy.

@@ -7,7 +7,7 @@ use millstream_streams_model::Done;
 
 use super::finding::{Finding, Place};
 use super::replay::Commands;
-use super::responses::parts;
+use super::replayed::parts;
 use crate::history::values::{ValueAction, ValueCall, ValueOutcome};
 
 /// Checks that the log has each acknowledged message once, and that each subscription has received a part of the log's messages,

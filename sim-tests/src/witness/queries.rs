@@ -12,8 +12,7 @@ use millstream_streams_model::{Cluster, Stream};
 
 use super::canonical::{content, seen_id, seen_ids};
 use super::order::{Acknowledged, least_index};
-use super::replay::Replayed;
-use super::responses::parts;
+use super::replayed::{Replayed, parts};
 use crate::history::{Action, After, Call, Entry, Fresh, Id, Outcome, Pending};
 
 /// The queries that remain to be compared.

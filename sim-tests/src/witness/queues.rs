@@ -10,8 +10,7 @@ use millstream_streams::{
 use millstream_streams_model::Done;
 
 use super::canonical::is_queue;
-use super::replay::Replayed;
-use super::responses::parts;
+use super::replayed::{Replayed, parts};
 use crate::plan::OFFLOAD_SEGMENT_BYTES;
 use crate::workload::queues::{CAPACITY, FILLER_BYTES, GROUP, KEYS, TENANTS};
 

@@ -4,39 +4,16 @@
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-use millstream_streams::{Command, Entry, NoBlocks, Outcome, Proposal, Refusal, RequestId, State};
+use millstream_streams::{Command, Entry, NoBlocks, Outcome, Proposal, Refusal, State};
 use millstream_streams_model::{Audit, Cluster, Done};
 
 use super::finding::{Finding, Place};
 use super::log::Committed;
 use super::permissions;
 use super::queues::Ledgers;
+use super::replayed::Replayed;
 use super::states::States;
 use crate::checks::Check;
-
-/// A command of the log after the replay.
-#[derive(Debug, Clone)]
-pub struct Replayed {
-    pub command: Command,
-    /// The session and sequence number.
-    pub request: Option<RequestId>,
-    pub outcome: Outcome,
-    /// Whether the command was applied, repeated or refused by its session.
-    pub done: Done,
-    /// The entries for the ids in the outcome, in the same order; `None`: deleted since. Empty for a repeated batch,
-    /// where they are unknown.
-    pub payloads: Vec<Option<Entry>>,
-    /// The outcomes of the effects of scripts, which the reply does not contain.
-    pub effects: Vec<Outcome>,
-}
-
-impl Replayed {
-    /// The effects of scripts with their outcomes.
-    pub(super) fn effects(&self) -> impl Iterator<Item = (&Command, &Outcome)> {
-        let effects = if let Command::CommitScripts(commit) = &self.command { &commit.effects[..] } else { &[] };
-        effects.iter().zip(&self.effects)
-    }
-}
 
 /// The commands of a log, by index.
 pub type Commands = BTreeMap<u64, Replayed>;

@@ -10,7 +10,8 @@ use millstream_streams_model::Done;
 
 use super::canonical::{self, content, seen_id};
 use super::finding::{Finding, Place};
-use super::replay::{Commands, Replayed};
+use super::replay::Commands;
+use super::replayed::{Replayed, parts};
 use crate::history::{Action, Call, Entry, Id, Outcome, Placed, Removed};
 
 /// A request in the log: all entries with the same session and sequence number, or a single entry without a session.
@@ -44,16 +45,6 @@ fn is_effect(replayed: &Replayed) -> bool {
         Ok(Reply::Appended(appended)) => !appended.duplicate,
         Ok(_) => true,
     }
-}
-
-/// The commands of a batch or a pipeline with their outcomes; without the requests that a pipeline has not applied.
-pub(super) fn parts<'a>(command: &'a Command, outcome: &'a Came) -> impl Iterator<Item = (&'a Command, &'a Came)> {
-    let (commands, results) = match (command, outcome) {
-        (Command::Batch(batch), Ok(Reply::Batched(batched))) => (&batch.operations[..], &batched.results[..]),
-        (Command::Pipeline(pipeline), Ok(Reply::Pipelined(done))) => (&pipeline.requests[..], &done.results[..]),
-        _ => (&[][..], &[][..]),
-    };
-    commands.iter().zip(results)
 }
 
 /// The command at a position of a batch, a pipeline or the effects of scripts, with its outcome. Without a position, the whole command.

@@ -1,0 +1,41 @@
+//! A command of the log with its outcome, as the checks examine it.
+
+use millstream_streams::{Command, Entry, Outcome, Reply, RequestId};
+use millstream_streams_model::Done;
+
+/// A command of the log after the replay.
+#[derive(Debug, Clone)]
+pub struct Replayed {
+    pub command: Command,
+    /// The session and sequence number.
+    pub request: Option<RequestId>,
+    pub outcome: Outcome,
+    /// Whether the command was applied, repeated or refused by its session.
+    pub done: Done,
+    /// The entries for the ids in the outcome, in the same order; `None`: deleted since. Empty for a repeated batch,
+    /// where they are unknown.
+    pub payloads: Vec<Option<Entry>>,
+    /// The outcomes of the effects of scripts, which the reply does not contain.
+    pub effects: Vec<Outcome>,
+}
+
+impl Replayed {
+    /// The effects of scripts with their outcomes.
+    pub(super) fn effects(&self) -> impl Iterator<Item = (&Command, &Outcome)> {
+        let effects = if let Command::CommitScripts(commit) = &self.command { &commit.effects[..] } else { &[] };
+        effects.iter().zip(&self.effects)
+    }
+}
+
+/// The commands of a batch or a pipeline with their outcomes; without the requests that a pipeline has not applied.
+pub(super) fn parts<'a>(
+    command: &'a Command,
+    outcome: &'a Outcome,
+) -> impl Iterator<Item = (&'a Command, &'a Outcome)> {
+    let (commands, results) = match (command, outcome) {
+        (Command::Batch(batch), Ok(Reply::Batched(batched))) => (&batch.operations[..], &batched.results[..]),
+        (Command::Pipeline(pipeline), Ok(Reply::Pipelined(done))) => (&pipeline.requests[..], &done.results[..]),
+        _ => (&[][..], &[][..]),
+    };
+    commands.iter().zip(results)
+}
