@@ -45,6 +45,13 @@ async fn every_rpc_has_a_method() {
     let _ = client.list_streams("", None).await;
     let _ = client.delete_stream("s").await;
     let _ = client.delete_all().await;
+    let _ = client.set_capacity("s", Default::default()).await;
+    let _ = client.get_capacity("s").await;
+    let _ = client.set_defaults("*", Default::default()).await;
+    let _ = client.list_defaults().await;
+    let _ = client.preview_defaults("*").try_collect::<Vec<_>>().await;
+    let _ = client.apply_defaults("*").try_collect::<Vec<_>>().await;
+    let _ = client.delete_defaults("*").await;
     let _ = client.create_group(CreateGroup::new("s", "g", GroupPosition::End)).await;
     let _ = client.set_group_position("s", "g", GroupPosition::End, None).await;
     let _ = client.delete_group("s", "g").await;

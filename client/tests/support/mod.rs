@@ -17,6 +17,7 @@ use millstream_client::proto as pb;
 use millstream_client::{Client, ClientOptions, ErrorReason};
 use millstream_proto::v1::batch_service_server::{BatchService, BatchServiceServer};
 use millstream_proto::v1::consumer_group_service_server::{ConsumerGroupService, ConsumerGroupServiceServer};
+use millstream_proto::v1::defaults_service_server::{DefaultsService, DefaultsServiceServer};
 use millstream_proto::v1::delivery_service_server::DeliveryServiceServer;
 use millstream_proto::v1::diagnostics_service_server::DiagnosticsServiceServer;
 use millstream_proto::v1::session_service_server::{SessionService, SessionServiceServer};
@@ -118,6 +119,7 @@ impl Cluster {
             tonic::transport::Server::builder()
                 .add_service(StreamServiceServer::new(node.clone()))
                 .add_service(ConsumerGroupServiceServer::new(node.clone()))
+                .add_service(DefaultsServiceServer::new(node.clone()))
                 .add_service(DeliveryServiceServer::new(node.clone()))
                 .add_service(DiagnosticsServiceServer::new(node.clone()))
                 .add_service(BatchServiceServer::new(node.clone()))
@@ -682,5 +684,15 @@ impl admin::v1::cluster_service_server::ClusterService for Node {
         Box::pin(async move {
             self.step("transfer_leader", None, None, |_| admin::v1::TransferLeaderResponse { term: 4 }).await
         })
+    }
+}
+
+impl DefaultsService for Node {
+    answers! {
+        set_defaults(SetDefaultsRequest) -> SetDefaultsResponse,
+        delete_defaults(DeleteDefaultsRequest) -> DeleteDefaultsResponse,
+        list_defaults(ListDefaultsRequest) -> ListDefaultsResponse,
+        preview_defaults(PreviewDefaultsRequest) -> PreviewDefaultsResponse,
+        apply_defaults(ApplyDefaultsRequest) -> ApplyDefaultsResponse,
     }
 }

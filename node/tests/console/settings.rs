@@ -86,7 +86,10 @@ fn a_full_stream_a_wrong_filter_and_a_loss_are_shown() {
         prepare(redis, &["XGROUP CREATE s g 0", "XCAPACITY s MAXLEN 2"]).await;
         browser.get("/").await.check(200, &["is full and refuses appends"]);
         let retain = async |form| browser.act("do=retention&stream=s", form).await;
-        retain("length=2").await.check(200, &["appends are refused at 2 entries", "No retention will make room"]);
+        browser
+            .get("/stream?stream=s")
+            .await
+            .check(200, &["appends are refused at 2 entries", "No retention will make room"]);
         retain("length=1").await.check(200, &["all groups have acknowledged them"]);
 
         prepare(redis, &["XTRIM s MAXLEN 0", "XGROUP POLICY s g FILTER <x>! EQ b"]).await;

@@ -21,7 +21,9 @@ impl Replica {
         let may_depend = match rules {
             Rules::NEWEST => false,
             _ if request.is_some_and(|request| request.is_key()) || command.depends_on_rules_of_0_5() => true,
-            Rules::V0_3 => command.depends_on_rules_of_0_4() || shared.streams_depend_on_rules() && command.needs_permission(),
+            Rules::V0_3 => {
+                command.depends_on_rules_of_0_4() || shared.streams_depend_on_rules() && command.needs_permission()
+            }
             _ => command.needs_permission() && !matches!(command, Command::Query(_)),
         };
         may_depend
