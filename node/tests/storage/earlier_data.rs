@@ -77,7 +77,9 @@ impl Recorded {
     fn compare(&self, client: &mut Redis) {
         for (query, expected) in &self.replies {
             let expected = expected.replace(RADIX_TREE_OF_0_1, RADIX_TREE);
-            let comparable = |reply: &str| without_seen_times(&reply.replace(NEWER_POLICY_FIELDS, ""));
+            let comparable = |reply: &str| {
+                without_seen_times(&reply.replace(POLICY_FIELDS_OF_0_4, "").replace(POLICY_FIELDS_OF_0_5, ""))
+            };
             assert_eq!(comparable(&run(client.ask(query))), comparable(&expected), "{query}");
         }
     }
@@ -88,10 +90,11 @@ const RADIX_TREE_OF_0_1: &str = r#""length" :122 "radix-tree-keys" :1 "radix-tre
 const RADIX_TREE: &str = r#""length" :122 "radix-tree-keys" :2 "radix-tree-nodes" :3"#;
 
 /// The fields that 0.4.0 has added to XINFO POLICY, with their values for an earlier policy.
-const NEWER_POLICY_FIELDS: &str = concat!(
+const POLICY_FIELDS_OF_0_4: &str = concat!(
     r#" "jitter" nil "breaker-failures" nil "breaker-pause" nil "filter" [] "rate" nil "rate-period" nil "rate-by" nil "burst" nil"#,
     r#" "priority" nil "fair-by" nil "lookahead" nil "filtered" :0 "deferred" :0 "circuit-open" :0 "rate-limited" :0"#
 );
+const POLICY_FIELDS_OF_0_5: &str = r#" "tenant-in-flight" nil "waiting" :0"#;
 
 /// Connects to the node as the administrator.
 fn log_in(cluster: &Cluster) -> Redis {

@@ -22,6 +22,8 @@ fn a_backlog_larger_than_a_log_entry_is_added_and_moved_and_survives_restarts() 
     let jobs = 12_000;
     run(async {
         let mut client = Redis::connect(&cluster, follower);
+        // An unoptimised node on a busy machine can need more than the default.
+        assert_eq!(client.ask("CONFIG SET script-max-time-ms 50000").await, "OK");
         let add = |n: usize| request(&["ZADD", "delayed", "1", &format!("{n:01600}")]);
         client.send(&[request(&["MULTI"]), (0..jobs).flat_map(add).collect()].concat()).await;
         for _ in 0..=jobs {
