@@ -688,7 +688,7 @@ impl admin::v1::cluster_service_server::ClusterService for Node {
 }
 
 impl DefaultsService for Node {
-    answers! {
+    methods! {
         set_defaults(SetDefaultsRequest) -> SetDefaultsResponse,
         delete_defaults(DeleteDefaultsRequest) -> DeleteDefaultsResponse,
         list_defaults(ListDefaultsRequest) -> ListDefaultsResponse,

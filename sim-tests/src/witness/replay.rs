@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-use millstream_streams::{Command, Entry, NoBlocks, Outcome, Proposal, Refusal, State};
+use millstream_streams::{Command, NoBlocks, Outcome, Proposal, Refusal, State};
 use millstream_streams_model::{Audit, Cluster, Done};
 
 use super::finding::{Finding, Place};
