@@ -132,6 +132,20 @@ fn a_filter_is_compared_only_with_entries_that_the_user_may_read() {
 }
 
 #[test]
+fn a_filter_without_entries_to_compare_and_the_group_that_fills_a_stream_are_named() {
+    let cluster = Cluster::start(1, with_resp);
+    run(async {
+        let redis = &mut Redis::connect(&cluster, 1);
+        prepare(redis, &["XADD s * a b", "XGROUP CREATE s g 0", "XGROUP POLICY s g FILTER a EQ c"]).await;
+        prepare(redis, &["XREADGROUP GROUP g ada STREAMS s >", "XTRIM s MAXLEN 0 ACKED"]).await;
+        check(&cluster, None, Finding::FilterMatchesNothing, &["has skipped 1 entry"]).await;
+        prepare(redis, &["XGROUP CREATE s old $", "XCAPACITY s MAXUNFINISHED 1", "XADD s * a c"]).await;
+        prepare(redis, &["XREADGROUP GROUP g ada NOACK STREAMS s >"]).await;
+        check(&cluster, None, Finding::StreamFull, &["That is the group \"old\"."]).await;
+    });
+}
+
+#[test]
 fn a_group_with_a_lag_is_stuck_behind_or_catching_up() {
     let cluster = Cluster::start(1, with_resp);
     run(async {

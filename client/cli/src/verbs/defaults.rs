@@ -210,7 +210,10 @@ fn describe_change(change: &SettingChange) -> (String, Value) {
     let verb = if *replaces { "replace" } else { "set" };
     let text = match (problem, entries_beyond) {
         (Some(problem), _) => format!("{owner}: cannot {verb} {setting}: {problem}"),
-        (None, Some(entries @ 1..)) => format!("{owner}: {verb} {setting}; about {entries} entries exceed its limits"),
+        (None, Some(entries @ 1..)) => {
+            format!("{owner}: {verb} {setting}; about {entries} entries exceed its limits, unless ACKED keeps them")
+        }
+        (None, _) if *replaces => format!("{owner}: {verb} {setting} and drop all its present options"),
         (None, _) => format!("{owner}: {verb} {setting}"),
     };
     let json = json!({

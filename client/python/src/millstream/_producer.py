@@ -201,7 +201,8 @@ class AsyncProducer:
                 if self._room_deadline <= time.monotonic():
                     rest = list(self._queue)
                     self._queue.clear()
-                    full = StreamFullError("the stream stayed full after an interrupt", Reason.STREAM_FULL, {"stream": self._stream})
+                    message = "the stream stayed full after an interrupt"
+                    full = StreamFullError(message, Reason.STREAM_FULL, {"stream": self._stream})
                     self._finish(rest, [full] * len(rest))
                     return
                 if not has_warned:

@@ -3,9 +3,11 @@
 use std::collections::BTreeSet;
 
 use millstream_proto::v1::Finding;
-use millstream_streams::{Capacity, CapacityLimit, GroupReport, References, State, StreamInfo, StreamName};
+use millstream_streams::{
+    Capacity, CapacityLimit, GroupReport, References, ReportQuery, State, StreamInfo, StreamName,
+};
 
-use super::explanation::Explanation;
+use super::explanation::{Explanation, quoted};
 use super::words::counted;
 use crate::Service;
 
@@ -26,7 +28,17 @@ impl Service {
         };
         let sentence = format!("The stream is full and refuses appends: it has reached its capacity of {capacity}.");
         let (cause, next_step) = remedy(limit, value, &info);
-        Some(Explanation::new(Finding::StreamFull, sentence, next_step).and([cause.to_owned()]))
+        let slowest = (limit == CapacityLimit::Unfinished).then(|| self.name_slowest_group(stream)).flatten();
+        Some(Explanation::new(Finding::StreamFull, sentence, next_step).and([cause.to_owned()]).and(slowest))
+    }
+
+    fn name_slowest_group(&self, stream: &StreamName) -> Option<String> {
+        let (is_wanted, now_ms) = (&|name: &StreamName| name == stream, self.now_ms());
+        let query =
+            ReportQuery { prefix: Some(stream), is_wanted, after: None, groups_max: usize::MAX, work_max: 10_000 };
+        let groups = self.replica.with_state(|state| state.report(query, now_ms)).groups;
+        let slowest = groups.iter().max_by_key(|group| group.lag + group.pending)?;
+        Some(format!("That is the group {}.", quoted(slowest.group.as_bytes())))
     }
 
     /// The full ones among the streams of these groups.

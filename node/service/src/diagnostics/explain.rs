@@ -64,6 +64,7 @@ impl Service {
         self.count_dead_letters(std::slice::from_mut(&mut facts.report), count_letters::deadline()).await;
         let Some((id, status)) = id.zip(status) else {
             let filter = self.explain_filter(caller, stream, facts.info.policy.as_ref()).await;
+            let filter = filter.or_else(|| self.explain_filter_without_entries(&facts));
             return Ok(group::explain(&facts, self.explain_full_stream(stream).into_iter().chain(filter)));
         };
 

@@ -5,13 +5,16 @@ use millstream_proto::v1::Finding;
 use millstream_streams::redis::table;
 use millstream_streams::{Entry, EntryId, FieldCondition, FieldTest, Policy, Query, RangeQuery, StreamName};
 
-use super::explanation::{Explanation, quoted};
-use super::words::number;
+use super::explanation::{Explanation, GroupFacts, quoted};
+use super::words::{counted, number};
 use crate::Service;
 
 /// The newest entries that are compared with a filter, and their bytes.
 const SAMPLE_ENTRIES_MAX: u64 = 1_000;
 const SAMPLE_BYTES_MAX: usize = 1 << 20;
+
+const CHECK_FILTER: &str = "Check the filter in the policy. If it is wrong, correct it, and move the group back to the entries \
+                            that it has skipped (XGROUP SETID).";
 
 impl Service {
     /// Warns if the filter matches none of the newest entries, or if there are none and it looks like a mistake. It reads entries
@@ -35,14 +38,23 @@ impl Service {
             count => vec![format!("The filter matches none of the {} newest entries.", number(count as u64))],
         };
         sentences.extend(conditions.iter().filter_map(|it| mistake(it).or_else(|| missing_field(it, &entries))));
-        let next_step = "Check the filter in the policy. If it is wrong, correct it, and move the group back to the entries \
-                         that it has skipped (XGROUP SETID).";
         (!sentences.is_empty()).then(|| Explanation {
             finding: Finding::FilterMatchesNothing,
             sentences,
-            next_step: next_step.to_owned(),
+            next_step: CHECK_FILTER.to_owned(),
             ..Explanation::default()
         })
+    }
+
+    /// The same warning by the counters, because a retention with ACKED deletes the skipped entries before they can be compared.
+    pub(super) fn explain_filter_without_entries(&self, facts: &GroupFacts) -> Option<Explanation> {
+        facts.info.policy.as_ref()?.filter.as_ref()?;
+        let skipped = facts.info.counters.filtered.filter(|skipped| 0 < *skipped)?;
+        let is_empty = self.replica.with_state(|state| state.stream_info(&facts.report.stream)).ok()?.length == 0;
+        let is_idle = !facts.consumers.is_empty() && facts.consumers.iter().all(|it| it.inactive_ms.is_none());
+        let skipped = counted(skipped, "entry", "entries");
+        let sentence = format!("The filter has skipped {skipped}, and no present consumer has received any.");
+        (is_empty && is_idle).then(|| Explanation::new(Finding::FilterMatchesNothing, sentence, CHECK_FILTER))
     }
 
     /// A warning is worth neither a download from the object store nor an error, so the result may be empty.
