@@ -85,7 +85,7 @@ def a_full_target_ends_the_migration(servers: Servers) -> None:
     # More than one transaction.
     append(source.client(), "s", 10_000)
     target("XDEFAULTS", "SET", "s", "CAPACITY", "MAXLEN", 2)
-    target("ACL", "SETUSER", "default", "-xdefaults")
+    target("ACL", "SETUSER", "default", "-xdefaults|list")
     migration = Migration(servers, source.url, node.url).end(1, "different")
     assert "cannot list the defaults" in migration.reasons("note")[0], migration.events
     assert "millstream capacity STREAM --off" in migration.reasons("not_copied")[0], migration.events

@@ -224,12 +224,13 @@ fn change_commands(commands: &mut String, sign: char, name: &str) -> Result<(), 
 fn check_name(sign: char, name: &str) -> Result<(), &'static str> {
     let known = || table::permissions().map(|action| action.name).chain(redis_commands::names());
     let is_category = name.strip_prefix('@').is_some_and(|category| CATEGORIES.contains(&category));
-    if is_category || known().any(|known| known == name) {
+    let has_subcommands =
+        |command: &str| known().any(|known| known.split_once('|').is_some_and(|(known, _)| known == command));
+    if is_category || has_subcommands(name) || known().any(|known| known == name) {
         return Ok(());
     }
     let (command, argument) = name.rsplit_once('|').ok_or(UNKNOWN_NAME)?;
-    let has_subcommands = known().any(|known| known.split_once('|').is_some_and(|(known, _)| known == command));
-    if sign == '-' || has_subcommands || known().all(|known| known != command) {
+    if sign == '-' || has_subcommands(command) || known().all(|known| known != command) {
         return Err(UNKNOWN_NAME);
     }
     if command.contains('|') {
@@ -341,6 +342,7 @@ mod tests {
             ("allkeys ~more", error("~more", PATTERN_AFTER_ALL)),
             ("~a ~* ~*", "user u off ~* -@all".into()),
             ("allkeys resetkeys ~a ~a", "user u off ~a -@all".into()),
+            ("+xschedule -xdefaults", "user u off -@all +xschedule -xdefaults".into()),
             ("+nope", error("+nope", UNKNOWN_NAME)),
             ("+@nope", error("+@nope", UNKNOWN_NAME)),
             ("+", error("+", UNKNOWN_NAME)),
@@ -404,6 +406,7 @@ mod tests {
         assert!(permitted("-@all +@read", "xrange") && !permitted("-@all +@read", "xadd"));
         assert!(permitted("+@all -@write +xadd", "xadd") && !permitted("+@all -@write +xadd", "xdel"));
         assert!(permitted("+xgroup -xgroup|create", "xgroup|setid"));
+        assert!(!permitted("+@all -xdefaults", "xdefaults|set"));
         assert!(!permitted("+xgroup -xgroup|create", "xgroup|create"));
         assert!(!permitted("+xadd -@all", "xadd") && !permitted("+future +@later", "xadd"));
     }
