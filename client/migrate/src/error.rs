@@ -40,9 +40,11 @@ impl Error {
             b"WRONGTYPE" | b"NOGROUP" | b"BUSYGROUP" => Error::Changed(message),
             b"NOAUTH" | b"WRONGPASS" | b"OOM" | b"MISCONF" | b"DENIED" => Error::Refused(message),
             // Waiting would not help: no worker reads the target yet.
-            b"FULL" => Error::Rejected(format!(
-                "{message}. Remove the capacity with `millstream capacity STREAM --off`, and repeat the migration"
-            )),
+            code if code == b"FULL" || reply.starts_with(b"EXECABORT Transaction discarded because of: FULL ") => {
+                Error::Rejected(format!(
+                    "{message}. Remove the capacity with `millstream capacity STREAM --off`, and repeat the migration"
+                ))
+            }
             _ if reply == b"ERR no such key" => Error::Changed(message),
             _ => Error::Rejected(message),
         }
