@@ -131,13 +131,14 @@ async fn a_file_of_lines_is_appended_in_order_and_refusals_are_numbered() {
     let node = cluster.start_tcp().await;
     // A server refuses a whole batch because of one entry that is too long, and names that entry.
     let refuse = |operation| Step::Refuse(ErrorReason::LimitExceeded, operation);
-    cluster.script("tcp", "batch", [refuse(&[("operation", "1")]), refuse(&[("operation", "0")])]);
-    cluster.script("tcp", "append", [Step::Answer, refuse(&[])]);
+    let refuse_first = || refuse(&[("operation", "0")]);
+    cluster.script("tcp", "batch", [refuse(&[("operation", "1")]), Step::Answer, refuse_first(), refuse_first()]);
+    cluster.script("tcp", "append", [refuse(&[])]);
     let lines = "{\"a\":1}\n\n{\"a\":\"too long\"}\n[]\n{\"a\":{\"b\":true}}\n";
     let (code, stdout, stderr) = millstream_with(&node, &["append", "orders", "--jsonl", "-"], lines);
     assert_eq!(code, 1);
     let summary: serde_json::Value = serde_json::from_str(&stdout).expect("one JSON object");
-    assert_eq!((&summary["appended"], &summary["refused"], &summary["last_id"]), (&2.into(), &2.into(), &"1-2".into()));
+    assert_eq!((&summary["appended"], &summary["refused"], &summary["last_id"]), (&2.into(), &2.into(), &"1-1".into()));
     let reports: Vec<&str> = stderr.lines().map(|line| &line[..7]).collect();
     assert_eq!(reports, ["line 3:", "line 4:", "millstr"], "{stderr}");
     assert!(stderr.contains("2 refused: lines 3-4.") && stderr.contains("--rejected FILE"), "{stderr}");
