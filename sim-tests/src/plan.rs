@@ -183,7 +183,7 @@ mod tests {
 
     #[test]
     fn the_manual_has_the_example_and_every_action() {
-        let (manual, example) = (include_str!("../../docs/simulation.md"), include_str!("../plans/example.json"));
+        let (manual, example) = (include_str!("../README.md"), include_str!("../plans/example.json"));
         assert_eq!(Plan::from_json(example).expect("valid").steps.len(), 3);
         assert!(manual.contains(example));
         for action in ACTIONS {
