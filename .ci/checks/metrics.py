@@ -59,6 +59,7 @@ def pages(build: Path) -> str:
         for line in [
             "append orders item=book",
             "range orders",
+            "capacity orders --maxlen=100",
             "group create orders billing 0",
             "policy set orders billing --lease=1h",
             "read-group billing ada orders=>",
