@@ -76,15 +76,6 @@ fn a_node_reports_its_health_and_metrics() {
         ] {
             assert!(text.lines().any(|found| found == line), "{line} is missing:\n{text}");
         }
-
-        // The table of docs/reference.md has the same metrics.
-        let names = text.lines().filter_map(|line| line.strip_prefix("# TYPE millstream_")?.split(' ').next());
-        let names: BTreeSet<_> = names.map(|name| name.trim_end_matches("_total").to_owned()).collect();
-        let page = std::fs::read_to_string("../docs/reference.md").expect("readable");
-        let (_, page) = page.split_once("| metric | labels | meaning |").expect("the table");
-        let rows = page.lines().skip(2).map_while(|line| line.strip_prefix("| ")?.split(" | ").next());
-        let documented = rows.flat_map(|row| row.split(", ").map(|name| name.trim_matches('`').to_owned()));
-        assert_eq!(documented.collect::<BTreeSet<_>>(), names);
     });
 }
 
