@@ -1,6 +1,5 @@
 //! The documents agree with the code.
 
-mod commands;
 mod conformance;
 mod links;
 mod operations;
