@@ -1,4 +1,4 @@
-"""What docs/grpc.md promises to a stock client, with the requests of that page."""
+"""What the manual promises to a stock gRPC client, with the requests that it shows."""
 
 import re
 
@@ -15,9 +15,9 @@ from millstream.v1.stream_service_pb2 import AppendRequest, GetStreamRequest
 from millstream.v1.stream_service_pb2_grpc import StreamServiceStub
 
 
-def documented(heading, message):
+def documented(page, heading, message):
     """Parses the first request below a heading of the manual."""
-    text = re.search(rf"# {heading}\n.*?```text\n(.*?)```", (ROOT / "docs/grpc.md").read_text(), re.DOTALL)[1]
+    text = re.search(rf"# {heading}\n.*?```text\n(.*?)```", (ROOT / "docs" / page).read_text(), re.DOTALL)[1]
     return text_format.Parse(text, message)
 
 
@@ -55,7 +55,7 @@ class Protocol(ClusterCase):
         self.assertEqual(self.redis.xlen("orders"), 0)
 
     def test_request_key(self):
-        request = documented("Safe retries", AppendRequest())
+        request = documented("reference/grpc-semantics.md", "Request keys", AppendRequest())
         self.assertEqual(self.streams.Append(request).id, self.streams.Append(request).id)
         request.fields[0].value = b"another"
         self.assert_refused("IDEMPOTENCY_CONFLICT", self.streams.Append, request)
@@ -66,7 +66,7 @@ class Protocol(ClusterCase):
         self.redis.xadd("orders", {"order": "17"}, id="1700000000000-0")
         read = ReadGroupRequest(group="billing", consumer="worker-1", streams=[{"stream": "orders", "new_entries": True}])
         [delivery] = ConsumerGroupServiceStub(self.channel).ReadGroup(read).streams[0].entries
-        request = documented("Exactly-once processing", BatchRequest())
+        request = documented("grpc.md", "Exactly-once processing", BatchRequest())
         request.operations[0].settle.settlements[0].token = delivery.token
         self.assert_applied_once(request)
         self.assertEqual(self.redis.xlen("invoices"), 1)
@@ -74,7 +74,7 @@ class Protocol(ClusterCase):
 
     def test_append_after_a_known_entry(self):
         self.redis.xadd("account-7", {"deposited": "50"}, id="1700000000000-0")
-        self.assert_applied_once(documented("Append if the last id is X", BatchRequest()))
+        self.assert_applied_once(documented("reference/grpc-semantics.md", "Append if the last id is X", BatchRequest()))
         self.assertEqual(self.redis.xlen("account-7"), 2)
 
     def assert_applied_once(self, request):
