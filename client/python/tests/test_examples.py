@@ -24,14 +24,14 @@ class Examples(Case):
 
         self.assertEqual(m.EntryId.parse(output(producer).strip()), self.client.range("orders")[0].id)
         # The handlers run concurrently, so their output can be mixed.
-        self.assertCountEqual(re.findall("billed|Ada|Grace", output(worker, 2)), ["billed", "Ada", "billed", "Grace"])
+        self.assertCountEqual(re.findall("billed|c-17|c-18", output(worker, 2)), ["billed", "c-17", "billed", "c-18"])
         [letter] = until(lambda: self.client.range("{orders}:dead"))
         self.assertEqual(output(other_calls), "1\n3\n")
         self.assertEqual(output(async_worker, 1), f"shipped {letter.text('dead-letter-id')}\n")
         self.assertEqual(output(keys), f"the last id is {self.client.range('account:7')[1].id}\n")
         self.assertEqual(output(reading), "21.5\n2\n1\n")
 
-        order = self.client.append("orders", {"customer": "Ada"})
+        order = self.client.append("orders", {"customer": "c-17"})
         self.start(sys.executable, "-c", results)
         [invoice] = self.client.read("invoices", wait=PATIENCE)
         [reminder] = self.client.list_scheduled("reminders")
