@@ -11,6 +11,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} does not answer"
           description: "A cluster of three serves while two nodes run. Look at the log of this one."
+          runbook: "docs/operations/alerts.md#millstreamnodedown"
       # Also for a node that Prometheus still reaches, or that is no longer among its targets.
       - alert: MillstreamMemberDown
         expr: max by (job, namespace, app_kubernetes_io_instance, member) (millstream_member_answers) == 0
@@ -18,7 +19,8 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "Member {{ $labels.member }} does not answer the leader"
-          description: "Start its node, or restore its network. If it is lost, replace it: see docs/operations/membership.md."
+          description: "Start its node, or restore its network. If it is lost, replace it."
+          runbook: "docs/operations/alerts.md#millstreammemberdown"
       - alert: MillstreamNoFailureTolerated
         expr: |
           max by (job, namespace, app_kubernetes_io_instance) (
@@ -29,13 +31,15 @@ groups:
         annotations:
           summary: "The cluster has three or more members, but would not survive the loss of a voter"
           description: "`millstream cluster health` names the members that are down or have no vote. Start the former, and give the latter a vote with `millstream cluster promote`."
+          runbook: "docs/operations/alerts.md#millstreamnofailuretolerated"
       - alert: MillstreamMemberUnreachable
         expr: max by (job, namespace, app_kubernetes_io_instance) (millstream_problems{kind="connection"}) > 0
         for: 1m
         labels: { severity: warning }
         annotations:
           summary: "A member cannot connect to another one that runs"
-          description: "`millstream cluster health` names them. See 'Connections in only one direction' in docs/operations/troubleshooting.md."
+          description: "`millstream cluster health` names them."
+          runbook: "docs/operations/alerts.md#millstreammemberunreachable"
       # Long enough to change a flag node by node.
       - alert: MillstreamFlagsDiffer
         expr: max by (job, namespace, app_kubernetes_io_instance) (millstream_problems{kind="flag"}) > 0
@@ -44,6 +48,7 @@ groups:
         annotations:
           summary: "The members differ in a flag that must agree"
           description: "`millstream cluster health` names the flag and its values. Restart the nodes that have the wrong one."
+          runbook: "docs/operations/alerts.md#millstreamflagsdiffer"
       - alert: MillstreamNoLeader
         expr: |
           max by (job, namespace, app_kubernetes_io_instance) (millstream_has_leader) == 0
@@ -52,7 +57,8 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "The cluster has no leader and serves no calls"
-          description: "After a failure there is another leader in about 2 seconds. Start the missing nodes, or restore their network."
+          description: "An election needs a majority of the voters. Start the missing nodes, or restore their network."
+          runbook: "docs/operations/alerts.md#millstreamnoleader"
       - alert: MillstreamCommitsStalled
         expr: |
           millstream_is_leader == 1
@@ -63,27 +69,31 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} leads and commits nothing"
           description: "The other nodes do not store its entries: look at their disks and their network."
+          runbook: "docs/operations/alerts.md#millstreamcommitsstalled"
       - alert: MillstreamMemberBehind
         expr: millstream_member_lag_entries > 100000
         for: 5m
         labels: { severity: warning }
         annotations:
           summary: "Member {{ $labels.member }} lacks {{ $value }} entries of the log"
-          description: "It does not count for the majority. Its disk or network may be too slow."
+          description: "If another node fails, writes may have to wait for this member. Its disk or network may be too slow."
+          runbook: "docs/operations/alerts.md#millstreammemberbehind"
       - alert: MillstreamClockOffset
         expr: millstream_clock_offset_seconds > 2 or millstream_clock_offset_seconds < -2
         for: 1m
         labels: { severity: warning }
         annotations:
           summary: "The clock of {{ $labels.instance }} differs from the cluster's time by {{ $value | humanizeDuration }}"
-          description: "A positive difference means that it is ahead. Check its time synchronization, and see docs/operations/clocks.md."
+          description: "A positive difference means that it is ahead. Check its time synchronization."
+          runbook: "docs/operations/alerts.md#millstreamclockoffset"
       - alert: MillstreamClusterTimeOffset
         expr: max by (job, namespace, app_kubernetes_io_instance) (abs(millstream_cluster_time_offset_seconds)) > 2
         for: 1m
         labels: { severity: warning }
         annotations:
           summary: "The cluster's time differs from the clocks of the majority by {{ $value | humanizeDuration }}"
-          description: "The cluster follows those clocks as soon as all members have answered the leader with version 0.4.0 or later. See docs/operations/clocks.md."
+          description: "The cluster follows those clocks as soon as all members have answered the leader with version 0.4.0 or later."
+          runbook: "docs/operations/alerts.md#millstreamclustertimeoffset"
       - alert: MillstreamDiskSpace
         expr: millstream_disk_free_bytes < 1073741824
         for: 5m
@@ -91,6 +101,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has {{ $value | humanize1024 }}B of free disk space"
           description: "Appends are refused below the reserve, which is 256 MiB by default. Trim streams, or enlarge the disk."
+          runbook: "docs/operations/alerts.md#millstreamdiskspace"
       - alert: MillstreamValueMemory
         expr: millstream_value_memory_bytes / (millstream_value_memory_limit_bytes > 0) > 0.9
         for: 5m
@@ -98,6 +109,7 @@ groups:
         annotations:
           summary: "Values on {{ $labels.instance }} take {{ $value | humanizePercentage }} of their limit on memory"
           description: "At the limit, commands that add values are refused. Delete keys, or raise the limit with CONFIG SET maxmemory."
+          runbook: "docs/operations/alerts.md#millstreamvaluememory"
       - alert: MillstreamGroupBehind
         expr: max by (job, namespace, app_kubernetes_io_instance, stream, group) (millstream_group_lag_entries) > 100000
         for: 10m
@@ -105,6 +117,7 @@ groups:
         annotations:
           summary: "Group {{ $labels.group }} has not read {{ $value }} entries of {{ $labels.stream }}"
           description: "Start more consumers, or find out why they are slow."
+          runbook: "docs/operations/alerts.md#millstreamgroupbehind"
       # The second part finds a group that has lost entries before Prometheus first saw it.
       - alert: MillstreamUnreadEntriesTrimmed
         expr: |
@@ -119,7 +132,8 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "Entries of {{ $labels.stream }} were trimmed before group {{ $labels.group }} read them"
-          description: "Trim with `--references acked`, and limit the stream with a capacity. See 'Unread entries were trimmed' in docs/operations/troubleshooting.md."
+          description: "Trim with `--references acked`, and limit the stream with a capacity."
+          runbook: "docs/operations/alerts.md#millstreamunreadentriestrimmed"
       # A stream whose consumers keep making a little room may not be full at the moment of a scrape.
       - alert: MillstreamStreamFull
         expr: |
@@ -130,7 +144,8 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.stream }} is at its capacity and refuses appends"
-          description: "`millstream explain` says what makes room. See 'A stream is full' in docs/operations/troubleshooting.md."
+          description: "`millstream explain` says what makes room."
+          runbook: "docs/operations/alerts.md#millstreamstreamfull"
       - alert: MillstreamOldPendingEntry
         expr: max by (job, namespace, app_kubernetes_io_instance, stream, group) (millstream_group_oldest_pending_seconds) > 3600
         for: 5m
@@ -138,6 +153,7 @@ groups:
         annotations:
           summary: "Group {{ $labels.group }} received an entry of {{ $labels.stream }} {{ $value | humanizeDuration }} ago and has not acknowledged it"
           description: "A consumer may have died. XAUTOCLAIM gives its entries to others; XPENDING shows them."
+          runbook: "docs/operations/alerts.md#millstreamoldpendingentry"
       - alert: MillstreamEntryRedelivered
         expr: max by (job, namespace, app_kubernetes_io_instance, stream, group) (millstream_group_pending_deliveries_max) > 10
         for: 5m
@@ -145,12 +161,14 @@ groups:
         annotations:
           summary: "Group {{ $labels.group }} received an entry of {{ $labels.stream }} {{ $value }} times and has not acknowledged it"
           description: "Probably no consumer can process it. XPENDING shows the entry; correct the consumers, or copy it elsewhere and XACK it."
+          runbook: "docs/operations/alerts.md#millstreamentryredelivered"
       - alert: MillstreamDeadLetters
         expr: max by (job, namespace, app_kubernetes_io_instance, stream, group) (increase(millstream_group_dead_letters_total[15m])) > 0
         labels: { severity: warning }
         annotations:
           summary: "Group {{ $labels.group }} has given up entries of {{ $labels.stream }}"
           description: "The dead-letter stream has them with the reasons. Correct the consumers, then return the entries with XREDRIVE."
+          runbook: "docs/operations/alerts.md#millstreamdeadletters"
       - alert: MillstreamDeadLettersWait
         expr: max by (job, namespace, app_kubernetes_io_instance, stream, group) (millstream_group_stage_entries{stage="dead"}) > 0
         for: 5m
@@ -158,6 +176,7 @@ groups:
         annotations:
           summary: "Group {{ $labels.group }} of {{ $labels.stream }} cannot store its dead letters"
           description: "Its policy has no dead-letter stream, that stream has used its last id, or the disks are nearly full."
+          runbook: "docs/operations/alerts.md#millstreamdeadletterswait"
       - alert: MillstreamKeyBlocksGroup
         expr: max by (job, namespace, app_kubernetes_io_instance, stream, group) (millstream_group_stage_entries{stage="held"}) > 90000
         for: 5m
@@ -165,6 +184,7 @@ groups:
         annotations:
           summary: "Group {{ $labels.group }} holds back {{ $value }} entries of {{ $labels.stream }} for their ordering keys"
           description: "At 100,000, or 500,000 with tenants, it stops reading ahead. XPENDING shows the entries that block the keys, and XINFO WAITING the held ones."
+          runbook: "docs/operations/alerts.md#millstreamkeyblocksgroup"
       - alert: MillstreamCircuitOpen
         expr: max by (job, namespace, app_kubernetes_io_instance, stream, group) (millstream_group_circuit_open) == 1
         for: 5m
@@ -172,6 +192,7 @@ groups:
         annotations:
           summary: "All deliveries of group {{ $labels.group }} of {{ $labels.stream }} fail"
           description: "Its circuit breaker is open. Correct the consumers or what they depend on; the group then resumes by itself."
+          runbook: "docs/operations/alerts.md#millstreamcircuitopen"
       - alert: MillstreamGroupPaused
         expr: max by (job, namespace, app_kubernetes_io_instance, stream, group) (millstream_group_paused) == 1
         for: 1h
@@ -179,66 +200,77 @@ groups:
         annotations:
           summary: "Group {{ $labels.group }} of {{ $labels.stream }} has been paused for an hour"
           description: "XGROUP RESUME continues its deliveries."
+          runbook: "docs/operations/alerts.md#millstreamgrouppaused"
       - alert: MillstreamCertificateExpiresSoon
         expr: min without (port) (millstream_certificate_expiry_timestamp_seconds) - time() < 30 * 86400
         labels: { severity: warning }
         annotations:
           summary: "The {{ $labels.kind }} of {{ $labels.instance }} expires within 30 days"
           description: "Replace the files; the node needs no restart. `millstream-node config check` and the log name the file and the date."
+          runbook: "docs/operations/alerts.md#millstreamcertificateexpiressoon"
       - alert: MillstreamCertificateExpiresNow
         expr: min without (port) (millstream_certificate_expiry_timestamp_seconds) - time() < 3 * 86400
         labels: { severity: critical }
         annotations:
           summary: "The {{ $labels.kind }} of {{ $labels.instance }} expires within 3 days, or has expired"
           description: "After the expiry, new connections fail and the node does not start. Replace the files."
+          runbook: "docs/operations/alerts.md#millstreamcertificateexpiresnow"
       - alert: MillstreamLimitReached
         expr: increase(millstream_limit_refusals_total[10m]) > 0
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} refuses requests at the limit {{ $labels.limit }}"
-          description: "A worker may meet the same backlog at every attempt. Raise the limit with CONFIG SET; see docs/limits.md."
+          description: "A worker may meet the same backlog at every attempt. Raise the limit with CONFIG SET."
+          runbook: "docs/operations/alerts.md#millstreamlimitreached"
       - alert: MillstreamCorruption
         expr: increase(millstream_events_total{event=~"state_suspect|state_set_aside"}[1h]) > 0 or millstream_states_differ == 1
         labels: { severity: critical }
         annotations:
           summary: "{{ $labels.instance }} has found damaged data"
-          description: "It repairs itself from the other nodes. Check the disk, and replace it if this happens again."
+          description: "A damaged node rebuilds its state at its next start, unless no majority agrees on the state. Check the disk, and replace it if this happens again."
+          runbook: "docs/operations/alerts.md#millstreamcorruption"
       - alert: MillstreamTwoClusters
         expr: millstream_members_of_other_clusters > 0
         labels: { severity: critical }
         annotations:
           summary: "{{ $labels.instance }} has members that belong to another cluster"
-          description: "Clients may be writing to two clusters. Delete no data directory, and see 'Two clusters' in docs/operations/troubleshooting.md."
+          description: "Clients may be writing to two clusters. Delete no data directory."
+          runbook: "docs/operations/alerts.md#millstreamtwoclusters"
       - alert: MillstreamArchiveBehind
         expr: millstream_archive_lag_seconds > 30
         for: 1m
         labels: { severity: critical }
         annotations:
           summary: "The archive or the standby at {{ $labels.instance }} is more than 30 s behind"
-          description: "Newer writes would be lost with the site. `millstream cluster health` shows the cause; see docs/operations/archive.md."
+          description: "Newer writes would be lost with the site. `millstream cluster health` shows the cause."
+          runbook: "docs/operations/alerts.md#millstreamarchivebehind"
       - alert: MillstreamArchiveProblem
         expr: millstream_archive_problems > 0 unless millstream_archive_lag_seconds > 30
         for: 10m
         labels: { severity: warning }
         annotations:
           summary: "The archive needs attention, according to {{ $labels.instance }}"
-          description: "`millstream cluster health` describes the problem; see docs/operations/archive.md."
+          description: "`millstream cluster health` describes the problem."
+          runbook: "docs/operations/alerts.md#millstreamarchiveproblem"
       - alert: MillstreamStandbySourceStale
         expr: millstream_standby_source_stale > 0
         for: 2m
         labels: { severity: critical }
         annotations:
           summary: "The standby {{ $labels.instance }} may lack the newest writes"
-          description: "Its cluster gives no sign of life, cannot archive, or has a successor; see docs/operations/archive.md."
+          description: "Its cluster gives no sign of life, cannot archive, or has a successor."
+          runbook: "docs/operations/alerts.md#millstreamstandbysourcestale"
       - alert: MillstreamArchiveGap
         expr: increase(millstream_events_total{event="archive_gap"}[1h]) > 0
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} has found a gap in the archive"
           description: "A new base follows, but the points in the gap cannot be restored. `millstream archive status` shows them."
+          runbook: "docs/operations/alerts.md#millstreamarchivegap"
       - alert: MillstreamSegmentDamaged
         expr: increase(millstream_events_total{event="offload_damaged"}[15m]) > 0
         labels: { severity: critical }
         annotations:
           summary: "{{ $labels.instance }} has found a missing or damaged segment with old entries"
-          description: "Check the lifecycle rules of the bucket now. The node's log names the segment; see docs/operations/offload.md."
+          description: "Check the lifecycle rules of the bucket now. The node's log names the segment."
+          runbook: "docs/operations/alerts.md#millstreamsegmentdamaged"

@@ -10,6 +10,14 @@ source "$here/../local/cluster.sh"
 
 cluster_begin
 
+# Each alert names its own section of the manual, and that page has no section for an alert that is gone.
+runbook=docs/operations/alerts.md
+alerts=$(sed -n 's/^ *- alert: //p' "$here/alerts.yaml")
+diff <(sort <<<"$alerts") <(sed -n 's/^### //p' "$here/../../$runbook" | sort) ||
+  cluster_fail "the alerts (<) differ from the sections of $runbook (>)"
+diff <(echo "${alerts,,}") <(sed -n "s|^ *runbook: \"$runbook#\(.*\)\"$|\1|p" "$here/alerts.yaml") ||
+  cluster_fail "each alert (<) needs the annotation runbook with its own section (>)"
+
 # Unpacked, not installed: the packages would start services.
 if ! { command -v prometheus && command -v promtool && command -v prometheus-redis-exporter; } >/dev/null; then
   packages=(prometheus prometheus-redis-exporter)
