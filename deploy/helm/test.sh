@@ -217,7 +217,7 @@ roll_out() {
 
 is_gone() { [[ -z $(kubectl get "$@" -o name) ]]; }
 
-# The steps of docs/kubernetes.md. The entry after the backup is lost.
+# The steps of docs/operations/kubernetes-backup.md. The entry after the backup is lost.
 back_up_and_restore() {
   kubectl create job backup --from cronjob/streams-millstream-backup-daily
   kubectl wait --for=condition=complete --timeout 60s job/backup

@@ -123,7 +123,7 @@ backup:
     - { name: daily, schedule: "0 3 * * *" }
     - { name: weekly, schedule: "0 5 * * 0" }
 
-# See "Restore" in docs/kubernetes.md.
+# See "Restore" in docs/operations/kubernetes-backup.md.
 restore:
   # Nodes with empty volumes restore this point of the archive, and form a new cluster: latest, before:TIME, before-index:N or
   # index:N. The next four values belong to it.
