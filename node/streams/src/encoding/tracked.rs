@@ -50,15 +50,19 @@ impl<K: Ord + Copy, V: RowValue> TrackedMap<K, V> {
             Some(value) => self.items.insert(key, value),
             None => Some(self.items.remove(&key)?),
         };
-        match self.dirty.get(&key) {
-            None => {
-                self.dirty.insert(key, old.is_some());
-                self.dirty_bytes += bytes;
-            }
-            Some(false) if !exists => {
-                self.dirty.remove(&key);
-                self.dirty_bytes -= row_bytes(old.as_ref());
-            }
+        // Most items of a queue come and go between two freezes. That takes one search each.
+        let existed = match (old.is_some(), exists) {
+            (false, _) => self.dirty.insert(key, false),
+            (true, false) => self.dirty.remove(&key),
+            (true, true) => self.dirty.get(&key).copied(),
+        };
+        let is_unchanged = old.is_some() && exists && existed.is_some();
+        if existed.unwrap_or(old.is_some()) && !is_unchanged {
+            self.dirty.insert(key, true);
+        }
+        match existed {
+            None => self.dirty_bytes += bytes,
+            Some(false) if !exists => self.dirty_bytes -= row_bytes(old.as_ref()),
             Some(_) => self.dirty_bytes = self.dirty_bytes + bytes - row_bytes(old.as_ref()),
         }
         old

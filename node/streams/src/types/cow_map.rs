@@ -94,7 +94,8 @@ fn step<T>() -> usize {
 #[inline(never)]
 fn reallocate<T: Clone>(entries: &mut EcoVec<T>, spare: usize) {
     let old = std::mem::replace(entries, EcoVec::with_capacity(entries.len() + spare));
-    entries.extend(old);
+    // `extend` checks for each entry whether the node is shared. That pays off only if it saves the entry's clone.
+    if std::mem::needs_drop::<T>() { entries.extend(old) } else { entries.extend_from_slice(&old) }
 }
 
 /// Inserts an entry into a node, and returns the upper part of the node if it was split. `is_last`: no node follows this one.
@@ -112,7 +113,9 @@ fn insert_at<T: Clone>(entries: &mut EcoVec<T>, index: usize, entry: T, is_last:
     if entries.len() <= ENTRIES_MAX {
         return None;
     }
-    let upper = entries.drain(entries.len() / 2..).collect();
+    let half = entries.len() / 2;
+    let upper = if std::mem::needs_drop::<T>() { entries.drain(half..).collect() } else { entries[half..].into() };
+    entries.truncate(half);
     reallocate(entries, 0);
     Some(upper)
 }
