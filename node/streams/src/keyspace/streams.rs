@@ -105,6 +105,17 @@ impl Keyspace {
         self.stream_or_create(name, defaults)
     }
 
+    /// Must be called before a dead letter from `source` is appended. A reader may have created the stream, when nothing showed what
+    /// it is for. It then loses the default retention that was meant for its source.
+    pub(crate) fn protect_dead_letters(&mut self, name: &StreamName, source: &StreamName) {
+        if let Some(stream) = self.stream(name).filter(|stream| stream.entries.counters().entries_added == 0)
+            && self.defaults.for_stream(name, None).retention == Some(stream.config().retention)
+        {
+            let retention = Some(self.defaults.for_stream(name, Some(source)).retention.unwrap_or_default());
+            self.configure(name, &Defaults { retention, ..Defaults::default() });
+        }
+    }
+
     /// Gives an existing stream all settings but the policy. The caller touches it.
     pub(crate) fn configure(&mut self, name: &StreamName, settings: &Defaults) {
         let Some(mut stream) = self.stream_mut(name) else { return };

@@ -111,3 +111,16 @@ fn a_capacity_is_applied_above_the_retention_of_another_pattern() {
     changes(&mut jobs, "APPLY s*");
     assert_eq!(jobs.state.capacity(&names().0).unwrap().max_length, Some(15));
 }
+
+#[test]
+fn the_first_dead_letter_takes_the_retention_of_its_source_from_a_stream_that_a_reader_has_created() {
+    let mut jobs = Jobs::newest("LEASE 100 MAXDELIVERIES 1 DEADLETTER s:failed");
+    jobs.run("XDEFAULTS SET s* RETENTION MAXLEN 0");
+    jobs.run("XGROUP CREATE s:failed monitor $ MKSTREAM");
+    assert_eq!(max_length(&jobs, "s:failed"), Some(0));
+    jobs.add(1, "n 1");
+    assert_eq!(jobs.read("ada", 1), [1]);
+    jobs.wait(9_000);
+    jobs.restart();
+    assert_eq!((jobs.length("s:failed"), max_length(&jobs, "s:failed")), (1, None));
+}

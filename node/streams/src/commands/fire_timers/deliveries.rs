@@ -81,6 +81,7 @@ impl Firing {
             // RENAME can give a stream the name of its own dead-letter stream.
             let letter = letter.filter(|_| target != *stream);
             context.expire_key(&target);
+            context.state.keyspace.protect_dead_letters(&target, stream);
             if !letter.is_some_and(|letter| {
                 crate::mutant!(DeadLetterLost) || self.append(&target, &letter, Some(stream), context)
             }) {
