@@ -90,7 +90,7 @@ impl Api {
     }
 
     fn report_rows(&self, groups: &[GroupReport]) -> Vec<pb::GroupReport> {
-        let full = self.service.full_streams(groups);
+        let full = self.service.full_streams(groups.iter().map(|group| &group.stream));
         groups.iter().map(|report| group(report, full.contains(&report.stream))).collect()
     }
 

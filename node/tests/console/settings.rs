@@ -83,8 +83,9 @@ fn a_full_stream_a_wrong_filter_and_a_loss_are_shown() {
         let redis = &mut Redis::connect(&cluster, 1);
         let browser = Browser::new(&cluster, 1);
         redis.ask_all(&["XADD s * a b"; 2]).await;
-        prepare(redis, &["XGROUP CREATE s g 0", "XCAPACITY s MAXLEN 2"]).await;
+        prepare(redis, &["XCAPACITY s MAXLEN 2"]).await;
         browser.get("/").await.check(200, &["is full and refuses appends"]);
+        prepare(redis, &["XGROUP CREATE s g 0"]).await;
         let retain = async |form| browser.act("do=retention&stream=s", form).await;
         browser
             .get("/stream?stream=s")

@@ -3,9 +3,7 @@
 use std::collections::BTreeSet;
 
 use millstream_proto::v1::Finding;
-use millstream_streams::{
-    Capacity, CapacityLimit, GroupReport, References, ReportQuery, State, StreamInfo, StreamName,
-};
+use millstream_streams::{Capacity, CapacityLimit, References, ReportQuery, State, StreamInfo, StreamName};
 
 use super::explanation::{Explanation, quoted};
 use super::words::counted;
@@ -41,9 +39,9 @@ impl Service {
         Some(format!("That is the group {}.", quoted(slowest.group.as_bytes())))
     }
 
-    /// The full ones among the streams of these groups.
-    pub fn full_streams<'a>(&self, groups: &'a [GroupReport]) -> BTreeSet<&'a StreamName> {
-        let mut streams: BTreeSet<_> = groups.iter().map(|group| &group.stream).collect();
+    /// The full ones among these streams.
+    pub fn full_streams<'a>(&self, streams: impl Iterator<Item = &'a StreamName>) -> BTreeSet<&'a StreamName> {
+        let mut streams: BTreeSet<_> = streams.collect();
         streams.retain(|stream| self.replica.with_state(|state| reached(state, stream).is_some()));
         streams
     }

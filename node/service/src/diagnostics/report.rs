@@ -43,7 +43,7 @@ impl Service {
                 totals.dead_letters += group.dead_letters;
             }
             let room = FULL_STREAMS_MAX - report.full_streams.len();
-            report.full_streams.extend(self.full_streams(&page.groups).into_iter().take(room).cloned());
+            report.full_streams.extend(self.full_streams(page.with_capacity.iter()).into_iter().take(room).cloned());
             report.work += page.work;
             let last = report.groups.last().filter(|_| report.groups.len() == count).map(GroupReport::rank);
             let is_worse = |group: &GroupReport| last.as_ref().is_none_or(|last| group.rank() < *last);

@@ -10,6 +10,7 @@ use crate::stream::Stream;
 use crate::stream::group::Group;
 use crate::stream::group::pending::Pending;
 use crate::stream::group::queue::Stage;
+use crate::types::capacity::Capacity;
 use crate::types::entry_id::EntryId;
 use crate::types::names::{ConsumerName, GroupName, StreamName};
 use crate::types::refusal::Refusal;
@@ -109,6 +110,8 @@ pub struct ReportPage {
     pub streams: u64,
     /// The entries that were ever appended to those streams.
     pub entries_added: u64,
+    /// Those of them that have a capacity.
+    pub with_capacity: Vec<StreamName>,
     /// The number of streams, groups, consumers and blocks that were examined.
     pub work: u64,
     /// `None` at the end.
@@ -179,6 +182,9 @@ impl State {
             if is_wanted(name) {
                 if first_group == Unbounded {
                     page.streams += 1;
+                    if stream.extensions().capacity != Capacity::default() {
+                        page.with_capacity.push(name.clone());
+                    }
                     page.entries_added = page.entries_added.saturating_add(stream.entries.counters().entries_added);
                 }
                 for (group, found) in stream.groups.range((first_group, Unbounded)) {
