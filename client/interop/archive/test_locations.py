@@ -82,7 +82,7 @@ class LocationsTest(unittest.TestCase):
         def restore(*flags, code=0):
             return run("MILLSTREAM_NODE", *Nodes(self.stack, 1).restore_arguments(self.first, *flags), code=code)
 
-        self.assertIn(f"restored 1 keys up to log index {index - 1} ", restore(f"--before-index={index}")[0])
+        self.assertIn(f"restored 1 key up to log index {index - 1} ", restore(f"--before-index={index}")[0])
         self.assertIn("the latest point", restore(f"--before-index={index + 1000}", code=2)[1])
         self.assertIn("is in the future", restore("--before=2200-01-01T00:00Z")[1])
         self.assertNotIn("warning", restore("--before=1ms")[1])

@@ -10,7 +10,10 @@ use clap_complete::Shell;
 #[derive(Debug, Subcommand)]
 pub enum Manual {
     /// Prints a script that completes commands and options in a shell
-    Completions { shell: Shell },
+    Completions {
+        /// The shell that runs the script
+        shell: Shell,
+    },
     /// Writes the man pages to a directory, which must exist
     #[command(hide = true)]
     ManPages { directory: PathBuf },

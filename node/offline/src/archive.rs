@@ -70,10 +70,11 @@ pub(super) async fn run(
                 }
                 None => verify_file(world, &source, &scratch).await?,
             };
+            let noun = if verified.digests_compared == 1 { "digest" } else { "digests" };
             let mut text = match verified.log_entries {
                 0 => format!("restored {}; all checksums match", verified.window.last),
                 _ => format!(
-                    "restored {}; all checksums and {} digests match",
+                    "restored {}; all checksums and {} {noun} match",
                     verified.window, verified.digests_compared
                 ),
             };

@@ -115,8 +115,9 @@ fn describe(asked: &Restore, restored: &Restored) -> String {
         damaged_bases,
     } = restored;
     let engine = engine.name();
+    let noun = if *keys == 1 { "key" } else { "keys" };
     let mut lines = vec![format!(
-        "restored {keys} keys up to log index {log_index} into {}, as node {node_id} of the new cluster {cluster_id}, with \
+        "restored {keys} {noun} up to log index {log_index} into {}, as node {node_id} of the new cluster {cluster_id}, with \
          the engine {engine}. Its log begins after index {restored_at}.",
         data_dir.display()
     )];

@@ -41,8 +41,9 @@ impl Archive {
                 let pb::Verification { window, log_entries, digests_compared } =
                     call(client, pb::VerifyArchiveRequest { all }).await?;
                 let window = window.unwrap_or_default();
+                let noun = if digests_compared == 1 { "digest" } else { "digests" };
                 let text =
-                    format!("restored {}; all checksums and {digests_compared} digests match", window_text(&window));
+                    format!("restored {}; all checksums and {digests_compared} {noun} match", window_text(&window));
                 let json = json!({ "window": window_json(&window), "log_entries": log_entries, "digests_compared": digests_compared });
                 Ok(out.result(text, json)?)
             }

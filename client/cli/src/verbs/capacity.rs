@@ -13,6 +13,7 @@ use crate::parse;
 /// The flags replace all limits, and delete no entry. Without flags, it shows the limits and how full the stream is.
 #[derive(Args)]
 pub(crate) struct CapacityVerb {
+    /// The stream
     stream: String,
     /// The stream is full with N entries; trims and deletions make room
     #[arg(long, value_name = "N")]

@@ -29,6 +29,7 @@ const BEFORE: Duration = Duration::from_secs(3_600);
 /// in DIR already is reused. Keep ca-key.pem away from the nodes
 #[derive(Args)]
 pub(crate) struct Certs {
+    /// The directory for the certificates and keys
     #[arg(value_name = "DIR")]
     directory: PathBuf,
     /// Names or addresses by which clients and other nodes reach each node

@@ -33,6 +33,7 @@ pub(crate) enum Cluster {
     },
     /// Gives a learner a vote once it has caught up
     Promote {
+        /// The id of the learner
         #[arg(value_parser = clap::value_parser!(u64).range(1..))]
         node_id: u64,
         /// How long to wait for a node that is far behind, at most 30s; a plain number is seconds
@@ -42,6 +43,7 @@ pub(crate) enum Cluster {
     /// Removes a node permanently: its id can never be used again. Stop the node afterwards. Asks for confirmation if
     /// the node leads or the cluster would tolerate fewer failures
     Remove {
+        /// The id of the member to remove
         #[arg(value_parser = clap::value_parser!(u64).range(1..))]
         node_id: u64,
         /// Do not ask for confirmation
@@ -62,6 +64,7 @@ pub(crate) enum Cluster {
     Switch(Switch),
     /// Transfers leadership to a node and waits until it leads
     Transfer {
+        /// The id of the new leader
         #[arg(value_parser = clap::value_parser!(u64).range(1..))]
         node_id: u64,
     },

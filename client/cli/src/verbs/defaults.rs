@@ -29,11 +29,15 @@ pub(crate) enum DefaultsVerb {
     /// Prints all patterns with their defaults (XDEFAULTS LIST)
     List,
     /// Deletes the defaults for a pattern; existing streams and groups keep their settings (XDEFAULTS DEL)
-    Delete { pattern: String },
+    Delete {
+        /// The pattern, as `defaults list` prints it
+        pattern: String,
+    },
     /// Gives existing streams and groups the defaults for a pattern, after a preview and a confirmation (XDEFAULTS APPLY)
     ///
     /// It replaces their own settings of those kinds. A retention then removes the entries beyond its limits.
     Apply {
+        /// The pattern, as `defaults list` prints it
         pattern: String,
         /// Only show the preview
         #[arg(long, conflicts_with = "yes")]

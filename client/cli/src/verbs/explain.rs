@@ -14,7 +14,9 @@ use crate::parse;
 /// The wording can change; programs should use `finding` in the JSON output.
 #[derive(Args)]
 pub(crate) struct Explain {
+    /// The stream
     stream: String,
+    /// The consumer group
     group: String,
     /// The entry [default: explain the group]
     #[arg(value_parser = parse::id)]

@@ -36,10 +36,17 @@ pub(crate) enum Group {
         entries_read: Option<u64>,
     },
     /// Removes a group with its pending entries (XGROUP DESTROY)
-    Destroy { stream: String, group: String },
+    Destroy {
+        /// The stream
+        stream: String,
+        /// The group to delete
+        group: String,
+    },
     /// Moves a group's position (XGROUP SETID)
     SetId {
+        /// The stream
         stream: String,
+        /// The consumer group
         group: String,
         /// Continue after this id, at this time, or with new entries ($)
         #[arg(value_parser = parse::group_position, required_unless_present = "since")]
@@ -52,13 +59,35 @@ pub(crate) enum Group {
         entries_read: Option<u64>,
     },
     /// Lists the groups of a stream (XINFO GROUPS)
-    List { stream: String },
+    List {
+        /// The stream
+        stream: String,
+    },
     /// Lists the consumers of a group (XINFO CONSUMERS)
-    Consumers { stream: String, group: String },
+    Consumers {
+        /// The stream
+        stream: String,
+        /// The consumer group
+        group: String,
+    },
     /// Creates a consumer (XGROUP CREATECONSUMER)
-    CreateConsumer { stream: String, group: String, consumer: String },
+    CreateConsumer {
+        /// The stream
+        stream: String,
+        /// The consumer group
+        group: String,
+        /// The name of the new consumer
+        consumer: String,
+    },
     /// Removes a consumer and its pending entries (XGROUP DELCONSUMER)
-    DeleteConsumer { stream: String, group: String, consumer: String },
+    DeleteConsumer {
+        /// The stream
+        stream: String,
+        /// The consumer group
+        group: String,
+        /// The consumer to delete
+        consumer: String,
+    },
 }
 
 impl Group {

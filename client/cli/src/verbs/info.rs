@@ -17,6 +17,7 @@ use crate::verbs::settings::{config_as_json, idempotency_as_text, retention_as_t
 /// Describes a stream (XLEN, XINFO STREAM), optionally in full (FULL)
 #[derive(Args)]
 pub(crate) struct Info {
+    /// The stream
     stream: String,
     /// Also show its first entries, its groups, their consumers and pending entries
     #[arg(long)]

@@ -18,6 +18,7 @@ use crate::output::Output;
 /// without flags, it shows where the entries are
 #[derive(Args)]
 pub(crate) struct Offload {
+    /// The stream
     stream: OsString,
     /// The Redis database of the stream
     #[arg(long, value_name = "N", default_value_t = 0)]

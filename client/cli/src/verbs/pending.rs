@@ -40,8 +40,11 @@ impl PendingVerb {
 /// Acknowledges entries (XACK), and optionally deletes them (XACKDEL)
 #[derive(Args)]
 pub(crate) struct Ack {
+    /// The stream
     stream: String,
+    /// The consumer group
     group: String,
+    /// The ids of the entries to acknowledge
     #[arg(value_name = "ID", required = true, value_parser = parse::id)]
     ids: Vec<EntryId>,
     /// Also delete the entries from the stream
@@ -82,7 +85,9 @@ impl Verb for Ack {
 /// Releases pending entries: they have no owner, and the next claim takes them whatever its minimum idle time (XNACK)
 #[derive(Args)]
 pub(crate) struct Nack {
+    /// The stream
     stream: String,
+    /// The consumer group
     group: String,
     /// The entries, whichever consumer owns them
     #[arg(value_name = "ID", required = true, value_parser = parse::id)]
@@ -129,7 +134,9 @@ impl Verb for Nack {
 /// Summarises a group's pending entries, or lists them if a range or a filter is given (XPENDING)
 #[derive(Args)]
 pub(crate) struct Pending {
+    /// The stream
     stream: String,
+    /// The consumer group
     group: String,
     /// Start of the range: -, an id or a time; ( before it excludes it
     #[arg(value_parser = parse::start, requires = "count")]
@@ -223,13 +230,16 @@ fn print_summary(summary: &PendingSummary, out: &mut Output) -> io::Result<()> {
 /// Moves pending entries to a consumer (XCLAIM)
 #[derive(Args)]
 pub(crate) struct Claim {
+    /// The stream
     stream: String,
+    /// The consumer group
     group: String,
     /// The new owner; created if it does not exist
     consumer: String,
     /// Only entries that were not delivered for at least this long, such as 5m; a plain number is milliseconds
     #[arg(value_parser = parse::milliseconds)]
     min_idle: Duration,
+    /// The ids of the entries to claim
     #[arg(value_name = "ID", required = true, value_parser = parse::id)]
     ids: Vec<EntryId>,
     /// Set the last delivery to this long ago, such as 5m; a plain number is milliseconds
@@ -293,7 +303,9 @@ impl Verb for Claim {
 /// Moves pending entries that have been idle for some time to a consumer (XAUTOCLAIM)
 #[derive(Args)]
 pub(crate) struct AutoClaim {
+    /// The stream
     stream: String,
+    /// The consumer group
     group: String,
     /// The new owner; created if it does not exist
     consumer: String,

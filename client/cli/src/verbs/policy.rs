@@ -24,12 +24,16 @@ pub(crate) enum PolicyVerb {
     Policy(Box<Policy>),
     /// Stops the deliveries of a group; acknowledgements and leases continue (XGROUP PAUSE)
     Pause {
+        /// The stream
         stream: String,
+        /// The consumer group
         group: String,
     },
     /// Continues the deliveries of a paused group, and closes its circuit breaker (XGROUP RESUME)
     Resume {
+        /// The stream
         stream: String,
+        /// The consumer group
         group: String,
     },
     Redrive(Redrive),
@@ -39,7 +43,9 @@ pub(crate) enum PolicyVerb {
 pub(crate) enum Policy {
     /// Replaces the policy of a group; settings that are not given are removed (XGROUP POLICY)
     Set {
+        /// The stream
         stream: String,
+        /// The consumer group
         group: String,
         #[command(flatten)]
         settings: Settings,
@@ -49,7 +55,9 @@ pub(crate) enum Policy {
     /// The filter options replace the whole filter, and --rate-limit replaces the rate limit with its field and burst.
     /// --min-backoff alone keeps the maximum, unless it exceeds it. The nodes need version 0.4.0.
     Update {
+        /// The stream
         stream: String,
+        /// The consumer group
         group: String,
         #[command(flatten)]
         settings: Settings,
@@ -58,9 +66,19 @@ pub(crate) enum Policy {
         remove: Vec<OptionName>,
     },
     /// Prints the policy of a group, its pending entries by what they wait for, and its counters (XINFO POLICY)
-    Show { stream: String, group: String },
+    Show {
+        /// The stream
+        stream: String,
+        /// The consumer group
+        group: String,
+    },
     /// Removes the policy of a group; the group then first delivers the entries that wait, and its retries
-    Remove { stream: String, group: String },
+    Remove {
+        /// The stream
+        stream: String,
+        /// The consumer group
+        group: String,
+    },
 }
 
 impl Policy {

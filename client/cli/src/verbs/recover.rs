@@ -28,9 +28,10 @@ const PLAIN_KEYS_SHOWN: usize = 20;
 #[derive(Args)]
 #[command(group = ArgGroup::new("point").required(true), group = ArgGroup::new("keys").required(true))]
 pub(crate) struct Recover {
+    /// The stream or other key to recover
     #[arg(group = "keys")]
     key: Option<OsString>,
-    /// All keys that match this pattern, such as 'jobs:*', and that were deleted or trimmed since the point
+    /// All keys that match this pattern, such as 'jobs:*', that existed at the point, and that were deleted or trimmed since
     #[arg(long = "match", value_name = "PATTERN", group = "keys")]
     pattern: Option<OsString>,
     /// All keys that the command of --before-index has destroyed, such as FLUSHALL

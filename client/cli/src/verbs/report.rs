@@ -21,7 +21,7 @@ Conditions, the worst first:
   dead letters  the group has dead letters
   ok            none of these
 Notes beside a condition:
-  N lost        so many entries were trimmed before the group read them, the last one within an hour
+  N lost        this many entries were trimmed before the group read them, the last one within an hour
   stream full   the stream is at its capacity, and refuses appends
 `millstream explain STREAM GROUP` tells more.";
 

@@ -61,6 +61,7 @@ pub(crate) enum Schedule {
     },
     /// Deletes scheduled entries that were not appended yet (XSCHEDULE CANCEL)
     Cancel {
+        /// The stream
         stream: String,
         /// Tickets that `add` or `list` has printed; unknown ones are ignored
         #[arg(value_name = "TICKET", required = true, value_parser = parse::id)]
@@ -68,6 +69,7 @@ pub(crate) enum Schedule {
     },
     /// Appends scheduled entries now, and prints their ids (XSCHEDULE RUN)
     Run {
+        /// The stream
         stream: String,
         /// Tickets that `add` or `list` has printed; unknown ones are ignored
         #[arg(value_name = "TICKET", required = true, value_parser = parse::id)]

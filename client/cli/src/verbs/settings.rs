@@ -20,6 +20,7 @@ use crate::verb::{Verb, mismatch};
     "maxlen", "minid", "max_age", "max_bytes", "no_retention", "idempotency_duration", "idempotency_keys",
 ]))]
 pub(crate) struct Configure {
+    /// The stream
     stream: String,
     /// Create the stream if it does not exist
     #[arg(long)]

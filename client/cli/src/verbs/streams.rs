@@ -13,7 +13,9 @@ use crate::verbs::append::TrimArgs;
 /// Removes entries by id (XDEL, XDELEX)
 #[derive(Args)]
 pub(crate) struct Delete {
+    /// The stream
     stream: String,
+    /// The ids of the entries to delete
     #[arg(value_name = "ID", required = true, value_parser = parse::id)]
     ids: Vec<EntryId>,
     /// `keep` and `delete` also remove unread and pending entries, and `keep` leaves pending ids in the groups;
@@ -40,6 +42,7 @@ impl Verb for Delete {
 #[derive(Args)]
 #[command(mut_group("threshold", |group| group.required(true)))]
 pub(crate) struct Trim {
+    /// The stream
     stream: String,
     #[command(flatten)]
     trim: TrimArgs,
@@ -62,6 +65,7 @@ impl Verb for Trim {
 /// Sets a stream's last id and counters (XSETID)
 #[derive(Args)]
 pub(crate) struct SetLastId {
+    /// The stream
     stream: String,
     /// The new last id; not smaller than the id of the last entry or the greatest deleted id
     #[arg(value_parser = parse::id)]
@@ -96,7 +100,9 @@ impl Verb for SetLastId {
 /// Records that a producer appended an entry with a key, for migrations (XIDMPRECORD)
 #[derive(Args)]
 pub(crate) struct RecordIdempotency {
+    /// The stream
     stream: String,
+    /// The producer that appended the entry
     producer: String,
     /// The producer's key for the append
     key: String,
@@ -151,6 +157,7 @@ impl Streams {
 /// Removes a stream with its entries and groups, or a key of another type with that name (DEL)
 #[derive(Args)]
 pub(crate) struct DeleteStream {
+    /// The stream to delete
     stream: String,
 }
 
@@ -184,7 +191,8 @@ impl Verb for DeleteAll {
         let OperationResult::DeleteAll(done) = result else { return Err(mismatch()) };
         // `streams` counts keys of all types, too. It remains for the scripts that read it.
         let json = json!({ "keys": done.streams, "streams": done.streams, "log_index": done.receipt.log_index });
-        out.result(format!("deleted {} keys", done.streams), json)?;
+        let noun = if done.streams == 1 { "key" } else { "keys" };
+        out.result(format!("deleted {} {noun}", done.streams), json)?;
         Ok(())
     }
 }

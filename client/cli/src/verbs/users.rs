@@ -17,7 +17,9 @@ pub(crate) enum Users {
     /// Creates or changes a user with rules of Redis's ACL SETUSER, such as: on '~orders:*' +@read +xadd. A new user is
     /// disabled and may do nothing. Options must come before the name
     Set {
+        /// The name of the user
         name: String,
+        /// The rules, which are applied in this order
         #[arg(value_name = "RULE", allow_hyphen_values = true)]
         rules: Vec<String>,
         /// Adds the password in this file, so that it is not part of the command line
@@ -26,6 +28,7 @@ pub(crate) enum Users {
     },
     /// Deletes users
     Delete {
+        /// The users to delete
         #[arg(required = true)]
         names: Vec<String>,
     },

@@ -24,6 +24,7 @@ pub(crate) enum ProfileVerb {
     ///
     /// A profile of that name is replaced. It holds the paths of the files, and never a password.
     Save {
+        /// The name of the profile
         #[arg(value_parser = name)]
         name: String,
     },
@@ -36,6 +37,7 @@ pub(crate) enum ProfileVerb {
     },
     /// Makes a profile the default for commands that name neither a profile nor endpoints
     Use {
+        /// The new default profile
         #[arg(required_unless_present = "none")]
         name: Option<String>,
         /// Have no default profile
@@ -43,7 +45,10 @@ pub(crate) enum ProfileVerb {
         none: bool,
     },
     /// Removes a profile, but not the files that it names
-    Remove { name: String },
+    Remove {
+        /// The profile to remove
+        name: String,
+    },
 }
 
 fn name(text: &str) -> Result<String, String> {
