@@ -61,7 +61,7 @@ pub enum DataDirError {
     /// The directory is not empty and has no identity file.
     #[error(
         "{} is not empty and holds no identity file, so it is not a data directory of Millstream: give the node an \
-         empty directory",
+         empty directory with --data-dir",
         path.display()
     )]
     Foreign { path: PathBuf },
