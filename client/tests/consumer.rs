@@ -4,7 +4,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use millstream_client::{
-    Client, Consumer, ConsumerError, ConsumerEvent, ConsumerTotals, Delivery, ErrorReason, Failure,
+    Append, Batch, Client, Consumer, ConsumerError, ConsumerEvent, ConsumerTotals, Delivery, ErrorReason, Failure,
 };
 use tokio::time::sleep;
 
@@ -146,4 +146,27 @@ async fn a_handler_chooses_the_delay_of_its_retry() {
         cluster.consume_messages(),
         ["Fail 1 after 90000 ms: busy", "Fail 2 after 2592000000 ms: busy", "drain"]
     );
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_entry_whose_result_finds_no_room_is_released_instead_of_failed() {
+    // The wait for room ends at the handler's timeout, or at the client's deadline.
+    for timeout in [MOMENT, 10 * LEASE] {
+        let cluster = Cluster::new(&["a:1"]);
+        cluster.provide(&["a"]);
+        cluster.script("a:1", "batch", vec![Step::Full; 400]);
+        let client = cluster.client(&["a:1"]);
+        let consumer = consumer(&client).handler_timeout(timeout);
+        let handler = move |delivery: Delivery| {
+            let client = client.clone();
+            async move {
+                let results = Batch::new().add(Append::to("results").field("n", "1"));
+                delivery.ack_with(&client, results).await.map(drop).map_err(Failure::retry)
+            }
+        };
+        assert_eq!(counts(consumer.run_until(sleep(5 * LEASE), handler).await), [0, 0, 0, 1, 0, 0], "{timeout:?}");
+        let mut results = cluster.consume_messages();
+        results.retain(|message| message != "Extend 1");
+        assert_eq!(results, ["Release 1", "drain"], "{timeout:?}");
+    }
 }
