@@ -180,6 +180,19 @@ tests:
           - { labels: '{alertname="MillstreamStandbySourceStale", instance="abandoned"}', value: 1 }
           - { labels: '{alertname="MillstreamArchiveGap", instance="gap"}', value: 1 }
           - { labels: '{alertname="MillstreamSegmentDamaged", instance="lost"}', value: 1 }
+  # A held cluster causes one alert until its release. A standby causes none.
+  - interval: 1m
+    input_series:
+      - { series: 'millstream_held{namespace="held", instance="a"}', values: "1x8 0x4" }
+      - { series: 'millstream_held{namespace="held", instance="b"}', values: "1x8 0x4" }
+      - { series: 'millstream_standby_source_stale{namespace="standby", instance="c"}', values: "0x12" }
+      - { series: 'millstream_held{namespace="standby", instance="c"}', values: "1x12" }
+    promql_expr_test:
+      - { expr: 'count(ALERTS{alertstate="firing"}) or vector(0)', eval_time: 4m, exp_samples: [{ value: 0 }] }
+      - expr: 'count by (alertname, namespace) (ALERTS{alertstate="firing"})'
+        eval_time: 6m
+        exp_samples: [{ labels: '{alertname="MillstreamClusterHeld", namespace="held"}', value: 1 }]
+      - { expr: 'count(ALERTS{alertstate="firing"}) or vector(0)', eval_time: 10m, exp_samples: [{ value: 0 }] }
   # All nodes report these problems, and each causes one alert.
   - interval: 1m
     input_series:

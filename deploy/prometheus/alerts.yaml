@@ -260,6 +260,15 @@ groups:
           summary: "The standby {{ $labels.instance }} may lack the newest writes"
           description: "Its cluster gives no sign of life, cannot archive, or has a successor."
           runbook: "docs/operations/alerts.md#millstreamstandbysourcestale"
+      # Only a standby has the second metric. millstream_problems would miss an unfinished restore or switch.
+      - alert: MillstreamClusterHeld
+        expr: max by (job, namespace, app_kubernetes_io_instance) (millstream_held unless millstream_standby_source_stale) > 0
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: "The cluster is held, and refuses all writes"
+          description: "A restore or a switch of sites is not finished. Find out which before you run `millstream cluster release`."
+          runbook: "docs/operations/alerts.md#millstreamclusterheld"
       - alert: MillstreamArchiveGap
         expr: increase(millstream_events_total{event="archive_gap"}[1h]) > 0
         labels: { severity: warning }
