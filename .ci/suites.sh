@@ -26,31 +26,45 @@ unset CLUSTER_PROFILE
 
 built=$CARGO_TARGET_DIR/release
 jobs=$(nproc)
-# With a directory of its own, clippy compiles nothing for the README's commands, and their times are those of a first build.
-linting=(env "CARGO_TARGET_DIR=$CARGO_TARGET_DIR/lint")
 turns=(first last)
 
 suite format default cargo fmt --all --check
 suite lint default .ci/lint
 suite dependencies default .ci/dependencies
 suite advisories default .ci/dependencies advisories
-suite clippy default "${linting[@]}" cargo clippy --workspace --all-targets -- -D warnings
 
 # The README's commands: `demo` is the first one, and `test-build` and `tests` together are the second one.
 suite demo default env -u MILLSTREAM_NO_BUILD deploy/local/run.sh --demo
 suite test-build default cargo test --workspace --no-run
 # One optimised build serves the simulation and all suites with real nodes, which therefore run with assertions. It uses the CPU time
 # in which the tests wait.
-suite programs build --background cargo build-sim --bin millstream-node --bin millstream --example order_pipeline --example order_scenario
-# With more random repetitions than the README's command has.
+suite programs build --background cargo build-sim --bin millstream-node --bin millstream \
+  --example order_pipeline --example order_scenario --example instructions
+suite tests default --needs=test-build cargo test --workspace --no-fail-fast
+# The randomised tests with more repetitions than the README's command has.
 repetitions=(env MILLSTREAM_MODEL_COMMANDS=500000 MILLSTREAM_LAW_CASES=192 MILLSTREAM_POWER_LOSSES=3 MILLSTREAM_OFFLOAD_RUNS=200)
-suite tests default --needs=test-build "${repetitions[@]}" cargo test --workspace --no-fail-fast
+suite repetitions rotation --needs=test-build "${repetitions[@]}" cargo test --workspace --test integration -- model:: laws:: crash_points::
+paths repetitions node/streams/{model,tests/{model,laws.rs}} node/storage/src/wal sim-tests/tests/crash_points
 
-suite doc default "${linting[@]}" RUSTDOCFLAGS=-Dwarnings cargo doc --workspace --no-deps
+# After the README's commands, so that their times are those of a first build, and clippy reuses their macros and C libraries.
+suite clippy default cargo clippy --workspace --all-targets -- -D warnings
 suite compatibility default --needs=test-build .ci/compatibility
+suite reference default --needs=test-build .ci/reference --check
 suite checks default --needs=test-build python3 -B -m unittest discover --start-directory .ci/checks
+suite doc rotation env RUSTDOCFLAGS=-Dwarnings cargo doc --workspace --no-deps
+paths doc {client,proto}/src '*/src/lib.rs'
 suite client-crates rotation .ci/client-crates
 paths client-crates .ci/client-crates Cargo.toml Cargo.lock {client,proto}/Cargo.toml
+
+# The simulations use the CPU time in which the suites with real nodes wait. A sweep needs 20 seeds for its check of coverage.
+simulation=(--needs=programs --background "$built/sim")
+suite determinism default "${simulation[@]}" check --seeds "$seed"
+suite sled default "${simulation[@]}" check --engine sled --seeds "$seed"
+suite regressions default "${simulation[@]}" regressions --jobs "$jobs"
+suite scenarios default "${simulation[@]}" scenarios --sample 12 --sample-seed "$seed" --jobs "$jobs"
+suite sweep default "${simulation[@]}" sweep --seeds "$seed..$((seed + 19))" --jobs "$jobs"
+suite mutants default "${simulation[@]}" mutants --sample 4 --sample-seed "$seed" --jobs "$jobs"
+
 suite optimised-demo default --needs=programs deploy/local/run.sh --release --demo
 suite redis-clients default --needs=programs client/interop/redis/run.sh --quick
 suite redis-compare default --needs=programs client/interop/redis/differential/run.sh --seconds 20 --seed 1
@@ -87,17 +101,14 @@ paths languages proto/{millstream/v1,service_config.json} client/{src,node/src,p
 suite lab rotation --needs=programs client/interop/lab/run.sh
 paths lab client/{lab,cli/src/verbs/dev,interop/lab} sim-tests/timeline
 suite prometheus rotation --needs=programs deploy/prometheus/test.sh
-paths prometheus deploy/prometheus node/metrics/src node/src/http
+paths prometheus docs/operations/alerts.md deploy/prometheus node/metrics/src node/src/http
 
 suite no-mutants default --needs=test-build --needs=programs .ci/no-mutants "$built/sim"
 suite bounds default --needs=programs "$built/bounds" --entries 200000
-# Not a part of `programs`, whose assertions would be counted. One unit gives the code of the packages.
-suite instructions-build build cargo build --release --workspace --example instructions \
-  --config profile.release.package.millstream-streams.codegen-units=1
-suite instructions rotation --needs=instructions-build "$built/examples/instructions"
+suite instructions rotation --needs=programs "$built/examples/instructions"
 paths instructions node/examples/instructions node/streams/src/{encoding,stream,commands/common} node/storage/src/wal
 paths instructions node/streams/src/commands/{ack.rs,append.rs,nack.rs,'read_group*'} node/resp/src/protocol
-suite growth rotation --needs=instructions-build "$built/examples/instructions" --growth
+suite growth rotation --needs=programs "$built/examples/instructions" --growth
 paths growth 'node/examples/instructions/growth.*' node/streams/src/{commands,keyspace,queries,stream,value}
 # At this size the node catches up from the log, without a snapshot.
 suite catch-up release --needs=programs "$built/bounds" --catch-up --entries 200000
@@ -119,15 +130,6 @@ suite tests-threads release --needs=test-build env MILLSTREAM_THREADS=3 cargo te
 suite power release --needs=programs .ci/hosts power --cuts 20
 suite both-upgrades release --needs=programs .ci/hosts --upgrade --minutes 2
 suite old-node default .ci/old-node
-
-# The simulations use the CPU time in which `upgrade` waits. A sweep needs 20 seeds for its check of coverage.
-simulation=(--needs=programs --background "$built/sim")
-suite determinism default "${simulation[@]}" check --seeds "$seed"
-suite sled default "${simulation[@]}" check --engine sled --seeds "$seed"
-suite regressions default "${simulation[@]}" regressions --jobs "$jobs"
-suite scenarios default "${simulation[@]}" scenarios --sample 12 --sample-seed "$seed" --jobs "$jobs"
-suite sweep default "${simulation[@]}" sweep --seeds "$seed..$((seed + 19))" --jobs "$jobs"
-suite mutants default "${simulation[@]}" mutants --sample 4 --sample-seed "$seed" --jobs "$jobs"
 # The other suites run nodes with the default number of threads, which is one on a machine with two cores.
 suite upgrade default --needs=programs env MILLSTREAM_THREADS=3 .ci/hosts --upgrade --minutes 1 --upgrade-leader "${turns[seed / 100 % 2]}"
 
@@ -166,7 +168,7 @@ suite bounds-new-node release "${bounds[@]}" --catch-up --new-node --entries 100
 suite bounds-offload release "${bounds[@]}" --offload --entries 100000000
 suite scaling-entries release "${scaling[@]}" entries
 suite scaling-pending release "${scaling[@]}" pending
-# Each of these two misses a bound; see "Memory, disk and restart" in docs/performance.md.
+# Each of these two misses a bound; see "How to release" in CONTRIBUTING.md.
 suite scaling-streams release "${scaling[@]}" streams
 suite million-streams release "${bounds[@]}" --small-streams 1000000
 suite largest-requests release --needs=dist-build deploy/bench/largest.py "$CARGO_TARGET_DIR/dist/millstream-node" --nodes 1

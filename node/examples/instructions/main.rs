@@ -2,15 +2,18 @@
 //! depend on other load on the machine. Needs valgrind.
 //!
 //! ```sh
-//! cargo run --profile dist -p millstream-node --example instructions               # fails if an operation needs many more
-//! cargo run --profile dist -p millstream-node --example instructions -- --update   # writes the present counts to expected.txt
-//! cargo run --profile dist -p millstream-node --example instructions -- --growth   # checks the complexity of all commands
+//! cargo build-sim --example instructions
+//! target/release/examples/instructions            # fails if an operation needs many more
+//! target/release/examples/instructions --update   # writes the present counts to expected.txt
+//! target/release/examples/instructions --growth   # checks the complexity of all commands
 //! ```
+//!
+//! The expected counts include the assertions of that build, because a build without them would compile the server once more.
 //!
 //! To see where the instructions of a workload are spent, run its name under callgrind:
 //!
 //! ```sh
-//! valgrind --tool=callgrind --toggle-collect='instructions::counted*' target/dist/examples/instructions apply-append
+//! valgrind --tool=callgrind --toggle-collect='instructions::counted*' target/release/examples/instructions apply-append
 //! callgrind_annotate callgrind.out.*
 //! ```
 //!

@@ -458,7 +458,7 @@ fn a_body_with_later_entries_than_the_index_is_corrupt() {
     assert!(matches!(state.all_rows(&store), Err(BlockError::Corrupt { .. })));
 }
 
-/// The number of random cases for each law: `MILLSTREAM_LAW_CASES`, or 48. The gate runs more.
+/// The number of random cases for each law: `MILLSTREAM_LAW_CASES`, or 48. The suite `repetitions` runs more.
 fn cases() -> u32 {
     setting("MILLSTREAM_LAW_CASES").unwrap_or(48).try_into().unwrap()
 }

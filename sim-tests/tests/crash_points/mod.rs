@@ -29,7 +29,7 @@ use self::script::{Ended, Machine};
 
 const ENGINES: [Engine; 2] = [Engine::Memory, Engine::Redb];
 
-/// Number of power losses at each step, each with other random results: `MILLSTREAM_POWER_LOSSES`, or 1. The gate runs
+/// Number of power losses at each step, each with other random results: `MILLSTREAM_POWER_LOSSES`, or 1. `.ci/run repetitions` runs
 /// more. redb has its own tests of this kind.
 fn power_losses(engine: Engine) -> u64 {
     match engine {
