@@ -123,7 +123,7 @@ pub struct SettingChange {
     pub setting: String,
     /// For a policy: the name of the group.
     pub group: Option<String>,
-    /// For a retention: about so many entries are beyond its limits now.
+    /// For a retention: about this many entries are beyond its limits now.
     pub entries_beyond: Option<u64>,
     /// The stream or group has had another setting of this kind.
     pub replaces: bool,

@@ -1,4 +1,4 @@
-//! The objects of the archive: their names and bytes, and how they are listed and read. docs/storage.md shows the layout.
+//! The objects of the archive: their names and bytes, and how they are listed and read. README.md of this crate shows the layout.
 //!
 //! An archive has the applied log of a cluster, and *bases*: copies of the state at some log indexes. These never change, and the
 //! log is equal on all nodes. So the uploads of two leaders may overlap or arrive late, and need no lock.

@@ -7919,7 +7919,7 @@ pub struct SettingChange {
     /// For a policy: the group's name.
     #[prost(string, optional, tag = "3")]
     pub group: ::core::option::Option<::prost::alloc::string::String>,
-    /// For a retention: about so many entries are beyond its limits now.
+    /// For a retention: about this many entries are beyond its limits now.
     #[prost(uint64, optional, tag = "4")]
     pub entries_beyond: ::core::option::Option<u64>,
     /// The stream or group has had another setting of this kind.

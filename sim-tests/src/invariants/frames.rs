@@ -1,4 +1,4 @@
-//! Parses the log files, as specified in `docs/storage.md` and in the node's `storage/wal`.
+//! Parses the log files, as specified in `node/storage/README.md` and in the node's `storage/wal`.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -1,6 +1,6 @@
 //! The durable part of a node's log: a model with the minimum that the invariants need.
 //!
-//! Written from the specification of the format (`docs/storage.md`, `millstream_node::storage`) and not from the code
+//! Written from the specification of the format (`node/storage/README.md`, `millstream_node::storage`) and not from the code
 //! that reads it, so that each can be checked against the other. It ignores all but the first Raft group, since nodes
 //! have only one.
 

@@ -130,7 +130,7 @@ pub struct SettingChange {
 
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub enum Setting {
-    /// About so many entries are beyond its limits now.
+    /// About this many entries are beyond its limits now.
     #[n(0)]
     Retention(#[n(0)] u64),
     #[n(1)]

@@ -1,4 +1,4 @@
-//! The list of all kinds of rows. Each kind is declared beside the type that it stores; docs/storage.md shows their keys.
+//! The list of all kinds of rows. Each kind is declared beside the type that it stores; node/storage/README.md shows their keys.
 //!
 //! Kind 239 is reserved for the node's store.
 
