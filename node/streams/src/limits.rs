@@ -104,6 +104,8 @@ pub const LOOKAHEAD_MAX: u64 = 1_000;
 pub const WAITING_ENTRIES_MAX: u64 = 500_000;
 /// The waiting entries that the partitions of a group share, and the partitions that its tenants share.
 pub const SHARED_WAITING: u64 = 20_000;
+/// After a group has got another field for tenants, this many entries of its backlog may wait, whatever their partitions are.
+pub const RECLASSIFIED_ENTRIES_MAX: u64 = 400_000;
 /// From this number of waiting entries on, each partition and each tenant gets only its least share.
 pub const WAITING_ENTRIES_HIGH: u64 = 50_000;
 /// The least share of a partition. With fewer entries, each read would scan the deferred entries of all partitions.

@@ -290,6 +290,7 @@ impl Group {
     /// Returns true if a read would find something to do, apart from the limits of the whole group.
     pub fn has_backlog(&self, stream: &Stream) -> bool {
         stream.entries.last().is_some_and(|last| self.last_id < last.id && self.deferred_by.is_none())
+            || self.flow.must_reclassify
             || self.to_refill().next().is_some()
             || self.deliverable().next().is_some()
             || self.half_empty().next().is_some()

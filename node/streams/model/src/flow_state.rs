@@ -17,6 +17,8 @@ pub struct Flow {
     /// The value that had the last turn.
     pub last_value: u64,
     pub deferred: Vec<Deferred>,
+    /// The waiting entries have their places from an earlier policy.
+    pub must_reclassify: bool,
 }
 
 #[derive(Debug, Clone, Copy, Default)]

@@ -279,6 +279,7 @@ impl Model {
             }
             _ => group.flow.buckets.clear(),
         }
+        group.flow.must_reclassify |= fields(&old) != fields(&new) && !group.waiting.is_empty();
         if !group.ranges.is_empty() {
             group.deferred_by =
                 Some(group.deferred_by.unwrap_or(old)).filter(|earlier| fields(earlier) != fields(&new));
@@ -304,6 +305,9 @@ impl Model {
             pending.wait = Some(Wait::Reader);
         }
         group.policy.clone_from(policy);
+        if group.count_max() == usize::MAX {
+            group.ranges.values_mut().for_each(|range| range.refill_at = usize::MAX);
+        }
         *self.group_mut(stream, name).unwrap() = group;
         self.touch(stream, index);
         Ok(PolicySet {})

@@ -39,6 +39,7 @@ impl Reader<'_, '_> {
         let is_probe = self.group.is_circuit_open();
         let mut new = Vec::new();
         if 0 < count {
+            self.group.reclassify(self.stream);
             self.group.refill(self.stream, self.corners);
             self.group.read_ranges(self.stream, self.corners);
             if looks_ahead || is_probe {

@@ -43,6 +43,22 @@ impl Group {
         self.waiting.contains_key(&entry.id) || !self.ranges.is_empty() && self.deferred_in(entry).is_some()
     }
 
+    /// The most waiting entries of a partition.
+    pub(crate) fn count_max(&self) -> usize {
+        let has_tenants = self.policy.as_ref().is_some_and(|it| turn_field(it).is_some() && it.lookahead.is_none());
+        if has_tenants && self.deferred_by.is_some() { usize::MAX } else { self.lookahead() }
+    }
+
+    /// Gives the waiting entries their places by the present policy, after that has changed.
+    pub(crate) fn reclassify(&mut self, stream: &Stream) {
+        if std::mem::take(&mut self.flow.must_reclassify) {
+            for Entry { id, fields } in &stream.entries {
+                let place = self.classify(*id, fields).place;
+                self.waiting.entry(*id).and_modify(|waiting| waiting.place = place);
+            }
+        }
+    }
+
     fn count_in(&self, part: TenantPart) -> usize {
         self.waiting.values().filter(|it| it.part == part).count()
     }
@@ -57,7 +73,7 @@ impl Group {
     }
 
     fn store(&mut self, part: TenantPart, range: Range) {
-        self.ranges.insert(part, Range { refill_at: self.lookahead() / 2, ..range });
+        self.ranges.insert(part, Range { refill_at: self.count_max() / 2, ..range });
         self.ranges.retain(|_, range| range.after < range.last);
         self.deferred_by.take_if(|_| self.ranges.is_empty());
     }
@@ -71,7 +87,7 @@ impl Group {
     pub(crate) fn wait_or_defer(&mut self, entry: Pending, is_held: bool, corners: &mut Corners) {
         let (id, part) = (entry.id, part_of(&entry));
         let new = || Range { after: id.prev().unwrap(), last: id, entries: 0, refill_at: 0 };
-        match self.ranges.get(&part).copied().or((self.lookahead() <= self.count_in(part)).then(new)) {
+        match self.ranges.get(&part).copied().or((self.count_max() <= self.count_in(part)).then(new)) {
             Some(range) => {
                 corners.reach("unread: an entry was deferred");
                 self.store(part, Range { last: id, entries: range.entries + 1, ..range });
@@ -113,13 +129,13 @@ impl Group {
             let (end, mut reached) = (self.ranges[&wanted].last, start);
             let mut changed = BTreeMap::from([(wanted, self.ranges[&wanted])]);
             let mut entries = stream.entries.iter().filter(|entry| start < entry.id && entry.id <= end).peekable();
-            while let Some(entry) = entries.next_if(|_| self.count_in(wanted) < self.lookahead()) {
+            while let Some(entry) = entries.next_if(|_| self.count_in(wanted) < self.count_max()) {
                 reached = entry.id;
                 let Some(waiting) = self.to_waiting(entry) else { continue };
                 let Some(&range) = changed.get(&waiting.part).or(self.ranges.get(&waiting.part)) else { continue };
                 if (start..reached).contains(&range.after)
                     && reached <= range.last
-                    && self.count_in(waiting.part) < self.lookahead()
+                    && self.count_in(waiting.part) < self.count_max()
                 {
                     let is_new = self.known().all(|it| it.id != reached);
                     changed.insert(
@@ -134,7 +150,7 @@ impl Group {
             }
             reached = if entries.next().is_none() { end } else { reached };
             let passed = self.to_refill().filter(|(after, _)| (start..reached).contains(after)).map(|(_, part)| part);
-            for part in passed.chain([wanted]).filter(|part| self.count_in(*part) < self.lookahead()) {
+            for part in passed.chain([wanted]).filter(|part| self.count_in(*part) < self.count_max()) {
                 changed.entry(part).or_insert(self.ranges[&part]).after = reached;
             }
             changed.into_iter().for_each(|(part, range)| self.store(part, range));

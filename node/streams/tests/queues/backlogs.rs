@@ -191,3 +191,17 @@ fn a_policy_stays_until_its_dead_letters_are_appended() {
     jobs.run("XGROUP POLICY s g NONE");
     assert_eq!(jobs.length("dead"), 1);
 }
+
+#[test]
+fn a_corrected_field_for_tenants_applies_to_the_backlog() {
+    for backlog in [500, 20_000] {
+        let mut jobs = Jobs::newest("RATE 1 60000 RATEBY tennant");
+        jobs.add_each(backlog, |n| (n.saturating_sub(backlog - 50), n));
+        assert_eq!(jobs.drain(100), [1]);
+        jobs.run("XGROUP POLICY s g UPDATE RATE 1 60000 RATEBY tenant");
+        jobs.restart();
+        assert_eq!(jobs.drain(100).len(), 50);
+        jobs.add(1, "tenant new");
+        assert_eq!((jobs.read("ada", 9), jobs.lag()), (vec![backlog + 1], Some(backlog - 51)));
+    }
+}

@@ -29,8 +29,9 @@ const OPTIONS: [&str; 14] = [
     "FAIRBY tenant",
     "FAIRBY tenant TENANTINFLIGHT 1",
 ];
-const CHANGES: [&str; 5] = [
+const CHANGES: [&str; 6] = [
     "NONE",
+    "UPDATE FAIRBY tenant UNSET LOOKAHEAD",
     "UPDATE FAIRBY tenant",
     "UPDATE PRIORITY priority",
     "UPDATE UNSET RATE UNSET FAIRBY UNSET PRIORITY UNSET TENANTINFLIGHT UNSET LOOKAHEAD",

@@ -7,7 +7,7 @@ use std::ops::Bound::{Excluded, Unbounded};
 use crate::commands::{AckAndDelete, AutoClaim, Claim, Command, DeleteEntries, GroupReadFrom, Nack, ReadGroup};
 use crate::encoding::block::{BlockError, BlockKey, Blocks};
 use crate::limits::{
-    AUTOCLAIM_SCAN_FACTOR, FIRED_ENTRIES_MAX, RETENTION_ENTRIES_MAX, SKIPS_PER_WORK, TRIM_SCAN_MAX, WORK_MAX,
+    AUTOCLAIM_SCAN_FACTOR, FIRED_ENTRIES_MAX, HOLD_WORK, RETENTION_ENTRIES_MAX, SKIPS_PER_WORK, TRIM_SCAN_MAX, WORK_MAX,
 };
 use crate::queries::ReadQuery;
 use crate::state::State;
@@ -130,6 +130,7 @@ impl State {
         for ((stream, group), count) in new {
             let Ok((found, group)) = self.keyspace.find_group(stream, group) else { continue };
             ahead.add_nearby_ids(found, group.first_ready(count as usize).take(work_left).collect(), &mut work_left);
+            ahead.add_ids(found, group.to_reclassify().take((WORK_MAX / HOLD_WORK) as usize), &mut work_left);
             // A filter skips entries, and a group with priorities or fairness reads all that it can.
             let reads_more = group.policy().is_some_and(|policy| policy.filter.is_some() || policy.looks_ahead());
             let new = (group.last_id(), if reads_more { count.max(SKIPPED_ENTRIES) } else { count });

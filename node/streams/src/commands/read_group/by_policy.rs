@@ -9,7 +9,7 @@ use crate::limits::{HOLD_WORK, SKIPPED_OFFLOADED_MAX};
 use crate::stream::entries::{Cursor, Entries};
 use crate::stream::group::Group;
 use crate::stream::group::pending::Pending;
-use crate::stream::group::policy::Policy;
+use crate::stream::group::policy::{Class, Policy};
 use crate::types::budget::Budget;
 use crate::types::entry_id::EntryId;
 use crate::types::rules::Rules;
@@ -73,6 +73,7 @@ impl Reader<'_> {
         };
         let mut new = Vec::new();
         if 0 < count {
+            scan.reclassify_waiting(group)?;
             if keeps_unread {
                 scan.refill_partitions(group)?
             } else {
@@ -102,7 +103,8 @@ impl Reader<'_> {
             && again.has_room()
             && let Some(id) = group.next_probe()
         {
-            again.take_in_turn(group, id, budget)?;
+            let value = group.queue().and_then(|queue| Some(queue.stage(id)?.1.place?.value));
+            again.take_in_turn(group, id, value, budget)?;
         }
         again.take_ready(group, budget)?;
         again.take_turns(group, budget)?;
@@ -177,8 +179,8 @@ impl Selection<'_> {
     fn take_turns(&mut self, group: &mut Group, budget: &mut Budget) -> Result<(), BlockError> {
         let mut before = (self.taken.len(), self.skipped);
         while self.has_room()
-            && let Some(id) = group.next_in_turn()
-            && self.take_in_turn(group, id, budget)?
+            && let Some((id, value)) = group.next_in_turn()
+            && self.take_in_turn(group, id, Some(value), budget)?
         {
             // With the extra turns of new values, a round has at most twice as many turns as values.
             let round = 2 * group.queue().map_or(0, |queue| queue.index.turns.open_count());
@@ -192,15 +194,25 @@ impl Selection<'_> {
     }
 
     /// As [`Selection::take`] for a ready entry, unless its value has reached the rate limit.
-    fn take_in_turn(&mut self, group: &mut Group, id: EntryId, budget: &mut Budget) -> Result<bool, BlockError> {
-        if !group.admit_value(id, self.now_ms) {
+    fn take_in_turn(
+        &mut self,
+        group: &mut Group,
+        id: EntryId,
+        value: Option<u64>,
+        budget: &mut Budget,
+    ) -> Result<bool, BlockError> {
+        if value.is_some_and(|value| !group.admit_value(value, self.now_ms)) {
             budget.spend_work(HOLD_WORK);
             return Ok(budget.examine());
         }
         let before = self.taken.len();
-        let may_continue = self.take(group, id, budget)?;
+        let waited = group.waiting(id).map(|it| Class { key: it.key, place: it.place });
+        let may_continue = match waited {
+            Some(_) => budget.examine() && self.take_waiting(group, id, budget)?,
+            None => self.take(group, id, budget)?,
+        };
         if before < self.taken.len() {
-            let class = group.take_turn(id, self.now_ms);
+            let class = group.take_turn(id, waited, self.now_ms);
             // Entries with a lower priority must not overtake the deferred ones.
             if class.is_some_and(|class| class.key.is_none() && group.has_only_deferred(class)) {
                 self.count = self.taken.len();

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::scan::Scan;
 use crate::encoding::block::BlockError;
-use crate::limits::WAITING_WORK;
+use crate::limits::{HOLD_WORK, WAITING_WORK};
 use crate::stream::group::Group;
 use crate::stream::group::policy::{Class, Policy};
 use crate::stream::group::unread::{DeferredRange, Partition};
@@ -22,12 +22,18 @@ impl Ranges {
 
     /// Defers an entry if its partition has deferred entries or no room, and returns true then.
     fn defer(&mut self, group: &Group, id: EntryId, partition: Partition) -> bool {
-        let range = match self.get(group, partition) {
+        let changed = self.0.get_mut(&partition);
+        let range = changed.as_deref().copied().or_else(|| group.deferred_range(partition));
+        let range = match range.filter(|it| it.after < it.last) {
             Some(range) if !crate::mutant!(DeferredEntriesOvertaken) || !group.has_room(partition) => range,
             _ if group.has_room(partition) => return false,
             _ => DeferredRange { after: id.prev().unwrap_or_default(), last: id, entries: 0, refill_at: 0 },
         };
-        self.0.insert(partition, DeferredRange { last: id, entries: range.entries + 1, ..range });
+        let range = DeferredRange { last: id, entries: range.entries + 1, ..range };
+        match changed {
+            Some(changed) => *changed = range,
+            None => _ = self.0.insert(partition, range),
+        }
         true
     }
 
@@ -98,6 +104,24 @@ impl Scan<'_> {
         Ok(ids)
     }
 
+    /// Applies a changed policy to the waiting entries. Offloaded ones stay as they are, so that no read waits for the object store.
+    pub(super) fn reclassify_waiting(&mut self, group: &mut Group) -> Result<(), BlockError> {
+        let mut cursor = self.entries.cursor(self.blocks);
+        while !self.is_spent() && group.reclassify_after().is_some() {
+            let next = group.to_reclassify().next();
+            if let Some(id) = next.filter(|id| self.entries.offloaded_at(*id).is_none())
+                && let Some(entry) = cursor.get(id)?
+            {
+                self.examine(entry);
+                group.reclassify(entry);
+            }
+            // Each entry may be in another block.
+            self.work += HOLD_WORK;
+            group.set_reclassify_after(next);
+        }
+        Ok(())
+    }
+
     /// Lets deferred entries wait, for the partitions that are half empty.
     pub(super) fn refill_partitions(&mut self, group: &mut Group) -> Result<(), BlockError> {
         let mut from = EntryId::MIN;
@@ -119,18 +143,20 @@ impl Scan<'_> {
     fn refill_partition(&mut self, group: &mut Group, start: EntryId, wanted: Partition) -> Result<(), BlockError> {
         let Some(range) = group.deferred_range(wanted) else { return Ok(()) };
         let mut ranges = Ranges([(wanted, range)].into());
-        let (mut reached, mut has_room, mut is_complete) = (start, group.has_room(wanted), true);
+        let count_in = |group: &Group| group.unread().map_or(0, |unread| unread.count(wanted));
+        let (mut reached, mut count, mut is_complete) = (start, count_in(group), true);
         let scanned = group.scan_unread(self.entries, start, self.blocks, |group, entry| {
             if range.last < entry.id() {
                 return false;
             }
-            is_complete = has_room && self.examine(entry);
+            is_complete = count < group.count_max(wanted) && self.examine(entry);
             if is_complete {
                 reached = entry.id();
                 if let Some(classified) = group.classify(entry.packed())
                     && self.take_deferred(group, &mut ranges, start, reached, classified)
+                    && classified.1.whole_tenant() == wanted.whole_tenant()
                 {
-                    has_room = group.has_room(wanted);
+                    count = count_in(group);
                 }
             }
             is_complete && reached < range.last

@@ -52,7 +52,7 @@ impl Group {
     /// Returns true if the next entry of this class is a deferred one.
     pub(crate) fn has_only_deferred(&self, class: Class) -> bool {
         match (self.unread(), Partition::of(class)) {
-            (Some(unread), partition) => unread.count(partition) == 0 && unread.deferred().contains_key(&partition),
+            (Some(unread), partition) => unread.has_only_deferred(partition),
             (None, _) => class.partition().is_some_and(|it| self.deferred_of(it).is_some() && self.waiting_in(it) == 0),
         }
     }

@@ -195,15 +195,14 @@ impl Group {
         }
     }
 
-    /// The ready entry whose turn it is, among those with a [`Place`](super::turns::Place).
-    pub(crate) fn next_in_turn(&self) -> Option<EntryId> {
+    /// The ready entry whose turn it is, among those with a [`Place`](super::turns::Place), and its value.
+    pub(crate) fn next_in_turn(&self) -> Option<(EntryId, u64)> {
         let queue = self.queue()?;
         let (turns, flow) = (&queue.index.turns, queue.flow());
         let new_values = flow.filter(|flow| flow.had_extra_turn.is_none()).and_then(|flow| flow.new_values.as_ref());
-        match new_values.and_then(|values| values.iter().find(|value| turns.is_open(**value))) {
-            Some(value) => turns.first_of(*value),
-            None => turns.next_after(flow.map_or(0, |flow| flow.last_value)),
-        }
+        let new_value = new_values.and_then(|values| values.iter().copied().find(|value| turns.is_open(*value)));
+        let value = new_value.or_else(|| turns.next_after(flow.map_or(0, |flow| flow.last_value)))?;
+        Some((turns.first_of(value)?, value))
     }
 
     /// Ready entries that reads of `count` entries will probably deliver.
@@ -214,23 +213,21 @@ impl Group {
         })
     }
 
-    /// Returns true if the rate limit allows a delivery of the value of a ready entry. Otherwise it blocks the value.
-    pub(crate) fn admit_value(&mut self, id: EntryId, now_ms: u64) -> bool {
-        let Some(limit) = self.rate_limit(true) else { return true };
-        let Some((queue, place)) = self.queue().and_then(|queue| Some((queue, queue.stage(id)?.1.place?))) else {
-            return true;
-        };
-        let is_allowed = 0 < limit.allowance(queue.index.turns.bucket(place.value), now_ms);
+    /// Returns true if the rate limit allows a delivery of a value. Otherwise it blocks the value.
+    pub(crate) fn admit_value(&mut self, value: u64, now_ms: u64) -> bool {
+        let Some((limit, queue)) = self.rate_limit(true).zip(self.queue()) else { return true };
+        let is_allowed = 0 < limit.allowance(queue.index.turns.bucket(value), now_ms);
         if !is_allowed && let Some(queue) = self.queue_mut() {
-            queue.spend_on_value(place.value, 0, now_ms);
+            queue.spend_on_value(value, 0, now_ms);
         }
         is_allowed
     }
 
     /// Ends the turn of a ready entry's value, and returns the entry's class. The caller delivers it in the same command.
-    pub(crate) fn take_turn(&mut self, id: EntryId, now_ms: u64) -> Option<Class> {
+    /// `waited` is the class of an entry whose [wait has just ended](Group::take_waiting).
+    pub(crate) fn take_turn(&mut self, id: EntryId, waited: Option<Class>, now_ms: u64) -> Option<Class> {
         let queue = self.queue_mut()?;
-        let class = queue.take_place(id)?;
+        let class = waited.or_else(|| queue.take_place(id))?;
         let place = class.place?;
         queue.spend_on_value(place.value, 1, now_ms);
         queue.end_turn(place.value);

@@ -30,6 +30,9 @@ pub(crate) struct Flow {
     /// The numbers of deleted consumers whose deliveries a timer still has to fail, each with the first token after its deletion.
     #[n(6)]
     pub(super) deleted_consumers: Option<BTreeMap<u64, u64>>,
+    /// The waiting entries after this id have their tenants and priorities from an earlier policy.
+    #[n(7)]
+    pub(super) reclassify_after: Option<EntryId>,
 }
 
 /// The state of a circuit breaker.

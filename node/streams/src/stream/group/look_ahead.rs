@@ -2,12 +2,11 @@
 
 use super::Group;
 use super::policy::{Class, Policy};
-use super::queue::Note;
 use super::unread::{DeferredKey, DeferredRange, Partition, Unread, Waiting, WaitingKey};
 use crate::encoding::block::EntryRef;
 use crate::encoding::codec::DecodeError;
 use crate::encoding::row::RowKind;
-use crate::limits::LOOKAHEAD_MAX;
+use crate::limits::{LOOKAHEAD_MAX, RECLASSIFIED_ENTRIES_MAX};
 use crate::types::entry_id::EntryId;
 
 impl Group {
@@ -70,7 +69,11 @@ impl Group {
         self.queue.iter().flat_map(|queue| queue.index.turns.next_of_each().chain(queue.index.ready.first().copied()))
     }
 
-    fn count_max(&self, partition: Partition) -> u64 {
+    /// See [`Unread::count_max`].
+    pub(crate) fn count_max(&self, partition: Partition) -> u64 {
+        if self.reads_whole_backlog() && self.waiting_count() < RECLASSIFIED_ENTRIES_MAX {
+            return u64::MAX;
+        }
         let lookahead = self.policy().map_or(LOOKAHEAD_MAX, Policy::lookahead);
         self.queue.as_ref().map_or(lookahead, |queue| queue.unread.count_max(partition, lookahead))
     }
@@ -88,8 +91,10 @@ impl Group {
 
     /// Stores a range, which the group reads when the partition is half empty. An empty range is removed.
     pub(crate) fn set_deferred_range(&mut self, partition: Partition, range: DeferredRange) {
-        let range =
-            (range.after < range.last).then(|| DeferredRange { refill_at: self.count_max(partition) / 2, ..range });
+        // A partition that is far beyond its share must not wait until nearly all its entries are delivered.
+        let count = self.unread().filter(|_| self.reads_whole_backlog()).map_or(0, |unread| unread.count(partition));
+        let refill_at = (self.count_max(partition) / 2).max(count.saturating_sub(LOOKAHEAD_MAX));
+        let range = (range.after < range.last).then_some(DeferredRange { refill_at, ..range });
         let unread = &mut self.queue.get_or_insert_default().unread;
         unread.set_deferred(partition, range);
         if unread.deferred().is_empty() && self.head.deferred_by.take().is_some() {
@@ -99,11 +104,7 @@ impl Group {
 
     /// Ends the wait of an entry, which keeps its key and its place. The caller delivers it in the same command.
     pub(crate) fn take_waiting(&mut self, id: EntryId) {
-        if let Some(queue) = &mut self.queue
-            && let Some(Waiting { key, place, .. }) = queue.set_waiting(id, None)
-        {
-            queue.set_note(id, Some(Note { key, place, ..Note::default() }));
-        }
+        self.queue.iter_mut().for_each(|queue| queue.take_waiting(id));
     }
 
     /// Removes a waiting entry without a delivery. Returns false if there is none.

@@ -2,9 +2,11 @@
 
 use super::Group;
 use super::policy::{Class, Policy};
-use super::queue::{PolicyRow, Stage};
-use super::unread::{Partition, Waiting};
+use super::queue::{PolicyRow, Queue, Stage};
+use super::unread::{Partition, Unread, Waiting};
+use crate::encoding::block::EntryRef;
 use crate::limits::WORK_MAX;
+use crate::types::entry_id::EntryId;
 use crate::types::refusal::Refusal;
 use crate::types::rules::Rules;
 
@@ -46,7 +48,46 @@ impl Group {
             let released = self.pending.in_order().take_while(|pending| pending.consumer.is_none());
             released.for_each(|pending| queue.set_stage(pending.id, Stage::Ready));
         }
+        if old.partition_fields() != policy.partition_fields() && 0 < self.waiting_count() {
+            self.set_reclassify_after(Some(EntryId::MIN));
+        }
+        if self.reads_whole_backlog() {
+            let ranges: Vec<_> = self.unread().into_iter().flat_map(Unread::ranges).collect();
+            ranges.into_iter().for_each(|(partition, range)| self.set_deferred_range(partition, range));
+        }
         Ok(())
+    }
+
+    /// Returns true if the waiting entries have a limit only for the whole group. The ranges of an earlier policy mix the tenants of
+    /// the present one, so the backlog of one tenant would otherwise stop all others.
+    pub(super) fn reads_whole_backlog(&self) -> bool {
+        self.has_earlier_partitions()
+            && self.policy().is_some_and(|policy| policy.turn_field().is_some() && policy.lookahead.is_none())
+    }
+
+    /// The id after which the waiting entries have their tenants and priorities from an earlier policy.
+    pub(crate) fn reclassify_after(&self) -> Option<EntryId> {
+        self.queue()?.flow()?.reclassify_after
+    }
+
+    /// The ids of those entries.
+    pub(crate) fn to_reclassify(&self) -> impl Iterator<Item = EntryId> {
+        let start = self.reclassify_after().and_then(EntryId::next).zip(self.unread());
+        start.into_iter().flat_map(|(first, unread)| unread.waiting().range(first..).map(|(id, _)| *id))
+    }
+
+    pub(crate) fn set_reclassify_after(&mut self, after: Option<EntryId>) {
+        if let Some(flow) = self.queue_mut().and_then(Queue::flow_mut) {
+            flow.reclassify_after = after;
+        }
+    }
+
+    /// Gives a waiting entry the tenant and the priority that it has by the present policy.
+    pub(crate) fn reclassify(&mut self, entry: EntryRef<'_>) {
+        let place = self.policy().and_then(|policy| policy.classify(entry.packed()).place);
+        if let Some((waiting, queue)) = self.waiting(entry.id()).zip(self.queue_mut()) {
+            queue.set_waiting(entry.id(), Some(Waiting { place, ..waiting }));
+        }
     }
 
     /// Remembers the policy by which entries were deferred, unless the `next` one finds them too.

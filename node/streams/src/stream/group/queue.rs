@@ -35,7 +35,7 @@ row_kind! {
         "policy.max_in_flight_per_tenant",
         "counters", "counters.failed", "counters.leases_expired", "counters.dead_lettered", "counters.redriven",
         "counters.filtered", "flow", "flow.circuit", "flow.bucket", "flow.last_value", "flow.deferred", "flow.new_values",
-        "flow.had_extra_turn", "flow.deleted_consumers",
+        "flow.had_extra_turn", "flow.deleted_consumers", "flow.reclassify_after",
     ]
 }
 
@@ -348,6 +348,18 @@ impl Queue {
             self.index.update(id, note, true);
         }
         old
+    }
+
+    /// Gives a waiting entry the note of a delivered one.
+    pub(super) fn take_waiting(&mut self, id: EntryId) {
+        if let Some(Waiting { key, place, .. }) = self.set_waiting(id, None)
+            && (key.is_some() || place.is_some())
+        {
+            let note = Note { key, place, ..Note::default() };
+            self.index.update(id, &note, true);
+            let old = self.notes.set(id, Some(note));
+            debug_assert!(old.is_none(), "{id} was both waiting and pending");
+        }
     }
 
     /// Moves an entry to another stage.

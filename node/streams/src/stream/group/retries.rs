@@ -193,7 +193,7 @@ impl Group {
         let has_new = entries.last_live().is_some_and(|last| self.last_id() < last) && !self.is_stalled();
         let ready =
             self.queue.as_ref().map_or(0, |queue| queue.index.ready.len() as u64 + queue.index.turns.available());
-        ready + u64::from(has_new || ready == 0 && self.refill_after().is_some())
+        ready + u64::from(has_new || ready == 0 && self.refill_after().or(self.reclassify_after()).is_some())
     }
 
     /// The number of entries in the stage [`Stage::Ready`].

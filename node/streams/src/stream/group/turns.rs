@@ -70,8 +70,7 @@ impl Turns {
     }
 
     fn update_open(&mut self, value: u64, has_ready: bool) {
-        let is_open =
-            has_ready && (self.blocked.is_empty() || !self.bucket(value).is_blocked) && !self.is_at_limit(value);
+        let is_open = has_ready && !self.is_blocked(value) && !self.is_at_limit(value);
         // A change copies a node of the tree while a clone shares it.
         let was_open = self.is_open(value);
         match (is_open, was_open) {
@@ -137,11 +136,11 @@ impl Turns {
         first.filter(|(place, _)| place.value == value).map(|(_, id)| *id)
     }
 
-    /// The entry that is next, if `last` is the value that had the last turn.
-    pub(super) fn next_after(&self, last: u64) -> Option<EntryId> {
+    /// The value that is next, if `last` has had the last turn.
+    pub(super) fn next_after(&self, last: u64) -> Option<u64> {
         let later = last.checked_add(1).filter(|_| !crate::mutant!(FirstValueKeepsTurn));
         let later = later.and_then(|from| self.open.ceiling(&from));
-        self.first_of(*later.or_else(|| self.open.first())?)
+        later.or_else(|| self.open.first()).copied()
     }
 
     /// The first ready entries of each value, at most `count` in all. A read will probably deliver them.
@@ -155,6 +154,10 @@ impl Turns {
 
     pub(super) fn bucket(&self, value: u64) -> Bucket {
         self.buckets.items().get(&value).copied().unwrap_or_default()
+    }
+
+    fn is_blocked(&self, value: u64) -> bool {
+        !self.blocked.is_empty() && self.bucket(value).is_blocked
     }
 
     fn set_bucket(&mut self, value: u64, bucket: Option<Bucket>) {
@@ -181,7 +184,7 @@ impl Turns {
         self.set_bucket(value, Some(bucket));
         for _ in 0..EXPIRIES_MAX {
             let Some(&(next_ns, oldest)) = self.by_time.first() else { break };
-            let is_unused = next_ns <= limit.earliest_ns(now_ms) && !self.bucket(oldest).is_blocked;
+            let is_unused = next_ns <= limit.earliest_ns(now_ms) && !self.is_blocked(oldest);
             if !is_unused && self.by_time.len() <= RATE_VALUES_MAX {
                 break;
             }

@@ -100,13 +100,20 @@ impl RowValue for DeferredRange {
     }
 }
 
+#[derive(Debug, Clone, Copy)]
+struct Count {
+    /// See [`Unread::count`].
+    items: u64,
+    /// A copy of [`DeferredRange::refill_at`], which saves a search for each entry. It may outlast the range.
+    refill_at: u64,
+}
+
 /// Only the first two fields are stored.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Unread {
     waiting: TrackedMap<EntryId, Waiting>,
     deferred: TrackedMap<Partition, DeferredRange>,
-    /// See [`Unread::count`].
-    counts: CowMap<Partition, u64>,
+    counts: CowMap<Partition, Count>,
     /// The number of tenants with waiting entries.
     tenants: u64,
     deferred_entries: u64,
@@ -135,7 +142,12 @@ impl Unread {
 
     /// The waiting entries of a partition, or the partitions of a tenant that have any.
     pub(crate) fn count(&self, partition: Partition) -> u64 {
-        self.counts.get(&partition).copied().unwrap_or(0)
+        self.counts.get(&partition).map_or(0, |count| count.items)
+    }
+
+    /// Returns true if a partition has deferred entries, and none that wait.
+    pub(super) fn has_only_deferred(&self, partition: Partition) -> bool {
+        !self.to_refill.is_empty() && self.count(partition) == 0 && self.deferred().contains_key(&partition)
     }
 
     /// The limit of [`Unread::count`]. It never grows when entries are added, so a scan that has passed over an entry of a
@@ -183,19 +195,25 @@ impl Unread {
 
     fn change_count(&mut self, partition: Partition, is_added: bool) {
         // The count without the item that is added or removed.
-        let others = match self.counts.get_mut(&partition) {
-            Some(count) if is_added => std::mem::replace(count, *count + 1),
-            Some(count) => std::mem::replace(count, *count - 1) - 1,
-            None => 0,
+        let (others, refill_at) = match self.counts.get_mut(&partition) {
+            Some(Count { items, refill_at }) if is_added => (std::mem::replace(items, *items + 1), *refill_at),
+            Some(Count { items, refill_at }) => (std::mem::replace(items, *items - 1) - 1, *refill_at),
+            None => (0, self.deferred().get(&partition).map_or(0, |range| range.refill_at)),
         };
-        if let Some(range) = self.deferred.items().get(&partition).filter(|range| range.refill_at == others) {
+        if others == refill_at
+            && let Some(range) = self.deferred.items().get(&partition)
+        {
             let start = (range.after, partition);
             _ = if is_added { self.to_refill.remove(&start) } else { self.to_refill.insert(start) };
         }
         if 0 < others {
             return;
         }
-        _ = if is_added { self.counts.insert(partition, 1) } else { self.counts.remove(&partition) };
+        _ = if is_added {
+            self.counts.insert(partition, Count { items: 1, refill_at })
+        } else {
+            self.counts.remove(&partition)
+        };
         match (partition.is_whole_tenant(), is_added) {
             (true, true) => self.tenants += 1,
             (true, false) => self.tenants -= 1,
@@ -215,6 +233,9 @@ impl Unread {
     fn index_range(&mut self, partition: Partition, range: DeferredRange) {
         self.deferred_entries += range.entries;
         self.by_start.insert((range.after, partition));
+        if let Some(count) = self.counts.get_mut(&partition) {
+            count.refill_at = range.refill_at;
+        }
         if self.count(partition) <= range.refill_at {
             self.to_refill.insert((range.after, partition));
         }
