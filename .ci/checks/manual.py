@@ -21,7 +21,7 @@ from manual_shell import Shell, Terminal, killing_descendants
 DOCS = Path(__file__).resolve().parents[2] / "docs"
 PARALLEL_PAGES = 3
 RETRY_SECONDS = 0.2
-DEFAULT_PORTS = [6379, *range(7420, 7470)]
+DEFAULT_PORTS = [6379, 7379, *range(7420, 7490)]
 
 
 def failure(command: Command, terminal: Terminal, problem: str) -> Failure:
