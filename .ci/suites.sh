@@ -30,6 +30,7 @@ turns=(first last)
 
 suite format default cargo fmt --all --check
 suite lint default .ci/lint
+suite site default .ci/site
 suite dependencies default .ci/dependencies
 suite advisories default .ci/dependencies advisories
 
@@ -66,6 +67,7 @@ suite sweep default "${simulation[@]}" sweep --seeds "$seed..$((seed + 19))" --j
 suite mutants default "${simulation[@]}" mutants --sample 4 --sample-seed "$seed" --jobs "$jobs"
 
 suite optimised-demo default --needs=programs deploy/local/run.sh --release --demo
+suite manual default --needs=programs .ci/manual
 suite redis-clients default --needs=programs client/interop/redis/run.sh --quick
 suite redis-compare default --needs=programs client/interop/redis/differential/run.sh --seconds 20 --seed 1
 suite archive default --needs=programs client/interop/archive/run.sh -k ArchiveTest -k store_is_down -k its_filter

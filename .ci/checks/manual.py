@@ -21,6 +21,8 @@ from manual_shell import Shell, Terminal, killing_descendants
 DOCS = Path(__file__).resolve().parents[2] / "docs"
 PARALLEL_PAGES = 3
 RETRY_SECONDS = 0.2
+# A page may send these on purpose. Any other signal is a crash.
+SENT_SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGKILL)
 DEFAULT_PORTS = [6379, 7379, *range(7420, 7490)]
 
 
@@ -55,8 +57,7 @@ class Job:
         deadline = time.monotonic() + self.limit
         while True:
             status = self.terminal.status
-            # Higher codes are those of signals, which a page may send on purpose.
-            if status and status < 128 and not self.may_fail:
+            if status and status - 128 not in SENT_SIGNALS and not self.may_fail:
                 raise failure(self.command, self.terminal, f"unexpected exit code {status}")
             if matches(f"{self.command.output} ...", self.terminal.output()):
                 return
@@ -178,7 +179,7 @@ def default_pages() -> list[Path]:
 def run_pages(pages: list[Path], limit: float, verbose: bool) -> bool:
     prefix = namespace_prefix()
     if not prefix:
-        print("cannot create network namespaces, so the pages run one after the other", flush=True)
+        print("cannot create network namespaces with unshare and ip, so the pages run one after the other", flush=True)
         require_free_ports()
     command = [*prefix, sys.executable, "-B", __file__, "--child", f"--limit={limit}", *(["--verbose"] if verbose else [])]
 
