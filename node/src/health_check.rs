@@ -24,7 +24,12 @@ impl Health {
     pub(crate) fn check(&self, listen: Option<&str>) -> Result<(), String> {
         let address = self.address.as_deref().or(listen).ok_or("name the node's address, or set --http-listen")?;
         let page = if self.live { "/livez" } else { "/readyz" };
-        let answer = get(address, page).map_err(|error| format!("{address}: {error}"))?;
+        let answer = get(address, page).map_err(|error| match error.kind() {
+            io::ErrorKind::WouldBlock | io::ErrorKind::TimedOut => {
+                format!("{address}: no answer within {} s", TIMEOUT.as_secs())
+            }
+            _ => format!("{address}: {error}"),
+        })?;
         let (head, body) = answer.split_once("\r\n\r\n").unwrap_or((&answer, ""));
         match head.split(' ').nth(1) {
             Some("200") => Ok(()),

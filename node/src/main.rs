@@ -3,6 +3,7 @@ mod arguments;
 mod config_file;
 mod health_check;
 mod logging;
+mod peer_tls;
 
 use std::net::UdpSocket;
 use std::os::unix::process::CommandExt;
@@ -73,7 +74,7 @@ fn check(file: &Path) -> Result<(), String> {
         UdpSocket::bind(format!("{host}:0"))
             .map_err(|error| in_file(format!("{flag}: this machine cannot listen at {address}: {error}")))?;
     }
-    checked.warnings.iter().for_each(|warning| eprintln!("warning: {warning}"));
+    checked.warnings.iter().chain(&peer_tls::missing_host(&config)).for_each(|warning| eprintln!("warning: {warning}"));
     checked.notes.iter().for_each(|note| println!("{note}"));
     println!("{} is valid", file.display());
     Ok(())
@@ -100,6 +101,9 @@ async fn serve(arguments: Arguments) -> ExitCode {
 
 async fn run(world: World, arguments: Arguments) -> Result<(), String> {
     let config = arguments.config()?;
+    if let Some(problem) = peer_tls::missing_host(&config) {
+        tracing::warn!(port = "peers", problem, "a certificate needs attention");
+    }
     let (listen, peer_listen) = (config.listen.clone(), config.peer_listen.clone());
     let resp_listen = config.resp.listen.clone().unwrap_or_else(|| "none".into());
     let engine = config.engine.name();

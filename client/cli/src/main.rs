@@ -15,6 +15,7 @@ mod filter;
 mod first_byte;
 mod full_stream;
 mod help;
+mod hint;
 mod jsonl;
 mod lines;
 mod login;
@@ -147,7 +148,15 @@ enum Verb {
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 fn main() -> ExitCode {
-    let matches = help::with_headings(Cli::command()).get_matches();
+    let matches = match help::with_headings(Cli::command()).try_get_matches() {
+        Ok(matches) => matches,
+        Err(error) => {
+            let Some(hint) = hint::for_usage(&error) else { error.exit() };
+            let _ = error.print();
+            say(format_args!("hint: {hint}"));
+            return ExitCode::from(2);
+        }
+    };
     let cli = Cli::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
     // The calls of a connection share its locks, so more threads would mostly wait for each other.
     let threads = std::thread::available_parallelism().map_or(1, |cores| cores.get().div_ceil(2));
@@ -167,6 +176,9 @@ fn main() -> ExitCode {
             let code = failure.exit_code();
             if code != 0 && !matches!(failure, CliError::BackupNotRead | CliError::Reported { .. }) {
                 say(format_args!("millstream: {failure}"));
+                if let Some(hint) = hint::for_refusal(&failure, &matches) {
+                    say(format_args!("hint: {hint}"));
+                }
             }
             ExitCode::from(code)
         }

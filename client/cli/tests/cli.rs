@@ -81,6 +81,25 @@ async fn ranges_are_paged_and_bounded() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn common_mistakes_get_a_hint() {
+    let cluster = Cluster::default();
+    let node = cluster.start_tcp().await;
+    for (step, hint) in [
+        (Step::Refuse(ErrorReason::StreamNotFound, &[]), "--create-stream"),
+        (Step::Refuse(ErrorReason::Unauthenticated, &[]), "--password-file"),
+        (Step::Foreign(tonic::Code::Unimplemented), "older than this program"),
+    ] {
+        cluster.script("tcp", "create_group", [step]);
+        let (code, _, stderr) = millstream(&node, &["group", "create", "orders", "billing"]);
+        assert!(code == 1 && stderr.contains(hint), "{stderr}");
+    }
+    for verb in ["undo", "recover"] {
+        let (code, _, stderr) = millstream(&node, &[verb, "orders"]);
+        assert!(code == 2 && stderr.contains("`millstream history`"), "{stderr}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn exit_codes_distinguish_kinds_of_errors() {
     let cluster = Cluster::default();
     let node = cluster.start_tcp().await;

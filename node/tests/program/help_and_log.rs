@@ -272,6 +272,8 @@ fn config_check_reports_expiry_and_warns_of_tls_without_authentication() {
     }
     assert!(check(31, "").contains("warning: TLS alone does not authenticate clients at 0.0.0.0:7420"));
     assert!(check(29, "require-auth = true").contains("n1.pem expires within 30 days"));
+    assert!(!check(31, "join = true\npeer-advertise = 'n1:7421'").contains("is not for"));
+    assert!(check(31, "join = true\npeer-advertise = 'n4:7421'").contains("n1.pem is not for n4"));
 }
 
 #[test]

@@ -49,7 +49,11 @@ pub(crate) struct Certs {
 impl Certs {
     pub(crate) fn run(self, out: &mut Output) -> Result<(), CliError> {
         let Created { files, expires } = self.create(SystemTime::now())?;
-        let text = format!("created {}; valid until {expires}", files.join(", "));
+        let text = format!(
+            "created {}; valid until {expires}\nThe same directory has the CA in ca.pem, and the private key of each \
+             NAME.pem in NAME-key.pem. Do not copy ca-key.pem to a node.",
+            files.join(", ")
+        );
         Ok(out.result(text, json!({ "certificates": files, "expires": expires }))?)
     }
 
