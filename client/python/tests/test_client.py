@@ -215,3 +215,5 @@ class Security(Case):
             self.assertRaises(m.AccessDeniedError, m.Consumer(client, "s", "g", print).run)
         with m.Client(m.Options(endpoints=address, tls=m.Tls(ca=folder / "other/ca.pem"), timeout=0.3)) as client:
             self.assertRaises(m.UnavailableError, client.range, "s")
+        with m.Client(m.Options(endpoints=address, timeout=2)) as client:
+            self.assertRaisesRegex(m.UnavailableError, "uses TLS", client.range, "s")

@@ -10,6 +10,11 @@ from millstream.v1 import consumer_group_service_pb2 as groups
 
 
 class Consumer(Case):
+    def test_a_group_without_a_policy_is_refused_with_a_hint(self):
+        self.client.create_group(self.stream, "plain")
+        consumer = m.Consumer(self.client, self.stream, "plain", print)
+        self.assertRaisesRegex(m.InvalidArgumentError, "set_policy.*'plain'", consumer.run)
+
     def test_failures_become_dead_letters_with_their_reasons_and_are_redriven(self):
         self.set_policy(max_deliveries=2, dead_letter_stream=self.dead)
         errors = [ValueError("x" + "é" * 1000), m.Reject("malformed"), KeyError(), SystemExit(3), ValueError("\ud800")]

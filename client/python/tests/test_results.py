@@ -83,6 +83,14 @@ class Results(Case):
             await m.AsyncConsumer(client, self.stream, "g", self.copy).run()
         self.assert_released()
 
+    async def test_a_result_at_an_old_node_releases_its_entry_and_ends_the_consumer(self):
+        self.fill(3)
+        client = self.connect_async()
+        refusal = m.InvalidArgumentError("operations[1].operation: one of its choices must be set")
+        with mock.patch.object(client._calls, "call_unless_full", side_effect=refusal), self.assertRaises(m.InvalidArgumentError):
+            await m.AsyncConsumer(client, self.stream, "g", self.copy).run()
+        self.assert_released()
+
     async def test_an_error_has_the_index_of_the_operation_in_the_result(self):
         self.set_policy(max_deliveries=1, dead_letter_stream=self.dead)
         self.output = ""

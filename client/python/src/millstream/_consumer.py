@@ -17,7 +17,7 @@ from contextlib import suppress
 from . import _convert as convert
 from ._client import AsyncClient
 from ._errors import AccessDeniedError, ClosedError, InvalidArgumentError, OutcomeUnknownError, StreamFullError, encoding, invalid
-from ._failure import Failure, pauses
+from ._failure import Failure, needs_newer_nodes, pauses
 from ._result import Result, problem_of, store
 from ._transport import Stream
 from ._types import Action, Delivery, Settlement
@@ -172,7 +172,7 @@ class AsyncConsumer:
         (as after the deletion of the group), and OutcomeUnknownError if results are still unconfirmed that long after a stop.
         If the handler returns something that cannot be awaited, this releases the entry, stops, and raises InvalidArgumentError.
         It does the same for a generator, a list of results, or a Result of another copy of the package, and with
-        AccessDeniedError if the user may not store a Result.
+        AccessDeniedError if the user may not store a Result. A node that is too old for a Result also stops the consumer.
         """
         if self._has_run:
             raise ClosedError("a consumer runs only once")
@@ -242,6 +242,8 @@ class AsyncConsumer:
             try:
                 await self._serve(call, self._timeout if first_deadline is None else first_deadline - time.monotonic())
             except Failure as failure:
+                if "needs a policy with a lease" in str(failure):
+                    failure.add_hint(f"call set_policy({self._start.stream!r}, {self._start.group!r}, Policy(lease=30)) first")
                 if self._call is not None:
                     first_deadline, delays = None, pauses()
                 pause = max(next(delays), failure.retry_delay)
@@ -368,11 +370,12 @@ class AsyncConsumer:
         except StreamFullError:
             # Unlike a failure or an expired lease, this uses up no delivery.
             self._settle(delivery, Action.RELEASE)
-        except AccessDeniedError as error:
-            self._stop_with(error, delivery)
         except Exception as error:
-            log.warning("the result of entry %s was refused: %s", delivery.id, error)
-            self._settle(delivery, Action.FAIL, _reason(error))
+            if isinstance(error, AccessDeniedError) or needs_newer_nodes(error):
+                self._stop_with(error, delivery)
+            else:
+                log.warning("the result of entry %s was refused: %s", delivery.id, error)
+                self._settle(delivery, Action.FAIL, _reason(error))
         finally:
             self._held.pop(delivery.token, None)
             del self._storing[delivery.token]

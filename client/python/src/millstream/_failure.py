@@ -32,6 +32,13 @@ _INCONCLUSIVE = {
     Reason.UNAUTHENTICATED,
     Reason.PERMISSION_DENIED,
 }
+# How nodes refuse a feature of a later version. A node ignores unknown fields, so the request looks incomplete to it.
+_TOO_OLD = ("runs a version without", "one of its choices must be set", "sequences start at 1")
+
+
+def needs_newer_nodes(error: Exception) -> bool:
+    """Tells whether a refusal suggests that a node is older than this library."""
+    return any(text in str(error) for text in _TOO_OLD)
 
 
 class Failure(Exception):
@@ -56,6 +63,12 @@ class Failure(Exception):
             )
             traits = options.Extensions[errors_pb2.traits]
             self.retryable, self.no_side_effects = traits.retryable, traits.no_side_effects
+            if needs_newer_nodes(self):
+                self.add_hint("if a node is older than this library, upgrade all nodes first")
+
+    def add_hint(self, hint: str) -> None:
+        """Appends a next step to the message."""
+        self.args = (f"{self}; {hint}",)
 
     def error(self, maybe_applied: bool) -> MillstreamError:
         """Returns the error of a call that ends with this attempt. `maybe_applied`: any attempt may have changed data."""

@@ -132,6 +132,9 @@ class Transport:
 
     def _failure(self, address: str, channel: grpc.Channel, call: grpc.Call) -> Failure:
         failure = Failure(address, call)
+        # A port with TLS accepts the connection, and then closes it.
+        if self._credentials is None and failure.not_connected and "Connection refused" not in str(failure):
+            failure.add_hint("if the cluster uses TLS, set Options(tls=Tls(ca=...))")
         # Older versions of grpcio advance a reconnection only while a call waits, and calls on a failed channel do not wait.
         if failure.not_connected and self._channels.get(address) is channel:
             self._channels.pop(address).close()
