@@ -138,9 +138,14 @@ impl Group {
                     && self.count_in(waiting.part) < self.count_max()
                 {
                     let is_new = self.known().all(|it| it.id != reached);
+                    let has_more = reached.max(stream.max_deleted_id) < range.last && Some(0) < self.counters.filtered;
                     changed.insert(
                         waiting.part,
-                        Range { after: reached, entries: range.entries.saturating_sub(is_new.into()), ..range },
+                        Range {
+                            after: reached,
+                            entries: range.entries.saturating_sub(is_new.into()).max(has_more.into()),
+                            ..range
+                        },
                     );
                     if is_new {
                         corners.reach("unread: a deferred entry was read");

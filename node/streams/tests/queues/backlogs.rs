@@ -205,3 +205,16 @@ fn a_corrected_field_for_tenants_applies_to_the_backlog() {
         assert_eq!((jobs.read("ada", 9), jobs.lag()), (vec![backlog + 1], Some(backlog - 51)));
     }
 }
+
+#[test]
+fn the_lag_is_not_zero_while_a_wider_filter_finds_deferred_entries() {
+    let mut jobs = Jobs::checked_by(Some(Default::default()), "FILTER key EQ 1 FAIRBY tenant LOOKAHEAD 8");
+    jobs.add_each(300, |n| (1, n % 2));
+    let mut delivered = jobs.read("ada", 1);
+    jobs.run("XGROUP POLICY s g UPDATE UNSET FILTER");
+    while jobs.lag() != Some(0) {
+        delivered = jobs.read("ada", 100);
+        assert!(!delivered.is_empty());
+    }
+    assert_eq!(delivered.last(), Some(&300));
+}

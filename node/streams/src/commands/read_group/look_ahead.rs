@@ -200,10 +200,13 @@ impl Scan<'_> {
         }
         // A redrive or a forced claim has been faster, or the group was moved back.
         let is_known = group.pending().get(id).is_some() || group.waiting(id).is_some();
-        ranges.0.insert(
-            owner,
-            DeferredRange { after: id, entries: range.entries.saturating_sub((!is_known).into()), ..range },
-        );
+        let mut entries = range.entries.saturating_sub((!is_known).into());
+        // A wider filter finds more entries than were counted. The lag must not be 0 before the last one.
+        if entries == 0 && id.max(self.entries.counters().max_deleted_id) < range.last {
+            entries =
+                group.queue().and_then(|queue| queue.row()).map_or(0, |row| row.counters.filtered.unwrap_or(0).min(1));
+        }
+        ranges.0.insert(owner, DeferredRange { after: id, entries, ..range });
         if !(is_known || owner.is_whole_tenant() && ranges.defer(group, id, partition)) {
             self.add_waiting(group, id, class, partition);
         }
