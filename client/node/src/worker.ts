@@ -23,6 +23,8 @@ const WINDOW_ENTRIES_MAX = 10_000;
 const REASON_LENGTH_MAX = 1024;
 /** After this time, handlers that never wait for I/O give way to the event loop, which sends results and extends leases. */
 const TURN_MS = 10;
+/** How a node of an earlier version refuses a batch that settles an entry. Every other entry would fail in the same way. */
+const OLDER_NODE = /runs a version without|one of its choices must be set/;
 const LEASE_LOST = 'the lease is lost; the entry may be processed again';
 
 export class Worker {
@@ -201,7 +203,7 @@ export class Worker {
         } else if (error instanceof ConflictError && 'operation' in error.metadata) {
           this.#subscription.forget(entry);
           void this.#report(new MillstreamError(LEASE_LOST, error.reason, error.metadata), delivery);
-        } else if (error instanceof AccessDeniedError) {
+        } else if (error instanceof AccessDeniedError || (error instanceof MillstreamError && OLDER_NODE.test(error.message))) {
           this.#stopWith(error, entry);
         } else {
           this.#fail(entry, delivery, error);

@@ -37,6 +37,16 @@ scenario('a batch without a permission releases its entry and ends the worker', 
   assert.deepEqual(await numbers(other), [0, 1, 2]);
 });
 
+scenario('so does a batch that the node does not understand', async ({ dead, policy, fill, consume, counters, numbers }) => {
+  await policy({ maxDeliveries: 1, deadLetterStream: dead });
+  await fill(3);
+  // An older node ignores the fields that it does not know, and sees an empty operation.
+  const batch = new Batch();
+  batch.operations.push({});
+  await assert.rejects(consume(() => batch).done, /one of its choices/);
+  assert.deepEqual([(await counters()).inFlight, await numbers(dead)], [0, []]);
+});
+
 scenario('both sides check the certificate of the other', async ({ t, connect, stream }) => {
   const { ca, cert, key } = optionsFromEnv().tls;
   const info = (options) => connect({ endpoints: ENDPOINTS[0], timeoutMs: 6000, ...options }).info(stream);
