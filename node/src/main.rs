@@ -9,6 +9,7 @@ use std::net::UdpSocket;
 use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::{Command, ExitCode};
+use std::time::Duration;
 
 use clap::CommandFactory;
 use millstream_node::offline;
@@ -99,6 +100,20 @@ async fn serve(arguments: Arguments) -> ExitCode {
     }
 }
 
+/// A node whose first start lacked `--initial-members` stays a healthy cluster of one, without a copy of its data. Never returns.
+async fn warn_if_alone(server: &Server) {
+    // Raft must first read the membership.
+    tokio::time::sleep(Duration::from_secs(3)).await;
+    let status = server.replica().status();
+    if status.members.len() == 1 && status.hold.is_none() {
+        tracing::warn!(
+            "this node is the only member of its cluster, because --initial-members counts only at the first start; \
+             add the other nodes with `millstream cluster add`"
+        );
+    }
+    std::future::pending().await
+}
+
 async fn run(world: World, arguments: Arguments) -> Result<(), String> {
     let config = arguments.config()?;
     if let Some(problem) = peer_tls::missing_host(&config) {
@@ -107,6 +122,7 @@ async fn run(world: World, arguments: Arguments) -> Result<(), String> {
     let (listen, peer_listen) = (config.listen.clone(), config.peer_listen.clone());
     let resp_listen = config.resp.listen.clone().unwrap_or_else(|| "none".into());
     let engine = config.engine.name();
+    let expects_others = 1 < config.initial_members.len();
     let mut terminate = signal(SignalKind::terminate()).map_err(|error| error.to_string())?;
     let mut interrupt = signal(SignalKind::interrupt()).map_err(|error| error.to_string())?;
 
@@ -125,6 +141,7 @@ async fn run(world: World, arguments: Arguments) -> Result<(), String> {
         _ = terminate.recv() => None,
         _ = interrupt.recv() => None,
         message = server.failed() => Some(message),
+        () = warn_if_alone(&server), if expects_others => None,
         () = server.replica().promoted() => {
             is_promoted = true;
             None

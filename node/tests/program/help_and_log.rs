@@ -7,7 +7,7 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant, SystemTime};
 
-use millstream_client::{Client, ClientOptions, NodeRole};
+use millstream_client::{Append, Client, ClientOptions, NodeRole};
 
 use crate::security::tls::{Ca, DAY};
 use crate::support::{TIMEOUT, free_port};
@@ -306,4 +306,34 @@ fn the_log_names_logins_changes_of_users_and_an_ignored_administrator() {
 
     std::fs::write(directory.join("admin"), "admin:second-secret\n").expect("written");
     Running::start(directory).logs("--admin-file or MILLSTREAM_ADMIN is ignored");
+}
+
+#[test]
+fn a_cluster_of_one_warns_of_initial_members_that_came_too_late() {
+    let directory = tempfile::tempdir().expect("a directory");
+    let [listen, own, other] = [(); 3].map(|()| format!("127.0.0.1:{}", free_port()));
+    let log = directory.path().join("log");
+    let runs_until = |more: &[&str], is_done: &dyn Fn() -> bool| {
+        let mut command = node(&directory, &["--node-id", "1", "--listen", &listen, "--peer-listen", &own]);
+        let mut running =
+            command.args(more).stderr(std::fs::File::create(&log).expect("created")).spawn().expect("it starts");
+        let start = Instant::now();
+        while !is_done() && start.elapsed() < TIMEOUT {
+            std::thread::sleep(Duration::from_millis(50));
+        }
+        let is_done = is_done();
+        running.kill().expect("it runs");
+        running.wait().expect("it ends");
+        assert!(is_done, "{:?}", std::fs::read_to_string(&log));
+    };
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
+    runs_until(&[], &|| {
+        runtime.block_on(async {
+            let client = Client::connect(ClientOptions::new([listen.clone()])).expect("sound options");
+            client.append(Append::to("s").field("n", "1")).await.is_ok()
+        })
+    });
+    runs_until(&["--initial-members", &format!("1={own},2={other}")], &|| {
+        std::fs::read_to_string(&log).expect("text").contains("the only member of its cluster")
+    });
 }
