@@ -108,7 +108,7 @@ def main() -> None:
         print("| command | seconds | CPU seconds | one compiler alone on one core, seconds | memory of a compiler, GB |")
         print("|---|--:|--:|--:|--:|")
         first = ["deploy/local/run.sh", *(["--release"] if arguments.release else [])]
-        measure(first, clone, directory / "run.log", until="Talk to them with")
+        measure(first, clone, directory / "run.log", until="Talk to them")
         if not arguments.release:
             measure(["cargo", "test", "--workspace"], clone, directory / "test.log")
 

@@ -1,6 +1,6 @@
 """Appends on both sides of a partition, and counts the acknowledged entries that are lost: `partition.py REDIS-SERVER`.
 
-Started by partition.sh. docs/chaos.md describes the method.
+Started by partition.sh. README.md beside this file describes the method.
 """
 
 import itertools

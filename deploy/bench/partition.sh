@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Counts the acknowledged entries that Redis with Sentinel and Millstream lose in the same partition; see docs/chaos.md. Prints Markdown.
+# Counts the acknowledged entries that Redis with Sentinel and Millstream lose in the same partition; see README.md. Prints Markdown.
 # Takes about two minutes, and needs Linux. Downloads Redis 8.8 and redis-py, and builds Millstream unless MILLSTREAM_NO_BUILD=1.
 set -euo pipefail
 
