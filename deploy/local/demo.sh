@@ -14,14 +14,16 @@ show() {
 
 checksum() { { "$program" range orders && "$program" group list orders; } | cksum; }
 
-# Appends an entry through the Redis port of node $1, prints the reply, and succeeds if it is an id.
+# Appends an entry through the Redis port of node $1, prints the reply, and succeeds if it is an id. Returns 1 for an error of the
+# node, and 2 without a reply.
 append_at() {
-  local addresses connection reply status=1
+  local addresses connection reply status=2
   IFS=, read -r -a addresses <<<"$MILLSTREAM_REDIS_ADDRESSES"
-  exec {connection}<>"/dev/tcp/${addresses[$1 - 1]/://}" || return 1
+  exec {connection}<>"/dev/tcp/${addresses[$1 - 1]/://}" || return 2
   printf 'XADD greetings * through node-%d\r\n' "$1" >&"$connection"
   read -r -t 30 -u "$connection" reply || reply="no reply"
   if [[ $reply == \$* ]]; then read -r -u "$connection" reply && status=0; fi
+  if [[ $reply == -* ]]; then status=1; fi
   exec {connection}>&-
   echo "XADD at node $1: ${reply%$'\r'}"
   return "$status"
@@ -45,8 +47,10 @@ printf '\nThe network cuts the leader off from the other nodes, while clients st
 echo '$ millstream dev isolate leader'
 isolated=$("$program" --output text dev isolate leader)
 leader=${isolated##* }
-if append_at "$leader"; then
-  echo "error: the leader has acknowledged a write without a majority" >&2
+status=0
+append_at "$leader" || status=$?
+if ((status != 1)); then
+  echo "error: a leader without a majority must answer a write with an error" >&2
   exit 1
 fi
 echo "Node $leader acknowledges nothing. The other two have elected a leader, and accept writes:"

@@ -35,13 +35,28 @@ class Chaos(Case):
         self.assertEqual(self.report(done, 4)["faults"], [])
         self.assertTrue((self.folder / "stopped").exists())
 
+    def test_a_program_that_crashes_or_hangs_at_sigterm_has_failed(self):
+        for action, ending in (("kill -USR1 $$", "SIGUSR1"), ("", "did not stop at SIGTERM")):
+            with self.subTest(ending):
+                script = f"trap '{action}' TERM; while true; do sleep 1; done"
+                report = self.report(self.chaos("", "--for=2s", "--grace=100ms", "--", "sh", "-c", script), 4)
+                self.assertIn(ending, report["program"]["ending"])
+
+    def test_a_node_that_is_killed_from_outside_fails_the_run(self):
+        done = self.chaos("", "--for=5m", "--", "sh", "-c", 'kill -KILL "$(cat "$MILLSTREAM_LOCAL_DIR/2.pid")"; sleep 3')
+        self.assert_exit(done, 1)
+        [failed] = [check for check in json.loads(done.stdout)["checks"] if check["failure"]]
+        self.assertEqual(failed["name"], "no node stops without a reason")
+        self.assertIn("node 2 has ended with signal: 9", failed["failure"]["problem"])
+
     def test_scenario(self):
         scenario = step(0.2, "wipe", 1) + step(0, "isolate", 2) + step(0.1, "slow", 3, 0.5, delay="20ms")
         report = self.report(self.chaos(scenario, "--report=page.html"), 2)
         self.assertEqual([fault["description"] for fault in report["faults"][:2]], ["isolate node 2", "slow node 3 by 20 ms"])
         [skipped] = report["skipped"]
         self.assertIn("wipe", skipped)
-        self.assertIn("isolate node 2", (self.folder / "page.html").read_text())
+        for part in ("isolate node 2", "<strong>INCOMPLETE", "skipped the step at 0.2 s"):
+            self.assertIn(part, (self.folder / "page.html").read_text())
 
     def test_report_has_the_figures_of_the_program(self):
         done = self.chaos("", "--for=5m", "--", sys.executable, Path(__file__).with_name("known_program.py"))

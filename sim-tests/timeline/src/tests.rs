@@ -57,6 +57,7 @@ fn run(name: &str, duration_ms: u64, streams: usize) -> Timeline {
             streams: vec![stream; streams],
             groups: vec![group; streams],
         }),
+        refused_step: None,
     }
 }
 
@@ -67,6 +68,8 @@ fn the_verdict_depends_on_the_checks_and_the_program() {
     for part in ["<strong>PASSED", "leader, term 2", "1 pause of 2.4 s"] {
         assert!(run.html().contains(part), "{part}");
     }
+    run.refused_step = Some("the step at 2.0 s".into());
+    assert!(run.text().ends_with("INCOMPLETE: 1 check found no violation, but the run skipped the step at 2.0 s\n"));
     run.program.as_mut().expect("a program").has_failed = true;
     assert!(run.text().ends_with("FAILED: the cluster passed 1 check, but the program exited\n"));
 }

@@ -26,6 +26,8 @@ impl Timeline {
             ("FAILED", "bad", format!("{} of {checks} failed, first \"{}\"{time}", failures.len(), clip(name, 80)))
         } else if let Some(program) = self.program.as_ref().filter(|program| program.has_failed) {
             ("FAILED", "bad", format!("the cluster passed {checks}, but the program {}", clip(&program.ending, 120)))
+        } else if let Some(step) = &self.refused_step {
+            ("INCOMPLETE", "plain", format!("{checks} found no violation, but the run skipped {}", clip(step, 200)))
         } else if self.checks.is_empty() {
             ("NOT CHECKED", "plain", "no check has run".to_owned())
         } else {

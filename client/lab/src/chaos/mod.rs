@@ -6,10 +6,11 @@ mod observer;
 mod scenario;
 mod verify;
 
-use std::cell::{Cell, RefCell};
+use std::cell::{OnceCell, RefCell};
 use std::ffi::OsString;
+use std::os::unix::process::ExitStatusExt;
 use std::path::PathBuf;
-use std::process::Stdio;
+use std::process::{ExitStatus, Stdio};
 use std::time::Duration;
 
 use futures::future::join_all;
@@ -32,7 +33,7 @@ const DURATION_DEFAULT: Duration = Duration::from_secs(60);
 /// The time after the last step of a scenario.
 const SCENARIO_TAIL: Duration = Duration::from_secs(2);
 /// Variables with these beginnings after `MILLSTREAM_` belong to a real cluster, or would lock the lab's clients out.
-const REMOVED_VARIABLES: [&str; 11] = [
+const REMOVED_VARIABLES: [&str; 12] = [
     "TLS_",
     "PEER_TLS_",
     "ADMIN",
@@ -42,6 +43,7 @@ const REMOVED_VARIABLES: [&str; 11] = [
     "CONFIG",
     "JOIN",
     "STANDBY_OF",
+    "RESTORE",
     "SEGMENTS_FROM",
     "ARCHIVE_E",
 ];
@@ -67,8 +69,6 @@ pub struct Report {
     pub timeline: Timeline,
     /// The steps and figures that were left out, each with the reason.
     pub skipped: Vec<String>,
-    /// A step of the user's scenario was not possible, so the run has not tested what it should.
-    pub is_scenario_refused: bool,
     /// `None` if the data was removed.
     pub data_dir: Option<PathBuf>,
 }
@@ -99,7 +99,7 @@ pub async fn run(mut options: Options, run: &Run) -> Result<Report, Error> {
         steps,
         duration,
         skipped: RefCell::default(),
-        has_refusals: Cell::default(),
+        first_refusal: OnceCell::new(),
     };
     let ended = tokio::select! {
         result = cluster.serve_during(async {
@@ -122,7 +122,7 @@ pub async fn run(mut options: Options, run: &Run) -> Result<Report, Error> {
         ended => ended?,
     };
     faults.iter_mut().for_each(|fault| fault.end_ms = fault.end_ms.min(duration_ms));
-    let Driver { observer, skipped, has_refusals, .. } = driver;
+    let Driver { observer, skipped, first_refusal, .. } = driver;
     let timeline = Timeline {
         title: format!("Chaos run with seed {}", run.seed),
         command: String::new(),
@@ -133,17 +133,13 @@ pub async fn run(mut options: Options, run: &Run) -> Result<Report, Error> {
         checks: [verify::check(&evidence), recovery].concat(),
         calls: evidence.calls,
         program,
+        refused_step: first_refusal.into_inner().filter(|_| run.scenario.is_some()),
     };
     let is_kept = cluster.options.data_dir.is_some() || timeline.checks.iter().any(|check| check.failure.is_some());
     if is_kept {
         cluster.keep_data();
     }
-    Ok(Report {
-        timeline,
-        skipped: skipped.into_inner(),
-        is_scenario_refused: has_refusals.get() && run.scenario.is_some(),
-        data_dir: is_kept.then(|| cluster.data_dir().to_owned()),
-    })
+    Ok(Report { timeline, skipped: skipped.into_inner(), data_dir: is_kept.then(|| cluster.data_dir().to_owned()) })
 }
 
 impl Run {
@@ -174,7 +170,7 @@ struct Driver<'a> {
     steps: Vec<Step>,
     duration: Duration,
     skipped: RefCell<Vec<String>>,
-    has_refusals: Cell<bool>,
+    first_refusal: OnceCell<String>,
 }
 
 impl Driver<'_> {
@@ -213,9 +209,10 @@ impl Driver<'_> {
             () = observer.watch_activity() => return Err(deleted),
         };
         let exit = exit.transpose()?;
-        // A program may verify its work when it is told to stop. The usual codes after a signal are no verdict.
+        // A program may verify its work when it is told to stop.
         let stopped = program.stop().await?;
-        let exit = exit.or(Some(stopped).filter(|status| !matches!(status.code(), None | Some(0 | 130 | 143))));
+        let is_killed = exit.is_none() && stopped.signal() == Some(libc::SIGKILL);
+        let exit = exit.or(Some(stopped).filter(|status| !is_usual_after_sigterm(*status)));
         drop(program);
         // The program can inject faults too. A restarted node shows the final figures only after it has caught up, and the checks
         // report one that does not.
@@ -230,6 +227,7 @@ impl Driver<'_> {
         let (streams, groups) = std::mem::take(&mut *observer.activity.lock()).summary(end_ms);
         let how = match exit.map(|status| (status.code(), status)) {
             Some((Some(code), _)) => format!("exited with code {code}"),
+            Some(_) if is_killed => "did not stop at SIGTERM, and was killed".to_owned(),
             Some((None, status)) => format!("ended with {status}"),
             None => "was still running, and was stopped".to_owned(),
         };
@@ -273,7 +271,7 @@ impl Driver<'_> {
                 (Err(error), _) => {
                     let reason = format!("the step at {:.1} s: {error}", step.at.as_secs_f64());
                     cluster.say(&format!("skipped {reason}"));
-                    self.has_refusals.set(true);
+                    self.first_refusal.get_or_init(|| reason.clone());
                     self.skipped.borrow_mut().push(reason);
                 }
             }
@@ -289,6 +287,11 @@ impl Driver<'_> {
         self.observer.begin_phase("repair", "all faults end");
         let _ = cluster.end_faults(|_| true).await;
     }
+}
+
+/// Returns false for a crash, an error, and a program that had to be killed.
+fn is_usual_after_sigterm(status: ExitStatus) -> bool {
+    matches!(status.code(), Some(0 | 130 | 143)) || matches!(status.signal(), Some(libc::SIGTERM | libc::SIGINT))
 }
 
 /// A command as it is typed into a shell.

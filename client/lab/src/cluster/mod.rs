@@ -41,7 +41,7 @@ pub struct Cluster {
     pub(crate) options: Options,
     pub(crate) time: Time,
     pub(crate) faults: Mutex<Faults>,
-    /// The time and the description of the first exit of a node that nobody has asked for.
+    /// The time and the description of the first exit of a node that the lab has not caused.
     pub(crate) first_crash: Mutex<Option<(u64, String)>>,
     /// Held while a fault starts or stops processes.
     changing: tokio::sync::Mutex<()>,
@@ -192,15 +192,13 @@ impl Cluster {
                 let is_killed = node.pid().is_some() && node.take_file("kill");
                 let ended = if is_killed { self.stop_node(node, libc::SIGKILL).await } else { node.try_wait() };
                 if let Some(status) = ended {
-                    // Users send these two signals with the id in `N.pid`.
-                    let is_intended =
-                        status.success() || matches!(status.signal(), Some(libc::SIGKILL | libc::SIGTERM));
-                    if !is_intended {
+                    // A signal from outside fails a chaos run too, because the kernel sends one when it lacks memory.
+                    if !is_killed {
                         self.note_crash(node, status);
                     }
                     let cause = if is_killed {
                         "kill"
-                    } else if is_intended {
+                    } else if status.success() || matches!(status.signal(), Some(libc::SIGKILL | libc::SIGTERM)) {
                         "signal from outside to"
                     } else {
                         "crash of"

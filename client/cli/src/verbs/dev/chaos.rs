@@ -56,13 +56,13 @@ impl Chaos {
         let seed = self.seed.unwrap_or_else(|| RandomState::new().hash_one(()) % 1_000_000);
         let run = Run { seed, duration, scenario, program, grace, redirects_output: out.format() == Format::Json };
         let running = Box::pin(chaos::run(self.nodes.options(data_dir), &run));
-        let Report { mut timeline, skipped, is_scenario_refused, data_dir } =
-            Signals::new()?.or_interrupted(running).await??;
+        let Report { mut timeline, skipped, data_dir } = Signals::new()?.or_interrupted(running).await??;
         timeline.command = command(self.seed.is_none().then_some(seed));
         let written = std::fs::write(&page, timeline.html()).map_err(unwritable);
 
         let has_passed = timeline.checks.iter().all(|check| check.failure.is_none());
         let has_program_failed = timeline.program.as_ref().is_some_and(|program| program.has_failed);
+        let is_scenario_refused = timeline.refused_step.is_some();
         let (page, data_dir) = (page.display().to_string(), data_dir.map(|path| path.display().to_string()));
         let mut lines = vec![String::new(), timeline.text().trim_end().to_owned()];
         lines.extend(skipped.iter().map(|reason| format!("Skipped {reason}")));
