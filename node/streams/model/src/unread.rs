@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use millstream_streams::*;
 use xxhash_rust::xxh3::xxh3_64;
 
-use crate::flow::{passes, turn_field};
+use crate::flow::{looks_ahead, passes, turn_field};
 use crate::flow_state::{Range, TenantPart};
 use crate::state::{Corners, Group, Pending, Stream, Wait};
 
@@ -45,8 +45,9 @@ impl Group {
 
     /// The most waiting entries of a partition.
     pub(crate) fn count_max(&self) -> usize {
-        let has_tenants = self.policy.as_ref().is_some_and(|it| turn_field(it).is_some() && it.lookahead.is_none());
-        if has_tenants && self.deferred_by.is_some() { usize::MAX } else { self.lookahead() }
+        let reorders = |it: &Policy| it.ordering_key.is_some() || looks_ahead(it);
+        let has_no_limit = self.policy.as_ref().is_some_and(|it| reorders(it) && it.lookahead.is_none());
+        if has_no_limit && self.deferred_by.is_some() { usize::MAX } else { self.lookahead() }
     }
 
     /// Gives the waiting entries their places by the present policy, after that has changed.

@@ -105,10 +105,10 @@ impl Keyspace {
         self.stream_or_create(name, defaults)
     }
 
-    /// Must be called before a dead letter from `source` is appended. A reader may have created the stream, when nothing showed what
-    /// it is for. It then loses the default retention that was meant for its source.
+    /// Must be called before a dead letter from `source` is appended. Nothing shows what an empty stream is for, so it may
+    /// have the default retention that was meant for its source. It then loses that retention.
     pub(crate) fn protect_dead_letters(&mut self, name: &StreamName, source: &StreamName) {
-        if let Some(stream) = self.stream(name).filter(|stream| stream.entries.counters().entries_added == 0)
+        if let Some(stream) = self.stream(name).filter(|stream| stream.entries.counters().length == 0)
             && self.defaults.for_stream(name, None).retention == Some(stream.config().retention)
         {
             let retention = Some(self.defaults.for_stream(name, Some(source)).retention.unwrap_or_default());

@@ -79,7 +79,10 @@ fn count_lost(
         }
     }
     if !is_complete {
-        lost += group.forget_waiting_in(counted, end) + group.uncount_deferred_in(counted, end);
+        lost += group.forget_waiting_in(counted, end);
+        if group.unread().is_some_and(|unread| !unread.deferred().is_empty()) {
+            lost += group.uncount_deferred_in(counted, end, before.estimate_up_to());
+        }
         if group.last_id() < end {
             lost += before.count_after(counted.max(group.last_id()), blocks)?.saturating_sub(length);
         }

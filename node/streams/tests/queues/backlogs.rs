@@ -218,3 +218,13 @@ fn the_lag_is_not_zero_while_a_wider_filter_finds_deferred_entries() {
     }
     assert_eq!(delivered.last(), Some(&300));
 }
+
+#[test]
+fn a_blocked_key_stops_no_other_one_after_a_priority_is_added() {
+    let mut jobs = Jobs::newest("ORDERBY key");
+    jobs.add_each(2_000, |_| (0, 0));
+    assert_eq!(jobs.read("ada", 10), [1]);
+    jobs.run("XGROUP POLICY s g UPDATE PRIORITY urgency");
+    jobs.add(1, "key other");
+    assert_eq!((jobs.read("bob", 10), jobs.lag()), (vec![2_001], Some(1_999)));
+}

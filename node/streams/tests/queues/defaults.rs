@@ -124,3 +124,17 @@ fn the_first_dead_letter_takes_the_retention_of_its_source_from_a_stream_that_a_
     jobs.restart();
     assert_eq!((jobs.length("s:failed"), max_length(&jobs, "s:failed")), (1, None));
 }
+
+#[test]
+fn a_dead_letter_takes_the_retention_of_its_source_from_a_stream_that_was_empty_when_it_was_applied() {
+    let mut jobs = Jobs::newest("LEASE 100 MAXDELIVERIES 1 DEADLETTER s:failed");
+    jobs.add(1, "n 1");
+    assert_eq!(jobs.read("ada", 1), [1]);
+    jobs.wait(9_000);
+    jobs.run("XREDRIVE s:failed s g");
+    jobs.run("XDEFAULTS SET s* RETENTION MAXLEN 5");
+    changes(&mut jobs, "APPLY s*");
+    assert_eq!(jobs.read("ada", 1), [1]);
+    jobs.wait(9_000);
+    assert_eq!((jobs.length("s:failed"), max_length(&jobs, "s:failed")), (1, None));
+}

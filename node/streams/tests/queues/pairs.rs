@@ -178,10 +178,8 @@ fn run([first, second]: [&str; 2], seed: u64, is_offloaded: bool) {
         run.check();
         run.work();
         run.check();
-        // Entries that had no tenant when they began to wait come first after the change.
-        if step < 50 {
-            run.check_progress();
-        } else if run.unfinished.is_empty() {
+        run.check_progress();
+        if 50 <= step && run.unfinished.is_empty() {
             run.jobs.drain(1);
             run.jobs.run("XTRIM s MAXLEN 0 ACKED");
             return assert_eq!((run.jobs.length("s"), run.jobs.report().waiting), (0, 0));

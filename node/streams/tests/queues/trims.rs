@@ -68,3 +68,17 @@ fn deferred_entries_in_deleted_segments_are_estimated() {
     jobs.is_store_down = false;
     assert_eq!((jobs.drain(100).len(), jobs.lag()), (400, Some(0)));
 }
+
+#[test]
+fn the_estimate_of_deleted_deferred_entries_ignores_a_pause_of_the_producer() {
+    let mut jobs = Jobs::newest("FAIRBY tenant LOOKAHEAD 9");
+    jobs.add_each(1_000, |n| (n % 2, n));
+    jobs.added += 86_400_000;
+    jobs.add_each(4_000, |n| (n % 2, n));
+    jobs.read("ada", 10);
+    jobs.offload();
+    jobs.is_store_down = true;
+    jobs.run("XTRIM s MAXLEN 4000");
+    let GroupReport { trimmed_unread, lag, .. } = jobs.report();
+    assert!((980..=1_000).contains(&trimmed_unread) && (3_990..=4_010).contains(&lag), "{trimmed_unread}, {lag}");
+}

@@ -301,6 +301,24 @@ impl Entries {
         }
     }
 
+    /// Returns a function that estimates the number of entries up to an id. This call visits the whole index, and reads no block.
+    pub(crate) fn estimate_up_to(&self) -> impl Fn(EntryId) -> u64 + use<> {
+        let mut total = 0;
+        let with_start = |(_, block): (_, &IndexedBlock)| {
+            total += block.meta.live();
+            (total - block.meta.live(), block.meta.live(), block.meta.first_live, block.meta.last_live)
+        };
+        let blocks: Vec<_> = self.blocks.range(..).map(with_start).collect();
+        move |id| {
+            let Some(&(start, live, first, last)) = blocks.get(blocks.partition_point(|(.., last)| *last <= id)) else {
+                return total;
+            };
+            let part_ms = if id < first { 0 } else { u128::from(id.ms - first.ms) + 1 };
+            let part = u128::from(live) * part_ms / (u128::from(last.ms - first.ms) + 1);
+            start + (part as u64).min(live.saturating_sub(1))
+        }
+    }
+
     /// The number of entries after an id. An offloaded segment with that id counts as a whole. Reads one block at most.
     pub(crate) fn count_after(&self, id: EntryId, blocks: &dyn Blocks) -> Result<u64, BlockError> {
         let is_divided =

@@ -134,16 +134,16 @@ impl Group {
     }
 
     /// The same for the entries after `after` and up to `last`, without reading them. Returns an estimate of their number, which
-    /// assumes that each partition has got its entries at a constant rate.
-    pub(crate) fn uncount_deferred_in(&mut self, after: EntryId, last: EntryId) -> u64 {
+    /// assumes that each partition has a constant share of the stream's entries. `up_to` counts those up to an id.
+    pub(crate) fn uncount_deferred_in(&mut self, after: EntryId, last: EntryId, up_to: impl Fn(EntryId) -> u64) -> u64 {
         let ranges = self.unread().into_iter().flat_map(Unread::ranges).take_while(|(_, range)| range.after < last);
         let mut total = 0;
         for (partition, range) in ranges.collect::<Vec<_>>() {
-            let [removed_ms, all_ms] =
-                [last, range.last].map(|end| u128::from(end.ms.saturating_sub(range.after.max(after).ms)));
+            let start = up_to(range.after.max(after));
+            let [part, all] = [last, range.last].map(|end| u128::from(up_to(end).saturating_sub(start)));
             let removed = match range.last <= last {
                 true => range.entries,
-                false => (u128::from(range.entries) * removed_ms / all_ms.max(1)) as u64,
+                false => (u128::from(range.entries) * part / all.max(1)) as u64,
             };
             total += removed;
             self.set_deferred_range(
@@ -158,7 +158,7 @@ impl Group {
     pub(crate) fn forget_unread(&mut self) {
         self.forget_deferred();
         self.forget_waiting_in(EntryId::MIN, EntryId::MAX);
-        self.uncount_deferred_in(EntryId::MIN, EntryId::MAX);
+        self.uncount_deferred_in(EntryId::MIN, EntryId::MAX, |_| 0);
     }
 
     /// Adds a waiting entry from its row, after the pending entries and the policy.

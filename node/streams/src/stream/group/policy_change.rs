@@ -58,11 +58,11 @@ impl Group {
         Ok(())
     }
 
-    /// Returns true if the waiting entries have a limit only for the whole group. The ranges of an earlier policy mix the tenants of
-    /// the present one, so the backlog of one tenant would otherwise stop all others.
+    /// Returns true if the waiting entries have a limit only for the whole group. New entries wait for the ranges of an earlier
+    /// policy, so the backlog of one tenant or ordering key would otherwise stop all others.
     pub(super) fn reads_whole_backlog(&self) -> bool {
         self.has_earlier_partitions()
-            && self.policy().is_some_and(|policy| policy.turn_field().is_some() && policy.lookahead.is_none())
+            && self.policy().is_some_and(|policy| policy.reorders() && policy.lookahead.is_none())
     }
 
     /// The id after which the waiting entries have their tenants and priorities from an earlier policy.
