@@ -136,6 +136,16 @@ class UndoStreamDrill(Drill):
         application.check()
         self.assertEqual([entry for entry, _ in self.redis.xrange("trimmed")], list(application.acknowledged.values()))
 
+    def test_a_trim_that_is_repeated_after_its_undo_is_a_new_mistake(self):
+        for mistakes in (1, 2):
+            for number in range(10):
+                self.redis.xadd("repeated", {"n": number})
+            self.redis.xtrim("repeated", maxlen=2, approximate=False)
+            events = self.nodes.cli("history", "repeated")
+            self.assertEqual(len(events), mistakes, events)
+            self.undo(events[-1])
+            self.assertEqual(self.redis.xlen("repeated"), 10 * mistakes)
+
     def test_a_wrong_retention(self):
         application = self.application("retained")
         self.leave_backlog(application)

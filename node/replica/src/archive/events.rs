@@ -1,5 +1,6 @@
 //! Summarises destructive commands, so that the routine of applications does not hide a mistake.
 
+use std::cmp::Reverse;
 use std::collections::VecDeque;
 
 use millstream_node_archive::Point;
@@ -31,6 +32,8 @@ pub struct HistoryEvent {
     /// The length of what the names of all keys begin with.
     prefix: usize,
     can_undo: bool,
+    /// A merge has followed, so a later command is a new mistake.
+    is_ended: bool,
 }
 
 impl HistoryEvent {
@@ -54,6 +57,7 @@ impl HistoryEvent {
             is_stream,
             prefix,
             can_undo,
+            is_ended: false,
         }
     }
 
@@ -70,6 +74,11 @@ impl HistoryEvent {
 
     fn is_flush(&self) -> bool {
         self.command.contains("flush") && 1 < self.keys
+    }
+
+    /// Ends this series if a merge into `key` may have undone it.
+    pub(super) fn end_at_merge(&mut self, key: &Key) {
+        self.is_ended |= self.key == *key;
     }
 
     fn common_prefix(&self, other: &Self) -> usize {
@@ -119,7 +128,8 @@ impl HistoryEvent {
                 && self.at.unix_ms <= series.last_ms.saturating_add(SERIES_PAUSE_MS)
                 && series.namespace() <= series.common_prefix(&self)
                 && self.namespace() <= series.common_prefix(&self);
-            series.is_like(&self) && self.largest <= series.largest.saturating_mul(4) && (is_trim(&self) || is_loop)
+            let is_routine = series.is_like(&self) && self.largest <= series.largest.saturating_mul(4);
+            !series.is_ended && is_routine && (is_trim(&self) || is_loop)
         };
         let mut recent = events
             .iter_mut()
@@ -131,12 +141,36 @@ impl HistoryEvent {
             return 0;
         }
         events.push_back(self);
-        let weight = |it: &Self| (it.is_flush(), it.is_stream && !is_trim(it), it.largest.max(it.keys));
-        let least = events
-            .iter()
-            .enumerate()
-            .min_by_key(|(_, event)| (!is_of_one_key).then(|| weight(event)))
-            .map(|(position, _)| position);
-        least.filter(|_| EVENTS_MAX < events.len()).and_then(|position| events.remove(position)).map_or(0, |_| 1)
+        if events.len() <= EVENTS_MAX {
+            return 0;
+        }
+        // The most frequent kind loses its smallest event, so that the routine of one kind hides no mistake of another.
+        let kind = |it: &Self| if is_trim(it) { 2 } else { usize::from(it.is_stream) };
+        let mut counts = [0; 3];
+        events.iter().for_each(|event| counts[kind(event)] += 1);
+        let weight = |it: &Self| (it.is_flush(), Reverse(counts[kind(it)]), it.largest.max(it.keys));
+        let least = events.iter().enumerate().min_by_key(|(_, event)| (!is_of_one_key).then(|| weight(event)));
+        least.map(|(position, _)| position).and_then(|position| events.remove(position)).map_or(0, |_| 1)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn add(events: &mut VecDeque<HistoryEvent>, key: &str, effect: Effect, removed: u64) -> u64 {
+        let damage =
+            Damage { key: key.parse().expect("a key"), kind: ValueType::Stream, effect, removed, extent: removed };
+        HistoryEvent::new(Point { log_index: 1, unix_ms: 0 }, String::new(), damage, true).add_to_history(events, false)
+    }
+
+    #[test]
+    fn frequent_events_hide_no_event_of_another_kind() {
+        for (rare, frequent) in [(Effect::Trimmed, Effect::GroupDeleted), (Effect::GroupDeleted, Effect::Trimmed)] {
+            let mut events = VecDeque::new();
+            add(&mut events, "orders", rare, 5);
+            let omitted: u64 = (0..150).map(|n| add(&mut events, &format!("s{n}"), frequent, 10)).sum();
+            assert_eq!((events[0].key.as_bytes(), omitted), (&b"orders"[..], 51));
+        }
     }
 }

@@ -98,6 +98,7 @@ impl Observer for Search {
         }
         // The clock may be set back later.
         self.since_ms = 0;
+        entry.for_each_merge(|key| self.history.events.iter_mut().for_each(|event| event.end_at_merge(key)))?;
         let (mut events, prefix) =
             (Vec::new(), if let Command::CommitScripts(_) = entry.command { "script: " } else { "" });
         entry.for_each_damage(&|key| self.is_chosen(key), |operation, damage| {

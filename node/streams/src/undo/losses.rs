@@ -238,6 +238,18 @@ fn is_worse(later: &Damage, earlier: &Damage) -> bool {
     !earlier.effect.is_deletion() && (later.effect.is_deletion() || earlier.extent.saturating_mul(4) < later.extent)
 }
 
+impl Replayed<'_> {
+    /// Visits each key into which the entry has completed a merge.
+    pub fn for_each_merge(&self, mut visit: impl FnMut(&Key)) -> Result<(), BlockError> {
+        if !self.command.operations_and_effects().any(|operation| matches!(operation, Command::Import(_))) {
+            return Ok(());
+        }
+        self.for_each_operation(&|_| false, |operation, outcome, _| {
+            completed_merge(operation, outcome).iter().for_each(|merge| visit(&merge.target));
+        })
+    }
+}
+
 /// The merge that this operation has completed.
 fn completed_merge(operation: &Command, outcome: Option<&Outcome>) -> Option<Merge> {
     let (Command::Import(import), Ok(Reply::Imported(Imported { must_repeat: None }))) = (operation, outcome?) else {
