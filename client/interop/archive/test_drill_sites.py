@@ -91,6 +91,7 @@ class Sites(unittest.TestCase):
         self.switch(application, first, second)
         first.wait_for_problem("has switched to its standby")
         first.cli("cluster", "release", code=1)
+        first.cli("cluster", "switch", "--abort", code=1)
         self.assert_refuses_writes(first)
 
         stop(first)
@@ -98,6 +99,9 @@ class Sites(unittest.TestCase):
         self.switch(application, second, start(first))
         wait_for_standby(second, first)
         second.wait_until("healthy")
+        # A late abort must not release the site that has become the standby.
+        second.cli("cluster", "switch", "--abort", code=1)
+        self.assert_refuses_writes(second)
         application.check()
 
     def test_the_loss_of_the_first_site_and_its_return(self):

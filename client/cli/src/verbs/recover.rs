@@ -136,7 +136,7 @@ impl Recover {
         let pb::Undone { keys, recovered, merged, unchanged, conflicts } =
             call(client, request).await.inspect_err(|error| {
                 if error.exit_code() == 3 && !dry_run {
-                    warn("some keys may be done; repeat the command, which skips them");
+                    warn("some keys may be done; repeat the command, which skips them. With an earlier archive, it skips only the keys that still exist");
                 }
             })?;
         let (mut lines, mut objects, mut hidden) = (Vec::new(), Vec::new(), recovered + merged + unchanged + conflicts);

@@ -84,12 +84,15 @@ impl Release {
 }
 
 /// Moves the cluster to its standby without losing a write: stops the writes, waits for the standby, and releases it. Repeat the
-/// command after an interruption, or abort it with `cluster release`
+/// command after an interruption, or abort it with --abort
 #[derive(Args)]
 pub(crate) struct Switch {
     /// The nodes of the standby, separated by commas. The user and the TLS files are those for the cluster
-    #[arg(long, required = true, value_delimiter = ',', value_parser = parse::endpoint, value_name = "HOST[:PORT]")]
+    #[arg(long, required_unless_present = "abort", value_delimiter = ',', value_parser = parse::endpoint, value_name = "HOST[:PORT]")]
     to: Vec<String>,
+    /// Let the first site accept writes again after an interrupted switch. Refused once the standby may accept writes
+    #[arg(long)]
+    abort: bool,
 }
 
 impl Switch {
@@ -100,6 +103,9 @@ impl Switch {
         timeout: Duration,
         out: &mut Output,
     ) -> Result<(), CliError> {
+        if self.abort {
+            return abort(client, out).await;
+        }
         let connector = login.connector(&self.to)?;
         let standby = Client::connect(login.apply(ClientOptions {
             deadline: timeout,
@@ -114,8 +120,7 @@ impl Switch {
         let Switched { cluster_id, pause, .. } = result.map_err(|failure| {
             if failure.may_be_stopped {
                 warn(format_args!(
-                    "it may be that no site accepts writes: repeat this command, or abort it with `millstream cluster release` at the \
-                     first site"
+                    "it may be that no site accepts writes: repeat this command, or abort the switch by adding --abort"
                 ));
             }
             failure.error
@@ -131,6 +136,25 @@ impl Switch {
             json!({ "cluster_id": cluster_id, "pause_ms": pause.map(|pause| pause.as_millis() as u64) }),
         )?)
     }
+}
+
+/// Unlike a release, this cannot turn a first site that has become the standby meanwhile into a second cluster.
+async fn abort(client: &Client, out: &mut Output) -> Result<(), CliError> {
+    let pb::Site { cluster_id, site_switch, standby, .. } = client.site().await?;
+    if !standby.is_empty() {
+        let message = "this site is a standby, so it has no switch to abort; use the other site".to_owned();
+        return Err(Error::Refused { reason: ErrorReason::InvalidArgument, message, metadata: BTreeMap::new() }.into());
+    }
+    let text = if site_switch.is_some() {
+        "the switch is aborted, and this site accepts writes"
+    } else {
+        "this site has begun no switch"
+    };
+    let json = json!({ "cluster_id": cluster_id, "pause_ms": null });
+    if site_switch.is_some() {
+        call(client, pb::SwitchSiteRequest { step: SwitchStep::Abort.into(), cluster_id, site_switch }).await?;
+    }
+    Ok(out.result(text, json)?)
 }
 
 /// Waits while the second site is becoming a standby of the first, and says why if it is none.
