@@ -99,7 +99,7 @@ suite node-client rotation --needs=programs client/node/test.sh
 paths node-client client/node client/examples/orders-express proto/millstream/v1 node/api/src
 suite languages rotation --needs=programs client/interop/languages/run.sh
 paths languages client/interop/{languages,common} client/examples/{consume-{go,java,node},order_scenario.rs}
-paths languages proto/{millstream/v1,service_config.json} client/{src,node/src,python/src}
+paths languages docs/grpc.md proto/{millstream/v1,service_config.json} client/{src,node/src,python/src}
 suite lab rotation --needs=programs client/interop/lab/run.sh
 paths lab client/{lab,cli/src/verbs/dev,interop/lab} sim-tests/timeline
 suite prometheus rotation --needs=programs deploy/prometheus/test.sh
