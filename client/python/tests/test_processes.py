@@ -77,9 +77,18 @@ class Processes(Case):
 
     def test_a_child_does_not_append_the_entries_of_its_parent(self):
         program = """
+            # The entries stay queued until the fork. grpcio can hang in the child if a call begins at that moment.
+            import asyncio
+            forked, send = threading.Event(), m.AsyncProducer._send_all
+            async def send_after_fork(self):
+                while not forked.is_set():
+                    await asyncio.sleep(0.01)
+                await send(self)
+            m.AsyncProducer._send_all = send_after_fork
             producer = m.Producer(client, stream)
             results = [producer.send({"n": str(number)}) for number in range(100)]
             def work():
+                forked.set()
                 try:
                     results[-1].result()
                 except m.OutcomeUnknownError:
@@ -87,6 +96,7 @@ class Processes(Case):
                 producer.send({"n": "100"})
                 producer.close()
             in_child(work)
+            forked.set()
             producer.close()
         """
         self.assertEqual(self.execute(program, GRPC_ENABLE_FORK_SUPPORT="1"), "")
