@@ -49,6 +49,11 @@ class Chaos(Case):
         self.assertEqual(failed["name"], "no node stops without a reason")
         self.assertIn("node 2 has ended with signal: 9", failed["failure"]["problem"])
 
+    def test_a_program_that_exits_before_the_first_fault_has_not_passed(self):
+        done = self.chaos(step(300, "kill", 1), "--", "true")
+        self.assertEqual(self.report(done, 2)["faults"], [])
+        self.assertIn("skipped all faults", done.stderr)
+
     def test_scenario(self):
         scenario = step(0.2, "wipe", 1) + step(0, "isolate", 2) + step(0.1, "slow", 3, 0.5, delay="20ms")
         report = self.report(self.chaos(scenario, "--report=page.html"), 2)

@@ -71,6 +71,7 @@ class Cluster(Case):
         self.assertEqual(list(cluster.data_dir.glob("*.pid")), [])
         self.assert_exit(self.dev("--data-dir=data", "--free-ports", "--", "true"), 2, "port")
         self.assert_exit(self.dev(*options, "--nodes=5", "--", "true"), 2, "nodes")
+        self.assert_exit(self.dev("--data-dir=data", f"--base-port={base + 1}", "--", "true"), 2, f"needs --base-port {base}")
         cluster = self.start(*options)
         self.assertEqual([reply(cluster, node, "XLEN", "orders", timeout=60) for node in cluster.nodes], [1, 1, 1])
 

@@ -71,10 +71,8 @@ impl Directory {
             return Err(Error::Usage(format!(
                 "the cluster in {shown} had free ports, and cannot start again; `millstream-node dump` and `backup` read its data"
             )));
-        } else if let Some(before) = before.filter(|before| ![0, now].contains(before)) {
-            (options.say)(&format!(
-                "warning: this cluster was created with --base-port {before}; use that if its nodes do not find each other"
-            ));
+        } else if let Some(before) = before.filter(|before| *before != now && 1 < options.nodes) {
+            return Err(Error::Usage(format!("the cluster in {shown} needs --base-port {before}")));
         }
         Ok(Self { path, is_new, removal, _lock: lock })
     }

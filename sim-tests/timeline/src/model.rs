@@ -23,7 +23,8 @@ pub struct Timeline {
     pub checks: Vec<CheckResult>,
     /// The user's program, if the run had one.
     pub program: Option<Program>,
-    /// The first step of the user's scenario that was not possible, with the reason. The run has then not tested what it should.
+    /// The first step of the user's scenario that was not possible, or all steps, with the reason. The run has then not tested what
+    /// it should.
     pub refused_step: Option<String>,
 }
 

@@ -122,7 +122,9 @@ pub async fn run(mut options: Options, run: &Run) -> Result<Report, Error> {
         ended => ended?,
     };
     faults.iter_mut().for_each(|fault| fault.end_ms = fault.end_ms.min(duration_ms));
-    let Driver { observer, skipped, first_refusal, .. } = driver;
+    let Driver { observer, steps, skipped, first_refusal, .. } = driver;
+    let is_untested = program.is_some() && faults.is_empty() && !steps.is_empty();
+    let untested = is_untested.then(|| "all faults, because the program had exited".to_owned());
     let timeline = Timeline {
         title: format!("Chaos run with seed {}", run.seed),
         command: String::new(),
@@ -133,7 +135,7 @@ pub async fn run(mut options: Options, run: &Run) -> Result<Report, Error> {
         checks: [verify::check(&evidence), recovery].concat(),
         calls: evidence.calls,
         program,
-        refused_step: first_refusal.into_inner().filter(|_| run.scenario.is_some()),
+        refused_step: first_refusal.into_inner().filter(|_| run.scenario.is_some()).or(untested),
     };
     let is_kept = cluster.options.data_dir.is_some() || timeline.checks.iter().any(|check| check.failure.is_some());
     if is_kept {

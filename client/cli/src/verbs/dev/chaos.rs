@@ -62,14 +62,13 @@ impl Chaos {
 
         let has_passed = timeline.checks.iter().all(|check| check.failure.is_none());
         let has_program_failed = timeline.program.as_ref().is_some_and(|program| program.has_failed);
-        let is_scenario_refused = timeline.refused_step.is_some();
         let (page, data_dir) = (page.display().to_string(), data_dir.map(|path| path.display().to_string()));
         let mut lines = vec![String::new(), timeline.text().trim_end().to_owned()];
         lines.extend(skipped.iter().map(|reason| format!("Skipped {reason}")));
         lines.extend(data_dir.iter().map(|path| format!("The data and the logs are in {path}")));
         lines.extend(written.is_ok().then(|| format!("The timeline is in {page}")));
         let json = json!({
-            "passed": has_passed && !has_program_failed && !is_scenario_refused,
+            "passed": has_passed && !has_program_failed && timeline.refused_step.is_none(),
             "seed": seed,
             "duration_ms": timeline.duration_ms,
             "report": page,
@@ -81,13 +80,11 @@ impl Chaos {
         });
         // A closed pipe must not turn a failure into a success.
         let printed = out.result(lines.join("\n"), json).and_then(|()| out.flush());
-        match (has_passed, has_program_failed) {
-            (false, _) => Err(CliError::Reported { exit_code: 1 }),
-            (true, true) => Err(CliError::Reported { exit_code: 4 }),
-            (true, false) if is_scenario_refused => {
-                Err(CliError::Usage("a step of the scenario was not possible".to_owned()))
-            }
-            (true, false) => written.and(printed.map_err(CliError::from)),
+        match (has_passed, has_program_failed, timeline.refused_step) {
+            (false, ..) => Err(CliError::Reported { exit_code: 1 }),
+            (true, true, _) => Err(CliError::Reported { exit_code: 4 }),
+            (true, false, Some(step)) => Err(CliError::Usage(format!("the run has skipped {step}"))),
+            (true, false, None) => written.and(printed.map_err(CliError::from)),
         }
     }
 }
