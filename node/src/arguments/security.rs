@@ -28,7 +28,8 @@ impl Arguments {
             return Err("tls-client-auth needs tls-cert".to_owned());
         }
         if peer_tls.is_none() && peer_ca.is_some() {
-            return Err("tls-ca and peer-tls-ca need tls-cert or peer-tls-cert".to_owned());
+            return Err("tls-ca and peer-tls-ca need tls-cert or peer-tls-cert; if MILLSTREAM_TLS_CA is meant for clients, unset it here"
+                .to_owned());
         }
         let in_file = |path: &Path, problem: &dyn Display| format!("{}: {problem}", path.display());
         let read = |path: &PathBuf| std::fs::read(path).map_err(|error| in_file(path, &error));
