@@ -143,6 +143,8 @@ class UndoStreamDrill(Drill):
             self.redis.xtrim("repeated", maxlen=2, approximate=False)
             events = self.nodes.cli("history", "repeated")
             self.assertEqual(len(events), mistakes, events)
+            if mistakes == 2:
+                self.assertIn(f"--before-index {events[1]['at']['log_index']}", notes(self.undo(events[0])))
             self.undo(events[-1])
             self.assertEqual(self.redis.xlen("repeated"), 10 * mistakes)
 

@@ -66,7 +66,7 @@ impl HoldKind {
             ),
             Self::Stopped => Some(
                 "the cluster has stopped its writes for a switch; repeat `millstream cluster switch`, or abort it with `millstream \
-                 cluster release`",
+                 cluster switch --abort`",
             ),
             Self::Switched => Some(
                 "the cluster has switched to its standby, and accepts no writes; repeat `millstream cluster switch` if that was \

@@ -65,8 +65,9 @@ pub(super) const MOVE_BACK: &str = "Move the group back to the first entry that 
 pub(super) const RAISE_RATE: &str = "Wait, or raise the rate limit in the policy. More consumers do not help.";
 pub(super) const RAISE_TENANT_LIMIT: &str = "Wait for the entries in flight, or raise the limit for each tenant in the policy. More consumers do not help. \
      Entries without the field of the tenant count as one tenant, so also check its spelling.";
-pub(super) const PREVENT_LOSS: &str = "Append what is still needed again. To prevent such a loss, trim with --references acked \
-                                       (ACKED), and limit the stream with a capacity (XCAPACITY).";
+pub(super) const PREVENT_LOSS: &str = "If you have undone the trim, the entries are back, and this report ends after an hour. Otherwise \
+     `millstream history` shows how to undo it from an archive; without one, append the entries again. To prevent such a loss, trim \
+     with --references acked (ACKED), and limit the stream with a capacity (XCAPACITY).";
 pub(super) const CLOSE_CIRCUIT: &str = "Fix the cause of the failures. The group then continues after its next pause, or at once \
                                         if you resume it (XGROUP RESUME).";
 

@@ -33,8 +33,7 @@ impl CapacityInfo {
     pub(super) fn of(stream: &Stream) -> CapacityInfo {
         let counters = stream.entries.counters();
         let unfinished = stream.groups.values().map(|group| {
-            let Ok(count) =
-                stream.unfinished_of(group, || Ok::<_, Infallible>(stream.entries.estimate_after(group.last_id())));
+            let Ok(count) = stream.unfinished_of(group, |id| Ok::<_, Infallible>(stream.entries.estimate_after(id)));
             count
         });
         let (capacity, unfinished) = (stream.extensions().capacity, unfinished.max().unwrap_or(0));

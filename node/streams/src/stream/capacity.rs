@@ -5,16 +5,29 @@ use super::counters::Counters;
 use super::group::Group;
 use crate::encoding::block::{BlockError, Blocks};
 use crate::types::capacity::CapacityLimit;
+use crate::types::entry_id::EntryId;
+
+/// The ranges that a group skips after a merge count as finished up to this number, because an append may read two blocks for each.
+const SKIPPED_RANGES_MAX: usize = 4;
 
 impl Stream {
-    /// The entries that a group has not acknowledged. `count_new` counts those after its position, if the counters cannot.
-    pub(crate) fn unfinished_of<E>(&self, group: &Group, count_new: impl FnOnce() -> Result<u64, E>) -> Result<u64, E> {
+    /// The entries that a group has not acknowledged. `count_after` counts those after an id, if the counters cannot.
+    pub(crate) fn unfinished_of<E>(
+        &self,
+        group: &Group,
+        count_after: impl Fn(EntryId) -> Result<u64, E>,
+    ) -> Result<u64, E> {
         let counters = self.entries.counters();
         // Clients can set the counters, and a wrong number must not keep the stream full.
-        let new = match self.entries.last_live().is_some_and(|last| group.last_id() < last) {
-            true => counters.lag(group.entries_read(), group.last_id()).map_or_else(count_new, Ok)?,
+        let mut new = match self.entries.last_live().is_some_and(|last| group.last_id() < last) {
+            true => {
+                counters.lag(group.entries_read(), group.last_id()).map_or_else(|| count_after(group.last_id()), Ok)?
+            }
             false => 0,
         };
+        for (after, last) in group.ranges_to_skip().take(SKIPPED_RANGES_MAX) {
+            new = new.saturating_sub(count_after(after)?.saturating_sub(count_after(last)?));
+        }
         Ok(new.saturating_add(group.unread_count()).min(counters.length) + group.pending().len())
     }
 
@@ -33,7 +46,7 @@ impl Stream {
         let mut most = 0;
         if let Some(max) = capacity.max_unfinished {
             for group in self.groups.values().filter(|group| max <= length + group.pending().len()) {
-                most = most.max(self.unfinished_of(group, || self.entries.count_after(group.last_id(), blocks))?);
+                most = most.max(self.unfinished_of(group, |id| self.entries.count_after(id, blocks))?);
             }
         }
         Ok(capacity.reached(length, bytes, most))

@@ -173,6 +173,12 @@ impl Losses {
                             loss.others.insert(log_index, true);
                         }
                         if loss.since.is_undone {
+                            // The same point would otherwise answer "unchanged" while the entries of this trim are missing.
+                            if matches!(operation, Command::Trim(_))
+                                && loss.others.range(loss.log_index..).next().is_none()
+                            {
+                                loss.others.insert(log_index, false);
+                            }
                             continue;
                         }
                         loss.follow_damage(damage.effect, states);

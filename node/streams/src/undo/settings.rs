@@ -13,7 +13,7 @@ const RECENT_MS: u64 = 10_000;
 
 /// A note about a retention that was removed; `None` if it has no limit.
 pub fn describe_retention(
-    Retention { max_length, min_id, max_age_ms, max_bytes, .. }: Retention,
+    Retention { max_length, min_id, max_age_ms, max_bytes, references }: Retention,
     duration: fn(u64) -> String,
 ) -> Option<String> {
     let limits = [
@@ -23,8 +23,15 @@ pub fn describe_retention(
         max_bytes.map(|bytes| format!("{bytes} bytes")),
     ];
     let limits = limits.into_iter().flatten().collect::<Vec<_>>().join(", ");
-    (!limits.is_empty())
-        .then(|| format!("the retention was removed, because it could delete the entries at once; it was: {limits}"))
+    // The same limits without ACKED would delete unread entries.
+    let references = match references {
+        References::Keep => "",
+        References::Delete => ", with --references delete",
+        References::Acked => ", with --references acked",
+    };
+    (!limits.is_empty()).then(|| {
+        format!("the retention was removed, because it could delete the entries at once; it was: {limits}{references}")
+    })
 }
 
 /// The settings, and the retention that they lack. `merged` has the length, the size and the first id after the merge.
@@ -79,7 +86,9 @@ pub(super) fn check_producers(
     // After a deletion, the limit is the application's usual one.
     match is_most && !loss.damage.effect.is_deletion() {
         true => Err(format!(
-            "producers append with {limit}, which would delete most of the entries again; correct them first"
+            "producers append with {limit}, which would delete most of the entries again; correct them, and repeat the command \
+             {} s after their last such append",
+            RECENT_MS / 1_000
         )),
         false => Ok(Some(format!("producers append with {limit}, which will delete the oldest restored entries"))),
     }

@@ -5,8 +5,8 @@ mod application;
 mod generated;
 pub(crate) mod node;
 
-use millstream_streams::undo::{KeyCopy, Selection};
-use millstream_streams::{Import, Key};
+use millstream_streams::undo::{KeyCopy, Selection, describe_retention};
+use millstream_streams::{Import, Key, References, Retention};
 
 use self::node::{Node, Undo};
 
@@ -168,4 +168,23 @@ fn a_repeated_undo_applies_the_acknowledgements_that_an_interrupted_one_has_miss
     }
     assert_eq!(node.undo(mistake), Ok(false));
     assert_eq!(ids(&mut node, "XREADGROUP GROUP g c STREAMS s 0"), [2]);
+}
+
+#[test]
+fn entries_that_a_group_skips_after_a_merge_do_not_fill_the_stream() {
+    let (mut node, mistake) = damaged(
+        "XGROUP CREATE s g 0 MKSTREAM; XADD s 1 a b; XTRIM s MAXLEN 0",
+        "XADD s 2 a b; XADD s 3 a b; XREADGROUP GROUP g c NOACK STREAMS s >; XCAPACITY s MAXUNFINISHED 2",
+    );
+    assert_eq!(node.undo(mistake), Ok(true));
+    node.run("XADD s 4 a b");
+    assert!(node.apply(crate::support::redis_command(0, "XADD s 5 a b")).outcome.is_err());
+    assert_eq!(ids(&mut node, "XREADGROUP GROUP g c STREAMS s >"), [1, 4]);
+}
+
+#[test]
+fn the_note_about_a_removed_retention_names_its_references() {
+    let retention = Retention { max_length: Some(0), references: References::Acked, ..Retention::default() };
+    let note = describe_retention(retention, |ms| ms.to_string()).unwrap();
+    assert!(note.ends_with("it was: 0 entries, with --references acked"), "{note}");
 }

@@ -20,6 +20,12 @@ impl Group {
         self.head.read_ranges.as_ref().is_some_and(|ranges| ranges.contains(id))
     }
 
+    /// The ranges after the position that the group will skip, the newest first. The start of each is exclusive.
+    pub(crate) fn ranges_to_skip(&self) -> impl Iterator<Item = (EntryId, EntryId)> {
+        let ranges = self.head.read_ranges.iter().flat_map(|ranges| ranges.iter().rev());
+        ranges.take_while(|(_, last)| self.last_id() < *last).map(|(after, last)| (after.max(self.last_id()), last))
+    }
+
     /// Whether the group will not take an entry for a new one.
     pub(crate) fn has_read(&self, entry: &Entry) -> bool {
         self.has_read_packed(entry.id, entry.fields.packed())
