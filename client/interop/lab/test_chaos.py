@@ -36,9 +36,12 @@ class Chaos(Case):
         self.assertTrue((self.folder / "stopped").exists())
 
     def test_a_program_that_crashes_or_hangs_at_sigterm_has_failed(self):
-        for action, ending in (("kill -USR1 $$", "SIGUSR1"), ("", "did not stop at SIGTERM")):
+        loop = "while true; do sleep 1; done"
+        for script, ending in (
+            (f"trap 'kill -USR1 $$' TERM; {loop}", "SIGUSR1"),
+            (f"(trap '' TERM; {loop}); true", "did not stop at SIGTERM"),
+        ):
             with self.subTest(ending):
-                script = f"trap '{action}' TERM; while true; do sleep 1; done"
                 report = self.report(self.chaos("", "--for=2s", "--grace=100ms", "--", "sh", "-c", script), 4)
                 self.assertIn(ending, report["program"]["ending"])
 

@@ -2,7 +2,7 @@
 
 use std::ffi::OsString;
 use std::io;
-use std::os::unix::process::CommandExt;
+use std::os::unix::process::{CommandExt, ExitStatusExt};
 use std::process::{ExitStatus, Stdio};
 use std::time::Duration;
 
@@ -54,7 +54,7 @@ impl Program {
         self.child.wait().await
     }
 
-    /// Sends SIGTERM to the process group, and kills the program if it still runs after 10 s.
+    /// Sends SIGTERM to the process group, and kills the group if one of its processes still runs after 10 s.
     pub async fn stop(&mut self) -> io::Result<ExitStatus> {
         guard::signal(-(self.group as i32), libc::SIGTERM);
         let ended = async {
@@ -64,8 +64,11 @@ impl Program {
                 tokio::time::sleep(5 * POLL_INTERVAL).await;
             }
         };
-        if tokio::time::timeout(STOP_TIMEOUT, ended).await.is_err() && self.child.try_wait()?.is_none() {
-            self.child.start_kill()?;
+        if tokio::time::timeout(STOP_TIMEOUT, ended).await.is_err() {
+            guard::signal(-(self.group as i32), libc::SIGKILL);
+            self.child.wait().await?;
+            // Also if a shell has ended, and only its worker had to be killed.
+            return Ok(ExitStatus::from_raw(libc::SIGKILL));
         }
         self.child.wait().await
     }

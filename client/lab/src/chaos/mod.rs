@@ -26,6 +26,7 @@ pub use self::scenario::parse_time;
 use crate::cluster::Cluster;
 use crate::directory::has_nodes;
 use crate::error::Error;
+use crate::fault::Fault;
 use crate::options::Options;
 use crate::program::Program;
 
@@ -123,7 +124,8 @@ pub async fn run(mut options: Options, run: &Run) -> Result<Report, Error> {
     };
     faults.iter_mut().for_each(|fault| fault.end_ms = fault.end_ms.min(duration_ms));
     let Driver { observer, steps, skipped, first_refusal, .. } = driver;
-    let is_untested = program.is_some() && faults.is_empty() && !steps.is_empty();
+    let is_untested =
+        program.is_some() && faults.is_empty() && steps.iter().any(|step| !matches!(step.fault, Fault::Heal(_)));
     let untested = is_untested.then(|| "all faults, because the program had exited".to_owned());
     let timeline = Timeline {
         title: format!("Chaos run with seed {}", run.seed),
