@@ -24,7 +24,8 @@ pub struct CapacityInfo {
     pub length: u64,
     #[n(2)]
     pub bytes: u64,
-    /// See [`Capacity::max_unfinished`]. If a lag is unknown, it can include up to 99 finished entries.
+    /// See [`Capacity::max_unfinished`]. If a lag is unknown, it can include up to 99 finished entries, and after a
+    /// merge some more.
     #[n(3)]
     pub unfinished: u64,
 }
@@ -33,7 +34,8 @@ impl CapacityInfo {
     pub(super) fn of(stream: &Stream) -> CapacityInfo {
         let counters = stream.entries.counters();
         let unfinished = stream.groups.values().map(|group| {
-            let Ok(count) = stream.unfinished_of(group, |id| Ok::<_, Infallible>(stream.entries.estimate_after(id)));
+            let Ok(count) =
+                stream.unfinished_of(group, true, |id| Ok::<_, Infallible>(stream.entries.estimate_after(id)));
             count
         });
         let (capacity, unfinished) = (stream.extensions().capacity, unfinished.max().unwrap_or(0));

@@ -11,10 +11,12 @@ use crate::types::entry_id::EntryId;
 const SKIPPED_RANGES_MAX: usize = 4;
 
 impl Stream {
-    /// The entries that a group has not acknowledged. `count_after` counts those after an id, if the counters cannot.
+    /// The entries that a group has not acknowledged. `count_after` counts those after an id, if the counters cannot. It
+    /// counts a divided segment as a whole, and any divided block if it `is_estimate`. The result is then too high, but never too low.
     pub(crate) fn unfinished_of<E>(
         &self,
         group: &Group,
+        is_estimate: bool,
         count_after: impl Fn(EntryId) -> Result<u64, E>,
     ) -> Result<u64, E> {
         let counters = self.entries.counters();
@@ -26,6 +28,7 @@ impl Stream {
             false => 0,
         };
         for (after, last) in group.ranges_to_skip().take(SKIPPED_RANGES_MAX) {
+            let after = self.entries.round_up(after, is_estimate);
             new = new.saturating_sub(count_after(after)?.saturating_sub(count_after(last)?));
         }
         Ok(new.saturating_add(group.unread_count()).min(counters.length) + group.pending().len())
@@ -46,7 +49,7 @@ impl Stream {
         let mut most = 0;
         if let Some(max) = capacity.max_unfinished {
             for group in self.groups.values().filter(|group| max <= length + group.pending().len()) {
-                most = most.max(self.unfinished_of(group, |id| self.entries.count_after(id, blocks))?);
+                most = most.max(self.unfinished_of(group, false, |id| self.entries.count_after(id, blocks))?);
             }
         }
         Ok(capacity.reached(length, bytes, most))

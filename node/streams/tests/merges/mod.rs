@@ -177,6 +177,7 @@ fn entries_that_a_group_skips_after_a_merge_do_not_fill_the_stream() {
         "XADD s 2 a b; XADD s 3 a b; XREADGROUP GROUP g c NOACK STREAMS s >; XCAPACITY s MAXUNFINISHED 2",
     );
     assert_eq!(node.undo(mistake), Ok(true));
+    assert!(1 <= node.state.capacity_info(&"s".parse().unwrap()).unwrap().unfinished);
     node.run("XADD s 4 a b");
     assert!(node.apply(crate::support::redis_command(0, "XADD s 5 a b")).outcome.is_err());
     assert_eq!(ids(&mut node, "XREADGROUP GROUP g c STREAMS s >"), [1, 4]);

@@ -319,6 +319,13 @@ impl Entries {
         }
     }
 
+    /// The first id from this one on that divides no offloaded segment. With `any_block`, it divides no other block either.
+    pub(crate) fn round_up(&self, id: EntryId, any_block: bool) -> EntryId {
+        let block = self.blocks.containing(id).map(|(_, block)| block);
+        let divided = block.filter(|block| (any_block || block.is_segment) && block.meta.first_live <= id);
+        divided.map_or(id, |block| block.meta.last_live.max(id))
+    }
+
     /// The number of entries after an id. An offloaded segment with that id counts as a whole. Reads one block at most.
     pub(crate) fn count_after(&self, id: EntryId, blocks: &dyn Blocks) -> Result<u64, BlockError> {
         let is_divided =
