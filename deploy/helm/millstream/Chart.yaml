@@ -2,7 +2,7 @@ apiVersion: v2
 name: millstream
 description: "A replicated stream store: Redis Streams on Raft"
 type: application
-version: 0.5.0
-appVersion: "0.5.0"
+version: 0.6.0
+appVersion: "0.6.0"
 # The first version that deletes volumes after scaling down.
 kubeVersion: ">=1.27.0-0"

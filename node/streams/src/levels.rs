@@ -27,5 +27,7 @@ pub const WITH_REDIS_ADDRESSES: u32 = 9;
 pub const VERSION_0_4: u32 = 10;
 /// All formats that version 0.5.0 adds.
 pub const VERSION_0_5: u32 = 11;
+/// All formats that version 0.6.0 adds.
+pub const VERSION_0_6: u32 = 12;
 /// The level of this version.
-pub const FEATURE_LEVEL: u32 = VERSION_0_5;
+pub const FEATURE_LEVEL: u32 = VERSION_0_6;
