@@ -6,6 +6,7 @@ mod advertise;
 mod archive;
 mod common_flags;
 mod conflicts;
+mod memory;
 mod restore;
 mod security;
 mod unprotected;
@@ -120,6 +121,10 @@ pub struct Limits {
     pub allows_scripts: bool,
     /// The CPU time of a script, or of all scripts of a transaction, unless the cluster has a limit: 10 s. Other writes wait meanwhile.
     pub script_time_max: Duration,
+    /// The system's limit of open files, which bounds the connections. `None`: there is none.
+    pub open_files_max: Option<u64>,
+    /// The system's limit of memory in bytes, as of a container. `None`: there is none.
+    pub memory_bytes_max: Option<u64>,
 }
 
 impl Default for Limits {
@@ -133,6 +138,8 @@ impl Default for Limits {
             call_time_max: Duration::from_secs(30),
             allows_scripts: true,
             script_time_max: Duration::from_secs(10),
+            open_files_max: None,
+            memory_bytes_max: None,
         }
     }
 }
