@@ -1,0 +1,51 @@
+# shellcheck shell=bash disable=SC2154
+# Builds the images of deploy/Containerfile in the sandbox, without a registry and without a compiler. Sourced by common.sh.
+
+configure_podman() {
+  mkdir -p /etc/containers
+  cat >/etc/containers/storage.conf <<CONF
+[storage]
+driver = "overlay"
+runroot = "/run/containers"
+graphroot = "$work/containers"
+CONF
+  # The sandbox has no systemd.
+  cat >/etc/containers/containers.conf <<CONF
+[engine]
+cgroup_manager = "cgroupfs"
+events_logger = "file"
+[containers]
+log_driver = "k8s-file"
+[network]
+network_backend = "netavark"
+CONF
+}
+
+# An image whose `cargo` copies the built programs takes the place of the base image.
+import_base_image() {
+  local base=$work/base tools=(/usr/bin/{bash,cp,env,grep,install,mkdir,rm,sh,sort,true,xargs})
+  mkdir -p "$base"/{dist,tmp}
+  cp --link "$programs"/* "$base/dist"
+  { echo /usr/bin/ldd && ldd "${tools[@]}" && ldd "$programs/millstream-node"; } |
+    grep -o '/[^ :]*' | sort -u | xargs cp -L --parents -t "$base"
+  printf '#!/bin/sh\ninstall -D -t target/dist /dist/*\n' | install /dev/stdin "$base/usr/bin/cargo"
+  # The programs are stripped already.
+  ln -s true "$base/usr/bin/strip"
+  install -D -m 644 /dev/null "$base/etc/ssl/certs/ca-certificates.crt"
+  ln -s usr/bin "$base/bin"
+  tar --create --directory="$base" --file="$base.tar" .
+  podman import --quiet --change 'ENV PATH=/usr/bin' "$base.tar" "$(sed -n 's/^FROM \(.*\) AS build$/\1/p' "$tests/../Containerfile")"
+  rm -r "$base" "$base.tar"
+}
+
+# Builds localhost/millstream:latest and localhost/millstream-setup:latest.
+build_image() {
+  local build=(podman build --pull-never --layers --network none --file "$tests/../Containerfile")
+  configure_podman
+  {
+    import_base_image
+    "${build[@]}" --tag millstream "$CLUSTER_ROOT"
+    "${build[@]}" --tag millstream-setup --target setup "$CLUSTER_ROOT"
+  } >"$work/image.log" 2>&1
+  rm "$work/image.log"
+}
