@@ -54,7 +54,7 @@ class Ledger:
                 self.retries += 1
                 if type(error) is not logged:
                     logged = type(error)
-                    log(f"{self.stream} retries after {error!r}")
+                    log(f"{self.stream} retries after {type(error).__name__}: {error}")
                 time.sleep(0.2)
 
 

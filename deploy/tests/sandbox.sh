@@ -108,6 +108,9 @@ while read -r group; do
   mkdir "$group"
   # In version 1, a new cpuset has no CPU.
   if [[ -f $group/cpuset.mems && -f $group/tasks ]]; then cp "$group"/../cpuset.{cpus,mems} "$group"; fi
+  # By default, the whole group would get the CPU time of one process on a busy machine.
+  if [[ -f $group/cpu.shares ]]; then echo $((8 * 1024)) >"$group/cpu.shares"; fi
+  if [[ -f $group/cpu.weight ]]; then echo $((8 * 100)) >"$group/cpu.weight"; fi
 done <"$folder/groups"
 # In the background, because the shell delays traps until a foreground job has ended.
 setpriv --pdeathsig KILL unshare --net --mount --pid --uts --ipc --fork --kill-child --mount-proc \
