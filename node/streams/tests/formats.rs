@@ -411,8 +411,8 @@ fn rules_of_version_11_stay_readable() {
     let state = fixture.store().restore();
     assert_eq!((state.rules(), state.feature_level()), (Rules::V0_5, levels::VERSION_0_5));
     assert_eq!(state.limits().get(ClusterLimit::Reply), 1 << 20);
-    assert_eq!([9, 10, 11].map(Rules::supported_at), Rules::ALL);
-    for rules in [Rules::V0_4, Rules::V0_5] {
+    assert_eq!([9, 10, 11, 12].map(Rules::supported_at), Rules::ALL);
+    for rules in [Rules::V0_4, Rules::V0_5, Rules::V0_6] {
         assert_eq!(Command::from(WriteValues::switch_to(rules)).feature_level(), rules.feature_level());
     }
 }
@@ -475,6 +475,30 @@ fn merges_of_version_11_stay_readable() {
     let read = Proposal { at_ms: 0, request: None, command, bytes_max: 0, users_at: 0 };
     let entries = store.restore().apply(1_000, &read.encode(), &store, true).unwrap().entries;
     assert_eq!(entries.iter().flatten().map(|entry| entry.id.ms).collect::<Vec<_>>(), [3, 5]);
+}
+
+#[test]
+fn rewinds_of_version_12_stay_readable() {
+    let fixture = fixture("version-12-rewinds", || Fixture::of(&story_of_rewinds()));
+    let story: Vec<_> =
+        fixture.proposals.iter().map(|bytes| Proposal::decode(&bytes.clone().into()).unwrap()).collect();
+    check(&fixture, &story);
+    let (store, command) = (fixture.store(), redis_command(0, "XREADGROUP GROUP g c STREAMS s >"));
+    let mut state = store.restore();
+    assert_eq!((state.rules(), state.feature_level()), (Rules::V0_6, levels::VERSION_0_6));
+    let read = Proposal { at_ms: 0, request: None, command, bytes_max: 0, users_at: 0 }.encode();
+    let reads = (1_000..1_009).flat_map(|index| state.apply(index, &read, &store, true).unwrap().entries);
+    assert_eq!(reads.flatten().map(|entry| entry.id.ms).collect::<Vec<_>>(), [2, 3, 5, 6]);
+}
+
+/// Merges a trim into a group that has deferred the entries of one tenant, and has delivered one of another tenant among them.
+fn story_of_rewinds() -> Vec<Proposal> {
+    let mut node = Node::new();
+    node.run("XGROUP CREATE s g 0 MKSTREAM; XGROUP POLICY s g FAIRBY t LOOKAHEAD 1");
+    node.run("XADD s 1 t a; XADD s 2 t a; XADD s 3 t a; XADD s 4 t b; XADD s 5 t a; XADD s 6 t a");
+    let trim = node.run("XREADGROUP GROUP g c COUNT 1 NOACK STREAMS s >; XREADGROUP GROUP g c COUNT 1 NOACK STREAMS s >; XTRIM s MINID 3").index;
+    node.undo(trim).unwrap();
+    node.log
 }
 
 #[test]

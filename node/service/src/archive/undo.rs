@@ -221,7 +221,7 @@ impl Service {
             _ => {}
         }
         self.barrier(Freshness::Linearizable).await?;
-        self.request_rules(Rules::V0_5).await;
+        self.request_rules(Rules::supported_at(self.replica.feature_level())).await;
         let is_supported =
             Rules::V0_5 <= self.replica.with_state(State::rules) || levels::VERSION_0_5 <= self.replica.feature_level();
         is_supported.then_some(()).ok_or_else(|| refused("selection", "this needs version 0.5.0 on all members"))

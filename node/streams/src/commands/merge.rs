@@ -276,6 +276,7 @@ fn require_pending_local(stream: &Stream, incarnation: u64) -> Result<(), BlockE
 impl GroupMerge {
     /// Moves the group of the temporary stream to the live stream, or adds its pending entries to the live group.
     fn apply(&self, temporary: &Key, target: &Key, context: &mut Context<'_>) -> Result<(), Refusal> {
+        let may_rewind = Rules::V0_6 <= context.state.rules();
         let (name, keyspace) = (&self.name, &mut context.state.keyspace);
         let changed = || changed(format_args!("the group {name}"));
         if keyspace.find_stream(target)?.groups.get(name).map(|group| group.incarnation()) != self.incarnation {
@@ -291,6 +292,10 @@ impl GroupMerge {
             source.delete_group(name);
             let (_, live) = keyspace.find_group_mut(target, name)?;
             live.remove_pending_in(&self.finished);
+            // Before the pending entries return, because they need the ordering keys that waiting entries have inherited.
+            if may_rewind && (0 < self.unread.len() || 0 < lost.pending().len()) {
+                live.rewind();
+            }
             live.absorb(&lost, self.policy.as_ref(), context.now_ms)?;
         }
         let (_, group) = keyspace.find_group_mut(target, name)?;

@@ -290,7 +290,12 @@ impl Reader<'_> {
         if count == 0 {
             return Ok(ids);
         }
-        let skipped = group.scan_unread(entries, group.last_id(), blocks, |_, entry| {
+        let mut last_read = None;
+        let skipped = group.scan_unread(entries, group.last_id(), blocks, |group, entry| {
+            if group.has_read_before_rewind(entry.id(), entry.packed()) {
+                last_read = Some(entry.id());
+                return budget.examine();
+            }
             if !budget.admit(entry.packed_len() as u64) {
                 return false;
             }
@@ -308,7 +313,7 @@ impl Reader<'_> {
                 group.give(id, consumer, now_ms, 1);
             }
         }
-        group.move_past_skipped(skipped);
+        group.move_past_skipped(skipped.max(last_read));
         if ids.len() == count && crate::mutant!(PositionSkips) {
             group.set_position(entries.counters().last_id, group.entries_read());
         }

@@ -1,6 +1,7 @@
 //! Deletion of entries that groups refer to (KEEPREF, DELREF, ACKED).
 
 use super::Stream;
+use super::group::Group;
 use super::node_size::{NodeSize, Nodes};
 use super::references::{References, Removal};
 use super::trim::{Bound, TrimPolicy, TrimThreshold, Verdict};
@@ -41,11 +42,14 @@ impl Stream {
                 }
             }
         }
-        let behind = self.groups.iter().filter(|(_, group)| group.unread().is_some() && group.unread_after() < id);
+        let has_unread = |group: &Group| group.unread().is_some() || group.is_rewound();
+        let behind = self.groups.iter().filter(|(_, group)| has_unread(group) && group.unread_after() < id);
         for name in behind.map(|(name, _)| name.clone()).collect::<Vec<_>>() {
             let Some((entries, group)) = self.with_group(&name) else { continue };
             let mut cursor = entries.cursor(blocks);
-            let Some(entry) = cursor.get(id)?.filter(|entry| group.is_unread(id, entry.packed())) else { continue };
+            let Some(entry) = cursor.get(id)?.filter(|entry| !group.has_read_packed(id, entry.packed())) else {
+                continue;
+            };
             if references == References::Acked {
                 return Ok(Removal::Referenced);
             }

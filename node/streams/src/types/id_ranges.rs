@@ -20,6 +20,11 @@ impl IdRanges {
         self.0.len()
     }
 
+    /// The greatest id.
+    pub(crate) fn last(&self) -> Option<EntryId> {
+        self.0.last().map(|(_, last)| *last)
+    }
+
     /// The end of the range that has `id`.
     pub(crate) fn end_of(&self, id: EntryId) -> Option<EntryId> {
         let (after, last) = *self.0.get(self.0.partition_point(|(_, last)| *last < id))?;

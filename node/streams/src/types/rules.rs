@@ -23,13 +23,16 @@ pub enum Rules {
     /// with its first delivery, trims count what groups have not read, and a trim of acknowledged entries continues where it has stopped.
     #[n(2)]
     V0_5,
+    /// A merge gives a group the lost entries before those that wait or are deferred.
+    #[n(3)]
+    V0_6,
 }
 
 impl Rules {
     /// In ascending order.
-    pub const ALL: [Rules; 3] = [Rules::V0_3, Rules::V0_4, Rules::V0_5];
+    pub const ALL: [Rules; 4] = [Rules::V0_3, Rules::V0_4, Rules::V0_5, Rules::V0_6];
     /// The rules of this version.
-    pub const NEWEST: Rules = Rules::V0_5;
+    pub const NEWEST: Rules = Rules::V0_6;
 
     /// The feature level that all members need for these rules.
     pub fn feature_level(self) -> u32 {
@@ -37,6 +40,7 @@ impl Rules {
             Rules::V0_3 => levels::FIRST_RELEASE,
             Rules::V0_4 => levels::VERSION_0_4,
             Rules::V0_5 => levels::VERSION_0_5,
+            Rules::V0_6 => levels::VERSION_0_6,
         }
     }
 

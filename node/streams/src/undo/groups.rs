@@ -1,5 +1,6 @@
 //! Decides which entries a group gets after a merge.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::entries::{EntryReader, Row};
@@ -7,10 +8,15 @@ use super::losses::GroupSince;
 use crate::commands::merge::GroupMerge;
 use crate::stream::group::Group;
 use crate::stream::group::policy::Policy;
+use crate::stream::group::unread::Partition;
 use crate::types::entry::Entry;
 use crate::types::entry_id::EntryId;
 use crate::types::id_ranges::IdRanges;
 use crate::types::names::GroupName;
+use crate::types::rules::Rules;
+
+/// The ordering keys of returning entries that a plan remembers. Beyond that, it assumes that each key has such an entry.
+const KEYS_MAX: usize = 1_000_000;
 
 /// A group that the lost stream had.
 pub(super) struct GroupPlanner {
@@ -27,6 +33,10 @@ pub(super) struct GroupPlanner {
     returning: Vec<EntryId>,
     /// Lost pending entries that were never delivered, and that the live group will read from the stream, in order.
     upcoming: Vec<EntryId>,
+    /// The ordering keys of the entries that the group gets only because of the merge.
+    gained_keys: BTreeSet<Partition>,
+    /// The later entries with those keys that the group has received already.
+    overtaking: u64,
 }
 
 /// The change of one group.
@@ -36,6 +46,8 @@ pub(super) struct GroupPlan {
     pub(super) merge: GroupMerge,
     /// `None` if nothing changes.
     pub(super) note: Option<String>,
+    /// What the merge cannot put right.
+    pub(super) problem: Option<String>,
 }
 
 impl GroupPlanner {
@@ -53,6 +65,8 @@ impl GroupPlanner {
             spared: 0,
             returning,
             upcoming,
+            gained_keys: BTreeSet::new(),
+            overtaking: 0,
         }
     }
 
@@ -104,9 +118,12 @@ impl GroupPlanner {
             self.spared += u64::from(has_read != Some(false));
             self.finished.push(previous, id);
         }
-        let is_received = is_finished || stays_pending;
+        let (was_received, is_received) = (was_finished || lost_pending.is_some(), is_finished || stays_pending);
         match has_read {
-            Some(true) if is_received || !since.skipped.contains(id) => {}
+            Some(true) if is_received || !since.skipped.contains(id) => {
+                let is_behind = |key| self.gained_keys.contains(&key) || KEYS_MAX <= self.gained_keys.len();
+                self.overtaking += u64::from(!was_received && self.key_of(entry).is_some_and(is_behind));
+            }
             Some(false) if !is_received => {}
             _ if is_received => {
                 self.spared += u64::from(has_read.is_some());
@@ -115,13 +132,22 @@ impl GroupPlanner {
             _ => {
                 self.gained += 1;
                 self.unread.push(previous, id);
+                let key = self.key_of(entry).filter(|_| self.gained_keys.len() < KEYS_MAX);
+                self.gained_keys.extend(key);
             }
         }
     }
 
+    /// The ordering key of an entry with its tenant, by the policy that the live group has after the merge.
+    fn key_of(&self, entry: &Entry) -> Option<Partition> {
+        let policy = self.live.as_ref()?.policy().or(self.lost.policy()).filter(|it| it.ordering_key.is_some())?;
+        policy.admit(entry.fields.packed()).filter(|class| class.key.is_some()).map(Partition::of)
+    }
+
     /// The error is a conflict.
-    pub(super) fn finish(self, since: &GroupSince, reader: &EntryReader) -> Result<GroupPlan, String> {
-        let Self { name, lost, live, read, unread, finished, gained, spared, returning, upcoming } = self;
+    pub(super) fn finish(self, since: &GroupSince, reader: &EntryReader, rules: Rules) -> Result<GroupPlan, String> {
+        let Self { name, lost, live, read, unread, finished, gained, spared, returning, upcoming, overtaking, .. } =
+            self;
         let is_same = live.as_ref().is_some_and(|live| live.incarnation() == lost.incarnation());
         let mut restored = Group::clone(&lost);
         for pending in lost.pending().iter_from(EntryId::MIN) {
@@ -144,7 +170,13 @@ impl GroupPlanner {
             // A claim can drop these until the last step, because the live stream lacks their entries.
             let endangered = returning.iter().filter(|id| live.copy_of(**id).is_none());
             endangered.filter_map(|id| live.pending().get(*id)).for_each(|it| restored.copy_pending(live, it));
-            if !live.can_deliver(&unread) {
+            let has_unread = live.unread().is_some();
+            if has_unread && rules < Rules::V0_6 && (0 < unread.len() || 0 < pending) {
+                return Err(format!(
+                    "the group {name} has waiting entries; repeat the command when it has read them, or when all members run 0.6.0"
+                ));
+            }
+            if !has_unread && !live.can_deliver(&unread) {
                 return Err(format!("the group {name} has deferred entries; repeat the command when it has read them"));
             }
             let fields = Policy::partition_fields;
@@ -167,8 +199,11 @@ impl GroupPlanner {
             changes.push(format!("returns with {pending} pending entries"));
         }
         let note = (!changes.is_empty()).then(|| format!("the group {name} {}", changes.join(", and ")));
+        let problem = (0 < overtaking).then(|| {
+            format!("the group {name} has already received {overtaking} entries before older ones with the same ordering key")
+        });
         let merge =
             GroupMerge { name, incarnation: live.map(|live| live.incarnation()), policy, read, unread, finished };
-        Ok(GroupPlan { restored, merge, note })
+        Ok(GroupPlan { restored, merge, note, problem })
     }
 }

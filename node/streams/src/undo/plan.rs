@@ -198,7 +198,8 @@ impl Planner {
             .for_each(|schedule| loss.since.cancelled.iter().for_each(|ticket| drop(schedule.set(*ticket, None))));
         let (mut plan, mut groups) = (Plan { restored: self.restored, ..Plan::default() }, Vec::new());
         for (group, since) in self.groups.drain(..).zip(loss.since.groups.values()) {
-            let group = group.finish(since, &reader)?;
+            let group = group.finish(since, &reader, self.state.rules())?;
+            plan.notes.extend(group.problem);
             if copies_entries || group.note.is_some() {
                 parts.groups.insert(group.merge.name.clone(), Arc::new(group.restored));
                 groups.push(group.merge);

@@ -8,13 +8,15 @@ use super::node::Node;
 use crate::model::random::Random;
 use crate::support::redis_command;
 
-const POLICIES: [&str; 7] = [
+const POLICIES: [&str; 9] = [
     "",
     "",
     "LEASE 500 BACKOFF 10 100",
     "LEASE 500 ORDERBY key",
     "LEASE 500 ORDERBY key LOOKAHEAD 2",
     "LEASE 500 FAIRBY key LOOKAHEAD 2",
+    "LEASE 500 FAIRBY key PRIORITY job LOOKAHEAD 1",
+    "LEASE 500 FAIRBY key ORDERBY job",
     "LEASE 500 FILTER key EQ 0",
 ];
 /// The field `key` is the number of the job modulo this.

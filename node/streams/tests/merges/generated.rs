@@ -77,9 +77,7 @@ fn merge(application: &mut Application, mistake: u64, damaged_until: u64) -> Und
         };
         assert!(conflict.contains("repeat the command"), "{conflict}");
         application.count_late_acknowledgements();
-        if conflict.contains("deferred") {
-            application.drain();
-        }
+        assert!(!conflict.contains("deferred") && !conflict.contains("waiting"), "{conflict}");
         application.trace.push(conflict);
     }
     panic!("the merge never succeeds");

@@ -4,6 +4,7 @@
 mod application;
 mod generated;
 pub(crate) mod node;
+mod order;
 
 use millstream_streams::undo::{KeyCopy, Selection, describe_retention};
 use millstream_streams::{Import, Key, References, Retention};

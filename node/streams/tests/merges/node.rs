@@ -18,10 +18,14 @@ pub(crate) struct Node {
 
 impl Node {
     pub(crate) fn new() -> Node {
+        Node::following(Rules::NEWEST)
+    }
+
+    pub(super) fn following(rules: Rules) -> Node {
         let mut node =
             Node { log: Vec::new(), state: State::new(), now_ms: 1_000, store: Store::default(), is_freezing: false };
         node.apply(upgrade()).outcome.unwrap();
-        node.apply(WriteValues::switch_to(Rules::V0_5).into()).outcome.unwrap();
+        node.apply(WriteValues::switch_to(rules).into()).outcome.unwrap();
         node
     }
 

@@ -185,7 +185,7 @@ impl Generator {
         {
             crate::support::upgrade()
         } else if model.rules == Rules::V0_4 && self.random.once_in(100) {
-            WriteValues::switch_to(Rules::V0_5).into()
+            WriteValues::switch_to(Rules::NEWEST).into()
         } else {
             self.command(model)
         };

@@ -103,7 +103,7 @@ fn cases(file: &str) -> impl Iterator<Item = (&str, &str)> {
 fn commands_reply_as_in_redis() {
     let mut differences = String::new();
     let runs = FILES.into_iter().flat_map(|file| Rules::ALL.map(|rules| (file, rules)));
-    let newer_runs = NEWER_FILES.into_iter().flat_map(|file| [(file, Rules::V0_4), (file, Rules::V0_5)]);
+    let newer_runs = NEWER_FILES.into_iter().flat_map(|file| [(file, Rules::V0_4), (file, Rules::NEWEST)]);
     for (file, rules) in runs.chain(newer_runs) {
         let mut machine = Machine::following(rules);
         for (request, expected) in cases(file) {

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::scan::Scan;
-use crate::encoding::block::BlockError;
+use crate::encoding::block::{BlockError, EntryRef};
 use crate::limits::{HOLD_WORK, WAITING_WORK};
 use crate::stream::group::Group;
 use crate::stream::group::policy::{Class, Policy};
@@ -74,7 +74,8 @@ impl Scan<'_> {
                 return false;
             }
             // The group was moved back.
-            let is_known = Some(id) <= last_pending && group.pending().get(id).is_some();
+            let is_known = Some(id) <= last_pending && group.pending().get(id).is_some()
+                || group.has_read_before_rewind(id, entry.packed());
             match group.classify(entry.packed()) {
                 Some((Class { key, place: None }, partition))
                     if !is_known
@@ -153,7 +154,7 @@ impl Scan<'_> {
             if is_complete {
                 reached = entry.id();
                 if let Some(classified) = group.classify(entry.packed())
-                    && self.take_deferred(group, &mut ranges, start, reached, classified)
+                    && self.take_deferred(group, &mut ranges, start, entry, classified)
                     && classified.1.whole_tenant() == wanted.whole_tenant()
                 {
                     count = count_in(group);
@@ -188,9 +189,10 @@ impl Scan<'_> {
         group: &mut Group,
         ranges: &mut Ranges,
         start: EntryId,
-        id: EntryId,
+        entry: EntryRef<'_>,
         (class, partition): (Class, Partition),
     ) -> bool {
+        let id = entry.id();
         let containing = |owner| Some((owner, ranges.get(group, owner).filter(|range| range.contains(id))?));
         let Some((owner, range)) = containing(partition).or_else(|| containing(partition.whole_tenant())) else {
             return false;
@@ -199,7 +201,9 @@ impl Scan<'_> {
             return false;
         }
         // A redrive or a forced claim has been faster, or the group was moved back.
-        let is_known = group.pending().get(id).is_some() || group.waiting(id).is_some();
+        let is_known = group.pending().get(id).is_some()
+            || group.waiting(id).is_some()
+            || group.has_read_before_rewind(id, entry.packed());
         let mut entries = range.entries.saturating_sub((!is_known).into());
         // A wider filter finds more entries than were counted. The lag must not be 0 before the last one.
         if entries == 0 && id.max(self.entries.counters().max_deleted_id) < range.last {

@@ -28,7 +28,7 @@ pub(super) struct Scan<'a> {
 
 /// What a group does with the entry after its position.
 enum Verdict {
-    /// It is pending, because the group was moved back.
+    /// It is pending or read, because the group was moved back.
     Known,
     Filtered,
     Deferred(u64),
@@ -61,7 +61,9 @@ impl<'a> Scan<'a> {
 
     /// `last_pending` is the greatest id that was pending at the start of the scan.
     fn judge(&self, group: &Group, entry: EntryRef<'_>, last_pending: Option<EntryId>) -> Verdict {
-        if Some(entry.id()) <= last_pending && group.pending().get(entry.id()).is_some() {
+        if Some(entry.id()) <= last_pending && group.pending().get(entry.id()).is_some()
+            || group.has_read_before_rewind(entry.id(), entry.packed())
+        {
             return Verdict::Known;
         }
         let Some(class) = group.policy().and_then(|policy| policy.admit(entry.packed())) else {

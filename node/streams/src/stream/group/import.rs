@@ -6,6 +6,7 @@ use super::flow_state::Flow;
 use super::pending::Pending;
 use super::policy::Policy;
 use super::queue::{Note, PolicyRow, Stage};
+use super::rewind::Rewinds;
 use super::unread::{DeferredRange, Partition, Waiting};
 use super::{ConsumerRow, Group};
 use crate::encoding::tracked::RowValue;
@@ -33,6 +34,8 @@ pub(crate) struct ExportedGroup {
     read_ranges: Option<IdRanges>,
     #[n(6)]
     deferred_by: Option<Box<Policy>>,
+    #[n(7)]
+    rewinds: Option<Rewinds>,
 }
 
 /// A consumer, a pending entry with its owner and its note, or unread entries.
@@ -78,6 +81,7 @@ impl Group {
             policy,
             read_ranges: self.head.read_ranges.clone(),
             deferred_by: self.head.deferred_by.clone(),
+            rewinds: self.head.rewinds.clone(),
         }
     }
 
@@ -95,10 +99,12 @@ impl Group {
     }
 
     pub(crate) fn import(incarnation: u64, exported: ExportedGroup) -> Group {
-        let ExportedGroup { last_id, entries_read, is_paused, next_token, policy, read_ranges, deferred_by } = exported;
+        let ExportedGroup { last_id, entries_read, is_paused, next_token, policy, read_ranges, deferred_by, rewinds } =
+            exported;
         let mut group = Group::new(incarnation, last_id, entries_read).with_tokens_from(next_token);
         group.head.read_ranges = read_ranges;
         group.head.deferred_by = deferred_by;
+        group.head.rewinds = rewinds;
         group.set_paused(is_paused);
         if policy.is_some() {
             let queue = group.queue.get_or_insert_default();

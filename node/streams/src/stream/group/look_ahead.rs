@@ -53,7 +53,8 @@ impl Group {
     /// The range in which an entry is deferred, if it is.
     fn range_of(&self, id: EntryId, packed: &[u8]) -> Option<(Partition, DeferredRange)> {
         self.unread()?.deferred().first_key_value()?;
-        let (_, partition) = self.classify(packed).filter(|_| !self.skips(id) && self.pending.get(id).is_none())?;
+        let is_known = self.skips(id) || self.pending.get(id).is_some() || self.has_read_before_rewind(id, packed);
+        let (_, partition) = self.classify(packed).filter(|_| !is_known)?;
         let mut ranges =
             [partition.whole_tenant(), partition].into_iter().filter_map(|it| Some((it, self.deferred_range(it)?)));
         ranges.find(|(_, range)| range.contains(id))

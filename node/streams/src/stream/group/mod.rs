@@ -18,6 +18,7 @@ pub(crate) mod queue;
 pub(crate) mod rate;
 mod read_ranges;
 pub(crate) mod retries;
+mod rewind;
 #[cfg(test)]
 mod tests;
 pub(crate) mod turns;
@@ -30,6 +31,7 @@ use minicbor::{Decode, Encode};
 use self::pending::{Pending, PendingList};
 use self::policy::Policy;
 use self::queue::{Queue, Stage};
+use self::rewind::Rewinds;
 use crate::encoding::codec::DecodeError;
 use crate::encoding::freeze::{Piece, Rows};
 use crate::encoding::row::{DeletedKey, DeletedRow, RowKind, row_kind};
@@ -45,7 +47,10 @@ const CONSUMER_BYTES: u64 = 40;
 
 row_kind! {
     5 "Group" GroupKey { stream: u64, name: GroupName } => GroupHead,
-    ["incarnation", "last_id", "entries_read", "next_consumer", "next_put", "paused", "read_ranges", "deferred_by", "trimmed_unread"]
+    [
+        "incarnation", "last_id", "entries_read", "next_consumer", "next_put", "paused", "read_ranges", "deferred_by", "trimmed_unread",
+        "rewinds",
+    ]
 }
 
 #[derive(Debug, Clone)]
@@ -98,6 +103,9 @@ pub(crate) struct GroupHead {
     /// See [`Group::trimmed_unread`].
     #[n(8)]
     trimmed_unread: Option<(u64, u64)>,
+    /// See [`rewind`].
+    #[n(9)]
+    rewinds: Option<Rewinds>,
 }
 
 impl GroupHead {
@@ -120,6 +128,7 @@ impl Group {
                 read_ranges: None,
                 deferred_by: None,
                 trimmed_unread: None,
+                rewinds: None,
             },
             numbers: CowMap::default(),
             consumers: CowMap::default(),
@@ -145,6 +154,7 @@ impl Group {
         let entries_read = self.entries_read().filter(|_| position == self.last_id());
         let mut copy = Group::new(incarnation, position, entries_read).with_tokens_from(first_token);
         copy.head.read_ranges = self.head.read_ranges.clone();
+        copy.head.rewinds = self.head.rewinds.clone();
         copy.copy_unread_of(self);
         for consumer in self.consumers.values() {
             let (number, _) = copy.create_consumer(consumer.name(), consumer.seen_ms());

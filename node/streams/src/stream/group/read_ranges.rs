@@ -11,9 +11,9 @@ use crate::types::entry_id::EntryId;
 use crate::types::id_ranges::IdRanges;
 
 impl Group {
-    /// Whether the group has passed an id, or will skip it.
+    /// Whether the group has passed an id, also before a [rewind](super::rewind), or will skip it.
     pub(crate) fn has_passed(&self, id: EntryId) -> bool {
-        id <= self.last_id() || self.skips(id)
+        id <= self.last_id() || self.skips(id) || self.passed_before_rewinds().any(|passed| passed.contains(id))
     }
 
     pub(super) fn skips(&self, id: EntryId) -> bool {
@@ -38,7 +38,8 @@ impl Group {
             let partition = self.policy()?.admit(packed)?.partition()?;
             self.deferred_of(partition).filter(|deferred| deferred.after < id)
         };
-        (self.skips(id) || id <= self.last_id() && is_deferred().is_none()) && !self.is_unread(id, packed)
+        let is_skipped = self.skips(id) || self.has_read_before_rewind(id, packed);
+        (is_skipped || id <= self.last_id() && is_deferred().is_none()) && !self.is_unread(id, packed)
     }
 
     /// The group refers to all entries after this id. It refers to an earlier one if that is pending or not read.
@@ -47,7 +48,8 @@ impl Group {
         self.deferred().map(|(_, deferred)| deferred.after).fold(self.last_passed(), EntryId::min)
     }
 
-    /// Like [`Entries::scan`], but without the ranges. Returns the end of the last one that it has skipped.
+    /// Like [`Entries::scan`], but without the ranges. Returns the end of the last one that it has skipped. `visit` must
+    /// itself skip the entries that the group [has read before a rewind](Group::has_read_before_rewind), and count that work.
     #[inline]
     pub(crate) fn scan_unread(
         &mut self,
@@ -56,6 +58,9 @@ impl Group {
         blocks: &dyn Blocks,
         mut visit: impl FnMut(&mut Group, EntryRef<'_>) -> bool,
     ) -> Result<Option<EntryId>, BlockError> {
+        if self.is_rewound() {
+            self.forget_finished_rewinds();
+        }
         let (ranges, mut skipped) = (self.head.read_ranges.clone(), None);
         loop {
             let mut end = None;
@@ -91,26 +96,27 @@ impl Group {
 
     /// Returns true if there were any. The caller then sets the position.
     pub(crate) fn forget_read_ranges(&mut self) -> bool {
-        self.head.read_ranges.take().is_some()
+        self.head.read_ranges.take().is_some() | self.head.rewinds.take().is_some()
     }
 
-    /// The ids that the group has passed or will skip.
+    /// The ids up to the position, and those that the group will skip.
     fn passed(&self) -> IdRanges {
         self.head.read_ranges.iter().flat_map(IdRanges::iter).chain([(EntryId::MIN, self.last_id())]).collect()
     }
 
-    /// The greatest of those ids.
+    /// The greatest id that the group [has passed](Group::has_passed).
     pub(crate) fn last_passed(&self) -> EntryId {
-        let last = self.head.read_ranges.as_ref().and_then(|ranges| ranges.iter().next_back());
-        last.map_or(self.last_id(), |(_, last)| last.max(self.last_id()))
+        let ranges = self.head.read_ranges.iter().chain(self.passed_before_rewinds());
+        ranges.filter_map(IdRanges::last).fold(self.last_id(), EntryId::max)
     }
 
     /// Returns false if a command has moved the group, or has made it forget ranges or deferred entries.
     pub(crate) fn has_position_of(&self, other: &Group) -> bool {
-        (self.unread_after(), self.passed()) == (other.unread_after(), other.passed())
+        let position = |group: &Group| (group.unread_after(), group.passed(), group.last_passed());
+        position(self) == position(other)
     }
 
-    /// Deferred entries end at the position, so that cannot move back while there are any.
+    /// Deferred entries end at the position, so that cannot move back while there are any. See [`Group::rewind`].
     pub(crate) fn can_deliver(&self, unread: &IdRanges) -> bool {
         !self.has_deferred() || unread.iter().all(|(after, _)| self.last_id() <= after)
     }
@@ -118,14 +124,20 @@ impl Group {
     /// Makes the group skip `read`, and deliver `unread`, which [`Group::can_deliver`] must accept.
     pub(crate) fn mark(&mut self, read: &IdRanges, unread: &IdRanges) {
         read.iter().for_each(|(after, last)| _ = self.forget_waiting_in(after, last));
+        self.reopen_rewinds(unread);
         let has_deferred = self.has_deferred();
         let before = if has_deferred { self.head.read_ranges.clone().unwrap_or_default() } else { self.passed() };
         let after = before.iter().chain(read.iter()).collect::<IdRanges>().difference(unread);
         if after != before {
-            let position = if has_deferred { self.last_id() } else { after.skip(EntryId::MIN) };
-            self.head.read_ranges = Some(after).filter(|_| !crate::mutant!(MergeForgetsReadEntries));
-            self.set_position(position, None);
+            self.set_read_ranges(after);
         }
+    }
+
+    /// Moves the group before the first id that `read` lacks, unless it has deferred entries.
+    pub(super) fn set_read_ranges(&mut self, read: IdRanges) {
+        let position = if self.has_deferred() { self.last_id() } else { read.skip(EntryId::MIN) };
+        self.head.read_ranges = Some(read).filter(|_| !crate::mutant!(MergeForgetsReadEntries));
+        self.set_position(position, None);
     }
 
     /// Acknowledges the pending entries in these ranges.

@@ -1,0 +1,119 @@
+//! Lets a group with waiting and deferred entries start again before them.
+//!
+//! A merge puts lost entries before those that wait, and they must be delivered first. So the group forgets its
+//! [`Unread`](super::unread::Unread) entries, moves back, and looks ahead again. It must then skip the entries that it has delivered
+//! out of order. Behind the backlog of one tenant, those can be millions, each in a range of its own. So the group keeps the deferred
+//! ranges instead, which tell from the fields of an entry whether it was read.
+
+use std::sync::Arc;
+
+use minicbor::{Decode, Decoder, Encode, Encoder, decode, encode};
+
+use super::Group;
+use super::policy::Policy;
+use super::unread::Partition;
+use crate::types::entry_id::EntryId;
+use crate::types::id_ranges::IdRanges;
+
+/// What a group had read among its unread entries, at each rewind that it has not caught up with. Cheap to clone.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Rewinds(Arc<Vec<Rewind>>);
+
+#[derive(Debug, Clone, Encode, Decode)]
+struct Rewind {
+    /// The group has read the entries with these ids, except those in `deferred`.
+    #[n(0)]
+    passed: IdRanges,
+    /// The policy that gives an entry its partition.
+    #[n(1)]
+    deferred_by: Policy,
+    /// Ordered by partition. The first id of each range is exclusive.
+    #[n(2)]
+    deferred: Vec<(Partition, EntryId, EntryId)>,
+}
+
+impl Rewind {
+    fn has_read(&self, id: EntryId, packed: &[u8]) -> bool {
+        let is_deferred = |partition: Partition| {
+            let position = self.deferred.binary_search_by_key(&partition, |(partition, ..)| *partition).ok();
+            position.and_then(|it| self.deferred.get(it)).is_some_and(|&(_, after, last)| after < id && id <= last)
+        };
+        let partition = || self.deferred_by.admit(packed).map(Partition::of);
+        self.passed.contains(id) && !partition().is_some_and(|it| is_deferred(it) || is_deferred(it.whole_tenant()))
+    }
+}
+
+impl<C> Encode<C> for Rewinds {
+    fn encode<W: encode::Write>(&self, e: &mut Encoder<W>, context: &mut C) -> Result<(), encode::Error<W::Error>> {
+        self.0.encode(e, context)
+    }
+}
+
+impl<'b, C> Decode<'b, C> for Rewinds {
+    fn decode(d: &mut Decoder<'b>, context: &mut C) -> Result<Self, decode::Error> {
+        Vec::decode(d, context).map(|rewinds| Self(Arc::new(rewinds)))
+    }
+}
+
+impl Group {
+    fn rewinds(&self) -> &[Rewind] {
+        self.head.rewinds.as_ref().map_or(&[], |rewinds| &rewinds.0)
+    }
+
+    /// The ids that the group had passed before its rewinds. Their entries are read or were deferred.
+    pub(super) fn passed_before_rewinds(&self) -> impl Iterator<Item = &IdRanges> {
+        self.rewinds().iter().map(|rewind| &rewind.passed)
+    }
+
+    /// Returns true if the fields of an entry after the position can decide whether the group has read it.
+    pub(crate) fn is_rewound(&self) -> bool {
+        self.head.rewinds.is_some()
+    }
+
+    /// Returns true if a scan must skip an entry, because the group has read it before a rewind.
+    #[inline]
+    pub(crate) fn has_read_before_rewind(&self, id: EntryId, packed: &[u8]) -> bool {
+        self.rewinds().iter().any(|rewind| rewind.has_read(id, packed))
+    }
+
+    /// Makes the waiting and the deferred entries new again. That takes time in proportion to the waiting entries and the ranges.
+    pub(crate) fn rewind(&mut self) {
+        let Some(unread) = self.unread() else { return };
+        let waiting: IdRanges = unread.waiting().keys().map(|id| (id.prev().unwrap_or_default(), *id)).collect();
+        let deferred: Vec<_> = unread.deferred().iter().map(|(key, range)| (*key, range.after, range.last)).collect();
+        let last = waiting.last().into_iter().chain(deferred.iter().map(|(.., last)| *last)).max().unwrap_or_default();
+        let span = IdRanges::from_iter([(unread.after(), last.min(self.last_id()))]);
+        let deferred_by = self.head.deferred_by.as_deref().or(self.policy()).cloned().unwrap_or_default();
+
+        self.forget_unread();
+        let before = IdRanges::from_iter([(EntryId::MIN, self.last_id())]).difference(&span);
+        let read: IdRanges = self.head.read_ranges.iter().flat_map(IdRanges::iter).chain(before.iter()).collect();
+        Arc::make_mut(&mut self.head.rewinds.get_or_insert_default().0).push(Rewind {
+            passed: span,
+            deferred_by,
+            deferred,
+        });
+        self.reopen_rewinds(&waiting);
+        self.set_read_ranges(read.difference(&waiting));
+    }
+
+    /// Makes these ids count as unread, whatever the group had read before its rewinds.
+    pub(super) fn reopen_rewinds(&mut self, unread: &IdRanges) {
+        if let Some(rewinds) = &mut self.head.rewinds {
+            Arc::make_mut(&mut rewinds.0).iter_mut().for_each(|it| it.passed = it.passed.difference(unread));
+            self.mark_head();
+        }
+    }
+
+    /// Must not be called during a scan, which stores the ranges that it defers only at its end.
+    #[cold]
+    pub(super) fn forget_finished_rewinds(&mut self) {
+        let unread_after = self.unread_after();
+        let is_needed = |rewind: &Rewind| rewind.passed.last().is_some_and(|last| unread_after < last);
+        if !self.rewinds().iter().all(is_needed) {
+            let needed: Vec<_> = self.rewinds().iter().filter(|rewind| is_needed(rewind)).cloned().collect();
+            self.head.rewinds = (!needed.is_empty()).then(|| Rewinds(Arc::new(needed)));
+            self.mark_head();
+        }
+    }
+}
