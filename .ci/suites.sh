@@ -158,6 +158,7 @@ suite all-migrations release --needs=programs client/interop/migrate/run.sh
 suite python-oldest release --needs=programs client/python/test.sh --oldest
 suite upgrade-from-0.2 release --needs=programs .ci/hosts --upgrade=b2219df --minutes 2
 suite upgrade-from-0.3 release --needs=programs .ci/hosts --upgrade=e84e9cd --minutes 2
+suite upgrade-from-0.4 release --needs=programs .ci/hosts --upgrade=a1b26087 --minutes 2
 
 # The bounds at full size, with the node of the packages. They are last, so that no background suite disturbs them.
 bounds=(--needs=programs --needs=dist-build "$built/bounds" --node "$CARGO_TARGET_DIR/dist/millstream-node")

@@ -1,4 +1,4 @@
-"""Plants breaks of the Python client, the chart, JSON output and metrics, and additions that .ci/compatibility must accept."""
+"""Plants breaks of two clients, the chart, JSON output and metrics, and additions that .ci/compatibility must accept."""
 
 import os
 import shlex
@@ -58,6 +58,28 @@ class Interfaces(unittest.TestCase):
         for module, old, new in breaks.values():
             self.edit(f"millstream/{module}.py", old, new)
         self.expect("python", *breaks)
+
+    def test_node(self) -> None:
+        unpack = 'source client/node/tools.sh && build_node_package "$0" && tar -x --strip-components=1 -C "$0" -f "$0"/*.tgz'
+        subprocess.run(["bash", "-c", unpack, self.folder], cwd=ROOT, check=True, capture_output=True, timeout=900)
+        self.edit("dist/types.d.ts", "interface CallOptions {", "interface CallOptions { added?: number;")
+        self.edit("dist/types.d.ts", "interface StreamInfo {", "interface StreamInfo { added: number;")
+        self.edit("dist/types.d.ts", "type Value = string", "type Value = boolean | string")
+        self.edit("dist/client.d.ts", "close()", "close(added?: number)")
+        self.expect("node")
+        breaks = {
+            "shutdownSignal: is a value": ("index", "export { shutdownSignal }", "export type { shutdownSignal }"),
+            "Client.redrive()": ("client", " redrive(", " renamed("),
+            "Client.close(): requires argument 0": ("client", "added?:", "added:"),
+            "Client.close() -> Promise<void>": ("client", "number): Promise<void>", "number): void"),
+            "Value: includes bigint": ("types", " | bigint", ""),
+            "CallOptions: may be empty": ("types", "added?:", "added:"),
+            "GroupInfo.name: is present": ("types", " name: string", " name?: string"),
+            "StreamFullError: extends UnavailableError": ("errors", "extends UnavailableError", "extends Error"),
+        }
+        for module, old, new in breaks.values():
+            self.edit(f"dist/{module}.d.ts", old, new)
+        self.expect("node", *breaks)
 
     def test_chart(self) -> None:
         shutil.copytree(ROOT / "deploy/helm/millstream", self.folder, dirs_exist_ok=True)
