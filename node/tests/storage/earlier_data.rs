@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use millstream_client::proto::admin as pb;
+use millstream_client::{Append, Client};
 use millstream_node::archive::{Archive, Until};
 use millstream_node::config::Engine;
 use millstream_node::offline;
@@ -33,6 +34,7 @@ const VERSION_0_1: Release =
 const VERSION_0_2: Release = Release { commit: "b2219df", replies: 5, connect: log_in, use_data: use_streams_of_0_2 };
 const VERSION_0_3: Release = Release { commit: "e84e9cd", replies: 30, connect: log_in, use_data: use_data_of_0_3 };
 const VERSION_0_4: Release = Release { commit: "a1b26087", replies: 39, connect: log_in, use_data: use_data_of_0_4 };
+const VERSION_0_5: Release = Release { commit: "d0dfd138", replies: 45, connect: log_in, use_data: use_data_of_0_5 };
 
 impl Release {
     fn fixture(&self, name: &str) -> PathBuf {
@@ -258,6 +260,38 @@ fn use_data_of_0_4(cluster: &mut Cluster, recorded: &Recorded) {
     }
 }
 
+fn use_data_of_0_5(cluster: &mut Cluster, recorded: &Recorded) {
+    let mut client = log_in(cluster);
+    run(async {
+        let options = cluster.client_options([1]).with_user("admin", "admin-password");
+        let library = Client::connect(options).expect("valid options");
+        for key in ["before", "after"] {
+            library.with_request_key(key).append(Append::to("keyed").field("key", key)).await.expect("repeated");
+        }
+    });
+    let read = "XREADGROUP GROUP fair bob STREAMS tenants:a >";
+    let requests = [
+        ("XLEN keyed", ":2"),
+        ("XADD full * a b", "-FULL"),
+        ("XADD limited:a 1 a b", r#""1-0""#),
+        ("XADD limited:a 2 a b", "-FULL"),
+        // Each tenant has its one entry in flight. Entry 2 was trimmed while it waited, and 5 and 7 are deferred.
+        (read, "nil"),
+        ("XACK tenants:a fair 1", ":1"),
+    ];
+    expect_replies(&mut client, &requests);
+    for id in [3, 4, 5, 7] {
+        let entry = format!(r#"[["tenants:a" [["{id}-0" ["tenant" "a"]]]]]"#);
+        expect_replies(&mut client, &[(read, &entry), (&format!("XACK tenants:a fair {id}"), ":1")]);
+    }
+    // Only the node with an archive could undo a trim.
+    if run(client.ask("EXISTS old")) == ":1" {
+        let entries = r#"[["merged" [["1-0" ["a" "b"]] ["3-0" ["a" "b"]]]]]"#;
+        expect_replies(&mut client, &[("XREADGROUP GROUP g ada STREAMS merged >", entries)]);
+    }
+    use_data_of_0_4(cluster, recorded);
+}
+
 fn check_directory(release: &Release, name: &str, engine: Engine) {
     let cluster = Cluster::prepare(1, |config| {
         with_resp(config);
@@ -347,6 +381,56 @@ fn check_old_entries(cluster: &Cluster, last: u64) {
     }
 }
 
+fn check_backup_with_segments(release: &Release) {
+    let fixture = Offloaded::unpack(release);
+    let cluster = fixture.prepare_reader();
+    run(restore(&World::real(), &fixture.directory.path().join("backup"), &restore_into(&cluster))).expect("restored");
+    check_old_entries(&check_content(release, cluster, "offloaded.txt"), Offloaded::ENTRIES);
+}
+
+fn check_archive(release: &Release) {
+    let fixture = Offloaded::unpack(release);
+    check_old_entries(&check_content(release, fixture.restore_archive(), "offloaded.txt"), Offloaded::ENTRIES);
+}
+
+fn check_continued_archive(release: &Release) {
+    let fixture = Offloaded::unpack(release);
+    let cluster = Cluster::prepare(1, |config| {
+        with_resp(config);
+        config.engine = Engine::Sled;
+        config.archive.store = Some(fixture.store.clone());
+        config.archive.check_interval = Duration::from_millis(200);
+        config.archive.segment_bytes = 1;
+    });
+    std::fs::rename(fixture.directory.path().join("data"), cluster.data_dir(1)).expect("moved");
+    let mut cluster = check_content(release, cluster, "offloaded.txt");
+    check_old_entries(&cluster, Offloaded::ENTRIES);
+
+    let mut redis = log_in(&cluster);
+    let last = Offloaded::ENTRIES + 10;
+    for entry in Offloaded::ENTRIES + 1..=last {
+        assert_eq!(run(redis.ask(&format!("XADD old {entry} text {}", old_text(entry)))), format!(r#""{entry}-0""#));
+    }
+    assert_eq!(run(redis.ask("ACL SETUSER default on nopass ~* +@all")), "OK");
+    let client = cluster.client([1]);
+    cluster.eventually("a segment with new entries", || {
+        let request = pb::ConfigureOffloadRequest { stream: "old".into(), database: 0, limits: None };
+        run(client.archive(request, |_| {})).ok().filter(|info| Offloaded::ENTRIES < info.offloaded_entries)
+    });
+    let index = cluster.status(1).applied_index;
+    cluster.eventually("an archive with all entries and without problems", || {
+        cluster.status(1).archive.filter(|archive| index <= archive.log_index && archive.problems.is_empty())
+    });
+    // Replays the log of both versions from the first base, and compares the digests.
+    let verified = run(client.archive(pb::VerifyArchiveRequest { all: true }, |_| {})).expect("intact");
+    assert!(0 < verified.digests_compared && 300 < verified.log_entries, "{verified:?}");
+    cluster.stop(1);
+
+    let mut restored = fixture.restore_archive();
+    boot(&mut restored, log_in);
+    check_old_entries(&restored, last);
+}
+
 #[test]
 fn a_directory_of_0_1_with_redb_opens() {
     check_directory(&VERSION_0_1, "redb", Engine::Redb);
@@ -409,53 +493,45 @@ fn a_backup_of_0_4_is_restored() {
 
 #[test]
 fn a_backup_of_0_4_with_segments_is_restored() {
-    let fixture = Offloaded::unpack(&VERSION_0_4);
-    let cluster = fixture.prepare_reader();
-    run(restore(&World::real(), &fixture.directory.path().join("backup"), &restore_into(&cluster))).expect("restored");
-    check_old_entries(&check_content(&VERSION_0_4, cluster, "offloaded.txt"), Offloaded::ENTRIES);
+    check_backup_with_segments(&VERSION_0_4);
 }
 
 #[test]
 fn an_archive_of_0_4_with_segments_is_restored() {
-    let fixture = Offloaded::unpack(&VERSION_0_4);
-    check_old_entries(&check_content(&VERSION_0_4, fixture.restore_archive(), "offloaded.txt"), Offloaded::ENTRIES);
+    check_archive(&VERSION_0_4);
 }
 
 #[test]
 fn a_node_of_0_4_continues_its_archive() {
-    let fixture = Offloaded::unpack(&VERSION_0_4);
-    let cluster = Cluster::prepare(1, |config| {
-        with_resp(config);
-        config.engine = Engine::Sled;
-        config.archive.store = Some(fixture.store.clone());
-        config.archive.check_interval = Duration::from_millis(200);
-        config.archive.segment_bytes = 1;
-    });
-    std::fs::rename(fixture.directory.path().join("data"), cluster.data_dir(1)).expect("moved");
-    let mut cluster = check_content(&VERSION_0_4, cluster, "offloaded.txt");
-    check_old_entries(&cluster, Offloaded::ENTRIES);
+    check_continued_archive(&VERSION_0_4);
+}
 
-    let mut redis = log_in(&cluster);
-    let last = Offloaded::ENTRIES + 10;
-    for entry in Offloaded::ENTRIES + 1..=last {
-        assert_eq!(run(redis.ask(&format!("XADD old {entry} text {}", old_text(entry)))), format!(r#""{entry}-0""#));
-    }
-    assert_eq!(run(redis.ask("ACL SETUSER default on nopass ~* +@all")), "OK");
-    let client = cluster.client([1]);
-    cluster.eventually("a segment with new entries", || {
-        let request = pb::ConfigureOffloadRequest { stream: "old".into(), database: 0, limits: None };
-        run(client.archive(request, |_| {})).ok().filter(|info| Offloaded::ENTRIES < info.offloaded_entries)
-    });
-    let index = cluster.status(1).applied_index;
-    cluster.eventually("an archive with all entries and without problems", || {
-        cluster.status(1).archive.filter(|archive| index <= archive.log_index && archive.problems.is_empty())
-    });
-    // Replays the log of both versions from the first base, and compares the digests.
-    let verified = run(client.archive(pb::VerifyArchiveRequest { all: true }, |_| {})).expect("intact");
-    assert!(0 < verified.digests_compared && 300 < verified.log_entries, "{verified:?}");
-    cluster.stop(1);
+#[test]
+fn a_directory_of_0_5_with_redb_opens() {
+    check_directory(&VERSION_0_5, "redb", Engine::Redb);
+}
 
-    let mut restored = fixture.restore_archive();
-    boot(&mut restored, log_in);
-    check_old_entries(&restored, last);
+#[test]
+fn a_directory_of_0_5_with_sled_opens() {
+    check_directory(&VERSION_0_5, "sled", Engine::Sled);
+}
+
+#[test]
+fn a_backup_of_0_5_is_restored() {
+    check_backup(&VERSION_0_5);
+}
+
+#[test]
+fn a_backup_of_0_5_with_segments_is_restored() {
+    check_backup_with_segments(&VERSION_0_5);
+}
+
+#[test]
+fn an_archive_of_0_5_with_segments_is_restored() {
+    check_archive(&VERSION_0_5);
+}
+
+#[test]
+fn a_node_of_0_5_continues_its_archive() {
+    check_continued_archive(&VERSION_0_5);
 }
