@@ -3,31 +3,23 @@
 # time from the start of the installation to the first acknowledged append.
 #
 # Needs root and apt-get; otherwise it tests only the wheels, in a new virtual environment, and exits with code 77 (skipped).
-# debootstrap and systemd-container are installed if they are missing. The Debian remains in the user's cache folder; what the
+# systemd-container is installed if it is missing. The Debian remains in the user's cache folder; what the
 # tests change in it is discarded.
 set -euo pipefail
 
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 # shellcheck source=SCRIPTDIR/local/cluster.sh
 source "$here/local/cluster.sh"
+# shellcheck source=SCRIPTDIR/tests/install.sh
+source "$here/tests/install.sh"
 
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 
-# Sets `debian` to the directory of the system. It has the release of this machine, because the programs need a C library
-# that is not older.
-install_debian() {
-  local release
-  release=$(source /etc/os-release && echo "$VERSION_CODENAME") || return
-  debian=${XDG_CACHE_HOME:-$HOME/.cache}/millstream/debian-$release
-  if ! command -v debootstrap || ! command -v systemd-nspawn; then
-    apt-get update -qq
-    DEBIAN_FRONTEND=noninteractive apt-get install -qq --yes --no-install-recommends debootstrap systemd-container ||
-      return
-  fi
-  [[ ! -f $debian/complete ]] || return 0
-  rm -rf "$debian"
-  debootstrap --variant=minbase --include=python3-venv,systemd "$release" "$debian" && touch "$debian/complete"
+install_nspawn() {
+  command -v systemd-nspawn && return
+  apt-get update -qq
+  DEBIAN_FRONTEND=noninteractive apt-get install -qq --yes --no-install-recommends systemd-container
 }
 
 # Runs a command as a service of a new copy of the Debian, which ends with it.
@@ -71,7 +63,8 @@ elif ! unshare --mount --net --pid --fork true 2>/dev/null; then
 fi
 
 if [[ -z $missing ]]; then
-  { install_debian && run_in_debian /bin/true; } </dev/null >"$work/system.log" 2>&1 ||
+  install_debian
+  { install_nspawn && run_in_debian /bin/true; } </dev/null >"$work/system.log" 2>&1 ||
     cluster_fail "a clean Debian cannot be installed or started: $(tail -n 5 "$work/system.log")"
   download_dependencies "$(basename "$(readlink "$debian/usr/bin/python3")" | tr -dc 0-9.)"
   for package in deb tarball wheel; do install_test "$package" run_in_debian /packages/install-test.sh; done

@@ -76,34 +76,8 @@ build_python_wheel "$work/packages"
 here=$here/../client/interop/redis find_node
 build_node_package "$work/packages"
 
-deb=$work/deb
-mkdir -p "$deb/DEBIAN" "$deb/etc/millstream"
-cp -r "$tree" "$deb/usr"
-mv "$deb/usr/share/doc/millstream/node.toml" "$deb/etc/millstream"
-# An installation by hand has its settings in node.env. They take precedence over node.toml.
-sed -i -e 's|/usr/local/|/usr/|' \
-  -e 's|^EnvironmentFile=|Environment=MILLSTREAM_CONFIG=/etc/millstream/node.toml\n&-|' \
-  "$deb/usr/lib/systemd/system/millstream-node.service"
-install -t "$deb/DEBIAN" "$here"/package/{postinst,prerm}
-echo /etc/millstream/node.toml >"$deb/DEBIAN/conffiles"
-(cd "$deb" && find usr -type f -print0 | sort -z | xargs -0 md5sum) >"$deb/DEBIAN/md5sums"
-# A hyphen would make a pre-release newer than its release.
-cat >"$deb/DEBIAN/control" <<CONTROL
-Package: millstream
-Version: ${version/-/\~}
-Architecture: $(dpkg --print-architecture)
-Maintainer: The Millstream authors
-Installed-Size: $(du -sk --apparent-size "$deb/usr" | cut -f 1)
-Depends: libc6 (>= $glibc), libgcc-s1, libstdc++6, passwd
-Recommends: ca-certificates
-Section: database
-Priority: optional
-Description: Replicated stream store: Redis Streams on Raft
- The server millstream-node with its systemd unit, and the command line
- millstream. The installation does not start the server.
-CONTROL
 # The default of some distributions is zstd, which older ones cannot read. Level 1 takes a quarter of the time of level 6.
-dpkg-deb --root-owner-group -Zxz -z1 --build "$deb" "$work/packages" >/dev/null
+"$here/package/deb.sh" "$tree" "$version" "$glibc" "$work/packages" -Zxz -z1
 
 (cd "$work/packages" && sha256sum -- * >"$work/SHA256SUMS")
 mkdir -p "$output"
