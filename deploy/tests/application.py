@@ -1,7 +1,7 @@
 """The application of the deployment tests: a producer and a worker with redis-py, and the same with the Python library.
 
-They retry as the manual advises, and any other error ends the program with code 1. SIGTERM stops the producers. The exit code is then
-0 if each acknowledged entry gets processed, and is still in its stream.
+They retry as the manual advises, and any other error ends the program with code 1. SIGTERM stops the producers. The exit code
+is then 0 if each acknowledged entry gets processed, and is still in its stream.
 """
 
 import argparse
@@ -82,8 +82,10 @@ class RedisShop:
         errors = redis.exceptions
         if isinstance(error, errors.AuthenticationError):
             return False
-        passing = (errors.ConnectionError, errors.TimeoutError, errors.TryAgainError, errors.ClusterDownError, errors.ReadOnlyError)
-        return isinstance(error, passing) or (isinstance(error, errors.ResponseError) and str(error).startswith("UNKNOWN"))
+        no_reply = (errors.ConnectionError, errors.TimeoutError)
+        refusals = (errors.TryAgainError, errors.ClusterDownError, errors.ReadOnlyError)
+        is_unknown = isinstance(error, errors.ResponseError) and str(error).startswith("UNKNOWN")
+        return is_unknown or isinstance(error, no_reply + refusals)
 
     def call(self, command: Callable[[Any], T]) -> T:
         def attempt() -> T:
@@ -134,10 +136,12 @@ class LibraryShop:
     def __init__(self, arguments: argparse.Namespace, password: str | None) -> None:
         self.ledger = Ledger("orders-grpc")
         tls = millstream.Tls(ca=arguments.tls_ca) if arguments.tls_ca else None
-        self.client = millstream.Client(millstream.Options(endpoints=arguments.grpc, user=arguments.user, password=password, tls=tls))
+        options = millstream.Options(endpoints=arguments.grpc, user=arguments.user, password=password, tls=tls)
+        self.client = millstream.Client(options)
 
     def call(self, call: Callable[[], T]) -> T:
-        return self.ledger.retry(call, lambda error: isinstance(error, millstream.UnavailableError | millstream.OutcomeUnknownError))
+        passing = (millstream.UnavailableError, millstream.OutcomeUnknownError)
+        return self.ledger.retry(call, lambda error: isinstance(error, passing))
 
     def prepare(self) -> None:
         self.call(lambda: self.client.create_group(self.ledger.stream, GROUP, exist_ok=True))
@@ -200,8 +204,9 @@ def judge(shop: Shop) -> bool:
     while not acknowledged <= ledger.processed and time.monotonic() < deadline:
         time.sleep(PAUSE_SECONDS)
     missing = {"not processed": acknowledged - ledger.processed, "not stored": acknowledged - shop.stored()}
+    counts = ", ".join(f"{len(orders)} {what}" for what, orders in missing.items())
     print(
-        f"{ledger.stream}: {len(acknowledged)} acknowledged, {', '.join(f'{len(orders)} {what}' for what, orders in missing.items())};",
+        f"{ledger.stream}: {len(acknowledged)} acknowledged, {counts};",
         f"{ledger.retries} retries, longest append {ledger.longest_append:.1f} s",
     )
     for what, orders in missing.items():
