@@ -1,6 +1,6 @@
 """Checks the consoles of nodes with TLS and users: `check_console.py CA HOST:PORT... --host NAME`.
 
-Each console must require a login, accept NAME in the Host header, and refuse a name that is not configured. compose-test.sh and
+Each console must require a login, accept NAME in the Host header, and refuse a name that is not configured. tests/compose.sh and
 helm/test.sh run it.
 """
 

@@ -2,7 +2,7 @@
 
 It asks each node at HOST:PORT for the leader of the Sentinel name NAME and for its replicas. They must be the expected addresses,
 by default those that it connects to, and the certificate of each node must be valid for its expected host. MILLSTREAM_USER and
-MILLSTREAM_PASSWORD are the login. compose-test.sh and helm/test.sh run it.
+MILLSTREAM_PASSWORD are the login. tests/compose.sh and helm/test.sh run it.
 """
 
 import argparse
