@@ -185,6 +185,10 @@ pub(crate) struct Arguments {
     /// Wait to be added to a running cluster (`millstream cluster add`) instead of forming one
     #[arg(long, env = "MILLSTREAM_JOIN")]
     join: bool,
+    /// With --node-id auto: if the node starts with the data directory of a removed member, delete that data and join under a
+    /// new id. The cluster must first confirm the removal with a majority
+    #[arg(long, env = "MILLSTREAM_REJOIN")]
+    rejoin: bool,
     /// Certificate of this node in PEM format, for all ports. Certificate and key files are reloaded when they change
     #[arg(long, help_heading = SECURITY, env = "MILLSTREAM_TLS_CERT", value_name = "FILE")]
     tls_cert: Option<PathBuf>,

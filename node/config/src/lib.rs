@@ -33,6 +33,8 @@ pub struct Config {
     pub node_id: NodeId,
     /// Set by `choose_id` of the replica.
     pub chose_id: bool,
+    /// A node that chooses its id, and starts with the directory of a removed member, empties it and joins again.
+    pub rejoins: bool,
     /// Where the node keeps its log and state.
     pub data_dir: PathBuf,
     /// `host:port` where gRPC clients connect.
@@ -396,6 +398,7 @@ impl Config {
         Self {
             node_id: 1,
             chose_id: false,
+            rejoins: false,
             data_dir: PathBuf::from("./millstream-data"),
             listen: "127.0.0.1:7420".into(),
             peer_listen: "127.0.0.1:7421".into(),

@@ -29,7 +29,8 @@ pub struct JoinOutcome {
     pub node_id: NodeId,
     /// The cluster of that node; empty if it belongs to none yet, or does not know the members.
     pub cluster_id: String,
-    /// Whether a node of the asking node's id and another incarnation has registered in this cluster.
+    /// Whether a node of the asking node's id and another incarnation has registered in this cluster; or whether the asking
+    /// node was removed, and the cluster has a majority without it.
     pub is_used: bool,
     /// Whether the asking node's id is that of a member.
     pub is_member: bool,

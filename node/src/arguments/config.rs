@@ -32,6 +32,9 @@ impl Arguments {
         if self.join && !self.initial_members.is_empty() {
             return Err("join and initial-members exclude each other".to_owned());
         }
+        if self.rejoin && self.node_id != 0 {
+            return Err("rejoin needs node-id auto, because ids are never reused".to_owned());
+        }
         let security = self.security()?;
         let mut archive = self.archive.options()?;
         archive.restore = self.restore.options(&self.archive.store, &archive)?;
@@ -75,6 +78,7 @@ impl Arguments {
         Ok(Config {
             node_id: self.node_id,
             chose_id: false,
+            rejoins: self.rejoin,
             data_dir: self.data_dir,
             advertise: clients,
             listen: self.listen,

@@ -113,6 +113,7 @@ fn an_error_names_the_key() {
         ("listen = [\"a:1\"]", "listen: expected a string or a whole number"),
         ("console-host = [\"https://a.example\"]", "console-host: expected a host name"),
         ("join = 1", "join: expected true or false"),
+        ("rejoin = true", "rejoin needs node-id auto"),
         ("node_id = 1", "unknown key node_id; the key is node-id"),
         ("colour = 1", "unknown key colour"),
         ("config = \"other.toml\"", "unknown key config"),

@@ -1,12 +1,13 @@
 //! Nodes come and go: learners, promotions, removals, transfers, and what is refused.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use crate::api::support::{Clients, check_refused, seconds};
-use crate::support::{Cluster, Port, client_address, peer, run, wipe};
+use crate::support::{Cluster, Port, client_address, image, peer, run, wipe, write_image};
 use futures::TryStreamExt;
 use millstream_client::{Append, Client, Error, ErrorReason, Range, Read};
 use millstream_node::config::{Config, Engine, Secret};
@@ -585,4 +586,97 @@ fn nodes_choose_their_ids_and_join_by_themselves() {
         members(&cluster, 2).get(&peer(1)).filter(|(id, voter)| *id != 1 && *voter).map(drop)
     });
     run(client.append(Append::to("orders").field("number", "3"))).expect("appended");
+}
+
+fn rejoins(config: &mut Config) {
+    chooses_its_id(config);
+    config.rejoins = true;
+}
+
+/// Waits until node 1 knows a voter at the address of `host` that has another id than `old`, and returns that id.
+fn next_voter(cluster: &Cluster, host: u64, old: u64) -> u64 {
+    cluster.eventually("a new voter", || {
+        members(cluster, 1).get(&peer(host)).filter(|(id, voter)| *id != old && *voter).map(|(id, _)| *id)
+    })
+}
+
+#[test]
+fn a_removed_node_rejoins_only_when_its_cluster_confirms_the_removal() {
+    let mut cluster = Cluster::start(3, rejoins);
+    let client = cluster.client([1]);
+    run(client.append(Append::to("orders").field("number", "1"))).expect("appended");
+
+    // A member keeps its directory.
+    cluster.stop(3);
+    cluster.boot(3).expect("it starts");
+    assert_eq!(cluster.status(3).node_id, 3);
+
+    cluster.stop(3);
+    run(client.change_voters([], [3], Duration::ZERO)).expect("removed");
+    cluster.converged();
+    // Node 1 knows of the removal, but without a majority the old directory may be needed.
+    cluster.stop(2);
+    cluster.boot(3).expect("it starts");
+    assert_eq!(cluster.status(3).node_id, 3);
+
+    cluster.boot(2).expect("it starts");
+    let reason = run(cluster.server(3).failed());
+    assert!(reason.contains("joins again at its next start"), "{reason}");
+    cluster.stop(3);
+    cluster.boot(3).expect("it starts");
+    assert_eq!(next_voter(&cluster, 3, 3), cluster.status(3).node_id);
+    cluster.converged();
+}
+
+#[test]
+fn a_removed_node_keeps_its_data_beside_another_cluster() {
+    let mut cluster = Cluster::start(3, rejoins);
+    // In each of the two clusters, node 3 is removed.
+    cluster.stop(3);
+    run(cluster.client([1]).change_voters([], [3], Duration::ZERO)).expect("removed");
+    let old = image(&cluster.data_dir(3));
+    let mut other = Cluster::start(3, |_| ());
+    other.stop(3);
+    run(other.client([1]).change_voters([], [3], Duration::ZERO)).expect("removed");
+    other.converged();
+
+    wipe(&other.data_dir(3));
+    write_image(&other.data_dir(3), &old);
+    other.join(3, rejoins).expect("it starts");
+    assert_eq!(other.status(3).node_id, 3);
+    assert_eq!(image(&other.data_dir(3))[Path::new("identity")], old[Path::new("identity")]);
+}
+
+/// Starts nodes with empty directories, and checks that they have formed no cluster when a first start would be long over.
+fn start_empty_in_vain(cluster: &mut Cluster, hosts: &[u64]) {
+    for host in hosts {
+        wipe(&cluster.data_dir(*host));
+        cluster.boot(*host).expect("it starts");
+    }
+    // No event shows that nothing happens. A slow machine can only make this pass.
+    std::thread::sleep(Duration::from_secs(7));
+    for host in hosts {
+        assert_eq!(cluster.status(*host).members.len(), 0, "node {host}");
+    }
+}
+
+#[test]
+fn empty_nodes_that_choose_their_ids_form_no_cluster_beside_a_silent_survivor() {
+    let mut cluster = Cluster::start(3, chooses_its_id);
+    (1..=3).for_each(|id| cluster.stop(id));
+    start_empty_in_vain(&mut cluster, &[1, 2]);
+}
+
+#[test]
+fn an_empty_initial_member_forms_no_cluster_beside_members_that_have_joined() {
+    let with_one_initial_member = |config: &mut Config| {
+        config.node_id = 0;
+        config.initial_members = [(1, peer(1))].into();
+    };
+    let mut cluster = Cluster::start(1, with_one_initial_member);
+    cluster.join(2, with_one_initial_member).expect("it starts");
+    next_voter(&cluster, 2, 0);
+    cluster.converged();
+    cluster.stop(1);
+    start_empty_in_vain(&mut cluster, &[1]);
 }

@@ -77,9 +77,20 @@ impl Heard {
 pub(crate) struct OtherClusters {
     members: watch::Sender<BTreeSet<NodeId>>,
     suspicion: Notify,
+    called: AtomicBool,
 }
 
 impl OtherClusters {
+    /// Notes a message from a member of a cluster while this node belongs to none.
+    pub(crate) fn note_call(&self) {
+        self.called.store(true, Ordering::Relaxed);
+    }
+
+    /// Whether there was [such a message](Self::note_call) since the start.
+    pub(crate) fn has_called(&self) -> bool {
+        self.called.load(Ordering::Relaxed)
+    }
+
     pub(crate) fn members(&self) -> BTreeSet<NodeId> {
         self.members.borrow().clone()
     }

@@ -6,6 +6,10 @@
 //! must be able to start without a minority of its members. The remaining risk is that exactly those members have the
 //! data; [`super::other_clusters`] reports that when they return.
 //!
+//! Nodes that choose their ids do not take that risk, because an orchestrator gives them empty disks and starts them while
+//! nobody looks. They need the answers of all initial members. Members that have joined later are not in that list, but they
+//! probe the address of this node, so it also listens for [`LISTEN_TIME`].
+//!
 //! A member that expects its data from an archive objects, because clients would take an empty cluster for the restored one.
 
 use std::collections::BTreeMap;
@@ -23,12 +27,14 @@ use crate::start_error::StartError;
 
 /// How long a majority of empty nodes waits for the other initial members.
 const SILENT_MEMBERS_WAIT: Duration = Duration::from_secs(5);
+/// How long a node that has chosen its id waits for a call from an existing cluster: several probes.
+const LISTEN_TIME: Duration = Duration::from_secs(3);
 /// Time between two rounds of questions.
 const INTERVAL: Duration = Duration::from_millis(100);
 /// The time limit of the question whether a member objects.
 const ASK_TIME: Duration = Duration::from_secs(2);
 
-/// Forms the cluster if this node is responsible for that: at once if it is the only member, otherwise in a task.
+/// Forms the cluster if this node is responsible for that: at once if it need not ask or listen, otherwise in a task.
 pub(crate) async fn form_cluster(replica: &Replica) -> Result<(), StartError> {
     let shared = &replica.inner.shared;
     let members = initial_members(&shared.config);
@@ -49,7 +55,7 @@ pub(crate) async fn form_cluster(replica: &Replica) -> Result<(), StartError> {
         );
         return Ok(());
     }
-    if members.len() == 1 || millstream_streams::mutant!(FormsWithoutAsking) {
+    if (members.len() == 1 && !shared.config.chose_id) || millstream_streams::mutant!(FormsWithoutAsking) {
         return initialize(replica, members).await;
     }
     let replica = replica.clone();
@@ -90,7 +96,9 @@ async fn may_form(replica: &Replica, members: &BTreeMap<NodeId, PeerNode>) -> bo
     let others: Vec<_> = members.iter().filter(|(id, _)| **id != node_id).collect();
     let request = JoinRequest { node_id, incarnation: 0, peer_address: String::new(), only_ask: true };
     tracing::info!("asking the other initial members whether they belong to a cluster");
+    let started = Instant::now();
     let mut majority_since = None;
+    let mut logged = Vec::new();
     while replica.is_ready() && raft.is_initialized().await.is_ok_and(|initialized| !initialized) {
         let ask = async |(id, node): &(&NodeId, &PeerNode)| (**id, peers.has_cluster(**id, &node.peer_address).await);
         let ask_for_objection = |address| ask_to_join(&shared.world, address, request.clone(), ASK_TIME);
@@ -119,10 +127,27 @@ async fn may_form(replica: &Replica, members: &BTreeMap<NodeId, PeerNode>) -> bo
         let silent: Vec<_> = both
             .filter_map(|((id, answer), objection)| (answer.is_err() || objection.is_err()).then_some(*id))
             .collect();
-        if silent.is_empty() {
+        if shared.config.chose_id {
+            if shared.other_clusters.has_called() {
+                tracing::error!(
+                    "a member of an existing cluster has called this node, so this node forms none; keep the data \
+                     directory of that member, and see \"Recovery from a lost majority\" in docs/operations/backup.md"
+                );
+                replica.mark("existing_cluster_found");
+                return false;
+            }
+            if LISTEN_TIME <= started.elapsed() {
+                if silent.is_empty() {
+                    return true;
+                }
+                if silent != logged {
+                    tracing::warn!(?silent, "no cluster is formed until all initial members answer");
+                    logged = silent;
+                }
+            }
+        } else if silent.is_empty() {
             return true;
-        }
-        if members.len() <= 2 * silent.len() {
+        } else if members.len() <= 2 * silent.len() {
             majority_since = None;
         } else if SILENT_MEMBERS_WAIT <= majority_since.get_or_insert_with(Instant::now).elapsed() {
             tracing::warn!(?silent, "some initial members do not answer; assuming that they have no data");

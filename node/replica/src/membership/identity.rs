@@ -61,6 +61,13 @@ impl PeerContext for Identity {
             return Err(IdentityError::new("the message does not say who sends it"));
         };
         let me = self.0.node_id();
+        let identities = self.0.identities();
+        let ours = &*identities.cluster_id;
+        let theirs = envelope.cluster_id.as_str();
+        // Also a message for the node that had this address before.
+        if ours.is_empty() && !theirs.is_empty() {
+            self.0.other_clusters.note_call();
+        }
         if envelope.to != me {
             return Err(IdentityError::misdirected(format!(
                 "the message is for node {}, but this is node {me}: check the peer addresses",
@@ -82,9 +89,6 @@ impl PeerContext for Identity {
                 envelope.from
             )));
         }
-        let identities = self.0.identities();
-        let ours = &*identities.cluster_id;
-        let theirs = envelope.cluster_id.as_str();
         // A new node does not know its cluster's id until it gets that from the log.
         if !ours.is_empty() && !theirs.is_empty() && ours != theirs {
             self.0.other_clusters.suspect();

@@ -5,6 +5,9 @@
 //! node has lost its disk, or that has no such member. It and any node at another address choose a random id, and ask
 //! the members to add them. The leader adds such a node as a learner and gives it a vote when it has caught up. In the
 //! same step it removes the member that was at the same address before.
+//!
+//! With `--rejoin`, a node that starts with the directory of a removed member empties it, and is then such a new node. A node
+//! that is removed while it serves stays out, because it is about to be stopped.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -20,7 +23,7 @@ use super::change::MembershipError;
 use super::formation::objection;
 use crate::handle::Replica;
 use crate::leader::leadership::peer_address;
-use crate::outcome::Leadership;
+use crate::outcome::{Freshness, Leadership};
 
 /// Random ids have six digits: readable, and hardly ever equal.
 const RANDOM_IDS: std::ops::Range<u64> = 100_000..1_000_000;
@@ -28,6 +31,8 @@ const RANDOM_IDS: std::ops::Range<u64> = 100_000..1_000_000;
 const SEARCH_MAX: Duration = Duration::from_secs(3);
 /// Timeout of the question whether there is a cluster, and pause between two of them.
 const SEARCH_PAUSE: Duration = Duration::from_millis(500);
+/// Timeout of the question whether this node was removed.
+const REMOVAL_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long the leader waits in one call for a node that catches up.
 const CATCH_UP_MAX: Duration = Duration::from_secs(20);
 /// Timeout of such a call. It includes two changes of the membership.
@@ -40,7 +45,18 @@ pub async fn choose_id(world: &World, config: Config) -> Result<Config, DataDirE
     let found = DataDir::owner(world, &config.data_dir)?;
     let initial = config.initial_members.iter().find(|(_, address)| **address == config.peer_advertise);
     let node_id = match (&found, initial) {
-        (Some(Identity { node_id, cluster_id: Some(_), .. }), _) => *node_id,
+        (Some(identity @ Identity { cluster_id: Some(_), .. }), _) => {
+            if !config.rejoins || !is_removed(world, &config, identity).await {
+                identity.node_id
+            } else {
+                tracing::warn!(
+                    node_id = identity.node_id,
+                    "the cluster has removed this node and has its data, so the node empties its directory and joins again"
+                );
+                DataDir::abandon(world, &config.data_dir)?;
+                random_id(world)
+            }
+        }
         (Some(Identity { node_id, incarnation, .. }), _) if !is_taken(world, &config, *node_id, *incarnation).await => {
             *node_id
         }
@@ -50,10 +66,25 @@ pub async fn choose_id(world: &World, config: Config) -> Result<Config, DataDirE
                 // At its first start the node reached no other one. It took an id that its cluster had used.
                 DataDir::abandon(world, &config.data_dir)?;
             }
-            RANDOM_IDS.start + world.random.next_u64() % (RANDOM_IDS.end - RANDOM_IDS.start)
+            random_id(world)
         }
     };
     Ok(Config { node_id, chose_id: true, ..config })
+}
+
+fn random_id(world: &World) -> NodeId {
+    RANDOM_IDS.start + world.random.next_u64() % (RANDOM_IDS.end - RANDOM_IDS.start)
+}
+
+/// Whether the cluster of this directory confirms that it has removed the node. That proves that the cluster has the data of
+/// the directory: see [`Replica::confirms_removal`]. Silence and other clusters prove nothing.
+async fn is_removed(world: &World, config: &Config, identity: &Identity) -> bool {
+    let Identity { node_id, incarnation, .. } = *identity;
+    let request = JoinRequest { node_id, incarnation, peer_address: config.peer_advertise.clone(), only_ask: true };
+    let others = config.initial_members.values().filter(|address| **address != config.peer_advertise);
+    let answers = join_all(others.map(|address| ask_to_join(world, address, request.clone(), REMOVAL_TIMEOUT))).await;
+    let is_ours = |answer: &&JoinOutcome| identity.cluster_id.as_ref() == Some(&answer.cluster_id);
+    answers.iter().flatten().filter(is_ours).any(|answer| answer.is_used && !answer.is_member)
 }
 
 /// Whether a cluster exists in which the data directory of this incarnation cannot have this id: the cluster has used it
@@ -89,6 +120,23 @@ pub(crate) fn join_cluster(replica: &Replica) {
         ask_members(replica.clone());
     } else if config.chose_id {
         spawn(check_id(replica.clone()));
+    }
+    if config.rejoins && replica.inner.shared.data_dir.identity().cluster_id.is_some() {
+        spawn(check_removal(replica.clone()));
+    }
+}
+
+/// Stops this node if it was removed before its start: the cluster may have been unable to confirm that then.
+async fn check_removal(replica: Replica) {
+    let shared = &replica.inner.shared;
+    let identity = shared.data_dir.identity();
+    // Only a member passes a read barrier.
+    while replica.is_ready() && replica.read_barrier(Freshness::Linearizable).await.is_err() {
+        if is_removed(&shared.world, &shared.config, &identity).await {
+            let problem = "this node was removed from its cluster, and joins again at its next start";
+            return shared.failure.stop_node(format!("{problem}: start the node again"));
+        }
+        tokio::time::sleep(JOIN_INTERVAL).await;
     }
 }
 
@@ -142,11 +190,18 @@ impl Replica {
         self.voters().contains(&self.inner.shared.node_id())
     }
 
+    /// Whether the removal of a node is committed, and a majority of the present voters still answers. That majority has
+    /// every entry that the removed node has helped to commit.
+    async fn confirms_removal(&self, node_id: NodeId, incarnation: u64) -> bool {
+        self.inner.shared.has_removed(node_id, incarnation) && self.read_barrier(Freshness::Linearizable).await.is_ok()
+    }
+
     /// Answers a node that wants to join. Only the leader adds it.
     pub(crate) async fn admit(&self, request: JoinRequest) -> JoinOutcome {
         let JoinRequest { node_id, incarnation, peer_address: address, only_ask } = request;
-        let is_used =
-            self.with_state(|state| state.node(node_id).is_some_and(|known| known.incarnation != incarnation));
+        let is_used = self
+            .with_state(|state| state.node(node_id).is_some_and(|known| known.incarnation != incarnation))
+            || self.confirms_removal(node_id, incarnation).await;
         let me = self.inner.shared.node_id();
         let is_member = self.is_member(node_id);
         // A node that has just joined does not know the members yet.
