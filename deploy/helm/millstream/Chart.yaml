@@ -4,5 +4,5 @@ description: "A replicated stream store: Redis Streams on Raft"
 type: application
 version: 0.6.0
 appVersion: "0.6.0"
-# The first version that deletes volumes after scaling down.
+# The first version that knows the retention policy for the volumes of a StatefulSet.
 kubeVersion: ">=1.27.0-0"

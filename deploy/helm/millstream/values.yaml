@@ -1,8 +1,8 @@
-# Number of nodes. Three tolerate the loss of one, five the loss of two. Change it with `helm upgrade` only: `kubectl scale`
-# deletes volumes of nodes that the cluster still needs, and 0 deletes all data.
+# Number of nodes. Three tolerate the loss of one, five the loss of two. 0 stops all nodes. Volumes are never deleted. Change
+# it with `helm upgrade`, which also removes the members of pods that disappear; `kubectl scale` does not.
 replicas: 3
-# Number of nodes that create the cluster at its installation; further ones join it. It cannot change later. With 1, a first
-# node that loses its volume starts a new, empty cluster.
+# Number of nodes that create the cluster at its installation; further ones join it. It cannot change later. If all of
+# these lose their volumes while no further node runs, they start a new, empty cluster.
 initialReplicas: 3
 
 image:
@@ -20,18 +20,19 @@ auth:
 tls:
   # Secret with the keys tls.crt, tls.key and ca.crt, as cert-manager creates it. All ports but 7480 then use TLS. For a release
   # "streams" in the namespace "shop", the certificate needs the names streams-millstream.shop.svc and
-  # *.streams-millstream-nodes.shop.svc.
+  # *.streams-millstream-nodes.shop.svc. If it lists usages, it needs "server auth"; with an image before 0.6.0 or with
+  # MILLSTREAM_TLS_CLIENT_AUTH, also "client auth".
   existingSecret: ""
 
-# Neither can change later; docs/kubernetes.md says how to enlarge the disks.
+# To change either later, see "Enlarge the volumes" in docs/kubernetes.md.
 persistence:
   size: 20Gi
   # Default: that of Kubernetes. Each write waits for an fsync on a majority of the volumes.
   storageClass: ""
 
 # The limit fits the defaults of a node: 700 MiB with 10 million entries of 100 bytes, twice the 1 GiB of maxmemory for values that
-# are not streams, and 512 MiB for Redis connections. Raise it together with maxmemory. The request fits a node that has only
-# streams. See docs/operations/sizing.md.
+# are not streams, and 512 MiB for Redis connections. Change it together with maxmemory; a node logs a warning if they do
+# not fit. The request fits a node that has only streams. See docs/operations/sizing.md.
 resources:
   requests:
     cpu: 500m
@@ -44,6 +45,9 @@ readinessDelaySeconds: 10
 
 # Further environment variables. Each flag of millstream-node has one, such as MILLSTREAM_CHECKPOINT_LOG_BYTES.
 extraEnv: []
+# Further volumes of the nodes, and where they are mounted. /tmp is an emptyDir unless one of these replaces it.
+extraVolumes: []
+extraVolumeMounts: []
 
 # How Redis clients find a node; see docs/failover.md. An image of 0.2.0 ignores these values.
 redis:
@@ -122,6 +126,11 @@ backup:
   schedules:
     - { name: daily, schedule: "0 3 * * *" }
     - { name: weekly, schedule: "0 5 * * 0" }
+  # With `replicas: 0`: a job makes a backup from this claim of a node, without a majority and without a password. See "A lost
+  # majority" in docs/operations/kubernetes-backup.md.
+  fromClaim: ""
+  # The name of that backup on existingClaim. The job replaces no file.
+  toFile: last.backup
 
 # See "Restore" in docs/operations/kubernetes-backup.md.
 restore:
@@ -170,3 +179,7 @@ tolerations: []
 priorityClassName: ""
 # Default: nodes prefer machines and zones without another one.
 affinity: {}
+# A node stays Pending rather than share a machine with another one. This adds to `affinity`.
+requireSeparateMachines: false
+# A constraint without a labelSelector counts the nodes of this release.
+topologySpreadConstraints: []

@@ -66,6 +66,9 @@ enableServiceLinks: false
 securityContext:
   {{- .Values.podSecurityContext | default (include "millstream.earlierDefaults" . | fromYaml).podSecurityContext | toYaml | nindent 2 }}
 volumes:
+  # The root is read-only.
+  - name: tmp
+    emptyDir: {}
   - name: secrets
     projected:
       defaultMode: 0440
@@ -167,6 +170,8 @@ resources:
   requests: { cpu: 50m, memory: 32Mi }
   limits: { memory: 128Mi }
 volumeMounts:
+  - name: tmp
+    mountPath: /tmp
   - name: secrets
     mountPath: /etc/millstream
     readOnly: true
@@ -208,7 +213,25 @@ resources:
 {{- end }}
 {{- end }}
 
-{{- /* The flags for restore.point. Nodes with data would ignore them, so this fails if there are any. */}}
+{{- /*
+Fails unless a restore can create a new cluster: nodes with the data of the former one would ignore the restore, or continue beside
+it. The argument is a list of the context and the number of the first pod whose volume must not exist.
+*/}}
+{{- define "millstream.requireNoCluster" -}}
+{{- $top := index . 0 }}
+{{- $fullname := include "millstream.fullname" $top }}
+{{- if ((lookup "apps/v1" "StatefulSet" $top.Release.Namespace $fullname).spec).replicas }}
+{{- fail "a restore creates a new cluster: stop the nodes with replicas=0 and delete their volumes, or choose another name" }}
+{{- end }}
+{{- range $ordinal := untilStep (index . 1) 9 1 }}
+{{- $claim := printf "data-%s-%d" $fullname $ordinal }}
+{{- if lookup "v1" "PersistentVolumeClaim" $top.Release.Namespace $claim }}
+{{- fail (printf "the volume %s exists, but a restore needs empty ones: delete it, or clear the values under restore to keep its data" $claim) }}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{- /* The flags for restore.point. */}}
 {{- define "millstream.restoreArgs" -}}
 {{- $fullname := include "millstream.fullname" . }}
 {{- $restore := .Values.restore }}
@@ -216,14 +239,8 @@ resources:
 {{- $present := lookup "apps/v1" "StatefulSet" .Release.Namespace $fullname }}
 {{- if not (or $restore.from (.Values.archive).url) }}
 {{- fail "restore.point needs archive.url or restore.from" }}
-{{- else if and $present (not (has $flag (index $present.spec.template.spec.containers 0).args)) }}
-{{- fail "a restore creates a new cluster: uninstall this release and delete its volumes, or choose another name" }}
-{{- end }}
-{{- range $ordinal := until 9 }}
-{{- $claim := printf "data-%s-%d" $fullname $ordinal }}
-{{- if and (not $present) (lookup "v1" "PersistentVolumeClaim" $.Release.Namespace $claim) }}
-{{- fail (printf "the volume %s exists, but a restore needs empty ones: delete it, or clear restore.point to keep its data" $claim) }}
-{{- end }}
+{{- else if not (and $present (has $flag (index $present.spec.template.spec.containers 0).args)) }}
+{{- include "millstream.requireNoCluster" (list . 0) }}
 {{- end }}
 - {{ quote $flag }}
 {{- with $restore.from }}
@@ -235,5 +252,32 @@ resources:
 {{- end }}
 {{- if $restore.hold }}
 - --restore-hold
+{{- end }}
+{{- end }}
+
+{{- /* Where the pods of the nodes may run. */}}
+{{- define "millstream.placement" -}}
+{{- $nodes := dict "matchLabels" (include "millstream.selectorLabels" . | fromYaml) }}
+{{- $affinity := .Values.affinity | default dict | deepCopy }}
+{{- if not $affinity }}
+{{- $preferred := list }}
+{{- range list "kubernetes.io/hostname" "topology.kubernetes.io/zone" }}
+{{- $preferred = append $preferred (dict "weight" 50 "podAffinityTerm" (dict "topologyKey" . "labelSelector" $nodes)) }}
+{{- end }}
+{{- $affinity = dict "podAntiAffinity" (dict "preferredDuringSchedulingIgnoredDuringExecution" $preferred) }}
+{{- end }}
+{{- if .Values.requireSeparateMachines }}
+{{- $apart := $affinity.podAntiAffinity | default dict }}
+{{- $key := "requiredDuringSchedulingIgnoredDuringExecution" }}
+{{- $required := append (get $apart $key | default list) (dict "topologyKey" "kubernetes.io/hostname" "labelSelector" $nodes) }}
+{{- $_ := set $affinity "podAntiAffinity" (set $apart $key $required) }}
+{{- end -}}
+affinity:
+  {{- toYaml $affinity | nindent 2 }}
+{{- with .Values.topologySpreadConstraints }}
+topologySpreadConstraints:
+  {{- range . }}
+  - {{ ternary . (set (deepCopy .) "labelSelector" $nodes) (hasKey . "labelSelector") | toYaml | indent 4 | trim }}
+  {{- end }}
 {{- end }}
 {{- end }}

@@ -18,6 +18,9 @@ metadata:
 spec:
   schedule: {{ .schedule | quote }}
   concurrencyPolicy: Forbid
+  {{- if not $.Values.replicas }}
+  suspend: true
+  {{- end }}
   jobTemplate:
     spec:
       backoffLimit: 3

@@ -2,16 +2,9 @@
 {{- if (.Values.restore).file }}
 {{- $fullname := include "millstream.fullname" . }}
 {{- $isArchive := hasPrefix "s3://" .Values.restore.file }}
-{{- if lookup "apps/v1" "StatefulSet" .Release.Namespace $fullname }}
-{{- fail "a restore creates a new cluster: uninstall this release and delete its volumes, or choose another name" }}
-{{- end }}
-{{- /* Nodes with the data of the former cluster would continue it beside the new one. */}}
-{{- range $ordinal := untilStep (ternary 0 1 .Release.IsInstall) 9 1 }}
-{{- $claim := printf "data-%s-%d" $fullname $ordinal }}
-{{- if lookup "v1" "PersistentVolumeClaim" $.Release.Namespace $claim }}
-{{- fail (printf "the volume %s exists, but a restore needs empty ones: delete it, or choose another name" $claim) }}
-{{- end }}
-{{- end }}
+{{- /* A release that restores already has the first volume. */}}
+{{- $isFirst := or .Release.IsInstall (not (empty (lookup "apps/v1" "StatefulSet" .Release.Namespace $fullname))) }}
+{{- include "millstream.requireNoCluster" (list . (ternary 0 1 $isFirst)) }}
 apiVersion: v1
 kind: PersistentVolumeClaim
 metadata:
@@ -73,6 +66,8 @@ spec:
           resources:
             {{- toYaml .Values.resources | nindent 12 }}
           volumeMounts:
+            - name: tmp
+              mountPath: /tmp
             - name: data
               mountPath: /var/lib/millstream
             - name: {{ ternary "secrets" "backups" $isArchive }}

@@ -1,5 +1,5 @@
 {{- /*
-Removes the members whose pods will disappear, before the StatefulSet shrinks.
+Removes the members whose pods will disappear, before the StatefulSet shrinks. With 0 replicas, all nodes stop and remain members.
 
 An upgrade runs this job only then: a cluster that does not serve must not prevent an upgrade that repairs it. A rollback runs the
 job of the old revision, which cannot know the present number of pods, so there it always runs. It removes nothing if all pods remain.
@@ -7,7 +7,7 @@ job of the old revision, which cannot know the present number of pods, so there 
 {{- $fullname := include "millstream.fullname" . }}
 {{- $domain := include "millstream.domain" . }}
 {{- $present := lookup "apps/v1" "StatefulSet" .Release.Namespace $fullname }}
-{{- if not (.Values.restore).file }}
+{{- if and .Values.replicas (not (.Values.restore).file) }}
 apiVersion: batch/v1
 kind: Job
 metadata:

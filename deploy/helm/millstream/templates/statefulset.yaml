@@ -8,7 +8,7 @@
 {{- $present := lookup "apps/v1" "StatefulSet" .Release.Namespace $fullname }}
 {{- if and $present (not (has $initialMembers (index $present.spec.template.spec.containers 0).args)) }}
 {{- fail "initialReplicas must keep its value; replicas changes the number of nodes" }}
-{{- else if and .Release.IsInstall (lt (int .Values.replicas) (int .Values.initialReplicas)) }}
+{{- else if and .Release.IsInstall .Values.replicas (lt (int .Values.replicas) (int .Values.initialReplicas)) }}
 {{- fail "replicas is less than initialReplicas: set both" }}
 {{- end }}
 {{- $restore := .Values.restore | default dict }}
@@ -16,6 +16,16 @@
 {{- fail "restore.point excludes restore.file, restore.extraArgs and restore.withoutUsers" }}
 {{- end }}
 {{- if not $restore.file }}
+{{- with lookup "batch/v1" "Job" .Release.Namespace (printf "%s-restore" $fullname) }}
+{{- if and $.Values.replicas (not (.status).succeeded) }}
+{{- fail (printf "the job %s has not succeeded, so the nodes would form an empty cluster: wait for it, or read its log" .metadata.name) }}
+{{- end }}
+{{- end }}
+{{- $mounts := .Values.extraVolumeMounts | default list }}
+{{- $hasTmp := false }}
+{{- range $mounts }}
+{{- $hasTmp = or $hasTmp (eq (clean .mountPath) "/tmp") }}
+{{- end }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -27,9 +37,9 @@ spec:
   serviceName: {{ $fullname }}-nodes
   # A node is ready only when a majority runs.
   podManagementPolicy: Parallel
-  # A member that was removed cannot return with its data.
+  # Kubernetes cannot know whether a volume has the last copy. A node does: see MILLSTREAM_REJOIN.
   persistentVolumeClaimRetentionPolicy:
-    whenScaled: Delete
+    whenScaled: Retain
     whenDeleted: Retain
   selector:
     matchLabels:
@@ -42,32 +52,21 @@ spec:
         {{- with .Values.podLabels }}
         {{- toYaml . | nindent 8 }}
         {{- end }}
-      {{- with .Values.podAnnotations }}
       annotations:
-        {{- toYaml . | nindent 8 }}
-      {{- end }}
+        {{- /* Otherwise the emptyDir would keep the autoscaler from removing a machine. */}}
+        {{- $evictable := dict "cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes" "tmp" }}
+        {{- merge (.Values.podAnnotations | default dict | deepCopy) $evictable | toYaml | nindent 8 }}
     spec:
       {{- with include "millstream.serviceAccountName" . }}
       serviceAccountName: {{ quote . }}
       {{- end }}
       {{- include "millstream.podSpec" . | nindent 6 }}
+        {{- with .Values.extraVolumes }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
       # A leader transfers its leadership first.
       terminationGracePeriodSeconds: 60
-      affinity:
-        {{- if .Values.affinity }}
-        {{- toYaml .Values.affinity | nindent 8 }}
-        {{- else }}
-        podAntiAffinity:
-          preferredDuringSchedulingIgnoredDuringExecution:
-            {{- range list "kubernetes.io/hostname" "topology.kubernetes.io/zone" }}
-            - weight: 50
-              podAffinityTerm:
-                topologyKey: {{ . }}
-                labelSelector:
-                  matchLabels:
-                    {{- include "millstream.selectorLabels" $ | nindent 20 }}
-            {{- end }}
-        {{- end }}
+      {{- include "millstream.placement" . | nindent 6 }}
       containers:
         - {{ include "millstream.container" . | indent 10 | trim }}
           args:
@@ -105,6 +104,9 @@ spec:
             {{- include "millstream.env" . | nindent 12 }}
             - name: MILLSTREAM_ADMIN
               value: $(MILLSTREAM_USER):$(MILLSTREAM_PASSWORD)
+            # After scaling down and up, the pod has the volume of a removed member. An earlier image would refuse a flag.
+            - name: MILLSTREAM_REJOIN
+              value: "true"
             {{- if (.Values.console).enabled }}
             - name: MILLSTREAM_CONSOLE_LISTEN
               value: 0.0.0.0:7424
@@ -154,8 +156,9 @@ spec:
               path: /readyz
               port: http
             initialDelaySeconds: {{ dig "readinessDelaySeconds" 10 .Values.AsMap }}
-            periodSeconds: 3
-            failureThreshold: 2
+            # A node that is cut off sends its clients away, and the Service must not lead them back.
+            periodSeconds: 1
+            failureThreshold: 3
           resources:
             {{- toYaml .Values.resources | nindent 12 }}
           volumeMounts:
@@ -164,6 +167,13 @@ spec:
             - name: secrets
               mountPath: /etc/millstream
               readOnly: true
+            {{- if not $hasTmp }}
+            - name: tmp
+              mountPath: /tmp
+            {{- end }}
+            {{- with $mounts }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
   volumeClaimTemplates:
     - metadata:
         name: data

@@ -1,0 +1,47 @@
+{{- /*
+Makes a backup from the volume of a stopped node, and verifies it. The temporary copies go to the volume for backups, because the
+disk of a machine may be too small for them.
+*/}}
+{{- if (.Values.backup).fromClaim }}
+{{- if or .Values.replicas (.Values.restore).file }}
+{{- fail "backup.fromClaim needs replicas=0 and excludes restore.file: a running node locks its volume" }}
+{{- end }}
+{{- $file := printf "/backups/%s" (.Values.backup.toFile | default "last.backup") }}
+{{- $verify := list "archive" "verify" $file "--scratch=/backups" }}
+{{- $backup := list "backup" $file "--data-dir=/var/lib/millstream" "--scratch=/backups" }}
+apiVersion: batch/v1
+kind: Job
+metadata:
+  # A job cannot be changed, so each attempt gets another one.
+  name: {{ include "millstream.fullname" . }}-backup-{{ .Release.Revision }}
+  labels:
+    {{- include "millstream.labels" . | nindent 4 }}
+spec:
+  backoffLimit: 0
+  template:
+    metadata:
+      labels:
+        app.kubernetes.io/name: {{ .Chart.Name }}-from-claim
+        app.kubernetes.io/instance: {{ .Release.Name }}
+    spec:
+      {{- include "millstream.podSpec" . | nindent 6 }}
+        - name: data
+          persistentVolumeClaim:
+            claimName: {{ .Values.backup.fromClaim }}
+        - name: backups
+          persistentVolumeClaim:
+            claimName: {{ required "backup.fromClaim needs backup.existingClaim, the volume for the file" .Values.backup.existingClaim }}
+      restartPolicy: Never
+      {{- range $kind, $args := dict "initContainers" $backup "containers" $verify }}
+      {{ $kind }}:
+        - {{ set (include "millstream.container" $ | fromYaml) "name" (first $args) | toYaml | indent 10 | trim }}
+          args: {{ toJson $args }}
+          resources:
+            {{- toYaml $.Values.resources | nindent 12 }}
+          volumeMounts:
+            - name: data
+              mountPath: /var/lib/millstream
+            - name: backups
+              mountPath: /backups
+      {{- end }}
+{{- end }}
