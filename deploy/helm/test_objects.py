@@ -1,4 +1,4 @@
-"""Checks the objects that the chart creates for the values in test.sh, which sends them as JSON to stdin."""
+"""Checks the objects that the chart creates for fixtures/values.yaml. test_templates.sh sends them as JSON to stdin."""
 
 import json
 import sys
@@ -55,7 +55,7 @@ assert matches(
         "MILLSTREAM_SENTINEL_WITHOUT_AUTH": "true",
         "MILLSTREAM_RESP_ADVERTISE": "$(POD_NAME).example.net:6379",
         "MILLSTREAM_CONSOLE_LISTEN": "0.0.0.0:7424",
-        "MILLSTREAM_CONSOLE_HOST": "streams-millstream-console.streams.svc,streams.example.net,streams",
+        "MILLSTREAM_CONSOLE_HOST": "streams-millstream-console.shop.svc,streams.example.net,streams",
     },
     variables,
 ), variables
@@ -76,10 +76,27 @@ restore_from = "--restore-from=s3://old/streams?region=west&credentials-file=/et
 restore_flags = {"--restore=before-index:7", restore_from, "--source-cluster=0123", "--restore-hold"}
 assert restore_flags <= set(node["spec"]["containers"][0]["args"])
 restore_keys = {"name": "old-keys", "items": [{"key": "credentials", "path": "restore-credentials"}]}
-assert {"secret": restore_keys} in node["spec"]["volumes"][0]["projected"]["sources"]
+volumes = {volume["name"]: volume for volume in node["spec"]["volumes"]}
+assert {"secret": restore_keys} in volumes["secrets"]["projected"]["sources"]
 startup = node["spec"]["containers"][0]["startupProbe"]
 assert startup["periodSeconds"] * startup["failureThreshold"] == 24 * 3600
 
 # Only the pods that use the archive get its role.
 assert objects["ServiceAccount", "streams-millstream"]["metadata"]["annotations"]["eks.amazonaws.com/role-arn"] == "archive"
 assert [pod["spec"].get("serviceAccountName") for pod in (node, scale_down, backup)] == ["streams-millstream", None, None]
+
+retention = objects["StatefulSet", "streams-millstream"]["persistentVolumeClaimRetentionPolicy"]
+assert retention == {"whenScaled": "Retain", "whenDeleted": "Retain"}, retention
+
+nodes = objects["StatefulSet", "streams-millstream"]["selector"]
+assert node["spec"]["affinity"]["podAntiAffinity"]["requiredDuringSchedulingIgnoredDuringExecution"] == [
+    {"topologyKey": "rack", "labelSelector": {"matchLabels": {"app": "database"}}},
+    {"topologyKey": "kubernetes.io/hostname", "labelSelector": nodes},
+]
+spread = [constraint["labelSelector"] for constraint in node["spec"]["topologySpreadConstraints"]]
+assert spread == [nodes, {"matchLabels": {"team": "orders"}}], spread
+
+assert volumes["scratch"]["persistentVolumeClaim"] == {"claimName": "scratch"}
+for pod, name in ((node, "scratch"), (scale_down, "tmp"), (backup, "tmp")):
+    mounts = pod["spec"]["containers"][0]["volumeMounts"]
+    assert [mount["name"] for mount in mounts if mount["mountPath"] == "/tmp"] == [name], mounts

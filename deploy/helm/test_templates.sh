@@ -1,0 +1,40 @@
+# shellcheck shell=bash disable=SC2154
+# The case of test.sh that runs no pods: the API server checks the objects of the chart.
+
+render() { helm template streams "$chart" "$@"; }
+
+case_templates() {
+  local values=$here/fixtures/values.yaml objects
+  helm lint --strict "$chart" --values "$values" --set podMonitor.enabled=true >/dev/null
+  render --values "$values" | kubectl create --dry-run=server -f - -o json | jq --slurp '{items: .}' | python3 "$here/test_objects.py"
+  # The longest name of a release.
+  helm template "$(printf 'a%.0s' {1..53})" "$chart" --values "$values" | kubectl create --dry-run=server -f - >/dev/null
+
+  # Without TLS, the command line sends a password only to these addresses: in the pods and in the job.
+  (($(render | grep -c 'value: http://') == 2)) || cluster_fail "without TLS, the command line would refuse to log in"
+
+  objects=$(render)
+  [[ $objects != *serviceAccountName* && $objects != *'kind: ServiceAccount'* ]] || cluster_fail "pods should keep the default account"
+  [[ $objects == *preferredDuring* && $objects != *requiredDuring* ]] || cluster_fail "nodes should only prefer separate machines"
+  objects=$(render --set requireSeparateMachines=true)
+  [[ $objects == *topology.kubernetes.io/zone* && $objects == *requiredDuring* ]] || cluster_fail "nodes should still prefer separate zones"
+  objects=$(render --set serviceAccount.name=own,restore.file=s3://bucket/streams)
+  [[ $objects == *'serviceAccountName: "own"'* && $objects != *'kind: ServiceAccount'* ]] ||
+    cluster_fail "a restore should use the existing account"
+  [[ $(render --set replicas=0) != *'kind: Job'* ]] || cluster_fail "stopping the nodes should remove no member"
+
+  # The console is off by default, and a rule for it opens nothing then.
+  objects=$(render --set networkPolicy.enabled=true --set-json 'networkPolicy.console=[{"podSelector":{}}]')
+  [[ ${objects,,} != *console* && $objects != *7424* ]] || cluster_fail "the console should be off by default"
+  # A rule without sources would open the port to everyone.
+  objects=$(render --set networkPolicy.enabled=true,console.enabled=true -s templates/networkpolicy.yaml)
+  [[ $objects != *7424* ]] || cluster_fail "without networkPolicy.console, no pod should reach the console"
+
+  refuses replicas=-1 "minimum: got -1"
+  refuses redis.mode=sentinel "must be one of"
+  refuses 'console.hosts={https://streams.example.net}' "does not match pattern"
+  refuses restore.point=yesterday "does not match pattern"
+  refuses restore.point=latest "needs archive.url"
+  refuses restore.point=latest,restore.withoutUsers=true "restore.point excludes"
+  refuses backup.fromClaim=data-streams-millstream-0 "needs replicas=0"
+}
