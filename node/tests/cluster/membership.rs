@@ -677,6 +677,8 @@ fn an_empty_initial_member_forms_no_cluster_beside_members_that_have_joined() {
     cluster.join(2, with_one_initial_member).expect("it starts");
     next_voter(&cluster, 2, 0);
     cluster.converged();
-    cluster.stop(1);
+    // As the leader, the survivor would send its log instead of only probing.
+    (1..=2).for_each(|id| cluster.stop(id));
+    cluster.boot(2).expect("it starts again");
     start_empty_in_vain(&mut cluster, &[1]);
 }
