@@ -3,6 +3,7 @@
 use std::fmt;
 use std::hash::{BuildHasher, Hasher, RandomState};
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -23,14 +24,17 @@ use crate::{Connector, Error, Freshness, Rpc, TcpConnector};
 /// would cause endless retries.
 const SESSIONS_LOST_MAX: u32 = 3;
 
+/// Response metadata in which a node that cannot serve names the members, separated by commas.
+const MEMBERS_METADATA: &str = "millstream-members";
+
 /// A source of random numbers, for the delays between attempts.
 pub type Random = Arc<dyn Fn() -> u64 + Send + Sync>;
 
 /// How to connect to a cluster. Start from [`ClientOptions::new`] or the default.
 #[derive(Clone)]
 pub struct ClientOptions {
-    /// Some nodes as `host:port`. One that answers is sufficient to find the others. Default: `127.0.0.1:7420`. For a
-    /// cluster with users and TLS: `https://user:password@host:port`.
+    /// Nodes as `host:port`. One that serves is sufficient to find the leader; see also [`Client::with_discovery`]. Default:
+    /// `127.0.0.1:7420`. For a cluster with users and TLS: `https://user:password@host:port`.
     pub endpoints: Vec<String>,
     /// Time limit of a call with all its retries, in addition to the time that it waits for entries. It should exceed
     /// the duration of an election. Default: 10 seconds.
@@ -87,6 +91,8 @@ pub struct Client {
     pub(crate) freshness: Freshness,
     pub(crate) request_key: Option<String>,
     pub(crate) on_full_stream: Option<ErrorCallback>,
+    pub(crate) discovers: bool,
+    pub(crate) fails_if_held: bool,
 }
 
 type ErrorCallback = Arc<dyn Fn(&Error) + Send + Sync>;
@@ -100,6 +106,8 @@ pub(crate) struct Shared {
     /// For calls that wait for entries. They would keep the window of the other session from advancing.
     pub(crate) waiting: Lane,
     pub(crate) random: Random,
+    /// A write of a handle [that fails if held](Client::failing_if_held) has succeeded.
+    pub(crate) has_written: AtomicBool,
 }
 
 impl Client {
@@ -113,6 +121,7 @@ impl Client {
             quick: Lane::default(),
             waiting: Lane::default(),
             random,
+            has_written: AtomicBool::new(false),
         };
         Ok(Self {
             shared: Arc::new(shared),
@@ -120,6 +129,8 @@ impl Client {
             freshness: Freshness::default(),
             request_key: None,
             on_full_stream: None,
+            discovers: false,
+            fails_if_held: false,
         })
     }
 
@@ -146,6 +157,28 @@ impl Client {
     /// [`Producer`](crate::Producer) waits for room. The callback must not block.
     pub fn with_full_stream_callback(&self, callback: impl Fn(&Error) + Send + Sync + 'static) -> Self {
         Self { on_full_stream: Some(Arc::new(callback)), ..self.clone() }
+    }
+
+    /// Returns a handle of this client that also tries the other members, if a node that cannot serve names them. Like the leader,
+    /// they are reached through the [connector](ClientOptions::connector), and get the credentials. Nodes up to 0.5.0 name none.
+    pub fn with_discovery(&self) -> Self {
+        Self { discovers: true, ..self.clone() }
+    }
+
+    /// Returns a handle of this client for interactive programs. If all endpoints are held in a way that only an operator ends, as
+    /// those of a standby are, a call fails at once with [`Error::Refused`] and NOT_READY. After the first successful write, calls
+    /// wait until their deadline as usual, because a load balancer may be about to move the client.
+    pub fn failing_if_held(&self) -> Self {
+        Self { fails_if_held: true, ..self.clone() }
+    }
+
+    /// Learns the members that the metadata of a response name.
+    pub(crate) fn discover(&self, metadata: &http::HeaderMap) {
+        if self.discovers
+            && let Some(members) = metadata.get(MEMBERS_METADATA).and_then(|members| members.to_str().ok())
+        {
+            self.shared.endpoints.discover(members);
+        }
     }
 
     /// The endpoints from the options, as `host:port`.

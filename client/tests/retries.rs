@@ -45,6 +45,42 @@ async fn circular_leader_hints_cause_backoff() {
     assert!((50..=200).contains(&asked), "{asked}");
 }
 
+const STANDBY: Step = Step::Refuse(ErrorReason::NotReady, &[("hold", "standby")]);
+const SWITCHED: Step = Step::Refuse(ErrorReason::NotReady, &[("hold", "switched")]);
+
+#[tokio::test(start_paused = true)]
+async fn an_interactive_client_fails_when_all_endpoints_have_the_same_lasting_hold() {
+    let cluster = Cluster::new(&["a:1", "b:1"]);
+    cluster.script("a:1", "append", [STANDBY]);
+    cluster.script("b:1", "append", [STANDBY]);
+    let client = cluster.client(&["a:1", "b:1"]).failing_if_held();
+    let error = client.append(entry()).await.expect_err("held");
+    assert!(matches!(error, Error::Refused { .. }) && error.is_retryable(), "{error}");
+    assert_eq!((error.metadata("hold"), cluster.seen("append").len()), (Some("standby"), 2));
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_interactive_client_waits_for_a_switch() {
+    let cluster = Cluster::new(&["a:1", "b:1"]);
+    cluster.script("a:1", "append", vec![SWITCHED; 3]);
+    cluster.script("b:1", "append", vec![STANDBY; 2]);
+    let client = cluster.client(&["a:1", "b:1"]).failing_if_held();
+    client.append(entry()).await.expect("the sites differ");
+    cluster.script("a:1", "append", vec![SWITCHED; 3]);
+    cluster.script("b:1", "append", vec![SWITCHED; 2]);
+    client.append(entry()).await.expect("it has written before");
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_unreachable_site_does_not_hide_the_hold_of_the_other() {
+    let cluster = Cluster::new(&["a:1"]);
+    cluster.script("a:1", "append", vec![SWITCHED; 1_000]);
+    for endpoints in [["a:1", "down:1"], ["down:1", "a:1"]] {
+        let error = cluster.client(&endpoints).append(entry()).await.expect_err("no site accepts it");
+        assert!(matches!(error, Error::Unavailable { reason: Some(ErrorReason::NotReady), .. }), "{error}");
+    }
+}
+
 #[tokio::test(start_paused = true)]
 async fn a_forwarding_follower_names_the_leader() {
     let cluster = Cluster::new(&["a:1", "b:1"]);

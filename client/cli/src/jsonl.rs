@@ -177,7 +177,7 @@ async fn append_items(client: &Client, items: Vec<Item>) -> (Vec<Item>, Vec<Resu
                     _ => Err(mismatch()),
                 })),
                 // One entry is malformed and nothing was appended: append those before it, then that one alone.
-                Err(error @ Error::Refused { .. }) => {
+                Err(error) if concerns_entry(&error) => {
                     let place = error.metadata("operation").and_then(|place| place.parse().ok());
                     size = place.filter(|place| (1..part.len()).contains(place)).unwrap_or(1);
                     continue;
@@ -195,13 +195,18 @@ async fn append_items(client: &Client, items: Vec<Item>) -> (Vec<Item>, Vec<Resu
             size = 1;
         }
         if let Some(Err(error)) = outcomes.last()
-            && !matches!(error, Error::Refused { .. })
+            && !concerns_entry(error)
         {
             break;
         }
         size *= 2;
     }
     (items, outcomes)
+}
+
+/// Whether other entries may succeed after this error. A held cluster refuses all of them.
+fn concerns_entry(error: &Error) -> bool {
+    matches!(error, Error::Refused { .. }) && !error.is_retryable()
 }
 
 /// The results so far.
@@ -232,7 +237,7 @@ impl Tally {
                     self.appended += 1;
                     self.last_id = Some(done.id);
                 }
-                Ok(Some(Err(error @ Error::Refused { .. }))) => self.refuse(item, &error),
+                Ok(Some(Err(error))) if concerns_entry(&error) => self.refuse(item, &error),
                 Err(problem) => self.refuse(item, problem),
                 Ok(Some(Err(error))) => {
                     let mut lines = LineNumbers::default();

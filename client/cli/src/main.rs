@@ -68,7 +68,7 @@ struct Cli {
 
 #[derive(Args)]
 struct Global {
-    /// Some nodes of the cluster, separated by commas; the client discovers the others. The default port is 7420
+    /// Some nodes of the cluster, separated by commas; the client discovers the others through one that runs. The default port is 7420
     #[arg(
         long,
         global = true,
@@ -218,6 +218,7 @@ async fn run(cli: Cli, matches: &ArgMatches) -> Result<(), CliError> {
     let options =
         login.apply(ClientOptions { deadline: timeout, connector, ..ClientOptions::new(endpoints.clone()) })?;
     let client = Client::connect(options.clone())?.with_full_stream_callback(full_stream::report);
+    let client = client.with_discovery().failing_if_held();
     // These report each unreachable endpoint themselves, and do not wait for it.
     let is_status = matches!(cli.verb, Verb::Cluster(cluster::Cluster::Status | cluster::Cluster::Health(_)));
     let verb = async {

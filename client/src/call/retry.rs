@@ -1,6 +1,7 @@
 //! The retry loop: attempts of a call, and the classification of their errors.
 
 use std::collections::BTreeMap;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -12,6 +13,7 @@ use tonic::Code;
 use tonic_types::StatusExt;
 
 use super::backoff::Backoff;
+use super::holds::Holds;
 use super::message::Request;
 use super::session::{Lane, Ticket};
 use crate::transport::endpoints::Address;
@@ -65,6 +67,7 @@ impl Client {
         let mut redirections = 0;
         let mut maybe_applied = false;
         let mut last_error = None;
+        let mut holds = Holds::default();
         loop {
             if !maybe_applied {
                 key_deadline = has_key.then(|| Instant::now() + KEY_RETRY_TIME);
@@ -73,7 +76,12 @@ impl Client {
             }
             let address = endpoints.pick(any_node);
             let failure = match self.attempt(&address, request, deadline).await {
-                Ok(response) => return Ok(response),
+                Ok(response) => {
+                    if self.fails_if_held && mutates {
+                        self.shared.has_written.store(true, Ordering::Relaxed);
+                    }
+                    return Ok(response);
+                }
                 Err(failure) => failure,
             };
             let mut pause = true;
@@ -99,6 +107,11 @@ impl Client {
                 }
                 AttemptError::Refused { traits, message, metadata } => {
                     maybe_applied |= mutates && !traits.no_side_effects;
+                    holds.note(&address, &metadata);
+                    let is_impatient = self.fails_if_held && !self.shared.has_written.load(Ordering::Relaxed);
+                    if is_impatient && !maybe_applied && holds.last_at(endpoints.list()) {
+                        return Err(Error::Refused { reason: traits.reason, message, metadata });
+                    }
                     match traits.reason {
                         ErrorReason::NotLeader => {
                             let hint = metadata.get("leader_address").filter(|hint| !hint.is_empty());
@@ -134,8 +147,13 @@ impl Client {
                 }
             };
             tracing::debug!(%address, path = request.path(), problem = problem.message, "attempt failed");
-            // A redirection says less than the error before it.
-            if last_error.is_none() || problem.reason != Some(ErrorReason::NotLeader) {
+            // A redirection says less than the error before it. So does a failed connection to another site, or to an address
+            // that the caller has not given.
+            let says_less = match problem.reason {
+                Some(reason) => reason == ErrorReason::NotLeader,
+                None => !maybe_applied && (!holds.is_empty() || self.discovers && !endpoints.list().contains(&address)),
+            };
+            if last_error.is_none() || !says_less {
                 last_error = Some(problem);
             }
 
@@ -211,6 +229,7 @@ impl Client {
                 Ok(response)
             }
             Ok(Err(error)) => {
+                self.discover_from(&error);
                 let failure = classify(error);
                 if matches!(failure, AttemptError::NotSent(_) | AttemptError::Lost(_)) {
                     self.shared.pool.discard(address, connection.number);
@@ -218,6 +237,13 @@ impl Client {
                 Err(failure)
             }
             Err(_) => Err(AttemptError::TimedOut { sent: true }),
+        }
+    }
+
+    /// Learns the members that the error of a node names.
+    pub(crate) fn discover_from(&self, error: &CallError) {
+        if let CallError::Status(status) = error {
+            self.discover(status.metadata().as_ref());
         }
     }
 

@@ -48,7 +48,9 @@ impl Client {
         let sent =
             grpc::send(&connection, path, self.shared.endpoints.authorization(), None, body).map_err(query_error)?;
         let response = tokio::time::timeout(SILENCE_MAX, sent.response()).await.map_err(|_| Error::Deadline)?;
-        Ok(response.map_err(query_error)?.1)
+        let (metadata, messages) = response.inspect_err(|error| self.discover_from(error)).map_err(query_error)?;
+        self.discover(&metadata);
+        Ok(messages)
     }
 }
 

@@ -142,7 +142,8 @@ async fn open(
         let failed = |error| failed(&client, &address, connection.number, error);
         let (sent, mut requests) = grpc::open(&connection, PATH, endpoints.authorization(), None).map_err(failed)?;
         requests.send(&request(Sent::Start(start)));
-        let (_, mut responses) = sent.response().await.map_err(failed)?;
+        let (metadata, mut responses) = sent.response().await.map_err(failed)?;
+        client.discover(&metadata);
         let Received::Started(started) = receive(&mut responses, failed).await? else {
             return Err(protocol_error("the node did not start the call"));
         };

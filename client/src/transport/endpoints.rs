@@ -25,12 +25,21 @@ pub(crate) struct Endpoints {
     state: Mutex<State>,
 }
 
+#[derive(Default)]
 struct State {
     leader: Option<Address>,
-    /// Index of the endpoint to use while no leader is known.
+    /// The other members that a node has named. They follow the endpoints.
+    discovered: Vec<Address>,
+    /// Index of the endpoint or member to use while no leader is known.
     turn: usize,
     /// Unreachable addresses with the time until which they are avoided. There are at most as many as nodes.
     avoided: BTreeMap<Address, Instant>,
+}
+
+impl State {
+    fn avoids(&self, address: &str) -> bool {
+        self.avoided.get(address).is_some_and(|until| Instant::now() < *until)
+    }
 }
 
 impl Endpoints {
@@ -42,7 +51,7 @@ impl Endpoints {
             return Err(Error::InvalidEndpoint { endpoint: String::new(), problem: "at least one endpoint is needed" });
         }
         let authorization = users.into_iter().flatten().next();
-        Ok(Self { list, authorization, state: Mutex::new(State { leader: None, turn: 0, avoided: BTreeMap::new() }) })
+        Ok(Self { list, authorization, state: Mutex::default() })
     }
 
     pub(crate) fn list(&self) -> &[Address] {
@@ -63,8 +72,21 @@ impl Endpoints {
         let state = self.state();
         match &state.leader {
             Some(leader) if !any_node => leader.clone(),
-            _ => self.list[state.turn % self.list.len()].clone(),
+            _ => self.current(&state).clone(),
         }
+    }
+
+    fn current<'a>(&'a self, state: &'a State) -> &'a Address {
+        self.list.iter().chain(&state.discovered).nth(state.turn).unwrap_or(&self.list[0])
+    }
+
+    /// A node that cannot serve has named the members, separated by commas. They replace those that were named before.
+    pub(crate) fn discover(&self, members: &str) {
+        let mut state = self.state();
+        let members = members.split(',').filter_map(|member| parse(member).ok());
+        let discovered = members.filter(|member| !self.list.contains(member) && !state.avoids(member)).collect();
+        state.discovered = discovered;
+        state.turn %= self.list.len() + state.discovered.len();
     }
 
     /// A node refused a call and named the leader, which must get the next attempt.
@@ -78,8 +100,7 @@ impl Endpoints {
         if state.leader.as_deref() == Some(leader) {
             return;
         }
-        let avoided = state.avoided.get(leader).is_some_and(|until| Instant::now() < *until);
-        if !avoided {
+        if !state.avoids(leader) {
             state.leader = Some(leader.into());
         }
     }
@@ -91,8 +112,8 @@ impl Endpoints {
         if state.leader.as_ref() == Some(address) {
             state.leader = None;
         }
-        if &self.list[state.turn % self.list.len()] == address {
-            state.turn = (state.turn + 1) % self.list.len();
+        if self.current(&state) == address {
+            state.turn = (state.turn + 1) % (self.list.len() + state.discovered.len());
         }
     }
 
@@ -102,6 +123,8 @@ impl Endpoints {
         let mut state = self.state();
         state.avoided.retain(|_, until| now < *until);
         state.avoided.insert(address.clone(), now + AVOID);
+        state.discovered.retain(|member| member != address);
+        state.turn %= self.list.len() + state.discovered.len();
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
@@ -154,6 +177,21 @@ mod tests {
         let error = parse("u:secret@a:b").expect_err("no port").to_string();
         assert!(!error.contains("secret"), "{error}");
         assert!(Endpoints::new(&[], false).is_err());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn named_members_follow_the_endpoints_until_they_are_unreachable() {
+        let endpoints = Endpoints::new(&["a:1".into()], false).expect("valid");
+        let fail = || {
+            let address = endpoints.pick(false);
+            endpoints.move_on(&address);
+            address.to_string()
+        };
+        endpoints.discover("a:1,b:1,,no port,c:1");
+        assert_eq!([fail(), fail(), fail(), fail()], ["a:1", "b:1", "c:1", "a:1"]);
+        endpoints.avoid(&"b:1".into());
+        endpoints.discover("a:1,b:1,c:1");
+        assert_eq!([fail(), fail(), fail()], ["c:1", "a:1", "c:1"]);
     }
 
     #[tokio::test(start_paused = true)]

@@ -6,7 +6,7 @@ use base64::Engine;
 use base64::engine::general_purpose::{STANDARD, STANDARD_NO_PAD};
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use h2::client::ResponseFuture;
-use h2::{RecvStream, SendStream};
+use h2::{Reason, RecvStream, SendStream};
 use http::header::{AUTHORIZATION, CONTENT_TYPE, TE, USER_AGENT};
 use http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode};
 use tonic::{Code, Status};
@@ -27,7 +27,7 @@ const AGENT: HeaderValue = HeaderValue::from_static(concat!("millstream-client/"
 /// Why a call failed.
 #[derive(Debug)]
 pub(crate) enum CallError {
-    /// The request was not sent.
+    /// The request was not sent, or the node has certainly ignored it.
     NotSent(String),
     /// The connection failed, and the request may have been sent.
     Lost(String),
@@ -125,7 +125,15 @@ impl Sent {
     /// Waits for the metadata of the response.
     pub(crate) async fn response(self) -> Result<(HeaderMap, Messages), CallError> {
         let Self { response, call } = self;
-        let (head, body) = response.await.map_err(|error| CallError::Lost(call.explain(&error)))?.into_parts();
+        // A node that sends its clients away completes all calls that it has begun. Only the others get this error.
+        let failed = |error: h2::Error| match error.is_go_away()
+            && error.is_remote()
+            && error.reason() == Some(Reason::NO_ERROR)
+        {
+            true => CallError::NotSent(call.explain(&error)),
+            false => CallError::Lost(call.explain(&error)),
+        };
+        let (head, body) = response.await.map_err(failed)?.into_parts();
         // A call that fails at once has no trailers.
         status(&head.headers).transpose()?;
         if head.status != StatusCode::OK {

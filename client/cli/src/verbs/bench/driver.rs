@@ -133,7 +133,9 @@ async fn measure<W: Workload>(
     pids: &[u32],
 ) -> Result<Measurement, CliError> {
     let connections = load.connections.min(clients);
-    let handles = (0..connections).map(|_| Client::connect(options.clone())).collect::<Result<Vec<_>, _>>()?;
+    let handles = (0..connections)
+        .map(|_| Client::connect(options.clone()).map(|client| client.with_discovery().failing_if_held()))
+        .collect::<Result<Vec<_>, _>>()?;
     workload.prepare(&handles[0]).await?;
     // Connects, finds the leader and opens the session before the measurement. Wrong options fail here.
     for (index, client) in handles.iter().enumerate() {
