@@ -71,7 +71,8 @@ class ServiceConfig(unittest.TestCase):
             with self.subTest(method):
                 fields = {field["name"]: field.get("typeName") for field in requests[service, method]}
                 has_key = fields.get("request") == ".millstream.v1.RequestIdentity"
-                is_idempotent = fields.get("options") == ".millstream.v1.ReadOptions" or method == "CloseSession"
+                # A session whose id was lost expires.
+                is_idempotent = fields.get("options") == ".millstream.v1.ReadOptions" or method.endswith("Session")
                 self.assertEqual("retryPolicy" in config, has_key or is_idempotent)
                 # Retries must end before the key expires, but a timeout must not cut the longest wait short.
                 self.assertEqual(config.get("timeout"), None if method == "Consume" else "3660s" if "wait" in fields else "60s")

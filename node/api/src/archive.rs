@@ -23,7 +23,7 @@ use super::archive_call::{Call, key, point, window};
 use super::call::Encoded;
 use super::codec::{self, decode};
 use super::credentials;
-use super::errors::{ApiError, Result};
+use super::errors::{ApiError, Result, is_refusal_by_hold};
 use super::{audit, undo};
 
 /// Time between two messages with the progress.
@@ -68,16 +68,28 @@ fn messages(
 ) -> impl Stream<Item = std::result::Result<Encoded, Status>> {
     let text = Arc::new(Mutex::new("starting".to_owned()));
     let written = text.clone();
-    let work = rpc(Call { service, caller, request, on_progress: Arc::new(move |text| *written.lock() = text) });
+    let on_progress = Arc::new(move |text| *written.lock() = text);
+    let work = rpc(Call { service: service.clone(), caller, request, on_progress });
+    let work: BoxFuture<'static, _> =
+        Box::pin(async move { work.await.map_err(|error| final_status(error, &service)) });
     futures::stream::unfold(Some((work, text)), |state| async {
         let (mut work, text) = state?;
         if let Ok(last) = tokio::time::timeout(INTERVAL, &mut work).await {
-            return Some((last.map_err(Status::from), None));
+            return Some((last, None));
         }
         // All responses have their progress in the same field.
         let progress = Some(pb::Progress { text: text.lock().clone() });
         Some((Ok(pb::GetArchiveResponse { progress, result: None }.encode_to_vec()), Some((work, text))))
     })
+}
+
+/// An operator has chosen the site for these calls, so the client must not take a refused one to another site.
+fn final_status(error: ApiError, service: &Service) -> Status {
+    let status = Status::from(error);
+    match service.hold_advice() {
+        Some(advice) if is_refusal_by_hold(&status) => ApiError::invalid("node", advice).into(),
+        _ => status,
+    }
 }
 
 async fn get_archive(call: Call) -> Result<Encoded> {

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use millstream_node_access::Denied;
 use millstream_node_archive::ArchiveError;
-use millstream_node_replica::{BackupError, LeaderHint, MembershipError, Unavailable};
+use millstream_node_replica::{BackupError, HoldKind, LeaderHint, MembershipError, Unavailable};
 use millstream_node_service::Error;
 use millstream_proto::reasons;
 use millstream_proto::v1::{ErrorReason, OperationError};
@@ -92,6 +92,17 @@ impl ApiError {
     /// Nothing was proposed, as there is no leader.
     fn no_leader(problem: impl Into<String>) -> Self {
         Self::new(ErrorReason::NoLeader, problem)
+    }
+
+    /// The client must send the call to the leader itself, because this node does not forward it.
+    pub(crate) fn not_leader(LeaderHint { node_id, client_address }: LeaderHint) -> Self {
+        let message = format!("node {node_id} leads, at {client_address:?}");
+        Self::new(ErrorReason::NotLeader, message).with("leader_id", node_id).with("leader_address", client_address)
+    }
+
+    /// The node accepts no writes. Another site may, or this one later.
+    pub(crate) fn held(kind: HoldKind, advice: &str) -> Self {
+        Self::new(ErrorReason::NotReady, advice).with("hold", kind.name())
     }
 
     /// The deadline that the client gave the call has passed.
@@ -222,8 +233,7 @@ impl From<Refusal> for ApiError {
             Refusal::OperationRefused { operation, refusal } => Self::from(*refusal).with("operation", operation),
             // No public call registers nodes.
             Refusal::NodeIncarnationMismatch { .. } => Self::invalid("node_id", message),
-            Refusal::Offloaded(_) => Self::new(ErrorReason::NotReady, message),
-            Refusal::Held => Self::invalid("node", message),
+            Refusal::Offloaded(_) | Refusal::Held => Self::new(ErrorReason::NotReady, message),
             Refusal::WrongType { .. } => Self::invalid("stream", message),
             // Only commands of Redis clients get these.
             Refusal::OutOfMemory | Refusal::Value(_) | Refusal::Outdated | Refusal::ReplyNotKept => {
@@ -271,12 +281,8 @@ impl From<Denied> for ApiError {
 impl From<Unavailable> for ApiError {
     fn from(unavailable: Unavailable) -> Self {
         match unavailable {
-            Unavailable::NotLeader(LeaderHint { node_id, client_address }) => {
-                let message = format!("node {node_id} leads, at {client_address:?}");
-                Self::new(ErrorReason::NotLeader, message)
-                    .with("leader_id", node_id)
-                    .with("leader_address", client_address)
-            }
+            // The same call can succeed at this node, and gRPC's own retries would take the code of NOT_LEADER for final.
+            Unavailable::NotLeader(_) => Self::no_leader("the leader has changed during the call"),
             Unavailable::NoLeader => Self::no_leader("no leader is known"),
             // A client that is connected to the leader itself gets this code from its library.
             Unavailable::CommitUnknown(problem)
@@ -299,6 +305,7 @@ impl From<Unavailable> for ApiError {
 impl From<MembershipError> for ApiError {
     fn from(error: MembershipError) -> Self {
         match error {
+            MembershipError::Unavailable(Unavailable::NotLeader(leader)) => Self::not_leader(leader),
             MembershipError::Unavailable(unavailable) => unavailable.into(),
             MembershipError::NotFound { node_id } => {
                 let message = format!("node {node_id} is not a member of the cluster");
@@ -414,6 +421,11 @@ fn shortened(text: &str) -> String {
         Some((end, _)) => format!("{}…", text.get(..end).unwrap_or_default()),
         None => text.to_owned(),
     }
+}
+
+/// Whether this is the status of [`Refusal::Held`].
+pub(crate) fn is_refusal_by_hold(status: &Status) -> bool {
+    status.code() == Code::Unavailable && status.message() == Refusal::Held.to_string()
 }
 
 /// The error for a message that tonic cannot read.
@@ -570,8 +582,11 @@ mod tests {
                 Code::InvalidArgument,
                 &[("operation", "0")],
             ),
+            (Unavailable::NotLeader(hint.clone()).into(), "NO_LEADER", Code::Unavailable, &[]),
+            (Refusal::Held.into(), "NOT_READY", Code::Unavailable, &[]),
+            (ApiError::held(HoldKind::Standby, "advice"), "NOT_READY", Code::Unavailable, &[("hold", "standby")]),
             (
-                Unavailable::NotLeader(hint).into(),
+                ApiError::not_leader(hint),
                 "NOT_LEADER",
                 Code::FailedPrecondition,
                 &[("leader_address", "two:7420"), ("leader_id", "2")],

@@ -1,13 +1,15 @@
 //! Whether this node can serve calls, for load balancers and orchestrators (`grpc.health.v1`).
 //!
 //! The empty service name, which load balancers ask for unless told otherwise, and the names of the other services say
-//! whether a call can succeed now: see [`Replica::health`].
+//! whether a call can succeed now: see [`Replica::health`](millstream_node_replica::Replica::health). [`WRITES`] also needs a node
+//! that is not held.
 //! `millstream.admin.v1.ClusterService` answers without a leader, so its name says that the node runs: serving until it begins
 //! to stop. An orchestrator that restarts nodes asks for that one.
 
 use std::time::Duration;
 
-use millstream_node_replica::{Replica, Unhealthy};
+use millstream_node_replica::Unhealthy;
+use millstream_node_service::Service;
 use millstream_node_world::spawn;
 use millstream_proto::admin::v1::cluster_service_server as cluster;
 use tonic_health::ServingStatus;
@@ -16,6 +18,9 @@ use tonic_health::server::{HealthReporter, health_reporter};
 
 /// The name of the health service itself.
 pub(super) const SERVICE_NAME: &str = tonic_health::pb::health_server::SERVICE_NAME;
+
+/// The name that says whether the node accepts writes. It is not that of a service.
+const WRITES: &str = "millstream.Writes";
 
 /// Time between two checks of the conditions that change without an event, such as the lag of this node.
 const INTERVAL: Duration = Duration::from_millis(500);
@@ -29,9 +34,10 @@ pub(super) fn service() -> (HealthServer<impl Health>, HealthReporter) {
 }
 
 /// Reports what the replica says for all `services`, until it stops.
-pub(super) fn follow(replica: Replica, reporter: HealthReporter, services: Vec<String>) {
+pub(super) fn follow(service: Service, reporter: HealthReporter, services: Vec<String>) {
     spawn(async move {
-        let mut reported = None;
+        let replica = &service.replica;
+        let (mut reported, mut reported_writes) = (None, None);
         loop {
             // Subscribed before the check, so that a later change is not missed.
             let changed = replica.leadership_changed();
@@ -45,6 +51,10 @@ pub(super) fn follow(replica: Replica, reporter: HealthReporter, services: Vec<S
                     let is_up = if name == cluster::SERVICE_NAME { runs } else { serves };
                     reporter.set_service_status(name, serving(is_up)).await;
                 }
+            }
+            let accepts_writes = service.accepts_writes().is_ok();
+            if reported_writes.replace(accepts_writes) != Some(accepts_writes) {
+                reporter.set_service_status(WRITES, serving(accepts_writes)).await;
             }
             if !runs {
                 return;

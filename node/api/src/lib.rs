@@ -4,11 +4,12 @@
 //!   with the conversions of its messages. [`consume`]: the streaming call of deliveries.
 //! - [`call`]: the one handler for all calls that are one command or query of the state machine.
 //! - [`parse`], [`response`]: parts of requests and responses. [`codec`]: their bytes.
-//! - [`errors`]: errors with their reasons.
+//! - [`errors`]: errors with their reasons. [`advice`]: what they say about holds and other nodes.
 //! - [`router`]: the handler of each path, and what applies to every call, such as deadlines. [`credentials`]: who calls.
 //! - [`users`]: the service for users.
 //! - [`health`]: the health service, `grpc.health.v1`.
 
+mod advice;
 mod archive;
 mod archive_call;
 mod audit;
@@ -39,8 +40,8 @@ mod users;
 use std::sync::Arc;
 
 use call::Api;
-use millstream_node_service::Service;
-use millstream_node_transport::grpc::Handler;
+use millstream_node_service::{CONNECTION_AGE_MIN, Service};
+use millstream_node_transport::grpc::{Dismissal, Handler};
 use millstream_proto::admin::v1::user_service_server::UserServiceServer;
 use millstream_proto::admin::v1::{archive_service_server, cluster_service_server};
 use millstream_proto::v1::{
@@ -63,7 +64,7 @@ pub fn handler(service: Service, stopping: watch::Receiver<bool>) -> Result<Hand
     let request_bytes_max = REQUEST_BYTES_MIN.max(service.limits.entry_bytes_max + REQUEST_OVERHEAD_BYTES);
     let (health, reporter) = health::service();
     let services = public_services()?;
-    health::follow(service.replica.clone(), reporter, services.clone());
+    health::follow(service.clone(), reporter, services.clone());
     let api = Arc::new(Api { service });
 
     // Two versions of one protocol: many tools speak only the older.
@@ -101,6 +102,23 @@ pub fn handler(service: Service, stopping: watch::Receiver<bool>) -> Result<Hand
         .public_server(reflection_v1.accept_compressed(Gzip))
         .public_server(reflection_v1alpha.accept_compressed(Gzip));
     Ok(Arc::new(move |request, connection| router.call(request, connection)))
+}
+
+/// Ends all connections while the node is cut off or has an obstacle. Clients connect again without an error, so their reads continue.
+pub fn dismissal(service: Service) -> Dismissal {
+    let service = Arc::new(service);
+    Arc::new(move || {
+        let service = service.clone();
+        Box::pin(async move {
+            tokio::time::sleep(CONNECTION_AGE_MIN).await;
+            tokio::select! {
+                biased;
+                _ = service.obstructed() => {}
+                // Calls fail from now on, and the retries of a stub would soon be used up.
+                () = service.replica.cut_off() => {}
+            }
+        })
+    })
 }
 
 /// The full names of all services in the `.proto` files, except those for other nodes.

@@ -6,12 +6,14 @@
 //! - Nodes of version 0.1 forward the calls of their clients to this port, once. If this node does not lead, it names the
 //!   leader instead of routing the call again.
 //! - A request that tonic cannot decode gets a reason.
+//! - A node that cannot serve adds its [advice](super::advice).
 
 use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures::TryFutureExt;
 use futures::future::ready;
 use http::{HeaderMap, HeaderName, Request, Response};
 use millstream_node_access::{Caller, Origin};
@@ -25,9 +27,8 @@ use tonic::body::Body;
 use tonic::server::NamedService;
 
 use super::call::{Api, Rpc, Rpcs};
-use super::codec;
-use super::credentials;
 use super::errors::{ApiError, explain_unreadable};
+use super::{advice, codec, credentials};
 
 /// On a call that another node has forwarded: the id of that node.
 const FORWARDED: HeaderName = HeaderName::from_static("millstream-forwarded");
@@ -103,10 +104,13 @@ impl Router {
         let response = match route {
             Route::PublicServer(server) => return Ok(server(request, connection)),
             Route::Server(server) => {
-                let server = server.clone();
+                let (server, api) = (server.clone(), self.api.clone());
                 self.admit(request, connection, move |caller, mut request, connection| {
                     request.extensions_mut().insert(caller);
-                    server(request, connection)
+                    Box::pin(server(request, connection).map_ok(move |mut response| {
+                        response.headers_mut().extend(advice::members_header(&api.service));
+                        response
+                    }))
                 })?
             }
             Route::Rpcs(rpcs) => {
@@ -124,7 +128,10 @@ impl Router {
     fn unary(api: Arc<Api>, rpc: Rpc, bytes_max: usize, caller: Caller, request: Request<Body>) -> ResponseFuture {
         let mut grpc = codec::server().max_decoding_message_size(bytes_max);
         Box::pin(async move {
-            let handler = tower::service_fn(|request: tonic::Request<Bytes>| rpc(&api, &caller, request.into_inner()));
+            let (api, caller) = (&*api, &caller);
+            let handler = tower::service_fn(move |request: tonic::Request<Bytes>| async move {
+                rpc(api, caller, request.into_inner()).await.map_err(|status| advice::complete(status, &api.service))
+            });
             Ok(grpc.unary(handler, request).await)
         })
     }
@@ -136,8 +143,8 @@ impl Router {
         connection: &Connection,
         handle: impl FnOnce(Caller, Request<Body>, &Connection) -> ResponseFuture + Send + 'static,
     ) -> Result<ResponseFuture, ApiError> {
-        if let Some(unavailable) = self.refuse_forwarded(request.headers()) {
-            return Err(unavailable.into());
+        if let Some(error) = self.refuse_forwarded(request.headers()) {
+            return Err(error);
         }
         let origin = Origin { protocol: "grpc", address: connection.peer };
         if let Some(caller) = credentials::caller(&self.api.service, &request, connection) {
@@ -155,16 +162,16 @@ impl Router {
     }
 
     /// Why a forwarded call is not accepted.
-    fn refuse_forwarded(&self, headers: &HeaderMap) -> Option<Unavailable> {
+    fn refuse_forwarded(&self, headers: &HeaderMap) -> Option<ApiError> {
         if !headers.contains_key(FORWARDED) {
             return None;
         }
         let replica = &self.api.service.replica;
         match replica.leadership() {
             Leadership::Leader { .. } => None,
-            _ if !replica.is_ready() => Some(Unavailable::NotReady),
-            Leadership::Follower { leader } => Some(Unavailable::NotLeader(leader)),
-            Leadership::NoLeader => Some(Unavailable::NoLeader),
+            _ if !replica.is_ready() => Some(Unavailable::NotReady.into()),
+            Leadership::Follower { leader } => Some(ApiError::not_leader(leader)),
+            Leadership::NoLeader => Some(Unavailable::NoLeader.into()),
         }
     }
 }

@@ -4,7 +4,7 @@ use millstream_node_access::Denied;
 use millstream_node_archive::ArchiveError;
 use millstream_node_metrics as metrics;
 use millstream_node_replica::Unavailable;
-use millstream_node_service::Error;
+use millstream_node_service::{Error, Service};
 use millstream_streams::Refusal;
 use millstream_streams::redis::arguments::ErrorReply;
 use millstream_streams::redis::{Resp, encode};
@@ -30,9 +30,10 @@ pub(crate) fn denied(denied: &Denied) -> String {
     }
 }
 
-/// The error for a request about the nodes of the cluster, if this node reaches no leader.
-pub(crate) fn no_leader() -> ErrorReply {
-    ErrorReply::new("CLUSTERDOWN this node reaches no leader; ask another node".into())
+/// The error for a request about the nodes of the cluster, if this node reaches no leader or is held.
+pub(crate) fn no_primary(service: &Service) -> ErrorReply {
+    let problem = service.hold_advice().unwrap_or("this node reaches no leader; ask another node");
+    ErrorReply::new(format!("CLUSTERDOWN {problem}"))
 }
 
 /// The reply of [`failed`], for functions that return an [`ErrorReply`].

@@ -68,6 +68,7 @@ pub fn serve(
             biased;
             _ = futures::future::join(serve_clients(&server, incoming, stop.clone()), serve_sentinel) => {}
             () = server.subscriber_reports.run() => {}
+            () = server::dismissal::run(&server) => {}
             () = server.discovery.announce_changes(&server.options.sentinel_name), if is_advertised => {}
         }
     });

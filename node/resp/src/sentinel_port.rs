@@ -9,6 +9,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use millstream_node_access::{Caller, RefusedIn};
+use millstream_node_service::CONNECTION_AGE_MIN;
 use millstream_node_watch::Subscriber;
 use millstream_node_world::BoxedIo;
 use millstream_streams::redis::arguments::{Arguments, ErrorReply, Parsed};
@@ -43,7 +44,7 @@ struct Connection {
 /// Serves a connection until it ends, or until `stop` is set.
 pub(super) async fn serve(server: Arc<Server>, io: BoxedIo, mut stop: watch::Receiver<bool>) {
     // Every client asks the next Sentinel if a connection fails, but some do not after an error.
-    if server.discovery.is_cut_off() {
+    if !server.discovery.may_know_primary() {
         return;
     }
     let options = &server.options;
@@ -77,6 +78,12 @@ pub(super) async fn serve(server: Arc<Server>, io: BoxedIo, mut stop: watch::Rec
     }
 }
 
+/// Resolves when the client should ask another Sentinel.
+async fn dismissed(server: &Server, client: &Client) {
+    tokio::time::sleep_until(client.since + CONNECTION_AGE_MIN).await;
+    server.service.obstructed().await;
+}
+
 impl Connection {
     /// The next request is read only when all replies are sent, so a client that does not read them takes no memory.
     async fn run(&mut self) -> io::Result<()> {
@@ -100,6 +107,7 @@ impl Connection {
                     biased;
                     () = mailbox.changed() => {}
                     has_input = self.wire.exchange(true) => self.closing = !has_input?,
+                    () = dismissed(&self.server, &self.client) => self.closing = true,
                 },
                 Err(error @ ProtocolError::Http) => return Err(io::Error::new(io::ErrorKind::InvalidData, error)),
                 Err(error) => {

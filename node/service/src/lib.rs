@@ -6,6 +6,7 @@
 //! - [`leader`] executes commands on the leader. Group reads and blocking pops wait there, and write nothing if they find nothing.
 //! - [`scripts`] runs scripts on the leader.
 //! - [`query`] answers from the state of this node, after a read barrier.
+//! - [`serving`] decides when the clients of this node should go elsewhere.
 //! - [`users`] authenticates callers and changes the users. [`membership`] changes the members and registers their addresses.
 //! - [`archive`] reads the archive, recovers keys from it, and loads offloaded entries.
 //! - [`audit`] records destructive and administrative commands, and [`measure`] counts calls and refusals.
@@ -21,6 +22,7 @@ mod pipeline;
 mod query;
 mod routing;
 mod scripts;
+mod serving;
 #[cfg(test)]
 #[allow(clippy::unwrap_used, reason = "in a test a panic is a failure")]
 mod tests;
@@ -59,7 +61,8 @@ pub use query::Answered;
 use routing::sessions::Sessions;
 pub use scripts::SCRIPTS_DISABLED;
 use scripts::queue::Scripts;
-use tokio::sync::Semaphore;
+pub use serving::{CONNECTION_AGE_MIN, Obstacle};
+use tokio::sync::{Semaphore, watch};
 use tokio::time::Instant;
 pub use users::login::Login;
 
@@ -152,6 +155,7 @@ pub struct Service {
     /// `None` without `--http-listen`.
     pub metrics: Option<Arc<Metrics>>,
     timeouts: Timeouts,
+    obstacle: watch::Receiver<Option<Obstacle>>,
     /// For commands without a request id. `None`: such a command is sent only once, so its outcome may remain unknown.
     sessions: Option<Sessions>,
     coalesce_queue: Arc<CoalesceQueue<Result<Committed>>>,
@@ -178,6 +182,7 @@ impl Service {
     ///
     /// If the outcome of a numbered command is unknown, the service looks for the next leader for as long as an election usually
     /// takes. After that another node may know more, and the client can ask it. A node that is cut off does not wait that long.
+    /// Needs a runtime.
     pub fn new(replica: Replica, limits: Limits, raft: &RaftTimes, access: Access) -> Self {
         let remote_calls = Arc::new(Semaphore::new(remote_calls_max(&limits).min(Semaphore::MAX_PERMITS)));
         let outcome = Duration::from_millis(3 * raft.election_ms_max);
@@ -185,6 +190,7 @@ impl Service {
         let timeouts = Timeouts { leader: Duration::ZERO, answer: limits.call_time_max, outcome, blocked };
         Self {
             audit_log: Arc::new(AuditLog::new(replica.config().archive.store.is_some())),
+            obstacle: serving::follow(replica.clone(), blocked),
             replaying: Arc::default(),
             loading: Arc::default(),
             replica,

@@ -1,4 +1,4 @@
-//! HTTP for orchestrators and Prometheus: `/livez`, `/readyz` and `/metrics`.
+//! HTTP for orchestrators and Prometheus: `/livez`, `/readyz`, `/writez` and `/metrics`.
 //!
 //! - [`page`]: the metrics, read from the node for each request.
 //! - [`text`]: their two text formats.
@@ -46,6 +46,11 @@ async fn answer<B>(service: &Service, request: &Request<B>) -> Response<Full<Byt
             Ok(()) => respond(StatusCode::OK, "ok\n"),
             Err(reason) => respond(StatusCode::SERVICE_UNAVAILABLE, format!("{reason}\n")),
         },
+        // A standby must be ready, or its rollout would never end. But it must get no clients.
+        "/writez" => match service.accepts_writes() {
+            Ok(()) => respond(StatusCode::OK, "ok\n"),
+            Err(reason) => respond(StatusCode::SERVICE_UNAVAILABLE, format!("{reason}\n")),
+        },
         "/metrics" => {
             let accepted = request.headers().get(ACCEPT).and_then(|accepted| accepted.to_str().ok());
             let (content_type, body) = text::encode(page::read(service).await, accepted.unwrap_or_default());
@@ -53,7 +58,7 @@ async fn answer<B>(service: &Service, request: &Request<B>) -> Response<Full<Byt
             response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(content_type));
             response
         }
-        _ => respond(StatusCode::NOT_FOUND, "available paths: /livez, /readyz and /metrics\n"),
+        _ => respond(StatusCode::NOT_FOUND, "available paths: /livez, /readyz, /writez and /metrics\n"),
     }
 }
 

@@ -8,7 +8,8 @@ use std::pin::pin;
 use std::sync::Arc;
 
 use futures::StreamExt;
-use futures::future::{BoxFuture, ready};
+use futures::future::{BoxFuture, pending, ready};
+use futures::stream::FuturesUnordered;
 use http::header::{ALLOW, CONTENT_TYPE};
 use http::{HeaderValue, Method, Request, Response, StatusCode};
 use hyper::server::conn::http2::Builder;
@@ -32,6 +33,9 @@ pub type ResponseFuture = BoxFuture<'static, Result<Response<Body>, Infallible>>
 /// Answers the calls of a port.
 pub type Handler = Arc<dyn Fn(Request<Body>, &Connection) -> ResponseFuture + Send + Sync>;
 
+/// Called for each new connection. Its future resolves when the client should continue on another connection.
+pub type Dismissal = Arc<dyn Fn() -> BoxFuture<'static, ()> + Send + Sync>;
+
 /// The handler for a server that tonic has generated.
 pub fn handler<S>(server: S) -> Handler
 where
@@ -50,8 +54,19 @@ where
 
 /// Serves until `stop` is set and the calls in progress have ended. Aborting the task closes all connections.
 pub fn serve(
+    builder: Builder<TokioExecutor>,
+    handler: Handler,
+    incoming: Incoming,
+    stop: watch::Receiver<bool>,
+) -> JoinHandle<()> {
+    serve_with_dismissal(builder, handler, Arc::new(|| Box::pin(pending())), incoming, stop)
+}
+
+/// Serves like [`serve`]. A connection that is dismissed gets GOAWAY, and ends after its calls in progress.
+pub fn serve_with_dismissal(
     mut builder: Builder<TokioExecutor>,
     handler: Handler,
+    dismissal: Dismissal,
     mut incoming: Incoming,
     stop: watch::Receiver<bool>,
 ) -> JoinHandle<()> {
@@ -65,7 +80,10 @@ pub fn serve(
                 () = stopped(stop.clone()) => break,
                 Some(_) = connections.join_next() => {}
                 accepted = incoming.next() => match accepted {
-                    Some(Ok(io)) => drop(connections.spawn(connection(builder.clone(), handler.clone(), io, stop.clone()))),
+                    Some(Ok(io)) => {
+                        let end = stopped_or(stop.clone(), dismissal());
+                        connections.spawn(connection(builder.clone(), handler.clone(), io, end));
+                    }
                     Some(Err(error)) => tracing::debug!(%error, "a connection could not be accepted"),
                     None => break,
                 },
@@ -76,16 +94,18 @@ pub fn serve(
     })
 }
 
-async fn connection(builder: Builder<TokioExecutor>, handler: Handler, io: BoxedIo, stop: watch::Receiver<bool>) {
+async fn connection(builder: Builder<TokioExecutor>, handler: Handler, io: BoxedIo, end: impl Future<Output = ()>) {
     let connection = Connection { peer: io.peer(), ..Connection::default() };
     let service = service_fn(move |request: Request<_>| match refuse_other_protocol(&request) {
         Some(refusal) => Box::pin(ready(Ok(refusal))),
         None => handler(request.map(Body::new), &connection),
     });
     let mut serving = pin!(builder.serve_connection(TokioIo::new(io), service));
+    // The set polls the future only when that is woken, and not for each call of the connection.
+    let mut end = FuturesUnordered::from_iter([end]);
     let served = tokio::select! {
         biased;
-        () = stopped(stop) => {
+        _ = end.next() => {
             serving.as_mut().graceful_shutdown();
             serving.await
         }
@@ -116,6 +136,14 @@ fn refuse_other_protocol<B>(request: &Request<B>) -> Option<Response<Body>> {
 fn is_grpc(content_type: &HeaderValue) -> bool {
     let media_type = content_type.as_bytes().split(|byte| *byte == b';').next().unwrap_or_default().trim_ascii();
     media_type.eq_ignore_ascii_case(b"application/grpc") || media_type.eq_ignore_ascii_case(b"application/grpc+proto")
+}
+
+async fn stopped_or(stop: watch::Receiver<bool>, dismissed: BoxFuture<'static, ()>) {
+    tokio::select! {
+        biased;
+        () = stopped(stop) => {}
+        () = dismissed => {}
+    }
 }
 
 async fn stopped(mut stop: watch::Receiver<bool>) {

@@ -16,7 +16,7 @@ use futures::StreamExt;
 use futures::future::ready;
 use millstream_node_access::Caller;
 use millstream_node_replica::{Committed, Freshness, Unavailable};
-use millstream_node_service::Service;
+use millstream_node_service::{Obstacle, Service};
 use millstream_node_transport::grpc::Handler;
 use millstream_node_world::spawn;
 use millstream_proto::v1 as pb;
@@ -24,8 +24,8 @@ use millstream_proto::v1::consume_request::Message as Received;
 use millstream_proto::v1::consume_response::Message as Sent;
 use millstream_streams::limits::{IDS_MAX, POLICY_MS_MAX};
 use millstream_streams::{
-    Command, ConsumerName, EntryId, GroupName, GroupRead, GroupReadFrom, ReadGroup, Reply, Settle, SettleAction,
-    Settlement, StreamName,
+    Command, ConsumerName, EntryId, GroupName, GroupRead, GroupReadFrom, ReadGroup, Refusal, Reply, Settle,
+    SettleAction, Settlement, StreamName,
 };
 use parking_lot::Mutex;
 use prost::Message;
@@ -40,7 +40,7 @@ use super::codec::{self, decode};
 use super::errors::{ApiError, Result, explain_unreadable_message};
 use super::parse::{self, DELIVERY_DEFAULT, must_be_true, unset};
 use super::response::{self, Payloads};
-use super::{credentials, delivery};
+use super::{advice, credentials, delivery};
 
 pub(super) const PATH: &str = "/millstream.v1.DeliveryService/Consume";
 
@@ -62,7 +62,7 @@ const EXTENSION_PAUSE_MAX: Duration = Duration::from_millis(500);
 
 type Responses = mpsc::Sender<std::result::Result<Encoded, Status>>;
 
-/// The handler of [`PATH`]. Its calls end when `stopping` is set.
+/// The handler of [`PATH`]. Its calls end when `stopping` is set, or when the node has an obstacle.
 pub(super) fn handler(service: &Service, request_bytes_max: usize, stopping: watch::Receiver<bool>) -> Handler {
     let api = Arc::new(Api { service: service.clone().for_streaming_calls() });
     Arc::new(move |request, _| {
@@ -96,7 +96,7 @@ async fn serve(
     };
     if let Err(error) = consumed {
         // The client may be gone.
-        let _ = responses.send(Err(error.into())).await;
+        let _ = responses.send(Err(advice::complete(error.into(), &api.service))).await;
     }
 }
 
@@ -112,6 +112,10 @@ async fn consume(
         tokio::select! {
             biased;
             _ = stopping.wait_for(|stop| *stop) => Err(Unavailable::NotReady.into()),
+            obstacle = api.service.obstructed() => Err(match obstacle {
+                Obstacle::Unavailable => Unavailable::NotReady.into(),
+                Obstacle::Held { .. } => Refusal::Held.into(),
+            }),
             () = credentials::deleted(&api.service, &caller) => Err(millstream_node_access::Denied::NotAuthenticated.into()),
             () = responses.closed() => Ok(()),
         }
@@ -211,6 +215,10 @@ impl<'a> Consumer<'a> {
             responses,
         };
         api.service.barrier(Freshness::Linearizable).await?;
+        // Before `started`, after which clients reconnect without a pause. A standby may also lack the group.
+        if api.service.replica.hold().is_some() {
+            return Err(Refusal::Held.into());
+        }
         consumer.permit(&consumer.read(1, 0).into()).await?;
         if 0 < max_processing_ms {
             consumer.permit(&consumer.settle_command(vec![extension((0, EntryId::MIN))])).await?;

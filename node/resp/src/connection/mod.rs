@@ -44,7 +44,7 @@ use millstream_node_service as service;
 use millstream_node_world::BoxedIo;
 use millstream_streams::redis::CommandSpec;
 use millstream_streams::redis::{Resp, Version};
-use millstream_streams::{ClusterLimit, DEFAULT_DB, Guard};
+use millstream_streams::{ClusterLimit, DEFAULT_DB, Guard, Refusal};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
@@ -128,6 +128,8 @@ pub(crate) struct Connection {
     /// No command has been executed yet.
     is_new: bool,
     pub(crate) closing: bool,
+    /// The node has ended a blocking call, which the client will repeat as soon as the connection closes.
+    delays_closing: bool,
     /// Approximate bytes held by the current requests and their replies.
     pub(crate) current_bytes: usize,
 }
@@ -165,6 +167,7 @@ pub(crate) async fn serve(server: Arc<Server>, io: BoxedIo, mut stop: watch::Rec
         barrier: None,
         is_new: true,
         closing: false,
+        delays_closing: false,
         current_bytes: 0,
         server,
     };
@@ -221,6 +224,10 @@ impl Connection {
                 }
                 if self.wire.is_between_requests() {
                     self.deadline = Deadline::default();
+                    // Most clients stay with a node that answers with errors.
+                    if self.server.service.replica.is_cut_off() {
+                        self.disconnect_unavailable(&Unavailable::NoLeader);
+                    }
                 }
             }
             self.deliver_messages().await;
@@ -228,22 +235,28 @@ impl Connection {
             self.report_memory();
             if self.closing || !self.more().await? {
                 self.subscriptions = None;
+                if self.delays_closing {
+                    tokio::time::sleep_until(self.connected_at + service::CONNECTION_AGE_MIN).await;
+                }
                 return self.wire.finish().await;
             }
             self.report_memory();
         }
     }
 
-    /// Waits for more input or a message; false: the client has closed the connection, or the server stops.
+    /// Waits for more input or a message; false: the client has closed the connection or is dismissed, or the server stops.
     async fn more(&mut self) -> io::Result<bool> {
         let clients = self.server.clients.clone();
         let mailbox = self.mailbox();
+        let (client, is_between_requests) = (&self.client, self.wire.is_between_requests());
         let mut exchange = pin!(self.wire.exchange(true));
         let mut message = pin!(mailbox_changed(mailbox.as_deref()));
-        // [`Clients::stop`] wakes this task.
+        // [`Clients::stop`] and [`Client::set_dismissed`] wake this task.
         std::future::poll_fn(|cx| match clients.is_stopping() {
             true => Poll::Ready(Ok(false)),
             false => match exchange.as_mut().poll(cx) {
+                // A request that has arrived gets its reply, or the client would not know its outcome.
+                Poll::Pending if is_between_requests && client.is_dismissed() => Poll::Ready(Ok(false)),
                 Poll::Pending => message.as_mut().poll(cx).map(|()| Ok(true)),
                 ready => ready,
             },
@@ -262,8 +275,8 @@ impl Connection {
         Ok(Instant::now())
     }
 
-    /// Closes the connection after the current request, because the cluster cannot serve a call that waits or subscribes. Clients
-    /// repeat such a call after they have connected again, but not after an error.
+    /// Closes the connection after the current request, because this node cannot reach the cluster. Clients repeat a call that
+    /// waits or subscribes after they have connected again, but not after an error.
     fn disconnect_unavailable(&mut self, why: &Unavailable) {
         tracing::debug!(client = self.client.id, ?why, "a client is disconnected, as the cluster is unavailable");
         self.server.outage.note_disconnection();
@@ -281,17 +294,27 @@ impl Connection {
 
     /// Replies, unless CLIENT REPLY says otherwise.
     fn reply(&mut self, reply: &Resp) {
+        let mut advised = None;
         if reply.is_error() {
             self.count_error(reply);
+            advised = self.note_hold(reply);
         }
         match self.replies {
             Replies::On => {
-                self.wire.put(reply, self.version);
+                self.wire.put(advised.as_ref().unwrap_or(reply), self.version);
                 self.report_memory();
             }
             Replies::Off => {}
             Replies::Skip => self.replies = Replies::On,
         }
+    }
+
+    /// If a hold has caused this error, marks the connection for its dismissal, and returns the error with the advice for the hold.
+    fn note_hold(&self, error: &Resp) -> Option<Resp> {
+        let (Resp::Error(text), Some(advice)) = (error, self.server.service.hold_advice()) else { return None };
+        let code = text.strip_suffix(&Refusal::Held.to_string())?;
+        self.client.with_info(|info| info.was_refused = true);
+        Some(Resp::Error(format!("{code}{advice}")))
     }
 
     /// Counts an error reply, and reports it to the operator if it names a limit of the cluster.

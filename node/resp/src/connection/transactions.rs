@@ -79,6 +79,8 @@ fn refused_transaction(refusal: Refusal) -> Resp {
         Refusal::OperationRefused { refusal, .. } => Resp::Error(discarded(&describe_limit(*refusal))),
         // It was applied, and EXECABORT would tell the client that it may repeat it.
         Refusal::ReplyNotKept => encode::refused(&Refusal::ReplyNotKept),
+        // Clients look for another primary only after this code.
+        Refusal::Held => encode::refused(&Refusal::Held),
         refusal => Resp::Error(format!("EXECABORT Transaction discarded: {refusal}")),
     }
 }

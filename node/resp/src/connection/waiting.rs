@@ -1,6 +1,7 @@
 //! XREAD, XREADGROUP and pops, which may wait: for entries or elements, the timeout, CLIENT UNBLOCK, or the end of the connection.
 //!
-//! If the node loses its leader or stops, a call that may wait gets no error. Its connection is closed, as if Redis were down.
+//! If the node loses its leader, stops or is held, a call that may wait gets no error. Its connection is closed, as if Redis were
+//! down.
 
 use std::future::Future;
 use std::sync::OnceLock;
@@ -12,7 +13,7 @@ use millstream_node_service::Error;
 use millstream_streams::redis::call::Wait;
 use millstream_streams::redis::streams::reads;
 use millstream_streams::redis::{Resp, encode, to_resp};
-use millstream_streams::{Command, Query, ReadGroup, ReadStreams, Reply, ValuesWritten, WriteValues};
+use millstream_streams::{Command, Query, ReadGroup, ReadStreams, Refusal, Reply, ValuesWritten, WriteValues};
 use tokio::time::Instant;
 
 use super::Connection;
@@ -37,7 +38,7 @@ fn unblocked() -> Resp {
     Resp::Error("UNBLOCKED client unblocked via CLIENT UNBLOCK".into())
 }
 
-/// Resolves when CLIENT UNBLOCK ends the current wait.
+/// Resolves when CLIENT UNBLOCK or a dismissal ends the current wait.
 async fn until_unblocked(client: &Client, blocked: &OnceLock<Blocked<'_>>) -> Unblock {
     loop {
         client.unblocked.notified().await;
@@ -76,6 +77,7 @@ impl Connection {
             how = cancel => match how {
                 Unblock::Error => return Some(unblocked()),
                 Unblock::Timeout => return Some(Resp::NullArray),
+                Unblock::Close => return self.close_without_reply(),
             }
         };
         // It no longer waits.
@@ -95,6 +97,7 @@ impl Connection {
             match self.write(&command).await {
                 // Another consumer was faster.
                 Ok((outcome, _)) if wait.is_some() && command.found_nothing(&outcome) => {}
+                Ok((Err(Refusal::Held), _)) if wait.is_some() => return self.close_without_reply(),
                 Ok(executed) => {
                     return Some(
                         Box::pin(self.write_completely(reads::xreadgroup_operation(read, count), Some(executed))).await,
@@ -136,6 +139,7 @@ impl Connection {
         drop(blocked);
         Some(match done {
             Ok(gathered) if gathered.is_empty() && ended == Some(Unblock::Error) => unblocked(),
+            Ok(gathered) if gathered.is_empty() && ended == Some(Unblock::Close) => return self.close_without_reply(),
             Ok(gathered) => {
                 self.write_completely(reads::xreadgroup_operation(read, count), Some(gathered.into_executed())).await
             }
@@ -167,26 +171,38 @@ impl Connection {
         let popping = server.service.execute_waiting(None, &caller, &command, deadline(wait), cancel, &on_blocked);
         let done = self.while_there(popping).await?;
         self.deadline.note(&done, began, server.options.wait);
+        let ended = blocked.get().and_then(Blocked::ended);
         Some(match done {
             Ok(Some(Committed { outcome: Ok(Reply::ValuesWritten(ValuesWritten(popped))), log_index, .. })) => {
                 self.last_write = self.last_write.max(log_index);
                 to_resp(&popped)
             }
             Ok(Some(_)) => encode::mismatched(),
-            Ok(None) if blocked.get().and_then(Blocked::ended) == Some(Unblock::Error) => unblocked(),
+            Ok(None) if ended == Some(Unblock::Error) => unblocked(),
+            Ok(None) if ended == Some(Unblock::Close) => return self.close_without_reply(),
             Ok(None) => Resp::NullArray,
             Err(error) if self.disconnects_after(&error) => return None,
             Err(error) => self.failed(&error),
         })
     }
 
-    /// Closes the connection and returns true if a blocking call has failed because this node cannot reach the cluster. A full
+    /// Ends a blocking call that this node cannot serve, and that has had no effect.
+    fn close_without_reply(&mut self) -> Option<Resp> {
+        (self.closing, self.delays_closing) = (true, true);
+        None
+    }
+
+    /// Closes the connection and returns true if a blocking call has failed because this node cannot serve it. A full
     /// disk and overload remain errors, because the operator needs their reason and another node would not help.
     fn disconnects_after(&mut self, error: &Error) -> bool {
         match error {
             Error::Unavailable(Unavailable::DiskFull { .. } | Unavailable::Overloaded { .. }) => false,
             Error::Unavailable(why) => {
                 self.disconnect_unavailable(why);
+                true
+            }
+            Error::Refused(Refusal::Held) => {
+                self.close_without_reply();
                 true
             }
             _ => false,
@@ -208,10 +224,14 @@ impl Connection {
                 tracing::debug!(client = client.id, "a blocked client has sent too much, and is disconnected");
                 break;
             }
+            // Without a leader, nothing can be learned about a delivery in progress.
+            let replica = &self.server.service.replica;
+            let is_hopeless = || client.is_dismissed() && is_blocked() && replica.time_without_leader().is_some();
             // Whether the work is blocked is known only after it has been polled.
             let working = std::future::poll_fn(|cx| match work.as_mut().poll(cx) {
                 Poll::Ready(done) => Poll::Ready(Some(done)),
                 Poll::Pending if (input_ended || !has_room) && is_blocked() => Poll::Ready(None),
+                Poll::Pending if is_hopeless() => Poll::Ready(None),
                 Poll::Pending => Poll::Pending,
             });
             let mailbox = self.mailbox();
@@ -219,7 +239,7 @@ impl Connection {
                 biased;
                 done = working => match done {
                     Some(done) => return Some(done),
-                    None if input_ended => break,
+                    None if input_ended || is_hopeless() => break,
                     None => {}
                 },
                 more = self.wire.exchange(has_room && !input_ended) => input_ended |= !more.unwrap_or(false),

@@ -10,7 +10,7 @@ use crate::errors;
 use crate::server::Server;
 use crate::server::topology::{Node, Shard, Topology};
 
-/// Executes a command. Without a leader, those that list nodes fail, so that clients ask another node.
+/// Executes a command. Without a primary, those that list nodes fail, so that clients ask another node.
 pub(super) async fn answer(server: &Server, command: ClusterCommand, left: &mut Arguments<'_>) -> Parsed<Resp> {
     if server.options.mode != RespMode::Cluster {
         return Err(ErrorReply::err("This instance has cluster support disabled"));
@@ -33,7 +33,8 @@ pub(super) async fn answer(server: &Server, command: ClusterCommand, left: &mut 
 }
 
 async fn shards(server: &Server) -> Parsed<Vec<Shard>> {
-    Some(server.discovery.confirmed().await.shards).filter(|shards| !shards.is_empty()).ok_or_else(errors::no_leader)
+    let shards = server.discovery.confirmed().await.shards;
+    if shards.is_empty() { Err(errors::no_primary(&server.service)) } else { Ok(shards) }
 }
 
 /// CLUSTER INFO.

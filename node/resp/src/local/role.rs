@@ -50,7 +50,7 @@ pub(super) fn info(server: &Server) -> String {
             format!("master_port:{port}"),
             format!("master_link_status:{}", if is_connected { "up" } else { "down" }),
             format!("slave_repl_offset:{offset}"),
-            "slave_read_only:0".to_owned(),
+            format!("slave_read_only:{}", u8::from(server.discovery.is_held())),
             "connected_slaves:0".to_owned(),
         ]);
     }

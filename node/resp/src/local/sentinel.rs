@@ -79,7 +79,7 @@ pub(super) fn is_for_discovery(found: &CommandSpec, request: &[Bytes]) -> bool {
     }
 }
 
-/// Executes a subcommand. Without a leader, it answers in a way that makes clients ask the next Sentinel.
+/// Executes a subcommand. Without a primary, it answers in a way that makes clients ask the next Sentinel.
 pub(crate) async fn answer(
     server: &Server,
     port: Port,
@@ -104,8 +104,10 @@ pub(crate) async fn answer(
             let shard = Shard { slots: 0..=0, epoch: 0, primary: topology.myself.clone(), replicas: Vec::new() };
             Resp::Array(vec![master(server, port, &shard, "s_down,o_down,master,disconnected")])
         }
-        (SentinelCommand::CheckQuorum, None) => Resp::Error("NOQUORUM this node reaches no majority".into()),
-        (_, None) => return Err(errors::no_leader()),
+        (SentinelCommand::CheckQuorum, None) => {
+            Resp::Error(format!("NOQUORUM {}", server.service.hold_advice().unwrap_or("this node reaches no majority")))
+        }
+        (_, None) => return Err(errors::no_primary(&server.service)),
         (SentinelCommand::CheckQuorum, Some(shard)) => Resp::Line(format!(
             "OK {} usable Sentinels. Quorum and failover authorization can be reached",
             shard.nodes().filter(|node| node.is_connected).count()

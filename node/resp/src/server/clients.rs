@@ -49,6 +49,8 @@ pub(crate) struct Client {
     info: Mutex<ClientInfo>,
     /// The connection must close at once.
     is_killed: AtomicBool,
+    /// The connection must close after the replies that it owes.
+    is_dismissed: AtomicBool,
     /// Wakes the task of the connection.
     task: AtomicWaker,
     /// Notified when its wait must end.
@@ -83,6 +85,8 @@ pub(crate) struct ClientInfo {
     pub(crate) no_evict: bool,
     /// CLIENT NO-TOUCH. It has no effect, as no key is evicted.
     pub(crate) no_touch: bool,
+    /// A hold has refused one of its writes.
+    pub(crate) was_refused: bool,
     /// The connection waits in a blocking command; and how CLIENT UNBLOCK ends the wait.
     pub(crate) blocked: bool,
     pub(crate) unblock: Option<Unblock>,
@@ -99,12 +103,14 @@ impl ClientInfo {
     }
 }
 
-/// How CLIENT UNBLOCK ends a wait.
+/// How CLIENT UNBLOCK or a dismissal ends a wait.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Unblock {
     /// As after the timeout.
     Timeout,
     Error,
+    /// Without a reply, unless something was delivered.
+    Close,
 }
 
 /// The number of ids of a node. With 12 bits for the node, an id still fits into a number of JavaScript.
@@ -136,6 +142,7 @@ impl Clients {
             since: Instant::now(),
             info: Mutex::default(),
             is_killed: AtomicBool::new(false),
+            is_dismissed: AtomicBool::new(false),
             task: AtomicWaker::new(),
             unblocked: Notify::new(),
             held: AtomicUsize::new(0),
@@ -276,6 +283,19 @@ impl Client {
         // Cheaper than waiting for a notification with each poll of the connection.
         self.task.register(cx.waker());
         self.is_killed.load(Ordering::Acquire)
+    }
+
+    /// Makes the connection end its wait and close, or withdraws that.
+    pub(crate) fn set_dismissed(&self, is_dismissed: bool) {
+        self.is_dismissed.store(is_dismissed, Ordering::Release);
+        if is_dismissed {
+            self.unblock(Unblock::Close);
+            self.task.wake();
+        }
+    }
+
+    pub(crate) fn is_dismissed(&self) -> bool {
+        self.is_dismissed.load(Ordering::Acquire)
     }
 
     /// Ends its wait. False: it does not wait, or its wait is ending already.

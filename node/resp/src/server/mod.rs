@@ -1,6 +1,7 @@
 //! What all connections of the RESP server share.
 
 pub(super) mod clients;
+pub(super) mod dismissal;
 mod latency_monitor;
 mod outage;
 pub(super) mod settings;

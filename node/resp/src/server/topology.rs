@@ -1,6 +1,7 @@
 //! The nodes of the cluster as Redis clients see them. Sentinel, the cluster protocol, ROLE and INFO all describe a [`Topology`].
 //!
-//! Each Raft group is a shard, and its leader is the primary. There is one group, which has all slots.
+//! Each Raft group is a shard, and its leader is the primary. There is one group, which has all slots. A site that
+//! accepts no writes has no primary, so that clients look for the other site.
 
 use std::ops::RangeInclusive;
 use std::pin::pin;
@@ -95,7 +96,7 @@ pub(crate) struct Topology {
     pub(crate) myself: Node,
     /// The id of this node's shard: 40 hexadecimal digits.
     pub(crate) shard_id: String,
-    /// Empty if this node knows no leader.
+    /// Empty if this node knows no leader, or is held.
     pub(crate) shards: Vec<Shard>,
     /// The number of other members that receive the log. 0 if this node knows no leader.
     pub(crate) connected_members: usize,
@@ -130,12 +131,12 @@ impl Topology {
             let replicas = voters.filter(|voter| voter.id != primary.id).collect();
             Shard { slots: 0..=SLOTS - 1, epoch: status.term, primary, replicas }
         };
-        let shards = status.leader_id.map(shard).into_iter().collect();
+        let shards = status.leader_id.filter(|_| status.hold.is_none()).map(shard).into_iter().collect();
         let connected = status.members.iter().filter(|member| member.is_connected && member.node_id != status.node_id);
         Self { shard_id: id(0), shards, connected_members: connected.count(), myself }
     }
 
-    /// The shard of this node; `None` if it knows no leader.
+    /// The shard of this node; `None` if it has no primary.
     pub(crate) fn own_shard(&self) -> Option<&Shard> {
         self.shards.first()
     }
@@ -175,7 +176,7 @@ impl Discovery {
     /// waits for an election. A node that is cut off answers at once, so that clients ask the next one.
     pub(crate) async fn confirmed(&self) -> Topology {
         let barrier = self.service.barrier(Freshness::Linearizable);
-        match !self.is_cut_off() && matches!(timeout(2 * self.election_time, barrier).await, Ok(Ok(()))) {
+        match self.may_know_primary() && matches!(timeout(2 * self.election_time, barrier).await, Ok(Ok(()))) {
             true => self.current(),
             false => Topology { shards: Vec::new(), connected_members: 0, ..self.current() },
         }
@@ -187,10 +188,19 @@ impl Discovery {
         time.is_some_and(|time| self.election_time <= time.min(self.started.elapsed()))
     }
 
+    pub(crate) fn is_held(&self) -> bool {
+        self.service.replica.hold().is_some()
+    }
+
+    /// Returns false if clients should ask another node for the primary.
+    pub(crate) fn may_know_primary(&self) -> bool {
+        !self.is_cut_off() && !self.is_held()
+    }
+
     /// Returns true if this node reports the role `master`.
     pub(crate) fn is_primary(&self, topology: &Topology) -> bool {
         match self.mode {
-            RespMode::Standalone => !self.is_cut_off(),
+            RespMode::Standalone => self.may_know_primary(),
             RespMode::OnePrimary | RespMode::Cluster => topology.own_shard().is_some_and(|it| it.primary.is_myself),
         }
     }
@@ -239,7 +249,7 @@ impl Discovery {
                     }
                 }
                 (Some(_), Some(old)) if is_down => self.publish("-sdown", format!("master {}", master(&old))),
-                (None, Some(old)) if !is_down => {
+                (None, Some(old)) if !is_down && status.hold.is_none() => {
                     let mut changed = pin!(changed);
                     if timeout(self.election_time, &mut changed).await.is_err() {
                         self.publish("+sdown", format!("master {}", master(&old)));

@@ -7,11 +7,11 @@
 
 use std::future::Future;
 
-use millstream_node_replica::{Freshness, Unavailable};
-use millstream_streams::{Query, ReadFrom, ReadStreams};
+use millstream_node_replica::{Freshness, HoldKind, Unavailable};
+use millstream_streams::{Query, ReadFrom, ReadStreams, Refusal};
 use tokio::time::Instant;
 
-use crate::{Answered, Result, Service};
+use crate::{Answered, Obstacle, Result, Service};
 
 impl Service {
     /// Reads entries of several streams, at most `bytes_max` bytes. With a deadline it waits for the first entry, and calls
@@ -79,6 +79,7 @@ impl Service {
             tokio::time::sleep(self.replica.config().raft.lease()).await;
             self.replica.cut_off().await;
         };
+        let has_switched = |obstacle| matches!(obstacle, Obstacle::Held { kind: HoldKind::Switched, .. });
         tokio::select! {
             biased;
             answered = waiting => answered,
@@ -86,6 +87,7 @@ impl Service {
             // In these cases no new entry would arrive here.
             () = cut_off, if self.clients_fail_over() => Err(Unavailable::NoLeader.into()),
             () = self.replica.without_leader_for(self.timeouts.blocked) => Err(Unavailable::NoLeader.into()),
+            _ = self.obstructed_by(has_switched) => Err(Refusal::Held.into()),
             () = self.replica.removed() => Err(Unavailable::NoLeader.into()),
         }
     }

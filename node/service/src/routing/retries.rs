@@ -48,6 +48,8 @@ impl Service {
         let mut needed = Needed::default();
         // The timeouts count from the last time at which a leader had the command.
         let mut idle_since = Instant::now();
+        // A leader that refuses the command because it stops or hands over is about to have a successor.
+        let mut expects_successor = false;
         loop {
             // Subscribed before the attempt, so that a change during it ends the pause.
             let leadership_changed = self.replica.leadership_changed();
@@ -78,7 +80,10 @@ impl Service {
                     continue;
                 }
                 Failed::Final(error) => return Err(routed.final_error(error)),
-                Failed::NotProposed(unavailable) => unavailable.into(),
+                Failed::NotProposed(unavailable) => {
+                    expects_successor |= matches!(unavailable, Unavailable::NotLeader(_) | Unavailable::NotReady);
+                    unavailable.into()
+                }
                 Failed::OutcomeUnknown(problem) if !may_repeat(&routed.execute) => return Err(unknown(problem)),
                 Failed::OutcomeUnknown(problem) => {
                     // A gRPC client has its own deadline for the answer, so the timeout for the outcome starts now.
@@ -96,6 +101,7 @@ impl Service {
             let end = match error {
                 // The command has waited in the leader's queue, and would start again at its end.
                 Error::Unavailable(Unavailable::Overloaded { .. }) => idle_since + timeout / 2,
+                _ if expects_successor => idle_since + self.timeouts.outcome,
                 Error::Unavailable(Unavailable::NoLeader) => idle_since + timeout.max(self.election_wait()),
                 _ => idle_since + timeout,
             };

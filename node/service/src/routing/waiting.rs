@@ -12,7 +12,7 @@ use tokio::time::Instant;
 
 use super::retries::Routed;
 use crate::routing::sessions::BORROW_TIME_MAX;
-use crate::{Error, Result, Service};
+use crate::{Error, Obstacle, Result, Service};
 
 /// How long a group read waits for entries.
 pub(super) struct Wait<'a, C> {
@@ -100,14 +100,18 @@ impl Service {
 
     /// Executes a group read under one request id. Returns `Continue` if the read found no entries and must continue
     /// its wait under another id, because a borrowed session would expire before the deadline.
+    ///
+    /// A held node delivers nothing, so it refuses a read that has no recorded outcome, instead of letting its client wait.
     pub(super) async fn wait_for_entries(
         &self,
         mut read: Routed<'_>,
         wait: &mut Wait<'_, impl Future<Output = ()>>,
         is_session_borrowed: bool,
     ) -> ControlFlow<Result<Option<Committed>>> {
-        let deadline = wait.deadline;
-        let until = if is_session_borrowed { deadline.min(Instant::now() + BORROW_TIME_MAX) } else { deadline };
+        let mut is_held = self.replica.hold().is_some();
+        let now = Instant::now();
+        let deadline = if is_held { now } else { wait.deadline };
+        let until = if is_session_borrowed { deadline.min(now + BORROW_TIME_MAX) } else { deadline };
         let finished = if wait.is_cancelled {
             None
         } else {
@@ -115,14 +119,23 @@ impl Service {
                 biased;
                 result = self.send_group_read(&mut read, until) => Some(result),
                 () = &mut wait.cancel => None,
+                _ = self.obstructed_by(|obstacle| matches!(obstacle, Obstacle::Held { .. })), if now < deadline => {
+                    is_held = true;
+                    None
+                }
             }
         };
-        let Some(result) = finished else {
-            wait.is_cancelled = true;
-            // An earlier attempt may be delivering entries. A read with the same request id returns that delivery.
-            return ControlFlow::Break(Box::pin(self.send_group_read(&mut read, Instant::now())).await);
+        let result = match finished {
+            Some(result) => result,
+            None => {
+                wait.is_cancelled = true;
+                // An earlier attempt may be delivering entries. A read with the same request id returns that delivery.
+                Box::pin(self.send_group_read(&mut read, Instant::now())).await
+            }
         };
         match &result {
+            Ok(committed) if is_held && delivers_nothing(committed) => ControlFlow::Break(Err(Refusal::Held.into())),
+            _ if wait.is_cancelled => ControlFlow::Break(result),
             Ok(None) if until < deadline => ControlFlow::Continue(()),
             Ok(committed) if delivers_nothing(committed) && (until..deadline).contains(&Instant::now()) => {
                 ControlFlow::Continue(())

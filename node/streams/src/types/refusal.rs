@@ -198,9 +198,10 @@ pub enum Refusal {
     #[n(24)]
     #[error("it was done, but its reply was lost, and was too large to keep")]
     ReplyNotKept,
-    /// A node refuses a write before it enters the log.
+    /// The node or its cluster accepts no writes. No session records this. The servers replace the text by advice for the kind of
+    /// the hold.
     #[n(25)]
-    #[error("this node is held or a standby, and accepts no writes until `millstream cluster release`")]
+    #[error("this node is held or a standby, and accepts no writes; `millstream cluster health` says why")]
     Held,
     /// The command needs entries that are only in the object store. No session records this: the node loads the segment, and
     /// repeats the command.
