@@ -10,7 +10,7 @@ from launcher import HOST, free_port
 
 
 class Forwarder:
-    """Forwards connections from `port` to `target`.
+    """Forwards connections from `port` to `target`. A change of `target` affects only new connections.
 
     `is_blocked` gets both ports of an incoming connection. While it returns true, the data of that connection wait, as they do
     in TCP when packets are lost.
@@ -20,7 +20,7 @@ class Forwarder:
         self.port = free_port()
         # The source ports of the connections to the target.
         self.outgoing_ports: set[int] = set()
-        self._target = target
+        self.target = target
         self._is_blocked = is_blocked
         self._listener = self._listen()
 
@@ -53,7 +53,7 @@ class Forwarder:
                 threading.Thread(target=self._forward, args=(connection, source), daemon=True).start()
 
     def _forward(self, incoming: socket.socket, source: tuple[str, int]) -> None:
-        with incoming, suppress(OSError), socket.create_connection((HOST, self._target)) as outgoing:
+        with incoming, suppress(OSError), socket.create_connection((HOST, self.target)) as outgoing:
             self.outgoing_ports.add(outgoing.getsockname()[1])
             replies = threading.Thread(target=self._copy, args=(outgoing, incoming, source), daemon=True)
             replies.start()

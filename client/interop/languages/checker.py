@@ -4,8 +4,8 @@ from collections import Counter
 from dataclasses import dataclass
 from typing import NamedTuple
 
-# More than the three faults and the one failure of a "busy" order can use up.
-MAX_DELIVERIES = 6
+# More than the five faults and the one failure of a "busy" order can use up.
+MAX_DELIVERIES = 7
 
 
 class Append(NamedTuple):

@@ -13,14 +13,18 @@ import unittest
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
+import grpc
 import launcher
 from cases import Case
 from checker import MAX_DELIVERIES
+from millstream.admin.v1.cluster_service_pb2 import TransferLeaderRequest
+from millstream.admin.v1.cluster_service_pb2_grpc import ClusterServiceStub
 from nodes import Nodes
 
 ROOT = Path(__file__).resolve().parents[3]
 WORK = Path(os.environ["LANGUAGES_WORK"])
 COMMANDS = {path.stem: path.read_text().splitlines() for path in sorted(WORK.glob("*.command"))}
+ORDERLY_CHANGES = ("transferred", "stopped")
 
 
 class GrpcNodes(Nodes):
@@ -30,10 +34,22 @@ class GrpcNodes(Nodes):
 
     @contextmanager
     def fault(self, kind, node):
+        """Also applies one of `ORDERLY_CHANGES`."""
         self._repaired = threading.Event()
         try:
-            with super().fault(kind, node):
+            if kind == "transferred":
+                with grpc.insecure_channel(self.endpoints[node - 1]) as channel:
+                    ClusterServiceStub(channel).TransferLeader(TransferLeaderRequest(node_id=node % 3 + 1), timeout=60)
                 yield
+            elif kind == "stopped":
+                self.processes[node].terminate()
+                self.processes[node].wait(60)
+                # This only keeps the node down, and starts it afterwards.
+                with super().fault("killed", node):
+                    yield
+            else:
+                with super().fault(kind, node):
+                    yield
         finally:
             self._repaired.set()
 
@@ -50,7 +66,11 @@ class ClusterCase(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
         cls.folder = Path(tempfile.mkdtemp(prefix=f"{cls.__name__}-", dir=WORK))
-        cls.nodes = GrpcNodes(cls.enterClassContext(ExitStack()), cls.folder, Case("standalone", clients=()))
+        cls.start_nodes(cls.enterClassContext(ExitStack()))
+
+    @classmethod
+    def start_nodes(cls, stack):
+        cls.nodes = GrpcNodes(stack, cls.folder, Case("standalone", clients=()))
         cls.nodes.leader()
         cls.redis = cls.nodes.admin[1]
 
@@ -63,8 +83,8 @@ class ClusterCase(unittest.TestCase):
         [group] = self.redis.xinfo_groups(stream)
         return group["pending"] == 0 and group["lag"] == 0
 
-    def start(self, language, role, stream):
+    def start(self, language, role, stream, endpoints=None):
         """Starts a program with pipes for its input and output, until the end of the test."""
-        command = [*COMMANDS[language], role, ",".join(self.nodes.endpoints), stream]
+        command = [*COMMANDS[language], role, ",".join(endpoints or self.nodes.endpoints), stream]
         pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "text": True}
         return launcher.start(self.enterContext(ExitStack()), command, self.folder / f"{language}-{role}.log", **pipes)

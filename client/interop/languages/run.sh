@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
-# Runs one scenario in each language: 10,000 orders with retries and dead letters, while the leader is killed, frozen and cut off.
-# Prints the longest append during each fault. The languages run at the same time, so select one to measure it.
+# Runs one scenario in each language: 10,000 orders with retries and dead letters, while the leader is killed, frozen, cut off,
+# replaced by a transfer, and stopped. Prints the longest append during each fault. The languages run at the same time, so select
+# one to measure it. Further tests put the programs behind one address, and switch them to another site.
 #
 # Usage: client/interop/languages/run.sh [PART...]     default: all parts
 #   rust, python, typescript    the libraries
@@ -116,7 +117,7 @@ for part in "${parts[@]}"; do
   prepare "$part"
   if ((${#command[@]} > 0)); then printf '%s\n' "${command[@]}" >"$work/$part.command"; else tests+=("test_$part"); fi
 done
-if compgen -G "$work/*.command" >/dev/null; then tests+=(test_examples test_scenario); fi
+if compgen -G "$work/*.command" >/dev/null; then tests+=(test_examples test_moves test_scenario); fi
 
 LANGUAGES_WORK=$work MILLSTREAM_NODE=$(cluster_binary millstream-node) PYTHONDONTWRITEBYTECODE=1 \
   PYTHONPATH=$suite:$suite/../common:$suite/../failover:$CLUSTER_ROOT/client/python/src \

@@ -1,13 +1,14 @@
-"""Each language appends and bills 10,000 orders, while the leader of their common cluster is killed, frozen and cut off."""
+"""Each language appends and bills 10,000 orders, while the leader of their common cluster fails, hands over and stops."""
 
 import threading
 import time
 
 from cases import FAULTS
 from checker import Append, Bill, Fault, History, pause, violations
-from fixture import COMMANDS, ClusterCase
+from fixture import COMMANDS, ORDERLY_CHANGES, ClusterCase
 from support import check, wait_for
 
+KINDS = (*FAULTS, *ORDERLY_CHANGES)
 ORDERS = [f"{n} {'declined' if n % 100 == 99 else 'busy' if n % 20 == 10 else 'ok'}" for n in range(10_000)]
 
 
@@ -73,7 +74,7 @@ class Scenario(ClusterCase):
             self.create_group(name, lease_ms=5000)
             self.traffic.append(Traffic(name, self.start(name, "produce", name), self.start(name, "work", name)))
         self.advance(1)
-        faults = [self.inject(kind) for kind in FAULTS]
+        faults = [self.inject(kind) for kind in KINDS]
         self.nodes.leader()
         self.set_full_speed(len(ORDERS))
         histories = {traffic.language: self.finish(traffic, faults) for traffic in self.traffic}
@@ -94,7 +95,7 @@ class Scenario(ClusterCase):
         self.advance(10)
         leader = self.nodes.leader()
         other = self.nodes.admin[leader % 3 + 1]
-        self.set_full_speed(2000)
+        self.set_full_speed(1000)
         goals = [(traffic, len(traffic.sent) + 10) for traffic in self.traffic]
         wait_for("a burst of orders", lambda: all(len(traffic.sent) >= goal for traffic, goal in goals))
         start = time.monotonic()
@@ -114,11 +115,11 @@ class Scenario(ClusterCase):
 
 
 def print_table(histories):
-    rows = [["language", "stored", "billed", "billed again", "dead letters", *(f"pause: {kind}" for kind in FAULTS)]]
+    rows = [["language", "stored", "billed", "billed again", "dead letters", *(f"pause: {kind}" for kind in KINDS)]]
     for name, history in histories.items():
         billed = len({bill.order for bill in history.bills})
         pauses = [f"{pause(history, fault):.2f} s" for fault in history.faults]
         rows.append([name, len(history.entries), billed, len(history.bills) - billed, len(history.dead_letters), *pauses])
     print()
     for name, *cells in rows:
-        print(f"{name:<10}", *(f"{cell:>14}" for cell in cells), flush=True)
+        print(f"{name:<10}", *(f"{cell:>18}" for cell in cells), flush=True)

@@ -207,9 +207,6 @@ async fn when_the_leader_stops_followers_find_the_next() {
     let watch = cluster.servers[&leader].replica().watch().clone();
     eventually("a waiter at the leader", || watch.places_taken() == 1).await;
     cluster.servers.remove(&leader).expect("it runs").shutdown().await.expect("cleanly");
-    // The command was not proposed, so the client may repeat it.
-    let (reason, _) = super::support::error_details(&waiting.await.expect("not aborted").expect_err("the leader went"));
-    assert!(["NOT_READY", "NOT_LEADER", "NO_LEADER"].contains(&reason.as_str()), "{reason}");
 
     let start = tokio::time::Instant::now();
     loop {
@@ -225,6 +222,8 @@ async fn when_the_leader_stops_followers_find_the_next() {
             }
         }
     }
+    let delivered = waiting.await.expect("not aborted").expect("it continues at the next leader").into_inner();
+    assert!(!delivered.streams[0].entries.is_empty());
 }
 
 /// With a request id, a follower learns the outcome of a write that the leader did not answer.

@@ -1,6 +1,7 @@
 //! Clusters of several nodes: failures, membership and load.
 
 mod compare;
+mod dismissal;
 mod failover;
 mod health;
 mod large_commands;

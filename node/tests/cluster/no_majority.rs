@@ -29,10 +29,10 @@ fn follower_and_others(cluster: &Cluster) -> (u64, Vec<u64>) {
 }
 
 /// Repeats a request until a leader answers it.
-async fn when_served(client: &mut Redis, line: &str) -> String {
+async fn when_served(cluster: &Cluster, node: u64, line: &str) -> String {
     loop {
-        let reply = client.ask(line).await;
-        if !reply.starts_with('-') {
+        let reply = Redis::connect(cluster, node).ask(line).await;
+        if !reply.starts_with('-') && reply != "closed" {
             return reply;
         }
     }
@@ -55,10 +55,11 @@ fn the_requests_of_a_pipeline_share_one_deadline() {
         assert_eq!(replies[0], "OK");
         assert_eq!(replies[1..=lines.len()], vec![CLUSTERDOWN; lines.len()]);
         assert_eq!(replies[lines.len() + 1..], ["PONG", "OK", "QUEUED", CLUSTERDOWN]);
+        assert_eq!(client.reply().await, "closed", "after all replies");
     });
 
     others.iter().for_each(|id| cluster.boot(*id).expect("it starts"));
-    assert_eq!(run(when_served(&mut client, "XLEN out")), ":0", "later requests have a new deadline");
+    assert_eq!(run(when_served(&cluster, survivor, "XLEN out")), ":0");
 }
 
 #[test]
@@ -123,7 +124,7 @@ fn grpc_calls_leave_a_leader_that_has_lost_its_majority() {
         assert_eq!(found[0].entries[0].id, appended.expect("appended at another node").id);
     });
     cluster.heal();
-    assert_eq!(run(when_served(&mut Redis::connect(&cluster, leader), "XLEN events")), ":1");
+    assert_eq!(run(when_served(&cluster, leader, "XLEN events")), ":1");
 }
 
 #[test]
@@ -132,7 +133,7 @@ fn blocked_reads_end_on_a_node_that_is_cut_off() {
     let (alone, others) = follower_and_others(&cluster);
     let [mut forever, mut limited, mut observer] = [(); 3].map(|()| Redis::connect(&cluster, alone));
     run(async {
-        assert_eq!(when_served(&mut observer, "XLEN events").await, ":0");
+        assert_eq!(when_served(&cluster, alone, "XLEN events").await, ":0");
         forever.send_lines(&["XREAD BLOCK 0 STREAMS events $"]).await;
         blocked(&mut observer, 1).await;
     });
@@ -171,24 +172,25 @@ fn blocking_calls_and_subscriptions_lose_their_connections_and_then_get_loading(
         client
     };
     let mut earlier = Redis::connect(&cluster, survivor);
-    run(when_served(&mut earlier, "XGROUP CREATE s g 0 MKSTREAM"));
+    run(when_served(&cluster, survivor, "XGROUP CREATE s g 0 MKSTREAM"));
     let mut clients = Vec::from(blocking.map(|line| send(&cluster, line)));
     run(blocked(&mut earlier, blocking.len()));
     others.iter().for_each(|id| cluster.kill(*id));
     cluster.eventually("a node without a leader", || cluster.status(survivor).leader_id.is_none().then_some(()));
 
     let subscriptions = ["SUBSCRIBE c", "PSUBSCRIBE c*", "SSUBSCRIBE c", "SUBSCRIBE +switch-master"];
+    run(earlier.send_lines(&["SET k v"]));
     clients.extend(blocking.into_iter().chain(subscriptions).map(|line| send(&cluster, line)));
     for (n, client) in clients.iter_mut().enumerate() {
         assert_eq!(run(client.reply()), "closed", "client {n}");
     }
     let mut later = ["SET k v", "GET k", "XREADGROUP GROUP g c STREAMS s >"].map(|line| send(&cluster, line));
-    assert_eq!(run(earlier.ask("SET k v")), CLUSTERDOWN);
+    assert_eq!(run(earlier.reply()), CLUSTERDOWN);
     assert_eq!(later.each_mut().map(|client| run(client.reply())), [LOADING; 3]);
 
     others.iter().for_each(|id| cluster.boot(*id).expect("it starts"));
-    assert_eq!(run(when_served(&mut later[0], "RPUSH l a")), ":1");
-    assert_eq!(run(later[1].ask("BRPOP l 0")), r#"["l" "a"]"#);
+    assert_eq!(run(when_served(&cluster, survivor, "RPUSH l a")), ":1");
+    assert_eq!(run(when_served(&cluster, survivor, "BRPOP l 0")), r#"["l" "a"]"#);
 }
 
 #[test]

@@ -96,6 +96,11 @@ fn sentinel(cluster: &Cluster, id: u64) -> Redis {
     Redis::connect_to(cluster, &format!("n{id}:26379"))
 }
 
+/// A node without a leader keeps its connections until the test ends.
+fn with_lasting_connections(config: &mut Config) {
+    config.resp.wait = std::time::Duration::from_secs(3_600);
+}
+
 #[test]
 fn the_sentinel_port_has_no_data_and_only_its_own_events() {
     let (mut cluster, [leader, first, second]) = start(with_sentinel_port);
@@ -180,7 +185,10 @@ fn the_sentinel_port_needs_a_login_unless_it_is_open() {
 
 #[test]
 fn a_node_that_is_cut_off_fails_the_health_checks_and_names_no_leader() {
-    let (cluster, [leader, first, second]) = start(with_sentinel_port);
+    let (cluster, [leader, first, second]) = start(|config| {
+        with_sentinel_port(config);
+        with_lasting_connections(config);
+    });
     let [mut client, mut subscriber] = [leader; 2].map(|id| Redis::connect(&cluster, id));
     run(subscriber.ask("PSUBSCRIBE [-+]sdown"));
     let info = run(client.ask("INFO replication"));
@@ -230,7 +238,10 @@ fn with_one_primary_the_followers_are_replicas_that_accept_writes() {
 
 #[test]
 fn in_cluster_mode_the_leader_has_all_slots() {
-    let (mut cluster, nodes @ [leader, first, second]) = start(|config| config.resp.mode = RespMode::Cluster);
+    let (mut cluster, nodes @ [leader, first, second]) = start(|config| {
+        config.resp.mode = RespMode::Cluster;
+        with_lasting_connections(config);
+    });
     let mut client = Redis::connect(&cluster, first);
     let ids = nodes.map(|id| run(Redis::connect(&cluster, id).ask("CLUSTER MYID")).replace('"', ""));
     assert!(ids.iter().all(|id| id.len() == 40) && ids[0] != ids[1], "{ids:?}");

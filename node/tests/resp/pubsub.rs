@@ -311,6 +311,8 @@ fn a_node_that_installs_a_snapshot_disconnects_its_subscribers() {
         (config.checkpoint.log_bytes, config.checkpoint.interval) = (128 << 10, Duration::from_millis(20));
         (config.log.segment_bytes, config.log.bytes_kept) = (64 << 10, 64 << 10);
         config.log.bytes_kept_for_transfer = 64 << 10;
+        // Otherwise the partition itself could close the connection.
+        config.resp.wait = Duration::from_secs(3_600);
     });
     let leader = cluster.leader();
     let behind = leader % 3 + 1;
