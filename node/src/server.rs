@@ -248,10 +248,11 @@ impl Server {
             let answer = millstream_node_console::handler(service.clone().for_streaming_calls(), console_options);
             http1::serve(answer, millstream_node_console::CONNECTIONS_MAX, incoming, clients_stopping.clone())
         });
+        let dismissal = millstream_node_api::dismissal(service.clone());
         let api = millstream_node_api::handler(service, clients_stopping.clone()).map_err(StartError::Services)?;
         let mut listeners = vec![
             grpc::serve(server_builder(&options), grpc::handler(raft), peers, stopping),
-            grpc::serve(client_builder(), api, clients, clients_stopping),
+            grpc::serve_with_dismissal(client_builder(), api, dismissal, clients, clients_stopping),
             audit_log,
         ];
         listeners.extend(resp_listener.into_iter().chain(http_listener).chain(console_listener).chain(sender));
