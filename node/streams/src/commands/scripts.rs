@@ -76,7 +76,7 @@ impl Apply for RunScript {
             context.scripts.take().ok_or_else(|| Refusal::invalid("command", "only the leader runs scripts"))?;
         let start = context.transaction.unwrap_or_else(|| context.start());
         let replied = context.undone_if_stopped(|context| {
-            context.within_capacities(|context| match scripts.run(self, &mut Calls { context, start }) {
+            context.within_capacities(|context| match scripts.run(self, &mut Calls::new(context, start)) {
                 Ok(reply) => Ok(reply),
                 Err(Stopped::Aborted(text)) => Err(Refusal::invalid("script", text).into()),
                 Err(Stopped::Failed(error)) => Err(error.into()),

@@ -3,7 +3,7 @@
 use super::effects::Effects;
 use super::full_streams::FullStreams;
 use super::transaction_memory::TransactionMemory;
-use crate::commands::{Command, Outcome, RunScript, Scope};
+use crate::commands::{Command, Outcome, Reply, RunScript, Scope};
 use crate::encoding::block::{BlockError, Blocks};
 use crate::encoding::digest::Summary;
 use crate::keyspace::Keyspace;
@@ -265,9 +265,19 @@ pub(crate) struct Start {
 pub struct Calls<'a, 'c> {
     pub(crate) context: &'a mut Context<'c>,
     pub(crate) start: Start,
+    /// How many more DELs become effects although they find nothing.
+    futile_deletions_left: u32,
 }
 
-impl Calls<'_, '_> {
+/// An undo must know that a script has deleted a key, even if a mistake had deleted it first. But job queues delete absent keys with
+/// each poll and each job. So this many such DELs are effects, and only until the script executes another write than a removal.
+const FUTILE_DELETIONS_MAX: u32 = 100;
+
+impl<'a, 'c> Calls<'a, 'c> {
+    pub(crate) fn new(context: &'a mut Context<'c>, start: Start) -> Self {
+        Calls { context, start, futile_deletions_left: FUTILE_DELETIONS_MAX }
+    }
+
     /// The state with the changes so far. Its clock is the time of the script.
     pub fn state(&self) -> &State {
         self.context.state
@@ -329,6 +339,17 @@ impl Calls<'_, '_> {
         } else {
             operation.run(&mut context)?
         };
+        match (operation, &outcome) {
+            (Command::DeleteStream(_), Ok(Reply::StreamDeleted(done))) if !done.existed => {
+                if let Some(effects) = context.effects.filter(|_| 0 < self.futile_deletions_left) {
+                    effects.push(operation.clone());
+                    self.futile_deletions_left -= 1;
+                }
+            }
+            (Command::DeleteStream(_) | Command::Query(_), _) => {}
+            (Command::WriteValues(write), _) if !write.operation.removed_names().is_empty() => {}
+            _ => self.futile_deletions_left = 0,
+        }
         Ok((outcome, entries))
     }
 }

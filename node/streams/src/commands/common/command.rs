@@ -185,6 +185,10 @@ impl Command {
             let has_changed = changes < context.state.keyspace.change_count();
             match self {
                 Command::Query(_) | Command::RunScript(_) | Command::Batch(_) | Command::Pipeline(_) => {}
+                // An undo must not bring back what a client has removed, even if a mistake had removed it first.
+                Command::WriteValues(write) if !write.operation.removed_names().is_empty() => {
+                    effects.push(self.clone())
+                }
                 // Workers poll empty queues with such writes.
                 Command::WriteValues(_) | Command::DeleteStream(_) if !has_changed => {}
                 effect => effects.push(effect.clone()),

@@ -118,6 +118,18 @@ operations! {
 }
 
 impl ValueWrite {
+    /// The fields, members or elements that the operation removes by name. Empty for other operations.
+    pub(crate) fn removed_names(&self) -> &[Blob] {
+        match self {
+            ValueWrite::Hash(HashWrite::Delete(names))
+            | ValueWrite::Field(FieldWrite::GetAndDelete(names))
+            | ValueWrite::Set(SetWrite::Remove(names))
+            | ValueWrite::SortedSet(SortedSetWrite::Remove(names)) => names,
+            ValueWrite::List(ListWrite::Remove(_, name)) => std::slice::from_ref(name),
+            _ => &[],
+        }
+    }
+
     /// The feature level that a node needs to decode the operation.
     pub(super) fn feature_level(&self) -> u32 {
         match self {
