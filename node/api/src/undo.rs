@@ -104,7 +104,7 @@ pub(super) async fn undo(call: Call) -> Result<Encoded> {
         pb::undo_request::Before::BeforeLogIndex(index) => Until::BeforeIndex(index),
     };
     let undo = Undo { selection, before, may_merge: merge, is_dry_run: dry_run, source: archive(source) };
-    let Undone { keys, recovered, merged, unchanged, conflicts } =
+    let Undone { keys, recovered, merged, unchanged, conflicts, .. } =
         call.service.undo(&call.caller, undo, call.on_progress).await?;
     let keys = keys.into_iter().map(|UndoneKey { key, kind, log_index, outcome, restored, notes }| pb::UndoneKey {
         key: Bytes::copy_from_slice(key.as_bytes()),

@@ -51,7 +51,7 @@ impl History {
             say(format_args!(
                 "{} {} events are left out",
                 history.omitted,
-                if all_keys { "smaller" } else { "earlier" }
+                if all_keys { "smaller or routine" } else { "earlier" }
             ));
         }
         if history.events.is_empty() {
@@ -62,7 +62,7 @@ impl History {
             ));
         }
         if 1 < history.events.len() {
-            say("the oldest event is first; to undo several, begin with the newest");
+            say("the oldest event is first; undo only mistakes, and of several the newest first");
         }
         let pb::ArchiveSource { location, cluster_id } = source.unwrap_or_default();
         let flags =

@@ -24,7 +24,7 @@ const PLAIN_KEYS_SHOWN: usize = 20;
 /// Brings deleted or trimmed data back from the archive
 ///
 /// With one key and without --merge, it copies the key as it was, without its expiry and retention, and never overwrites a key. Exit
-/// code: 1 if a key has a conflict
+/// code: 1 if a key has a conflict or is incomplete, also in a dry run
 #[derive(Args)]
 #[command(group = ArgGroup::new("point").required(true), group = ArgGroup::new("keys").required(true))]
 pub(crate) struct Recover {
@@ -162,6 +162,9 @@ impl Recover {
         }
         lines.extend((0 < hidden).then(|| format!("and {hidden} more keys")));
         lines.push(format!("{recovered} recovered, {merged} merged, {unchanged} unchanged, {conflicts} conflicts"));
+        lines.extend((0 < conflicts).then(|| {
+            format!("Not restored exactly: {conflicts} keys, which are listed first as `conflict` or `incomplete`.")
+        }));
         lines.extend(dry_run.then(|| "This was a dry run: nothing has changed.".to_owned()));
         let json = json!({
             "keys": objects,

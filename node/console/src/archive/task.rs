@@ -42,6 +42,7 @@ impl TaskPage<'_> {
     fn look(&self, key: &UndoneKey) -> (&'static str, &'static str) {
         match (key.outcome, self.task.is_undo()) {
             (UndoOutcome::Conflict, _) => ("bad", "Conflict"),
+            (UndoOutcome::Incomplete, _) => ("warn", "Incomplete"),
             (UndoOutcome::Unchanged, _) => ("plain", "Unchanged"),
             (UndoOutcome::Merged, true) => ("good", "Merged"),
             (UndoOutcome::Merged, false) => ("info", "To merge"),

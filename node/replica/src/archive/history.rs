@@ -11,7 +11,7 @@ use millstream_streams::undo::{Damage, Effect, Replayed};
 use millstream_streams::{BlockError, Command, Key, KeySummary, Proposal, Scope, State, Trial, ValueType};
 use parking_lot::Mutex;
 
-use super::events::HistoryEvent;
+use super::events::{EntryEvents, HistoryEvent};
 use super::replay::{Observer, Replay, Replayer, no_base};
 
 /// What was removed.
@@ -19,7 +19,7 @@ use super::replay::{Observer, Replay, Replayer, no_base};
 pub struct History {
     /// The newest events of a key, or the largest ones of all keys. The oldest is first.
     pub events: VecDeque<HistoryEvent>,
-    /// The number of the others.
+    /// The number of the others, with the routine ones.
     pub omitted: u64,
     pub searched: Vec<Window>,
     /// Why other parts of the log could not be searched.
@@ -99,18 +99,23 @@ impl Observer for Search {
         // The clock may be set back later.
         self.since_ms = 0;
         entry.for_each_merge(|key| self.history.events.iter_mut().for_each(|event| event.end_at_merge(key)))?;
-        let (mut events, prefix) =
-            (Vec::new(), if let Command::CommitScripts(_) = entry.command { "script: " } else { "" });
+        let mut found = EntryEvents::new(entry.command);
+        let mut locks = 0;
         entry.for_each_damage(&|key| self.is_chosen(key), |operation, damage| {
-            HistoryEvent::new(at, format!("{prefix}{}", names_of(operation, &damage.key)), damage, true)
-                .add_to_entry(&mut events);
+            if damage.is_lock && self.key.is_none() {
+                locks += 1;
+            } else {
+                found.add(at, names_of(operation, &damage.key), operation, damage);
+            }
         })?;
+        self.history.omitted += locks;
+        let mut events = found.finish();
         // Values lose elements and expire all the time, so that is shown only for one key.
         if let (Some(key), Some(old), Some((effect, removed)), []) =
             (&self.key, before, removal(before, self.history.last), &events[..])
             && !matches!(entry.command, Command::Import(_))
         {
-            let damage = Damage { key: key.clone(), kind: old.kind, effect, removed, extent: removed };
+            let damage = Damage::new(key.clone(), old.kind, effect, removed);
             events.push(HistoryEvent::new(at, names_of(entry.command, key), damage, false));
         }
         for event in events {
@@ -161,7 +166,11 @@ impl Replayer {
                 }
             }
         }
-        Ok(std::mem::take(&mut search.lock().history))
+        let Search { history, key, .. } = &mut *search.lock();
+        let found = history.events.len();
+        history.events.retain(|event| key.is_some() || !event.is_routine());
+        history.omitted += (found - history.events.len()) as u64;
+        Ok(std::mem::take(history))
     }
 }
 

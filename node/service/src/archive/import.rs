@@ -27,6 +27,27 @@ pub(super) struct Importer<'a> {
     pub(super) on_progress: &'a OnProgress,
 }
 
+/// Deletes the temporary key of an import that is dropped, because its client has gone.
+struct Unfinished<'a> {
+    importer: &'a Importer<'a>,
+    key: Option<Key>,
+}
+
+impl Drop for Unfinished<'_> {
+    fn drop(&mut self) {
+        // A node that stops may have no runtime any more.
+        if let Some(key) = self.key.take().filter(|_| tokio::runtime::Handle::try_current().is_ok()) {
+            let Importer { service, caller, .. } = *self.importer;
+            drop(millstream_node_world::spawn(delete_temporary(service.clone(), caller.clone(), key)));
+        }
+    }
+}
+
+/// If this fails, the key expires.
+async fn delete_temporary(service: Service, caller: Caller, key: Key) {
+    let _ = service.execute_permitted(None, &caller, &DeleteStream { stream: key }.into()).await;
+}
+
 pub(super) fn refused(field: &str, problem: impl Into<String>) -> Error {
     Refusal::InvalidArgument { field: field.to_owned(), problem: problem.into() }.into()
 }
@@ -83,11 +104,12 @@ impl Importer<'_> {
     pub(super) async fn import(&self, copy: &KeyCopy, db: u8) -> Result<u64> {
         let name = format!("{TEMPORARY_PREFIX}{:016x}", self.service.replica.random());
         let temporary = Key::from_bytes(db, name.as_bytes()).map_err(|_| Error::Internal("an invalid name"))?;
+        let mut unfinished = Unfinished { importer: self, key: Some(temporary.clone()) };
         let imported = self.send_all(copy, &temporary).await;
         if imported.is_err() {
-            // Otherwise it expires.
-            let _ = self.service.execute_permitted(None, self.caller, &DeleteStream { stream: temporary }.into()).await;
+            delete_temporary(self.service.clone(), self.caller.clone(), temporary).await;
         }
+        unfinished.key = None;
         imported
     }
 

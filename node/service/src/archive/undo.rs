@@ -1,23 +1,26 @@
 //! Undoes the damage to any number of keys with one replay, while clients use them.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use futures::{StreamExt, TryStreamExt};
 use millstream_node_archive::{ArchiveError, Until};
 use millstream_node_replica::{Freshness, OnProgress, Replay, Replayer};
 use millstream_streams::redis::table;
-use millstream_streams::undo::{KeyCopy, Loss, Losses, Plan, Planner, Selection, describe_retention};
+use millstream_streams::undo::{KeyCopy, Loss, Losses, Plan, Planner, Selection, describe_retention, key_named_by};
 use millstream_streams::{ConfigureStream, Key, Refusal, Retention, Rules, State, ValueType, levels};
 use parking_lot::Mutex;
 
 use super::import::{Importer, refused};
 use crate::archive::{BEHIND, FLUSH_TIME, Replaying, Source, check_readable};
-use crate::audit::log::{Action, Effect};
+use crate::audit::log::{Action, Effect, text};
 use crate::{Caller, Error, Result, Service};
 
-/// The keys that a result describes.
+/// The keys that a result describes. Further ones that are not restored follow until the result has about this many bytes.
 const KEYS_SHOWN: usize = 1_000;
+const RESULT_BYTES_MAX: usize = 2 << 20;
+/// The hashes that a problem of a queue names.
+const NAMES_SHOWN: usize = 20;
 /// Small keys are imported concurrently, so that their steps share commits.
 const CONCURRENT_KEYS: usize = 64;
 const SMALL_BYTES: u64 = 64 << 10;
@@ -38,12 +41,14 @@ pub struct Undo {
 /// The result of an undo, with the number of keys for each outcome.
 #[derive(Debug, Clone, Default)]
 pub struct Undone {
-    /// At most 1,000: first the conflicts, then the changed keys with notes.
+    /// First those that are not restored, then the changed ones with notes. A large result is cut.
     pub keys: Vec<UndoneKey>,
     pub recovered: u64,
     pub merged: u64,
     pub unchanged: u64,
+    /// The keys that are not restored exactly. This includes the `incomplete` ones.
     pub conflicts: u64,
+    pub incomplete: u64,
 }
 
 #[derive(Debug, Clone)]
@@ -60,7 +65,10 @@ pub struct UndoneKey {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum UndoOutcome {
+    /// The key stays as it is, and lacks lost data.
     Conflict,
+    /// Lost data returns, but the key differs from what it would be without the mistake.
+    Incomplete,
     Merged,
     Recovered,
     Unchanged,
@@ -70,9 +78,24 @@ impl UndoOutcome {
     pub fn name(self) -> &'static str {
         match self {
             Self::Conflict => "conflict",
+            Self::Incomplete => "incomplete",
             Self::Merged => "merged",
             Self::Recovered => "recovered",
             Self::Unchanged => "unchanged",
+        }
+    }
+}
+
+impl UndoneKey {
+    fn is_changed(&self) -> bool {
+        matches!(self.outcome, UndoOutcome::Incomplete | UndoOutcome::Merged | UndoOutcome::Recovered)
+    }
+
+    /// Notes why the key is not restored exactly.
+    fn add_problem(&mut self, problem: String) {
+        self.outcome = if self.is_changed() { UndoOutcome::Incomplete } else { UndoOutcome::Conflict };
+        if !self.notes.contains(&problem) {
+            self.notes.insert(0, problem);
         }
     }
 }
@@ -82,7 +105,7 @@ type Retentions = BTreeMap<Key, Retention>;
 
 struct Planned {
     result: UndoneKey,
-    copy: Option<KeyCopy>,
+    copies: Vec<KeyCopy>,
 }
 
 impl Planned {
@@ -93,38 +116,40 @@ impl Planned {
             Ok(Plan { is_merge: true, .. }) => UndoOutcome::Merged,
             Ok(_) => UndoOutcome::Recovered,
         };
-        let Plan { copy, restored, mut notes, removed_retention, .. } =
+        let Plan { copy, second_copy, restored, mut notes, problems, removed_retention, .. } =
             plan.unwrap_or_else(|conflict| Plan { notes: vec![conflict], ..Plan::default() });
         notes.extend(describe_retention(removed_retention, millstream_units::duration::exact));
-        Self {
-            result: UndoneKey {
-                key: loss.damage.key.clone(),
-                kind: loss.damage.kind,
-                log_index: loss.log_index,
-                outcome,
-                restored,
-                notes,
-            },
-            copy,
-        }
+        let (key, kind) = (loss.damage.key.clone(), loss.damage.kind);
+        let mut result = UndoneKey { key, kind, log_index: loss.log_index, outcome, restored, notes };
+        problems.into_iter().rev().for_each(|problem| result.add_problem(problem));
+        Self { result, copies: copy.into_iter().chain(second_copy).collect() }
     }
 
     /// A queue `jobs:wait` has the element `25` for the hash `jobs:25`. If that hash is now another job's, the element would run that
-    /// job twice, or one without data.
-    fn leave_out(&mut self, conflicts: &BTreeSet<Key>) {
-        let UndoneKey { key, outcome, restored, notes, .. } = &mut self.result;
-        let prefix =
-            &key.as_bytes()[..key.as_bytes().iter().rposition(|byte| *byte == b':').map_or(0, |colon| colon + 1)];
-        let names_conflict = |element: &[u8]| {
-            Key::from_bytes(key.db(), &[prefix, element].concat()).is_ok_and(|it| conflicts.contains(&it))
-        };
-        let Some((count, copy)) = self.copy.take().map(|copy| copy.without(names_conflict)) else { return };
-        notes.extend(
-            (0 < count).then(|| format!("{count} elements are left out, because they name hashes with a conflict")),
-        );
-        *restored = restored.saturating_sub(count);
-        *outcome = if copy.is_some() { *outcome } else { UndoOutcome::Unchanged };
-        self.copy = copy;
+    /// job twice, or one without data. `conflicts` has such hashes, and gets the queue of each.
+    fn leave_out(&mut self, conflicts: &mut BTreeMap<Key, Option<Key>>) {
+        let (queue, mut left_out) = (self.result.key.clone(), Vec::new());
+        let conflict = |element: &[u8]| key_named_by(&queue, element).filter(|it| conflicts.contains_key(it));
+        for copy in std::mem::take(&mut self.copies) {
+            let (elements, rest) = copy.without(|element| conflict(element).is_some());
+            left_out.extend(elements.iter().filter_map(|element| conflict(element)));
+            self.copies.extend(rest);
+        }
+        if left_out.is_empty() {
+            return;
+        }
+        let mut names: Vec<_> = left_out.iter().take(NAMES_SHOWN).map(|key| text(key.as_bytes())).collect();
+        names.extend((NAMES_SHOWN < left_out.len()).then(|| "and others".to_owned()));
+        self.result.restored = self.result.restored.saturating_sub(left_out.len() as u64);
+        if self.copies.is_empty() {
+            self.result.outcome = UndoOutcome::Unchanged;
+        }
+        self.result.add_problem(format!(
+            "{} elements are left out, because they name hashes with a conflict: {}",
+            left_out.len(),
+            names.join(", ")
+        ));
+        conflicts.extend(left_out.into_iter().map(|hash| (hash, Some(queue.clone()))));
     }
 
     /// Keys return in this order: counters before the data of jobs, that before queues, and streams of dead letters before the groups
@@ -133,10 +158,10 @@ impl Planned {
         let rank = match self.result.kind {
             ValueType::String => 0,
             ValueType::Hash => 1,
-            ValueType::Stream if self.copy.as_ref().is_some_and(|copy| !copy.has_policies()) => 2,
+            ValueType::Stream if self.copies.iter().any(|copy| !copy.has_policies()) => 2,
             _ => 3,
         };
-        (rank, self.copy.as_ref().is_some_and(|copy| SMALL_BYTES < copy.local_bytes || copy.limits.is_some()))
+        (rank, self.copies.iter().any(|copy| SMALL_BYTES < copy.local_bytes || copy.limits.is_some()))
     }
 }
 
@@ -169,21 +194,31 @@ impl Service {
         let importer = Importer { service: self, caller, replay: Arc::new(replay), on_progress: &on_progress };
         let list = losses.lock().list();
         let mut done = importer.undo_all(&replaying, undo, list, retentions).await;
-        let has_merged = |key: &UndoneKey| {
-            key.kind == ValueType::Stream && matches!(key.outcome, UndoOutcome::Merged | UndoOutcome::Recovered)
-        };
         match (Arc::try_unwrap(importer.replay), &mut done) {
-            // Some streams may be merged already, and a repetition skips them.
+            // Some keys may be merged already, and a repetition skips them.
             (Ok(replay), Err(_)) if !undo.is_dry_run && replaying.is_present => {
                 let _ = self.repeat_late_commands(caller, &replaying.replayer, replay, &losses).await;
             }
-            (Ok(replay), Ok(Some(keys))) if !undo.is_dry_run && replaying.is_present && keys.iter().any(has_merged) => {
-                if self.repeat_late_commands(caller, &replaying.replayer, replay, &losses).await.is_err() {
-                    let note = "entries that clients have deleted during the merge may be back, and old ones that they have acknowledged then may be pending";
-                    keys.iter_mut().filter(|key| has_merged(key)).for_each(|key| key.notes.push(note.to_owned()));
+            (Ok(replay), Ok(Some(keys)))
+                if !undo.is_dry_run && replaying.is_present && keys.iter().any(UndoneKey::is_changed) =>
+            {
+                let is_repeated = self.repeat_late_commands(caller, &replaying.replayer, replay, &losses).await.is_ok();
+                let unknown =
+                    "what clients have deleted or acknowledged during the merge may be back; repeat the command";
+                for key in keys.iter_mut().filter(|key| key.is_changed()) {
+                    let problems = losses.lock().problems_of(&key.key);
+                    let problems = problems.into_iter().chain((!is_repeated).then(|| unknown.to_owned()));
+                    problems.for_each(|problem| key.add_problem(problem));
                 }
             }
             (replay, _) => replaying.replayer.discard(replay).await,
+        }
+        if let Ok(Some(keys)) = &mut done
+            && losses.lock().has_scripts()
+            && let Some(key) = keys.iter_mut().find(|key| key.kind != ValueType::Stream && key.is_changed())
+        {
+            let note = "scripts have run since the mistake; the log may lack their attempts to delete this or another lost key";
+            key.notes.push(note.to_owned());
         }
         replaying.replayer.discard(losses).await;
         let Some(mut keys) = done? else { return Ok(None) };
@@ -193,11 +228,18 @@ impl Service {
             );
         }
         let count = |outcome| keys.iter().filter(|key| key.outcome == outcome).count() as u64;
-        let [conflicts, merged, recovered, unchanged] =
-            [UndoOutcome::Conflict, UndoOutcome::Merged, UndoOutcome::Recovered, UndoOutcome::Unchanged].map(count);
+        let [incomplete, merged, recovered, unchanged] =
+            [UndoOutcome::Incomplete, UndoOutcome::Merged, UndoOutcome::Recovered, UndoOutcome::Unchanged].map(count);
+        let conflicts = count(UndoOutcome::Conflict) + incomplete;
         keys.sort_by_key(|key| (key.outcome == UndoOutcome::Unchanged, key.notes.is_empty(), key.outcome));
-        keys.truncate(KEYS_SHOWN);
-        Ok(Some(Undone { keys, recovered, merged, unchanged, conflicts }))
+        let mut bytes = 0;
+        let named = keys.iter().take(conflicts as usize).take_while(|key| {
+            bytes += 64 + key.key.as_bytes().len() + key.notes.iter().map(String::len).sum::<usize>();
+            bytes < RESULT_BYTES_MAX
+        });
+        let shown = named.count().max(KEYS_SHOWN);
+        keys.truncate(shown);
+        Ok(Some(Undone { keys, recovered, merged, unchanged, conflicts, incomplete }))
     }
 
     async fn check_undo(&self, caller: &Caller, undo: &Undo) -> Result<()> {
@@ -277,7 +319,7 @@ impl Importer<'_> {
             let key = &loss.damage.key;
             self.caller.check(const { table::named("xadd") }, [key.as_bytes()].into_iter())?;
             if replaying.is_present && !undo.is_dry_run {
-                for command in loss.missed_acknowledgements() {
+                for command in loss.missed_commands() {
                     self.service.execute_permitted(None, self.caller, &command).await?;
                 }
             }
@@ -302,7 +344,7 @@ impl Importer<'_> {
             planned
                 .iter()
                 .filter(|it| is_counted(it.result.kind))
-                .filter_map(|it| Some(it.copy.as_ref()?.local_bytes))
+                .flat_map(|it| it.copies.iter().map(|copy| copy.local_bytes))
                 .sum()
         };
         self.check_room(bytes(|_| true), bytes(|kind| kind != ValueType::Stream)).await?;
@@ -326,9 +368,11 @@ impl Importer<'_> {
         }
         planned.sort_by_cached_key(Planned::turn);
         let turns: Vec<_> = planned.chunk_by_mut(|a, b| a.turn() == b.turn()).collect();
-        let mut conflicts = BTreeSet::new();
+        let mut conflicts = BTreeMap::new();
         for keys in turns {
-            keys.iter_mut().filter(|_| !conflicts.is_empty()).for_each(|key| key.leave_out(&conflicts));
+            if !conflicts.is_empty() {
+                keys.iter_mut().for_each(|key| key.leave_out(&mut conflicts));
+            }
             (self.on_progress)(format!("restoring {} of {total} keys", keys.len()));
             let concurrency = if keys[0].turn().1 { 1 } else { CONCURRENT_KEYS };
             let mut running = futures::stream::FuturesUnordered::new();
@@ -346,7 +390,11 @@ impl Importer<'_> {
                 .iter()
                 .map(|key| &key.result)
                 .filter(|it| (it.kind, it.outcome) == (ValueType::Hash, UndoOutcome::Conflict));
-            conflicts.extend(hashes.map(|it| it.key.clone()));
+            conflicts.extend(hashes.map(|it| (it.key.clone(), None)));
+        }
+        for Planned { result, .. } in &mut planned {
+            let queue = conflicts.remove(&result.key).flatten();
+            result.notes.extend(queue.map(|queue| format!("its job does not return to {}", text(queue.as_bytes()))));
         }
         Ok(Some(planned.into_iter().map(|it| it.result).collect()))
     }
@@ -364,14 +412,20 @@ impl Importer<'_> {
         Ok(replayer.blocking(move |_| Ok(planner.and_then(Planner::finish))).await?)
     }
 
-    async fn restore(&self, Planned { result, copy }: &mut Planned) -> Result<()> {
-        let Some(copy) = copy else { return Ok(()) };
-        let conflict = match self.import(copy, result.key.db()).await {
+    async fn restore(&self, Planned { result, copies }: &mut Planned) -> Result<()> {
+        let mut imported = Ok(None);
+        for copy in copies.iter() {
+            if imported.is_ok() {
+                imported = self.import(copy, result.key.db()).await.map(Some);
+            }
+        }
+        let conflict = match imported {
+            Ok(None) => return Ok(()),
             Ok(log_index) => {
                 let action =
                     Action::administrative("cluster|recover", format!("undoes log index {}", result.log_index));
                 let action = Action { key: Some(result.key.clone()), ..action };
-                self.service.audit_as(self.caller.name(), self.caller.origin, action, Effect::Done(Some(log_index)));
+                self.service.audit_as(self.caller.name(), self.caller.origin, action, Effect::Done(log_index));
                 return Ok(());
             }
             Err(Error::Refused(Refusal::InvalidArgument { problem, .. })) => problem,

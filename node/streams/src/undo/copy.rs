@@ -78,15 +78,17 @@ impl KeyCopy {
         }
     }
 
-    /// Removes chosen elements from a list, set or sorted set. Returns their number, and the copy unless it is empty.
-    pub fn without(mut self, is_chosen: impl Fn(&[u8]) -> bool) -> (u64, Option<Self>) {
-        let Content::Value(value) = &self.content else { return (0, Some(self)) };
-        let Some(all) = value.collection().filter(|it| it.kind != ValueType::Hash) else { return (0, Some(self)) };
+    /// Removes chosen elements from a list, set or sorted set. Returns them, and the copy unless it is empty.
+    pub fn without(mut self, is_chosen: impl Fn(&[u8]) -> bool) -> (Vec<Vec<u8>>, Option<Self>) {
+        let Content::Value(value) = &self.content else { return (Vec::new(), Some(self)) };
+        let Some(all) = value.collection().filter(|it| it.kind != ValueType::Hash) else {
+            return (Vec::new(), Some(self));
+        };
         let chosen: Vec<_> =
             all.items.iter().map(|(name, _)| name).filter(|name| is_chosen(name)).map(<[u8]>::to_vec).collect();
-        let (count, is_empty) = (chosen.len() as u64, chosen.len() == all.len());
-        self.left_out.extend(chosen);
-        (count, (!is_empty).then_some(self))
+        let is_empty = chosen.len() == all.len();
+        self.left_out.extend(chosen.iter().cloned());
+        (chosen, (!is_empty).then_some(self))
     }
 
     /// Whether a group can write dead letters as soon as the copy is complete.

@@ -1,5 +1,7 @@
 //! Finds what the operations of a log entry have destroyed, by comparing the states before and after each.
 
+use super::removal::{Removal, Surroundings, finishes_job};
+use crate::commands::values::{KeyWrite, ValueWrite, WriteValues};
 use crate::commands::{Applied, Command, Outcome, Reply};
 use crate::encoding::block::{BlockError, Blocks};
 use crate::limits::{DATABASES, TEMPORARY_PREFIX};
@@ -7,6 +9,9 @@ use crate::state::State;
 use crate::timers::Timer;
 use crate::types::names::Key;
 use crate::types::value_type::ValueType;
+
+/// A string that is deleted at most this many milliseconds before its expiry counts as a lock.
+const LOCK_MS_MAX: u64 = 300_000;
 
 /// A log entry that was just applied.
 pub struct Replayed<'a> {
@@ -58,6 +63,22 @@ pub struct Damage {
     pub removed: u64,
     /// The number of entries or elements that can be affected, to tell mistakes from routine.
     pub extent: u64,
+    /// The log index of the last change of the key before it.
+    pub changed_at: u64,
+    /// Applications do this to values all the time, so only the operator can say that it was a mistake.
+    pub is_routine: bool,
+    /// A DEL of a string that would have expired soon.
+    pub is_lock: bool,
+    /// A key of the same log entry that is deleted, and that the first lost element [names](super::key_named_by).
+    pub(super) named: Option<Key>,
+}
+
+impl Damage {
+    /// `removed` is also its extent.
+    pub fn new(key: Key, kind: ValueType, effect: Effect, removed: u64) -> Self {
+        let (extent, changed_at) = (removed, 0);
+        Self { key, kind, effect, removed, extent, changed_at, is_routine: false, is_lock: false, named: None }
+    }
 }
 
 impl Command {
@@ -75,7 +96,15 @@ fn endangered(operation: &Command, state: &State) -> Vec<Key> {
         Append(append) if append.trim.is_none() => return Vec::new(),
         Append(_) | Trim(_) | DeleteEntries(_) | DeleteStream(_) | CreateGroup(_) | DeleteGroup(_)
         | SetGroupPosition(_) | DeleteConsumer(_) => operation.keys().into_iter().cloned().collect(),
-        WriteValues(write) => write.keys.iter().filter(|key| state.keyspace.get(key).is_some()).cloned().collect(),
+        WriteValues(write) => {
+            let (removal, losing) = Removal::of(write).unwrap_or((Removal::Whole, &[]));
+            // An earlier operation of the same log entry may create the value.
+            let may_lose =
+                |key| removal != Removal::Whole || state.value_type(key).is_some_and(|it| it != ValueType::String);
+            let streams = write.keys.iter().filter(|key| state.keyspace.get(key).is_some());
+            let values = losing.iter().filter(|key| state.keyspace.get(key).is_none() && may_lose(*key));
+            streams.chain(values).cloned().collect()
+        }
         EnforceRetention(enforce) => enforce.streams.clone(),
         FireTimers(fire) => fire
             .timers
@@ -93,14 +122,43 @@ fn endangered(operation: &Command, state: &State) -> Vec<Key> {
     keys
 }
 
+/// What a write has done to a collection.
+fn of_collection(key: Key, write: &WriteValues, states: [&State; 2], around: &Surroundings<'_>) -> Option<Damage> {
+    let [old, new] = states.map(|state| state.key_summary(&key));
+    let old = old.filter(|old| Some(*old) != new && !states[0].has_expired(&key, states[1].clock_ms()))?;
+    let (effect, removed, is_routine, named) = match (Removal::of(write)?.0, new) {
+        (Removal::Whole, None) => (Effect::Deleted, old.length, false, None),
+        (Removal::Whole, Some(_)) if matches!(write.operation, ValueWrite::Key(KeyWrite::Expire(..))) => return None,
+        (Removal::Whole, Some(new)) => (Effect::Replaced, old.length, old.kind == new.kind, None),
+        (Removal::Pop, _) if around.is_script => return None,
+        (Removal::Pop, _) => (Effect::Trimmed, old.length.saturating_sub(new.map_or(0, |it| it.length)), true, None),
+        (Removal::Named | Removal::Range, _) => around.with_lost(&key, &write.operation, states, |lost| {
+            let named = lost.iter().flatten().next().and_then(|(name, _)| around.deleted_key(&key, name));
+            let removed = lost.iter().map(Vec::len).sum::<usize>() as u64;
+            let is_finished = finishes_job(&write.operation);
+            (Effect::Trimmed, removed, is_finished || removed == 1 && named.is_none(), named)
+        })?,
+    };
+    let damage = Damage::new(key, old.kind, effect, removed);
+    (0 < removed).then_some(Damage { changed_at: old.last_change_index, is_routine, named, ..damage })
+}
+
 /// What an operation has done to the chosen keys.
 pub(super) fn damages(
     operation: &Command,
     [before, after]: [&State; 2],
+    around: &Surroundings<'_>,
     is_chosen: &dyn Fn(&Key) -> bool,
 ) -> Vec<Damage> {
     let of_key = |key: Key| {
         let old = before.key_summary(&key)?;
+        match operation {
+            _ if old.kind == ValueType::Stream => {}
+            Command::WriteValues(_) if old.kind == ValueType::String => return None,
+            Command::WriteValues(write) => return of_collection(key, write, [before, after], around),
+            Command::DeleteStream(_) if around.finished.contains(&key) => return None,
+            _ => {}
+        }
         let groups = |name| {
             Some((before.keyspace.find_group(&key, name).ok()?.1, after.keyspace.find_group(&key, name).ok()?.1))
         };
@@ -122,7 +180,11 @@ pub(super) fn damages(
         };
         let extent =
             if matches!(effect, Effect::Trimmed | Effect::ConsumerDeleted) { removed } else { old.length.max(1) };
-        (0 < extent).then_some(Damage { key, kind: old.kind, effect, removed, extent })
+        let expires_at_ms = before.keyspace.properties(&key)?.expires_at_ms;
+        let is_lock = matches!((operation, old.kind), (Command::DeleteStream(_), ValueType::String))
+            && expires_at_ms.is_some_and(|at_ms| at_ms <= after.clock_ms().saturating_add(LOCK_MS_MAX));
+        let damage = Damage::new(key, old.kind, effect, removed);
+        (0 < extent).then_some(Damage { extent, changed_at: old.last_change_index, is_lock, ..damage })
     };
     endangered(operation, before).into_iter().filter(is_chosen).filter_map(of_key).collect()
 }
@@ -141,7 +203,12 @@ fn executed<'a>(command: &'a Command, outcome: &'a Outcome, all: &mut Vec<(&'a C
     commands.iter().zip(outcomes).for_each(|(command, outcome)| executed(command, outcome, all));
 }
 
-impl Replayed<'_> {
+impl<'a> Replayed<'a> {
+    /// `None` without the keys before the entry.
+    pub(super) fn surroundings(&self) -> Option<Surroundings<'a>> {
+        Some(Surroundings::of(self.command, [self.before?, self.after]))
+    }
+
     /// Visits each operation with its outcome, and with the states around it if it may damage a chosen key. Pipelined and concurrent
     /// requests share a log entry, and the appends just before a mistake must not be lost with it.
     pub(super) fn for_each_operation(
@@ -178,10 +245,11 @@ impl Replayed<'_> {
         is_chosen: &dyn Fn(&Key) -> bool,
         mut visit: impl FnMut(&Command, Damage),
     ) -> Result<(), BlockError> {
+        let Some(around) = self.surroundings() else { return Ok(()) };
         self.for_each_operation(is_chosen, |operation, _, states| {
             states
                 .into_iter()
-                .flat_map(|states| damages(operation, states, is_chosen))
+                .flat_map(|states| damages(operation, states, &around, is_chosen))
                 .for_each(|damage| visit(operation, damage));
         })
     }

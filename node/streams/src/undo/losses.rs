@@ -4,8 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::damage::{Damage, Effect, Replayed, damages};
+use super::removal::key_named_by;
+use super::values::{Later, LostValue};
 use crate::commands::merge::{Merge, MergedContent};
-use crate::commands::values::{End, ListWrite, StringWrite, ValueWrite};
 use crate::commands::{Ack, Command, DeleteEntries, Imported, Outcome, Reply, SettleAction};
 use crate::encoding::block::{BlockError, Blocks};
 use crate::state::State;
@@ -53,9 +54,10 @@ pub struct Loss {
     /// The log entry of the damage.
     pub log_index: u64,
     pub(super) content: Content,
-    /// In Unix time.
+    /// Of a stream, in Unix time.
     pub(super) expires_at_ms: Option<u64>,
-    pub(super) has_field_expiries: bool,
+    /// `None` for a stream.
+    pub(super) value: Option<Box<LostValue>>,
     pub(super) since: Since,
     /// Other log entries since the start that have damaged the stream, and that no merge has undone. `true`: it must be undone first.
     pub(super) others: BTreeMap<u64, bool>,
@@ -77,9 +79,8 @@ pub(super) struct Since {
     pub(super) reuses_ids: bool,
     /// The trim of the last XADD, and the time of that by the state's clock.
     pub(super) trim: Option<(TrimPolicy, u64)>,
-    pub(super) pushed_at: Option<End>,
-    /// Whether all writes were increments; `None` without writes.
-    pub(super) is_counter: Option<bool>,
+    /// A later trim has removed newer entries that could not be kept.
+    pub(super) lacks_trimmed: bool,
 }
 
 #[derive(Clone, Default)]
@@ -112,6 +113,9 @@ pub struct Losses {
     by_key: BTreeMap<Key, Arc<Loss>>,
     /// What is left of [`TRIMMED_BYTES_MAX`].
     room: usize,
+    /// The lost hashes whose names new jobs have got.
+    reused: BTreeSet<Key>,
+    has_scripts: bool,
     /// After [`Losses::list`]: the commands for each stream that its merge has not seen, and whether that is complete.
     late: Option<BTreeMap<Key, (Vec<Command>, bool)>>,
 }
@@ -124,6 +128,8 @@ impl Losses {
             start: start.clone_keys(),
             by_key: BTreeMap::new(),
             room: TRIMMED_BYTES_MAX,
+            reused: BTreeSet::new(),
+            has_scripts: false,
             late: None,
         }
     }
@@ -132,20 +138,32 @@ impl Losses {
     pub fn needs_state_before(&self, log_index: u64, command: &Command, state: &State) -> bool {
         let is_mistake = self.mistake == Some(log_index);
         let is_chosen = |key: &Key| self.selection.has(key, is_mistake, &self.start) || self.by_key.contains_key(key);
-        self.late.is_none() && command.may_damage(state, &is_chosen)
+        let is_value = |key: &Key| self.by_key.get(key).is_some_and(|loss| loss.value.is_some());
+        match command {
+            Command::Import(import) => import.step.merge().is_some_and(|merge| is_value(&merge.target)),
+            _ if self.late.is_some() => command.may_damage(state, &is_value),
+            _ => command.may_damage(state, &is_chosen),
+        }
     }
 
     /// Must be called for each log entry in order.
     pub fn add(&mut self, entry: &Replayed<'_>) -> Result<(), BlockError> {
-        let Self { selection, mistake, start, by_key, room, late } = self;
+        let Self { selection, mistake, start, by_key, room, reused, has_scripts, late } = self;
         if let Some(late) = late {
-            return entry
-                .for_each_operation(&|_| false, |operation, outcome, _| note_late(by_key, late, operation, outcome));
+            return entry.for_each_operation(&|_| true, |operation, outcome, states| {
+                note_late(by_key, late, operation, outcome);
+                follow_values(by_key, reused, &BTreeSet::new(), (operation, outcome, states), entry);
+            });
         }
+        *has_scripts |= !by_key.is_empty() && matches!(entry.command, Command::CommitScripts(_));
         let (log_index, is_flush) = (entry.applied.index, |it: &Command| matches!(it, Command::DeleteAll(_)));
         let is_mistake = *mistake == Some(log_index);
         let only_flush =
             is_mistake && *selection == Selection::Command && entry.command.operations_and_effects().any(is_flush);
+        // Concurrent requests share a pipeline, so its log index does not say which one was the mistake.
+        let is_named =
+            is_mistake && (matches!(selection, Selection::Key(_)) || !matches!(entry.command, Command::Pipeline(_)));
+        let around = entry.surroundings();
         entry.for_each_operation(&|_| true, |operation, outcome, states| {
             // Streams that trim themselves would otherwise match every pattern.
             let is_routine = !is_mistake
@@ -154,20 +172,42 @@ impl Losses {
             let may_begin = |key: &Key| {
                 !is_routine && (is_flush(operation) || !only_flush) && selection.has(key, is_mistake, start)
             };
-            if let Some(states) = states {
-                for damage in damages(operation, states, &|key| may_begin(key) || by_key.contains_key(key)) {
-                    let is_final =
-                        |loss: &Loss| loss.since.is_undone || *mistake == Some(loss.log_index) && !is_mistake;
-                    if may_begin(&damage.key)
+            // The values for which this operation is the mistake.
+            let mut damaged = BTreeSet::new();
+            if let (Some(states), Some(around)) = (states, &around) {
+                for damage in damages(operation, states, around, &|key| may_begin(key) || by_key.contains_key(key)) {
+                    let is_final = |loss: &Loss| {
+                        loss.since.is_undone
+                            || loss.value.as_ref().is_some_and(|value| value.has_merged)
+                            || *mistake == Some(loss.log_index) && !is_mistake
+                    };
+                    let is_wrong = may_begin(&damage.key) && (is_named || !damage.is_routine);
+                    // The queue of a loop that deletes jobs must return with them.
+                    let is_of_loop = matches!(selection, Selection::Pattern(..))
+                        && damage.named.as_ref().is_some_and(|key| selection.has(key, is_mistake, start));
+                    if is_wrong
+                        && let Some(loss) = by_key.get_mut(&damage.key)
+                        && loss.damage.kind == damage.kind
+                        && loss.value.as_ref().is_some_and(|value| !value.has_merged)
+                        && (loss.log_index == log_index || is_of_loop)
+                        && let Some(value) = &mut Arc::make_mut(loss).value
+                    {
+                        value.add(&damage, operation, states, around);
+                        damaged.insert(damage.key);
+                    } else if is_wrong
                         && by_key.get(&damage.key).is_none_or(|loss| !is_final(loss) && is_worse(&damage, &loss.damage))
                     {
                         let Some(mut loss) = Loss::new(damage, log_index, states[0]) else { continue };
+                        if let Some(value) = &mut loss.value {
+                            value.add(&loss.damage, operation, states, around);
+                            damaged.extend((!is_flush(operation)).then(|| loss.damage.key.clone()));
+                        }
                         if let Some(earlier) = by_key.get(&loss.damage.key).filter(|it| it.log_index != log_index) {
                             loss.others = earlier.others.clone();
                             loss.others.insert(earlier.log_index, false);
                         }
                         by_key.insert(loss.damage.key.clone(), Arc::new(loss));
-                    } else if let Some(loss) = by_key.get_mut(&damage.key) {
+                    } else if let Some(loss) = by_key.get_mut(&damage.key).filter(|loss| loss.value.is_none()) {
                         let loss = Arc::make_mut(loss);
                         if loss.log_index != log_index && loss.is_hidden_by(&damage, operation, states[1]) {
                             loss.others.insert(log_index, true);
@@ -200,8 +240,9 @@ impl Losses {
             {
                 Arc::make_mut(loss).follow_merge(merge, entry.after);
             }
+            follow_values(by_key, reused, &damaged, (operation, outcome, states), entry);
             for key in operation.keys() {
-                match by_key.get_mut(key) {
+                match by_key.get_mut(key).filter(|loss| loss.value.is_none()) {
                     Some(loss) if !loss.since.is_undone => {
                         Arc::make_mut(loss).follow(operation, outcome, states, entry)
                     }
@@ -212,7 +253,17 @@ impl Losses {
         })
     }
 
-    /// The losses so far. Later log entries only add to [`Losses::take_late_commands`].
+    /// Whether scripts have run since the first loss. The log lacks some of their deletions that have found nothing.
+    pub fn has_scripts(&self) -> bool {
+        self.has_scripts
+    }
+
+    /// Why a value differs from what it would be without the mistake, by the log so far.
+    pub fn problems_of(&self, key: &Key) -> Vec<String> {
+        self.by_key.get(key).and_then(|loss| loss.value.as_ref()).map(|value| value.problems()).unwrap_or_default()
+    }
+
+    /// The losses so far. Later log entries only add to [`Losses::take_late_commands`] and [`Losses::problems_of`].
     pub fn list(&mut self) -> Vec<Arc<Loss>> {
         self.late = Some(BTreeMap::new());
         self.by_key.values().cloned().collect()
@@ -220,8 +271,12 @@ impl Losses {
 
     /// The acknowledgements and deletions of clients between the plan and the end of each merge. They must be executed again.
     pub fn take_late_commands(&mut self) -> Vec<Command> {
-        let late = self.late.replace(BTreeMap::new()).unwrap_or_default().into_values();
-        late.filter(|(_, is_merged)| *is_merged).flat_map(|(commands, _)| commands).flat_map(Command::split).collect()
+        let late = self.late.replace(BTreeMap::new()).unwrap_or_default().into_iter();
+        let of_key = |(key, (commands, _)): (Key, (Vec<Command>, bool))| match self.by_key.get(&key) {
+            Some(loss) if loss.value.is_some() => loss.missed_commands(),
+            _ => commands,
+        };
+        late.filter(|(_, (_, is_merged))| *is_merged).flat_map(of_key).flat_map(Command::split).collect()
     }
 }
 
@@ -293,6 +348,45 @@ fn deleted(operation: &Command, outcome: Option<&Outcome>) -> Vec<EntryId> {
     ids.iter().zip(results).filter(|(_, result)| **result == Removal::Deleted).map(|(id, _)| *id).collect()
 }
 
+/// Notes an operation for the lost values, except for those that it has `damaged`.
+fn follow_values(
+    losses: &mut BTreeMap<Key, Arc<Loss>>,
+    reused: &mut BTreeSet<Key>,
+    damaged: &BTreeSet<Key>,
+    (operation, outcome, states): (&Command, Option<&Outcome>, Option<[&State; 2]>),
+    entry: &Replayed<'_>,
+) {
+    if let Some(Merge { target, undoes, content, .. }) = completed_merge(operation, outcome)
+        && let Some((value, mistake, _)) = lost_value(losses, &target)
+    {
+        value.forget(undoes);
+        let earlier = |key| Some(&entry.before?.keyspace.values.get(key)?.value);
+        if let (MergedContent::Value { end, .. }, Command::Import(import)) = (content, operation)
+            && let Some(merged) = earlier(&import.key).filter(|_| undoes == mistake)
+        {
+            value.follow_merge(merged, earlier(&target), end);
+            reused.remove(&target);
+        }
+    }
+    let mut keys = operation.keys();
+    keys.dedup();
+    for key in keys.into_iter().filter(|key| !damaged.contains(*key)) {
+        let Some((value, mistake, kind)) = lost_value(losses, key) else { continue };
+        value.follow(&Later { key, operation, outcome, states, entry, reused }, mistake, kind);
+        reused.extend((value.is_reused && !value.has_merged).then(|| key.clone()));
+        let numbered = value.last_number().and_then(|number| key_named_by(key, number.to_string().as_bytes()));
+        if let Some((hash, ..)) = numbered.and_then(|key| lost_value(losses, &key)) {
+            hash.is_number_given = true;
+        }
+    }
+}
+
+/// Also returns the log index of its damage, and its type.
+fn lost_value<'a>(losses: &'a mut BTreeMap<Key, Arc<Loss>>, key: &Key) -> Option<(&'a mut LostValue, u64, ValueType)> {
+    let loss = Arc::make_mut(losses.get_mut(key).filter(|loss| loss.value.is_some() && !loss.since.is_undone)?);
+    Some((loss.value.as_deref_mut()?, loss.log_index, loss.damage.kind))
+}
+
 fn note_late(
     losses: &BTreeMap<Key, Arc<Loss>>,
     late: &mut BTreeMap<Key, (Vec<Command>, bool)>,
@@ -332,11 +426,11 @@ impl Loss {
         let content = Content::of(before, &damage.key)?;
         let expires_at_ms =
             before.keyspace.properties(&damage.key)?.expires_at_ms.map(|ms| before.time_offset().to_unix(ms));
-        let has_field_expiries = before.keyspace.values.deadlines(&damage.key).is_some();
+        let value = matches!(content, Content::Value(_)).then(Box::default);
         let groups = before.keyspace.stream(&damage.key).into_iter().flat_map(|stream| stream.groups.keys());
         let since =
             Since { groups: groups.map(|name| (name.clone(), GroupSince::default())).collect(), ..Since::default() };
-        Some(Self { damage, log_index, content, expires_at_ms, has_field_expiries, since, others: BTreeMap::new() })
+        Some(Self { damage, log_index, content, expires_at_ms, value, since, others: BTreeMap::new() })
     }
 
     /// Whether the entries of a stream return, and not only the state of its groups.
@@ -352,9 +446,10 @@ impl Loss {
             return;
         };
         let (lost, kept) = (Arc::make_mut(lost), after.entries.counters());
-        // The plan counts the entries that are missing here, such as offloaded ones.
-        let _ = before.entries.scan(lost.entries.counters().last_id, blocks, |entry| {
-            if *room == 0 || 0 < kept.length && kept.first_id <= entry.id() {
+        let scanned = before.entries.scan(lost.entries.counters().last_id, blocks, |entry| {
+            let is_kept = 0 < kept.length && kept.first_id <= entry.id();
+            if is_kept || *room == 0 {
+                self.since.lacks_trimmed |= !is_kept;
                 return false;
             }
             *room = room.saturating_sub(entry.packed_len() + 32 * (1 + self.since.groups.len()));
@@ -369,6 +464,8 @@ impl Loss {
             }
             true
         });
+        // Offloaded entries cannot be read here.
+        self.since.lacks_trimmed |= scanned.is_err();
     }
 
     /// Notes how far the groups have read before a later damage.
@@ -414,8 +511,11 @@ impl Loss {
         }
     }
 
-    /// The acknowledgements that an undo has not repeated, because it was interrupted just after its merge.
-    pub fn missed_acknowledgements(&self) -> Vec<Command> {
+    /// The acknowledgements, or the removals from a value, that an undo has not repeated after its merge.
+    pub fn missed_commands(&self) -> Vec<Command> {
+        if let Some(value) = &self.value {
+            return value.missed_commands(&self.damage.key, self.damage.kind);
+        }
         let acks = self.since.missed.iter().filter(|(_, ids)| !ids.is_empty()).map(|(group, ids)| Ack {
             stream: self.damage.key.clone(),
             group: group.clone(),
@@ -441,6 +541,7 @@ impl Loss {
     fn follow_merge(&mut self, Merge { undoes, content, target, .. }: Merge, after: &State) {
         self.others.remove(&undoes);
         match content {
+            _ if self.value.is_some() => {}
             _ if undoes == self.log_index => {
                 let missed = std::mem::take(&mut self.since.groups).into_iter().filter_map(|(name, mut since)| {
                     let (_, group) = after.keyspace.find_group(&target, &name).ok()?;
@@ -472,20 +573,7 @@ impl Loss {
         entry: &Replayed<'_>,
     ) {
         let Self { since, content, damage: Damage { key, effect, .. }, .. } = self;
-        let Content::Stream(lost) = content else {
-            if let Command::WriteValues(write) = operation {
-                let increments = matches!(write.operation, ValueWrite::String(StringWrite::Increment(_)));
-                since.is_counter = Some(increments && since.is_counter != Some(false));
-                match write.operation {
-                    ValueWrite::List(ListWrite::Push { end, .. }) => since.pushed_at = since.pushed_at.or(Some(end)),
-                    ValueWrite::List(ListWrite::Move { to, .. }) if write.keys.last() == Some(key) => {
-                        since.pushed_at = since.pushed_at.or(Some(to))
-                    }
-                    _ => {}
-                }
-            }
-            return;
-        };
+        let Content::Stream(lost) = content else { return };
         let last_id = lost.entries.counters().last_id;
         if let Some((name, ids)) = acknowledged(operation).filter(|_| !crate::mutant!(MergeIgnoresLaterAcks))
             && let Some(GroupSince { acknowledged, skipped, .. }) = since.groups.get_mut(name)

@@ -7,10 +7,11 @@ use super::entries::{EntryReader, Page, SEQUENCE_OFFSET};
 use super::groups::GroupPlanner;
 use super::losses::{Content, Loss};
 use super::settings;
+use super::values::{LostValue, Verdict};
 use crate::commands::ImportStep;
 use crate::commands::import::Step;
 use crate::commands::merge::{Merge, MergedContent, StreamMerge};
-use crate::commands::values::{End, restore};
+use crate::commands::values::restore;
 use crate::state::State;
 use crate::stream::Stream;
 use crate::stream::config::Retention;
@@ -18,7 +19,6 @@ use crate::stream::counters::Counters;
 use crate::types::entry_id::EntryId;
 use crate::types::segment::LocalLimits;
 use crate::types::value_type::ValueType;
-use crate::value::record::Value;
 
 /// The ranges of all groups of a stream are in one command.
 const RANGES_MAX: usize = 40_000;
@@ -29,11 +29,15 @@ const OTHERS_SHOWN: usize = 5;
 pub struct Plan {
     /// `None` if nothing changes.
     pub copy: Option<KeyCopy>,
+    /// A list that has lost elements at both ends needs a second merge.
+    pub second_copy: Option<KeyCopy>,
     /// The key exists.
     pub is_merge: bool,
     /// The number of entries or elements that return.
     pub restored: u64,
     pub notes: Vec<String>,
+    /// Why the key will differ from what it would be without the mistake. The undo then does not count as successful.
+    pub problems: Vec<String>,
     /// It has no limit if none is removed.
     pub removed_retention: Retention,
 }
@@ -59,12 +63,8 @@ impl Planner {
     /// of one undo share.
     pub fn new(loss: Arc<Loss>, state: Arc<State>, may_merge: bool, undo_id: u64) -> Result<Self, String> {
         let (key, kind) = (&loss.damage.key, loss.damage.kind);
-        match state.value_type(key).filter(|_| !loss.since.is_undone) {
-            Some(found) if found != kind => {
-                return Err(format!("the key is now a {}; rename or delete it, and repeat the command", found.name()));
-            }
-            Some(_) if !may_merge => return Err("the key exists; --merge adds the lost data to it".to_owned()),
-            _ => {}
+        if loss.value.is_none() && !loss.since.is_undone {
+            check_target(state.value_type(key), kind, may_merge)?;
         }
         let (mut reader, mut next, mut groups, mut merged) = (None, None, Vec::new(), Counters::default());
         if let (Content::Stream(lost), false) = (&loss.content, loss.since.is_undone) {
@@ -139,9 +139,9 @@ impl Planner {
         {
             return Err(format!("the stream was damaged again; undo that first, with --before-index {index}"));
         }
-        let mut plan = match (self.reader.take(), &self.loss.content) {
+        let mut plan = match (self.reader.take(), &self.loss.value) {
             (Some(reader), _) => self.of_stream(reader)?,
-            (None, Content::Value(lost)) if !self.loss.since.is_undone => self.of_value(lost)?,
+            (None, Some(lost)) if !self.loss.since.is_undone => self.of_value(lost)?,
             (None, _) => unchanged("this was undone before"),
         };
         let other =
@@ -155,7 +155,8 @@ impl Planner {
     }
 
     fn last_step(&self, content: MergedContent) -> ImportStep {
-        let expires_at_ms = self.loss.expires_at_ms.filter(|_| !self.has_expired());
+        let of_stream = self.loss.expires_at_ms.filter(|_| !self.has_expired());
+        let expires_at_ms = self.loss.value.as_ref().map_or(of_stream, |value| value.expires_at_ms);
         ImportStep::of(Step::Merge(Merge {
             target: self.loss.damage.key.clone(),
             undoes: self.loss.log_index,
@@ -166,23 +167,28 @@ impl Planner {
         }))
     }
 
-    fn of_value(&self, lost: &Value) -> Result<Plan, String> {
-        let Loss { damage, since, expires_at_ms, has_field_expiries, .. } = &*self.loss;
-        let end = if since.pushed_at == Some(End::Front) { End::Back } else { End::Front };
-        let is_counter = since.is_counter == Some(true);
-        let restored = match self.state.keyspace.values.get(&damage.key) {
-            _ if self.has_expired() => return Ok(unchanged("the lost key would have expired")),
-            Some(_) if damage.kind == ValueType::String && expires_at_ms.is_some() => {
-                return Ok(unchanged("the lost value had an expiry, and was set again"));
-            }
-            Some(live) => restore::merge(lost, &live.value, end, is_counter)?.0,
-            None => damage.removed,
+    fn of_value(&self, lost: &LostValue) -> Result<Plan, String> {
+        let (key, is_counter, mut plan) = (&self.loss.damage.key, lost.is_counter(), Plan::default());
+        let live_kind = self.state.value_type(key);
+        let parts = match lost.verdict(live_kind, self.state.unix_ms(), &mut plan.problems) {
+            Verdict::Restore(parts) => parts,
+            Verdict::Unchanged(reason) => return Ok(Plan { notes: vec![reason], ..plan }),
+            Verdict::Conflict(conflict) => return Err(conflict),
         };
-        let last_step = self.last_step(MergedContent::Value { may_exist: self.may_merge, end, is_counter });
-        let copy = (0 < restored).then(|| KeyCopy::of_value(lost.clone(), last_step));
-        let notes =
-            has_field_expiries.then(|| "the expiries of its fields were removed".to_owned()).into_iter().collect();
-        Ok(Plan { copy, restored, notes, ..Plan::default() })
+        check_target(live_kind, self.loss.damage.kind, self.may_merge)?;
+        for (end, part) in parts {
+            let restored = match self.state.keyspace.values.get(key) {
+                Some(live) => restore::merge(&part, &live.value, end, is_counter)?.0,
+                None if part.kind() == ValueType::String => 1,
+                None => part.len() as u64,
+            };
+            let may_exist = self.may_merge || plan.copy.is_some();
+            let last_step = self.last_step(MergedContent::Value { may_exist, end, is_counter });
+            let place = if plan.copy.is_none() { &mut plan.copy } else { &mut plan.second_copy };
+            *place = (0 < restored).then(|| KeyCopy::of_value(part, last_step));
+            plan.restored += restored;
+        }
+        Ok(plan)
     }
 
     fn of_stream(&mut self, reader: EntryReader) -> Result<Plan, String> {
@@ -199,7 +205,7 @@ impl Planner {
         let (mut plan, mut groups) = (Plan { restored: self.restored, ..Plan::default() }, Vec::new());
         for (group, since) in self.groups.drain(..).zip(loss.since.groups.values()) {
             let group = group.finish(since, &reader, self.state.rules())?;
-            plan.notes.extend(group.problem);
+            plan.problems.extend(group.problem);
             if copies_entries || group.note.is_some() {
                 parts.groups.insert(group.merge.name.clone(), Arc::new(group.restored));
                 groups.push(group.merge);
@@ -223,7 +229,8 @@ impl Planner {
             merge.copied = Some((new.last_id, last_id));
             merge.entries_added = if is_deletion { old.entries_added } else { 0 };
             let gone = (new.entries_added + merge.entries_added).saturating_sub(old.entries_added + self.newer);
-            plan.notes.extend((0 < gone).then(|| {
+            let remarks = if loss.since.lacks_trimmed { &mut plan.problems } else { &mut plan.notes };
+            remarks.extend((0 < gone).then(|| {
                 format!("{gone} entries were appended after the mistake and removed again; they do not return")
             }));
             plan.notes.extend(loss.since.reuses_ids.then(|| format!("the ids {}-* were given twice, so the lost ones get a sequence that is higher by {SEQUENCE_OFFSET}", old.last_id.ms)));
@@ -252,6 +259,17 @@ impl Planner {
             }),
             ..plan
         })
+    }
+}
+
+/// `live` is the type that the key has now.
+fn check_target(live: Option<ValueType>, lost: ValueType, may_merge: bool) -> Result<(), String> {
+    match live {
+        Some(found) if found != lost => {
+            Err(format!("the key is now a {}; rename or delete it, and repeat the command", found.name()))
+        }
+        Some(_) if !may_merge => Err("the key exists; --merge adds the lost data to it".to_owned()),
+        _ => Ok(()),
     }
 }
 

@@ -1,10 +1,11 @@
-//! `recover --merge` on the state machine alone: values, conflicts, and cases that the [`generated`] test does not reach.
+//! `recover --merge` on the state machine alone: conflicts, and cases that the [`generated`] test does not reach.
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "in a test a panic is a failure")]
 
 mod application;
 mod generated;
 pub(crate) mod node;
 mod order;
+mod values;
 
 use millstream_streams::undo::{KeyCopy, Selection, describe_retention};
 use millstream_streams::{Import, Key, References, Retention};

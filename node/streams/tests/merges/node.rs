@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use millstream_streams::undo::{KeyCopy, Loss, Losses, Planner, Replayed, Selection, TEMPORARY_PREFIX};
+use millstream_streams::undo::{KeyCopy, Loss, Losses, Plan, Planner, Replayed, Selection, TEMPORARY_PREFIX};
 use millstream_streams::*;
 
 use crate::support::{Store, redis_command, upgrade};
@@ -14,6 +14,22 @@ pub(crate) struct Node {
     pub(super) now_ms: u64,
     store: Store,
     is_freezing: bool,
+    /// What the last [`Node::undo`] could not restore.
+    pub(super) problems: Vec<String>,
+}
+
+/// An interpreter whose only script is these requests.
+struct Script<'a>(&'a str);
+
+impl Scripts for Script<'_> {
+    fn run(&mut self, _: &RunScript, calls: &mut Calls<'_, '_>) -> Result<Blob, Stopped> {
+        self.0.split("; ").for_each(|request| drop(calls.execute(&redis_command(0, request)).unwrap().0.unwrap()));
+        Ok("".into())
+    }
+
+    fn is_full(&mut self, _: &Effects, _: &[Change]) -> bool {
+        false
+    }
 }
 
 impl Node {
@@ -22,8 +38,8 @@ impl Node {
     }
 
     pub(super) fn following(rules: Rules) -> Node {
-        let mut node =
-            Node { log: Vec::new(), state: State::new(), now_ms: 1_000, store: Store::default(), is_freezing: false };
+        let (log, store, problems) = Default::default();
+        let mut node = Node { log, state: State::new(), now_ms: 1_000, store, is_freezing: false, problems };
         node.apply(upgrade()).outcome.unwrap();
         node.apply(WriteValues::switch_to(rules).into()).outcome.unwrap();
         node
@@ -45,6 +61,17 @@ impl Node {
             assert!(applied.outcome.is_ok(), "{request}: {:?}", applied.outcome);
         }
         last.unwrap()
+    }
+
+    /// Runs a round of scripts, each of which is requests as for [`Node::run`]. Returns its log index, or `None` if it has no effect.
+    pub(super) fn run_scripts(&mut self, scripts: &[&str]) -> Option<u64> {
+        self.wait(1);
+        let (mut trial, user) = (self.state.trial(self.now_ms, 0), DEFAULT_USER.to_owned());
+        let run = RunScript { request: vec!["eval".into()], db: 0, user, is_resp3: false, settings: None }.into();
+        for script in scripts {
+            trial.run(&run, &self.store, &mut Script(script)).unwrap().outcome.unwrap();
+        }
+        (!trial.effects().is_empty()).then(|| self.apply(trial.finish().into()).index)
     }
 
     /// Lets time pass, and fires the timers that are due then.
@@ -83,7 +110,12 @@ impl Node {
 
     /// Undoes a log entry while no client works. Returns whether anything has changed, or the first conflict.
     pub(crate) fn undo(&mut self, mistake: u64) -> Result<bool, String> {
-        let mut undo = Undo::plan(self, Selection::Command, mistake)?;
+        self.undo_keys(Selection::Command, mistake)
+    }
+
+    pub(super) fn undo_keys(&mut self, selection: Selection, mistake: u64) -> Result<bool, String> {
+        let mut undo = Undo::plan(self, selection, mistake)?;
+        self.problems = std::mem::take(&mut undo.problems);
         let has_steps = !undo.is_merged();
         while !undo.is_merged() {
             undo.step(self)?;
@@ -103,6 +135,7 @@ pub(super) struct Undo {
     losses: Losses,
     steps: VecDeque<Import>,
     missed: Vec<Command>,
+    problems: Vec<String>,
 }
 
 impl Undo {
@@ -113,18 +146,18 @@ impl Undo {
         }
         store.checkpoint(&mut replayed);
         let losses = Losses::new(selection, Some(mistake), &replayed);
-        let mut undo =
-            Undo { id: node.log.len() as u64, replayed, store, losses, steps: VecDeque::new(), missed: Vec::new() };
+        let (steps, missed, problems) = Default::default();
+        let mut undo = Undo { id: node.log.len() as u64, replayed, store, losses, steps, missed, problems };
         undo.catch_up(node);
         for (n, loss) in undo.losses.list().into_iter().enumerate() {
             let key: Key = format!("{TEMPORARY_PREFIX}{}-{n}", node.log.len()).parse().unwrap();
-            undo.missed.extend(loss.missed_acknowledgements());
-            let steps = undo.compare(loss)?.map(|copy| undo.steps_of(&copy)).unwrap_or_default();
-            undo.steps.extend(steps.into_iter().zip(0..).map(|(step, n)| Import {
-                key: key.clone(),
-                is_first: n == 0,
-                step,
-            }));
+            undo.missed.extend(loss.missed_commands());
+            let Plan { copy, second_copy, problems, .. } = undo.compare(loss)?;
+            undo.problems.extend(problems);
+            for copy in copy.into_iter().chain(second_copy) {
+                let steps = undo.steps_of(&copy).into_iter().zip(0..);
+                undo.steps.extend(steps.map(|(step, n)| Import { key: key.clone(), is_first: n == 0, step }));
+            }
         }
         Ok(undo)
     }
@@ -153,12 +186,12 @@ impl Undo {
         }
     }
 
-    fn compare(&self, loss: Arc<Loss>) -> Result<Option<KeyCopy>, String> {
+    fn compare(&self, loss: Arc<Loss>) -> Result<Plan, String> {
         let mut planner = Planner::new(loss, Arc::new(self.replayed.clone_keys()), true, self.id)?;
         while let Some((reader, start)) = planner.next_page() {
             planner.examine(reader.page(start, &self.store).unwrap())?;
         }
-        Ok(planner.finish()?.copy)
+        planner.finish()
     }
 
     fn steps_of(&self, copy: &KeyCopy) -> Vec<ImportStep> {

@@ -117,7 +117,7 @@ pub(super) const NO_EXPIRY: i64 = -1;
 
 impl ExpireIf {
     /// Returns true if the expiry `old` may be replaced by `new_ms`. No expiry counts as the latest one.
-    pub(super) fn holds(self, old: Option<u64>, new_ms: u64) -> bool {
+    pub(crate) fn holds(self, old: Option<u64>, new_ms: u64) -> bool {
         let old_ms = old.unwrap_or(u64::MAX);
         let fails = if old.is_some() { self.has_none } else { self.has_one };
         !(fails || self.is_later && new_ms <= old_ms || self.is_earlier && old_ms <= new_ms)

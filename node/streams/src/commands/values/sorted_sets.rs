@@ -154,7 +154,7 @@ pub enum Aggregate {
 }
 
 impl Interval {
-    pub(super) fn ranks(&self, set: &Collection) -> Range<usize> {
+    pub(crate) fn ranks(&self, set: &Collection) -> Range<usize> {
         let count = |is_before: &dyn Fn(Item<'_>) -> bool| set.items.rank(set.items.partition_point(is_before));
         // The number of members below a bound. An included upper bound and an excluded lower one count their own value too.
         let below_score = |bound: &Bound<Score>, is_upper: bool| match bound {
