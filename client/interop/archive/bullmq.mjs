@@ -1,5 +1,6 @@
 // A producer and a slow worker on BullMQ: `node bullmq.mjs PORT QUEUE`. Each line of the output is an event as a JSON array.
-// When the input ends, the producer stops and the worker becomes fast. The program ends when the queue is empty.
+// A line of input drains the queue. When the input ends, the producer stops and the worker becomes fast. The program ends when the
+// queue is empty.
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Queue, Worker } from 'bullmq';
 
@@ -7,12 +8,16 @@ const BACKLOG = 150;
 const [port, name] = process.argv.slice(2);
 const connection = { host: '127.0.0.1', port: Number(port) };
 const report = (event, job) => console.log(JSON.stringify([event, job.data.number ?? null, job.id]));
-process.stdin.resume();
 
 const queue = new Queue(name, { connection, defaultJobOptions: { removeOnComplete: true } });
 const kinds = [{}, { priority: 5 }, { delay: 3_000 }];
 const backlog = Array.from({ length: BACKLOG }, (_, number) => ({ name, data: { number }, opts: kinds[number % kinds.length] }));
 for (const job of await queue.addBulk(backlog)) report('added', job);
+
+process.stdin.on('data', async () => {
+  await queue.drain(true);
+  console.log(JSON.stringify(['drained', 0, null]));
+});
 
 const work = async (job) => {
   report('processed', job);

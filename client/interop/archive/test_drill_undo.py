@@ -240,8 +240,8 @@ class UndoStreamDrill(Drill):
         self.assertEqual(self.redis.xrange("early:copy"), self.redis.xrange("early"))
 
 
-class UndoFlushallDrill(Drill):
-    def flush_and_undo(self, queue, last_job_id, code):
+class UndoBullmqDrill(Drill):
+    def damage_and_undo(self, queue, last_job_id, mistake):
         """Returns the result of `recover`, and the keys of the jobs that BullMQ has accepted but never processed."""
         self.use(cluster(self.stack, 1, queue).start_all())
         self.redis.set(f"bull:{queue}:id", last_job_id)
@@ -267,11 +267,23 @@ class UndoFlushallDrill(Drill):
             eventually("BullMQ completes jobs", lambda: len(jobs("completed")) >= goal)
 
         wait_for_progress()
-        self.redis.flushall()
+        if mistake == "flushall":
+            self.redis.flushall()
+        else:
+            process.stdin.write(b"drain\n")
+            process.stdin.flush()
+            eventually("the drain", lambda: jobs("drained"))
         wait_for_progress()
-        [event] = (event for event in self.nodes.cli("history") if event["command"] == "flushall")
-        undone = self.undo(event, code=None)
-        self.assertEqual(min(undone["conflicts"], 1), code, undone["keys"][:5])
+        history = self.nodes.cli("history")
+        [event] = (event for event in history if event["keys"] > 100)
+        self.assertIn(mistake, event["command"])
+        self.assertEqual([other for other in history if other["key"].endswith(":lock") and other != event], [])
+        # Only new jobs that get old numbers prevent an exact undo.
+        if last_job_id == 0 and mistake == "flushall":
+            undone = self.undo(event, code=1)
+        else:
+            undone = self.undo(event)
+            self.assertEqual(list(counts(self.undo(event))), ["unchanged"])
         wait_for_progress()
         process.stdin.close()
         eventually("an empty queue", lambda: process.poll() is not None)
@@ -284,17 +296,24 @@ class UndoFlushallDrill(Drill):
                 completed.add(number)
         self.assertEqual(other_database.get("setting"), "on")
         processed = jobs("processed")
+        if mistake != "flushall":
+            self.assertEqual(sum(kind == "processed" for kind, _, _ in events()), len(processed))
         return undone, {f"bull:{queue}:{job_id}" for number, job_id in jobs("added").items() if number not in processed}
 
+    def test_bullmq_runs_each_drained_job_once(self):
+        undone, lost = self.damage_and_undo("drained", last_job_id=0, mistake="ltrim")
+        self.assertGreater(undone["recovered"], 100)
+        self.assertEqual(lost, set())
+
     def test_bullmq_processes_all_jobs(self):
-        undone, lost = self.flush_and_undo("mail", last_job_id=1_000_000, code=0)
+        undone, lost = self.damage_and_undo("mail", last_job_id=1_000_000, mistake="flushall")
         self.assertGreater(undone["recovered"], 50)
         self.assertEqual(lost, set())
         self.assertGreater(int(self.redis.get("bull:mail:id")), 1_000_150)
 
     def test_bullmq_loses_only_the_reported_jobs_if_it_has_used_their_numbers_again(self):
-        undone, lost = self.flush_and_undo("young", last_job_id=0, code=1)
-        self.assertEqual(lost - {key["key"] for key in undone["keys"] if key["outcome"] == "conflict"}, set())
+        undone, lost = self.damage_and_undo("young", last_job_id=0, mistake="flushall")
+        self.assertEqual(lost - {key["key"] for key in undone["keys"] if "its job does not return" in str(key["notes"])}, set())
 
 
 class UndoClusterDrill(Drill):
@@ -332,6 +351,22 @@ class UndoClusterDrill(Drill):
         self.assertEqual({survivor.xlen(stream) for stream in streams}, {1_000})
         self.assertNotIn(-1, [survivor.ttl(key) for key in survivor.keys("millstream-recover:*")])
         self.assertEqual({survivor.ttl(key) for key in ["orders", *streams]}, {-1})
+
+    def test_a_killed_command_leaves_no_temporary_keys(self):
+        self.use(cluster(self.stack, 1, "killed").start_all())
+        keys = {f"cart:{number}": "item" for number in range(1_000)}
+        self.redis.mset(keys)
+        self.redis.flushall()
+        event = self.find("deleted")
+        command = [os.environ["MILLSTREAM_CLI"], f"--endpoints={launcher.HOST}:{self.nodes.grpc_ports[1]}"]
+        output = self.nodes.folder / "recover.txt"
+        process = launcher.start(self.stack, command + shlex.split(event["undo"])[1:], output)
+        while not self.redis.keys("millstream-recover:*"):
+            self.assertIsNone(process.poll(), output.read_text())
+        process.kill()
+        eventually("the clean-up", lambda: not self.redis.keys("millstream-recover:*"))
+        self.undo(event)
+        self.assertCountEqual(self.redis.keys(), keys)
 
     def merge_offloaded_stream(self, folder, pending):
         """Deletes and merges a stream of six segments. Its first entries stay pending for a group without workers."""

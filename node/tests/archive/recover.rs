@@ -122,6 +122,91 @@ fn appends_in_the_log_entry_of_the_mistake_return_too() {
     assert_eq!(recover(&cluster, "s", "old", before_last_event(&cluster, "s")).expect("recovered").length, 3);
 }
 
+/// Runs an undo as `history` has offered it.
+fn undo(cluster: &Cluster, event: &pb::HistoryEvent, dry_run: bool) -> pb::Undone {
+    let before = event.at.map(|at| pb::undo_request::Before::BeforeLogIndex(at.log_index));
+    let request = pb::UndoRequest { selection: event.undo.clone(), before, merge: true, dry_run, source: None };
+    call(cluster, request).expect("an undo")
+}
+
+fn whole_history(cluster: &Cluster) -> pb::History {
+    call(cluster, pb::GetHistoryRequest { all_keys: true, ..Default::default() }).expect("a history")
+}
+
+fn summaries(history: &pb::History) -> Vec<(&str, &str, u64, u64)> {
+    history.events.iter().map(|it| (&*it.command, &*it.effect, it.keys, it.commands)).collect()
+}
+
+#[test]
+fn the_history_shows_a_mass_deletion_and_a_drain_without_the_routine_of_workers() {
+    let (cluster, _) = start(1);
+    let add = |first: u32, last: u32| {
+        let calls = "redis.call('HSET', 'bull:q:' .. n, 'data', n) redis.call('LPUSH', 'bull:q:wait', n)";
+        script(&cluster, &format!("for n = {first}, {last} do {calls} end"));
+    };
+    let work = |jobs: std::ops::Range<u32>| {
+        for job in jobs {
+            write(&cluster, &[&format!("HSET bull:q:{job} data x"), "SET mutex a EX 60", "DEL mutex"]);
+            script(&cluster, &format!("redis.call('DEL', 'bull:q:{job}')"));
+        }
+    };
+    work(1_000..1_005);
+    add(1, 40);
+    script(&cluster, "for n = 1, 40 do redis.call('DEL', 'bull:q:' .. n) end");
+    work(1_005..1_010);
+    let history = whole_history(&cluster);
+    assert_eq!((summaries(&history), history.omitted), (vec![("script: del", "deleted", 40, 1)], 11));
+    assert_eq!(undo(&cluster, &history.events[0], false).recovered, 40);
+
+    let waiting = ask(&cluster, "LRANGE bull:q:wait 0 -1");
+    write(&cluster, &["HSET bull:q:41 data x", "ZADD bull:q:prioritized 5 41"]);
+    let queues = "redis.call('LTRIM', 'bull:q:wait', 40, -1) redis.call('ZREM', 'bull:q:prioritized', 41)";
+    script(&cluster, &format!("for n = 1, 41 do redis.call('DEL', 'bull:q:' .. n) end {queues}"));
+    let history = whole_history(&cluster);
+    assert_eq!(summaries(&history)[1..], [("script: del, ltrim, zrem", "deleted", 43, 1)]);
+    let [first, second] = [false; 2].map(|dry_run| undo(&cluster, &history.events[1], dry_run));
+    assert_eq!([first.recovered, first.conflicts, second.unchanged, second.conflicts], [43, 0, 43, 0]);
+    assert_eq!(ask(&cluster, "LRANGE bull:q:wait 0 -1"), waiting);
+    assert_eq!([ask(&cluster, "ZCARD bull:q:prioritized"), ask(&cluster, "DBSIZE")], [":1", ":43"]);
+}
+
+#[test]
+fn each_removal_of_many_elements_has_its_own_undo() {
+    let (cluster, _) = start(1);
+    write(&cluster, &["RPUSH l a b c d e f", "ZADD z 1 a 2 b 3 c 4 d 5 e", "HSET h a 1 b 2"]);
+    let reads = || ["LRANGE l 0 -1", "ZRANGE z 0 -1 WITHSCORES"].map(|read| ask(&cluster, read));
+    let expected = reads();
+    write(&cluster, &["LTRIM l 2 3", "ZREMRANGEBYSCORE z 1 2", "ZREMRANGEBYSCORE z 3 4", "HDEL h a"]);
+    let history = whole_history(&cluster);
+    let commands: Vec<_> = history.events.iter().map(|it| (&*it.command, it.removed)).collect();
+    assert_eq!(commands, [("ltrim", 4), ("zremrangebyscore", 2), ("zremrangebyscore", 2)]);
+    for event in history.events.iter().rev() {
+        let undone = undo(&cluster, event, false);
+        assert_eq!((undone.merged, undone.keys[0].restored), (1, event.removed));
+    }
+    assert_eq!(reads(), expected);
+}
+
+#[test]
+fn a_job_whose_number_was_given_again_is_named_until_a_repetition_restores_it() {
+    let (cluster, _) = start(1);
+    write(&cluster, &["SET q:id 2", "HSET q:1 data old", "HSET q:2 data old", "ZADD q:delayed 1 1 2 2", "FLUSHALL"]);
+    write(&cluster, &["INCR q:id", "HSET q:1 data new", "ZADD q:delayed 9 1"]);
+    let flush = &whole_history(&cluster).events[0];
+    for dry_run in [true, false] {
+        let undone = undo(&cluster, flush, dry_run);
+        let named: Vec<_> = undone.keys.iter().map(|it| (&it.key[..], &*it.outcome)).take(2).collect();
+        assert_eq!(named, [(&b"q:1"[..], "conflict"), (&b"q:delayed"[..], "incomplete")]);
+        assert_eq!((undone.conflicts, &*undone.keys[0].notes[1]), (2, "its job does not return to q:delayed"));
+    }
+    assert_eq!(undo(&cluster, flush, false).conflicts, 2);
+
+    write(&cluster, &["ZREM q:delayed 1", "DEL q:1"]);
+    assert_eq!(undo(&cluster, flush, false).conflicts, 0);
+    let reads = ["HGET q:1 data", "ZRANGE q:delayed 0 -1", "GET q:id"];
+    assert_eq!(reads.map(|read| ask(&cluster, read).replace(' ', "")), [r#""old""#, r#"["1","2"]"#, r#""3""#]);
+}
+
 #[test]
 fn the_history_joins_routine_trims_and_shows_the_others() {
     let (cluster, _) = start(1);
