@@ -57,7 +57,7 @@ case_earlier_charts() {
 case_addresses() {
   local notes pods=("$name"-{0,1,2}".$name-nodes.shop.svc")
   serve
-  MILLSTREAM_USER=admin MILLSTREAM_PASSWORD=$(password) python3 "$here/../redis_addresses.py" ca.crt streams "${pods[@]/%/:7379}"
+  MILLSTREAM_USER=admin MILLSTREAM_PASSWORD=$(secret password) python3 "$here/../redis_addresses.py" ca.crt streams "${pods[@]/%/:7379}"
   python3 "$here/../check_console.py" ca.crt "${pods[@]/%/:7424}" --host streams.example.net
   notes=$(helm get notes streams)
   [[ $notes == *"port-forward service/$name-console 7424"* ]] || cluster_fail "the notes should say how to reach the console"
@@ -68,7 +68,7 @@ case_addresses() {
 case_rollout() {
   local delay=4 before
   serve
-  if has_logged 0 "memory limit"; then cluster_fail "the default limit should fit the settings"; fi
+  if has_logged 0 "too small for the settings"; then cluster_fail "the default limit should fit the settings"; fi
   before=$(pods)
   set_value readinessDelaySeconds $delay
   set_value resources '{ requests: { cpu: 100m, memory: 100Mi }, limits: { memory: 1Gi } }'

@@ -92,8 +92,8 @@ serve() {
   [[ -z ${application:-} ]] || return 0
   # An earlier run has used the same idempotency keys.
   millstream delete-all --yes >/dev/null
-  password >password
-  application_start --grpc "$name.shop.svc:7420" --redis "$name.shop.svc:7379" --tls-ca ca.crt --user admin --password-file password
+  secret password >admin-password
+  application_start --grpc "$name.shop.svc:7420" --redis "$name.shop.svc:7379" --tls-ca ca.crt --user admin --password-file admin-password
 }
 
 finish_application() {
@@ -105,7 +105,6 @@ finish_application() {
 
 millstream() { timeout "$patience" kubectl exec "$name-0" -- millstream "$@"; }
 secret() { kubectl get secret "$name" -o "jsonpath={.data.$1}" | base64 --decode; }
-password() { secret password; }
 entries() { millstream range orders-grpc && millstream range orders-redis; }
 has_logged() { [[ $(kubectl logs "$name-$1") == *"$2"* ]]; }
 
