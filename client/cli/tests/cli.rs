@@ -288,6 +288,17 @@ async fn other_server(to_redis: &'static [u8], to_others: &'static [u8]) -> Stri
     address
 }
 
+#[test]
+fn certificates_are_public_and_keys_private_whatever_the_umask() {
+    use std::os::unix::fs::PermissionsExt;
+
+    let directory = tempfile::tempdir().expect("a directory");
+    let script = ["-c", r#"umask 077 && exec "$0" certs . --hosts n1"#, env!("CARGO_BIN_EXE_millstream")];
+    assert!(Command::new("sh").args(script).current_dir(&directory).output().expect("it ends").status.success());
+    let mode = |name| directory.path().join(name).metadata().expect("it exists").permissions().mode() & 0o777;
+    assert_eq!(["ca.pem", "n1.pem", "ca-key.pem", "n1-key.pem"].map(mode), [0o644, 0o644, 0o600, 0o600]);
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn a_wrong_port_or_use_of_tls_is_named_without_a_wait() {
     const TLS_ALERT: &[u8] = b"\x15\x03\x03\x00\x02\x02\x32";

@@ -1,10 +1,10 @@
 //! `certs`: a CA and certificates for a first cluster.
 
 use std::fmt::Display;
-use std::fs::{self, OpenOptions};
+use std::fs::{self, OpenOptions, Permissions};
 use std::io::Write;
 use std::net::IpAddr;
-use std::os::unix::fs::OpenOptionsExt;
+use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
@@ -211,6 +211,8 @@ fn valid_for(params: &mut CertificateParams, now: SystemTime, days: u32) {
 /// Creates a file. An existing one is an error.
 fn write(path: &Path, content: &str, mode: u32) -> Result<(), CliError> {
     let mut file = OpenOptions::new().write(true).create_new(true).mode(mode).open(path)?;
+    // Whatever the umask is: clients under other user ids need the certificates. Some file systems have no modes.
+    let _ = file.set_permissions(Permissions::from_mode(mode));
     Ok(file.write_all(content.as_bytes())?)
 }
 
