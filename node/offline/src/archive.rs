@@ -7,7 +7,7 @@ use clap::Subcommand;
 use millstream_node_archive::{Archive, ArchiveError, Copies, Folder, Point, Window, decode_segment};
 use millstream_node_config::Engine;
 use millstream_node_replica::{self as replica, OnProgress, Replayer, Restore, RestoreError, Verification};
-use millstream_node_storage::{Scratch, StoreError};
+use millstream_node_storage::StoreError;
 use millstream_node_world::World;
 use millstream_streams::SegmentId;
 use serde_json::{Value, json};
@@ -62,13 +62,13 @@ pub(super) async fn run(
             Ok((output(json, json!(content), text), content.problems.is_empty()))
         }
         ArchiveTool::Verify { source, all, archive: locations, scratch, json } => {
-            let scratch = scratch.unwrap_or_else(std::env::temp_dir);
+            let scratch = super::scratch::create(world, scratch.as_deref()).map_err(ArchiveError::local)?;
             let (verified, segments) = match store.archive_at(&source, &on_progress).await? {
                 Some(archive) => {
-                    let replayer = Replayer::temporary(world, archive, &scratch, on_progress.clone())?;
+                    let replayer = Replayer::temporary(world, archive, scratch.path(), on_progress.clone())?;
                     (replayer.verify(all, None).await?, BTreeSet::new())
                 }
-                None => verify_file(world, &source, &scratch).await?,
+                None => verify_file(world, &source, scratch.path()).await?,
             };
             let noun = if verified.digests_compared == 1 { "digest" } else { "digests" };
             let mut text = match verified.log_entries {
@@ -149,9 +149,8 @@ async fn verify_file(
     if !world.fs.exists(file)? {
         return Err(ArchiveError::Invalid(format!("{} does not exist", file.display())));
     }
-    let scratch = Scratch::create(world, scratch)?;
     let restore = Restore {
-        data_dir: scratch.path().join("node"),
+        data_dir: scratch.join("node"),
         node_id: 1,
         peer_advertise: String::new(),
         engine: Engine::Redb,

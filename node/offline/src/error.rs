@@ -10,6 +10,11 @@ pub enum ToolError {
     DataDir(#[from] DataDirError),
     #[error("{what}: {source}")]
     Io { what: String, source: std::io::Error },
+    /// The scratch directory cannot be written.
+    #[error(
+        "no temporary files can be created in {path}: {source}; choose a writable directory with --scratch or TMPDIR"
+    )]
+    NoScratch { path: String, source: std::io::Error },
     /// The scratch directory has not enough free space for a copy.
     #[error(
         "a copy of {needed} bytes is read instead of the original, but {path} has {free} bytes free: choose \

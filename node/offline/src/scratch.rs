@@ -87,6 +87,13 @@ impl StoredState {
     }
 }
 
+/// Creates a directory in `parent`, or in the system's temporary directory.
+pub(super) fn create(world: &World, parent: Option<&Path>) -> Result<Scratch, ToolError> {
+    let parent = parent.map_or_else(std::env::temp_dir, Path::to_owned);
+    Scratch::create(world, &parent)
+        .map_err(|source| ToolError::NoScratch { path: parent.display().to_string(), source })
+}
+
 /// Copies the directory `path` to a new directory in `parent`. Calls `progress` with the bytes copied so far.
 pub(super) fn copy_directory(
     world: &World,
@@ -108,18 +115,16 @@ fn copy_files(
     parent: Option<&Path>,
     mut progress: impl FnMut(u64),
 ) -> Result<Scratch, ToolError> {
-    let parent = parent.map_or_else(std::env::temp_dir, Path::to_owned);
-    let shown = parent.display().to_string();
-    world.fs.create_dir_all(&parent).map_err(ToolError::io(format!("{shown} cannot be created")))?;
+    let scratch = create(world, parent)?;
+    let shown = scratch.path().parent().unwrap_or(scratch.path()).display().to_string();
     let free = world
         .fs
-        .free_bytes(&parent)
+        .free_bytes(scratch.path())
         .map_err(ToolError::io(format!("the free space in {shown} cannot be determined")))?;
     let needed = files.iter().map(|(_, bytes)| bytes).sum();
     if free < needed {
         return Err(ToolError::DiskFull { path: shown, needed, free });
     }
-    let scratch = Scratch::create(world, &parent).map_err(ToolError::io(format!("{shown} cannot be written")))?;
     let mut copied = 0;
     for (name, _) in files {
         let (from, to) = (root.join(name), scratch.path().join(name));
