@@ -188,14 +188,18 @@ impl DataDir {
         world.fs.remove_file(&path.join(IDENTITY)).and_then(|()| world.fs.sync_dir(path)).map_err(io_error(path))
     }
 
+    /// Creates the directory durably, unless a node has used it. Blocks on files.
+    pub fn create(world: &World, path: &Path) -> Result<(), DataDirError> {
+        let is_used = world.fs.exists(&path.join(IDENTITY)).map_err(io_error(path))?;
+        if is_used { Ok(()) } else { create_durably(&*world.fs, path) }
+    }
+
     /// Opens the data directory of node `node_id`. Creates it if it is absent or empty. Blocks on files.
     pub fn open(world: &World, path: &Path, node_id: u64) -> Result<Self, DataDirError> {
         let fs = &*world.fs;
         let io = io_error(path);
         let identity_path = path.join(IDENTITY);
-        if !fs.exists(&identity_path).map_err(&io)? {
-            create_durably(fs, path)?;
-        }
+        Self::create(world, path)?;
         let names = fs.list(path).map_err(&io)?;
         let is_new = is_new(&names, path)?;
         let lock = lock(fs, path)?;
@@ -323,7 +327,8 @@ impl Restoring {
         }
         // `within` is last: as long as it exists, the others are known to be leftovers.
         let left = [target.join(WAL), target.join(STATE), target.join(SPOOL), beside.clone(), within.clone()];
-        for left in left {
+        // Without the lock, a target that has appeared meanwhile must stay as it is.
+        for left in left.into_iter().filter(|left| is_there || *left == beside) {
             if fs.exists(&left).map_err(io_error(&left))? {
                 fs.remove_dir_all(&left).map_err(io_error(&left))?;
             }

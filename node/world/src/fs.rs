@@ -4,6 +4,7 @@
 //! file name is durable after [`Fs::sync_dir`] on its directory. After an error from a sync it is not known what is
 //! durable, so the caller must stop the node.
 
+use std::borrow::Cow;
 use std::io;
 use std::ops::Range;
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
@@ -74,6 +75,11 @@ pub trait Fs: Send + Sync + 'static {
     /// Takes an exclusive lock on a file, which is created if it is missing. The lock is held until the returned value
     /// is dropped or the process ends. Fails with `WouldBlock` if another process holds it.
     fn lock(&self, path: &Path) -> io::Result<Box<dyn Send + Sync>>;
+
+    /// The path under which a library that opens files by itself finds `path`. It is valid as long as this value exists.
+    fn native_path<'a>(&self, path: &'a Path) -> io::Result<Cow<'a, Path>> {
+        Ok(path.into())
+    }
 
     /// Reads a whole file into memory.
     fn read(&self, path: &Path) -> io::Result<Vec<u8>> {

@@ -20,11 +20,19 @@ pub struct BoxedIo {
     io: Box<dyn Io>,
     peer: Option<SocketAddr>,
     local: Option<SocketAddr>,
+    /// Dropped after the connection is closed.
+    _held: Option<Box<dyn Send>>,
 }
 
 impl BoxedIo {
     pub fn new(io: impl AsyncRead + AsyncWrite + Send + Unpin + 'static) -> Self {
-        Self { io: Box::new(io), peer: None, local: None }
+        Self { io: Box::new(io), peer: None, local: None, _held: None }
+    }
+
+    /// Keeps a value, such as a permit, as long as the connection exists.
+    #[must_use]
+    pub fn holding(self, value: impl Send + 'static) -> Self {
+        Self { _held: Some(Box::new(value)), ..self }
     }
 
     /// Sets the address of the other end.

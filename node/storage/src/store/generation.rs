@@ -336,7 +336,7 @@ impl Generation {
         world.fs.create_dir_all(&rows)?;
         world.fs.sync_dir(&directory)?;
         let engine: Box<dyn RawStore> = match engine {
-            Engine::Sled => Box::new(SledStore::open(&rows)?),
+            Engine::Sled => Box::new(SledStore::open_in(world, &rows)?),
             Engine::Redb => Box::new(RedbStore::open(world, &rows)?),
             Engine::Memory => Box::new(MemoryStore::open(world, &rows)?),
         };

@@ -21,6 +21,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::SystemTime;
 
 use bytes::Bytes;
+use millstream_node_world::World;
 use parking_lot::Mutex;
 use sled::IVec;
 
@@ -55,6 +56,19 @@ pub(super) struct SledStore {
 }
 
 impl SledStore {
+    /// Opens a directory of the world's file system, which must outlive the store. Errors name the files by that directory.
+    pub(super) fn open_in(world: &World, directory: &Path) -> Result<Self, StoreError> {
+        let native = world.fs.native_path(directory)?;
+        let renamed = |text: String| text.replace(&*native.to_string_lossy(), &directory.to_string_lossy());
+        Self::open(&native).map_err(|error| match error {
+            StoreError::Io(error) if error.get_ref().is_some() => {
+                io::Error::new(error.kind(), renamed(error.to_string())).into()
+            }
+            StoreError::Corrupt { what } => StoreError::corrupt(renamed(what)),
+            error => error,
+        })
+    }
+
     pub(super) fn open(directory: &Path) -> Result<Self, StoreError> {
         Self::open_with(directory, SEGMENT_BYTES)
     }
@@ -115,9 +129,8 @@ impl SledStore {
         match std::fs::read_dir(self.directory.join(BLOBS)).map(|mut blobs| blobs.next()) {
             Ok(None) => Ok(()),
             Ok(Some(_)) => Err(io::Error::other(format!(
-                "sled has moved rows out of its log to files that it does not sync, in {}: this checkpoint was refused; \
-                 choose another engine and report this",
-                self.directory.join(BLOBS).display()
+                "sled has moved rows out of its log to files that it does not sync, in its directory {BLOBS}: this checkpoint \
+                 was refused; choose another engine and report this"
             ))
             .into()),
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
