@@ -15,7 +15,7 @@ use millstream_node_replica::{self as replica, Replica, ReplicaParts};
 use millstream_node_resp::Subscribers;
 use millstream_node_service::{LeaderCalls, Service, operations};
 use millstream_node_storage::{self as storage, DataDir, DataDirError, Wal, WalError, WalOptions};
-use millstream_node_transport::{Protocol, Role, SecureNet, Tls, TlsError, grpc, http1};
+use millstream_node_transport::{ConnectionLimits, Port, Role, SecureNet, Tls, TlsError, grpc, http1};
 use millstream_node_watch::Watch;
 use millstream_node_world::{Incoming, Net, World, spawn};
 use tokio::sync::watch;
@@ -120,9 +120,10 @@ impl Server {
     async fn start_node(world: World, config: Config) -> Result<Self, StartError> {
         let ports = prepare(&world, &config)?;
         let all_tls: Arc<[_]> = ports.all_tls().cloned().collect();
-        let Ports { client_tls, grpc_net, resp_net, console_net, peer_net, .. } = ports;
+        let client_tls = ports.client_tls.clone();
+        let peer_net = ports.net(&world, Port::Peers, None);
         let must_authenticate = config.security.must_authenticate();
-        let config = match config.node_id {
+        let mut config = match config.node_id {
             0 => replica::choose_id(&World { net: peer_net.clone(), ..world.clone() }, config).await?,
             _ => config,
         };
@@ -138,26 +139,32 @@ impl Server {
         };
         let data_dir = DataDir::open(&world, &config.data_dir, config.node_id)?;
         let refuses_unprotected = data_dir.identity().refuses_unprotected;
+        let connections = ConnectionLimits::new(&config, metrics.clone());
+        if let Some(connections) = &connections {
+            // Redis, too, reports a lower `maxclients` then.
+            config.resp.connections_max = config.resp.connections_max.min(connections.clients_max());
+        }
+        let net = |port| ports.net(&world, port, connections.as_ref());
         // Listen first: if the address is in use, another node with the same configuration may be running.
         let keepalive = config.tcp_keepalive;
-        let clients = listen(&grpc_net, &config.listen, keepalive).await?;
+        let clients = listen(net(Port::Grpc), &config.listen, keepalive).await?;
         // Connections between peers have HTTP/2 pings instead.
-        let peers = listen(&peer_net, &config.peer_listen, None).await?;
+        let peers = listen(net(Port::Peers), &config.peer_listen, None).await?;
         let resp_options = config.resp.clone();
         let resp = match &resp_options.listen {
-            Some(address) => Some(listen(&resp_net, address, keepalive).await?),
+            Some(address) => Some(listen(net(Port::Redis), address, keepalive).await?),
             None => None,
         };
         let sentinel = match &resp_options.sentinel_listen {
-            Some(address) => Some(listen(&resp_net, address, keepalive).await?),
+            Some(address) => Some(listen(net(Port::Sentinel), address, keepalive).await?),
             None => None,
         };
         let http = match &config.http_listen {
-            Some(address) => Some(listen(&world.net, address, keepalive).await?),
+            Some(address) => Some(listen(net(Port::Http), address, keepalive).await?),
             None => None,
         };
         let console = match &config.console.listen {
-            Some(address) => Some(listen(&console_net, address, keepalive).await?),
+            Some(address) => Some(listen(net(Port::Console), address, keepalive).await?),
             None => None,
         };
 
@@ -311,6 +318,10 @@ fn until_removed(replica: &Replica, mut stopping: watch::Receiver<bool>) -> watc
 /// the start, so new checks of the configuration belong here.
 fn prepare(world: &World, config: &Config) -> Result<Ports, StartError> {
     let ports = Ports::load(world, &config.security)?;
+    // A node that is alone connects to no other one, and only gets a warning.
+    if let Some(tls) = ports.peer_tls.as_ref().filter(|_| config.initial_members.len() != 1) {
+        tls.check_client_auth()?;
+    }
     config::check_listeners(config).map_err(replica::StartError::Config)?;
     replica::check_times(config)?;
     // An interrupted restore may have left files, which the next one removes.
@@ -329,14 +340,11 @@ fn prepare(world: &World, config: &Config) -> Result<Ports, StartError> {
     Ok(ports)
 }
 
-/// The networks of the ports, with their encryption.
+/// What protects the ports.
 struct Ports {
     client_tls: Option<Arc<Tls>>,
-    grpc_net: Arc<dyn Net>,
-    resp_net: Arc<dyn Net>,
-    console_net: Arc<dyn Net>,
     peer_tls: Option<Arc<Tls>>,
-    peer_net: Arc<dyn Net>,
+    cluster_secret: Option<Arc<config::Secret>>,
 }
 
 impl Ports {
@@ -344,19 +352,22 @@ impl Ports {
         let Security { client_tls, client_certificates, peer_tls, cluster_secret, .. } = security;
         let load = |files: &Option<_>, role| files.as_ref().map(|files| Tls::load(world, files, role)).transpose();
         let client_tls = load(client_tls, Role::Clients(*client_certificates))?;
-        let peer_tls = load(peer_tls, Role::Peers)?;
-        let secure = |tls: &Option<Arc<Tls>>, secret: Option<config::Secret>, protocol| -> Arc<dyn Net> {
-            if tls.is_none() && secret.is_none() {
-                return world.net.clone();
-            }
-            let (net, random, secret) = (world.net.clone(), world.random.clone(), secret.map(Arc::new));
-            Arc::new(SecureNet { net, random, tls: tls.clone(), secret, protocol })
+        let peer_tls = load(peer_tls, Role::Peers { has_secret: cluster_secret.is_some() })?;
+        Ok(Self { client_tls, peer_tls, cluster_secret: cluster_secret.clone().map(Arc::new) })
+    }
+
+    /// The network of a port, with its handshakes and the limit on the connections that it accepts.
+    fn net(&self, world: &World, port: Port, limits: Option<&ConnectionLimits>) -> Arc<dyn Net> {
+        let (tls, secret) = match port {
+            Port::Grpc | Port::Redis | Port::Sentinel | Port::Console => (self.client_tls.clone(), None),
+            Port::Peers => (self.peer_tls.clone(), self.cluster_secret.clone()),
+            Port::Http => (None, None),
         };
-        let (grpc_net, resp_net) =
-            (secure(&client_tls, None, Protocol::Grpc), secure(&client_tls, None, Protocol::Resp));
-        let peer_net = secure(&peer_tls, cluster_secret.clone(), Protocol::Grpc);
-        let console_net = secure(&client_tls, None, Protocol::Http1);
-        Ok(Self { client_tls, grpc_net, resp_net, console_net, peer_tls, peer_net })
+        let net = limits.map_or_else(|| world.net.clone(), |it| it.around(world.net.clone(), port, tls.clone()));
+        if tls.is_none() && secret.is_none() {
+            return net;
+        }
+        Arc::new(SecureNet { net, random: world.random.clone(), tls, secret, protocol: port.protocol() })
     }
 
     fn all_tls(&self) -> impl Iterator<Item = &Arc<Tls>> {
@@ -381,7 +392,7 @@ fn check_protection(config: &Config, must_authenticate: bool, refuses_unprotecte
     }
 }
 
-async fn listen(net: &Arc<dyn Net>, address: &str, keepalive: Option<Duration>) -> Result<Incoming, StartError> {
+async fn listen(net: Arc<dyn Net>, address: &str, keepalive: Option<Duration>) -> Result<Incoming, StartError> {
     let listening = net.listen_with_keepalive(address, keepalive).await;
     listening.map_err(|error| StartError::Listen { address: address.to_owned(), error })
 }

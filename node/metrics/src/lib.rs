@@ -36,6 +36,7 @@ pub struct Metrics {
     pub redis_clients: Arc<()>,
     pub traces: Option<Traces>,
     certificate_expiries: Mutex<CertificateExpiries>,
+    refused_connections: Mutex<BTreeMap<&'static str, u64>>,
 }
 
 /// Seconds since the Unix epoch, by port and kind of certificate.
@@ -52,7 +53,13 @@ impl Metrics {
             redis_clients: Arc::default(),
             traces,
             certificate_expiries: Mutex::default(),
+            refused_connections: Mutex::default(),
         })
+    }
+
+    /// The connections that were refused or closed because their port had too many, by port.
+    pub fn refused_connections(&self) -> MutexGuard<'_, BTreeMap<&'static str, u64>> {
+        self.refused_connections.lock()
     }
 
     /// When the certificates in use expire.

@@ -7,13 +7,13 @@ use std::time::{Duration, SystemTime};
 use std::{fs, io};
 
 use millstream_client::{Append, Client, ClientOptions, Connector, TlsConnector};
-use millstream_node::config::{ClientCertificates, Secret, TlsFiles};
+use millstream_node::config::{ClientCertificates, Config, Secret, TlsFiles};
 use millstream_node::server::StartError;
 use millstream_node::world::{File, Fs, Net, OpenMode, RealFs, World};
 use rcgen::{BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair};
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream};
 
 use crate::api::support::{Node, eventually};
 use crate::resp::support::with_resp;
@@ -45,10 +45,15 @@ impl Ca {
 
     /// Creates the certificate of a node, or of a client.
     pub(crate) fn sign(&self, name: &str, is_node: bool, not_after: SystemTime) -> TlsFiles {
+        let mut purposes = vec![ExtendedKeyUsagePurpose::ClientAuth];
+        purposes.extend(is_node.then_some(ExtendedKeyUsagePurpose::ServerAuth));
+        self.sign_for(name, purposes, not_after)
+    }
+
+    fn sign_for(&self, name: &str, purposes: Vec<ExtendedKeyUsagePurpose>, not_after: SystemTime) -> TlsFiles {
         let key = KeyPair::generate().expect("a key");
         let mut params = CertificateParams::new(["n1", "n2", "n3"].map(str::to_owned)).expect("names");
-        params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth];
-        params.extended_key_usages.extend(is_node.then_some(ExtendedKeyUsagePurpose::ServerAuth));
+        params.extended_key_usages = purposes;
         (params.not_before, params.not_after) = ((SystemTime::now() - 30 * DAY).into(), not_after.into());
         let certificate = params.signed_by(&key, &self.issuer).expect("signed");
         let files = TlsFiles {
@@ -63,6 +68,10 @@ impl Ca {
 
     fn node(&self, name: &str) -> TlsFiles {
         self.sign(name, true, SystemTime::now() + DAY)
+    }
+
+    fn server(&self, name: &str) -> TlsFiles {
+        self.sign_for(name, vec![ExtendedKeyUsagePurpose::ServerAuth], SystemTime::now() + DAY)
     }
 }
 
@@ -188,6 +197,38 @@ fn a_node_needs_the_certificate_of_a_node() {
     assert!(!dial(&ca.sign("client", false, SystemTime::now() + DAY)));
     assert!(!dial(&ca.sign("expired", true, SystemTime::now() - DAY)));
     assert!(!dial(&Ca::new("theirs").node("n2")));
+    assert!(!dial(&ca.server("web")), "without a secret");
+}
+
+#[test]
+fn ordinary_server_certificates_form_a_cluster_with_a_secret_and_are_refused_without() {
+    let (ca, strangers) = (Ca::new("ours"), Ca::new("theirs"));
+    let files = ca.server("all");
+    let secure = |config: &mut Config| {
+        config.security.peer_tls = Some(files.clone());
+        config.security.cluster_secret = Some(Secret::new("sixteen letters!"));
+    };
+    let mut cluster = Cluster::start(2, secure);
+    run(async { cluster.client([1, 2]).append(Append::to("orders").field("a", "b")).await.expect("appended") });
+
+    // This node has the secret, but trusts another CA.
+    let distrusting = TlsFiles { ca: Some(strangers.path("ca.pem")), ..files.clone() };
+    let joined = cluster.join(3, |config| {
+        secure(config);
+        config.security.peer_tls = Some(distrusting.clone());
+    });
+    joined.expect("it starts");
+    run(async {
+        let client = cluster.client([1, 2]).with_deadline(Duration::from_secs(2));
+        let refused = client.add_learner(3, peer(3)).await.expect_err("not a member").to_string();
+        assert!(refused.contains("not signed by the expected CA") && !refused.contains("secret"), "{refused}");
+    });
+
+    let without_secret =
+        |nodes| Cluster::prepare(nodes, |config| config.security.peer_tls = Some(files.clone())).boot(1);
+    let refused = without_secret(2).expect_err("refused").to_string();
+    assert!(refused.contains("all.pem cannot be used: it lacks the extended key usage clientAuth"), "{refused}");
+    without_secret(1).expect("a single node connects to no other one");
 }
 
 #[test]
@@ -225,6 +266,37 @@ fn certificates_that_cannot_be_used_prevent_the_start() {
     assert!(no_ca.contains("--peer-tls-ca is needed"), "{no_ca}");
 }
 
+/// Connects to the Redis port of node 1, and offers these protocols in ALPN.
+async fn connect_redis(cluster: &Cluster, ca: &Ca, offer: &[&str]) -> tokio_rustls::client::TlsStream<DuplexStream> {
+    let mut roots = rustls::RootCertStore::empty();
+    roots.add(CertificateDer::from_pem_slice(&read(&ca.path("ca.pem"))).expect("PEM")).expect("a CA");
+    #[allow(deprecated, reason = "the node uses the same provider")]
+    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let builder = rustls::ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions();
+    let mut config = builder.expect("supported").with_root_certificates(roots).with_no_client_auth();
+    config.alpn_protocols = offer.iter().map(|name| name.as_bytes().to_vec()).collect();
+    let io = cluster.network.connect(cluster.configs[&1].resp.listen.as_ref().expect("set")).expect("it listens");
+    let connector = tokio_rustls::TlsConnector::from(Arc::new(config));
+    connector.connect("n1".try_into().expect("a name"), io).await.expect("accepted")
+}
+
+#[test]
+fn connections_without_a_handshake_count_and_a_refusal_is_encrypted() {
+    let ca = Ca::new("ours");
+    let cluster = Cluster::start(1, |config| {
+        with_resp(config);
+        config.security.client_tls = Some(ca.node("n1"));
+        config.limits.open_files_max = Some(256);
+    });
+    run(async {
+        let address = cluster.configs[&1].resp.listen.as_ref().expect("set");
+        let _silent: Vec<_> = (0..256).map(|_| cluster.network.connect(address).expect("it listens")).collect();
+        let mut reply = String::new();
+        connect_redis(&cluster, &ca, &[]).await.read_to_string(&mut reply).await.expect("answered");
+        assert_eq!(reply, "-ERR max number of clients reached\r\n");
+    });
+}
+
 #[test]
 fn the_redis_port_accepts_any_alpn_offer_and_ends_with_close_notify() {
     let ca = Ca::new("ours");
@@ -233,16 +305,7 @@ fn the_redis_port_accepts_any_alpn_offer_and_ends_with_close_notify() {
         config.security.client_tls = Some(ca.node("n1"));
     });
     let connect = async |offer: &[&str]| {
-        let mut roots = rustls::RootCertStore::empty();
-        roots.add(CertificateDer::from_pem_slice(&read(&ca.path("ca.pem"))).expect("PEM")).expect("a CA");
-        #[allow(deprecated, reason = "the node uses the same provider")]
-        let provider = Arc::new(rustls::crypto::ring::default_provider());
-        let builder = rustls::ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions();
-        let mut config = builder.expect("supported").with_root_certificates(roots).with_no_client_auth();
-        config.alpn_protocols = offer.iter().map(|name| name.as_bytes().to_vec()).collect();
-        let io = cluster.network.connect(cluster.configs[&1].resp.listen.as_ref().expect("set")).expect("it listens");
-        let connector = tokio_rustls::TlsConnector::from(Arc::new(config));
-        let mut stream = connector.connect("n1".try_into().expect("a name"), io).await.expect("accepted");
+        let mut stream = connect_redis(&cluster, &ca, offer).await;
         assert_eq!(stream.get_ref().1.alpn_protocol(), None);
         stream.write_all(b"PING\r\n").await.expect("sent");
         stream.read_exact(&mut [0; b"+PONG\r\n".len()]).await.expect("answered");

@@ -2,11 +2,14 @@
 //!
 //! [`SecureNet`] is a network whose connections are encrypted by [`tls`], and whose ends prove by [`secret`] that they know the
 //! secret of the cluster. The crates above see plain connections. [`grpc`] and [`http1`] turn connections into calls.
+//! [`ConnectionLimits`] bounds the connections of all ports.
 
 mod accept;
 mod close_notify;
+mod evict;
 pub mod grpc;
 pub mod http1;
+mod limits;
 mod secret;
 mod tls;
 mod validity;
@@ -14,6 +17,7 @@ mod validity;
 use std::sync::Arc;
 use std::time::Duration;
 
+pub use limits::{ConnectionLimits, Port};
 use millstream_node_config::Secret;
 use millstream_node_world::{Connect, Incoming, Listen, Net, Random};
 pub use tls::{Protocol, Role, Tls, TlsError};

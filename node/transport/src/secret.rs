@@ -16,6 +16,8 @@ use millstream_node_world::{BoxedIo, Random};
 use ring::hmac;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
+use super::tls::explained;
+
 const GREETING: &[u8; 8] = b"MSPEER1\n";
 const NONCE_BYTES: usize = 32;
 const PROOF_BYTES: usize = 32;
@@ -65,8 +67,13 @@ pub(super) async fn connect(mut io: BoxedIo, secret: &Secret, random: &dyn Rando
     io.write_all(&[&GREETING[..], &client].concat()).await?;
     io.flush().await?;
     let (mut server, mut proof) = ([0; NONCE_BYTES], [0; PROOF_BYTES]);
+    // A node without a secret begins with HTTP/2, so silence has another cause. With TLS 1.3, a refused certificate shows only now.
+    io.read_exact(&mut server[..1]).await.map_err(|error| match error.kind() {
+        io::ErrorKind::InvalidData => explained(error),
+        _ => refused("the node has closed the connection without an answer; its log may have the reason"),
+    })?;
     let closed = |_| refused("the node does not use the cluster's secret: set --cluster-secret-file on all nodes");
-    io.read_exact(&mut server).await.map_err(closed)?;
+    io.read_exact(&mut server[1..]).await.map_err(closed)?;
     io.read_exact(&mut proof).await.map_err(closed)?;
     hmac::verify(&key, &statement("server", &client, &server), &proof)
         .map_err(|_| refused("the node has another cluster secret, or none"))?;

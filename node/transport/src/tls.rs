@@ -32,6 +32,8 @@ const WARNING_PERIOD: Duration = Duration::from_secs(30 * 86_400);
 const WARNING_INTERVAL: Duration = Duration::from_secs(86_400);
 /// gRPC requires this protocol.
 const PROTOCOL: &[u8] = b"h2";
+const LACKS_CLIENT_AUTH: &str = "it lacks the extended key usage clientAuth, which a node needs to connect to others unless all \
+                                 nodes have --cluster-secret-file";
 
 /// Why certificates cannot be used.
 #[derive(Debug, thiserror::Error)]
@@ -48,8 +50,17 @@ pub enum TlsError {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Role {
     Clients(ClientCertificates),
-    /// Both ends are nodes, and show certificates for servers.
-    Peers,
+    /// Both ends are nodes, and show certificates for servers. Unless the cluster's secret proves who connects, these must be valid
+    /// for clients too.
+    Peers {
+        has_secret: bool,
+    },
+}
+
+impl Role {
+    fn is_peers(self) -> bool {
+        matches!(self, Self::Peers { .. })
+    }
 }
 
 /// What a port speaks within TLS.
@@ -93,6 +104,8 @@ struct Authority {
     not_after: u64,
     /// Why those who trust only these CAs would refuse the certificate.
     refusal: Option<String>,
+    /// Whether the only reason is that the certificate is not valid for clients.
+    lacks_client_auth: bool,
 }
 
 /// When a certificate expires.
@@ -128,7 +141,10 @@ impl Configs {
     }
 
     fn refusal(&self) -> Option<String> {
-        let Authority { path, refusal, .. } = self.ca.as_ref()?;
+        let Authority { path, refusal, lacks_client_auth, .. } = self.ca.as_ref()?;
+        if *lacks_client_auth {
+            return Some(LACKS_CLIENT_AUTH.to_owned());
+        }
         Some(format!("no CA in {} has signed it for a node ({})", path.display(), refusal.as_ref()?))
     }
 }
@@ -146,6 +162,19 @@ impl Tls {
         configs.check_expiries(files, now)?;
         let (content, current) = (Mutex::new(content), RwLock::new(Arc::new(configs)));
         Ok(Arc::new(Self { fs, clock, files: files.clone(), role, content, current }))
+    }
+
+    /// For a node that must connect to others.
+    ///
+    /// # Errors
+    ///
+    /// If they will refuse its certificate because that is only for servers.
+    pub fn check_client_auth(&self) -> Result<(), TlsError> {
+        if self.current().ca.as_ref().is_some_and(|ca| ca.lacks_client_auth) {
+            let (path, error) = (self.files.certificate.clone(), LACKS_CLIENT_AUTH.to_owned());
+            return Err(TlsError::Certificate { path, error });
+        }
+        Ok(())
     }
 
     /// Messages that say when the certificates in use expire.
@@ -168,7 +197,7 @@ impl Tls {
             format!("the certificate {} {state}, at {}: replace it", path.display(), date(not_after))
         });
         // On the ports for clients, the CAs may be those of client certificates only.
-        let refusal = current.refusal().filter(|_| self.role == Role::Peers);
+        let refusal = current.refusal().filter(|_| self.role.is_peers());
         let refused = current.too_early(now).into_iter().chain(refusal);
         let certificate = self.files.certificate.display();
         expiring.chain(refused.map(|why| format!("the certificate {certificate} may be refused: {why}"))).collect()
@@ -178,7 +207,7 @@ impl Tls {
     /// are reported once and ignored.
     pub fn follow_files(self: &Arc<Self>, metrics: Option<Arc<Metrics>>, mut stop: watch::Receiver<bool>) {
         let tls = self.clone();
-        let port = if self.role == Role::Peers { "peers" } else { "clients" };
+        let port = if self.role.is_peers() { "peers" } else { "clients" };
         spawn(async move {
             let mut last_problem = String::new();
             let (mut last_warnings, mut warned_at) = (Vec::new(), Instant::now());
@@ -274,7 +303,7 @@ impl Tls {
 }
 
 /// Says in words what the most frequent failures mean.
-fn explained(error: io::Error) -> io::Error {
+pub(super) fn explained(error: io::Error) -> io::Error {
     let text = error.to_string();
     let cause = match () {
         () if text.contains("InvalidContentType") => "the other end does not use TLS",
@@ -336,7 +365,7 @@ fn authority(
     at: UnixTime,
     provider: &Arc<CryptoProvider>,
 ) -> Result<Authority, TlsError> {
-    let verify = |cas: &[CertificateDer<'static>]| {
+    let verify = |cas: &[CertificateDer<'static>], role: Role| {
         let (own, intermediates) = chain.split_first().ok_or("there is no certificate")?;
         let roots = roots_of(path, cas)?;
         let algorithms = provider.signature_verification_algorithms.all;
@@ -347,19 +376,20 @@ fn authority(
             at,
             algorithms,
         )?;
-        if role == Role::Peers
+        if role.is_peers()
             && let Some(verifier) = verifier(role, Some(roots), provider)?
         {
             verifier.verify_client_cert(own, intermediates, at)?;
         }
         Ok::<_, Box<dyn std::error::Error>>(())
     };
-    let refusal = verify(cas).err().map(|error| error.to_string());
+    let refusal = verify(cas, role).err().map(|error| error.to_string());
+    let lacks_client_auth = refusal.is_some() && verify(cas, Role::Peers { has_secret: true }).is_ok();
     let mut not_after = 0;
-    for ca in cas.iter().filter(|ca| refusal.is_some() || verify(std::slice::from_ref(ca)).is_ok()) {
+    for ca in cas.iter().filter(|ca| refusal.is_some() || verify(std::slice::from_ref(ca), role).is_ok()) {
         not_after = not_after.max(validity_of(path, ca)?.not_after);
     }
-    Ok(Authority { path: path.to_owned(), not_after, refusal })
+    Ok(Authority { path: path.to_owned(), not_after, refusal, lacks_client_auth })
 }
 
 /// `now`: seconds since the Unix epoch.
@@ -399,7 +429,7 @@ fn configs(files: &TlsFiles, role: Role, content: &Content, now: u64) -> Result<
     server.alpn_protocols = vec![PROTOCOL.to_vec()];
 
     let client = match (role, roots) {
-        (Role::Peers, Some(roots)) => {
+        (Role::Peers { .. }, Some(roots)) => {
             let builder = ClientConfig::builder_with_provider(provider);
             let builder = builder.with_safe_default_protocol_versions().map_err(|error| unusable(&error))?;
             let mut client = builder
@@ -423,7 +453,7 @@ fn verifier(
     let (flag, reason) = match role {
         Role::Clients(ClientCertificates::None) => return Ok(None),
         Role::Clients(_) => ("--tls-ca", "it signs the certificates of clients"),
-        Role::Peers => ("--peer-tls-ca", "nodes check each other's certificates"),
+        Role::Peers { .. } => ("--peer-tls-ca", "nodes check each other's certificates"),
     };
     let roots = roots.ok_or(TlsError::Missing { flag, reason })?;
     let builder = WebPkiClientVerifier::builder_with_provider(roots.clone(), provider.clone());
@@ -434,15 +464,18 @@ fn verifier(
     let built = builder.build().map_err(|_| TlsError::Missing { flag, reason: "it has no certificate" })?;
     Ok(Some(match role {
         Role::Clients(_) => built,
-        Role::Peers => Arc::new(PeerVerifier { inner: built, roots, provider: provider.clone() }),
+        Role::Peers { has_secret } => {
+            Arc::new(PeerVerifier { inner: built, has_secret, roots, provider: provider.clone() })
+        }
     }))
 }
 
-/// Accepts only certificates that are valid for servers, too: the same CA may sign those of clients, which must not act as
-/// nodes.
+/// Accepts only certificates that are valid for servers: the same CA may sign those of clients, which must not act as nodes.
 #[derive(Debug)]
 struct PeerVerifier {
     inner: Arc<dyn ClientCertVerifier>,
+    /// Without a secret, a certificate that is only for servers is refused: any web server with the same CA could act as a node.
+    has_secret: bool,
     roots: Arc<RootCertStore>,
     provider: Arc<CryptoProvider>,
 }
@@ -458,11 +491,13 @@ impl ClientCertVerifier for PeerVerifier {
         intermediates: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<ClientCertVerified, rustls::Error> {
-        let verified = self.inner.verify_client_cert(end_entity, intermediates, now)?;
+        if !self.has_secret {
+            self.inner.verify_client_cert(end_entity, intermediates, now)?;
+        }
         let algorithms = self.provider.signature_verification_algorithms.all;
         let certificate = ParsedCertificate::try_from(end_entity)?;
         verify_server_cert_signed_by_trust_anchor(&certificate, &self.roots, intermediates, now, algorithms)?;
-        Ok(verified)
+        Ok(ClientCertVerified::assertion())
     }
 
     fn verify_tls12_signature(
@@ -502,6 +537,7 @@ mod tests {
     use super::*;
 
     const NODE: &[ExtendedKeyUsagePurpose] = &[ClientAuth, ServerAuth];
+    const PEERS: Role = Role::Peers { has_secret: false };
 
     /// Seconds since the Unix epoch, some days after 2030-01-01.
     fn day(days: u64) -> u64 {
@@ -575,7 +611,7 @@ mod tests {
     #[test]
     fn a_working_certificate_is_replaced_only_by_one_that_works() {
         let (ours, theirs, expired) = (ca("ours", 900), ca("theirs", 900), ca("expired", 9));
-        for role in [Role::Clients(ClientCertificates::None), Role::Peers] {
+        for role in [Role::Clients(ClientCertificates::None), PEERS] {
             let node = Node::new(&[&expired, &ours]);
             node.install(&ours, [0, 100], NODE);
             let tls = node.load(role).unwrap();
@@ -600,8 +636,24 @@ mod tests {
             node.trust(&[&ours]);
             assert!(tls.reload().is_err(), "the CA of the certificate was removed");
             node.install(&ours, [0, 300], &[ServerAuth]);
-            assert_eq!(tls.reload().is_ok(), role != Role::Peers, "a node also connects to others");
+            assert_eq!(tls.reload().is_ok(), role != PEERS, "a node also connects to others");
         }
+    }
+
+    #[test]
+    fn a_certificate_only_for_servers_needs_the_secret() {
+        let ours = ca("ours", 900);
+        let node = Node::new(&[&ours]);
+        node.install(&ours, [0, 100], &[ServerAuth]);
+        let with_secret = node.load(Role::Peers { has_secret: true }).unwrap();
+        assert!(with_secret.check_client_auth().is_ok() && with_secret.warnings().is_empty());
+        let without = node.load(PEERS).unwrap();
+        assert!(
+            without.check_client_auth().unwrap_err().to_string().contains("lacks the extended key usage clientAuth")
+        );
+        assert!(without.warnings().concat().contains("lacks the extended key usage clientAuth"));
+        node.install(&ours, [0, 100], &[ClientAuth]);
+        assert!(with_secret.reload().is_err(), "the certificate of a client is still not enough");
     }
 
     #[test]
@@ -613,7 +665,7 @@ mod tests {
         assert_eq!(tls.warnings(), [""; 0]);
         node.install(&public, [0, 200], NODE);
         assert!(tls.reload().unwrap());
-        let warnings = node.load(Role::Peers).unwrap().warnings();
+        let warnings = node.load(PEERS).unwrap().warnings();
         assert!(matches!(&warnings[..], [only] if only.contains("has signed it for a node")), "{warnings:?}");
     }
 
@@ -622,7 +674,7 @@ mod tests {
         let ours = ca("ours", 120);
         let node = Node::new(&[&ours, &ca("next", 900)]);
         node.install(&ours, [0, 100], NODE);
-        let tls = node.load(Role::Peers).unwrap();
+        let tls = node.load(PEERS).unwrap();
         let on_day = |today: u64| {
             node.today.0.store(today, Ordering::SeqCst);
             tls.warnings().iter().map(|warning| warning.rsplit('/').next().unwrap().to_owned()).collect::<Vec<_>>()
@@ -636,7 +688,7 @@ mod tests {
                 "ca.pem expires within 30 days, at 2030-05-01T00:00:00Z: replace it"
             ]
         );
-        assert!(node.load(Role::Peers).is_err(), "a node does not start with it");
+        assert!(node.load(PEERS).is_err(), "a node does not start with it");
     }
 
     #[test]
