@@ -3,18 +3,47 @@
 //! Its values replace the defaults of the flags, so that flags and environment variables take precedence.
 
 use std::error::Error as _;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use clap::builder::Resettable;
 use clap::{Arg, ArgAction, Command};
 use toml::{Table, Value};
 
-/// Returns the command with the values of the file as defaults.
-pub(crate) fn apply(command: Command, path: &Path) -> Result<Command, String> {
+/// A path in a configuration file.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct NamedPath {
+    pub(crate) key: String,
+    pub(crate) path: PathBuf,
+    /// Otherwise it is a directory, which need not exist yet.
+    pub(crate) is_file: bool,
+}
+
+fn read(path: &Path) -> Result<Table, String> {
     let in_file = |problem: String| format!("{}: {problem}", path.display());
     let content = std::fs::read_to_string(path).map_err(|error| in_file(error.to_string()))?;
-    let values: Table = content.parse().map_err(|error: toml::de::Error| in_file(error.to_string()))?;
-    values.iter().try_fold(command, |command, (key, value)| set(command, key, value)).map_err(in_file)
+    content.parse().map_err(|error: toml::de::Error| in_file(error.to_string()))
+}
+
+/// Returns the command with the values of the file as defaults.
+pub(crate) fn apply(command: Command, path: &Path) -> Result<Command, String> {
+    let applied = read(path)?.iter().try_fold(command, |command, (key, value)| set(command, key, value));
+    applied.map_err(|problem| format!("{}: {problem}", path.display()))
+}
+
+/// The files and directories that the file names. The name of a flag's value in the help text says whether it is one.
+pub(crate) fn paths(command: &Command, path: &Path) -> Result<Vec<NamedPath>, String> {
+    let named = |(key, value): (&String, &Value)| {
+        let text = value.as_str().filter(|text| !text.is_empty())?;
+        let arg = command.get_arguments().find(|arg| arg.get_long() == Some(key.as_str()))?;
+        let (path, is_file) = match arg.get_value_names()?.first()?.as_str() {
+            "FILE" => (text.into(), true),
+            "LOCATION" if text.contains("://") => (millstream_objects::credentials_file_in(text)?, true),
+            "LOCATION" | "DATA_DIR" => (text.into(), false),
+            _ => return None,
+        };
+        Some(NamedPath { key: key.clone(), path, is_file })
+    };
+    Ok(read(path)?.iter().filter_map(named).collect())
 }
 
 /// Returns `command` with its environment variables disabled.

@@ -1,20 +1,27 @@
 mod allocator;
 mod arguments;
+mod cgroup;
+mod check;
 mod config_file;
+mod data_dir;
 mod health_check;
 mod logging;
 mod peer_tls;
+mod service_access;
+mod systemd;
 
-use std::net::UdpSocket;
+use std::convert::Infallible;
 use std::os::unix::process::CommandExt;
-use std::path::Path;
 use std::process::{Command, ExitCode};
 use std::time::Duration;
 
 use clap::CommandFactory;
-use millstream_node::offline;
+use millstream_node::config::Config;
+use millstream_node::offline::{self, Tool};
 use millstream_node::server::Server;
+use millstream_node::storage::DataDir;
 use millstream_node::world::World;
+use millstream_streams::limits::VALUE_MEMORY_BYTES_DEFAULT;
 use tokio::runtime::{Builder, Runtime};
 use tokio::signal::unix::{SignalKind, signal};
 
@@ -22,6 +29,10 @@ use crate::arguments::{Arguments, ConfigVerb, Verb};
 
 /// Exit code for arguments that are not valid, like that of clap. `verify` returns 1 for damaged data.
 const EXIT_USAGE: u8 = 2;
+/// Exit code of a tool that could not do its work.
+const EXIT_TOOL_FAILED: u8 = 2;
+/// Time between two comparisons of `maxmemory` with the memory limit.
+const MEMORY_INTERVAL: Duration = Duration::from_secs(10);
 
 fn main() -> ExitCode {
     #[cfg(feature = "mutants")]
@@ -31,17 +42,17 @@ fn main() -> ExitCode {
     let mut arguments = match Arguments::read() {
         Ok(arguments) => arguments,
         Err(problem) => {
-            fail(&problem);
+            fail_as_service(&problem);
             return ExitCode::from(EXIT_USAGE);
         }
     };
     match arguments.verb.take() {
-        Some(Verb::Tool(tool)) => offline::run(&World::real(), &arguments.data_dir, &arguments.archive.store, tool),
+        Some(Verb::Tool(tool)) => run_tool(&arguments, tool),
         Some(Verb::Manual(manual)) => match manual.run(Arguments::command()) {
             Ok(()) => ExitCode::SUCCESS,
             Err(error) => fail(&error.to_string()),
         },
-        Some(Verb::Config(ConfigVerb::Check { file })) => match check(&file) {
+        Some(Verb::Config(ConfigVerb::Check { file })) => match check::run(&file) {
             Ok(()) => ExitCode::SUCCESS,
             Err(problem) => fail(&problem),
         },
@@ -53,7 +64,7 @@ fn main() -> ExitCode {
             allocator::keep_freed_memory();
             match runtime(arguments.threads()) {
                 Ok(runtime) => runtime.block_on(serve(arguments)),
-                Err(error) => fail(&format!("cannot start: {error}")),
+                Err(error) => fail_as_service(&format!("cannot start: {error}")),
             }
         }
     }
@@ -64,21 +75,21 @@ fn fail(problem: &str) -> ExitCode {
     ExitCode::FAILURE
 }
 
-/// Checks a configuration file.
-fn check(file: &Path) -> Result<(), String> {
-    let in_file = |problem: String| format!("{}: {problem}", file.display());
-    let config = Arguments::from_file(file)?.config().map_err(in_file)?;
-    let checked = Server::check(&World::real(), &config).map_err(|error| in_file(error.to_string()))?;
-    for (flag, address) in config.listeners() {
-        // Any port shows whether this machine has the address. A running node may use the configured one.
-        let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
-        UdpSocket::bind(format!("{host}:0"))
-            .map_err(|error| in_file(format!("{flag}: this machine cannot listen at {address}: {error}")))?;
+fn fail_as_service(problem: &str) -> ExitCode {
+    systemd::failed(problem);
+    fail(problem)
+}
+
+fn run_tool(arguments: &Arguments, tool: Tool) -> ExitCode {
+    let uses_data_dir = !matches!(tool, Tool::Archive(_));
+    let run = |world: &World| offline::run(world, &arguments.data_dir, &arguments.archive.store, tool);
+    if !uses_data_dir {
+        return run(&World::real());
     }
-    checked.warnings.iter().chain(&peer_tls::missing_host(&config)).for_each(|warning| eprintln!("warning: {warning}"));
-    checked.notes.iter().for_each(|note| println!("{note}"));
-    println!("{} is valid", file.display());
-    Ok(())
+    data_dir::pin_for_tool(&arguments.data_dir, run).unwrap_or_else(|problem| {
+        fail(&problem);
+        ExitCode::from(EXIT_TOOL_FAILED)
+    })
 }
 
 /// The runtime for connections and Raft. The log and the store have other threads.
@@ -96,8 +107,29 @@ async fn serve(arguments: Arguments) -> ExitCode {
     }
     match run(world, arguments).await {
         Ok(()) => ExitCode::SUCCESS,
-        Err(problem) => fail(&problem),
+        Err(problem) => fail_as_service(&problem),
     }
+}
+
+/// Warns whenever `maxmemory`, which the cluster may change at any time, gets a value that does not fit the memory limit.
+async fn watch_memory(server: &Server) -> Infallible {
+    let (replica, mut last) = (server.replica(), None);
+    while replica.config().limits.memory_bytes_max.is_some() {
+        let warning = replica.config().memory_warning(replica.with_state(|state| state.value_memory().1));
+        if let Some(problem) = warning.as_ref().filter(|_| warning != last) {
+            tracing::warn!(problem, "the node needs more memory than its limit allows");
+        }
+        last = warning;
+        tokio::time::sleep(MEMORY_INTERVAL).await;
+    }
+    std::future::pending().await
+}
+
+/// Whether the start may wait until all other initial members run, as it does before it restores the archive.
+fn waits_for_others(world: &World, config: &Config) -> bool {
+    config.archive.restore.is_some()
+        && config.other_initial_members().next().is_some()
+        && DataDir::owner(world, &config.data_dir).is_ok_and(|owner| owner.is_none_or(|it| it.cluster_id.is_none()))
 }
 
 /// A node whose first start lacked `--initial-members` stays a healthy cluster of one, without a copy of its data. Never returns.
@@ -115,7 +147,16 @@ async fn warn_if_alone(server: &Server) {
 }
 
 async fn run(world: World, arguments: Arguments) -> Result<(), String> {
-    let config = arguments.config()?;
+    let starting = systemd::Starting::begin();
+    let mut config = arguments.config()?;
+    config.limits.open_files_max = rlimit::Resource::NOFILE.get().ok().map(|(soft, _)| soft);
+    config.limits.memory_bytes_max = cgroup::memory_limit();
+    if let Some(bytes) = config.limits.memory_bytes_max {
+        // The true `maxmemory` is known only when the data is loaded, and the system may kill the node before that.
+        let with_default_maxmemory = config.memory_warning(VALUE_MEMORY_BYTES_DEFAULT);
+        let limit = millstream_units::size::format(bytes);
+        tracing::info!(limit, with_default_maxmemory, "the system limits the memory of this node");
+    }
     if let Some(problem) = peer_tls::missing_host(&config) {
         tracing::warn!(port = "peers", problem, "a certificate needs attention");
     }
@@ -126,6 +167,14 @@ async fn run(world: World, arguments: Arguments) -> Result<(), String> {
     let mut terminate = signal(SignalKind::terminate()).map_err(|error| error.to_string())?;
     let mut interrupt = signal(SignalKind::interrupt()).map_err(|error| error.to_string())?;
 
+    // A configuration that is refused creates no directory.
+    Server::check(&world, &config).map_err(|error| error.to_string())?;
+    let world = data_dir::pin_for_node(world, &config.data_dir)?;
+    if waits_for_others(&world, &config) {
+        // The operator may start the next machine only when this start has returned.
+        systemd::ready("waiting for all initial members, and for the restore");
+    }
+
     // A restore can take hours, and the next start repeats it.
     let restores = config.archive.restore.is_some();
     let server = tokio::select! {
@@ -135,6 +184,8 @@ async fn run(world: World, arguments: Arguments) -> Result<(), String> {
     };
     let node_id = server.replica().position().node_id;
     tracing::info!(node_id, listen, peer_listen, resp_listen, engine, "millstream-node is up");
+    drop(starting);
+    systemd::ready(&format!("node {node_id} listens"));
 
     let mut is_promoted = false;
     let failure = tokio::select! {
@@ -142,12 +193,17 @@ async fn run(world: World, arguments: Arguments) -> Result<(), String> {
         _ = interrupt.recv() => None,
         message = server.failed() => Some(message),
         () = warn_if_alone(&server), if expects_others => None,
+        never = watch_memory(&server) => match never {},
         () = server.replica().promoted() => {
             is_promoted = true;
             None
         }
     };
     tracing::info!("stopping");
+    // systemd would kill a process that goes on in a new role.
+    if !is_promoted {
+        systemd::stopping();
+    }
     let stopped = server.shutdown().await.map_err(|error| format!("did not stop cleanly: {error}"));
     // The new process would not know of a signal that has arrived during the shutdown.
     let must_restart = is_promoted

@@ -14,7 +14,7 @@ mod threads;
 
 use std::fmt;
 use std::ops::Range;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -75,6 +75,11 @@ pub trait ObjectStore: fmt::Debug + Send + Sync + 'static {
 pub fn location_name(location: &str) -> String {
     let place = location.strip_prefix("s3://").and_then(|rest| Place::parse(rest, &S3Options::default()).ok());
     place.map_or_else(|| location.trim_end_matches('/').to_owned(), |place| place.name)
+}
+
+/// The file that a URL names with `credentials-file`.
+pub fn credentials_file_in(location: &str) -> Option<PathBuf> {
+    Place::parse(location.strip_prefix("s3://")?, &S3Options::default()).ok()?.options.credentials_file
 }
 
 /// Prepares the access to `s3://BUCKET/PREFIX` or to a directory. It sends no request, and creates nothing. Settings after a

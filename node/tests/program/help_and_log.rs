@@ -1,6 +1,6 @@
 //! The program `millstream-node`: its help text and its log.
 
-use std::io::{BufRead, BufReader, Read, Write};
+use std::io::{Read, Write};
 use std::net::TcpListener;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
@@ -9,6 +9,7 @@ use std::time::{Duration, Instant, SystemTime};
 
 use millstream_client::{Append, Client, ClientOptions, NodeRole};
 
+use super::running::{ANY_PORTS, Running, in_directory};
 use crate::security::tls::{Ca, DAY};
 use crate::support::{TIMEOUT, free_port};
 
@@ -176,49 +177,6 @@ fn check_file(directory: &Path, content: &str) -> (bool, String) {
     (ended.status.success(), String::from_utf8_lossy(&[ended.stdout, ended.stderr].concat()).into_owned())
 }
 
-fn in_directory(directory: &Path, arguments: &[&str]) -> Command {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_millstream-node"));
-    command.current_dir(directory).args(arguments).env_remove("MILLSTREAM_LOG");
-    command
-}
-
-/// A node that runs with `node.toml` until this is dropped.
-struct Running {
-    process: std::process::Child,
-    lines: std::sync::mpsc::Receiver<String>,
-    log: String,
-}
-
-impl Running {
-    fn start(directory: &Path) -> Self {
-        let mut command = in_directory(directory, &["--config", "node.toml"]);
-        let mut process = command.stderr(Stdio::piped()).spawn().expect("it starts");
-        let (stderr, (sender, lines)) = (process.stderr.take().expect("piped"), std::sync::mpsc::channel());
-        std::thread::spawn(move || {
-            BufReader::new(stderr).lines().map_while(Result::ok).try_for_each(|line| sender.send(line))
-        });
-        Self { process, lines, log: String::new() }
-    }
-
-    /// Waits until the log contains a text.
-    fn logs(&mut self, text: &str) {
-        while !self.log.contains(text) {
-            let line = self.lines.recv_timeout(TIMEOUT).unwrap_or_else(|_| panic!("no {text:?} in:\n{}", self.log));
-            self.log += &(line + "\n");
-        }
-    }
-}
-
-impl Drop for Running {
-    fn drop(&mut self) {
-        let _ = self.process.kill();
-        let _ = self.process.wait();
-    }
-}
-
-/// Lines of a configuration file that let the system choose the ports.
-const ANY_PORTS: &str = "listen = '127.0.0.1:0'\npeer-listen = '127.0.0.1:0'\nresp-listen = 'none'\n";
-
 /// Lines of a configuration file with a certificate that expires then.
 fn tls_until(ca: &Ca, not_after: SystemTime) -> String {
     let files = ca.sign("n1", true, not_after);
@@ -268,12 +226,38 @@ fn config_check_reports_expiry_and_warns_of_tls_without_authentication() {
         said
     };
     for protection in ["require-auth = true", "tls-client-auth = 'required'"] {
-        assert!(!check(31, protection).contains("warning"));
+        // Other warnings depend on this machine.
+        let said = check(31, protection);
+        assert!(!said.contains("warning: TLS") && !said.contains("warning: the"), "{said}");
     }
     assert!(check(31, "").contains("warning: TLS alone does not authenticate clients at 0.0.0.0:7420"));
     assert!(check(29, "require-auth = true").contains("n1.pem expires within 30 days"));
     assert!(!check(31, "join = true\npeer-advertise = 'n1:7421'").contains("is not for"));
     assert!(check(31, "join = true\npeer-advertise = 'n4:7421'").contains("n1.pem is not for n4"));
+}
+
+#[test]
+fn config_check_warns_of_each_relative_path() {
+    let directory = tempfile::tempdir().expect("a directory");
+    std::fs::write(directory.path().join("admin"), "admin:secret").expect("written");
+    std::fs::write(directory.path().join("keys"), "aws_access_key_id=a\naws_secret_access_key=b\n").expect("written");
+    let content = "admin-file = 'admin'\ndata-dir = 'data'\nsegments-from = 'old'\nsentinel-name = 'name'\n\
+                   archive = 's3://bucket/prefix?endpoint=http://127.0.0.1:9&credentials-file=keys'";
+    let (is_valid, said) = check_file(directory.path(), content);
+    let warned = said.lines().filter_map(|line| Some(line.strip_prefix("warning: ")?.split_once(" is relative")?.0));
+    let expected = ["admin-file: admin", "archive: keys", "data-dir: data", "segments-from: old"];
+    assert_eq!((is_valid, warned.collect()), (true, std::collections::BTreeSet::from(expected)), "{said}");
+}
+
+#[test]
+fn a_tool_names_a_temporary_directory_that_it_cannot_write() {
+    let directory = tempfile::tempdir().expect("a directory");
+    std::fs::write(directory.path().join("backup"), "").expect("written");
+    let mut command = in_directory(directory.path(), &["archive", "verify", "backup"]);
+    let ended = command.env("TMPDIR", "backup/tmp").output().expect("it ends");
+    let said = String::from_utf8_lossy(&ended.stderr);
+    assert!(said.contains("no temporary files can be created in backup/tmp: ") && said.contains("--scratch"), "{said}");
+    assert_eq!(ended.status.code(), Some(2), "not the code for damage");
 }
 
 #[test]

@@ -1,7 +1,12 @@
 //! The program `millstream-node` as an operator sees it.
 
+mod connections;
 mod help_and_log;
 mod http;
+#[cfg(target_os = "linux")]
+mod late_disk;
 mod object_stores;
 mod offline;
+mod running;
 mod start_errors;
+mod systemd;

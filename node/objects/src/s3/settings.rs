@@ -17,7 +17,7 @@ pub(crate) struct Place<'a> {
     /// Identifies the location, and has no credentials. It includes the setting `endpoint`, because two servers can have buckets of
     /// the same name.
     pub(crate) name: String,
-    pub(super) options: S3Options,
+    pub(crate) options: S3Options,
     /// The location asks for the cloud role, so the keys in the environment belong to another location.
     pub(super) ignores_keys: bool,
 }

@@ -1,0 +1,45 @@
+//! `millstream-node config check`.
+
+use std::net::UdpSocket;
+use std::path::Path;
+
+use clap::CommandFactory;
+use millstream_node::server::Server;
+use millstream_node::world::World;
+use millstream_streams::limits::VALUE_MEMORY_BYTES_DEFAULT;
+
+use crate::arguments::Arguments;
+use crate::service_access::Service;
+use crate::{cgroup, config_file, peer_tls};
+
+/// Checks a configuration file, and prints the result. Fails with what a start would refuse.
+pub(crate) fn run(file: &Path) -> Result<(), String> {
+    check(file).map_err(|problem| match problem.contains("Permission denied") {
+        true => format!("{problem}; if only the service may read it, run this check with sudo"),
+        false => problem,
+    })
+}
+
+fn check(file: &Path) -> Result<(), String> {
+    let in_file = |problem: String| format!("{}: {problem}", file.display());
+    let mut config = Arguments::from_file(file)?.config().map_err(in_file)?;
+    config.limits.memory_bytes_max = cgroup::memory_limit();
+    let mut checked = Server::check(&World::real(), &config).map_err(|error| in_file(error.to_string()))?;
+    for (flag, address) in config.listeners() {
+        // Any port shows whether this machine has the address. A running node may use the configured one.
+        let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
+        UdpSocket::bind(format!("{host}:0"))
+            .map_err(|error| in_file(format!("{flag}: this machine cannot listen at {address}: {error}")))?;
+    }
+    checked.warnings.extend(peer_tls::missing_host(&config));
+    let service = Service::find();
+    checked
+        .warnings
+        .extend(config_file::paths(&Arguments::command(), file)?.iter().filter_map(|it| service.warning(it)));
+    let memory = config.memory_warning(VALUE_MEMORY_BYTES_DEFAULT);
+    checked.warnings.extend(memory.map(|warning| format!("if the cluster has the default maxmemory, {warning}")));
+    checked.warnings.iter().for_each(|warning| eprintln!("warning: {warning}"));
+    checked.notes.iter().for_each(|note| println!("{note}"));
+    println!("{} is valid", file.display());
+    Ok(())
+}
