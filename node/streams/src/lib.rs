@@ -38,6 +38,7 @@ mod timers;
 mod types;
 mod value;
 
+pub use cluster::expectations::{Expectations, OtherCluster};
 pub use cluster::hold::{ClusterHold, Switch};
 pub use cluster::nodes::NodeRecord;
 pub use cluster::sessions::RequestId;

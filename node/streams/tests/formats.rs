@@ -7,6 +7,8 @@
 #![allow(clippy::disallowed_methods, reason = "a test may look for its own files")]
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "in a test a panic is a failure")]
 
+mod expectations;
+
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
 use std::path::Path;
@@ -924,6 +926,7 @@ fn the_stories_are_complete() {
         story_of_policy_options(),
         story_of_imports(),
         story_of_queues(),
+        expectations::story(),
         story_of_holds(),
     ]
     .concat();

@@ -124,6 +124,7 @@ pub(super) fn of_command(command: &Command) -> Option<String> {
         | Command::FireTimers(_)
         | Command::SetTimeOffset(_)
         | Command::SetHold(_)
+        | Command::SetExpectations(_)
         | Command::Import(_)
         | Command::Offload(_)
         | Command::ReportSubscribers(_)

@@ -196,6 +196,7 @@ fn may_be_in_batch(command: &Command) -> bool {
             | Command::CreateCluster(_)
             | Command::SetTimeOffset(_)
             | Command::SetHold(_)
+            | Command::SetExpectations(_)
             | Command::Import(_)
             | Command::Offload(_)
             | Command::RegisterNode(_)

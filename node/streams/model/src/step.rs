@@ -128,6 +128,7 @@ impl Model {
             | Command::RegisterNode(_)
             | Command::RegisterRedisAddress(_)
             | Command::SetHold(_)
+            | Command::SetExpectations(_)
             | Command::SetDefaults(_)
             | Command::ApplyDefaults(_)
             | Command::Import(_)

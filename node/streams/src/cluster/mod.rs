@@ -1,5 +1,7 @@
-//! The parts of the state that are not in the key space: nodes, sessions, users, the hold, and the origin of a restored cluster.
+//! The parts of the state that are not in the key space: nodes, sessions, users, the hold, the expectations, and the origin of a
+//! restored cluster.
 
+pub(crate) mod expectations;
 pub(crate) mod hold;
 pub(crate) mod nodes;
 pub(crate) mod origin;

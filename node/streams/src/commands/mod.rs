@@ -52,6 +52,7 @@ mod register_node;
 mod schedule;
 mod scripts;
 mod set_capacity;
+mod set_expectations;
 mod set_group_position;
 mod set_hold;
 mod set_last_id;
@@ -394,6 +395,8 @@ macro_rules! command_table {
                     .docs("server", "0.5.0", "Millstream only: lists what XDEFAULTS APPLY would change.",
                         "pattern cursor:integer"),
             ]
+            /// Replaces what the health of the cluster expects.
+            49 "set_expectations" set_expectations::SetExpectations => ExpectationsSet, Node, None, VERSION_0_6 []
         }
         queries {
             /// The entries between two ids. Answered with [`Answer::Entries`].
@@ -586,7 +589,8 @@ macro_rules! command_table {
             spec("cluster|backup", 0, "admin", GrpcOnly)
                 .rpcs(&["ClusterService/Backup"]),
             spec("cluster|members", 0, "admin", GrpcOnly)
-                .rpcs(&["ClusterService/AddLearner", "ClusterService/ChangeVoters", "ClusterService/TransferLeader"]),
+                .rpcs(&["ClusterService/AddLearner", "ClusterService/ChangeVoters", "ClusterService/TransferLeader",
+                    "ClusterService/AcceptProblem"]),
             spec("cluster|recover", 0, "admin", GrpcOnly)
                 .rpcs(&["ArchiveService/RecoverKey", "ArchiveService/Undo", "ArchiveService/Release",
                     "ArchiveService/SwitchSite"]),

@@ -9,6 +9,7 @@ use bytes::Bytes;
 use super::State;
 use super::garbage::ObsoleteBlocksKey;
 use super::meta::{MetaKey, RulesKey};
+use crate::cluster::expectations::ExpectationsKey;
 use crate::cluster::nodes::NodeKey;
 use crate::cluster::origin::OriginKey;
 use crate::cluster::request_keys::RequestKeysKey;
@@ -110,6 +111,10 @@ kinds! {
     WaitingKey => |builder, key, row| builder.keyspace.add_waiting(key, &row);
     DeferredKey => |builder, key, row| builder.keyspace.add_deferred(key, &row);
     DefaultsKey => |builder, key, row| builder.keyspace.add_defaults(key, &row);
+    ExpectationsKey => |builder, _, row| {
+        builder.state.expectations = Some(ExpectationsKey::decode_value(&row)?.into());
+        Ok(())
+    };
     BodyKey => |_, _, _| Ok(());
 }
 

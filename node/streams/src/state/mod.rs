@@ -13,6 +13,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use self::meta::{Meta, MetaKey, RulesKey, RulesRow};
+use crate::cluster::expectations::{Expectations, ExpectationsKey};
 use crate::cluster::hold::{ClusterHold, Switch};
 use crate::cluster::nodes::{NodeRecord, Nodes};
 use crate::cluster::origin::{Origin, OriginKey};
@@ -43,6 +44,8 @@ pub struct State {
     pub(crate) users: Users,
     /// `None` unless the cluster was restored from a backup.
     pub(crate) origin: Option<Origin>,
+    /// `None` until they are set. Earlier versions refuse their row.
+    pub(crate) expectations: Option<Arc<Expectations>>,
     /// `None` before [`Rules::V0_5`]. Version 0.4.0 has marked its rules only by storing the limits.
     pub(crate) stored_rules: Option<Rules>,
     /// What the commands since the last freeze add to [`State::dirty_bytes`]. It is 0 only if there were none.
@@ -206,6 +209,12 @@ impl State {
         if let Some(ClusterHold::Switch(switch)) = self.hold() { Some(switch) } else { None }
     }
 
+    /// What the health of the cluster expects.
+    pub fn expectations(&self) -> &Expectations {
+        static NONE: Expectations = Expectations { voters: 0, has_archive: None, other_clusters: Vec::new() };
+        self.expectations.as_deref().unwrap_or(&NONE)
+    }
+
     /// The registered nodes, by id.
     pub fn nodes(&self) -> impl Iterator<Item = &NodeRecord> {
         self.nodes.all()
@@ -306,6 +315,9 @@ impl State {
     fn put_meta(&self, frozen: &mut Piece) {
         if let Some(rules) = self.stored_rules {
             frozen.put(RulesKey {}, RulesRow { rules });
+        }
+        if let Some(expectations) = &self.expectations {
+            frozen.put(ExpectationsKey {}, Expectations::clone(expectations));
         }
         let users_changed_at = Some(self.users.changed_at()).filter(|index| *index != 0);
         frozen.put(

@@ -24,6 +24,7 @@ impl Command {
             Command::ChangeUsers(_)
             | Command::ConfigureStream(_)
             | Command::SetCapacity(_)
+            | Command::SetExpectations(_)
             | Command::SetDefaults(_) => !matches!(hold, ClusterHold::Switch(_)),
             _ => false,
         })
