@@ -10,7 +10,7 @@ pub(crate) fn dangers(view: &View, lag_max: u64) -> Vec<String> {
     if view.has_no_status() {
         return Vec::new();
     }
-    if let Some(warning) = view.split_warning() {
+    if let Some(warning) = view.role_change().or_else(|| view.split_warning()) {
         return vec![warning];
     }
     let own = view.reports().map(|report| report.health_facts.first().cloned().unwrap_or_else(|| facts_of(report)));

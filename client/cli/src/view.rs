@@ -106,12 +106,40 @@ impl View {
         self.reports().filter(|it| it.hold.as_deref() == Some("standby")).map(|it| it.status.node_id).collect()
     }
 
-    /// A warning, without a final period, if the nodes belong to more than one cluster.
-    pub(crate) fn split_warning(&self) -> Option<String> {
+    /// The ids of the nodes by the cluster whose data they have.
+    fn clusters(&self) -> BTreeMap<&str, BTreeSet<u64>> {
         let mut clusters = BTreeMap::<&str, BTreeSet<u64>>::new();
         for status in self.statuses().filter(|status| !status.cluster_id.is_empty()) {
             clusters.entry(&status.cluster_id).or_default().insert(status.node_id);
         }
+        clusters
+    }
+
+    /// A warning, without a final period, if the nodes differ in their cluster only because a switch or a release changes one after the
+    /// other. At most one of these clusters accepts writes.
+    pub(crate) fn role_change(&self) -> Option<String> {
+        let has_hold = |report: &StatusReport, holds: &[&str]| holds.contains(&report.hold.as_deref().unwrap_or(""));
+        let (read_only, others): (Vec<_>, Vec<_>) =
+            self.reports().partition(|it| has_hold(it, &["standby", "switched"]));
+        let is_released = |report: &&StatusReport| {
+            let former_id = report.health_facts.first().map(|facts| &facts.former_cluster_id);
+            let is_late = |it: &&StatusReport| has_hold(it, &["standby"]) && Some(&it.status.cluster_id) == former_id;
+            others.iter().all(|it| it.status.cluster_id == report.status.cluster_id) && read_only.iter().all(is_late)
+        };
+        let clusters = self.clusters();
+        (1 < clusters.len() && !self.standbys().is_empty() && others.iter().all(is_released)).then(|| {
+            let groups: Vec<_> = clusters.iter().map(|(id, ids)| format!("{} with cluster {id}", nodes(ids))).collect();
+            format!(
+                "the nodes are changing their role after a switch or a release: {}. If this lasts, compare their --standby-of and \
+                 --source-cluster",
+                groups.join("; ")
+            )
+        })
+    }
+
+    /// A warning, without a final period, if the nodes belong to more than one cluster.
+    pub(crate) fn split_warning(&self) -> Option<String> {
+        let clusters = self.clusters();
         let answered: BTreeSet<u64> = clusters.values().flatten().copied().collect();
         let mut reported: BTreeSet<u64> =
             self.reports().flat_map(|report| report.members_of_other_clusters.clone()).collect();

@@ -64,13 +64,17 @@ class LocationsTest(unittest.TestCase):
         standby.wait_until("healthy")
         self.assertEqual(self.copies(), [lost, intact])
 
-    def test_an_empty_cluster_names_the_earlier_one_until_it_has_a_key(self):
+    def test_an_empty_cluster_names_the_earlier_one_until_that_is_accepted(self):
         earlier = self.cluster()
         [status] = earlier.cli("archive", "status")
         earlier.kill()
         empty = self.cluster(health="degraded")
         empty.wait_for_problem(f"is empty, but {self.first} has the archive of cluster {status['cluster_id']}")
         empty.call("SET", "key", 1)
+        empty.wait_for_problem(f"began empty, but {self.first} has the archive of cluster {status['cluster_id']}")
+        self.assertEqual(empty.metric(1, "empty_start"), 1)
+        self.assertEqual(empty.cli("cluster", "accept", "empty-start"), [{"accepted": True}])
+        self.assertEqual(empty.metric(1, "empty_start"), 0)
         empty.wait_until("healthy")
 
     def test_a_restore_ends_before_an_index_and_warns_about_the_future(self):

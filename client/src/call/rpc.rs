@@ -187,6 +187,7 @@ rpcs! {
         "AddLearner" AddLearnerRequest => AddLearnerResponse: plain;
         "ChangeVoters" ChangeVotersRequest => ChangeVotersResponse: plain waiting;
         "TransferLeader" TransferLeaderRequest => TransferLeaderResponse: plain;
+        "AcceptProblem" AcceptProblemRequest => AcceptProblemResponse: plain;
     }
     "millstream.admin.v1.UserService" admin {
         "SetUser" SetUserRequest => SetUserResponse: plain;

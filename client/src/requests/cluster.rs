@@ -119,4 +119,15 @@ impl Client {
     pub async fn transfer_leader(&self, node_id: u64) -> Result<u64, Error> {
         Ok(self.call(admin::TransferLeaderRequest { node_id }).await?.term)
     }
+
+    /// Declares that the present cause of a problem is intended, so that health no longer reports it. Returns false if the
+    /// cluster does not have the problem.
+    ///
+    /// Errors: PERMISSION_DENIED without the permission `cluster|members`; INVALID_ARGUMENT on a standby, while a member has a
+    /// version before 0.6.0, and for the end of the archive while a member still has one.
+    pub async fn accept_problem(&self, problem: admin::AcceptableProblem) -> Result<bool, Error> {
+        let mut request = admin::AcceptProblemRequest::default();
+        request.set_problem(problem);
+        Ok(self.call(request).await?.accepted)
+    }
 }

@@ -685,6 +685,19 @@ impl admin::v1::cluster_service_server::ClusterService for Node {
             self.step("transfer_leader", None, None, |_| admin::v1::TransferLeaderResponse { term: 4 }).await
         })
     }
+
+    fn accept_problem<'a, 'b>(
+        &'a self,
+        _: Request<admin::v1::AcceptProblemRequest>,
+    ) -> Answer<'b, admin::v1::AcceptProblemResponse>
+    where
+        'a: 'b,
+        Self: 'b,
+    {
+        Box::pin(async move {
+            self.step("accept_problem", None, None, |_| admin::v1::AcceptProblemResponse::default()).await
+        })
+    }
 }
 
 impl DefaultsService for Node {

@@ -11,8 +11,8 @@ use bytes::Bytes;
 use futures::StreamExt;
 use millstream_node_access::Caller;
 use millstream_node_network::{MemberChange, MembersChanged, VOTERS_WAIT_MAX};
-use millstream_node_replica::{self as replica, Replica, Role};
-use millstream_node_service::{Action, Service};
+use millstream_node_replica::{self as replica, AcceptableProblem, Replica, Role};
+use millstream_node_service::{Action, Error, Service, Unavailable};
 use millstream_node_transport::grpc::Handler;
 use millstream_node_world::spawn;
 use millstream_proto::admin::v1 as pb;
@@ -44,6 +44,7 @@ pub(super) const RPCS: Rpcs = &[
     ("AddLearner", |api, caller, request| Box::pin(api.add_learner(caller, request))),
     ("ChangeVoters", |api, caller, request| Box::pin(api.change_voters(caller, request))),
     ("TransferLeader", |api, caller, request| Box::pin(api.transfer_leader(caller, request))),
+    ("AcceptProblem", |api, caller, request| Box::pin(api.accept_problem(caller, request))),
 ];
 
 /// The path of the streaming RPC, whose handler is [`backups`].
@@ -96,6 +97,21 @@ impl Api {
         let term = self.change_members(caller, "TransferLeader", change).await?.term;
         // The response names no leader, because this node may still follow the former one.
         Ok(Response::new(pb::TransferLeaderResponse { term }.encode_to_vec()))
+    }
+
+    async fn accept_problem(&self, caller: &Caller, request: Bytes) -> RpcResult<Encoded> {
+        let problem = match decode::<pb::AcceptProblemRequest>(request)?.problem() {
+            pb::AcceptableProblem::FewerVoters => AcceptableProblem::FewerVoters,
+            pb::AcceptableProblem::NoArchive => AcceptableProblem::NoArchive,
+            pb::AcceptableProblem::EmptyStart => AcceptableProblem::EmptyStart,
+            _ => return Err(ApiError::invalid("problem", "is not known").into()),
+        };
+        let (service, caller) = (self.service.clone(), caller.clone());
+        // In a task, so that it gets its audit record also if the client leaves.
+        let accepted = spawn(async move { service.accept_problem(&caller, problem).await }).await;
+        let mut response = pb::AcceptProblemResponse::default();
+        response.accepted = accepted.unwrap_or(Err(Error::from(Unavailable::Stopped))).map_err(ApiError::from)?;
+        Ok(Response::new(response.encode_to_vec()))
     }
 
     async fn change_members(

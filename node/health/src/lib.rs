@@ -22,14 +22,16 @@ const CLOCKS: &str = "see docs/operations/clocks.md";
 pub enum Kind {
     /// No node knows a leader.
     Leader,
-    /// A member is down, behind, short of disk space, or in another cluster.
+    /// A member is down, behind, short of disk space or memory, or in another cluster; or a node of a standby is missing.
     Member,
     /// A member cannot connect to another one that runs.
     Connection,
     /// The states of the nodes differ.
     State,
-    /// The cluster would not survive the loss of a voter.
+    /// The cluster would not survive the loss of a voter, or a standby has no majority.
     Tolerance,
+    /// The cluster has fewer voters than it has had.
+    Voters,
     /// The clock of a node or the cluster's time is wrong.
     Clock,
     /// A flag differs that must agree between members.
@@ -42,12 +44,13 @@ pub enum Kind {
 
 impl Kind {
     /// All kinds in the order of their problems, each with its name in the metrics.
-    pub const ALL: [(Self, &str); 9] = [
+    pub const ALL: [(Self, &str); 10] = [
         (Self::Leader, "leader"),
         (Self::Member, "member"),
         (Self::Connection, "connection"),
         (Self::State, "state"),
         (Self::Tolerance, "tolerance"),
+        (Self::Voters, "voters"),
         (Self::Clock, "clock"),
         (Self::Flag, "flag"),
         (Self::Archive, "archive"),
@@ -72,17 +75,18 @@ pub fn problems(facts: &[HealthFacts], lag_max: u64) -> Vec<Problem> {
     for (kind, _) in Kind::ALL {
         let texts = match kind {
             Kind::Leader => only_if(cluster.leader_id.is_none(), "no node that answers knows a leader"),
-            Kind::Member => cluster.members.iter().filter_map(|member| cluster.member(member, lag_max)).collect(),
+            Kind::Member => {
+                let members = cluster.members.iter().filter_map(|member| cluster.member(member, lag_max));
+                members.chain(cluster.node_problems()).chain(cluster.missing_standby_nodes()).collect()
+            }
             Kind::Connection => cluster.connections(),
             Kind::State => cluster.states(),
-            Kind::Tolerance => cluster.tolerance(),
+            Kind::Tolerance => cluster.tolerance().into_iter().chain(cluster.standby_majority()).collect(),
+            Kind::Voters => Vec::from_iter(cluster.voters()),
             Kind::Clock => cluster.clocks(),
             Kind::Flag => cluster.flags(),
             Kind::Archive => cluster.archive(),
-            Kind::Hold => only_if(
-                cluster.nodes.values().any(|node| node.held),
-                "the node is held, and accepts no writes until `millstream cluster release`",
-            ),
+            Kind::Hold => Vec::from_iter(cluster.hold()),
         };
         problems.extend(texts.iter().map(|text| Problem { kind, text: millstream_escape::line(text).into_owned() }));
     }
@@ -106,6 +110,7 @@ struct Cluster<'a> {
     /// `None` if the facts of the leader are missing.
     leader: Option<&'a HealthFacts>,
     members: &'a [Member],
+    expected_voters: usize,
 }
 
 impl<'a> Cluster<'a> {
@@ -127,6 +132,7 @@ impl<'a> Cluster<'a> {
             leader_id: reference.map(|node| node.leader_id).filter(|id| *id != 0),
             leader: reference.filter(|node| node.leader_id == node.node_id),
             members,
+            expected_voters: reference.map_or(0, |node| node.expected_voters as usize),
         }
     }
 
@@ -158,6 +164,10 @@ impl<'a> Cluster<'a> {
         Some(format!("node {id} {problem}"))
     }
 
+    fn node_problems(&self) -> impl Iterator<Item = String> {
+        self.nodes.iter().flat_map(|(id, node)| node.node_problems.iter().map(move |text| format!("node {id}: {text}")))
+    }
+
     fn lacks_room(&self, id: u64) -> bool {
         self.nodes.values().any(|node| node.nodes_without_room.contains(&id))
     }
@@ -187,7 +197,7 @@ impl<'a> Cluster<'a> {
         problems
     }
 
-    /// A cluster of one or two members cannot survive a failure by design, so that is no problem.
+    /// A cluster of one or two members cannot survive a failure by design. [`Self::voters`] reports one that has had more.
     fn tolerance(&self) -> Vec<String> {
         let members = self.members.len();
         let (voters, learners): (Vec<&Member>, Vec<_>) = self.members.iter().partition(|member| member.voter);
@@ -202,6 +212,58 @@ impl<'a> Cluster<'a> {
             problems.push(format!("node {node_id} has no vote until `millstream cluster promote {node_id}`"));
         }
         problems
+    }
+
+    fn voters(&self) -> Option<String> {
+        let (voters, expected) = (self.members.iter().filter(|member| member.voter).count(), self.expected_voters);
+        // A node that is joining knows no members yet.
+        (1..expected).contains(&voters).then(|| {
+            format!(
+                "the cluster has had {expected} voters, and now has {voters}; add nodes with `millstream cluster add` and `promote`, \
+                 or run `millstream cluster accept fewer-voters` if that is intended"
+            )
+        })
+    }
+
+    /// A standby has no members, so each of its nodes looks for the others.
+    fn missing_standby_nodes(&self) -> Vec<String> {
+        let mut missing = BTreeMap::<&str, (&str, BTreeSet<u64>)>::new();
+        for (id, node) in &self.nodes {
+            for (address, reason) in &node.missing_standby_nodes {
+                missing.entry(address).or_insert((reason, BTreeSet::new())).1.insert(*id);
+            }
+        }
+        let problem = |(address, (reason, ids)): (&str, (&str, BTreeSet<u64>))| {
+            format!(
+                "the standby lacks its node at {address} ({reason}; reported by {}); start that node, or restart the others without \
+                 it in --initial-members",
+                nodes(&ids)
+            )
+        };
+        missing.into_iter().map(problem).collect()
+    }
+
+    /// One node that reaches a majority can release the standby.
+    fn standby_majority(&self) -> Option<String> {
+        let counts = self.nodes.values().filter(|node| node.standby_nodes != 0).map(|node| {
+            let all = node.standby_nodes as usize;
+            (all.saturating_sub(node.missing_standby_nodes.len()), all)
+        });
+        let (present, all) = counts.max_by_key(|(present, all)| spare(*present, *all))?;
+        (spare(present, all) < 0).then(|| {
+            format!("the standby has only {present} of its {all} nodes, which is no majority, so a switch and a release are refused")
+        })
+    }
+
+    fn hold(&self) -> Option<String> {
+        const HELD: &str = "the node is held, and accepts no writes until `millstream cluster release`";
+        let reason = self.nodes.values().filter(|node| node.held).map(|node| &node.hold_reason).max()?;
+        Some(match reason.is_empty() {
+            true => HELD.to_owned(),
+            false => {
+                format!("{HELD}; check first that --restore is not left from an earlier restore, because {reason}")
+            }
+        })
     }
 
     fn clocks(&self) -> Vec<String> {

@@ -98,3 +98,49 @@ fn flags_are_compared_among_the_members_that_report_them() {
     }
     assert_eq!(texts(&facts), ["the flag --x must agree on all members, but is a on nodes 1, 3; b on node 2"]);
 }
+
+#[test]
+fn fewer_voters_than_expected_are_a_problem() {
+    for (members, voters, expected_voters, is_problem) in [
+        (2, 2, 3, true),
+        (1, 1, 3, true),
+        (4, 4, 5, true),
+        (3, 2, 3, true),
+        (2, 2, 2, false),
+        (4, 4, 3, false),
+        (1, 1, 0, false),
+    ] {
+        let mut facts = cluster(members, voters, &[]);
+        facts[0].expected_voters = expected_voters;
+        let found = problems(&facts, LAG_MAX).into_iter().find(|it| it.kind == Kind::Voters);
+        let start = format!("the cluster has had {expected_voters} voters, and now has {voters};");
+        assert_eq!(found.map(|it| it.text.starts_with(&start)), is_problem.then_some(true), "{voters} of {members}");
+    }
+}
+
+#[test]
+fn a_standby_needs_all_its_nodes_and_one_that_reaches_a_majority() {
+    let node = |node_id, missing: &[&str]| {
+        let mut facts = HealthFacts::default();
+        (facts.node_id, facts.leader_id, facts.standby_nodes) = (node_id, node_id, 3);
+        facts.missing_standby_nodes = missing.iter().map(|it| ((*it).to_owned(), "silent".to_owned())).collect();
+        facts
+    };
+    let kinds = |facts: &[HealthFacts]| Vec::from_iter(problems(facts, LAG_MAX).into_iter().map(|it| it.kind));
+    assert_eq!(kinds(&[node(1, &[])]), []);
+    let expected = "the standby lacks its node at c (silent; reported by nodes 1, 2); start that node, or restart the others \
+                    without it in --initial-members";
+    assert_eq!(texts(&[node(1, &["c"]), node(2, &["c"])]), [expected]);
+    assert_eq!(kinds(&[node(1, &["b", "c"])]), [Kind::Member, Kind::Member, Kind::Tolerance]);
+    assert_eq!(kinds(&[node(1, &["b", "c"]), node(2, &["a"])]), [Kind::Member; 3]);
+}
+
+#[test]
+fn a_hold_has_the_reason_that_one_node_knows() {
+    let mut facts = cluster(3, 3, &[]);
+    facts[1].hold_reason = "it is so".into();
+    assert_eq!(texts(&facts), [""; 0]);
+    facts.iter_mut().for_each(|node| node.held = true);
+    let found = texts(&facts);
+    assert!(matches!(&found[..], [only] if only.starts_with("the node is held") && only.ends_with("because it is so")));
+}

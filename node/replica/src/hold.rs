@@ -3,6 +3,7 @@
 //! The [hold of a cluster](ClusterHold) is replicated. That of a single node is in the file `state/HOLD`: the node is a standby, changes
 //! its role at the next start, or was restored with `--hold` by version 0.4.0.
 
+use std::collections::BTreeMap;
 use std::io;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -115,6 +116,10 @@ pub(crate) struct Hold {
     /// When a standby has found the last sign of life of its cluster, and how old that was. `None`: too long ago, or the
     /// cluster has switched to this standby.
     pub(super) source_seen: Mutex<Option<(Instant, Duration)>>,
+    /// Why a restore has held the cluster without being asked to.
+    pub(super) reason: Mutex<Option<String>>,
+    /// The peer addresses of the other nodes of a standby that could not take part in a release, each with the reason.
+    pub(super) missing_nodes: Mutex<BTreeMap<String, String>>,
     /// Becomes true when the node must restart in its new role.
     pub(super) restarts: watch::Sender<bool>,
     /// Held while a standby applies a part of the archive, and during each step of a release.
@@ -129,6 +134,8 @@ impl Hold {
             of_cluster: watch::Sender::new(state.hold().map(HoldKind::of)),
             record: Default::default(),
             source_seen: Default::default(),
+            reason: Default::default(),
+            missing_nodes: Default::default(),
             restarts: Default::default(),
             turn: Default::default(),
         }

@@ -14,12 +14,13 @@ use tokio::sync::{Semaphore, watch};
 
 use super::archive::segments::{offload, repair};
 use super::archive::sites::record::Record;
-use super::archive::sites::{other, release, switch};
+use super::archive::sites::{other, presence, release, switch};
 use super::archive::{restore_at_start, standby, tasks};
 use super::calls::Calls;
 use super::checkpoint::blocks::Uncached;
 use super::checkpoint::{gc, migrate, schedule};
 use super::disk::{compact, pressure, watchdog};
+use super::expectations;
 use super::handle::{Inner, Replica};
 use super::hold::{self, HoldKind};
 use super::integrity::recover::{self, Recovered};
@@ -138,6 +139,7 @@ impl Replica {
         if replica.inner.shared.hold.is_standby() {
             standby::follow_archive(&replica);
             release::complete_release(&replica);
+            presence::watch_other_nodes(&replica);
         } else {
             formation::form_cluster(&replica).await?;
             replica.start_member_tasks();
@@ -169,6 +171,7 @@ impl Replica {
         release::elect_founder(self);
         switch::watch_hold(self);
         other::watch_first_site(self);
+        expectations::record_expectations(self);
     }
 
     /// Starts the tasks that look after the data of this node.

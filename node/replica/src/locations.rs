@@ -19,6 +19,9 @@ pub(super) struct Locations {
     /// Its `--source-cluster` at that time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) source_cluster: Option<String>,
+    /// Why its `--restore` has held the cluster without being asked to.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) restore_doubt: Option<String>,
 }
 
 fn path(data_dir: &DataDir) -> PathBuf {
@@ -32,6 +35,7 @@ impl Locations {
             archive: None,
             standby_of: config.archive.source.as_ref().map(|source| source.location().to_owned()),
             source_cluster: config.archive.source_cluster.clone(),
+            restore_doubt: None,
         }
     }
 
@@ -57,7 +61,7 @@ mod tests {
     #[test]
     fn the_file_of_version_0_5_stays_readable() {
         let expected =
-            Locations { archive: Some("/a".into()), standby_of: Some("s3://b".into()), source_cluster: None };
+            Locations { archive: Some("/a".into()), standby_of: Some("s3://b".into()), ..Locations::default() };
         assert_eq!(serde_json::from_str(r#"{"archive":"/a","standby_of":"s3://b"}"#).ok(), Some(expected));
     }
 }

@@ -9,6 +9,8 @@ use super::handle::Replica;
 use super::hold::HoldKind;
 use super::status::{MemberStatus, Status};
 
+/// The leader's report that a member is silent reaches the other members and their next probes within this time.
+const REPORT_TIME: Duration = Duration::from_secs(1);
 /// How long a probe waits for the state. Without any wait, the facts of a node under steady load would often be outdated.
 const LOCK_WAIT_MAX: Duration = Duration::from_millis(5);
 
@@ -46,7 +48,11 @@ impl Replica {
     }
 
     pub(super) fn own_facts(&self, status: &Status) -> HealthFacts {
-        let reach = &self.inner.shared.contact.reach;
+        let shared = &self.inner.shared;
+        let (reach, hold) = (&shared.contact.reach, &shared.hold);
+        // A member that has just died counts as running for a lease.
+        let has_run_since =
+            |id, time| shared.contact.hears(id, time) || shared.config.raft.lease() + REPORT_TIME < time;
         let ids = || status.members.iter().map(|member| member.node_id);
         let member = |member: &MemberStatus| Member {
             node_id: member.node_id,
@@ -74,8 +80,21 @@ impl Replica {
         // A standby is meant to stay one.
         facts.held = status.hold == Some(HoldKind::Held);
         facts.reached_members = ids().filter(|id| reach.is_reached(*id)).collect();
-        facts.unreachable_members = ids().filter(|id| reach.is_unreachable(*id)).collect();
+        facts.unreachable_members =
+            ids().filter(|id| reach.unreachable_for(*id).is_some_and(|time| has_run_since(*id, time))).collect();
         facts.flags = self.config().common_flags(self.users().anonymous(false).is_ok());
+        facts.node_problems.extend(self.config().memory_problem(self.with_state(|state| state.value_memory().0)));
+        if hold.is_standby() {
+            facts.standby_nodes = self.config().other_initial_members().count() as u32 + 1;
+            facts.missing_standby_nodes.clone_from(&hold.missing_nodes.lock());
+        } else {
+            // The expectations in the state of a standby are those of the cluster that it follows.
+            let (_, expectations) = self.expectations();
+            facts.expected_voters = expectations.voters;
+            facts.archive_problems.extend(self.unmet(&expectations));
+            facts.hold_reason = hold.reason.lock().clone().filter(|_| facts.held).unwrap_or_default();
+            facts.former_cluster_id = hold.record().chosen.map(|it| it.source_id).unwrap_or_default();
+        }
         facts
     }
 }

@@ -204,7 +204,11 @@ impl Replica {
             comparison: shared.digests.comparison(),
             scrub: shared.scrub.status(),
             removed: shared.removal.is_known(),
-            members_of_other_clusters: shared.other_clusters.members().into_iter().collect(),
+            members_of_other_clusters: match shared.hold.kind() {
+                // One after the other, the members become the standby of the successor.
+                Some(HoldKind::Switched) => Vec::new(),
+                _ => shared.other_clusters.members().into_iter().collect(),
+            },
             feature_level: matches!(leadership, Leadership::Leader { .. }).then(|| self.feature_level()),
             store_format: if shared.blocks.store().needs_migration() { 1 } else { 2 },
             redis_address: shared.config.resp.advertise.clone(),

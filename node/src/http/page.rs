@@ -98,6 +98,11 @@ fn replica(service: &Service, status: &Status) -> Vec<Family> {
         .rows(status.archive.as_ref().and_then(|it| Some(([] as [(&str, &str); 0], f64::from(it.is_source_stale?))))),
         Family::gauge("problems", "Problems of the cluster, which `millstream cluster health` describes")
             .rows(Kind::ALL.map(|(kind, name)| ([("kind", name)], count(kind)))),
+        Family::gauge(
+            "empty_start",
+            "Whether the cluster began empty beside the archive of an earlier one, until that is accepted",
+        )
+        .value(f64::from(service.replica.has_empty_start())),
         Family::gauge("offloaded_entries", "Entries that are only in the object store")
             .value(offloaded(service, |info| info.offloaded_entries)),
         Family::gauge("offloaded_bytes", "Size of the offloaded entries before compression")

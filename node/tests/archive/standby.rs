@@ -160,7 +160,7 @@ fn only_a_released_standby_starts_with_its_own_data_and_it_asks_for_an_archive()
             std::fs::remove_file(standby.data_dir(1).join("state/ARCHIVE")).expect("removed");
         }
         standby.boot(1).expect("it starts");
-        wait_for_problem(&standby, "restart it with --archive");
+        expectations::wait_for(&standby, &[expectations::NO_ARCHIVE]);
     }
 
     let restored = Cluster::prepare(1, with_resp);

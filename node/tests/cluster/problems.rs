@@ -5,6 +5,7 @@ use std::sync::Arc;
 use millstream_objects::MemoryStore;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
+use crate::resp::support::{Redis, with_resp};
 use crate::support::{Cluster, client_address, run, with_stable_leader};
 
 fn problems(cluster: &Cluster, node: u64) -> Vec<String> {
@@ -91,4 +92,22 @@ fn a_problem_of_the_archive_at_a_follower_shows_in_the_status_the_console_and_th
             is_shown.then_some(())
         });
     }
+}
+
+#[test]
+fn values_that_do_not_fit_into_the_memory_of_one_node_are_a_problem() {
+    let cluster = Cluster::start(3, |config| {
+        with_stable_leader(config);
+        with_resp(config);
+        config.limits.memory_bytes_max = (config.node_id == 2).then_some(8 << 20);
+    });
+    wait_for_problems(&cluster, &[1, 2, 3], &[]);
+    for key in ["a", "b", "c", "d"] {
+        let reply = run(async { Redis::connect(&cluster, 1).ask(&format!("SETRANGE {key} 499999 x")).await });
+        assert_eq!(reply, ":500000");
+    }
+    cluster.eventually("the problem of node 2", || match &problems(&cluster, 1)[..] {
+        [only] => only.starts_with("node 2: the values take more than").then_some(()),
+        _ => None,
+    });
 }

@@ -168,7 +168,11 @@ impl Cluster {
         self.eventually("registration of all members", || {
             let status = self.status(self.leader());
             let all_registered = status.members.iter().all(|member| !member.client_address.is_empty());
-            (all_registered && status.feature_level == Some(FEATURE_LEVEL)).then_some(())
+            let replica = self.server(status.node_id).replica();
+            let expected = replica.with_state(|state| state.expectations().clone());
+            let is_recorded = (status.members.len() < 3 || expected.voters != 0)
+                && (replica.config().archive.store.is_none() || expected.has_archive.is_some());
+            (all_registered && is_recorded && status.feature_level == Some(FEATURE_LEVEL)).then_some(())
         });
         self.converged();
     }

@@ -163,6 +163,27 @@ pub struct HealthFacts {
         ::prost::alloc::string::String,
         ::prost::alloc::string::String,
     >,
+    /// Fewer voters than these are a problem. 0 on a standby, and up to version 0.5.0.
+    #[prost(uint32, tag = "19")]
+    pub expected_voters: u32,
+    /// Why a restore has held the cluster without being asked to. Only the node that has restored the data knows it.
+    #[prost(string, tag = "20")]
+    pub hold_reason: ::prost::alloc::string::String,
+    /// The number of nodes of this standby, by the node's --initial-members. 0 if it is no standby, and up to version 0.5.0.
+    #[prost(uint32, tag = "21")]
+    pub standby_nodes: u32,
+    /// The peer addresses of those that could not take part in a release, each with the reason.
+    #[prost(btree_map = "string, string", tag = "22")]
+    pub missing_standby_nodes: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+    /// The cluster that this node has followed as a standby before its release. Empty if there is none.
+    #[prost(string, tag = "23")]
+    pub former_cluster_id: ::prost::alloc::string::String,
+    /// Problems of this node alone, as sentences for people.
+    #[prost(string, repeated, tag = "24")]
+    pub node_problems: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// Request of ClusterService.AddLearner.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -215,6 +236,22 @@ pub struct TransferLeaderResponse {
     /// The term of the new leader.
     #[prost(uint64, tag = "1")]
     pub term: u64,
+}
+/// Request of ClusterService.AcceptProblem.
+#[non_exhaustive]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AcceptProblemRequest {
+    /// The problem whose cause is intended.
+    #[prost(enumeration = "AcceptableProblem", tag = "1")]
+    pub problem: i32,
+}
+/// Response of ClusterService.AcceptProblem.
+#[non_exhaustive]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AcceptProblemResponse {
+    /// False if the cluster did not have the problem.
+    #[prost(bool, tag = "1")]
+    pub accepted: bool,
 }
 /// Request of ClusterService.Backup.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -365,6 +402,44 @@ impl NodeRole {
             "NODE_ROLE_CANDIDATE" => Some(Self::Candidate),
             "NODE_ROLE_LEARNER" => Some(Self::Learner),
             "NODE_ROLE_LEADER_WITHOUT_QUORUM" => Some(Self::LeaderWithoutQuorum),
+            _ => None,
+        }
+    }
+}
+/// A problem whose cause an operator may have intended.
+#[non_exhaustive]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum AcceptableProblem {
+    /// Invalid.
+    Unspecified = 0,
+    /// The cluster has fewer voters than it has had.
+    FewerVoters = 1,
+    /// The cluster has had an archive, and has none now.
+    NoArchive = 2,
+    /// The cluster began empty, although the location of its archive has the data of an earlier cluster.
+    EmptyStart = 3,
+}
+impl AcceptableProblem {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "ACCEPTABLE_PROBLEM_UNSPECIFIED",
+            Self::FewerVoters => "ACCEPTABLE_PROBLEM_FEWER_VOTERS",
+            Self::NoArchive => "ACCEPTABLE_PROBLEM_NO_ARCHIVE",
+            Self::EmptyStart => "ACCEPTABLE_PROBLEM_EMPTY_START",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "ACCEPTABLE_PROBLEM_UNSPECIFIED" => Some(Self::Unspecified),
+            "ACCEPTABLE_PROBLEM_FEWER_VOTERS" => Some(Self::FewerVoters),
+            "ACCEPTABLE_PROBLEM_NO_ARCHIVE" => Some(Self::NoArchive),
+            "ACCEPTABLE_PROBLEM_EMPTY_START" => Some(Self::EmptyStart),
             _ => None,
         }
     }
@@ -572,6 +647,39 @@ pub mod cluster_service_client {
                 );
             self.inner.unary(req, path, codec).await
         }
+        /// Declares that the present cause of a problem is intended, so that health no longer reports it. A later problem of the
+        /// same kind is reported again. The call changes nothing if the cluster does not have the problem.
+        /// Errors: INVALID_ARGUMENT on a standby, while a member has a version before 0.6.0, and for NO_ARCHIVE while a member
+        /// still has an archive.
+        pub async fn accept_problem(
+            &mut self,
+            request: impl tonic::IntoRequest<super::AcceptProblemRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::AcceptProblemResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::SmallBuffers::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/millstream.admin.v1.ClusterService/AcceptProblem",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new(
+                        "millstream.admin.v1.ClusterService",
+                        "AcceptProblem",
+                    ),
+                );
+            self.inner.unary(req, path, codec).await
+        }
         /// Returns a backup of the whole state at one log index. It contains every command that was acknowledged before the
         /// call. Never passed on to another node: the called node copies its own state as soon as that is recent enough.
         /// Errors: NO_LEADER, NOT_READY.
@@ -654,6 +762,17 @@ pub mod cluster_service_server {
             request: tonic::Request<super::TransferLeaderRequest>,
         ) -> std::result::Result<
             tonic::Response<super::TransferLeaderResponse>,
+            tonic::Status,
+        >;
+        /// Declares that the present cause of a problem is intended, so that health no longer reports it. A later problem of the
+        /// same kind is reported again. The call changes nothing if the cluster does not have the problem.
+        /// Errors: INVALID_ARGUMENT on a standby, while a member has a version before 0.6.0, and for NO_ARCHIVE while a member
+        /// still has an archive.
+        async fn accept_problem(
+            &self,
+            request: tonic::Request<super::AcceptProblemRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::AcceptProblemResponse>,
             tonic::Status,
         >;
         /// Server streaming response type for the Backup method.
@@ -914,6 +1033,51 @@ pub mod cluster_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = TransferLeaderSvc(inner);
+                        let codec = crate::codec::SmallBuffers::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/millstream.admin.v1.ClusterService/AcceptProblem" => {
+                    #[allow(non_camel_case_types)]
+                    struct AcceptProblemSvc<T: ClusterService>(pub Arc<T>);
+                    impl<
+                        T: ClusterService,
+                    > tonic::server::UnaryService<super::AcceptProblemRequest>
+                    for AcceptProblemSvc<T> {
+                        type Response = super::AcceptProblemResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::AcceptProblemRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as ClusterService>::accept_problem(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = AcceptProblemSvc(inner);
                         let codec = crate::codec::SmallBuffers::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

@@ -1,8 +1,9 @@
-//! `cluster status|health|add|promote|remove|keep|release|switch|transfer`.
+//! `cluster status|health|accept|add|promote|remove|keep|release|switch|transfer`.
 
 use std::time::Duration;
 
 use clap::Subcommand;
+use millstream_client::proto::admin::AcceptableProblem;
 use millstream_client::{Client, Member};
 use serde_json::{Value, json};
 
@@ -10,10 +11,10 @@ use crate::confirm;
 use crate::dangers::dangers;
 use crate::error::CliError;
 use crate::login::Login;
-use crate::output::{Output, say};
+use crate::output::{Output, say, warn};
 use crate::parse;
 use crate::reach::Reach;
-use crate::verbs::health::Health;
+use crate::verbs::health::{Accept, Health};
 use crate::verbs::sites::{Release, Switch};
 use crate::view::View;
 
@@ -23,6 +24,7 @@ pub(crate) enum Cluster {
     /// index
     Status,
     Health(Health),
+    Accept(Accept),
     /// Adds a node that was started with --join as a learner: it receives the log and has no vote
     Add {
         /// The node's id, which must never have been used in this cluster
@@ -51,7 +53,7 @@ pub(crate) enum Cluster {
         yes: bool,
     },
     /// Removes all members except those at these addresses. For scripts that make a cluster smaller; removes nothing if
-    /// there are no others
+    /// there are no others. If all of them are voters, it also accepts that the cluster has fewer voters than before
     Keep {
         /// Peer addresses of the members to keep, as host:port
         #[arg(required = true)]
@@ -82,6 +84,7 @@ impl Cluster {
         match self {
             Self::Status => status(&View::of(client, reach).await, out),
             Self::Health(health) => health.run(&View::of(client, reach).await, out),
+            Self::Accept(accept) => accept.run(client, out).await,
             Self::Add { node_id, peer_address } => members(client.add_learner(node_id, peer_address).await?, out),
             Self::Promote { node_id, wait } => members(client.change_voters([node_id], [], wait).await?, out),
             Self::Remove { node_id, yes } => {
@@ -89,7 +92,7 @@ impl Cluster {
                 if !yes && let Some(risk) = view.risk_of_removing(node_id) {
                     ask(&risk)?;
                 }
-                remove(client, &view, &[node_id], out).await
+                members(remove(client, &view, &[node_id]).await?, out)
             }
             Self::Keep { peer_addresses, yes } => {
                 keep(client, &View::when_reachable(client, reach).await?, &peer_addresses, yes, out).await
@@ -106,10 +109,29 @@ impl Cluster {
 
 async fn keep(client: &Client, view: &View, addresses: &[String], yes: bool, out: &mut Output) -> Result<(), CliError> {
     view.require_status()?;
+    let left = remove_others(client, view, addresses, yes).await?;
+    // A cluster that lacks one of the named voters has not reached the intended size.
+    let is_voter = |address: &String| left.iter().any(|member| member.voter && member.peer_address == *address);
+    let mut facts = view.reports().flat_map(|report| &report.health_facts);
+    if addresses.iter().all(is_voter) && facts.any(|it| left.len() < it.expected_voters as usize) {
+        match client.accept_problem(AcceptableProblem::FewerVoters).await {
+            // The members are as asked, and a cluster with an earlier version remembers no voters.
+            Err(error) if !error.is_retryable() => {
+                warn(format_args!("the smaller size is not recorded: {}", CliError::from(error)));
+            }
+            Err(error) => return Err(error.into()),
+            Ok(_) => {}
+        }
+    }
+    members(left, out)
+}
+
+/// Returns the members that are left.
+async fn remove_others(client: &Client, view: &View, addresses: &[String], yes: bool) -> Result<Vec<Member>, CliError> {
     let all = view.members().to_vec();
     let (kept, others): (Vec<_>, Vec<_>) = all.iter().partition(|member| addresses.contains(&member.peer_address));
     if others.is_empty() {
-        return members(all, out);
+        return Ok(all);
     }
     let names = others.iter().map(|member| format!("{} at {}", member.node_id, member.peer_address));
     let names = names.collect::<Vec<_>>().join(", ");
@@ -124,11 +146,11 @@ async fn keep(client: &Client, view: &View, addresses: &[String], yes: bool, out
         ask(&format!("{warning}This removes {names}"))?;
     }
     let others: Vec<u64> = others.iter().map(|member| member.node_id).collect();
-    remove(client, view, &others, out).await
+    remove(client, view, &others).await
 }
 
 /// Removes nodes. If the leader is among them, another node leads first; otherwise the cluster would wait for an election.
-async fn remove(client: &Client, view: &View, node_ids: &[u64], out: &mut Output) -> Result<(), CliError> {
+async fn remove(client: &Client, view: &View, node_ids: &[u64]) -> Result<Vec<Member>, CliError> {
     let stays = |member: &&Member| member.voter && view.runs(member) && !node_ids.contains(&member.node_id);
     if view.leader_id().is_some_and(|leader| node_ids.contains(&leader))
         && let Some(next) = view.members().iter().filter(stays).max_by_key(|member| member.matched_index)
@@ -136,7 +158,7 @@ async fn remove(client: &Client, view: &View, node_ids: &[u64], out: &mut Output
         // The removal works without it, too.
         let _ = client.transfer_leader(next.node_id).await;
     }
-    members(client.change_voters([], node_ids.iter().copied(), Duration::ZERO).await?, out)
+    Ok(client.change_voters([], node_ids.iter().copied(), Duration::ZERO).await?)
 }
 
 fn status(view: &View, out: &mut Output) -> Result<(), CliError> {

@@ -1,6 +1,8 @@
-//! `cluster health`: one verdict on the cluster, with its reasons.
+//! `cluster health`: one verdict on the cluster, with its reasons. `cluster accept` ends a problem that is intended.
 
-use clap::Args;
+use clap::{Args, ValueEnum};
+use millstream_client::Client;
+use millstream_client::proto::admin::AcceptableProblem;
 use millstream_health::LAG_MAX;
 use serde_json::json;
 
@@ -14,6 +16,7 @@ Exit codes:
   0  healthy: the cluster has a leader, and there is no problem
   1  degraded: it serves, but a member is down, behind, short of disk space or has another state,
      or it has three or more members and would not survive the loss of a voter,
+     or it has fewer voters than before, or a standby lacks a node,
      or a node's clock or the cluster's time is more than 2 s off,
      or members cannot connect to each other, or differ in a flag that must agree,
      or the archive needs attention, or the node is held;
@@ -29,6 +32,39 @@ pub(crate) struct Health {
     /// Maximum number of log entries by which a healthy member may lag
     #[arg(long, value_name = "N", default_value_t = LAG_MAX)]
     max_lag: u64,
+}
+
+/// Declares that the cause of a problem is intended, so that `cluster health` no longer reports it. A later problem of the same kind is
+/// reported again
+#[derive(Args)]
+pub(crate) struct Accept {
+    /// The problem, as `cluster health` names it
+    problem: Acceptable,
+}
+
+#[derive(Clone, Copy, ValueEnum)]
+enum Acceptable {
+    /// The cluster has fewer voters than it has had
+    FewerVoters,
+    /// The cluster has had an archive, and runs without one
+    NoArchive,
+    /// The cluster began empty, although its archive has the data of an earlier cluster
+    EmptyStart,
+}
+
+impl Accept {
+    pub(crate) async fn run(self, client: &Client, out: &mut Output) -> Result<(), CliError> {
+        let (problem, result) = match self.problem {
+            Acceptable::FewerVoters => (AcceptableProblem::FewerVoters, "the present number of voters is accepted"),
+            Acceptable::NoArchive => (AcceptableProblem::NoArchive, "it is accepted that the cluster has no archive"),
+            Acceptable::EmptyStart => {
+                (AcceptableProblem::EmptyStart, "the empty start is accepted; the earlier data stays in the archive")
+            }
+        };
+        let accepted = client.accept_problem(problem).await?;
+        let text = if accepted { result } else { "the cluster does not have this problem, so nothing has changed" };
+        Ok(out.result(text, json!({ "accepted": accepted }))?)
+    }
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -85,6 +121,7 @@ impl Health {
         }
         let problems = dangers(view, self.max_lag);
         let verdict = match view.leader_id() {
+            _ if view.role_change().is_some() => Verdict::Degraded,
             _ if view.split_warning().is_some() => Verdict::Split,
             None => Verdict::Unavailable,
             Some(_) if problems.is_empty() => Verdict::Healthy,
@@ -187,6 +224,26 @@ mod tests {
 
         report(&mut cluster, 2).status.cluster_id = "c".to_owned();
         assert!(cluster.split_warning().expect("a warning").contains("Do not delete"));
+    }
+
+    #[test]
+    fn a_site_whose_nodes_change_their_role_is_not_split() {
+        let site = |nodes: [(&str, Option<&str>, &str); 3]| {
+            let mut site = view(2, &[]);
+            for (node_id, (cluster_id, hold, former_id)) in (1..).zip(nodes) {
+                let report = report(&mut site, node_id);
+                (report.status.cluster_id, report.hold) = (cluster_id.to_owned(), hold.map(str::to_owned));
+                report.health_facts = vec![Default::default()];
+                report.health_facts[0].former_cluster_id = former_id.to_owned();
+            }
+            Health { max_lag: 5 }.judge(&site).0
+        };
+        let (standby, switched) = (Some("standby"), Some("switched"));
+        assert_eq!(site([("a", switched, ""), ("a", standby, ""), ("b", standby, "")]), Verdict::Degraded);
+        assert_eq!(site([("b", None, "a"), ("b", None, "a"), ("a", standby, "")]), Verdict::Degraded);
+        assert_eq!(site([("b", None, "a"), ("b", None, "a"), ("c", standby, "")]), Verdict::Split);
+        assert_eq!(site([("b", None, "a"), ("c", None, "a"), ("a", standby, "")]), Verdict::Split);
+        assert_eq!(site([("a", switched, ""), ("b", None, "a"), ("b", None, "a")]), Verdict::Split);
     }
 
     #[test]

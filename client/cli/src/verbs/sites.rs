@@ -1,6 +1,7 @@
 //! `cluster release` and `cluster switch`.
 
 use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicI32, Ordering};
 use std::time::{Duration, Instant};
 
 use clap::Args;
@@ -10,6 +11,7 @@ use millstream_client::{Client, ClientOptions, Error, Switched};
 use millstream_escape as escape;
 use millstream_proto::v1::ErrorReason;
 use serde_json::json;
+use tokio::signal::unix::{SignalKind, signal};
 
 use super::archive::{call, point_json, point_text};
 use crate::confirm;
@@ -114,9 +116,32 @@ impl Switch {
         })?)?;
         let spinner = ProgressBar::new_spinner();
         spinner.set_message(step_text(SwitchStep::CatchUp));
-        wait_for_standby(client, &standby).await.inspect_err(|_| spinner.finish_and_clear())?;
-        let result = client.switch_to(&standby, |step| spinner.set_message(step_text(step))).await;
+        let usage = |error| CliError::Usage(format!("cannot handle signals: {error}"));
+        let mut interrupt = signal(SignalKind::interrupt()).map_err(usage)?;
+        let mut terminate = signal(SignalKind::terminate()).map_err(usage)?;
+        let reached = AtomicI32::new(SwitchStep::Unspecified.into());
+        let on_step = |step: SwitchStep| {
+            spinner.set_message(step_text(step));
+            // The wait for the standby changes nothing.
+            if step != SwitchStep::CatchUp {
+                reached.store(step.into(), Ordering::Relaxed);
+            }
+        };
+        let switching = async {
+            wait_for_standby(client, &standby).await?;
+            Ok::<_, Error>(client.switch_to(&standby, on_step).await)
+        };
+        let result = tokio::select! {
+            result = switching => Some(result),
+            _ = interrupt.recv() => None,
+            _ = terminate.recv() => None,
+        };
         spinner.finish_and_clear();
+        let Some(result) = result.transpose()? else {
+            let step = SwitchStep::try_from(reached.load(Ordering::Relaxed)).unwrap_or_default();
+            warn(format_args!("the switch was interrupted: {}", state_after(step)));
+            return Err(CliError::Reported { exit_code: 130 });
+        };
         let Switched { cluster_id, pause, .. } = result.map_err(|failure| {
             if failure.may_be_stopped {
                 warn(format_args!(
@@ -193,6 +218,21 @@ fn obstacle(first_id: &str, second: &pb::Site) -> Option<(String, bool)> {
         ),
     };
     Some((format!("the second site {problem}"), may_end))
+}
+
+/// What an interruption leaves, if `step` is the last one that was sent, and what the operator must do.
+fn state_after(step: SwitchStep) -> &'static str {
+    match step {
+        SwitchStep::Unspecified | SwitchStep::CatchUp => {
+            "this command has stopped no writes, and both sites are as they were before it"
+        }
+        SwitchStep::Stop | SwitchStep::Abort | SwitchStep::ForceAbort => {
+            "it may be that NO SITE ACCEPTS WRITES. Repeat this command, or abort the switch by adding --abort"
+        }
+        SwitchStep::HandOver | SwitchStep::TakeOver => {
+            "the first site accepts no writes, and it may be that NO SITE DOES. Repeat this command to complete the switch"
+        }
+    }
 }
 
 fn step_text(step: SwitchStep) -> &'static str {

@@ -9,12 +9,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
-use millstream_node_archive::{Archive, ArchiveError, Point};
+use millstream_node_archive::{Archive, ArchiveError, Bases, Point};
 use millstream_objects::ObjectStore;
-use millstream_streams::limits::DATABASES;
-use tokio::time::Instant;
+use millstream_streams::limits::CLUSTER_ID_BYTES_MAX;
+use millstream_streams::{OtherCluster, State};
 
-use super::progress::Subject;
 use crate::handle::Replica;
 
 /// The longest wait for the clusters of a location, which may have been lost with its site.
@@ -51,38 +50,41 @@ impl Replica {
     }
 }
 
-/// Reports an earlier cluster at the location of `archive` until this cluster has its first key. After the loss of all disks, the nodes
-/// form a new cluster, which would otherwise look healthy.
-pub(super) async fn watch_empty_cluster(replica: &Replica, archive: &Archive) -> Infallible {
-    let (options, progress) = (&replica.config().archive, &replica.inner.shared.archive);
-    let mut searched: Option<Instant> = None;
-    while replica.with_state(|state| !state.is_restored() && (0..DATABASES).all(|db| state.key_count(db) == 0)) {
+/// Looks for other clusters at the location of `archive`, until the future is dropped. After the loss of all disks, the nodes form a new
+/// cluster, which would otherwise look healthy. A restored cluster has not begun empty.
+pub(super) async fn watch_other_clusters(replica: &Replica, archive: &Archive) -> Infallible {
+    let options = &replica.config().archive;
+    while !replica.with_state(State::is_restored) {
         // A failure of the store has its own report.
-        if searched.is_none_or(|at| options.maintenance_interval() <= at.elapsed())
-            && let Ok(problem) = describe_earlier_cluster(archive).await
-        {
-            searched = Some(Instant::now());
-            progress.report(Subject::EarlierCluster, problem);
-        }
-        tokio::time::sleep(options.interval).await;
+        let is_done = find_other_clusters(replica, archive).await.is_ok();
+        tokio::time::sleep(if is_done { options.maintenance_interval() } else { options.interval }).await;
     }
-    progress.report(Subject::EarlierCluster, None);
     std::future::pending().await
 }
 
-async fn describe_earlier_cluster(archive: &Archive) -> Result<Option<String>, ArchiveError> {
-    let mut clusters = Vec::new();
-    for other in archive.others().await? {
-        clusters.extend(other.end().await?.map(|end| format!("cluster {} up to {end}", other.cluster_id())));
+/// Each cluster is judged once, because the first base of this one becomes newer as its window moves.
+async fn find_other_clusters(replica: &Replica, archive: &Archive) -> Result<(), ArchiveError> {
+    let first_ms = |bases: Bases| bases.complete.first().map(|base| base.id.point.unix_ms);
+    let mut others = archive.others().await?;
+    let (_, known) = replica.expectations();
+    others.retain(|other| known.other_clusters.iter().all(|it| it.cluster_id != other.cluster_id()));
+    // A longer id is that of a foreign object.
+    others.retain(|other| other.cluster_id().len() <= CLUSTER_ID_BYTES_MAX);
+    let mut found = Vec::new();
+    for other in others {
+        let (Some(end), Some(began_ms)) = (other.end().await?, first_ms(other.bases().await?)) else { continue };
+        found.push(OtherCluster {
+            cluster_id: other.cluster_id().to_owned(),
+            location: archive.location().to_owned(),
+            unix_ms: end.unix_ms,
+            is_missed: first_ms(archive.bases().await?).is_none_or(|own_ms| began_ms < own_ms),
+        });
     }
-    Ok((!clusters.is_empty()).then(|| {
-        format!(
-            "this cluster is empty, but {} has the archive of {}; to get that data back, start all nodes with empty data directories, \
-             --restore latest and --source-cluster ID",
-            archive.location(),
-            clusters.join(" and ")
-        )
-    }))
+    for OtherCluster { cluster_id, .. } in found.iter().filter(|other| other.is_missed) {
+        tracing::warn!(earlier = cluster_id, "this cluster began empty beside the archive of an earlier one");
+    }
+    replica.inner.shared.archive.other_clusters.lock().extend(found);
+    Ok(())
 }
 
 /// The archives in the stores that answer, and the first error of the others.

@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use millstream_node_archive::ArchiveError;
-use millstream_streams::SegmentRef;
+use millstream_streams::{OtherCluster, SegmentRef};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::time::Instant;
@@ -54,7 +54,6 @@ pub(super) enum Subject {
     Segments,
     FutureArchive,
     StandbyCopies,
-    EarlierCluster,
 }
 
 #[derive(Default)]
@@ -79,6 +78,10 @@ pub(crate) struct Progress {
     pub(super) window_compared: OnceLock<Instant>,
     /// The segments that this node has found missing or damaged when it read them, with the error.
     pub(super) unreadable: Mutex<Vec<(SegmentRef, String)>>,
+    /// This node has written to an archive before its present start.
+    pub(crate) was_used: AtomicBool,
+    /// The other clusters that it has found beside the archive since that start.
+    pub(crate) other_clusters: Mutex<Vec<OtherCluster>>,
 }
 
 impl Progress {

@@ -23,6 +23,7 @@ use super::replay::OnProgress;
 use super::restore::restore_with_members;
 use crate::handle::Replica;
 use crate::hold::HoldKind;
+use crate::locations::Locations;
 use crate::membership::identity::GROUP;
 use crate::snapshot::backup::{Restore, RestoreError, Restored};
 use crate::status::MemberStatus;
@@ -97,6 +98,11 @@ pub async fn restore_at_start(world: &World, config: &Config) -> Result<(), Rest
         ?damaged_bases,
         "restored the archive"
     );
+    if doubt.is_some() {
+        let data_dir = DataDir::open(world, &config.data_dir, config.node_id)?;
+        let stored = Locations { restore_doubt: doubt, ..Locations::default() }.store(world, &data_dir);
+        stored.map_err(|source| RestoreError::Io { path: config.data_dir.clone(), source })?;
+    }
     Ok(())
 }
 
@@ -159,7 +165,9 @@ async fn doubt(world: &World, config: &Config, source: &Archive) -> Result<Optio
     if source.heartbeat().await?.is_some_and(|it| since_ms < it.writer.unix_ms)
         && config.initial_members.len() < source.nodes().await?.len()
     {
-        return Ok(Some("the old cluster may still run on nodes that are no initial members".to_owned()));
+        let doubt = "the old cluster was alive shortly before, and has had more nodes than --initial-members names, on which it may \
+                     still run";
+        return Ok(Some(doubt.to_owned()));
     }
     let (Some(store), Some(end)) = (&config.archive.store, source.end().await?) else { return Ok(None) };
     let newer = Archive::new(store.clone(), source.cluster_id()).newer_cluster(end.log_index, 0).await?;

@@ -13,7 +13,6 @@ use millstream_units::duration;
 use openraft::async_runtime::WatchReceiver;
 use tokio::time::Instant;
 
-use super::earlier::watch_empty_cluster;
 use super::progress::Subject;
 use crate::handle::Replica;
 use crate::locations::Locations;
@@ -23,10 +22,6 @@ const BACKOFF_MAX: u32 = 16;
 
 /// Runs on every node until the future is dropped.
 pub(super) async fn watch_sharing(replica: &Replica, archive: &Archive) {
-    futures::future::join(compare_nodes(replica, archive), watch_empty_cluster(replica, archive)).await;
-}
-
-async fn compare_nodes(replica: &Replica, archive: &Archive) {
     let (options, progress) = (&replica.config().archive, &replica.inner.shared.archive);
     let mut intervals = 1;
     loop {

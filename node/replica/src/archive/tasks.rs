@@ -7,6 +7,7 @@ use futures::FutureExt;
 use millstream_node_archive::{Archive, ArchiveError};
 use millstream_node_world::spawn;
 
+use super::earlier::watch_other_clusters;
 use super::maintain::maintain;
 use super::ownership::Ownership;
 use super::progress::{ArchiveStatus, Subject};
@@ -49,6 +50,7 @@ pub(crate) fn run_archive(replica: &Replica) {
                     biased;
                     () = changed => {}
                     () = lead(&replica, &archive, term).boxed() => {}
+                    never = watch_other_clusters(&replica, &archive).boxed() => match never {},
                     never = watch_former_source(shared, archive.cluster_id()).boxed() => match never {},
                     () = watch_sharing(&replica, &archive).boxed() => {}
                 },
@@ -110,14 +112,8 @@ impl Replica {
             }));
             return Some(status);
         }
-        let problem = match (has_segments, &options.source) {
-            (true, _) => "streams have offloaded entries, but --archive is not set",
-            (false, Some(_)) => {
-                "this released standby has no archive, so no mistake can be undone; restart it with --archive"
-            }
-            (false, None) => return None,
-        };
-        Some(ArchiveStatus { problems: vec![problem.to_owned()], ..ArchiveStatus::default() })
+        let problem = "streams have offloaded entries, but --archive is not set";
+        has_segments.then(|| ArchiveStatus { problems: vec![problem.to_owned()], ..ArchiveStatus::default() })
     }
 
     /// The archive, if a leader of this cluster has found that it belongs to the cluster.

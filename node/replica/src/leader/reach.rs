@@ -1,11 +1,13 @@
 //! The results of this node's [probes](crate::probes): which members it can connect to, and their facts about health.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use millstream_node_network::Probed;
 use millstream_node_types::NodeId;
 use millstream_proto::admin::v1::HealthFacts;
 use parking_lot::Mutex;
+use tokio::time::Instant;
 
 /// A member is unreachable after this many failed probes in a row. Fewer also occur when it restarts or a partition ends, and
 /// between its crash and the leader's report that it is silent.
@@ -20,6 +22,8 @@ struct Member {
     facts: Option<Vec<HealthFacts>>,
     /// Probes in a row that have failed although it was running.
     failures: u32,
+    /// The end of the first of them.
+    failing_since: Option<Instant>,
 }
 
 impl Reach {
@@ -29,13 +33,14 @@ impl Reach {
         let mut members = self.0.lock();
         let member = members.entry(id).or_default();
         *member = match probed {
-            Probed::Answered(facts) => Member { facts: Some(facts), failures: 0 },
-            Probed::Late => Member { facts: Some(member.facts.take().unwrap_or_default()), failures: 0 },
+            Probed::Answered(facts) => Member { facts: Some(facts), ..Member::default() },
+            Probed::Late => Member { facts: Some(member.facts.take().unwrap_or_default()), ..Member::default() },
             Probed::Failed | Probed::NotConnected if !should_answer => Member::default(),
             // A large command delays answers, but is no sign that a broken connection works again.
-            Probed::Failed if is_busy => Member { facts: None, failures: member.failures },
+            Probed::Failed if is_busy => Member { facts: None, ..*member },
             Probed::Failed | Probed::NotConnected => {
-                Member { facts: None, failures: member.failures.saturating_add(1) }
+                let failing_since = member.failing_since.or_else(|| Some(Instant::now()));
+                Member { facts: None, failures: member.failures.saturating_add(1), failing_since }
             }
         };
     }
@@ -53,6 +58,11 @@ impl Reach {
     /// Whether this node cannot connect to a member although that runs.
     pub(crate) fn is_unreachable(&self, id: NodeId) -> bool {
         self.0.lock().get(&id).is_some_and(|member| FAILURES_MAX <= member.failures)
+    }
+
+    /// For how long the probes of an [unreachable](Self::is_unreachable) member have failed.
+    pub(crate) fn unreachable_for(&self, id: NodeId) -> Option<Duration> {
+        Some(self.0.lock().get(&id).filter(|member| FAILURES_MAX <= member.failures)?.failing_since?.elapsed())
     }
 
     /// Whether a member says that it leads and cannot connect to node `id`. Probes that fail while that node is down do not count,

@@ -130,6 +130,8 @@ impl Replica {
         }
 
         let _one_at_a_time = self.begin_change().await?;
+        // The present voters may be newer than the last record.
+        self.record_observations().await;
         let members = self.applied_members();
         let is_known = |node_id: u64| self.with_state(|state| state.node(node_id).is_some());
         for node_id in add {

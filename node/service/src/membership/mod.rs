@@ -3,6 +3,7 @@
 //! As for commands, the node that has the client checks the permission, and the leader refuses the change if the users have
 //! changed since. The change is sent once: the client can safely repeat it.
 
+mod accept;
 mod redis_address;
 
 use millstream_node_access::{Caller, Denied};

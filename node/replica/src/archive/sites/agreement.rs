@@ -203,6 +203,12 @@ pub(super) async fn check_majority(replica: &Replica, index: u64) -> Result<(), 
     send_to_all(replica, Step::Ask(index), |_| true).await.map(drop)
 }
 
+/// Succeeds if the node at this peer address could take part in a release.
+pub(super) async fn check_node(replica: &Replica, address: &str) -> Result<(), String> {
+    let message = serde_json::to_string(&message(replica, Step::Ask(0))).map_err(text)?;
+    agree_on_release(&replica.inner.shared.world, address, message, CALL_TIME).await.map(drop)
+}
+
 /// Returns true if the switch to this successor has turned another node into a standby.
 pub(super) async fn another_follows(replica: &Replica, successor_id: &str) -> bool {
     // Without a source, because that node may have the data of either cluster.

@@ -16,12 +16,23 @@ class NodeRole(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     NODE_ROLE_CANDIDATE: _ClassVar[NodeRole]
     NODE_ROLE_LEARNER: _ClassVar[NodeRole]
     NODE_ROLE_LEADER_WITHOUT_QUORUM: _ClassVar[NodeRole]
+
+class AcceptableProblem(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
+    __slots__ = ()
+    ACCEPTABLE_PROBLEM_UNSPECIFIED: _ClassVar[AcceptableProblem]
+    ACCEPTABLE_PROBLEM_FEWER_VOTERS: _ClassVar[AcceptableProblem]
+    ACCEPTABLE_PROBLEM_NO_ARCHIVE: _ClassVar[AcceptableProblem]
+    ACCEPTABLE_PROBLEM_EMPTY_START: _ClassVar[AcceptableProblem]
 NODE_ROLE_UNSPECIFIED: NodeRole
 NODE_ROLE_LEADER: NodeRole
 NODE_ROLE_FOLLOWER: NodeRole
 NODE_ROLE_CANDIDATE: NodeRole
 NODE_ROLE_LEARNER: NodeRole
 NODE_ROLE_LEADER_WITHOUT_QUORUM: NodeRole
+ACCEPTABLE_PROBLEM_UNSPECIFIED: AcceptableProblem
+ACCEPTABLE_PROBLEM_FEWER_VOTERS: AcceptableProblem
+ACCEPTABLE_PROBLEM_NO_ARCHIVE: AcceptableProblem
+ACCEPTABLE_PROBLEM_EMPTY_START: AcceptableProblem
 
 class GetStatusRequest(_message.Message):
     __slots__ = ()
@@ -114,8 +125,15 @@ class GetStatusResponse(_message.Message):
     def __init__(self, cluster_id: _Optional[str] = ..., node_id: _Optional[int] = ..., role: _Optional[_Union[NodeRole, str]] = ..., leader_id: _Optional[int] = ..., term: _Optional[int] = ..., last_log_index: _Optional[int] = ..., committed_index: _Optional[int] = ..., applied_index: _Optional[int] = ..., checkpoint_index: _Optional[int] = ..., state_digest: _Optional[str] = ..., members: _Optional[_Iterable[_Union[Member, _Mapping]]] = ..., version: _Optional[str] = ..., feature_level: _Optional[int] = ..., durable_index: _Optional[int] = ..., first_log_index: _Optional[int] = ..., log_syncs: _Optional[int] = ..., log_entries_synced: _Optional[int] = ..., nodes_without_room: _Optional[_Iterable[int]] = ..., states_equal_index: _Optional[int] = ..., states_disputed: _Optional[str] = ..., scrub_rounds: _Optional[int] = ..., scrub_last_round_ms: _Optional[int] = ..., removed: bool = ..., members_of_other_clusters: _Optional[_Iterable[int]] = ..., redis_address: _Optional[str] = ..., engine: _Optional[str] = ..., clock_offset_ms: _Optional[int] = ..., cluster_time_offset_ms: _Optional[int] = ..., archive_lag_ms: _Optional[int] = ..., archive_problems: _Optional[_Iterable[str]] = ..., hold: _Optional[str] = ..., health_facts: _Optional[_Iterable[_Union[HealthFacts, _Mapping]]] = ..., unoptimised: bool = ...) -> None: ...
 
 class HealthFacts(_message.Message):
-    __slots__ = ("node_id", "leader_id", "term", "last_log_index", "applied_index", "state_digest", "members", "nodes_without_room", "states_disputed", "removed", "members_of_other_clusters", "clock_offset_ms", "cluster_time_offset_ms", "archive_problems", "held", "reached_members", "unreachable_members", "flags")
+    __slots__ = ("node_id", "leader_id", "term", "last_log_index", "applied_index", "state_digest", "members", "nodes_without_room", "states_disputed", "removed", "members_of_other_clusters", "clock_offset_ms", "cluster_time_offset_ms", "archive_problems", "held", "reached_members", "unreachable_members", "flags", "expected_voters", "hold_reason", "standby_nodes", "missing_standby_nodes", "former_cluster_id", "node_problems")
     class FlagsEntry(_message.Message):
+        __slots__ = ("key", "value")
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        VALUE_FIELD_NUMBER: _ClassVar[int]
+        key: str
+        value: str
+        def __init__(self, key: _Optional[str] = ..., value: _Optional[str] = ...) -> None: ...
+    class MissingStandbyNodesEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
         VALUE_FIELD_NUMBER: _ClassVar[int]
@@ -140,6 +158,12 @@ class HealthFacts(_message.Message):
     REACHED_MEMBERS_FIELD_NUMBER: _ClassVar[int]
     UNREACHABLE_MEMBERS_FIELD_NUMBER: _ClassVar[int]
     FLAGS_FIELD_NUMBER: _ClassVar[int]
+    EXPECTED_VOTERS_FIELD_NUMBER: _ClassVar[int]
+    HOLD_REASON_FIELD_NUMBER: _ClassVar[int]
+    STANDBY_NODES_FIELD_NUMBER: _ClassVar[int]
+    MISSING_STANDBY_NODES_FIELD_NUMBER: _ClassVar[int]
+    FORMER_CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
+    NODE_PROBLEMS_FIELD_NUMBER: _ClassVar[int]
     node_id: int
     leader_id: int
     term: int
@@ -158,7 +182,13 @@ class HealthFacts(_message.Message):
     reached_members: _containers.RepeatedScalarFieldContainer[int]
     unreachable_members: _containers.RepeatedScalarFieldContainer[int]
     flags: _containers.ScalarMap[str, str]
-    def __init__(self, node_id: _Optional[int] = ..., leader_id: _Optional[int] = ..., term: _Optional[int] = ..., last_log_index: _Optional[int] = ..., applied_index: _Optional[int] = ..., state_digest: _Optional[str] = ..., members: _Optional[_Iterable[_Union[Member, _Mapping]]] = ..., nodes_without_room: _Optional[_Iterable[int]] = ..., states_disputed: _Optional[str] = ..., removed: bool = ..., members_of_other_clusters: _Optional[_Iterable[int]] = ..., clock_offset_ms: _Optional[int] = ..., cluster_time_offset_ms: _Optional[int] = ..., archive_problems: _Optional[_Iterable[str]] = ..., held: bool = ..., reached_members: _Optional[_Iterable[int]] = ..., unreachable_members: _Optional[_Iterable[int]] = ..., flags: _Optional[_Mapping[str, str]] = ...) -> None: ...
+    expected_voters: int
+    hold_reason: str
+    standby_nodes: int
+    missing_standby_nodes: _containers.ScalarMap[str, str]
+    former_cluster_id: str
+    node_problems: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, node_id: _Optional[int] = ..., leader_id: _Optional[int] = ..., term: _Optional[int] = ..., last_log_index: _Optional[int] = ..., applied_index: _Optional[int] = ..., state_digest: _Optional[str] = ..., members: _Optional[_Iterable[_Union[Member, _Mapping]]] = ..., nodes_without_room: _Optional[_Iterable[int]] = ..., states_disputed: _Optional[str] = ..., removed: bool = ..., members_of_other_clusters: _Optional[_Iterable[int]] = ..., clock_offset_ms: _Optional[int] = ..., cluster_time_offset_ms: _Optional[int] = ..., archive_problems: _Optional[_Iterable[str]] = ..., held: bool = ..., reached_members: _Optional[_Iterable[int]] = ..., unreachable_members: _Optional[_Iterable[int]] = ..., flags: _Optional[_Mapping[str, str]] = ..., expected_voters: _Optional[int] = ..., hold_reason: _Optional[str] = ..., standby_nodes: _Optional[int] = ..., missing_standby_nodes: _Optional[_Mapping[str, str]] = ..., former_cluster_id: _Optional[str] = ..., node_problems: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class AddLearnerRequest(_message.Message):
     __slots__ = ("node_id", "peer_address")
@@ -201,6 +231,18 @@ class TransferLeaderResponse(_message.Message):
     TERM_FIELD_NUMBER: _ClassVar[int]
     term: int
     def __init__(self, term: _Optional[int] = ...) -> None: ...
+
+class AcceptProblemRequest(_message.Message):
+    __slots__ = ("problem",)
+    PROBLEM_FIELD_NUMBER: _ClassVar[int]
+    problem: AcceptableProblem
+    def __init__(self, problem: _Optional[_Union[AcceptableProblem, str]] = ...) -> None: ...
+
+class AcceptProblemResponse(_message.Message):
+    __slots__ = ("accepted",)
+    ACCEPTED_FIELD_NUMBER: _ClassVar[int]
+    accepted: bool
+    def __init__(self, accepted: bool = ...) -> None: ...
 
 class BackupRequest(_message.Message):
     __slots__ = ()

@@ -36,6 +36,11 @@ class ClusterServiceStub(object):
                 request_serializer=millstream_dot_admin_dot_v1_dot_cluster__service__pb2.TransferLeaderRequest.SerializeToString,
                 response_deserializer=millstream_dot_admin_dot_v1_dot_cluster__service__pb2.TransferLeaderResponse.FromString,
                 )
+        self.AcceptProblem = channel.unary_unary(
+                '/millstream.admin.v1.ClusterService/AcceptProblem',
+                request_serializer=millstream_dot_admin_dot_v1_dot_cluster__service__pb2.AcceptProblemRequest.SerializeToString,
+                response_deserializer=millstream_dot_admin_dot_v1_dot_cluster__service__pb2.AcceptProblemResponse.FromString,
+                )
         self.Backup = channel.unary_stream(
                 '/millstream.admin.v1.ClusterService/Backup',
                 request_serializer=millstream_dot_admin_dot_v1_dot_cluster__service__pb2.BackupRequest.SerializeToString,
@@ -85,6 +90,16 @@ class ClusterServiceServicer(object):
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
+    def AcceptProblem(self, request, context):
+        """Declares that the present cause of a problem is intended, so that health no longer reports it. A later problem of the
+        same kind is reported again. The call changes nothing if the cluster does not have the problem.
+        Errors: INVALID_ARGUMENT on a standby, while a member has a version before 0.6.0, and for NO_ARCHIVE while a member
+        still has an archive.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
     def Backup(self, request, context):
         """Returns a backup of the whole state at one log index. It contains every command that was acknowledged before the
         call. Never passed on to another node: the called node copies its own state as soon as that is recent enough.
@@ -116,6 +131,11 @@ def add_ClusterServiceServicer_to_server(servicer, server):
                     servicer.TransferLeader,
                     request_deserializer=millstream_dot_admin_dot_v1_dot_cluster__service__pb2.TransferLeaderRequest.FromString,
                     response_serializer=millstream_dot_admin_dot_v1_dot_cluster__service__pb2.TransferLeaderResponse.SerializeToString,
+            ),
+            'AcceptProblem': grpc.unary_unary_rpc_method_handler(
+                    servicer.AcceptProblem,
+                    request_deserializer=millstream_dot_admin_dot_v1_dot_cluster__service__pb2.AcceptProblemRequest.FromString,
+                    response_serializer=millstream_dot_admin_dot_v1_dot_cluster__service__pb2.AcceptProblemResponse.SerializeToString,
             ),
             'Backup': grpc.unary_stream_rpc_method_handler(
                     servicer.Backup,
@@ -199,6 +219,23 @@ class ClusterService(object):
         return grpc.experimental.unary_unary(request, target, '/millstream.admin.v1.ClusterService/TransferLeader',
             millstream_dot_admin_dot_v1_dot_cluster__service__pb2.TransferLeaderRequest.SerializeToString,
             millstream_dot_admin_dot_v1_dot_cluster__service__pb2.TransferLeaderResponse.FromString,
+            options, channel_credentials,
+            insecure, call_credentials, compression, wait_for_ready, timeout, metadata)
+
+    @staticmethod
+    def AcceptProblem(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(request, target, '/millstream.admin.v1.ClusterService/AcceptProblem',
+            millstream_dot_admin_dot_v1_dot_cluster__service__pb2.AcceptProblemRequest.SerializeToString,
+            millstream_dot_admin_dot_v1_dot_cluster__service__pb2.AcceptProblemResponse.FromString,
             options, channel_credentials,
             insecure, call_credentials, compression, wait_for_ready, timeout, metadata)
 

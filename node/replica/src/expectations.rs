@@ -1,0 +1,170 @@
+//! Problems that last until they are repaired, or until an operator accepts them.
+//!
+//! The leader records in the [`Expectations`] of the cluster what it observes. While a member has an earlier version, it cannot, so each
+//! node judges by the record together with its own observations.
+
+use std::cmp::Reverse;
+use std::collections::BTreeSet;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use millstream_node_types::NodeId;
+use millstream_streams::levels::VERSION_0_6;
+use millstream_streams::limits::DATABASES;
+use millstream_streams::{Expectations, OtherCluster, Refusal, SetExpectations};
+use millstream_units::time::{self, Zone};
+
+use super::handle::Replica;
+use super::locations::Locations;
+
+/// The time between two comparisons of the record with the leader's observations.
+const INTERVAL: Duration = Duration::from_millis(250);
+/// The earlier clusters that a problem names.
+const NAMED_MAX: usize = 3;
+
+const NO_ARCHIVE: &str = "this data has had an archive, but --archive is not set, so there is no backup and no mistake can be undone; \
+                          restart the nodes with --archive, or run `millstream cluster accept no-archive` if that is intended";
+
+/// A problem whose cause an operator may have intended.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum AcceptableProblem {
+    /// The cluster has fewer voters than it has had.
+    FewerVoters,
+    /// It has had an archive, and has none now.
+    NoArchive,
+    /// It began empty beside the archive of an earlier cluster.
+    EmptyStart,
+}
+
+/// Records the observations of this node while it leads.
+pub(crate) fn record_expectations(replica: &Replica) {
+    replica.spawn_until_stopping(|replica| async move {
+        let shared = &replica.inner.shared;
+        let data = shared.data.clone();
+        // The tasks of the archive report a file that cannot be read.
+        if let Ok(Some(locations)) = shared.world.blocking(move || Locations::load(&data.world, &data.data_dir)).await {
+            shared.archive.was_used.store(locations.archive.is_some(), Ordering::Relaxed);
+            *shared.hold.reason.lock() = locations.restore_doubt;
+        }
+        loop {
+            replica.record_observations().await;
+            tokio::time::sleep(INTERVAL).await;
+        }
+    });
+}
+
+/// The voters that a cluster must keep once it has had these. A further voter beyond an odd number lets it survive no further failure, and
+/// is usual during a replacement.
+fn voters_to_keep(voters: u32) -> u32 {
+    if voters < 3 { 0 } else { (voters - 1) / 2 * 2 + 1 }
+}
+
+impl Replica {
+    /// The record in the state, and the same with the observations of this node.
+    pub(crate) fn expectations(&self) -> (Expectations, Expectations) {
+        let shared = &self.inner.shared;
+        let recorded = self.with_state(|state| state.expectations().clone());
+        let mut observed = recorded.clone();
+        observed.voters = recorded.voters.max(voters_to_keep(self.voters().len() as u32));
+        // Earlier versions have no record, and the flag may have been lost with the upgrade, or be missing on a released standby.
+        let had_archive = shared.archive.was_used.load(Ordering::Relaxed) || shared.config.archive.source.is_some();
+        if shared.config.archive.store.is_some() || had_archive && recorded.has_archive.is_none() {
+            observed.has_archive = Some(true);
+        }
+        let known: BTreeSet<_> = recorded.other_clusters.iter().map(|other| &other.cluster_id).collect();
+        let found = shared.archive.other_clusters.lock().clone();
+        observed.other_clusters.extend(found.into_iter().filter(|other| !known.contains(&other.cluster_id)));
+        (recorded, observed)
+    }
+
+    /// Brings the record up to date if this node leads and can. The next call repeats what fails.
+    pub(crate) async fn record_observations(&self) {
+        if self.leads_for().is_none() || self.hold().is_some() || self.feature_level() < VERSION_0_6 {
+            return;
+        }
+        let (from, to) = self.expectations();
+        if from != to && self.with_state(|state| state.cluster_id().is_some()) {
+            let _ = self.propose(None, SetExpectations { from: from.into(), to: to.into() }.into()).await;
+        }
+    }
+
+    /// Whether this cluster began empty beside the archive of an earlier one, and no operator has accepted that.
+    pub fn has_empty_start(&self) -> bool {
+        !self.inner.shared.hold.is_standby() && self.expectations().1.other_clusters.iter().any(|it| it.is_missed)
+    }
+
+    /// The problems of the archive that follow from the expectations.
+    pub(crate) fn unmet(&self, expectations: &Expectations) -> impl Iterator<Item = String> {
+        // While the flag is added or removed node by node, the archive depends on the leader.
+        let lacks_archive = expectations.has_archive == Some(true)
+            && self.config().archive.store.is_none()
+            && (self.leads_for().is_some() || self.members_with_archive().is_empty());
+        self.describe_empty_start(&expectations.other_clusters)
+            .into_iter()
+            .chain(lacks_archive.then(|| NO_ARCHIVE.to_owned()))
+    }
+
+    fn describe_empty_start(&self, others: &[OtherCluster]) -> Option<String> {
+        let mut missed: Vec<_> = others.iter().filter(|other| other.is_missed).collect();
+        missed.sort_by_key(|other| Reverse(other.unix_ms));
+        let location = &missed.first()?.location;
+        let name =
+            |it: &&OtherCluster| format!("cluster {} up to {}", it.cluster_id, time::format(it.unix_ms, Zone::Utc));
+        let mut names: Vec<_> = missed.iter().take(NAMED_MAX).map(name).collect();
+        names.extend((NAMED_MAX < missed.len()).then(|| format!("{} more", missed.len() - NAMED_MAX)));
+        let (verb, loss) = match self.with_state(|state| (0..DATABASES).all(|db| state.key_count(db) == 0)) {
+            true => ("is", ""),
+            false => ("began", " in place of the present keys"),
+        };
+        Some(format!(
+            "this cluster {verb} empty, but {location} has the archive of {}; to get that data back{loss}, start all nodes with empty \
+             data directories, --restore latest and --source-cluster ID, or run `millstream cluster accept empty-start` if the new \
+             start is intended",
+            names.join(" and ")
+        ))
+    }
+
+    /// The members that answer this node and have `--archive`.
+    fn members_with_archive(&self) -> BTreeSet<NodeId> {
+        let others = self.inner.shared.contact.reach.facts(None).into_iter();
+        let others = others.filter(|(_, facts)| facts.flags.get("--archive").is_some_and(|it| it != "not set"));
+        let own = self.config().archive.store.as_ref().map(|_| self.config().node_id);
+        others.map(|(id, _)| id).chain(own).collect()
+    }
+
+    /// The command that accepts a problem as it is now; `None` if the cluster does not have it. The state must be current.
+    ///
+    /// # Errors
+    ///
+    /// The reason why the problem cannot be accepted, for the operator.
+    pub fn acceptance(&self, problem: AcceptableProblem) -> Result<Option<SetExpectations>, String> {
+        if self.feature_level() < VERSION_0_6 {
+            return Err(Refusal::unsupported(VERSION_0_6).to_string());
+        }
+        let (from, observed) = self.expectations();
+        let mut to = observed.clone();
+        match problem {
+            AcceptableProblem::FewerVoters => to.voters = to.voters.min(self.voters().len() as u32),
+            AcceptableProblem::NoArchive => {
+                // Such a member would record the archive again as soon as it leads.
+                let members = self.members_with_archive();
+                if !members.is_empty() {
+                    return Err(format!("--archive is still set on {}", millstream_health::nodes(&members)));
+                }
+                to.has_archive = to.has_archive.map(|_| false);
+            }
+            AcceptableProblem::EmptyStart => to.other_clusters.iter_mut().for_each(|other| other.is_missed = false),
+        }
+        Ok((to != observed).then(|| SetExpectations { from: from.into(), to: to.into() }))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_voters_that_add_to_the_tolerated_failures_must_stay() {
+        assert_eq!([0, 1, 2, 3, 4, 5, 6, 7].map(voters_to_keep), [0, 0, 0, 3, 3, 5, 5, 7]);
+    }
+}
