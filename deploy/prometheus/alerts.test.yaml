@@ -188,11 +188,46 @@ tests:
       - { series: 'millstream_standby_source_stale{namespace="standby", instance="c"}', values: "0x12" }
       - { series: 'millstream_held{namespace="standby", instance="c"}', values: "1x12" }
     promql_expr_test:
-      - { expr: 'count(ALERTS{alertstate="firing"}) or vector(0)', eval_time: 4m, exp_samples: [{ value: 0 }] }
+      - { expr: 'count(ALERTS{alertstate="firing"}) or vector(0)', eval_time: 30s, exp_samples: [{ value: 0 }] }
       - expr: 'count by (alertname, namespace) (ALERTS{alertstate="firing"})'
-        eval_time: 6m
+        eval_time: 1m
         exp_samples: [{ labels: '{alertname="MillstreamClusterHeld", namespace="held"}', value: 1 }]
       - { expr: 'count(ALERTS{alertstate="firing"}) or vector(0)', eval_time: 10m, exp_samples: [{ value: 0 }] }
+  # A standby with one node left, and one with an isolated node. The same kinds at a cluster have other alerts.
+  - interval: 1m
+    input_series:
+      - { series: 'millstream_standby_source_stale{namespace="alone", instance="a"}', values: "0x5" }
+      - { series: 'millstream_problems{namespace="alone", instance="a", kind="member"}', values: "2x5" }
+      - { series: 'millstream_problems{namespace="alone", instance="a", kind="tolerance"}', values: "1x5" }
+      - { series: 'millstream_standby_source_stale{namespace="two", instance="b"}', values: "0x5" }
+      - { series: 'millstream_problems{namespace="two", instance="b", kind="member"}', values: "1x5" }
+      - { series: 'millstream_problems{namespace="two", instance="b", kind="tolerance"}', values: "0x5" }
+      - { series: 'millstream_standby_source_stale{namespace="two", instance="c"}', values: "0x5" }
+      - { series: 'millstream_problems{namespace="two", instance="c", kind="tolerance"}', values: "1x5" }
+      - { series: 'millstream_problems{namespace="cluster", instance="d", kind="member"}', values: "1x5" }
+      - { series: 'millstream_problems{namespace="cluster", instance="d", kind="tolerance"}', values: "1x5" }
+    promql_expr_test:
+      - expr: 'count by (alertname, namespace) (ALERTS{alertstate="firing"})'
+        eval_time: 2m
+        exp_samples:
+          - { labels: '{alertname="MillstreamStandbyNodeMissing", namespace="alone"}', value: 1 }
+          - { labels: '{alertname="MillstreamStandbyWithoutMajority", namespace="alone"}', value: 1 }
+          - { labels: '{alertname="MillstreamStandbyNodeMissing", namespace="two"}', value: 1 }
+  # An empty start fires at once, and fewer voters after the time for a replacement. Both end when they are accepted.
+  - interval: 1m
+    input_series:
+      - { series: 'millstream_empty_start{instance="a"}', values: "1x20 0x5" }
+      - { series: 'millstream_problems{instance="a", kind="voters"}', values: "1x20 0x5" }
+    promql_expr_test:
+      - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
+        eval_time: 0m
+        exp_samples: [{ labels: '{alertname="MillstreamEmptyStart"}', value: 1 }]
+      - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
+        eval_time: 16m
+        exp_samples:
+          - { labels: '{alertname="MillstreamEmptyStart"}', value: 1 }
+          - { labels: '{alertname="MillstreamFewerVoters"}', value: 1 }
+      - { expr: 'count(ALERTS) or vector(0)', eval_time: 22m, exp_samples: [{ value: 0 }] }
   # All nodes report these problems, and each causes one alert.
   - interval: 1m
     input_series:

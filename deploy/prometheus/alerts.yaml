@@ -32,6 +32,15 @@ groups:
           summary: "The cluster has three or more members, but would not survive the loss of a voter"
           description: "`millstream cluster health` names the members that are down or have no vote. Start the former, and give the latter a vote with `millstream cluster promote`."
           runbook: "docs/operations/alerts.md#millstreamnofailuretolerated"
+      # Long enough to replace a node after its removal.
+      - alert: MillstreamFewerVoters
+        expr: max by (job, namespace, app_kubernetes_io_instance) (millstream_problems{kind="voters"}) > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "The cluster has fewer voters than it has had"
+          description: "Add and promote nodes, or run `millstream cluster accept fewer-voters` if that is intended."
+          runbook: "docs/operations/alerts.md#millstreamfewervoters"
       - alert: MillstreamMemberUnreachable
         expr: max by (job, namespace, app_kubernetes_io_instance) (millstream_problems{kind="connection"}) > 0
         for: 1m
@@ -252,6 +261,37 @@ groups:
           summary: "The archive needs attention, according to {{ $labels.instance }}"
           description: "`millstream cluster health` describes the problem."
           runbook: "docs/operations/alerts.md#millstreamarchiveproblem"
+      - alert: MillstreamEmptyStart
+        expr: max by (job, namespace, app_kubernetes_io_instance) (millstream_empty_start) > 0
+        labels: { severity: critical }
+        annotations:
+          summary: "The cluster began empty beside the archive of an earlier cluster"
+          description: "It may have lost all its disks. Stop the clients and restore the archive, or run `millstream cluster accept empty-start`."
+          runbook: "docs/operations/alerts.md#millstreamemptystart"
+      # Only a standby has the second metric.
+      - alert: MillstreamStandbyNodeMissing
+        expr: |
+          max by (job, namespace, app_kubernetes_io_instance) (
+            millstream_problems{kind="member"} and ignoring (kind) millstream_standby_source_stale
+          ) > 0
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "A node of the standby is missing, or lacks memory"
+          description: "`millstream cluster health` at the standby names the node and the cause."
+          runbook: "docs/operations/alerts.md#millstreamstandbynodemissing"
+      # One node that reaches a majority can release the standby.
+      - alert: MillstreamStandbyWithoutMajority
+        expr: |
+          min by (job, namespace, app_kubernetes_io_instance) (
+            millstream_problems{kind="tolerance"} and ignoring (kind) millstream_standby_source_stale
+          ) > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "The standby has no majority, and cannot take over"
+          description: "A switch and a release are refused. Start the nodes that `millstream cluster health` names."
+          runbook: "docs/operations/alerts.md#millstreamstandbywithoutmajority"
       - alert: MillstreamStandbySourceStale
         expr: millstream_standby_source_stale > 0
         for: 2m
@@ -263,7 +303,7 @@ groups:
       # Only a standby has the second metric. millstream_problems would miss an unfinished restore or switch.
       - alert: MillstreamClusterHeld
         expr: max by (job, namespace, app_kubernetes_io_instance) (millstream_held unless millstream_standby_source_stale) > 0
-        for: 5m
+        for: 1m
         labels: { severity: critical }
         annotations:
           summary: "The cluster is held, and refuses all writes"
