@@ -150,6 +150,8 @@ fn work(metrics: &Metrics) -> Vec<Family> {
             .rows(times),
         Family::gauge("redis_clients", "Connections of Redis clients")
             .value(std::sync::Arc::strong_count(&metrics.redis_clients).saturating_sub(1) as f64),
+        Family::counter("refused_connections", "Connections that were refused or closed to keep open files in reserve")
+            .rows(metrics.refused_connections().iter().map(|(port, count)| ([("port", *port)], Value::Count(*count)))),
         Family::counter(
             "limit_refusals",
             "Requests of the clients of this node that were refused at a limit of the cluster",
