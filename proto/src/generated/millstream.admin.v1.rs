@@ -1840,7 +1840,7 @@ pub struct History {
     /// The newest 100 events, the oldest first.
     #[prost(message, repeated, tag = "1")]
     pub events: ::prost::alloc::vec::Vec<HistoryEvent>,
-    /// The number of earlier events that were left out.
+    /// The number of earlier, smaller or routine events that were left out.
     #[prost(uint64, tag = "2")]
     pub omitted: u64,
     /// The parts of the log that were searched.
@@ -2029,7 +2029,7 @@ pub struct UndoResponse {
 /// The result of ArchiveService.Undo.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Undone {
-    /// At most 1,000 keys: first those with a conflict, then those with notes.
+    /// First the keys that are not restored, up to 2 MiB, then those with notes. The others follow only up to 1,000 keys in total.
     #[prost(message, repeated, tag = "1")]
     pub keys: ::prost::alloc::vec::Vec<UndoneKey>,
     /// The number of keys that were created.
@@ -2041,7 +2041,7 @@ pub struct Undone {
     /// The number of keys that needed no change.
     #[prost(uint64, tag = "4")]
     pub unchanged: u64,
-    /// The number of keys that were refused.
+    /// The number of keys that were not restored exactly: those with the outcome `conflict` or `incomplete`.
     #[prost(uint64, tag = "5")]
     pub conflicts: u64,
 }
@@ -2060,7 +2060,7 @@ pub struct UndoneKey {
     /// The log entry that is undone.
     #[prost(uint64, tag = "4")]
     pub log_index: u64,
-    /// `recovered`, `merged`, `unchanged` or `conflict`.
+    /// `recovered`, `merged`, `unchanged`, `conflict`, or `incomplete` if lost data returns, but not exactly.
     #[prost(string, tag = "5")]
     pub outcome: ::prost::alloc::string::String,
     /// The number of entries or elements that return.

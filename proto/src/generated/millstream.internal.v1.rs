@@ -584,7 +584,8 @@ pub struct JoinResponse {
     /// The cluster of the receiver; empty if it belongs to none yet, or does not know the members.
     #[prost(string, tag = "1")]
     pub cluster_id: ::prost::alloc::string::String,
-    /// Whether a node of this id and another incarnation has registered in this cluster.
+    /// Whether a node of this id and another incarnation has registered in this cluster. From 0.6.0 on, also whether the sender was
+    /// removed, and the cluster has a majority without it.
     #[prost(bool, tag = "2")]
     pub is_used: bool,
     /// Whether the sender has a vote now.
