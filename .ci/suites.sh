@@ -104,6 +104,13 @@ suite lab rotation --needs=programs client/interop/lab/run.sh
 paths lab client/{lab,cli/src/verbs/dev,interop/lab} sim-tests/timeline
 suite prometheus rotation --needs=programs deploy/prometheus/test.sh
 paths prometheus docs/operations/alerts.md deploy/prometheus node/metrics/src node/src/http
+suite systemd rotation --needs=programs deploy/tests/systemd.sh
+paths systemd deploy/systemd deploy/package/{deb.sh,node.toml,postinst,prerm} deploy/tests/{systemd,machines,common,sandbox,install}.sh
+paths systemd deploy/tests/application.py node/src/{data_dir,systemd}.rs
+suite containers rotation --needs=programs deploy/tests/compose.sh
+paths containers 'deploy/compose*' deploy/{Containerfile,image.sh} 'deploy/tests/compose*' deploy/tests/image.sh
+suite kubernetes rotation --needs=programs deploy/helm/test.sh
+paths kubernetes deploy/{helm,Containerfile} docs/{kubernetes.md,operations/kubernetes-backup.md} node/replica/src/membership
 
 suite no-mutants default --needs=test-build --needs=programs .ci/no-mutants "$built/sim"
 suite bounds default --needs=programs "$built/bounds" --entries 200000
@@ -124,8 +131,7 @@ suite pgo-build build env -u MILLSTREAM_NO_BUILD deploy/bench/pgo.sh
 pgo_node=$CARGO_TARGET_DIR/pgo/millstream-node
 suite packages release --needs=dist-build --needs=pgo-build env "MILLSTREAM_NODE=$pgo_node" deploy/package-test.sh
 suite pgo-hosts release --needs=programs --needs=pgo-build .ci/hosts --minutes 2 --node "$pgo_node"
-suite containers release --needs=dist-build deploy/compose-test.sh
-suite kubernetes release --needs=programs deploy/helm/test.sh
+suite kubernetes-all release --needs=programs deploy/helm/test.sh --all
 suite hosts release --needs=programs .ci/hosts --minutes 5
 suite hosts-threads release --needs=programs env MILLSTREAM_THREADS=3 .ci/hosts --minutes 5
 suite tests-threads release --needs=test-build env MILLSTREAM_THREADS=3 cargo test --workspace --test integration

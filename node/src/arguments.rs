@@ -105,7 +105,7 @@ pub(crate) struct Arguments {
     /// for clients; none: no such port
     #[arg(long, env = "MILLSTREAM_SENTINEL_LISTEN", default_value = "none", value_parser = parse::address_or_none)]
     sentinel_listen: Listen,
-    /// Address for /livez, /readyz and /metrics over HTTP, without TLS and users; none: no server
+    /// Address for /livez, /readyz, /writez and /metrics over HTTP, without TLS and users; none: no server
     #[arg(long, env = "MILLSTREAM_HTTP_LISTEN", default_value = "none", value_parser = parse::address_or_none)]
     http_listen: Listen,
     /// Address of the console for browsers, such as 127.0.0.1:7424. It has the TLS and the users of the other ports for

@@ -235,7 +235,7 @@ fn hold_at_start(world: &World, config: &Config, data_dir: &DataDir, is_empty: b
     }
     let kind = hold::load(world, data_dir)?;
     if let Some(kind) = kind {
-        tracing::warn!(hold = kind.name(), "this node accepts no writes until `millstream cluster release`");
+        tracing::warn!(hold = kind.name(), "this node accepts no writes; `millstream cluster health` says why");
     }
     Ok(kind)
 }
