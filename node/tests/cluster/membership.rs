@@ -668,6 +668,23 @@ fn empty_nodes_that_choose_their_ids_form_no_cluster_beside_a_silent_survivor() 
 }
 
 #[test]
+fn an_empty_initial_member_forms_no_cluster_if_a_survivor_has_called_another_one() {
+    let with_two_initial_members = |config: &mut Config| {
+        config.node_id = 0;
+        config.initial_members = [(1, peer(1)), (2, peer(2))].into();
+    };
+    let mut cluster = Cluster::start(2, with_two_initial_members);
+    cluster.join(3, with_two_initial_members).expect("it starts");
+    next_voter(&cluster, 3, 0);
+    cluster.converged();
+    (1..=3).for_each(|id| cluster.stop(id));
+    cluster.boot(3).expect("it starts again");
+    start_empty_in_vain(&mut cluster, &[2]);
+    cluster.stop(3);
+    start_empty_in_vain(&mut cluster, &[1]);
+}
+
+#[test]
 fn an_empty_initial_member_forms_no_cluster_beside_members_that_have_joined() {
     let with_one_initial_member = |config: &mut Config| {
         config.node_id = 0;

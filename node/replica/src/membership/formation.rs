@@ -33,6 +33,8 @@ const LISTEN_TIME: Duration = Duration::from_secs(3);
 const INTERVAL: Duration = Duration::from_millis(100);
 /// The time limit of the question whether a member objects.
 const ASK_TIME: Duration = Duration::from_secs(2);
+/// The objection of an empty node that a survivor has reached. The survivor may still have an old address for the node that asks.
+const WAS_CALLED: &str = "a member of an existing cluster has called an initial member";
 
 /// Forms the cluster if this node is responsible for that: at once if it need not ask or listen, otherwise in a task.
 pub(crate) async fn form_cluster(replica: &Replica) -> Result<(), StartError> {
@@ -80,6 +82,9 @@ async fn initialize(replica: &Replica, members: BTreeMap<NodeId, PeerNode>) -> R
 /// Why this node, which has no cluster, must not become a member of an empty one.
 pub(super) fn objection(replica: &Replica) -> Option<String> {
     let shared = &replica.inner.shared;
+    if shared.config.chose_id && shared.other_clusters.has_called() {
+        return Some(WAS_CALLED.to_owned());
+    }
     let flag = match shared.hold.is_standby() {
         true => "--standby-of",
         false => shared.config.archive.restore.as_ref().map(|_| "--restore")?,
@@ -104,6 +109,16 @@ async fn may_form(replica: &Replica, members: &BTreeMap<NodeId, PeerNode>) -> bo
         let ask_for_objection = |address| ask_to_join(&shared.world, address, request.clone(), ASK_TIME);
         let asking: Vec<_> = others.iter().map(|(_, node)| ask_for_objection(&node.peer_address)).collect();
         let (answers, objections) = join(join_all(others.iter().map(ask)), join_all(asking)).await;
+        if shared.config.chose_id
+            && (shared.other_clusters.has_called() || objections.iter().flatten().any(|it| it.problem == WAS_CALLED))
+        {
+            tracing::error!(
+                "{WAS_CALLED}, so this node forms none; keep the data directory of that member, and see \"Recovery from a \
+                 lost majority\" in docs/operations/backup.md"
+            );
+            replica.mark("existing_cluster_found");
+            return false;
+        }
         if objections.iter().flatten().all(|it| it.cluster_id.is_empty())
             && let Some(objection) = objections.iter().flatten().find(|it| !it.problem.is_empty())
         {
@@ -128,14 +143,6 @@ async fn may_form(replica: &Replica, members: &BTreeMap<NodeId, PeerNode>) -> bo
             .filter_map(|((id, answer), objection)| (answer.is_err() || objection.is_err()).then_some(*id))
             .collect();
         if shared.config.chose_id {
-            if shared.other_clusters.has_called() {
-                tracing::error!(
-                    "a member of an existing cluster has called this node, so this node forms none; keep the data \
-                     directory of that member, and see \"Recovery from a lost majority\" in docs/operations/backup.md"
-                );
-                replica.mark("existing_cluster_found");
-                return false;
-            }
             if LISTEN_TIME <= started.elapsed() {
                 if silent.is_empty() {
                     return true;
