@@ -576,9 +576,9 @@ pub mod session_service_client {
             self.inner = self.inner.max_encoding_message_size(limit);
             self
         }
-        /// Opens a session. This call itself cannot be retried safely: if its response is lost, an unused session remains
+        /// Opens a session. Repeating this call is harmless: if its response is lost, an unused session remains
         /// until it expires.
-        /// Errors: NO_LEADER, NOT_LEADER, COMMIT_UNKNOWN.
+        /// Errors: NO_LEADER, COMMIT_UNKNOWN.
         pub async fn open_session(
             &mut self,
             request: impl tonic::IntoRequest<super::OpenSessionRequest>,
@@ -604,7 +604,7 @@ pub mod session_service_client {
             self.inner.unary(req, path, codec).await
         }
         /// Closes a session and discards its recorded responses. Closing an unknown session has no effect.
-        /// Errors: NO_LEADER, NOT_LEADER, COMMIT_UNKNOWN.
+        /// Errors: NO_LEADER, COMMIT_UNKNOWN.
         pub async fn close_session(
             &mut self,
             request: impl tonic::IntoRequest<super::CloseSessionRequest>,
@@ -645,9 +645,9 @@ pub mod session_service_server {
     /// Generated trait containing gRPC methods that should be implemented for use with SessionServiceServer.
     #[async_trait]
     pub trait SessionService: std::marker::Send + std::marker::Sync + 'static {
-        /// Opens a session. This call itself cannot be retried safely: if its response is lost, an unused session remains
+        /// Opens a session. Repeating this call is harmless: if its response is lost, an unused session remains
         /// until it expires.
-        /// Errors: NO_LEADER, NOT_LEADER, COMMIT_UNKNOWN.
+        /// Errors: NO_LEADER, COMMIT_UNKNOWN.
         async fn open_session(
             &self,
             request: tonic::Request<super::OpenSessionRequest>,
@@ -656,7 +656,7 @@ pub mod session_service_server {
             tonic::Status,
         >;
         /// Closes a session and discards its recorded responses. Closing an unknown session has no effect.
-        /// Errors: NO_LEADER, NOT_LEADER, COMMIT_UNKNOWN.
+        /// Errors: NO_LEADER, COMMIT_UNKNOWN.
         async fn close_session(
             &self,
             request: tonic::Request<super::CloseSessionRequest>,
@@ -1606,7 +1606,7 @@ pub mod stream_service_client {
     /// Any node accepts every call; a follower passes commands (calls that may change data) on to the leader. Reads are
     /// linearizable unless ReadOptions says otherwise.
     ///
-    /// Errors of all calls: INVALID_ARGUMENT, LIMIT_EXCEEDED, NO_LEADER, NOT_LEADER, NOT_READY, OVERLOADED, NODE_STOPPED,
+    /// Errors of all calls: INVALID_ARGUMENT, LIMIT_EXCEEDED, NO_LEADER, NOT_READY, OVERLOADED, NODE_STOPPED,
     /// DEADLINE_EXCEEDED. Errors of all commands: COMMIT_UNKNOWN, SESSION_NOT_FOUND, SEQUENCE_OUT_OF_WINDOW,
     /// SEQUENCE_REUSED, and DISK_FULL for those that add data. Further errors are named at each call; errors.proto explains
     /// them.
@@ -2196,7 +2196,7 @@ pub mod stream_service_server {
     /// Any node accepts every call; a follower passes commands (calls that may change data) on to the leader. Reads are
     /// linearizable unless ReadOptions says otherwise.
     ///
-    /// Errors of all calls: INVALID_ARGUMENT, LIMIT_EXCEEDED, NO_LEADER, NOT_LEADER, NOT_READY, OVERLOADED, NODE_STOPPED,
+    /// Errors of all calls: INVALID_ARGUMENT, LIMIT_EXCEEDED, NO_LEADER, NOT_READY, OVERLOADED, NODE_STOPPED,
     /// DEADLINE_EXCEEDED. Errors of all commands: COMMIT_UNKNOWN, SESSION_NOT_FOUND, SEQUENCE_OUT_OF_WINDOW,
     /// SEQUENCE_REUSED, and DISK_FULL for those that add data. Further errors are named at each call; errors.proto explains
     /// them.
@@ -3760,7 +3760,7 @@ pub mod consumer_group_service_client {
     /// Any node accepts every call; a follower passes commands (calls that may change data) on to the leader. Reads are
     /// linearizable unless ReadOptions says otherwise.
     ///
-    /// Errors of all calls: INVALID_ARGUMENT, LIMIT_EXCEEDED, NO_LEADER, NOT_LEADER, NOT_READY, OVERLOADED, NODE_STOPPED,
+    /// Errors of all calls: INVALID_ARGUMENT, LIMIT_EXCEEDED, NO_LEADER, NOT_READY, OVERLOADED, NODE_STOPPED,
     /// DEADLINE_EXCEEDED. Errors of all commands: COMMIT_UNKNOWN, SESSION_NOT_FOUND, SEQUENCE_OUT_OF_WINDOW,
     /// SEQUENCE_REUSED, and DISK_FULL for those that add data. Further errors are named at each call; errors.proto explains
     /// them.
@@ -4405,7 +4405,7 @@ pub mod consumer_group_service_server {
     /// Any node accepts every call; a follower passes commands (calls that may change data) on to the leader. Reads are
     /// linearizable unless ReadOptions says otherwise.
     ///
-    /// Errors of all calls: INVALID_ARGUMENT, LIMIT_EXCEEDED, NO_LEADER, NOT_LEADER, NOT_READY, OVERLOADED, NODE_STOPPED,
+    /// Errors of all calls: INVALID_ARGUMENT, LIMIT_EXCEEDED, NO_LEADER, NOT_READY, OVERLOADED, NODE_STOPPED,
     /// DEADLINE_EXCEEDED. Errors of all commands: COMMIT_UNKNOWN, SESSION_NOT_FOUND, SEQUENCE_OUT_OF_WINDOW,
     /// SEQUENCE_REUSED, and DISK_FULL for those that add data. Further errors are named at each call; errors.proto explains
     /// them.
@@ -7583,7 +7583,7 @@ pub mod batch_service_client {
         /// Applies the operations in their order. A query returns the state after the operations before it.
         /// Errors: GUARD_FAILED. In mode ALL_OR_NOTHING also the errors of the operations; their metadata contains
         /// "operation", the index from 0. In both modes INVALID_ARGUMENT and LIMIT_EXCEEDED for a malformed request, of which
-        /// nothing is applied. COMMIT_UNKNOWN, NO_LEADER, NOT_LEADER, NOT_READY, OVERLOADED, DISK_FULL, NODE_STOPPED,
+        /// nothing is applied. COMMIT_UNKNOWN, NO_LEADER, NOT_READY, OVERLOADED, DISK_FULL, NODE_STOPPED,
         /// DEADLINE_EXCEEDED, SESSION_NOT_FOUND, SEQUENCE_OUT_OF_WINDOW, SEQUENCE_REUSED.
         /// ALL_OR_NOTHING fails with STREAM_FULL, without "operation", if it adds to a stream that was full at its start and
         /// makes no room there. With CONTINUE_ON_ERROR, each append can be refused with it.
@@ -7627,7 +7627,7 @@ pub mod batch_service_server {
         /// Applies the operations in their order. A query returns the state after the operations before it.
         /// Errors: GUARD_FAILED. In mode ALL_OR_NOTHING also the errors of the operations; their metadata contains
         /// "operation", the index from 0. In both modes INVALID_ARGUMENT and LIMIT_EXCEEDED for a malformed request, of which
-        /// nothing is applied. COMMIT_UNKNOWN, NO_LEADER, NOT_LEADER, NOT_READY, OVERLOADED, DISK_FULL, NODE_STOPPED,
+        /// nothing is applied. COMMIT_UNKNOWN, NO_LEADER, NOT_READY, OVERLOADED, DISK_FULL, NODE_STOPPED,
         /// DEADLINE_EXCEEDED, SESSION_NOT_FOUND, SEQUENCE_OUT_OF_WINDOW, SEQUENCE_REUSED.
         /// ALL_OR_NOTHING fails with STREAM_FULL, without "operation", if it adds to a stream that was full at its start and
         /// makes no room there. With CONTINUE_ON_ERROR, each append can be refused with it.

@@ -32,7 +32,7 @@ class BatchServiceServicer(object):
         """Applies the operations in their order. A query returns the state after the operations before it.
         Errors: GUARD_FAILED. In mode ALL_OR_NOTHING also the errors of the operations; their metadata contains
         "operation", the index from 0. In both modes INVALID_ARGUMENT and LIMIT_EXCEEDED for a malformed request, of which
-        nothing is applied. COMMIT_UNKNOWN, NO_LEADER, NOT_LEADER, NOT_READY, OVERLOADED, DISK_FULL, NODE_STOPPED,
+        nothing is applied. COMMIT_UNKNOWN, NO_LEADER, NOT_READY, OVERLOADED, DISK_FULL, NODE_STOPPED,
         DEADLINE_EXCEEDED, SESSION_NOT_FOUND, SEQUENCE_OUT_OF_WINDOW, SEQUENCE_REUSED.
         ALL_OR_NOTHING fails with STREAM_FULL, without "operation", if it adds to a stream that was full at its start and
         makes no room there. With CONTINUE_ON_ERROR, each append can be refused with it.

@@ -12,7 +12,7 @@ class ConsumerGroupServiceStub(object):
     Any node accepts every call; a follower passes commands (calls that may change data) on to the leader. Reads are
     linearizable unless ReadOptions says otherwise.
 
-    Errors of all calls: INVALID_ARGUMENT, LIMIT_EXCEEDED, NO_LEADER, NOT_LEADER, NOT_READY, OVERLOADED, NODE_STOPPED,
+    Errors of all calls: INVALID_ARGUMENT, LIMIT_EXCEEDED, NO_LEADER, NOT_READY, OVERLOADED, NODE_STOPPED,
     DEADLINE_EXCEEDED. Errors of all commands: COMMIT_UNKNOWN, SESSION_NOT_FOUND, SEQUENCE_OUT_OF_WINDOW,
     SEQUENCE_REUSED, and DISK_FULL for those that add data. Further errors are named at each call; errors.proto explains
     them.
@@ -108,7 +108,7 @@ class ConsumerGroupServiceServicer(object):
     Any node accepts every call; a follower passes commands (calls that may change data) on to the leader. Reads are
     linearizable unless ReadOptions says otherwise.
 
-    Errors of all calls: INVALID_ARGUMENT, LIMIT_EXCEEDED, NO_LEADER, NOT_LEADER, NOT_READY, OVERLOADED, NODE_STOPPED,
+    Errors of all calls: INVALID_ARGUMENT, LIMIT_EXCEEDED, NO_LEADER, NOT_READY, OVERLOADED, NODE_STOPPED,
     DEADLINE_EXCEEDED. Errors of all commands: COMMIT_UNKNOWN, SESSION_NOT_FOUND, SEQUENCE_OUT_OF_WINDOW,
     SEQUENCE_REUSED, and DISK_FULL for those that add data. Further errors are named at each call; errors.proto explains
     them.
@@ -329,7 +329,7 @@ class ConsumerGroupService(object):
     Any node accepts every call; a follower passes commands (calls that may change data) on to the leader. Reads are
     linearizable unless ReadOptions says otherwise.
 
-    Errors of all calls: INVALID_ARGUMENT, LIMIT_EXCEEDED, NO_LEADER, NOT_LEADER, NOT_READY, OVERLOADED, NODE_STOPPED,
+    Errors of all calls: INVALID_ARGUMENT, LIMIT_EXCEEDED, NO_LEADER, NOT_READY, OVERLOADED, NODE_STOPPED,
     DEADLINE_EXCEEDED. Errors of all commands: COMMIT_UNKNOWN, SESSION_NOT_FOUND, SEQUENCE_OUT_OF_WINDOW,
     SEQUENCE_REUSED, and DISK_FULL for those that add data. Further errors are named at each call; errors.proto explains
     them.

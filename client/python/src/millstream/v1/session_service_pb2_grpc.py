@@ -34,9 +34,9 @@ class SessionServiceServicer(object):
     """
 
     def OpenSession(self, request, context):
-        """Opens a session. This call itself cannot be retried safely: if its response is lost, an unused session remains
+        """Opens a session. Repeating this call is harmless: if its response is lost, an unused session remains
         until it expires.
-        Errors: NO_LEADER, NOT_LEADER, COMMIT_UNKNOWN.
+        Errors: NO_LEADER, COMMIT_UNKNOWN.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -44,7 +44,7 @@ class SessionServiceServicer(object):
 
     def CloseSession(self, request, context):
         """Closes a session and discards its recorded responses. Closing an unknown session has no effect.
-        Errors: NO_LEADER, NOT_LEADER, COMMIT_UNKNOWN.
+        Errors: NO_LEADER, COMMIT_UNKNOWN.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
