@@ -208,6 +208,16 @@ fn a_job_whose_number_was_given_again_is_named_until_a_repetition_restores_it() 
 }
 
 #[test]
+fn a_job_that_was_cancelled_since_does_not_return_to_its_queue() {
+    let (cluster, _) = start(1);
+    write(&cluster, &["HSET q:1 data old", "HSET q:2 data old", "ZADD q:delayed 1 1 2 2", "FLUSHALL"]);
+    script(&cluster, "redis.call('DEL', 'q:1')");
+    let undone = undo(&cluster, &whole_history(&cluster).events[0], false);
+    assert_eq!((&undone.keys[0].key[..], &*undone.keys[0].outcome), (&b"q:delayed"[..], "incomplete"));
+    assert_eq!(ask(&cluster, "ZRANGE q:delayed 0 -1"), r#"["2"]"#);
+}
+
+#[test]
 fn the_history_joins_routine_trims_and_shows_the_others() {
     let (cluster, _) = start(1);
     script(&cluster, "for n = 1, 100 do redis.call('XADD', 's', '*', 'f', 'v') end");

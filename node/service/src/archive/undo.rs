@@ -145,7 +145,7 @@ impl Planned {
             self.result.outcome = UndoOutcome::Unchanged;
         }
         self.result.add_problem(format!(
-            "{} elements are left out, because they name hashes with a conflict: {}",
+            "{} elements are left out, because they name hashes that do not return: {}",
             left_out.len(),
             names.join(", ")
         ));
@@ -314,6 +314,10 @@ impl Importer<'_> {
         let state = if replaying.is_present { at_present(&self.replay.state) } else { replica.with_state(at_present) };
         let (mut planned, mut trimming, total) = (Vec::new(), Vec::new(), losses.len());
         let undo_id = replica.random();
+        // A script that cancels a job finds it in no queue after the mistake, and so deletes only its hash.
+        let cancelled =
+            losses.iter().filter(|loss| loss.is_deleted_hash() && state.value_type(&loss.damage.key).is_none());
+        let mut conflicts: BTreeMap<_, _> = cancelled.map(|loss| (loss.damage.key.clone(), None)).collect();
         for loss in losses {
             (self.on_progress)(format!("comparing key {} of {total}", planned.len() + 1));
             let key = &loss.damage.key;
@@ -368,7 +372,6 @@ impl Importer<'_> {
         }
         planned.sort_by_cached_key(Planned::turn);
         let turns: Vec<_> = planned.chunk_by_mut(|a, b| a.turn() == b.turn()).collect();
-        let mut conflicts = BTreeMap::new();
         for keys in turns {
             if !conflicts.is_empty() {
                 keys.iter_mut().for_each(|key| key.leave_out(&mut conflicts));

@@ -135,7 +135,7 @@ fn of_collection(key: Key, write: &WriteValues, states: [&State; 2], around: &Su
         (Removal::Named | Removal::Range, _) => around.with_lost(&key, &write.operation, states, |lost| {
             let named = lost.iter().flatten().next().and_then(|(name, _)| around.deleted_key(&key, name));
             let removed = lost.iter().map(Vec::len).sum::<usize>() as u64;
-            let is_finished = finishes_job(&write.operation);
+            let is_finished = finishes_job(&write.operation, around.is_script);
             (Effect::Trimmed, removed, is_finished || removed == 1 && named.is_none(), named)
         })?,
     };

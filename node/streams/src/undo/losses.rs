@@ -116,6 +116,8 @@ pub struct Losses {
     /// The lost hashes whose names new jobs have got.
     reused: BTreeSet<Key>,
     has_scripts: bool,
+    /// The names of the commands with which the mistake has removed elements of values.
+    wrong_trims: BTreeSet<Blob>,
     /// After [`Losses::list`]: the commands for each stream that its merge has not seen, and whether that is complete.
     late: Option<BTreeMap<Key, (Vec<Command>, bool)>>,
 }
@@ -130,6 +132,7 @@ impl Losses {
             room: TRIMMED_BYTES_MAX,
             reused: BTreeSet::new(),
             has_scripts: false,
+            wrong_trims: BTreeSet::new(),
             late: None,
         }
     }
@@ -148,7 +151,7 @@ impl Losses {
 
     /// Must be called for each log entry in order.
     pub fn add(&mut self, entry: &Replayed<'_>) -> Result<(), BlockError> {
-        let Self { selection, mistake, start, by_key, room, reused, has_scripts, late } = self;
+        let Self { selection, mistake, start, by_key, room, reused, has_scripts, wrong_trims, late } = self;
         if let Some(late) = late {
             return entry.for_each_operation(&|_| true, |operation, outcome, states| {
                 note_late(by_key, late, operation, outcome);
@@ -181,10 +184,20 @@ impl Losses {
                             || loss.value.as_ref().is_some_and(|value| value.has_merged)
                             || *mistake == Some(loss.log_index) && !is_mistake
                     };
-                    let is_wrong = may_begin(&damage.key) && (is_named || !damage.is_routine);
                     // The queue of a loop that deletes jobs must return with them.
                     let is_of_loop = matches!(selection, Selection::Pattern(..))
                         && damage.named.as_ref().is_some_and(|key| selection.has(key, is_mistake, start));
+                    let trim = match operation {
+                        Command::WriteValues(write) if damage.effect == Effect::Trimmed && !is_of_loop => {
+                            Some(write.name.clone())
+                        }
+                        _ => None,
+                    };
+                    wrong_trims.extend(trim.clone().filter(|_| is_mistake));
+                    // A pattern also matches the keys from which the application removes its finished tasks.
+                    let is_unrelated = matches!(selection, Selection::Pattern(..))
+                        && trim.is_some_and(|name| !wrong_trims.contains(&name));
+                    let is_wrong = may_begin(&damage.key) && !is_unrelated && (is_named || !damage.is_routine);
                     if is_wrong
                         && let Some(loss) = by_key.get_mut(&damage.key)
                         && loss.damage.kind == damage.kind
@@ -431,6 +444,11 @@ impl Loss {
         let since =
             Since { groups: groups.map(|name| (name.clone(), GroupSince::default())).collect(), ..Since::default() };
         Some(Self { damage, log_index, content, expires_at_ms, value, since, others: BTreeMap::new() })
+    }
+
+    /// Whether this is a hash that a client has deleted since, so that it does not return.
+    pub fn is_deleted_hash(&self) -> bool {
+        self.damage.kind == ValueType::Hash && self.value.as_ref().is_some_and(|value| value.is_deleted())
     }
 
     /// Whether the entries of a stream return, and not only the state of its groups.

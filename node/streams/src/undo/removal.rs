@@ -13,7 +13,8 @@ use crate::types::value_type::ValueType;
 use crate::value::collection::Collection;
 use crate::value::pages::Item;
 
-/// The scripts of concurrent workers share a log entry. More finished jobs than this are the work of one script.
+/// The scripts of concurrent workers share a log entry. More finished jobs than this, with few other removals, are the work of one
+/// script.
 const FINISHED_MAX: usize = 32;
 
 /// How an operation chooses what it removes from a collection.
@@ -74,9 +75,9 @@ pub(super) fn added_names(operation: &ValueWrite) -> Vec<&Blob> {
     }
 }
 
-/// Workers finish a job with this form of LREM.
-pub(super) fn finishes_job(operation: &ValueWrite) -> bool {
-    matches!(operation, ValueWrite::List(ListWrite::Remove(-1 | 1, _)))
+/// Workers finish a job with these forms of LREM. Scripts use the count 1 to remove a job that waits.
+pub(super) fn finishes_job(operation: &ValueWrite, is_script: bool) -> bool {
+    matches!(operation, ValueWrite::List(ListWrite::Remove(count, _)) if *count == -1 || *count == 1 && !is_script)
 }
 
 pub(super) fn collection(state: &State, key: &Key) -> Option<Collection> {
@@ -124,23 +125,29 @@ impl<'a> Surroundings<'a> {
                 |it| if let Command::WriteValues(write) = it { write.keys.first().zip(Some(write)) } else { None },
             )
             .collect();
-        let finishing = writes.iter().filter(|(_, write)| finishes_job(&write.operation)).count();
+        let finishing = writes.iter().filter(|(_, write)| finishes_job(&write.operation, is_script)).count();
         let removals = writes.iter().filter_map(|(_, write)| Removal::of(write));
         let removals = removals.filter(|(removal, _)| matches!(removal, Removal::Named | Removal::Range)).count();
         // Otherwise those LREMs are all that an undo of this entry can mean.
-        let has_workers = is_script && finishing <= FINISHED_MAX && finishing < removals;
+        let has_workers = is_script && finishing < removals && (finishing <= FINISHED_MAX || 2 * finishing <= removals);
         let mut added_later = BTreeSet::<&Blob>::new();
+        let mut jobs_added_later = BTreeSet::new();
         for (key, WriteValues { operation, .. }) in writes.into_iter().rev() {
-            let is_finished = has_workers && finishes_job(operation);
+            let is_finished = has_workers && finishes_job(operation, is_script);
             for name in operation.removed_names() {
-                if added_later.contains(name) {
+                // Another queue may use the same number for a job of its own.
+                let is_same_job = |job: Key| jobs_added_later.contains(&job);
+                if added_later.contains(name) && this.deleted_key(key, name).is_none_or(is_same_job) {
                     this.settled.insert((key, &name[..]));
                 } else if is_finished {
                     this.settled.insert((key, &name[..]));
                     this.finished.extend(key_named_by(key, name));
                 }
             }
-            added_later.extend(added_names(operation));
+            for name in added_names(operation) {
+                added_later.insert(name);
+                jobs_added_later.extend(this.deleted_key(key, name));
+            }
             this.marked.extend(matches!(operation, ValueWrite::List(ListWrite::Set(..))).then_some(key));
         }
         this
@@ -170,7 +177,12 @@ impl<'a> Surroundings<'a> {
             _ if count == 0 => Default::default(),
             (ValueWrite::List(ListWrite::Remove(..)), Some(unmarked)) => {
                 let mut kept = counts(after.items.iter());
-                [unmarked.items.iter().filter(|(name, _)| !take_one(&mut kept, name)).collect(), Vec::new()]
+                let mut lost: Vec<_> = unmarked.items.iter().filter(|(name, _)| !take_one(&mut kept, name)).collect();
+                // Workers have taken the others, earlier in the same log entry.
+                if count < lost.len() {
+                    lost.retain(|(name, _)| self.deleted_key(key, name).is_some_and(|it| !self.finished.contains(&it)));
+                }
+                [lost, Vec::new()]
             }
             (ValueWrite::List(ListWrite::Remove(_, name)), None) => {
                 [vec![(&name[..], &[][..]); if is_lost(name) { count } else { 0 }], Vec::new()]

@@ -228,6 +228,10 @@ impl LostValue {
         if part == 1 || self.is_whole && self.pushed_at == Some(End::Front) { End::Back } else { End::Front }
     }
 
+    pub(super) fn is_deleted(&self) -> bool {
+        !self.deletions.is_empty()
+    }
+
     pub(super) fn is_counter(&self) -> bool {
         self.increments.is_some() && !self.is_edited
     }

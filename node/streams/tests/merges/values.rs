@@ -180,6 +180,37 @@ fn the_undo_of_a_drain_keeps_the_work_of_scripts_in_the_same_log_entry() {
 }
 
 #[test]
+fn concurrent_scripts_neither_hide_a_removed_job_nor_repeat_a_finished_one() {
+    let many = 100..140;
+    let more: String = many.clone().map(|id| format!("; HSET q:{id} d 1; LPUSH q:active {id}")).collect();
+    let finishing: Vec<_> = many.map(|id| format!("SREM q:stalled {id}; LREM q:active -1 {id}; DEL q:{id}")).collect();
+    let (finishing, drain) = (finishing.join("; "), "DEL q:5; ZREM q:delayed 5");
+    for (before, mistake, after) in [
+        ("GET x", drain, "LPUSH other:wait 5"),
+        (&finishing[..], drain, "GET x"),
+        ("RPOPLPUSH q:wait q:active", "LSET q:wait 0 mark; DEL q:3; LREM q:wait 0 mark", "GET x"),
+    ] {
+        let mut node = Node::new();
+        node.run(&format!("{JOBS}{more}"));
+        let index = node.run_scripts(&[before, mistake, after]).unwrap();
+        assert_eq!(node.undo(index), Ok(true), "{mistake}");
+        assert_like(&mut node, &format!("{JOBS}{more}; {before}; {after}"), &format!("{KEYS} q:100"));
+    }
+}
+
+#[test]
+fn a_pattern_undoes_removals_of_elements_only_if_they_repeat_the_mistake() {
+    let before = "SET q:a 1; RPUSH q:b 1 2 3; RPUSH q:c 1 2 3; SADD q:tasks 1 2 3";
+    for mistake in ["DEL q:a", "LTRIM q:b 2 -1; LTRIM q:c 2 -1"] {
+        let mut node = Node::new();
+        let first = node.run(before).index + 1;
+        node.run(&format!("{mistake}; SREM q:tasks 1 2"));
+        assert_eq!(node.undo_keys(Selection::Pattern(0, "q:*".into()), first), Ok(true));
+        assert_like(&mut node, &format!("{before}; SREM q:tasks 1 2"), "q:a q:b q:c q:tasks");
+    }
+}
+
+#[test]
 fn elements_that_a_script_has_marked_and_removed_return_without_the_marks() {
     let mut node = Node::new();
     node.run("RPUSH k a b");
@@ -194,6 +225,7 @@ fn a_pattern_returns_the_jobs_of_a_loop_to_their_queue() {
     node.run(JOBS);
     let first = node.run_scripts(&["ZREM q:delayed 4; DEL q:4"]).unwrap();
     node.run_scripts(&["ZREM q:delayed 5; DEL q:5"]).unwrap();
+    node.run_scripts(&["LREM q:wait 1 3; DEL q:3"]).unwrap();
     node.run("LREM q:wait 1 2");
     assert_eq!(node.undo_keys(Selection::Pattern(0, "q:*".into()), first), Ok(true));
     assert_like(&mut node, &format!("{JOBS}; LREM q:wait 1 2"), KEYS);
