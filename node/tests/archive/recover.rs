@@ -199,7 +199,8 @@ fn a_job_whose_number_was_given_again_is_named_until_a_repetition_restores_it() 
         assert_eq!(named, [(&b"q:1"[..], "conflict"), (&b"q:delayed"[..], "incomplete")]);
         assert_eq!((undone.conflicts, &*undone.keys[0].notes[1]), (2, "its job does not return to q:delayed"));
     }
-    assert_eq!(undo(&cluster, flush, false).conflicts, 2);
+    // The queue now has an element of that name, so only the hash remains.
+    assert_eq!(undo(&cluster, flush, false).conflicts, 1);
 
     write(&cluster, &["ZREM q:delayed 1", "DEL q:1"]);
     assert_eq!(undo(&cluster, flush, false).conflicts, 0);

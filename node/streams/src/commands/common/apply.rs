@@ -348,6 +348,8 @@ impl<'a, 'c> Calls<'a, 'c> {
             }
             (Command::DeleteStream(_) | Command::Query(_), _) => {}
             (Command::WriteValues(write), _) if !write.operation.removed_names().is_empty() => {}
+            // The first EVAL of a text stores it, outside the databases of clients.
+            _ if operation.keys().first().is_some_and(|key| crate::limits::DATABASES <= key.db()) => {}
             _ => self.futile_deletions_left = 0,
         }
         Ok((outcome, entries))
