@@ -80,7 +80,10 @@ fn a_request_with_a_large_reply_is_completed_before_the_next_one() {
 
 #[test]
 fn pipelines_are_not_written_to_the_log_while_a_member_may_lack_them() {
-    let mut cluster = Cluster::start(3, with_resp);
+    // With three voters, the log would have a record of their number, which proves that all members know pipelines.
+    let mut cluster = Cluster::start(2, with_resp);
+    cluster.join(3, with_resp).expect("started");
+    run(async { cluster.client([1, 2]).add_learner(3, crate::support::peer(3)).await }).expect("added");
     (1..=3).for_each(|id| cluster.stop(id));
     // These nodes have not heard from the third one since their start.
     (1..=2).for_each(|id| cluster.boot(id).expect("started"));

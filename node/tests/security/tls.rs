@@ -218,11 +218,12 @@ fn ordinary_server_certificates_form_a_cluster_with_a_secret_and_are_refused_wit
         config.security.peer_tls = Some(distrusting.clone());
     });
     joined.expect("it starts");
-    run(async {
-        let client = cluster.client([1, 2]).with_deadline(Duration::from_secs(2));
-        let refused = client.add_learner(3, peer(3)).await.expect_err("not a member").to_string();
-        assert!(refused.contains("not signed by the expected CA") && !refused.contains("secret"), "{refused}");
+    let refused = cluster.eventually("a refusal that names the CA", || {
+        let refused =
+            run(async { cluster.client([1, 2]).with_deadline(Duration::from_secs(2)).add_learner(3, peer(3)).await });
+        Some(refused.expect_err("not a member").to_string()).filter(|it| it.contains("not signed by the expected CA"))
     });
+    assert!(!refused.contains("secret"), "{refused}");
 
     let without_secret =
         |nodes| Cluster::prepare(nodes, |config| config.security.peer_tls = Some(files.clone())).boot(1);

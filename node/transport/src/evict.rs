@@ -145,7 +145,9 @@ mod tests {
         }
         assert_eq!(reader.await.unwrap().unwrap_err().kind(), io::ErrorKind::ConnectionAborted);
         assert_eq!(idle_client.read(&mut [0]).await.unwrap(), 0);
-        let is_open = |(near, _): &mut (tokio::io::DuplexStream, BoxedIo)| near.read_u8().now_or_never().is_none();
+        let is_open = |(near, _): &mut (tokio::io::DuplexStream, BoxedIo)| {
+            tokio::task::unconstrained(near.read_u8()).now_or_never().is_none()
+        };
         assert!(old.iter_mut().all(is_open) && is_open(&mut active));
         assert_eq!(leaked.iter_mut().map(is_open).filter(|is_open| *is_open).count(), 1);
     }
