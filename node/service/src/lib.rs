@@ -6,7 +6,7 @@
 //! - [`leader`] executes commands on the leader. Group reads and blocking pops wait there, and write nothing if they find nothing.
 //! - [`scripts`] runs scripts on the leader.
 //! - [`query`] answers from the state of this node, after a read barrier.
-//! - [`serving`] decides when the clients of this node should go elsewhere.
+//! - [`obstacle`] decides when the clients of this node should go elsewhere, and [`serving`] tells them.
 //! - [`users`] authenticates callers and changes the users. [`membership`] changes the members and registers their addresses.
 //! - [`archive`] reads the archive, recovers keys from it, and loads offloaded entries.
 //! - [`audit`] records destructive and administrative commands, and [`measure`] counts calls and refusals.
@@ -18,6 +18,7 @@ mod diagnostics;
 mod leader;
 mod measure;
 mod membership;
+mod obstacle;
 mod pipeline;
 mod query;
 mod routing;
@@ -56,12 +57,12 @@ pub use millstream_node_replica::{OnProgress, Unavailable};
 use millstream_node_transport::Tls;
 use millstream_node_watch::Full;
 use millstream_streams::{BlockError, ClusterLimit, Refusal};
+pub use obstacle::{CONNECTION_AGE_MIN, Obstacle};
 use pipeline::coalesce_queue::CoalesceQueue;
 pub use query::Answered;
 use routing::sessions::Sessions;
 pub use scripts::SCRIPTS_DISABLED;
 use scripts::queue::Scripts;
-pub use serving::{CONNECTION_AGE_MIN, Obstacle};
 use tokio::sync::{Semaphore, watch};
 use tokio::time::Instant;
 pub use users::login::Login;
@@ -190,7 +191,7 @@ impl Service {
         let timeouts = Timeouts { leader: Duration::ZERO, answer: limits.call_time_max, outcome, blocked };
         Self {
             audit_log: Arc::new(AuditLog::new(replica.config().archive.store.is_some())),
-            obstacle: serving::follow(replica.clone(), blocked),
+            obstacle: obstacle::follow(replica.clone(), blocked),
             replaying: Arc::default(),
             loading: Arc::default(),
             replica,

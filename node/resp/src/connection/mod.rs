@@ -172,6 +172,7 @@ pub(crate) async fn serve(server: Arc<Server>, io: BoxedIo, mut stop: watch::Rec
         server,
     };
     connection.publish_user();
+    connection.client.with_info(|info| info.first_hold = connection.server.service.replica.hold());
     let _counted = connection.server.service.metrics.as_ref().map(|metrics| metrics.redis_clients.clone());
     let client = connection.client.clone();
     let ended = {

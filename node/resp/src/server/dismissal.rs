@@ -37,10 +37,12 @@ fn must_leave(client: &Client, obstacle: Obstacle) -> bool {
     CONNECTION_AGE_MIN <= client.since.elapsed()
         && match obstacle {
             Obstacle::Unavailable => true,
-            Obstacle::Held { kind, since } => {
+            Obstacle::Held { kind } => {
                 // No message will ever be published at a site that has switched.
                 let is_final = kind == HoldKind::Switched;
-                client.since < since || client.with_info(|info| info.was_refused || is_final && info.is_subscriber())
+                client.with_info(|info| {
+                    info.first_hold != Some(kind) || info.was_refused || is_final && info.is_subscriber()
+                })
             }
         }
 }

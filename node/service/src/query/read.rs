@@ -79,7 +79,7 @@ impl Service {
             tokio::time::sleep(self.replica.config().raft.lease()).await;
             self.replica.cut_off().await;
         };
-        let has_switched = |obstacle| matches!(obstacle, Obstacle::Held { kind: HoldKind::Switched, .. });
+        let has_switched = |obstacle| matches!(obstacle, Obstacle::Held { kind: HoldKind::Switched });
         tokio::select! {
             biased;
             answered = waiting => answered,

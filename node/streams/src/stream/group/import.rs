@@ -6,7 +6,7 @@ use super::flow_state::Flow;
 use super::pending::Pending;
 use super::policy::Policy;
 use super::queue::{Note, PolicyRow, Stage};
-use super::rewind::Rewinds;
+use super::rewind_state::Rewinds;
 use super::unread::{DeferredRange, Partition, Waiting};
 use super::{ConsumerRow, Group};
 use crate::encoding::tracked::RowValue;

@@ -19,6 +19,7 @@ pub(crate) mod rate;
 mod read_ranges;
 pub(crate) mod retries;
 mod rewind;
+mod rewind_state;
 #[cfg(test)]
 mod tests;
 pub(crate) mod turns;
@@ -31,7 +32,7 @@ use minicbor::{Decode, Encode};
 use self::pending::{Pending, PendingList};
 use self::policy::Policy;
 use self::queue::{Queue, Stage};
-use self::rewind::Rewinds;
+use self::rewind_state::Rewinds;
 use crate::encoding::codec::DecodeError;
 use crate::encoding::freeze::{Piece, Rows};
 use crate::encoding::row::{DeletedKey, DeletedRow, RowKind, row_kind};
