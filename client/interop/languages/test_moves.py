@@ -45,7 +45,9 @@ def process_order(applications):
 
 def cli(endpoint, *words):
     command = [PROGRAM.with_name("millstream"), f"--endpoints={endpoint}", *words]
-    return subprocess.run(command, env=launcher.ENVIRONMENT, stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=120)
+    return subprocess.run(
+        command, env=launcher.ENVIRONMENT, stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=120
+    )
 
 
 class OneAddress(ClusterCase):

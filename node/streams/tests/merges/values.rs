@@ -86,7 +86,9 @@ fn what_clients_have_removed_since_does_not_return() {
         ("SET k 5", "DEL k; INCR k"),
     ] {
         let (mut node, index) = damaged(&format!("{before}; FLUSHALL"), after);
-        node.undo(index).unwrap();
+        // Until its timer fires, an expired string is a conflict.
+        node.wait(500);
+        node.undo(index).expect(after);
         assert_eq!((node.undo(index), &node.problems[..]), (Ok(false), &[][..]), "{after}");
         assert_like(&mut node, &format!("{before}; {after}"), "k");
     }
