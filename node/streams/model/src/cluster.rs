@@ -25,6 +25,8 @@ pub struct Cluster {
     pub cluster_id: Option<String>,
     /// The incarnation and addresses of each registered node.
     pub nodes: BTreeMap<u64, (u64, String, String)>,
+    /// The voters and the archive that the cluster has had.
+    pub expectations: Expectations,
     /// Users by name.
     pub users: BTreeMap<String, User>,
     /// The log index of the last change of the users; 0: there was none.
@@ -160,6 +162,13 @@ impl Cluster {
             }
             Command::CreateCluster(CreateCluster { cluster_id }) => self.create(cluster_id).map(Reply::from),
             Command::RegisterNode(command) => self.register(command).map(Reply::from),
+            Command::SetExpectations(SetExpectations { from, to }) => {
+                let is_set = self.expectations == **from;
+                if is_set {
+                    self.expectations = Expectations::clone(to);
+                }
+                Ok(ExpectationsSet { is_set }.into())
+            }
             Command::ChangeUsers(command) => self.change_users(index, command).map(Reply::from),
             Command::FireTimers(FireTimers { timers }) if timers.contains(&Timer::Sessions) => {
                 let mut observed = observed.clone();
