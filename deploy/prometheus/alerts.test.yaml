@@ -213,6 +213,16 @@ tests:
           - { labels: '{alertname="MillstreamStandbyNodeMissing", namespace="alone"}', value: 1 }
           - { labels: '{alertname="MillstreamStandbyWithoutMajority", namespace="alone"}', value: 1 }
           - { labels: '{alertname="MillstreamStandbyNodeMissing", namespace="two"}', value: 1 }
+  # Refused connections fire at once, and the alert ends five minutes after the last one.
+  - interval: 1m
+    input_series:
+      - { series: 'millstream_refused_connections_total{instance="a", port="redis"}', values: "0x4 7x20" }
+    promql_expr_test:
+      - { expr: 'count(ALERTS) or vector(0)', eval_time: 4m, exp_samples: [{ value: 0 }] }
+      - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
+        eval_time: 6m
+        exp_samples: [{ labels: '{alertname="MillstreamConnectionsRefused"}', value: 1 }]
+      - { expr: 'count(ALERTS) or vector(0)', eval_time: 12m, exp_samples: [{ value: 0 }] }
   # An empty start fires at once, and fewer voters after the time for a replacement. Both end when they are accepted.
   - interval: 1m
     input_series:

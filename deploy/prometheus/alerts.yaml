@@ -323,3 +323,10 @@ groups:
           summary: "{{ $labels.instance }} has found a missing or damaged segment with old entries"
           description: "Check the lifecycle rules of the bucket now. The node's log names the segment."
           runbook: "docs/operations/alerts.md#millstreamsegmentdamaged"
+      - alert: MillstreamConnectionsRefused
+        expr: increase(millstream_refused_connections_total[5m]) > 0
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} has too many connections at its port {{ $labels.port }}"
+          description: "Find the client that leaks connections, or raise the limit of open files."
+          runbook: "docs/operations/alerts.md#millstreamconnectionsrefused"
