@@ -304,7 +304,8 @@ impl LostValue {
             }
             (ValueWrite::Key(KeyWrite::Persist), _) => self.expires_at_ms = None,
             (ValueWrite::Key(KeyWrite::Rename { .. }), _) if is_first && !is_last && later.has_succeeded() => {
-                if write.keys.last().is_some_and(|target| later.entry.after.value_type(target) == Some(kind)) {
+                let moved = write.keys.last().and_then(|target| later.entry.after.value_type(target));
+                if moved == Some(kind) {
                     self.doubts.insert(RENAMED);
                     self.delete(later);
                 }
@@ -331,9 +332,8 @@ impl LostValue {
                 self.follow_interval(interval, later)
             }
             (ValueWrite::Set(SetWrite::Move(member)), ValueType::Set) if is_first != is_last => {
-                if (is_first || later.has_succeeded()) && self.remove(member) && is_first {
-                    self.doubts.insert(COMPUTED);
-                }
+                let was_lost = (is_first || later.has_succeeded()) && self.remove(member);
+                self.doubts.extend((was_lost && is_first).then_some(COMPUTED));
             }
             // A member that is added again shares the fate of the live one, so pops need no case.
             (operation @ ValueWrite::Set(_), ValueType::Set)
