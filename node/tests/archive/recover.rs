@@ -205,7 +205,7 @@ fn a_job_whose_number_was_given_again_is_named_until_a_repetition_restores_it() 
     write(&cluster, &["ZREM q:delayed 1", "DEL q:1"]);
     assert_eq!(undo(&cluster, flush, false).conflicts, 0);
     let reads = ["HGET q:1 data", "ZRANGE q:delayed 0 -1", "GET q:id"];
-    assert_eq!(reads.map(|read| ask(&cluster, read).replace(' ', "")), [r#""old""#, r#"["1","2"]"#, r#""3""#]);
+    assert_eq!(reads.map(|read| ask(&cluster, read)), [r#""old""#, r#"["1" "2"]"#, r#""3""#]);
 }
 
 #[test]
