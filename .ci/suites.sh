@@ -101,7 +101,7 @@ suite languages rotation --needs=programs client/interop/languages/run.sh
 paths languages client/interop/{languages,common} client/examples/{consume-{go,java,node},order_scenario.rs}
 paths languages docs/grpc.md proto/{millstream/v1,service_config.json} client/{src,node/src,python/src}
 suite lab rotation --needs=programs client/interop/lab/run.sh
-paths lab client/{lab,cli/src/verbs/dev,interop/lab} sim-tests/timeline
+paths lab client/{lab,cli/src/verbs/dev,interop/lab} client/lab/timeline
 suite prometheus rotation --needs=programs deploy/prometheus/test.sh
 paths prometheus docs/operations/alerts.md deploy/prometheus node/metrics/src node/src/http
 suite systemd rotation --needs=programs deploy/tests/systemd.sh

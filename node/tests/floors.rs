@@ -469,7 +469,7 @@ fn the_state_machine_imports_only_from_lower_layers() {
 #[test]
 fn the_simulation_imports_only_from_lower_layers() {
     assert_imports_only_from_lower_layers("../sim-tests/src", &SIMULATION_LAYERS);
-    assert_imports_only_from_lower_layers("../sim-tests/workload/src", &WORKLOAD_LAYERS);
+    assert_imports_only_from_lower_layers("../client/lab/workload/src", &WORKLOAD_LAYERS);
 }
 
 #[test]
@@ -478,8 +478,8 @@ fn no_two_files_import_each_other() {
         [
             "streams/model",
             "../sim-tests",
-            "../sim-tests/workload",
-            "../sim-tests/timeline",
+            "../client/lab/workload",
+            "../client/lab/timeline",
             "../client",
             "../client/lab",
         ]

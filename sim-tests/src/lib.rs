@@ -14,7 +14,7 @@
 //!
 //! A module imports only from lower layers, which `node/tests/floors.rs` checks. The layers are, from the bottom:
 //!
-//! 1. [`checks`], [`history`] and [`workload`], from the package in `workload/`
+//! 1. [`checks`], [`history`] and [`workload`], from the package in `client/lab/workload`
 //! 2. [`entropy`], `json`
 //! 3. [`sample`], [`trace`]
 //! 4. [`disk`], [`net`], [`objects`], [`rpc`]
@@ -30,7 +30,7 @@
 //! The program `sim` uses this library. Only that program interposes the C library's clock and random source.
 //!
 //! The package in `process/` runs real processes, for what a simulation cannot show. It shares the clients and the checks,
-//! which are in the package in `workload/`.
+//! which are in the package in `client/lab/workload`.
 
 // The flag belongs to tokio, so cargo does not know it.
 #![expect(unexpected_cfgs)]
