@@ -68,39 +68,39 @@ suite mutants default "${simulation[@]}" mutants --sample 4 --sample-seed "$seed
 
 suite optimised-demo default --needs=programs deploy/local/run.sh --release --demo
 suite manual default --needs=programs .ci/manual
-suite redis-clients default --needs=programs client/interop/redis/run.sh --quick
-suite redis-compare default --needs=programs client/interop/redis/differential/run.sh --seconds 20 --seed 1
-suite archive default --needs=programs client/interop/archive/run.sh -k ArchiveTest -k store_is_down -k its_filter
-suite undo-drills rotation --needs=programs client/interop/archive/run.sh -k test_drill_undo
-paths undo-drills client/interop/archive/{application,test_drill_undo}.py node/streams/src/{undo,commands/merge.rs} node/service/src/archive
-suite site-drills rotation --needs=programs client/interop/archive/run.sh -k test_drill_sites -k LocationsTest -k LostBucketDrill
-paths site-drills client/interop/archive/test_{drill_sites,drill_lost_bucket,locations}.py node/replica/src/archive/{sites,standby.rs,segments}
-suite redis-secure rotation --needs=programs client/interop/redis/run.sh --quick --secure
-paths redis-secure client/interop/{secure.sh,redis/run.sh} node/{access,transport}/src node/resp/src/local/{acl,hello}.rs
+suite redis-clients default --needs=programs sim-tests/interop/redis/run.sh --quick
+suite redis-compare default --needs=programs sim-tests/interop/redis/differential/run.sh --seconds 20 --seed 1
+suite archive default --needs=programs sim-tests/interop/archive/run.sh -k ArchiveTest -k store_is_down -k its_filter
+suite undo-drills rotation --needs=programs sim-tests/interop/archive/run.sh -k test_drill_undo
+paths undo-drills sim-tests/interop/archive/{application,test_drill_undo}.py node/streams/src/{undo,commands/merge.rs} node/service/src/archive
+suite site-drills rotation --needs=programs sim-tests/interop/archive/run.sh -k test_drill_sites -k LocationsTest -k LostBucketDrill
+paths site-drills sim-tests/interop/archive/test_{drill_sites,drill_lost_bucket,locations}.py node/replica/src/archive/{sites,standby.rs,segments}
+suite redis-secure rotation --needs=programs sim-tests/interop/redis/run.sh --quick --secure
+paths redis-secure sim-tests/interop/{secure.sh,redis/run.sh} node/{access,transport}/src node/resp/src/local/{acl,hello}.rs
 paths redis-secure node/streams/src/redis/permissions.rs
-suite frameworks rotation --needs=programs client/interop/frameworks/run.sh --quick
-paths frameworks client/interop/{frameworks,redis/install.sh} node/{scripts,watch}/src node/service/src/scripts
+suite frameworks rotation --needs=programs sim-tests/interop/frameworks/run.sh --quick
+paths frameworks sim-tests/interop/{frameworks,redis/install.sh} node/{scripts,watch}/src node/service/src/scripts
 paths frameworks node/resp/src/connection node/streams/src/redis/{pubsub,scripts}.rs
-suite fakeredis rotation --needs=programs client/interop/redis/published/run.sh fakeredis
-paths fakeredis client/interop/redis/published node/streams/src/{commands/values,redis,value}
-suite failover rotation --needs=programs client/interop/failover/run.sh --quick
-paths failover client/interop/{failover,common} deploy/haproxy node/replica/src/leader node/service/src/routing
+suite fakeredis rotation --needs=programs sim-tests/interop/redis/published/run.sh fakeredis
+paths fakeredis sim-tests/interop/redis/published node/streams/src/{commands/values,redis,value}
+suite failover rotation --needs=programs sim-tests/interop/failover/run.sh --quick
+paths failover sim-tests/interop/{failover,common} deploy/haproxy node/replica/src/leader node/service/src/routing
 paths failover node/resp/src/{errors,sentinel_port,local/{cluster,info,role,sentinel},server/{outage,topology}}.rs
-suite migrate rotation --needs=programs client/interop/migrate/run.sh --quick
-paths migrate client/{migrate,cli/src/verbs/migrate} client/interop/{migrate,common} 'node/streams/src/*/import.rs'
-suite console rotation --needs=programs client/interop/console/run.sh
-paths console client/interop/console node/console/src
-suite grpc-clients rotation --needs=programs client/interop/python/run.sh --secure
-paths grpc-clients client/interop/{python,node,secure.sh} proto/millstream/{v1,admin} node/transport/src
+suite migrate rotation --needs=programs sim-tests/interop/migrate/run.sh --quick
+paths migrate client/{migrate,cli/src/verbs/migrate} sim-tests/interop/{migrate,common} 'node/streams/src/*/import.rs'
+suite console rotation --needs=programs sim-tests/interop/console/run.sh
+paths console sim-tests/interop/console node/console/src
+suite grpc-clients rotation --needs=programs sim-tests/interop/python/run.sh --secure
+paths grpc-clients sim-tests/interop/{python,node,secure.sh} proto/millstream/{v1,admin} node/transport/src
 paths grpc-clients node/api/src/{codec,credentials,errors,router}.rs
 suite python-client rotation --needs=programs client/python/test.sh
 paths python-client client/python client/examples/orders-fastapi proto/millstream/{v1,admin} node/api/src
 suite node-client rotation --needs=programs client/node/test.sh
 paths node-client client/node client/examples/orders-express proto/millstream/v1 node/api/src
-suite languages rotation --needs=programs client/interop/languages/run.sh
-paths languages client/interop/{languages,common} client/examples/{consume-{go,java,node},order_scenario.rs}
+suite languages rotation --needs=programs sim-tests/interop/languages/run.sh
+paths languages sim-tests/interop/{languages,common} client/examples/{consume-{go,java,node},order_scenario.rs}
 paths languages docs/grpc.md proto/{millstream/v1,service_config.json} client/{src,node/src,python/src}
-suite lab rotation --needs=programs client/interop/lab/run.sh
+suite lab rotation --needs=programs sim-tests/interop/lab/run.sh
 paths lab client/{lab,cli/src/verbs/dev,interop/lab} client/lab/timeline
 suite prometheus rotation --needs=programs deploy/prometheus/test.sh
 paths prometheus docs/operations/alerts.md deploy/prometheus node/metrics/src node/src/http
@@ -123,8 +123,8 @@ paths growth 'node/examples/instructions/growth.*' node/streams/src/{commands,ke
 suite catch-up release --needs=programs "$built/bounds" --catch-up --entries 200000
 suite small-streams rotation --needs=programs "$built/bounds" --small-streams 100000
 paths small-streams sim-tests/process/src/bin/bounds/{small_streams,memory}.rs node/replica/src/checkpoint node/streams/src/keyspace
-suite backlogs release --needs=programs client/interop/frameworks/run.sh --backlogs --size 200000
-suite small-disks release --needs=programs client/interop/archive/run.sh -k small_disks
+suite backlogs release --needs=programs sim-tests/interop/frameworks/run.sh --backlogs --size 200000
+suite small-disks release --needs=programs sim-tests/interop/archive/run.sh -k small_disks
 suite dist-build build env -u MILLSTREAM_NO_BUILD bash -c 'source deploy/local/cluster.sh && CLUSTER_PROFILE=dist && cluster_build'
 suite dist-no-mutants release --needs=programs --needs=dist-build .ci/no-mutants "$built/sim" dist
 suite pgo-build build env -u MILLSTREAM_NO_BUILD deploy/bench/pgo.sh
@@ -145,22 +145,22 @@ suite all-scenarios release --needs=programs "$built/sim" scenarios --jobs "$job
 suite all-mutants release --needs=programs "$built/sim" mutants --jobs "$jobs"
 suite full-sweep release --needs=programs "$built/sim" sweep --seeds "$seed..$((seed + 499))" --jobs "$jobs"
 suite sled-sweep release --needs=programs "$built/sim" sweep --engine sled --seeds "$seed..$((seed + 49))" --jobs "$jobs"
-suite lab-planted-bugs release --needs=programs client/interop/lab/run.sh --planted-bugs
+suite lab-planted-bugs release --needs=programs sim-tests/interop/lab/run.sh --planted-bugs
 suite full-determinism release --needs=programs "$built/sim" check --seeds 1..10
 suite long-model release --needs=test-build env MILLSTREAM_MODEL_COMMANDS=5000000 cargo test --workspace --test integration model::
 suite long-queues release --needs=test-build env MILLSTREAM_BACKLOG=1000000 MILLSTREAM_PAIR_ROUNDS=5 \
   cargo test --workspace --test integration queues::
 
 # The whole form of suites that run only in part above.
-suite all-redis-clients release --needs=programs client/interop/redis/run.sh
-suite all-redis-secure release --needs=programs client/interop/redis/run.sh --secure
-suite long-compare release --needs=programs client/interop/redis/differential/run.sh --seconds 600 --seed "$seed"
-suite compare-self-test release --needs=programs client/interop/redis/differential/run.sh --self-test
-suite redis-rs release --needs=programs client/interop/redis/published/run.sh redis-rs
-suite all-frameworks release --needs=programs client/interop/frameworks/run.sh
-suite all-failover release --needs=programs client/interop/failover/run.sh
-suite all-failover-secure release --needs=programs client/interop/failover/run.sh --secure
-suite all-migrations release --needs=programs client/interop/migrate/run.sh
+suite all-redis-clients release --needs=programs sim-tests/interop/redis/run.sh
+suite all-redis-secure release --needs=programs sim-tests/interop/redis/run.sh --secure
+suite long-compare release --needs=programs sim-tests/interop/redis/differential/run.sh --seconds 600 --seed "$seed"
+suite compare-self-test release --needs=programs sim-tests/interop/redis/differential/run.sh --self-test
+suite redis-rs release --needs=programs sim-tests/interop/redis/published/run.sh redis-rs
+suite all-frameworks release --needs=programs sim-tests/interop/frameworks/run.sh
+suite all-failover release --needs=programs sim-tests/interop/failover/run.sh
+suite all-failover-secure release --needs=programs sim-tests/interop/failover/run.sh --secure
+suite all-migrations release --needs=programs sim-tests/interop/migrate/run.sh
 suite python-oldest release --needs=programs client/python/test.sh --oldest
 suite upgrade-from-0.2 release --needs=programs .ci/hosts --upgrade=b2219df --minutes 2
 suite upgrade-from-0.3 release --needs=programs .ci/hosts --upgrade=e84e9cd --minutes 2

@@ -4,8 +4,8 @@
 # Published figures are those of the packaged programs.
 : "${CLUSTER_PROFILE:=dist}"
 export CLUSTER_PROFILE
-# shellcheck source=SCRIPTDIR/../../client/interop/redis/differential/servers.sh
-source "$(dirname "${BASH_SOURCE[0]}")/../../client/interop/redis/differential/servers.sh"
+# shellcheck source=SCRIPTDIR/../../sim-tests/interop/redis/differential/servers.sh
+source "$(dirname "${BASH_SOURCE[0]}")/../../sim-tests/interop/redis/differential/servers.sh"
 
 # Redis syncs each write before it answers, as a node does.
 durable=(--appendonly yes --appendfsync always --auto-aof-rewrite-percentage 0)

@@ -73,7 +73,7 @@ while (($# > 0)); do
     --only-values) appends=false mixed=false storage=false failover=false ;;
     --only-storage) appends=false mixed=false values=false failover=false ;;
     --only-failover) appends=false mixed=false values=false storage=false ;;
-    --offload) exec "$here/../../client/interop/archive/run.sh" --measure offload ;;
+    --offload) exec "$here/../../sim-tests/interop/archive/run.sh" --measure offload ;;
     --versions)
       [[ -f ${2:-} && -x $2 ]] || servers_fail "--versions needs a program" || exit 2
       other_nodes+=("$(realpath "$2")")

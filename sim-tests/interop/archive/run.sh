@@ -10,7 +10,7 @@ source "$here/../frameworks/install.sh"
 
 usage() {
   cat <<'TEXT'
-Usage: client/interop/archive/run.sh [-k TEXT | --measure [NAME...]]
+Usage: sim-tests/interop/archive/run.sh [-k TEXT | --measure [NAME...]]
 
 Runs nodes with an archive in SeaweedFS on loopback, and kills that server and the nodes under load. The drills follow the
 procedures of the manual while an application runs.

@@ -64,7 +64,7 @@ install_node() {
   node_programs=$work/node
   orders_http=$work/orders-http
   node_copy "$here/node" "$node_programs"
-  node_copy "$here/../../examples/orders-http" "$orders_http"
+  node_copy "$here/../../../client/examples/orders-http" "$orders_http"
 }
 
 # Sets `fred`.
