@@ -15,7 +15,7 @@ mod tests;
 use std::path::PathBuf;
 
 use clap::{Parser, Subcommand};
-use millstream_manual::Manual;
+use millstream_man_pages::Manual;
 use millstream_node::config::{
     CheckOptions, CheckpointOptions, ClientCertificates, Engine, LogOptions, RespMode, RespOptions, TCP_KEEPALIVE,
 };

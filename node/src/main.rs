@@ -154,7 +154,7 @@ async fn run(world: World, arguments: Arguments) -> Result<(), String> {
     if let Some(bytes) = config.limits.memory_bytes_max {
         // The true `maxmemory` is known only when the data is loaded, and the system may kill the node before that.
         let with_default_maxmemory = config.memory_warning(VALUE_MEMORY_BYTES_DEFAULT);
-        let limit = millstream_units::size::format(bytes);
+        let limit = millstream_text::size::format(bytes);
         tracing::info!(limit, with_default_maxmemory, "the system limits the memory of this node");
     }
     if let Some(problem) = peer_tls::missing_host(&config) {

@@ -15,7 +15,7 @@ pub(crate) fn missing_host(config: &Config) -> Option<String> {
     }
     let path = &config.security.peer_tls.as_ref()?.certificate;
     let content = std::fs::read(path).ok()?;
-    let encoded = CertificateDer::from_pem_slice(millstream_secret_file::bytes(&content).ok()?).ok()?;
+    let encoded = CertificateDer::from_pem_slice(millstream_text::secret_file::bytes(&content).ok()?).ok()?;
     let certificate = ParsedCertificate::try_from(&encoded).ok()?;
     let host = config.peer_advertise.rsplit_once(':')?.0.trim_matches(['[', ']']);
     let name = ServerName::try_from(host).ok()?;

@@ -3,8 +3,8 @@
 //! During the run, nothing here may write to the trace or create a hash map, whose keys come from the simulation's random numbers: a run must be
 //! the same with and without a recording.
 
+use millstream_text::number::grouped;
 use millstream_timeline::{CheckResult, Failure, Fault, Lane, Timeline};
-use millstream_units::number::grouped;
 
 use crate::checks::{self, Check, Evidence, Violation};
 use crate::describe::Description;

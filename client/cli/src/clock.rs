@@ -3,7 +3,7 @@
 use std::sync::LazyLock;
 use std::time::SystemTime;
 
-use millstream_units::time::{self, Zone};
+use millstream_text::time::{self, Zone};
 
 /// The current time; 0 if the clock is before the epoch.
 pub(crate) fn now_ms() -> u64 {

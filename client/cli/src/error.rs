@@ -3,7 +3,7 @@
 use std::io;
 
 use millstream_client::{ConsumerError, Error};
-use millstream_escape as escape;
+use millstream_text::escape;
 
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum CliError {

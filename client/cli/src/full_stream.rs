@@ -4,7 +4,7 @@ use std::sync::Once;
 use std::time::Duration;
 
 use millstream_client::{Append, Appended, Batch, BatchMode, Client, Error, OperationResult};
-use millstream_escape as escape;
+use millstream_text::escape;
 
 use crate::output::say;
 use crate::verb::mismatch;

@@ -157,13 +157,13 @@ fn in_file(path: &Path, problem: impl Display) -> CliError {
 /// The content of a file with certificates or a key.
 pub(crate) fn read(path: &Path) -> Result<Vec<u8>, CliError> {
     let content = fs::read(path).map_err(|error| in_file(path, error))?;
-    millstream_secret_file::bytes(&content).map(<[u8]>::to_vec).map_err(|error| in_file(path, error))
+    millstream_text::secret_file::bytes(&content).map(<[u8]>::to_vec).map_err(|error| in_file(path, error))
 }
 
 /// The password in a file, without a byte-order mark and the end of the line.
 pub(crate) fn password(path: &Path) -> Result<String, CliError> {
     let content = fs::read(path).map_err(|error| in_file(path, error))?;
-    millstream_secret_file::password(&content).map(str::to_owned).map_err(|error| in_file(path, error))
+    millstream_text::secret_file::password(&content).map(str::to_owned).map_err(|error| in_file(path, error))
 }
 
 #[cfg(test)]

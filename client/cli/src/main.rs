@@ -38,7 +38,7 @@ use std::time::Duration;
 use clap::parser::ValueSource;
 use clap::{ArgMatches, Args, CommandFactory, FromArgMatches, Parser, Subcommand};
 use millstream_client::{Client, ClientOptions};
-use millstream_manual::Manual;
+use millstream_man_pages::Manual;
 
 use crate::error::CliError;
 use crate::login::Login;

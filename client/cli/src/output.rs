@@ -5,7 +5,7 @@ use std::fmt;
 use std::io::{self, BufWriter, IsTerminal, Stdout, Write};
 
 use millstream_client::{DeliveredEntry, Entry, EntryId, Redelivery, Removal};
-use millstream_escape::{self as escape, bytes_as_json, bytes_as_text};
+use millstream_text::escape::{self, bytes_as_json, bytes_as_text};
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 use tokio::sync::oneshot;

@@ -5,9 +5,9 @@ use std::ops::Bound;
 use std::time::Duration;
 
 use millstream_client::{EntryId, GroupPosition, NackMode};
-use millstream_units::duration::{self, Unit};
-use millstream_units::time::{self, Direction, Time, Zone};
-use millstream_units::{Error, size};
+use millstream_text::duration::{self, Unit};
+use millstream_text::time::{self, Direction, Time, Zone};
+use millstream_text::{Error, size};
 
 use crate::clock;
 use crate::output::warn;

@@ -1,6 +1,6 @@
 //! Tables as lines of text. Widths are columns of a terminal, of which a wide character takes two.
 
-use millstream_escape as escape;
+use millstream_text::escape;
 use serde_json::Value;
 use unicode_width::UnicodeWidthStr;
 

@@ -65,7 +65,7 @@ impl FromStr for Targets {
 /// Parses the delay of [`Fault::Slow`]: 1 ms to a minute, with a unit.
 pub fn parse_delay(text: &str) -> Result<Duration, String> {
     let range = Duration::from_millis(1)..=Duration::from_secs(60);
-    let delay = millstream_units::duration::parse(text).ok().filter(|delay| range.contains(delay));
+    let delay = millstream_text::duration::parse(text).ok().filter(|delay| range.contains(delay));
     delay.ok_or_else(|| "expected a time with a unit, from 1ms to 60s".to_owned())
 }
 

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use futures::future::join_all;
-use millstream_escape::bytes_as_text;
 use millstream_streams::redis::Flag;
+use millstream_text::escape::bytes_as_text;
 use serde_json::{Value, json};
 
 use crate::error::{Error, Result};

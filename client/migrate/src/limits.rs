@@ -1,8 +1,8 @@
 //! What a server can store.
 
-use millstream_escape::bytes_as_text;
 use millstream_streams::Fields;
 use millstream_streams::limits::{NAME_BYTES_MAX, STRING_BYTES_MAX};
+use millstream_text::escape::bytes_as_text;
 
 use crate::error::{Error, Result};
 use crate::net::info::Info;

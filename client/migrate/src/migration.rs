@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::time::Duration;
 
-use millstream_escape::bytes_as_text;
+use millstream_text::escape::bytes_as_text;
 
 use crate::context::{Context, Database};
 use crate::error::{Error, Result};

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, HashSet};
 use std::io;
 
 use indicatif::ProgressBar;
-use millstream_escape::{bytes_as_json, bytes_as_text};
+use millstream_text::escape::{bytes_as_json, bytes_as_text};
 use serde_json::{Value, json};
 use xxhash_rust::xxh3::xxh3_128;
 

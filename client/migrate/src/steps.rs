@@ -3,7 +3,7 @@
 use std::os::unix::ffi::OsStrExt;
 use std::time::{Duration, Instant};
 
-use millstream_escape::bytes_as_text;
+use millstream_text::escape::bytes_as_text;
 use serde_json::json;
 
 use crate::clients::Clients;

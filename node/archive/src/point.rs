@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use millstream_units::time::{self, Zone};
+use millstream_text::time::{self, Zone};
 use serde::Serialize;
 
 /// The state after a log entry.

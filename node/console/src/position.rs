@@ -1,9 +1,9 @@
 //! Parses durations, times, and places in a stream that are given as ids or times.
 
 use millstream_streams::EntryId;
-use millstream_units::Error;
-use millstream_units::duration;
-use millstream_units::time::{self, Direction, Zone};
+use millstream_text::Error;
+use millstream_text::duration;
+use millstream_text::time::{self, Direction, Zone};
 
 use super::failure::{Failure, Result};
 

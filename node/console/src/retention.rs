@@ -52,7 +52,7 @@ mod tests {
     fn a_size_survives_its_form() {
         assert_eq!([0, 1_000, 1_536 << 10, 1 << 30].map(exact_size), ["0B", "1000B", "1536KiB", "1GiB"]);
         for bytes in [0, 1_000, 3 << 20, u64::MAX] {
-            assert_eq!(millstream_units::size::parse(&exact_size(bytes)).ok(), Some(bytes));
+            assert_eq!(millstream_text::size::parse(&exact_size(bytes)).ok(), Some(bytes));
         }
     }
 }

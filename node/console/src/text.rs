@@ -4,7 +4,7 @@ use std::fmt::Write;
 
 use millstream_node_service::words;
 use millstream_streams::{EntryId, age_ms};
-use millstream_units::time::{self, Zone};
+use millstream_text::time::{self, Zone};
 
 /// A list shows at most this many bytes of a name or value.
 const PREVIEW_BYTES: usize = 120;
@@ -27,7 +27,7 @@ pub(super) fn counted(count: impl Number, singular: &str, plural: &str) -> Strin
 }
 
 pub(super) fn duration(ms: impl Number) -> String {
-    millstream_units::duration::spaced(ms.get())
+    millstream_text::duration::spaced(ms.get())
 }
 
 pub(super) fn date(unix_ms: impl Number) -> String {
@@ -40,7 +40,7 @@ fn escape(bytes: &[u8], keeps_lines: bool) -> String {
     for chunk in bytes.utf8_chunks() {
         for c in chunk.valid().chars() {
             let is_kept = keeps_lines && matches!(c, '\n' | '\t');
-            if millstream_escape::is_unsafe(c) && !is_kept {
+            if millstream_text::escape::is_unsafe(c) && !is_kept {
                 text.extend(c.escape_default());
             } else {
                 text.push(c);
@@ -101,7 +101,7 @@ impl Preview {
 
 /// Formats a size in bytes: `512 B`, `1.5 MiB`.
 pub(super) fn size(bytes: impl Number) -> String {
-    millstream_units::size::format(bytes.get())
+    millstream_text::size::format(bytes.get())
 }
 
 /// The time in an id; empty if the id is no time.

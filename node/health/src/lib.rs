@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use millstream_proto::admin::v1::{HealthFacts, Member};
 use millstream_proto::status::{CLOCK_OFFSET_MS_MAX, lag};
-use millstream_units::duration;
+use millstream_text::duration;
 
 /// Log entries by which a healthy member may lag, unless an option says otherwise.
 pub const LAG_MAX: u64 = 2_000;
@@ -88,7 +88,8 @@ pub fn problems(facts: &[HealthFacts], lag_max: u64) -> Vec<Problem> {
             Kind::Archive => cluster.archive(),
             Kind::Hold => Vec::from_iter(cluster.hold()),
         };
-        problems.extend(texts.iter().map(|text| Problem { kind, text: millstream_escape::line(text).into_owned() }));
+        problems
+            .extend(texts.iter().map(|text| Problem { kind, text: millstream_text::escape::line(text).into_owned() }));
     }
     problems
 }

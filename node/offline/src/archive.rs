@@ -55,7 +55,7 @@ pub(super) async fn run(
         ArchiveTool::Status { source, json } => {
             let absent = || ArchiveError::Invalid(format!("{} is no directory and no URL", source.display()));
             let content = store.archive_at(&source, &on_progress).await?.ok_or_else(absent)?.content().await?;
-            let size = millstream_units::size::format(content.bytes);
+            let size = millstream_text::size::format(content.bytes);
             let mut text = format!("cluster {}: {size}, bases: {}", content.cluster_id, content.bases);
             text.extend(content.windows.iter().map(|window| format!("\ncan be restored {window}")));
             text.extend(content.problems.iter().map(|problem| format!("\nproblem: {problem}")));

@@ -3,13 +3,13 @@
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use millstream_escape::bytes_as_text;
 use millstream_node_archive::{ArchiveError, Until};
 use millstream_node_config::{Engine, LogOptions};
 use millstream_node_replica::{self as replica, OnProgress, Restore, RestoreError, Restored};
 use millstream_node_world::World;
 use millstream_streams::Overdue;
-use millstream_units::time::{self, Zone};
+use millstream_text::escape::bytes_as_text;
+use millstream_text::time::{self, Zone};
 
 use super::source::StoreArguments;
 

@@ -12,7 +12,7 @@ use millstream_node_types::NodeId;
 use millstream_streams::levels::VERSION_0_6;
 use millstream_streams::limits::DATABASES;
 use millstream_streams::{Expectations, OtherCluster, Refusal, SetExpectations};
-use millstream_units::time::{self, Zone};
+use millstream_text::time::{self, Zone};
 
 use super::handle::Replica;
 use super::locations::Locations;

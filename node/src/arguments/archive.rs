@@ -38,12 +38,12 @@ pub(crate) struct ArchiveArguments {
 }
 
 fn window(text: &str) -> Result<Duration, String> {
-    let window = millstream_units::duration::parse(text).map_err(|error| error.to_string())?;
+    let window = millstream_text::duration::parse(text).map_err(|error| error.to_string())?;
     if window < WINDOW_MIN { Err(format!("must be at least {}s", WINDOW_MIN.as_secs())) } else { Ok(window) }
 }
 
 fn cache_bytes(text: &str) -> Result<usize, String> {
-    let bytes = millstream_units::size::parse(text).map_err(|error| error.to_string())?;
+    let bytes = millstream_text::size::parse(text).map_err(|error| error.to_string())?;
     usize::try_from(bytes)
         .ok()
         .filter(|bytes| CACHE_BYTES_MIN <= *bytes)

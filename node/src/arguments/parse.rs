@@ -1,8 +1,8 @@
 //! Parsers for the values of flags. Each error says what was expected.
 
 use millstream_streams::limits::{ADDRESS_BYTES_MAX, ENTRY_BYTES_MAX};
-use millstream_units::duration::{self, Unit};
-use millstream_units::size;
+use millstream_text::duration::{self, Unit};
+use millstream_text::size;
 
 /// Maximum of TCP keepalive on Linux, in seconds.
 const TCP_KEEPALIVE_MAX: u64 = 32_767;

@@ -3,7 +3,7 @@
 use clap::Args;
 use millstream_node::config::{ArchiveOptions, RestoreOptions, RestorePoint};
 use millstream_node::offline::{ARCHIVE_HEADING, StoreArguments};
-use millstream_units::time::{self, Zone};
+use millstream_text::time::{self, Zone};
 
 #[derive(Args)]
 pub(crate) struct RestoreFlags {

@@ -36,7 +36,8 @@ impl Arguments {
 
         let cluster_secret = self.cluster_secret_file.as_ref().map(|path| {
             let content = read(path)?;
-            let secret = millstream_secret_file::bytes(&content).map_err(|error| in_file(path, &error))?.trim_ascii();
+            let secret =
+                millstream_text::secret_file::bytes(&content).map_err(|error| in_file(path, &error))?.trim_ascii();
             match secret.len() {
                 ..SECRET_BYTES_MIN => Err(format!("{}: the secret must have {SECRET_BYTES_MIN} bytes", path.display())),
                 _ => Ok(Secret::new(secret)),
@@ -45,7 +46,7 @@ impl Arguments {
         let administrator = match (&self.admin_file, &self.administrator) {
             (Some(path), _) => {
                 let content = read(path)?;
-                let text = millstream_secret_file::password(&content).map_err(|error| in_file(path, &error))?;
+                let text = millstream_text::secret_file::password(&content).map_err(|error| in_file(path, &error))?;
                 Some(text.parse::<Administrator>().map_err(|problem| in_file(path, &problem))?)
             }
             (None, Some(text)) => Some(text.parse().map_err(|problem| format!("MILLSTREAM_ADMIN: {problem}"))?),

@@ -7,8 +7,8 @@ use clap::Subcommand;
 use indicatif::ProgressBar;
 use millstream_client::proto::admin::{self as pb, RestorePoint, RestoreWindow};
 use millstream_client::{ArchiveRequest, Client};
-use millstream_escape as escape;
-use millstream_units::size;
+use millstream_text::escape;
+use millstream_text::size;
 use serde_json::{Value, json};
 
 use crate::clock;

@@ -3,8 +3,8 @@
 use clap::Args;
 use millstream_client::Client;
 use millstream_client::proto::admin as pb;
-use millstream_escape as escape;
-use millstream_units::time::{self, Zone};
+use millstream_text::escape;
+use millstream_text::time::{self, Zone};
 use serde_json::{Value, json};
 
 use super::archive::call;

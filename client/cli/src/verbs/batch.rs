@@ -6,8 +6,8 @@ use std::path::{Path, PathBuf};
 
 use clap::{Args, Parser};
 use millstream_client::{BatchMode, Client, Error};
-use millstream_escape as escape;
 use millstream_proto::reasons;
+use millstream_text::escape;
 use serde_json::{Value, json};
 
 use crate::error::CliError;

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use clap::Args;
 use millstream_client::{Client, Consumer, ConsumerEvent, ConsumerTotals, Delivery, Failure, SettleAction};
-use millstream_units::duration::{self, Unit};
+use millstream_text::duration::{self, Unit};
 use serde_json::json;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::Notify;

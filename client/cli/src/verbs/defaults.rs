@@ -6,8 +6,8 @@ use std::time::Duration;
 use clap::{Args, Subcommand};
 use futures::{Stream, TryStreamExt};
 use millstream_client::{Client, Defaults, Error, OffloadLimits, Policy, SettingChange};
-use millstream_escape::{self as escape, bytes_as_json, bytes_as_text};
-use millstream_units::{duration, size};
+use millstream_text::escape::{self, bytes_as_json, bytes_as_text};
+use millstream_text::{duration, size};
 use serde_json::{Value, json};
 
 use super::capacity::{capacity_as_json, capacity_as_text, capacity_of};

@@ -2,7 +2,7 @@
 
 use clap::Args;
 use millstream_client::{Client, EntryId, Explanation};
-use millstream_escape as escape;
+use millstream_text::escape;
 use serde_json::json;
 
 use crate::error::CliError;

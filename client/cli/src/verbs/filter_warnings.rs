@@ -1,7 +1,7 @@
 //! Warns of a filter that is valid, but probably makes a group skip the entries that the user wants.
 
 use millstream_client::{Client, Entry, FieldCondition, FieldTest, Range};
-use millstream_escape::bytes_as_text;
+use millstream_text::escape::bytes_as_text;
 
 use crate::output::warn;
 

@@ -8,7 +8,7 @@ use clap::Args;
 use millstream_client::Client;
 use millstream_client::proto::admin::key_selection::Keys;
 use millstream_client::proto::admin::{self as pb};
-use millstream_escape as escape;
+use millstream_text::escape;
 use serde_json::json;
 
 use super::archive::{call, point_json, point_text, window_text};

@@ -5,7 +5,7 @@ use millstream_client::{
     Capacity, Client, ConsumerDetails, Entry, Error, GroupDetails, InspectStream, Operation, OperationResult,
     PendingDetails, StreamDetails, StreamInfo,
 };
-use millstream_escape as escape;
+use millstream_text::escape;
 use serde_json::{Value, json};
 
 use crate::error::CliError;

@@ -7,7 +7,7 @@ use std::time::Duration;
 use clap::Args;
 use millstream_client::Client;
 use millstream_client::proto::admin as pb;
-use millstream_units::{duration, size};
+use millstream_text::{duration, size};
 use serde_json::json;
 
 use super::archive::call;

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use clap::{Args, Subcommand};
 use millstream_client::{AckAndDelete, EntryId, ListPending, Operation, OperationResult, PendingSummary};
-use millstream_escape as escape;
+use millstream_text::escape;
 use serde_json::json;
 
 use crate::error::CliError;

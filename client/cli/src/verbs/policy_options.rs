@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use clap::{Args, ValueEnum};
 use millstream_client::{FieldCondition, FieldTest, Policy, PolicyOption, RateLimit};
-use millstream_escape::{bytes_as_json, bytes_as_text};
+use millstream_text::escape::{bytes_as_json, bytes_as_text};
 use serde_json::{Value, json};
 
 use super::filter_warnings;

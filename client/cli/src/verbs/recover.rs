@@ -9,8 +9,8 @@ use millstream_client::Client;
 use millstream_client::proto::admin::key_selection::Keys;
 use millstream_client::proto::admin::recover_key_request::Before;
 use millstream_client::proto::admin::{self as pb};
-use millstream_escape as escape;
-use millstream_units::time::{self, Zone};
+use millstream_text::escape;
+use millstream_text::time::{self, Zone};
 use serde_json::json;
 
 use super::archive::{call, point_json, point_text};

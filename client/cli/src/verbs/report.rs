@@ -2,7 +2,7 @@
 
 use clap::Args;
 use millstream_client::{Client, GroupHealth, GroupReport};
-use millstream_escape::bytes_as_text;
+use millstream_text::escape::bytes_as_text;
 use serde_json::{Value, json};
 
 use crate::error::CliError;
@@ -113,7 +113,7 @@ pub(crate) fn health(group: &GroupReport) -> String {
 
 /// Milliseconds in their two largest units, rounded down; `-` if they are unknown.
 pub(crate) fn age(ms: Option<u64>) -> String {
-    ms.map_or_else(|| "-".to_owned(), millstream_units::duration::compact)
+    ms.map_or_else(|| "-".to_owned(), millstream_text::duration::compact)
 }
 
 /// The line that replaces an empty table.

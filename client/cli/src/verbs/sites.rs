@@ -8,8 +8,8 @@ use clap::Args;
 use indicatif::ProgressBar;
 use millstream_client::proto::admin::{self as pb, SwitchStep};
 use millstream_client::{Client, ClientOptions, Error, Switched};
-use millstream_escape as escape;
 use millstream_proto::v1::ErrorReason;
+use millstream_text::escape;
 use serde_json::json;
 use tokio::signal::unix::{SignalKind, signal};
 

@@ -62,7 +62,7 @@ type Mistake = (Range<usize>, String);
 
 /// Parses a time of at most an hour, with a unit.
 pub fn parse_time(text: &str) -> Result<Duration, String> {
-    let time = millstream_units::duration::parse(text).ok().filter(|time| *time <= DURATION_MAX);
+    let time = millstream_text::duration::parse(text).ok().filter(|time| *time <= DURATION_MAX);
     time.ok_or_else(|| "expected a time of at most 1h with a unit, such as 500ms, 10s or 2m".to_owned())
 }
 

@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use millstream_client::{Client, ClientOptions, TcpConnector};
+use millstream_text::number::grouped;
 use millstream_timeline::{CheckResult, Failure};
-use millstream_units::number::grouped;
 use millstream_workload::checks::{self, Check, Evidence, ReplicaEnd};
 use millstream_workload::clients::Workload;
 use millstream_workload::history::History;

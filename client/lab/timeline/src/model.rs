@@ -1,7 +1,7 @@
 //! The data of a report.
 
 use millstream_client::{NodeRole, NodeStatus};
-use millstream_units::number::grouped;
+use millstream_text::number::grouped;
 use millstream_workload::checks::{Check, Evidence, Violation, counted};
 use millstream_workload::history::Call;
 use serde::Serialize;

@@ -1,7 +1,7 @@
 //! The report as a page of HTML. The templates escape markup, and [`clip`] escapes control characters.
 
 use askama::Template;
-use millstream_units::number::grouped;
+use millstream_text::number::grouped;
 
 use crate::Timeline;
 use crate::chart::{self, Chart};

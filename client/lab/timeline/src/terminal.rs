@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use millstream_units::number::grouped;
+use millstream_text::number::grouped;
 
 use crate::operations::{request, result};
 use crate::program::pauses;

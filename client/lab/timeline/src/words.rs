@@ -1,13 +1,13 @@
 //! Numbers, times and users' text, as both forms of the report write them.
 
 use millstream_client::NodeRole;
-use millstream_units::number::grouped;
+use millstream_text::number::grouped;
 
 use crate::{FaultKind, NodeState};
 
 /// The text as one line without control characters, shortened to `chars_max` characters.
 pub(crate) fn clip(text: &str, chars_max: usize) -> String {
-    let line = millstream_escape::line(text);
+    let line = millstream_text::escape::line(text);
     if line.chars().count() <= chars_max {
         return line.into_owned();
     }
@@ -29,7 +29,7 @@ pub(crate) fn length(ms: u64) -> String {
     match ms {
         0 => "< 1 ms".to_owned(),
         1_000..60_000 => format!("{} s", (ms / 100) as f64 / 10.0),
-        _ => millstream_units::duration::spaced(ms),
+        _ => millstream_text::duration::spaced(ms),
     }
 }
 

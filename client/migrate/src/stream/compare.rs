@@ -1,7 +1,7 @@
 //! Compares a stream in the source with that in the target.
 
-use millstream_escape::bytes_as_text;
 use millstream_streams::EntryId;
+use millstream_text::escape::bytes_as_text;
 
 use super::entries::{self, Mismatch};
 use super::groups::consumers_of_both;

@@ -5,8 +5,8 @@
 
 use std::cell::{Cell, RefCell};
 
-use millstream_escape::bytes_as_text;
 use millstream_streams::redis::glob;
+use millstream_text::escape::bytes_as_text;
 
 use super::info::StreamInfo;
 use crate::error::{Error, Result};

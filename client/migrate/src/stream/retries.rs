@@ -5,9 +5,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use millstream_escape::bytes_as_text;
 use millstream_streams::EntryId;
 use millstream_streams::limits::DELIVERY_COUNT_MAX;
+use millstream_text::escape::bytes_as_text;
 
 use super::info::{Group, StreamInfo};
 use super::{entries, pending};

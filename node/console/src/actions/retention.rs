@@ -38,7 +38,7 @@ pub(super) fn controls(retention: &Retention) -> Vec<Control> {
 
 pub(super) fn parse(form: &Parameters, now_ms: u64) -> Result<Retention> {
     let size = |text| {
-        millstream_units::size::parse(text)
+        millstream_text::size::parse(text)
             .map_err(|_| Failure::invalid("The maximum size must be a size such as 1GiB."))
     };
     let limits = Retention {

@@ -39,7 +39,7 @@ impl CredentialsFile {
     pub(crate) fn parse(&self, content: std::io::Result<Vec<u8>>) -> Result<AwsCredential, String> {
         let in_file = |problem: String| format!("{}: {problem}", self.path.display());
         let content = content.map_err(|error| in_file(error.to_string()))?;
-        let content = millstream_secret_file::bytes(&content).map_err(|error| in_file(error.to_string()))?;
+        let content = millstream_text::secret_file::bytes(&content).map_err(|error| in_file(error.to_string()))?;
         let text = String::from_utf8_lossy(content);
         let optional = |name: &str| {
             let settings = text.trim_start_matches('\u{feff}').lines().filter_map(|line| line.split_once('='));

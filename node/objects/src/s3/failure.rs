@@ -75,7 +75,7 @@ impl Failure {
             text = text.replace(secret, "***").replace(&percent_encoded(secret), "***");
         }
         let text: String = text.chars().take(CHARACTERS_MAX).collect();
-        Self { kind, text: millstream_escape::line(&text).into_owned() }
+        Self { kind, text: millstream_text::escape::line(&text).into_owned() }
     }
 }
 

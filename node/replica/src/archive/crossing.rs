@@ -7,7 +7,7 @@
 
 use millstream_node_archive::{ArchiveError, Folder, LogName, LogObject, Point, Until};
 use millstream_streams::{Command, Proposal, TimeOffset};
-use millstream_units::time::{self, Zone};
+use millstream_text::time::{self, Zone};
 
 use super::replay::{Replay, Replayer};
 

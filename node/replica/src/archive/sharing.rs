@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use millstream_node_archive::{Archive, ArchiveError, Folder, NodeName, NodeObject, find_segment};
 use millstream_node_types::NodeId;
 use millstream_streams::mutant;
-use millstream_units::duration;
+use millstream_text::duration;
 use openraft::async_runtime::WatchReceiver;
 use tokio::time::Instant;
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use millstream_node_archive::{Archive, ArchiveError, Heartbeat, LogName};
 use millstream_streams::mutant;
-use millstream_units::duration;
+use millstream_text::duration;
 use tokio::time::Instant;
 
 use super::progress::Subject;

@@ -9,7 +9,7 @@ use millstream_node_replica::{OnProgress, Replay};
 use millstream_objects::Retries;
 use millstream_streams::undo::{EntryReader, KeyCopy, Page, TEMPORARY_PREFIX};
 use millstream_streams::{DeleteStream, EntryId, Import, ImportStep, Imported, Key, Offload, Refusal, Reply};
-use millstream_units::size;
+use millstream_text::size;
 
 use crate::{Caller, Error, Result, Service, Unavailable};
 

@@ -95,7 +95,7 @@ impl Importer<'_> {
         let action = Action { key: Some(target.clone()), ..Action::administrative("cluster|recover", detail) };
         service.audit_as(caller.name(), caller.origin, action, Effect::Done(Some(log_index)));
         notes.extend(summary.has_expiry.then(|| "the expiry of the key or of its fields was removed".to_owned()));
-        notes.extend(describe_retention(summary.retention, millstream_units::duration::exact));
+        notes.extend(describe_retention(summary.retention, millstream_text::duration::exact));
         Ok(Recovery { from, summary, was_present: false, notes })
     }
 

@@ -118,7 +118,7 @@ impl Planned {
         };
         let Plan { copy, second_copy, restored, mut notes, problems, removed_retention, .. } =
             plan.unwrap_or_else(|conflict| Plan { notes: vec![conflict], ..Plan::default() });
-        notes.extend(describe_retention(removed_retention, millstream_units::duration::exact));
+        notes.extend(describe_retention(removed_retention, millstream_text::duration::exact));
         let (key, kind) = (loss.damage.key.clone(), loss.damage.kind);
         let mut result = UndoneKey { key, kind, log_index: loss.log_index, outcome, restored, notes };
         problems.into_iter().rev().for_each(|problem| result.add_problem(problem));
@@ -224,7 +224,7 @@ impl Service {
         let Some(mut keys) = done? else { return Ok(None) };
         for key in &mut keys {
             key.notes.extend(
-                retentions.get(&key.key).and_then(|it| describe_retention(*it, millstream_units::duration::exact)),
+                retentions.get(&key.key).and_then(|it| describe_retention(*it, millstream_text::duration::exact)),
             );
         }
         let count = |outcome| keys.iter().filter(|key| key.outcome == outcome).count() as u64;
@@ -356,7 +356,7 @@ impl Importer<'_> {
             for (stream, retention) in trimming {
                 retentions.insert(stream.clone(), retention);
                 // The result has this note too, but the call may be interrupted.
-                let note = describe_retention(retention, millstream_units::duration::exact).unwrap_or_default();
+                let note = describe_retention(retention, millstream_text::duration::exact).unwrap_or_default();
                 let action = Action { key: Some(stream.clone()), ..Action::administrative("cluster|recover", note) };
                 let remove = ConfigureStream {
                     stream,

@@ -1,8 +1,8 @@
 //! Numbers and times as people read them.
 
-pub(crate) use millstream_units::duration::spaced as duration;
-pub use millstream_units::number::grouped as number;
-use millstream_units::time::{self, Zone};
+pub(crate) use millstream_text::duration::spaced as duration;
+pub use millstream_text::number::grouped as number;
+use millstream_text::time::{self, Zone};
 
 /// A number with the words that fit it: `1 entry waits`, `2 entries wait`.
 pub fn counted(count: u64, singular: &str, plural: &str) -> String {

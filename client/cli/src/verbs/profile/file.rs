@@ -114,7 +114,7 @@ impl Profiles {
         if BYTES_MAX < content.len() as u64 {
             return Err("larger than 1 MiB".to_owned());
         }
-        let content = millstream_secret_file::bytes(content).map_err(|error| error.to_string())?;
+        let content = millstream_text::secret_file::bytes(content).map_err(|error| error.to_string())?;
         let text = str::from_utf8(content).map_err(|_| "not UTF-8")?;
         // The full error would quote the line, which may contain a password.
         let mut profiles: Self = toml::from_str(text).map_err(|error| {

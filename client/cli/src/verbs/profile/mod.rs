@@ -7,7 +7,7 @@ use std::path::PathBuf;
 
 use clap::Subcommand;
 use millstream_client::{Client, ClientOptions};
-use millstream_escape as escape;
+use millstream_text::escape;
 use serde_json::{Value, json};
 
 use self::file::{Profile, Profiles};

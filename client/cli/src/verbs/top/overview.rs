@@ -1,7 +1,7 @@
 //! The latest answers of the cluster, for the screen and for plain output.
 
 use millstream_client::{Error, ReportPage};
-use millstream_escape as escape;
+use millstream_text::escape;
 use serde_json::{Value, json};
 
 use super::groups::Groups;

@@ -3,7 +3,7 @@
 use std::io;
 
 use futures::StreamExt;
-use millstream_units::time::{self, Zone};
+use millstream_text::time::{self, Zone};
 
 use super::overview::Overview;
 use super::source::Source;

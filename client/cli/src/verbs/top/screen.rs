@@ -1,7 +1,7 @@
 //! The state of the live view, and the effect of keys on it.
 
 use millstream_client::{Error, Explanation, ReportPage};
-use millstream_escape as escape;
+use millstream_text::escape;
 use ratatui::crossterm::event::{KeyCode, KeyEvent, KeyModifiers};
 
 use super::groups::Group;

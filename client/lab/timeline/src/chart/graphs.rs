@@ -1,6 +1,6 @@
 //! The rows that show the clients' calls: appends, latencies and errors.
 
-use millstream_units::number::grouped;
+use millstream_text::number::grouped;
 use millstream_workload::history::Call;
 
 use super::{Chart, Row, round_up};
