@@ -35,7 +35,7 @@ source "$suite/../../../deploy/local/cluster.sh"
 source "$CLUSTER_ROOT/.ci/checks/tools.sh"
 # shellcheck source=SCRIPTDIR/../redis/install.sh
 source "$here/install.sh"
-# shellcheck source=SCRIPTDIR/../../node/tools.sh
+# shellcheck source=SCRIPTDIR/../../../client/node/tools.sh
 source "$CLUSTER_ROOT/client/node/tools.sh"
 # shellcheck source=SCRIPTDIR/install.sh
 source "$suite/install.sh"
