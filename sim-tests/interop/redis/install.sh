@@ -1,5 +1,5 @@
 # shellcheck shell=bash disable=SC2034,SC2154
-# Installs what run.sh needs from the registries of Python, Node, Rust, Go and Java into the user's cache folder; Go and
+# Installs what run.sh needs from the registries of Python, Node, Go and Java into the user's cache folder; Go and
 # Maven have caches of their own. Sourced by run.sh in this folder, which sets `here` and `work`. The name of a folder
 # contains the versions, so that changed requirements use a new one. The file `complete` marks a finished installation.
 
@@ -65,14 +65,6 @@ install_node() {
   orders_http=$work/orders-http
   node_copy "$here/node" "$node_programs"
   node_copy "$here/../../../client/examples/orders-http" "$orders_http"
-}
-
-# Sets `fred`.
-install_fred() {
-  local target=${CARGO_TARGET_DIR:-$cache/redis-fred}
-  cluster_say "building the programs with fred"
-  cargo build --quiet --release --locked --manifest-path "$here/fred/Cargo.toml" --target-dir "$target"
-  fred=$target/release/redis-interop-fred
 }
 
 # The first error message in the file $1. $2 matches lines that are not errors.

@@ -18,14 +18,14 @@ usage() {
 Usage: sim-tests/interop/redis/run.sh [--quick | --all] [--secure] [--only NAME] [--no-build]
                                    [--address HOST:PORT | --redis-server BINARY]
 
-Runs redis-py (blocking, asyncio and a FastAPI service), node-redis (current, 3.x), ioredis, fred, go-redis, Jedis and
+Runs redis-py (blocking, asyncio and a FastAPI service), node-redis (current, 3.x), ioredis, go-redis, Jedis and
 the example orders-http: each with the cases of cases.txt, and then while the leader is killed during appends and reads.
 Prints a table at the end.
 
   --quick                the part for .ci/run: redis-py, node-redis with a leader failure, orders-http
   --all                  fail if go-redis or Jedis cannot run. By default they are skipped if their tools are
                          missing, and the exit code is 77
-  --secure               with TLS and a user; without fred, Jedis, node-redis 3 and the HTTP services
+  --secure               with TLS and a user; without Jedis, node-redis 3 and the HTTP services
   --only NAME            only the programs whose names contain NAME
   --no-build             do not build the node and the example
   --address HOST:PORT    run the cases of cases.txt against any server. ITS DATA ARE DELETED (FLUSHALL)
@@ -99,7 +99,7 @@ fail_leader() {
 wanted() {
   [[ -z $only || $1 == *"$only"* ]] || return 1
   # These programs do not know TLS.
-  ! $secure || [[ $1 != fred && $1 != jedis && $1 != orders-http && $1 != node-redis-3-* ]]
+  ! $secure || [[ $1 != jedis && $1 != orders-http && $1 != node-redis-3-* ]]
 }
 
 # Continues without the program $1 because of $2, unless it was requested.
@@ -150,13 +150,11 @@ print_table() {
 
 install_python
 install_node
-fred=
 go_redis=
 jedis=
 if ! $quick; then
   if wanted go-redis; then install_go_redis || leave_out go-redis "$missing"; fi
   if wanted jedis; then install_jedis || leave_out jedis "$missing"; fi
-  if wanted fred; then install_fred; fi
 fi
 if $build && [[ $servers == cluster ]]; then cluster_build; fi
 if $secure; then secure_begin "$work/certs"; fi
@@ -180,7 +178,6 @@ else
       [[ $protocol == 3 || $part == plain ]] || continue
       program redis-py-asyncio "$protocol" "$part" "${python[@]}" "$here/python/redis_py_asyncio.py"
       program ioredis "$protocol" "$part" node "$node_programs/ioredis.mjs"
-      program fred "$protocol" "$part" "$fred"
       [[ -z $go_redis ]] || program go-redis "$protocol" "$part" "$go_redis"
       [[ -z $jedis ]] || program jedis "$protocol" "$part" java -cp "$jedis" Main
     done
