@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::support::{Clients, Network, append_to, check_refused, eventually, field, id, new_entries, seconds};
-use crate::support::{Directory, single_node, with_stable_leader};
+use crate::support::{Directory, Pauses, single_node, with_stable_leader};
 use millstream_node::config::Config;
 use millstream_node::replica::{LeaderHint, Leadership};
 use millstream_node::server::Server;
@@ -18,6 +18,7 @@ struct Cluster {
     network: Network,
     servers: BTreeMap<u64, Server>,
     _directory: Directory,
+    pauses: Pauses,
 }
 
 fn address(id: u64) -> String {
@@ -43,7 +44,8 @@ impl Cluster {
             let world = World { net: Arc::new(network.clone()), ..directory.world() };
             servers.insert(id, Server::start(world, config).await.expect("the node starts"));
         }
-        let cluster = Self { network, servers, _directory: directory };
+        let cluster = Self { network, servers, _directory: directory, pauses: Pauses::default() };
+        cluster.pauses.watch(&tokio::runtime::Handle::current());
         eventually("a leader that everyone can reach", || cluster.leader().is_some()).await;
         cluster
     }

@@ -5,6 +5,7 @@
 mod abort;
 mod clock;
 pub(crate) mod fs;
+mod pauses;
 pub(crate) mod sparse;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -34,9 +35,13 @@ use tonic::transport::{Channel, Endpoint};
 pub(crate) use self::abort::Directory;
 use self::abort::UnlessKilled;
 use self::clock::ShiftedClock;
+pub(crate) use self::pauses::Pauses;
 
 /// A test fails if it waits longer for any event.
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(60);
+
+/// The shortest election timeout of [`with_stable_leader`].
+const STABLE_ELECTION_MS: u64 = 10_000;
 
 /// Bytes in flight on one connection.
 const PIPE_BYTES: usize = 256 << 10;
@@ -127,6 +132,7 @@ pub(crate) struct Cluster {
     disks: BTreeMap<u64, Arc<dyn Fs>>,
     clocks: BTreeMap<u64, Arc<ShiftedClock>>,
     running: BTreeMap<u64, Running>,
+    pauses: Pauses,
 }
 
 struct Running {
@@ -196,6 +202,7 @@ impl Cluster {
             disks: BTreeMap::new(),
             clocks: BTreeMap::new(),
             running: BTreeMap::new(),
+            pauses: Pauses::default(),
         };
         for id in 1..=nodes {
             let mut config = cluster.config(id);
@@ -260,6 +267,9 @@ impl Cluster {
         let server = runtime.block_on(Server::start(world, self.configs[&id].clone()));
         match server {
             Ok(server) => {
+                if self.configs[&id].raft.election_ms_min == STABLE_ELECTION_MS {
+                    self.pauses.watch(runtime.handle());
+                }
                 self.running.insert(id, Running { runtime, server, killed, threads });
                 Ok(())
             }
@@ -411,8 +421,9 @@ pub(crate) fn single_node() -> Config {
 }
 
 /// Lets a leader survive the pauses of a busy machine. For tests that load their nodes and need no election.
+/// A node that blocks its own runtime still fails the test: see [`Pauses`].
 pub(crate) fn with_stable_leader(config: &mut Config) {
-    (config.raft.election_ms_min, config.raft.election_ms_max) = (10_000, 20_000);
+    (config.raft.election_ms_min, config.raft.election_ms_max) = (STABLE_ELECTION_MS, 2 * STABLE_ELECTION_MS);
     config.raft.leader_timeout_ms = None;
 }
 
