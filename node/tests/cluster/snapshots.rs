@@ -261,10 +261,14 @@ fn a_transfer_that_is_cut_short_anywhere_leaves_a_usable_node() {
     assert_eq!((spooled, generations.count()), (0, 1));
 
     // The sender is killed during the transfer: the next leader sends its own snapshot.
+    let had = cluster.status(behind).applied_index;
     cluster.kill(behind);
     run(fill(&cluster.client(cluster.running()), 16 * 8, 64 << 10));
     cluster.boot(behind).expect("a usable node");
-    std::thread::sleep(Duration::from_millis(400));
+    cluster.eventually("the start of a transfer", || {
+        let is_receiving = fs::read_dir(data_dir.join("spool")).is_ok_and(|mut files| files.next().is_some());
+        (is_receiving || had < cluster.status(behind).applied_index).then_some(())
+    });
     let leader = cluster.eventually("a leader", || {
         let leaders = cluster.running().into_iter().filter_map(|id| cluster.status(id).leader_id);
         leaders.into_iter().find(|id| cluster.running().contains(id))

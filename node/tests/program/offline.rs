@@ -40,16 +40,13 @@ fn filled(engine: Engine) -> Cluster {
             client.append(Append::to("orders").field("number", number.to_string())).await.expect("appended");
         }
         client.read_group(ReadGroup::new("billing", "ada").new_entries("orders").count(150)).await.expect("delivered");
-    });
-    let delivered = cluster.status(1).applied_index;
-    run(async {
         for number in 350..420 {
             client.append(Append::to("orders").field("number", number.to_string())).await.expect("appended");
         }
     });
-    cluster.eventually("a checkpoint of that", || (delivered <= cluster.status(1).checkpoint_index).then_some(()));
-    // If another checkpoint is due, it is written before the last entry.
-    std::thread::sleep(std::time::Duration::from_millis(100));
+    // At node 1, a checkpoint is due after 63 entries. So the last one contains the delivery, and precedes the next entry.
+    let applied = cluster.status(1).applied_index;
+    cluster.eventually("the last checkpoint", || (applied < cluster.status(1).checkpoint_index + 63).then_some(()));
     run(async {
         client.append(Append::to("orders").field("note", "behind the checkpoint")).await.expect("appended");
     });

@@ -154,11 +154,9 @@ fn show(input: &mut &[u8]) -> Option<String> {
 /// Waits until this many clients wait at a node.
 pub(crate) async fn blocked(client: &mut Redis, count: usize) {
     let expected = format!("blocked_clients:{count}\\r\\n");
-    for _ in 0..1_000 {
-        if client.ask("INFO clients").await.contains(&expected) {
-            return;
-        }
+    let start = std::time::Instant::now();
+    while !client.ask("INFO clients").await.contains(&expected) {
+        assert!(start.elapsed() < TIMEOUT, "the number of blocked clients did not become {count}");
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
-    panic!("the number of blocked clients did not become {count}");
 }

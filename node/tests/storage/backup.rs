@@ -83,7 +83,7 @@ fn a_backup_under_load_becomes_a_new_cluster() {
             })
         })
     };
-    std::thread::sleep(Duration::from_millis(300));
+    cluster.eventually("a concurrent write", || run(cluster.client([leader]).get_stream("noise")).ok());
     // From a follower as well as from the leader.
     let follower = if leader == 1 { 2 } else { 1 };
     let from_follower = directory.path().join("follower");

@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 
+use crate::api::support::eventually;
 use crate::resp::support::{Redis, with_resp};
 use crate::support::fs::delegate_to_real_fs;
 use crate::support::{Cluster, run};
@@ -346,8 +347,9 @@ fn three_nodes_accept_writes_while_two_have_free_space() {
     run(async {
         let ids = prepare(&client).await;
         // One follower is full: it accepts no entries, the others continue.
+        cluster.converged();
         disk(others[0]).set_free(MIB);
-        tokio::time::sleep(NOTICED).await;
+        eventually("full follower", || cluster.status(leader).nodes_without_room == [others[0]]).await;
         let before = cluster.status(others[0]).last_log_index;
         for _ in 0..50 {
             client.append(Append::to("s").field("f", "v")).await.expect("appended");
@@ -384,7 +386,7 @@ fn deletions_are_committed_while_every_disk_is_full() {
         for disk in &disks {
             disk.set_free(RESERVE / 8);
         }
-        tokio::time::sleep(NOTICED).await;
+        eventually("three full disks", || cluster.status(cluster.leader()).nodes_without_room.len() == 3).await;
         until_refused(&client).await;
         shrink(&client, &ids).await;
     });
@@ -728,8 +730,7 @@ fn a_log_that_waits_for_space_can_be_closed() {
             log.barrier().await.expect("flushes");
             disk.set_free(0);
             crate::wal::support::append(&mut log, entries(1, 5..6, 9000)).await;
-            tokio::time::sleep(Duration::from_millis(400)).await;
-            assert!(log.waits_for_disk_space());
+            eventually("wait for space", || log.waits_for_disk_space()).await;
             tokio::time::timeout(Duration::from_secs(10), wal.close()).await.expect("closes");
             assert!(aborts.0.lock().is_empty());
             log.barrier().await.expect_err("is closed");

@@ -11,7 +11,7 @@ use millstream_node::world::{File, Fs, OpenMode, RealFs};
 
 use crate::resp::support::{Redis, with_resp};
 use crate::support::fs::delegate_to_real_fs;
-use crate::support::{Cluster, run};
+use crate::support::{Cluster, TIMEOUT, run, with_stable_leader};
 
 /// The real file system, on which the last step of a checkpoint waits while the flag is set.
 #[derive(Clone, Default)]
@@ -38,10 +38,12 @@ impl Fs for Stalled {
 }
 
 /// Starts three nodes with a limit of changed state, and returns the leader.
-fn start(dirty_bytes_max: u64, disks: &[Stalled; 3]) -> (Cluster, u64) {
+fn start(dirty_bytes_max: u64, wait: Duration, disks: &[Stalled; 3]) -> (Cluster, u64) {
     let adjust = |config: &mut Config| {
         with_resp(config);
-        config.resp.wait = Duration::from_secs(2);
+        // The tests stall disks by the roles of their nodes.
+        with_stable_leader(config);
+        config.resp.wait = wait;
         (config.checkpoint.dirty_bytes, config.checkpoint.dirty_bytes_max) = (dirty_bytes_max / 4, dirty_bytes_max);
     };
     let cluster = Cluster::start_on(3, adjust, |id| Arc::new(disks[id as usize - 1].clone()));
@@ -53,7 +55,7 @@ fn start(dirty_bytes_max: u64, disks: &[Stalled; 3]) -> (Cluster, u64) {
 #[test]
 fn large_writes_are_refused_without_effect_while_small_ones_continue() {
     let disks = [(); 3].map(|()| Stalled::default());
-    let (cluster, leader) = start(4 << 20, &disks);
+    let (cluster, leader) = start(4 << 20, Duration::from_secs(2), &disks);
     let disk = &disks[leader as usize - 1];
     let resume = Resume(disk);
     disk.0.store(true, Ordering::SeqCst);
@@ -82,7 +84,8 @@ fn large_writes_are_refused_without_effect_while_small_ones_continue() {
 #[test]
 fn followers_that_wait_for_a_checkpoint_still_accept_entries() {
     let disks = [(); 3].map(|()| Stalled::default());
-    let (cluster, leader) = start(64 << 10, &disks);
+    // With this limit, writes also wait for the checkpoints of the leader.
+    let (cluster, leader) = start(64 << 10, TIMEOUT, &disks);
     let followers: Vec<u64> = (1..=3).filter(|id| *id != leader).collect();
     let resume: Vec<_> = followers.iter().map(|id| Resume(&disks[*id as usize - 1])).collect();
     resume.iter().for_each(|resume| resume.0.0.store(true, Ordering::SeqCst));

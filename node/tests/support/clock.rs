@@ -27,4 +27,8 @@ impl Clock for ShiftedClock {
     fn monotonic(&self) -> Duration {
         self.real.monotonic()
     }
+
+    fn thread_cpu(&self) -> Duration {
+        self.real.thread_cpu()
+    }
 }

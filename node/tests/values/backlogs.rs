@@ -2,7 +2,7 @@
 
 use super::{ask, three_nodes};
 use crate::resp::support::{Redis, request, with_resp};
-use crate::support::{Cluster, TIMEOUT, run};
+use crate::support::{Cluster, TIMEOUT, run, with_stable_leader};
 
 /// Moves all due jobs to the queue, and returns them.
 const MOVE_DUE: &str = "
@@ -120,13 +120,15 @@ fn writes_wait_for_a_long_script_instead_of_failing() {
 fn scripts_wait_in_a_long_queue_instead_of_failing() {
     let cluster = Cluster::start(3, |config| {
         with_resp(config);
-        config.resp.wait = std::time::Duration::from_millis(1_500);
+        with_stable_leader(config);
+        // A leader checks once a second whether it is busy, so a follower can miss one check. The queue takes 8 s.
+        config.resp.wait = std::time::Duration::from_secs(3);
     });
     let leader = cluster.leader();
     let script = request(&["EVAL", "local start = os.clock() while os.clock() < start + 0.1 do end return 1", "0"]);
     run(async {
         for node in [leader, leader % 3 + 1] {
-            let mut clients: Vec<_> = (0..40).map(|_| Redis::connect(&cluster, node)).collect();
+            let mut clients: Vec<_> = (0..80).map(|_| Redis::connect(&cluster, node)).collect();
             for client in &mut clients {
                 client.send(&script).await;
             }

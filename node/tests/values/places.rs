@@ -6,7 +6,7 @@ use proptest::prelude::*;
 use proptest::test_runner::{RngAlgorithm, TestRng};
 
 use crate::resp::support::{Redis, with_resp};
-use crate::support::{Cluster, run};
+use crate::support::{Cluster, TIMEOUT, run};
 
 /// `K` is a key of few, so that types collide. `N` is a small number, `I` an entry id, and `W` one or more words.
 const REQUESTS: &str = "\
@@ -113,13 +113,14 @@ fn random_requests() {
 fn requests_that_exceed_the_limits_of_one_log_entry() {
     let cluster = Cluster::start(1, |config| {
         with_resp(config);
+        config.resp.wait = TIMEOUT;
         config.limits.response_bytes_max = 10_000;
     });
     run(async {
         let mut places = Places::connect(&cluster).await;
         let fill = "for n=1,10010 do redis.call('XADD','long',n,'f','v') end".replace(' ', "\t");
         for client in &mut places.0 {
-            client.ask_all(&[&format!("EVAL {fill} 0"), "XGROUP CREATE long g 0"]).await;
+            assert_eq!(client.ask_all(&[&format!("EVAL {fill} 0"), "XGROUP CREATE long g 0"]).await, ["nil", "OK"]);
         }
         let replies = places
             .ask(&[
@@ -185,6 +186,7 @@ fn a_consumer_that_polls_is_not_idle() {
 fn a_long_read_contains_no_concurrent_write() {
     let cluster = Cluster::start(1, |config| {
         with_resp(config);
+        config.resp.wait = TIMEOUT;
         config.limits.response_bytes_max = 100;
         // Checkpoints delete blocks that the reads need.
         config.checkpoint.entries = 2;
@@ -193,7 +195,7 @@ fn a_long_read_contains_no_concurrent_write() {
     run(async {
         let [mut reader, mut writer] = [(); 2].map(|()| Redis::connect(&cluster, 1));
         let fill = "for n=1,3000 do redis.call('XADD','s','*','f','v') redis.call('SET',n,n) end".replace(' ', "\t");
-        writer.ask_all(&[&format!("EVAL {fill} 0"), "SET moved0 v"]).await;
+        assert_eq!(writer.ask_all(&[&format!("EVAL {fill} 0"), "SET moved0 v"]).await, ["nil", "OK"]);
         let write = async {
             for n in 0.. {
                 let rename = format!("RENAME moved{n} moved{}", n + 1);
