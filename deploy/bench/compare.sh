@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Compares Millstream with Redis, etcd and NATS under the same load; see usage below.
+# Compares Millstream with Redis under the same load; see usage below.
 set -euo pipefail
 
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
@@ -19,16 +19,15 @@ Usage: deploy/bench/compare.sh [--seconds N] [--rounds N] [--limit SECONDS] [--d
                                 --versions PROGRAM | --offload]
 
 Measures appends of 100 bytes with 1, 16 and 256 clients, all on this machine: Redis with `appendfsync always`,
-alone and with two replicas, Millstream with one and three nodes, and etcd and NATS JetStream with three nodes. Each
-client has one connection and waits for each answer. The servers take turns, because the speed of a machine varies.
+alone and with two replicas, and Millstream with one and three nodes. Each client has one connection and waits for
+each answer. The servers take turns, because the speed of a machine varies.
 Then measures reads and mixed pipelines on Redis, alone and with two replicas, and at the leader and a follower of three
 nodes, and likewise the loads on values: SET, ZADD, GET, scripts and BullMQ. The storage loads follow, on new servers:
 appends to 100,000 streams, and appends of 8,192 bytes. Last comes the pause of writes after each kind of leader was killed
 or stopped; a leader of Millstream is killed ten times in each round. Prints the medians as the tables of docs/performance.md.
-keys.sh measures the memory and the expiry of keys.
 
-Downloads Redis 8.8 with micromamba, unless SERVERS_REDIS names a redis-server. Installs etcd and NATS from the
-distribution if they are missing, or leaves them out. Builds Millstream first, unless MILLSTREAM_NO_BUILD=1.
+Downloads Redis 8.8 with micromamba, unless SERVERS_REDIS names a redis-server.
+Builds Millstream first, unless MILLSTREAM_NO_BUILD=1.
 The loads on values use redis-benchmark, which comes with that Redis, and install BullMQ into the user's cache folder.
 The nodes inherit the environment, so MILLSTREAM_ENGINE selects their storage engine, and MILLSTREAM_THREADS their threads.
 
@@ -223,53 +222,6 @@ start_three_nodes() {
   pids[follower]=${pids[three]} protocol[follower]=xadd leader_pids[follower]=${leader_pids[three]}
 }
 
-start_etcd() {
-  local node port clients=() peers=() members=() status
-  for node in 1 2 3; do
-    servers_pick_port && clients[node]=$SERVERS_HOST:$SERVERS_PORT
-    servers_pick_port && peers[node]=http://$SERVERS_HOST:$SERVERS_PORT
-    members+=("n$node=${peers[node]}")
-  done
-  for node in 1 2 3; do
-    etcd --name "n$node" --data-dir "$SERVERS_DIR/etcd-$node" --log-level error \
-      --listen-client-urls "http://${clients[node]}" --advertise-client-urls "http://${clients[node]}" \
-      --listen-peer-urls "${peers[node]}" --initial-advertise-peer-urls "${peers[node]}" \
-      --initial-cluster "$(IFS=, && printf '%s' "${members[*]}")" --initial-cluster-state new \
-      </dev/null >"$SERVERS_DIR/etcd-$node.log" 2>&1 &
-    SERVERS_PIDS+=("$!")
-  done
-  for node in 1 2 3; do servers_await "${clients[node]##*:}" "${SERVERS_PIDS[node - 4]}" "$SERVERS_DIR/etcd-$node.log"; done
-  # Fields: address, id, version, size, whether it leads.
-  status=$(timeout 30 etcdctl --endpoints "$(IFS=, && printf '%s' "${clients[*]}")" endpoint status)
-  leader=$(awk -F ', ' '$5 == "true" { print $1 }' <<<"$status")
-  [[ -n $leader ]] || servers_fail "no etcd leads: $status"
-  add_server etcd 3 etcd "$leader"
-  note_leader "$leader" "${clients[@]}"
-}
-
-start_nats() {
-  local node clients=() peers=() routes=()
-  for node in 1 2 3; do
-    servers_pick_port && clients[node]=$SERVERS_HOST:$SERVERS_PORT
-    servers_pick_port && peers[node]=$SERVERS_HOST:$SERVERS_PORT
-    routes+=("nats://${peers[node]}")
-  done
-  for node in 1 2 3; do
-    cat >"$SERVERS_DIR/nats-$node.conf" <<TEXT
-server_name: n$node
-listen: "${clients[node]}"
-jetstream { store_dir: "$SERVERS_DIR/nats-$node" }
-cluster { name: bench, listen: "${peers[node]}", routes: [$(IFS=, && printf '%s' "${routes[*]}")] }
-TEXT
-    nats-server --config "$SERVERS_DIR/nats-$node.conf" </dev/null >"$SERVERS_DIR/nats-$node.log" 2>&1 &
-    SERVERS_PIDS+=("$!")
-  done
-  for node in 1 2 3; do servers_await "${clients[node]##*:}" "${SERVERS_PIDS[node - 4]}" "$SERVERS_DIR/nats-$node.log"; done
-  leader=$(timeout 120 "$load" nats-create "${clients[1]}" </dev/null)
-  add_server nats 3 nats "${clients[${leader#n}]}"
-  note_leader "${address[nats]}" "${clients[@]}"
-}
-
 # ---- tables
 
 # Prints $1 / $2 with two digits, or a dash if one is missing.
@@ -294,8 +246,6 @@ replicas:the same with 2 asynchronous replicas
 wait:the same with `WAIT 1` after each XADD
 one:Millstream, 1 node
 three:Millstream, 3 nodes
-etcd:etcd, 3 nodes
-nats:NATS JetStream, 3 nodes, no fsync
 TEXT
 }
 
@@ -464,17 +414,8 @@ print_storage() {
   done < <(storage_loads)
 }
 
-# Prints the versions of the other servers.
-versions() {
-  "$SERVERS_REDIS" --version | grep -o 'v=[0-9.]*' | sed 's/v=/Redis /'
-  if $etcd; then etcd --version | sed -n 's/etcd Version:/etcd/p'; fi
-  if $nats; then nats-server --version | sed 's/nats-server: v/NATS /'; fi
-}
-
 measure_appends() {
   start_one_node
-  if $etcd; then start_etcd; else servers_say "etcd cannot be installed and is left out"; fi
-  if $nats; then start_nats; else servers_say "NATS cannot be installed and is left out"; fi
   take_turns 1 "${servers[@]/%/:append}"
   take_turns 16 "${servers[@]/%/:append}"
   take_turns 256 "${servers[@]/%/:append}" three:grpc-{append,keys}
@@ -490,10 +431,6 @@ print_appends() {
 }
 
 servers_find_redis
-etcd=false
-if { $appends || $failover; } && servers_install etcd-server etcd && servers_install etcd-client etcdctl; then etcd=true; fi
-nats=false
-if { $appends || $failover; } && servers_install nats-server nats-server; then nats=true; fi
 if $values || [[ -n ${other_nodes[*]} ]]; then install_bullmq; fi
 build_with_load
 millstream=$(cluster_binary millstream) load=$(cluster_binary millstream-bench-load)
@@ -519,4 +456,4 @@ if $storage; then print_storage; fi
 if $failover; then print_failover; fi
 if [[ -n ${other_nodes[*]} ]]; then print_versions; fi
 printf '\nA second CPU time is that of the leader alone.\nMedians of %d rounds of %d s, %d cores for servers and clients, load %s; %s.\n' "$rounds" "$seconds" "$(nproc)" \
-  "$(cut -d ' ' -f 2 /proc/loadavg)" "$(versions | paste -sd, | sed 's/,/, /g')"
+  "$(cut -d ' ' -f 2 /proc/loadavg)" "$("$SERVERS_REDIS" --version | grep -o 'v=[0-9.]*' | sed 's/v=/Redis /')"

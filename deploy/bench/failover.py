@@ -1,7 +1,6 @@
 """Kills or stops a leader while a client writes through another server, and prints the pause in milliseconds."""
 
 import argparse
-import http.client
 import os
 import signal
 import socket
@@ -34,23 +33,7 @@ def write_sentinel(host: str, port: int) -> bool:
     return write_resp(host, int(reply.split()[-1]))
 
 
-def write_etcd(host: str, port: int) -> bool:
-    connection = http.client.HTTPConnection(host, port, timeout=ATTEMPT)
-    try:
-        connection.request("POST", "/v3/kv/put", '{"key": "aw==", "value": "dg=="}')
-        return connection.getresponse().status == http.client.OK
-    finally:
-        connection.close()
-
-
-def write_nats(host: str, port: int) -> bool:
-    inbox = f"_INBOX.{time.monotonic_ns()}"
-    request = f'CONNECT {{"verbose":false}}\r\nSUB {inbox} 1\r\nPUB bench {inbox} 1\r\nv\r\n'.encode()
-    reply = exchange(host, port, request, lambda reply: reply.partition(b"\nMSG ")[2].count(b"\n") >= 2)
-    return b'"error"' not in reply
-
-
-WRITES = {"nodes": write_resp, "sentinel": write_sentinel, "etcd": write_etcd, "nats": write_nats}
+WRITES = {"nodes": write_resp, "sentinel": write_sentinel}
 
 
 def write_once(kind: str, address: str) -> None:

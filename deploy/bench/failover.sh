@@ -55,17 +55,12 @@ measure_pauses() {
 }
 
 measure_failover() {
-  local signal
   servers_stop
   measure_pauses three SIGKILL $((10 * rounds)) start_three_nodes nodes
   measure_pauses three SIGSTOP "$rounds" start_three_nodes nodes
   measure_pauses large SIGKILL 1 start_large_nodes nodes
   # Sentinel treats both signals alike, and its wait of 30 s hardly varies.
   measure_pauses sentinel SIGKILL 1 start_sentinels sentinel
-  for signal in SIGKILL SIGSTOP; do
-    if $etcd; then measure_pauses etcd "$signal" "$rounds" start_etcd etcd; fi
-    if $nats; then measure_pauses nats "$signal" "$rounds" start_nats nats; fi
-  done
 }
 
 # Prints the cells with the median and the longest of the pauses $1.
@@ -89,7 +84,5 @@ print_failover() {
 three:Millstream
 large:Millstream with 2 GiB of resident memory
 sentinel:Redis with Sentinel
-etcd:etcd
-nats:NATS JetStream
 TEXT
 }

@@ -1,4 +1,4 @@
-//! Closed-loop load on Redis, Millstream, etcd or NATS, for the scripts in `..`.
+//! Closed-loop load on Redis or Millstream, for the scripts in `..`.
 //!
 //! `millstream-bench-load PEER HOST:PORT CLIENTS SECONDS`: each client has one connection and sends its next call when
 //! the last one has been answered. Prints the commands per second, the median latency in microseconds, and the number
@@ -7,11 +7,9 @@
 //! The loads with many streams in [`storage`] also print the longest latency of another client in microseconds.
 //!
 //! The loads over gRPC are in `millstream bench`, which measures the client library with its sessions and retries. This
-//! program sends prepared bytes instead, and keeps the clients of other stores out of the command line.
+//! program sends prepared bytes instead.
 
 mod delivery;
-mod etcd;
-mod nats;
 mod pipelines;
 mod policies;
 mod resp;
@@ -82,7 +80,6 @@ fn run(args: &[String]) -> Result<String> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let local = LocalSet::new();
     match peer.as_str() {
-        "nats-create" => return local.block_on(&runtime, nats::create_stream(address)),
         "group-fill" => return local.block_on(&runtime, Group::fill(address)).map(|()| String::new()),
         "lease-many" => return local.block_on(&runtime, delivery::lease_many(address)),
         "policy-fill" | "policy-drain" => {
@@ -107,8 +104,6 @@ fn run(args: &[String]) -> Result<String> {
             "lease" => return delivery::lateness(Deadline::Lease, address, clients, duration).await,
             "schedule" => return delivery::lateness(Deadline::Schedule, address, clients, duration).await,
             "policy-blocked" => return policies::blocked(address, clients, duration).await,
-            "etcd" => measure(clients, duration, |n| etcd::Put::connect(address, n)).await,
-            "nats" => measure(clients, duration, |n| nats::Publish::connect(address, n)).await,
             "streams" => return many_streams::<1>(address, clients, duration).await,
             "streams-pipeline" => return many_streams::<16>(address, clients, duration).await,
             "large" => measure(clients, duration, |n| storage::LargeEntry::connect(address, n)).await,
@@ -117,8 +112,7 @@ fn run(args: &[String]) -> Result<String> {
                 let mixed = MIXED.join(", ");
                 Err(format!(
                     "the peers are xadd, xadd-wait, batch, pipeline, group, group-fill, group-1000, lease, lease-many, \
-                     schedule, policy-fill, policy-drain, policy-blocked, {mixed}, streams, streams-pipeline, large, \
-                     etcd, nats and nats-create"
+                     schedule, policy-fill, policy-drain, policy-blocked, {mixed}, streams, streams-pipeline and large"
                 )
                 .into())
             }
