@@ -53,6 +53,7 @@ class Nodes:
             for node, port in sentinel_ports.items()
         }
         self.ca = folder / "certs/ca.pem" if case.is_secure else None
+        self.password = secrets.token_hex(16) if case.is_secure else None
 
         self._peer_forwarders: dict[int, Forwarder] = {}
         for node, port in self._cluster.peer_ports.items():
@@ -61,7 +62,7 @@ class Nodes:
         shared = [f"--resp-mode={case.mode}"]
         login = {}
         if case.is_secure:
-            login = {"username": "admin", "password": secrets.token_hex(16), "ssl": True, "ssl_ca_certs": str(self.ca)}
+            login = {"username": "admin", "password": self.password, "ssl": True, "ssl_ca_certs": str(self.ca)}
             shared += self._create_credentials(f"{login['username']}:{login['password']}")
         if case.sentinel_without_auth:
             shared.append("--sentinel-without-auth")

@@ -9,12 +9,13 @@
 #   c-core                      the same with grpcio
 #   proto                       code generation with protoc and buf; the methods of the service config
 #   protocol                    gzip, the reason trailer, and the requests in docs/grpc.md
+#   secure                      grpcio and grpc-js with TLS and a user; sessions and error details with plain stubs
 #
 # go, java and proto need micromamba and Debian 12 or newer. Elsewhere they are skipped, and the exit code is 77.
 set -euo pipefail
 
 suite=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
-parts=(rust python typescript go java node c-core proto protocol)
+parts=(rust python typescript go java node c-core proto protocol secure)
 usage() { sed -n '2,/^set /s/^# \?//p' "${BASH_SOURCE[0]}"; }
 for part; do
   if [[ $part == -h || $part == --help ]]; then
@@ -87,6 +88,11 @@ prepare() {
       install_java
       "$examples/consume-java/build.sh" "$work/java"
       command=(java -cp "$work/java:$work/java/lib/*" Main)
+      ;;
+    secure)
+      # The example has the packages that the program needs.
+      node_copy "$examples/consume-node" "$work/secure"
+      cp "$suite/programs/with_tls.mjs" "$work/secure"
       ;;
     proto)
       install_protoc
