@@ -3,6 +3,8 @@
 import os
 import secrets
 import signal
+import socket
+import struct
 import subprocess
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager, suppress
@@ -19,17 +21,36 @@ from support import wait_for
 
 PROGRAM = Path(os.environ["MILLSTREAM_NODE"])
 IDS = (1, 2, 3)
+# See sock_diag(7).
+NETLINK_SOCK_DIAG, SOCK_DIAG_BY_FAMILY, NLM_F_REQUEST = 4, 20, 1
+INODE_OFFSET = 84
 
 
-# The kernel takes long to list all sockets, so this must not happen for each packet.
+def socket_inode(source: int, destination: int) -> int:
+    """Returns the inode of the TCP socket between these ports on loopback, or 0 if it is closed.
+
+    /proc/net/tcp is no substitute: it can omit a socket while others close, and reading it for each connection can delay the
+    healthy nodes until they time out and connect again.
+    """
+    host = socket.inet_aton(HOST)
+    # In any state, at any interface, and without a cookie.
+    request = struct.pack("=BBxxi", socket.AF_INET, socket.IPPROTO_TCP, -1)
+    request += struct.pack("!HH16s16sIq", source, destination, host, host, 0, -1)
+    with socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, NETLINK_SOCK_DIAG) as kernel:
+        kernel.send(struct.pack("=IHHII", 16 + len(request), SOCK_DIAG_BY_FAMILY, NLM_F_REQUEST, 0, 0) + request)
+        reply = kernel.recv(4096)
+    is_found = struct.unpack_from("=IH", reply)[1] == SOCK_DIAG_BY_FAMILY
+    return struct.unpack_from("=I", reply, INODE_OFFSET)[0] if is_found else 0
+
+
+# Listing the files of a process is too slow for each packet.
 @cache
 def owns_connection(pid: int, source: int, destination: int) -> bool:
     """Returns true if the process has a TCP connection between these ports."""
-    rows = (line.split() for line in Path("/proc/net/tcp").read_text().splitlines())
-    sockets = {f"socket:[{row[9]}]" for row in rows if (row[1][-4:], row[2][-4:]) == (f"{source:04X}", f"{destination:04X}")}
+    name = f"socket:[{socket_inode(source, destination)}]"
     for descriptor in Path(f"/proc/{pid}/fd").iterdir():
         with suppress(FileNotFoundError):
-            if os.readlink(descriptor) in sockets:
+            if os.readlink(descriptor) == name:
                 return True
     return False
 
