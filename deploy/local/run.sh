@@ -85,7 +85,7 @@ fi
 cluster_say ""
 
 millstream=$(cluster_binary millstream)
-pipeline=("$(cluster_binary examples/order_pipeline)" --orders "$CLUSTER_ROOT/client/examples/order_pipeline/orders.jsonl")
+pipeline=$(cluster_binary examples/order_pipeline)
 options+=("--data-dir=$CLUSTER_DIR" "--base-port=$CLUSTER_BASE_PORT")
 if $demo; then
   if $wipe && ! kill -0 "$(cat "$default_dir/2.pid" 2>/dev/null)" 2>/dev/null &&
@@ -93,7 +93,7 @@ if $demo; then
   mkdir -p -- "$CLUSTER_DIR"
   # The scenario is empty, because the demo injects its own faults.
   exec "$millstream" dev chaos "${options[@]}" --seed 1 --scenario /dev/null --for 10m "--report=$CLUSTER_DIR/timeline.html" \
-    -- timeout --kill-after=5 480 "$CLUSTER_ROOT/deploy/local/demo.sh" "$millstream" "${pipeline[@]}"
+    -- timeout --kill-after=5 480 "$CLUSTER_ROOT/deploy/local/demo.sh" "$millstream" "$pipeline"
 fi
 if [[ $CLUSTER_PROFILE == release ]]; then options+=(--no-proxies); fi
 if $traffic; then
@@ -102,6 +102,6 @@ if $traffic; then
     echo "The order pipeline appends 5 to 30 orders per second to the stream \"orders\"."
     "$@" --continuous --endpoints "$MILLSTREAM_ENDPOINTS" & wait
     echo "the order pipeline has ended; the nodes keep running"
-    while true; do sleep 3600 & wait; done' traffic "${pipeline[@]}")
+    while true; do sleep 3600 & wait; done' traffic "$pipeline")
 fi
 exec "$millstream" dev "${options[@]}"

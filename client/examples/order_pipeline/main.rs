@@ -60,9 +60,6 @@ struct Arguments {
     /// Append and process orders until the program is stopped, without killing a node and without the final checks
     #[arg(long, conflicts_with = "cluster_dir")]
     continuous: bool,
-    /// The orders, one JSON object per line
-    #[arg(long)]
-    orders: PathBuf,
 }
 
 #[tokio::main]
@@ -70,14 +67,14 @@ async fn main() -> Outcome<()> {
     let arguments = Arguments::parse();
     if arguments.continuous {
         let options = ClientOptions { deadline: DEADLINE, ..ClientOptions::new(&arguments.endpoints) };
-        return traffic::run(Client::connect(options)?, &orders::load(&arguments.orders)?).await;
+        return traffic::run(Client::connect(options)?, &orders::samples()).await;
     }
     tokio::time::timeout(TIME_MAX, run(arguments)).await.map_err(|_| format!("not done within {TIME_MAX:?}"))?
 }
 
 async fn run(arguments: Arguments) -> Outcome<()> {
     let began = Instant::now();
-    let orders = orders::load(&arguments.orders)?;
+    let orders = orders::samples();
     let nodes = Nodes::new(&arguments.endpoints, arguments.cluster_dir.ok_or("--cluster-dir is missing")?)?;
     let connect = || {
         let options = ClientOptions { deadline: DEADLINE, ..ClientOptions::new(&arguments.endpoints) };

@@ -1,22 +1,54 @@
-use std::path::Path;
-
 use millstream_client::Entry;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use crate::Outcome;
+
+const COUNT: usize = 2_400;
+
+// The lengths of these lists have no common divisor, so their items appear in many combinations.
+const CUSTOMERS: [&str; 7] =
+    ["Zoë Łukasiewicz", "Nguyễn Thị Hằng", "王小明", "محمد بن سلمى", "प्रिया शर्मा", "Mary O'Brien", "J. \"Bo\" Smith"];
+/// Names and prices in cents.
+const GOODS: [(&str, usize); 5] = [
+    ("龍井 green tea, 250 g", 1_890),
+    ("Mug “Grüß Gott” ☕", 1_250),
+    ("USB-C cable, 2 m", 990),
+    ("Monstera deliciosa 🪴", 3_450),
+    ("Vinyl: Волга-Волга", 2_799),
+];
+const CURRENCIES: [&str; 4] = ["EUR", "JPY", "USD", "PLN"];
 
 #[derive(Debug, Clone)]
 pub(crate) struct Order {
     /// Its `order_id`.
     pub(crate) id: String,
-    /// The line of the file.
     pub(crate) json: String,
 }
 
-/// Reads one order a line.
-pub(crate) fn load(path: &Path) -> Outcome<Vec<Order>> {
-    let text = std::fs::read_to_string(path).map_err(|error| format!("{}: {error}", path.display()))?;
-    text.lines().map(|json| Ok(Order { id: check(json.as_bytes())?, json: json.to_owned() })).collect()
+/// The same orders in each run. They differ in their scripts and sizes, from a hundred bytes to a few kilobytes.
+pub(crate) fn samples() -> Vec<Order> {
+    (1..=COUNT).map(sample).collect()
+}
+
+fn sample(number: usize) -> Order {
+    let id = format!("ORD-{number:06}");
+    let (mut items, mut total) = (Vec::new(), 0);
+    for position in number..=number + number % 3 {
+        let ((name, cents), quantity) = (GOODS[position % GOODS.len()], 1 + position % 11);
+        items.push(json!({"name": name, "quantity": quantity, "unit_cents": cents}));
+        total += quantity * cents;
+    }
+    let mut order = json!({
+        "order_id": id,
+        "customer": CUSTOMERS[number % CUSTOMERS.len()],
+        "items": items,
+        "total_cents": total,
+        "currency": CURRENCIES[number % CURRENCIES.len()],
+    });
+    if number.is_multiple_of(13) {
+        order["note"] = "Leave it at the door.\n請勿折疊。".repeat(1 + number % 60).into();
+    }
+    Order { id, json: order.to_string() }
 }
 
 /// Returns the id of the order in an entry.

@@ -23,7 +23,7 @@ impl Samples {
     /// Fails if there are no orders.
     pub(super) fn parse(orders: &[Order]) -> Outcome<Self> {
         if orders.is_empty() {
-            return Err("the file has no orders".into());
+            return Err("there are no orders".into());
         }
         Ok(Self(orders.iter().map(|order| serde_json::from_str(&order.json)).collect::<Result<_, _>>()?))
     }
