@@ -4,9 +4,7 @@ use futures::future::BoxFuture;
 use futures::stream::BoxStream;
 use millstream_node_types::{LeaderId, LogId, NodeId, SnapshotMeta, TypeConfig, Vote};
 use millstream_proto::admin::v1::HealthFacts;
-use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, StreamAppendResult, TransferLeaderRequest, VoteRequest, VoteResponse,
-};
+use openraft::raft::{AppendEntriesRequest, AppendResult, TransferLeaderRequest, VoteRequest, VoteResponse};
 
 use super::digest::StateDigest;
 use super::join::{JoinOutcome, JoinRequest};
@@ -19,17 +17,14 @@ use super::snapshot::{Reception, SnapshotBytes, SnapshotOffer, SnapshotSink};
 #[tonic::async_trait]
 pub trait RaftCalls: Send + Sync + 'static {
     /// A single AppendEntries: a heartbeat.
-    async fn append(
-        &self,
-        request: AppendEntriesRequest<TypeConfig>,
-    ) -> Result<AppendEntriesResponse<TypeConfig>, String>;
+    async fn append(&self, request: AppendEntriesRequest<TypeConfig>) -> Result<AppendResult<TypeConfig>, String>;
 
     /// A stream of AppendEntries. Answers come in the order of the requests; an error ends them. `requests` ends when
     /// the caller has no more requests or has disconnected.
     fn stream_append(
         &self,
         requests: BoxStream<'static, AppendEntriesRequest<TypeConfig>>,
-    ) -> BoxStream<'static, Result<StreamAppendResult<TypeConfig>, String>>;
+    ) -> BoxStream<'static, Result<AppendResult<TypeConfig>, String>>;
 
     /// RequestVote.
     async fn vote(&self, request: VoteRequest<TypeConfig>) -> Result<VoteResponse<TypeConfig>, String>;

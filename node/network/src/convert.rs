@@ -2,15 +2,13 @@
 //! [`millstream_node_types::wire`].
 
 use millstream_node_types::wire::{
-    WireError, entry_from_pb, entry_to_pb, log_id_from_pb, log_id_to_pb, optional_log_id_from_pb, vote_from_pb,
-    vote_to_pb,
+    WireError, entry_from_pb, entry_to_pb, log_id_to_pb, optional_log_id_from_pb, vote_from_pb, vote_to_pb,
 };
-use millstream_node_types::{LogId, TypeConfig, Vote};
+use millstream_node_types::{LeaderId, LogId, TypeConfig, Vote};
 use millstream_proto::internal::v1 as pb;
 use openraft::errors::{RPCError, Unreachable};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, StreamAppendError, StreamAppendResult, TransferLeaderRequest,
-    VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendError, AppendResult, TransferLeaderRequest, VoteRequest, VoteResponse,
 };
 
 /// A message with an envelope.
@@ -47,8 +45,8 @@ pub(super) fn append_from_pb(append: Option<pb::AppendEntries>) -> Result<Append
     let append = append.ok_or(WireError::Absent("append"))?;
     let vote = present_vote(append.vote)?;
     let leader_commit = optional_log_id_from_pb(append.leader_commit)?;
-    // A node that leads again could send such a request from the replication of its earlier term. With that commit index,
-    // the receiver would apply entries of the earlier term that were never committed.
+    // A node of version 0.5.0 or earlier that leads again could send such a request from the replication of its earlier term.
+    // With that commit index, the receiver would apply entries of the earlier term that were never committed.
     if leader_commit.is_some_and(|commit| vote.leader_id < commit.leader_id) {
         return Err(WireError::LaterCommit);
     }
@@ -60,90 +58,58 @@ pub(super) fn append_from_pb(append: Option<pb::AppendEntries>) -> Result<Append
     })
 }
 
-/// The answer to a single AppendEntries.
-pub(super) fn append_response_to_pb(response: AppendEntriesResponse<TypeConfig>) -> pb::AppendResult {
-    use pb::append_result::Result as Outcome;
-    let outcome = match response {
-        AppendEntriesResponse::Success => Outcome::Success(pb::Success { matched: None }),
-        AppendEntriesResponse::PartialSuccess(matched) => Outcome::PartialSuccess(partial_success(matched)),
-        AppendEntriesResponse::Conflict => Outcome::Conflict(pb::Conflict { log_id: None }),
-        AppendEntriesResponse::HigherVote(vote) => Outcome::HigherVote(vote_to_pb(&vote)),
-    };
-    pb::AppendResult { result: Some(outcome) }
-}
-
-pub(super) fn append_response_from_pb(
-    result: Option<pb::AppendResult>,
-) -> Result<AppendEntriesResponse<TypeConfig>, WireError> {
-    use pb::append_result::Result as Outcome;
-    Ok(match outcome(result)? {
-        Outcome::Success(_) => AppendEntriesResponse::Success,
-        Outcome::PartialSuccess(part) => AppendEntriesResponse::PartialSuccess(optional_log_id_from_pb(part.matched)?),
-        Outcome::Conflict(_) => AppendEntriesResponse::Conflict,
-        Outcome::HigherVote(vote) => AppendEntriesResponse::HigherVote(vote_from_pb(vote)?),
-    })
-}
-
-/// An answer on the replication stream.
-pub(super) fn stream_result_to_pb(result: StreamAppendResult<TypeConfig>) -> pb::AppendResult {
+/// The answer to an AppendEntries. The message has no field for openraft's hint at a conflict, so the leader searches.
+pub(super) fn result_to_pb(result: AppendResult<TypeConfig>) -> pb::AppendResult {
     use pb::append_result::Result as Outcome;
     let outcome = match result {
         Ok(matched) => Outcome::Success(pb::Success { matched: matched.as_ref().map(log_id_to_pb) }),
-        Err(StreamAppendError::Conflict(log_id)) => {
+        Err(AppendError::Conflict { log_id, hint: _ }) => {
             Outcome::Conflict(pb::Conflict { log_id: Some(log_id_to_pb(&log_id)) })
         }
-        Err(StreamAppendError::HigherVote(vote)) => Outcome::HigherVote(vote_to_pb(&vote)),
+        Err(AppendError::HigherVote(vote)) => Outcome::HigherVote(vote_to_pb(&vote)),
     };
     pb::AppendResult { result: Some(outcome) }
 }
 
-pub(super) fn stream_result_from_pb(
+/// Outside of a stream, version 0.5.0 and earlier ones name no log id in the answer. `prev` and `last` are then used: the entry
+/// before those of the request, and the last one of them.
+pub(super) fn result_from_pb(
     result: Option<pb::AppendResult>,
-) -> Result<StreamAppendResult<TypeConfig>, WireError> {
-    use pb::append_result::Result as Outcome;
-    Ok(match outcome(result)? {
-        Outcome::Success(success) => Ok(optional_log_id_from_pb(success.matched)?),
-        Outcome::PartialSuccess(part) => Ok(optional_log_id_from_pb(part.matched)?),
-        Outcome::Conflict(conflict) => {
-            let log_id = conflict.log_id.ok_or(WireError::Absent("Conflict.log_id"))?;
-            Err(StreamAppendError::Conflict(log_id_from_pb(log_id)?))
-        }
-        Outcome::HigherVote(vote) => Err(StreamAppendError::HigherVote(vote_from_pb(vote)?)),
-    })
-}
-
-/// Converts the answer to a single AppendEntries to that of a stream. `prev` is the entry before those of the request,
-/// `last` the last one of them.
-pub(super) fn as_stream_result(
-    response: AppendEntriesResponse<TypeConfig>,
     prev: Option<LogId>,
     last: Option<LogId>,
-) -> Result<StreamAppendResult<TypeConfig>, WireError> {
-    Ok(match response {
-        AppendEntriesResponse::Success => Ok(last),
-        AppendEntriesResponse::PartialSuccess(matched) => Ok(matched),
-        // The first entry of a log has no entry before it, so a peer cannot report a conflict there.
-        AppendEntriesResponse::Conflict => {
-            Err(StreamAppendError::Conflict(prev.ok_or(WireError::Absent("the log id of the conflict"))?))
+) -> Result<AppendResult<TypeConfig>, WireError> {
+    use pb::append_result::Result as Outcome;
+    Ok(match result.and_then(|result| result.result).ok_or(WireError::Absent("result"))? {
+        Outcome::Success(success) => Ok(optional_log_id_from_pb(success.matched)?.or(last)),
+        Outcome::PartialSuccess(part) => Ok(optional_log_id_from_pb(part.matched)?),
+        Outcome::Conflict(conflict) => {
+            let log_id = optional_log_id_from_pb(conflict.log_id)?.or(prev);
+            Err(AppendError::Conflict { log_id: log_id.ok_or(WireError::Absent("Conflict.log_id"))?, hint: None })
         }
-        AppendEntriesResponse::HigherVote(vote) => Err(StreamAppendError::HigherVote(vote)),
+        Outcome::HigherVote(vote) => Err(AppendError::HigherVote(vote_from_pb(vote)?)),
     })
 }
 
 pub(super) fn vote_request_to_pb(request: &VoteRequest<TypeConfig>) -> pb::VoteArguments {
-    let VoteRequest { vote, last_log_id, leadership_transfer } = request;
+    let VoteRequest { vote, last_log_id, leadership_transfer_from } = request;
     pb::VoteArguments {
         vote: Some(vote_to_pb(vote)),
         last_log_id: last_log_id.as_ref().map(log_id_to_pb),
-        leader_transfer: *leadership_transfer,
+        leader_transfer: leadership_transfer_from.is_some(),
     }
 }
 
-pub(super) fn vote_request_from_pb(arguments: Option<pb::VoteArguments>) -> Result<VoteRequest<TypeConfig>, WireError> {
+/// The message says that a leader has ordered the election, but not which one. So it overrides the lease of `followed`, the last vote
+/// of this node. That is safe, because no read relies on a lease.
+pub(super) fn vote_request_from_pb(
+    arguments: Option<pb::VoteArguments>,
+    followed: Option<LeaderId>,
+) -> Result<VoteRequest<TypeConfig>, WireError> {
     let arguments = arguments.ok_or(WireError::Absent("arguments"))?;
     let last_log_id = optional_log_id_from_pb(arguments.last_log_id)?;
     let vote = present_vote(arguments.vote)?;
-    Ok(VoteRequest { vote, last_log_id, leadership_transfer: arguments.leader_transfer })
+    let from = followed.filter(|_| arguments.leader_transfer).map(|leader_id| Vote { leader_id, committed: true });
+    Ok(VoteRequest { vote, last_log_id, leadership_transfer_from: from })
 }
 
 pub(super) fn vote_response_to_pb(response: &VoteResponse<TypeConfig>) -> pb::VoteResult {
@@ -172,14 +138,6 @@ pub(super) fn present_vote(vote: Option<pb::Vote>) -> Result<Vote, WireError> {
     vote_from_pb(vote.ok_or(WireError::Absent("vote"))?)
 }
 
-fn partial_success(matched: Option<LogId>) -> pb::PartialSuccess {
-    pb::PartialSuccess { matched: matched.as_ref().map(log_id_to_pb) }
-}
-
-fn outcome(result: Option<pb::AppendResult>) -> Result<pb::append_result::Result, WireError> {
-    result.and_then(|result| result.result).ok_or(WireError::Absent("result"))
-}
-
 /// Any failure, as openraft's `Unreachable`: openraft backs off on this error only.
 pub(super) fn unreachable(error: impl ToString) -> RPCError<TypeConfig> {
     RPCError::Unreachable(Unreachable::from_string(error))
@@ -191,6 +149,27 @@ mod tests {
     use openraft::vote::RaftLeaderId;
 
     use super::*;
+
+    #[test]
+    fn an_answer_without_a_log_id_refers_to_its_request() {
+        use pb::append_result::Result as Outcome;
+        let [prev, last] = [7, 9].map(|index| LogId { leader_id: CommittedLeaderId::new(3, 2), index });
+        let read =
+            |outcome| result_from_pb(Some(pb::AppendResult { result: Some(outcome) }), Some(prev), Some(last)).ok();
+        assert_eq!(read(Outcome::Success(pb::Success { matched: None })), Some(Ok(Some(last))));
+        let conflict = AppendError::Conflict { log_id: prev, hint: None };
+        assert_eq!(read(Outcome::Conflict(pb::Conflict { log_id: None })), Some(Err(conflict)));
+    }
+
+    #[test]
+    fn only_the_election_of_a_transfer_overrides_the_lease() {
+        let followed = Vote::new_committed(3, 2);
+        for from in [None, Some(followed)] {
+            let request = VoteRequest { vote: Vote::new(4, 1), last_log_id: None, leadership_transfer_from: from };
+            let received = vote_request_from_pb(Some(vote_request_to_pb(&request)), Some(followed.leader_id));
+            assert_eq!(received.ok(), Some(request));
+        }
+    }
 
     #[test]
     fn a_leader_cannot_announce_a_commit_of_a_later_one() {

@@ -3,7 +3,7 @@
 use std::future::Future;
 use std::sync::Arc;
 
-use futures::{Stream, StreamExt};
+use futures::Stream;
 use millstream_node_types::wire::{log_id_to_pb, vote_to_pb};
 use millstream_node_types::{NodeId, PeerNode, TypeConfig, Vote};
 use millstream_node_world::RpcKind;
@@ -11,24 +11,21 @@ use millstream_proto::internal::v1 as pb;
 use openraft::alias::SnapshotOf;
 use openraft::base::{BoxFuture, BoxStream};
 use openraft::errors::{RPCError, ReplicationClosed, StreamingError, Unreachable};
-use openraft::network::RPCOption;
+use openraft::network::{RPCOption, stream_append_sequential};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendResult, TransferLeaderRequest,
-    TransferLeaderResponse, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendResult, SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse, VoteRequest,
+    VoteResponse,
 };
 use openraft::{OptionalSend, RaftNetworkFactory, RaftNetworkV2};
 
-use super::convert::{
-    append_response_from_pb, append_to_pb, as_stream_result, unreachable, vote_request_to_pb, vote_response_from_pb,
-};
-use super::identity::Stamp;
-use super::peers::{Peers, Target, Transfer};
+use super::convert::{append_to_pb, result_from_pb, unreachable, vote_request_to_pb, vote_response_from_pb};
+use super::peers::{Peers, Target};
 use super::replication::replicate;
 use super::send_snapshot::send_snapshot;
 use super::snapshot::SnapshotSource;
 
 type Rpc<T> = Result<T, RPCError<TypeConfig>>;
-type Answers<'s> = BoxStream<'s, Rpc<StreamAppendResult<TypeConfig>>>;
+type Answers<'s> = BoxStream<'s, Rpc<AppendResult<TypeConfig>>>;
 
 /// Makes clients that share the channels of [`Peers`].
 #[derive(Clone)]
@@ -67,57 +64,6 @@ impl PeerNetwork {
     fn envelope(&self) -> Option<pb::Envelope> {
         Some(self.peers.context.envelope(self.target.id))
     }
-
-    /// The current address of the peer: openraft keeps its clients when the address of a node changes.
-    fn target(&self) -> Target {
-        let Target { id, address } = &self.target;
-        Target { id: *id, address: self.peers.address_of(*id).unwrap_or_else(|| address.clone()) }
-    }
-
-    /// Sends each AppendEntries as a unary call, one after the other.
-    fn append_by_calls<'s, S>(&'s self, input: S, option: RPCOption) -> Answers<'s>
-    where
-        S: Stream<Item = AppendEntriesRequest<TypeConfig>> + OptionalSend + Unpin + 'static,
-    {
-        let answers = futures::stream::unfold(Some(input), move |input| {
-            let option = option.clone();
-            async move {
-                let mut input = input?;
-                let request = input.next().await?;
-                let prev = request.prev_log_id;
-                let last = request.entries.last().map(|entry| entry.log_id).or(prev);
-                let answer = match self.append(request, option).await {
-                    Ok(response) => as_stream_result(response, prev, last).map_err(unreachable),
-                    Err(error) => Err(error),
-                };
-                // After a request that was not accepted in full, the next one would leave a gap.
-                let continues = matches!(&answer, Ok(Ok(matched)) if *matched == last);
-                Some((answer, continues.then_some(input)))
-            }
-        });
-        Box::pin(answers)
-    }
-
-    async fn append(
-        &self,
-        request: AppendEntriesRequest<TypeConfig>,
-        option: RPCOption,
-    ) -> Rpc<AppendEntriesResponse<TypeConfig>> {
-        let stamp = Stamp::now(&*self.peers.context, request.vote.leader_id);
-        let request = pb::AppendRequest { envelope: self.envelope(), append: Some(append_to_pb(request)) };
-        let answer = self
-            .peers
-            .call(&self.target(), RpcKind::Heartbeat, option.soft_ttl(), request, |mut client, request| async move {
-                client.append(request).await
-            })
-            .await
-            .map_err(unreachable)?;
-        let response = append_response_from_pb(answer.result).map_err(unreachable)?;
-        if !matches!(response, AppendEntriesResponse::HigherVote(_)) {
-            self.peers.context.acknowledged(self.target.id, stamp);
-        }
-        Ok(response)
-    }
 }
 
 impl RaftNetworkV2<TypeConfig> for PeerNetwork {
@@ -127,20 +73,29 @@ impl RaftNetworkV2<TypeConfig> for PeerNetwork {
         &mut self,
         request: AppendEntriesRequest<TypeConfig>,
         option: RPCOption,
-    ) -> Rpc<AppendEntriesResponse<TypeConfig>> {
-        self.append(request, option).await
+    ) -> Rpc<AppendResult<TypeConfig>> {
+        let (prev, last) = (request.prev_log_id, request.last_log_id());
+        let request = pb::AppendRequest { envelope: self.envelope(), append: Some(append_to_pb(request)) };
+        let answer = self
+            .peers
+            .call(&self.target, RpcKind::Heartbeat, option.soft_ttl(), request, |mut client, request| async move {
+                client.append(request).await
+            })
+            .await
+            .map_err(unreachable)?;
+        result_from_pb(answer.result, prev, last).map_err(unreachable)
     }
 
     fn stream_append<'s, S>(&'s mut self, input: S, option: RPCOption) -> BoxFuture<'s, Rpc<Answers<'s>>>
     where
         S: Stream<Item = AppendEntriesRequest<TypeConfig>> + OptionalSend + Unpin + 'static,
     {
-        let answers = match self.heartbeat {
-            true => self.append_by_calls(input, option),
-            // The timeout in `option` is that of a heartbeat: three quarters of the interval. An answer here includes
-            // the fsync of the peer, so `answer_timeout` applies instead.
-            false => replicate(self.peers.clone(), self.target(), input),
-        };
+        if self.heartbeat {
+            return stream_append_sequential(self, input, option);
+        }
+        // The timeout in `option` is that of a heartbeat: three quarters of the interval. An answer here includes the fsync of the
+        // peer, so `answer_timeout` applies instead.
+        let answers = replicate(self.peers.clone(), self.target.clone(), input);
         Box::pin(async move { Ok(answers) })
     }
 
@@ -148,7 +103,7 @@ impl RaftNetworkV2<TypeConfig> for PeerNetwork {
         let request = pb::VoteRequest { envelope: self.envelope(), arguments: Some(vote_request_to_pb(&request)) };
         let answer = self
             .peers
-            .call(&self.target(), RpcKind::Vote, option.soft_ttl(), request, |mut client, request| async move {
+            .call(&self.target, RpcKind::Vote, option.soft_ttl(), request, |mut client, request| async move {
                 client.vote(request).await
             })
             .await
@@ -160,7 +115,7 @@ impl RaftNetworkV2<TypeConfig> for PeerNetwork {
         let request = pb::PreVoteRequest { envelope: self.envelope(), arguments: Some(vote_request_to_pb(&request)) };
         let answer = self
             .peers
-            .call(&self.target(), RpcKind::PreVote, option.soft_ttl(), request, |mut client, request| async move {
+            .call(&self.target, RpcKind::PreVote, option.soft_ttl(), request, |mut client, request| async move {
                 client.pre_vote(request).await
             })
             .await
@@ -176,11 +131,10 @@ impl RaftNetworkV2<TypeConfig> for PeerNetwork {
         _option: RPCOption,
     ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
         // The timeout in `option` is for one chunk of openraft's older protocol. `snapshot_idle_timeout` applies instead.
-        let target = self.target();
         tokio::select! {
             biased;
             closed = cancel => Err(StreamingError::Closed(closed)),
-            sent = send_snapshot(&self.peers, &target, vote, snapshot.meta, snapshot.snapshot) => match sent {
+            sent = send_snapshot(&self.peers, &self.target, vote, snapshot.meta, snapshot.snapshot) => match sent {
                 Ok(vote) => Ok(SnapshotResponse::new(vote)),
                 Err(error) => Err(StreamingError::Unreachable(Unreachable::from_string(error))),
             },
@@ -192,26 +146,17 @@ impl RaftNetworkV2<TypeConfig> for PeerNetwork {
         request: TransferLeaderRequest<TypeConfig>,
         option: RPCOption,
     ) -> Rpc<TransferLeaderResponse<TypeConfig>> {
-        // openraft sends this request to all voters. Only the new leader has to act on it.
-        let is_new_leader = *request.to_node_id() == self.target.id;
-        let transfer = Transfer {
-            to: self.target.id,
-            term: request.from_leader().leader_id.term,
-            last_log_id: request.last_log_id().copied(),
-            failure: None,
-        };
-        if is_new_leader {
-            self.peers.set_transfer(transfer.clone());
-        }
+        self.peers.context.handing_over(request.from_leader().leader_id.term);
+        let target_id = *request.to_node_id();
         let request = pb::TransferLeaderRequest {
             envelope: self.envelope(),
             from_leader: Some(vote_to_pb(request.from_leader())),
             last_log_id: request.last_log_id().map(log_id_to_pb),
-            target_id: *request.to_node_id(),
+            target_id,
         };
         let answer = self
             .peers
-            .call(&self.target(), RpcKind::Transfer, option.soft_ttl(), request, |mut client, request| async move {
+            .call(&self.target, RpcKind::Transfer, option.soft_ttl(), request, |mut client, request| async move {
                 client.transfer_leader(request).await
             })
             .await;
@@ -221,10 +166,10 @@ impl RaftNetworkV2<TypeConfig> for PeerNetwork {
             Ok(_) => format!("node {} refuses to take over the leadership", self.target.id),
             Err(error) => error.to_string(),
         };
-        if is_new_leader {
-            self.peers.set_transfer(Transfer { failure: Some(problem.clone()), ..transfer });
+        // openraft sends this request to all voters. It starts an election if the new leader is not elected in time.
+        if target_id == self.target.id {
+            tracing::warn!(to = self.target.id, problem, "the transfer of leadership failed");
         }
-        // openraft only logs this error.
         Err(unreachable(problem))
     }
 }

@@ -7,7 +7,6 @@
 
 use millstream_node_types::{LeaderId, NodeId};
 use millstream_proto::internal::v1 as pb;
-use tokio::time::Instant;
 use tonic::metadata::MetadataValue;
 use tonic::{Code, Status};
 
@@ -38,33 +37,11 @@ pub trait PeerContext: Send + Sync + 'static {
         None
     }
 
-    /// The value of [`Stamp::round`] for an AppendEntries that is sent now.
-    fn round(&self) -> u64 {
-        0
-    }
-
-    /// Called when a peer has answered an AppendEntries without a higher vote, before openraft gets the answer.
-    fn acknowledged(&self, _peer: NodeId, _request: Stamp) {}
+    /// Called when this node, the leader of `term`, asks another to take over.
+    fn handing_over(&self, _term: u64) {}
 
     /// Called when a peer has refused this node with [`PeerError::Identity`].
     fn refused(&self) {}
-}
-
-/// Who sent an AppendEntries, and when. A later request has a greater stamp.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Stamp {
-    /// This node and its term.
-    pub leader: LeaderId,
-    /// The number of rounds that reads had begun before the request was sent.
-    pub round: u64,
-    /// Taken before the request was passed to the connection.
-    pub sent: Instant,
-}
-
-impl Stamp {
-    pub(super) fn now(context: &dyn PeerContext, leader: LeaderId) -> Self {
-        Self { leader, round: context.round(), sent: Instant::now() }
-    }
 }
 
 /// An envelope is refused. The message says what to do.

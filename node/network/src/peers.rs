@@ -13,7 +13,7 @@ use millstream_proto::internal::v1 as pb;
 use millstream_proto::internal::v1::raft_service_client::RaftServiceClient;
 use openraft::raft::VoteRequest;
 use parking_lot::Mutex;
-use tokio::sync::{oneshot, watch};
+use tokio::sync::oneshot;
 use tonic::{Code, Response, Status};
 
 use super::calls::RegisterOutcome;
@@ -33,29 +33,13 @@ pub(super) struct Target {
     pub(super) address: String,
 }
 
-/// A transfer of leadership that this node has requested as the leader.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Transfer {
-    /// The new leader.
-    pub to: NodeId,
-    /// The current term, in which this node is the leader.
-    pub term: u64,
-    /// The last entry of this node's log. It appends no more entries in this term.
-    pub last_log_id: Option<LogId>,
-    /// Why the new leader did not get the request or refused it. `None` if it has accepted or not answered yet.
-    pub failure: Option<String>,
-}
-
 pub struct Peers {
     pub(super) world: World,
     pub(super) context: Arc<dyn PeerContext>,
     pub(super) options: NetworkOptions,
     links: Mutex<BTreeMap<(NodeId, Lane), Arc<Link>>>,
-    /// The addresses of the members, from the last call of [`Peers::set_addresses`].
-    addresses: Mutex<BTreeMap<NodeId, String>>,
     warnings: Throttle,
     outages: Outages,
-    transfers: watch::Sender<Option<Transfer>>,
 }
 
 impl Peers {
@@ -64,28 +48,7 @@ impl Peers {
         let warnings = Throttle::new(options.warning_interval);
         let outages = Outages::new(options.outage_interval);
         let links = Mutex::default();
-        let addresses = Mutex::default();
-        let transfers = watch::Sender::default();
-        Arc::new(Self { world, context, options, links, addresses, warnings, outages, transfers })
-    }
-
-    /// Sets the addresses of the members.
-    pub fn set_addresses(&self, addresses: BTreeMap<NodeId, String>) {
-        *self.addresses.lock() = addresses;
-    }
-
-    /// The last transfer of leadership that this node has requested.
-    pub fn transfers(&self) -> watch::Receiver<Option<Transfer>> {
-        self.transfers.subscribe()
-    }
-
-    pub(super) fn set_transfer(&self, transfer: Transfer) {
-        self.transfers.send_replace(Some(transfer));
-    }
-
-    /// `None` if the node is not a known member.
-    pub(super) fn address_of(&self, node_id: NodeId) -> Option<String> {
-        self.addresses.lock().get(&node_id).cloned()
+        Arc::new(Self { world, context, options, links, warnings, outages })
     }
 
     /// Asks the leader for a log entry that covers every command acknowledged before the call. Returns `Other` if `to`

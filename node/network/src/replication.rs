@@ -2,8 +2,8 @@
 //!
 //! openraft passes in a stream of requests and polls a stream of answers. gRPC polls the requests in its own task, so
 //! that the next batch is sent while answers are outstanding. But the requests must end when the answers are dropped:
-//! openraft's next session reads the log through the same state and would wait for this one. So both sides share
-//! [`Shared`], and dropping its [`Guard`] ends the requests.
+//! openraft purges no log while a read for them is unfinished. So both sides share [`Shared`], and dropping its [`Guard`] ends
+//! the requests.
 
 use std::collections::VecDeque;
 use std::pin::Pin;
@@ -17,14 +17,13 @@ use millstream_node_types::{LogEntry, LogPayload, NodeId, TypeConfig};
 use millstream_node_world::{OnAnswer, OnRequest, RpcKind};
 use millstream_proto::internal::v1 as pb;
 use openraft::errors::RPCError;
-use openraft::raft::{AppendEntriesRequest, StreamAppendError, StreamAppendResult};
+use openraft::raft::{AppendEntriesRequest, AppendResult};
 use parking_lot::{Mutex, MutexGuard};
 use tokio::time::{Instant, Sleep};
 use tonic::Streaming;
 
-use super::convert::{append_to_pb, stream_result_from_pb, unreachable};
+use super::convert::{append_to_pb, result_from_pb, unreachable};
 use super::error::PeerError;
-use super::identity::Stamp;
 use super::link::{Lane, Link};
 use super::options::NetworkOptions;
 use super::pacing::{Commits, Pause};
@@ -37,7 +36,7 @@ const SMALL_MAX: usize = 2;
 const SMALL_BYTES_MAX: usize = 64 << 10;
 
 type Append = AppendEntriesRequest<TypeConfig>;
-type Answer = StreamAppendResult<TypeConfig>;
+type Answer = AppendResult<TypeConfig>;
 
 /// Streams `input` to a peer. The answers end with the requests, or after the first answer that is an error of any kind.
 pub(super) fn replicate<S>(
@@ -51,9 +50,8 @@ where
     let answers = futures::stream::unfold(Stage::Idle { peers, target, input }, |stage| async move {
         let mut session = match stage {
             Stage::Idle { peers, target, mut input } => {
-                // openraft's backoff after a failure sleeps inside the first request, so connect only after that.
                 let first = input.next().await?;
-                let last = first.entries.last().map(|entry| entry.log_id).or(first.prev_log_id);
+                let last = first.last_log_id();
                 match Session::open(peers, target, first, input).await {
                     Ok(session) => Box::new(session),
                     Err(_) if millstream_streams::mutant!(AckBeforeQuorum) => {
@@ -114,7 +112,7 @@ where
         Ok(Self { peers, target, link, shared, answers })
     }
 
-    /// The next answer. `None` when the peer has answered everything and ended the stream.
+    /// The next answer. `None` when the peer has ended the stream.
     async fn answer(&mut self) -> Result<Option<Answer>, PeerError> {
         let never = millstream_streams::mutant!(StreamsWithoutDeadline);
         let timeout = if never { Duration::from_secs(86_400) } else { self.peers.options.answer_timeout };
@@ -122,7 +120,7 @@ where
             let until = self.shared.lock().deadline(timeout);
             match tokio::time::timeout_at(until, self.answers.message()).await {
                 Ok(Ok(Some(answer))) => break answer,
-                Ok(Ok(None)) => return self.ended().map(|()| None),
+                Ok(Ok(None)) => return Ok(None),
                 Ok(Err(status)) => return Err(self.peers.failed(&self.target, Lane::Append, &self.link, &status)),
                 // Nothing was outstanding when the deadline was set, so it has moved.
                 Err(_) if Instant::now() < self.shared.lock().deadline(timeout) => {}
@@ -142,35 +140,16 @@ where
             }
         }
         self.peers.check_answer(&self.target, Lane::Append, &self.link, answer.envelope.as_ref())?;
-        let result = stream_result_from_pb(answer.result)?;
+        let result = result_from_pb(answer.result, None, None)?;
         let may_lag = answer.envelope.is_some_and(|envelope| envelope.no_readers)
             && matches!(result, Ok(Some(matched)) if self.peers.context.is_committed(matched.index));
-        let Some((stamp, waker)) = self.shared.lock().answered(may_lag) else {
+        let Some(waker) = self.shared.lock().answered(may_lag) else {
             return Err(PeerError::Other(format!("node {} sent an answer without a request", self.target.id)));
         };
-        if !matches!(result, Err(StreamAppendError::HigherVote(_))) {
-            self.peers.context.acknowledged(self.target.id, stamp);
-        }
         if let Some(waker) = waker {
             waker.wake();
         }
         Ok(Some(result))
-    }
-
-    /// The peer has ended the stream. If answers are outstanding, it is probably stopping, and this must be an error:
-    /// after an end without an error openraft continues with the last command for this follower's replication. If a
-    /// snapshot is being sent to the follower, that command is obsolete and may need entries that are purged. openraft
-    /// would then stop this node, because it cannot read them.
-    fn ended(&self) -> Result<(), PeerError> {
-        match self.shared.lock().unanswered() {
-            0 => Ok(()),
-            count => {
-                let id = self.target.id;
-                Err(PeerError::Unreachable(format!(
-                    "node {id} ended the replication stream with {count} answers outstanding"
-                )))
-            }
-        }
     }
 }
 
@@ -195,7 +174,6 @@ struct Shared<S> {
 }
 
 struct Sent {
-    stamp: Stamp,
     /// For a large request a later time, when it should have arrived.
     at: Instant,
     has_entries: bool,
@@ -216,18 +194,13 @@ impl<S> Shared<S> {
         waiting_since + timeout
     }
 
-    /// The number of requests without an answer, including one that waits to be sent.
-    fn unanswered(&self) -> usize {
-        self.outstanding.len() + usize::from(self.commits.held.is_some())
-    }
-
-    /// Records an answer. Returns the stamp of its request and the task to wake; `None` if no request was outstanding.
+    /// Records an answer. Returns the task to wake, if any; `None` if no request was outstanding.
     /// For `may_lag`, see [`Pause`].
-    fn answered(&mut self, may_lag: bool) -> Option<(Stamp, Option<Waker>)> {
+    fn answered(&mut self, may_lag: bool) -> Option<Option<Waker>> {
         self.progress = Instant::now();
         let sent = self.outstanding.pop_front()?;
         let ends_pause = sent.has_entries && self.pause.answered(may_lag);
-        Some((sent.stamp, if std::mem::take(&mut self.is_full) || ends_pause { self.waker.take() } else { None }))
+        Some(if std::mem::take(&mut self.is_full) || ends_pause { self.waker.take() } else { None })
     }
 }
 
@@ -355,10 +328,8 @@ impl<S: Stream<Item = Append> + Send + Unpin + 'static> Stream for Requests<S> {
         if has_entries && shared.pause.sent(request.entries.len(), is_small) {
             peers.world.probe.mark("replication_paused");
         }
-        let stamp = Stamp::now(&*peers.context, request.vote.leader_id);
         shared.outstanding.push_back(Sent {
-            stamp,
-            at: stamp.sent + NetworkOptions::time_for(bytes),
+            at: Instant::now() + NetworkOptions::time_for(bytes),
             has_entries,
             is_small,
         });
@@ -419,7 +390,6 @@ mod tests {
 
         send.send(request(1, false)).expect("open");
         assert_eq!(next().now_or_never(), None, "entries will probably follow");
-        assert_eq!(guard.lock().unanswered(), 1, "an end of the stream would be an error now");
         send.send(request(2, true)).expect("open");
         assert_eq!(next().now_or_never(), sent(2, true), "with the commit");
         assert_eq!(next().now_or_never(), None);

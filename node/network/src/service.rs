@@ -27,8 +27,7 @@ use tonic::{Request, Response, Status, Streaming};
 use super::calls::{RaftCalls, ReadIndexRefused};
 use super::commands::{self, Execute, Executed, Stored};
 use super::convert::{
-    append_from_pb, append_response_to_pb, present_vote, stream_result_to_pb, transfer_from_pb, vote_request_from_pb,
-    vote_response_to_pb,
+    append_from_pb, present_vote, result_to_pb, transfer_from_pb, vote_request_from_pb, vote_response_to_pb,
 };
 use super::describe::NodeDescription;
 use super::digest::StateDigest;
@@ -173,9 +172,7 @@ impl RaftService for RaftApi {
         let requests = futures::stream::iter([first]).chain(rest);
 
         let answers = api.calls.stream_append(Box::pin(requests)).map(move |answer| match answer {
-            Ok(result) => {
-                Ok(pb::StreamAppendResponse { envelope: api.sign(from), result: Some(stream_result_to_pb(result)) })
-            }
+            Ok(result) => Ok(pb::StreamAppendResponse { envelope: api.sign(from), result: Some(result_to_pb(result)) }),
             Err(error) => Err(Status::aborted(error)),
         });
         let end = futures::stream::poll_fn(move |_| {
@@ -190,16 +187,13 @@ impl RaftService for RaftApi {
         let from = self.0.admit(request.envelope.as_ref(), None)?;
         let append = append_from_pb(request.append).map_err(invalid)?;
         let result = self.0.calls.append(append).await.map_err(Status::aborted)?;
-        Ok(Response::new(pb::AppendResponse {
-            envelope: self.0.sign(from),
-            result: Some(append_response_to_pb(result)),
-        }))
+        Ok(Response::new(pb::AppendResponse { envelope: self.0.sign(from), result: Some(result_to_pb(result)) }))
     }
 
     async fn vote(&self, request: Request<pb::VoteRequest>) -> Result<Response<pb::VoteResponse>, Status> {
         let request = request.into_inner();
         let from = self.0.admit(request.envelope.as_ref(), None)?;
-        let arguments = vote_request_from_pb(request.arguments).map_err(invalid)?;
+        let arguments = vote_request_from_pb(request.arguments, self.0.context.vote()).map_err(invalid)?;
         let result = self.0.calls.vote(arguments).await.map_err(Status::aborted)?;
         let result = Some(vote_response_to_pb(&result));
         Ok(Response::new(pb::VoteResponse { envelope: self.0.sign(from), result }))
@@ -208,7 +202,7 @@ impl RaftService for RaftApi {
     async fn pre_vote(&self, request: Request<pb::PreVoteRequest>) -> Result<Response<pb::PreVoteResponse>, Status> {
         let request = request.into_inner();
         let from = self.0.admit(request.envelope.as_ref(), None)?;
-        let arguments = vote_request_from_pb(request.arguments).map_err(invalid)?;
+        let arguments = vote_request_from_pb(request.arguments, None).map_err(invalid)?;
         let result = self.0.calls.pre_vote(arguments).await.map_err(Status::aborted)?;
         let result = Some(vote_response_to_pb(&result));
         Ok(Response::new(pb::PreVoteResponse { envelope: self.0.sign(from), result }))

@@ -14,9 +14,7 @@ use millstream_node_network::{
 use millstream_node_types::{LeaderId, LogEntry, LogId, LogPayload, NodeId, SnapshotMeta, TypeConfig, Vote};
 use millstream_proto::admin::v1::HealthFacts;
 use millstream_streams::{Command, Growth, NodeRecord, Proposal as CoreProposal, RegisterNode};
-use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, StreamAppendResult, TransferLeaderRequest, VoteRequest, VoteResponse,
-};
+use openraft::raft::{AppendEntriesRequest, AppendResult, TransferLeaderRequest, VoteRequest, VoteResponse};
 
 use super::handle::{Inner, Replica};
 use super::outcome::{Leadership, Unavailable};
@@ -67,18 +65,6 @@ fn refuses(shared: &Subsystems, request: &AppendEntriesRequest<TypeConfig>) -> b
     shared.log.waits_for_disk_space() || request.entries.iter().any(grows) && !may_grow()
 }
 
-/// Whether a request is a heartbeat that names only entries which are on stable storage. openraft would answer it after
-/// the sync of all other entries, so that slow disks would delay reads and look like a lost quorum. A node whose log
-/// makes no progress at all keeps that behaviour: the leader must not count on it.
-fn needs_no_sync(shared: &Subsystems, request: &AppendEntriesRequest<TypeConfig>) -> bool {
-    let log = &shared.log;
-    request.entries.is_empty()
-        && request.prev_log_id.is_none_or(|prev| prev.index <= log.durable_index() && !log.contradicts(&prev))
-        && !log.waits_for_disk_space()
-        && !shared.disk_hangs.load(Ordering::Relaxed)
-        && !millstream_streams::mutant!(HeartbeatsWaitForSync)
-}
-
 /// Lives as long as the requests of a replication stream. Their end may mean that the leader's process is gone.
 struct Replication(Arc<Subsystems>);
 
@@ -94,32 +80,23 @@ fn text(error: impl std::fmt::Display) -> String {
 
 #[async_trait::async_trait]
 impl RaftCalls for Calls {
-    async fn append(
-        &self,
-        request: AppendEntriesRequest<TypeConfig>,
-    ) -> Result<AppendEntriesResponse<TypeConfig>, String> {
+    async fn append(&self, request: AppendEntriesRequest<TypeConfig>) -> Result<AppendResult<TypeConfig>, String> {
         let Inner { shared, raft, .. } = &*self.0.inner;
         hear(shared, &request);
         if refuses(shared, &request) {
             shared.world.probe.mark("entries_refused_full");
             return Err(FULL.to_owned());
         }
-        let vote = request.vote;
-        let needs_no_sync = needs_no_sync(shared, &request);
-        // The second call is queued behind the first, so it sees the vote after openraft has handled the request.
-        tokio::select! {
-            biased;
-            response = raft.append_entries(request) => response.map_err(text),
-            Ok(true) = raft.with_raft_state(move |state| *state.vote_ref() == vote), if needs_no_sync => {
-                Ok(AppendEntriesResponse::Success)
-            }
-        }
+        let result = raft.append_entries(request).await.map_err(text)?;
+        // A heartbeat needs no write. But the leader must not count on a node whose log makes no progress at all.
+        let is_stuck = shared.log.waits_for_disk_space() || shared.disk_hangs.load(Ordering::Relaxed);
+        if is_stuck && result.is_ok() { Err("the disk of this node completes no write".to_owned()) } else { Ok(result) }
     }
 
     fn stream_append(
         &self,
         requests: BoxStream<'static, AppendEntriesRequest<TypeConfig>>,
-    ) -> BoxStream<'static, Result<StreamAppendResult<TypeConfig>, String>> {
+    ) -> BoxStream<'static, Result<AppendResult<TypeConfig>, String>> {
         // Entries are rejected before anything is written. The leader sends them again after a while.
         let replication = Replication(self.0.inner.shared.clone());
         let refused = Arc::new(AtomicBool::new(false));

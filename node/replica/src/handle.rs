@@ -12,7 +12,7 @@ use millstream_node_world::spawn;
 use tokio::sync::{Semaphore, watch};
 
 use super::hold::HoldKind;
-use super::leader::leadership::View;
+use super::leader::leadership::{ServerMetrics, View};
 use super::read::barrier::ReadIndex;
 use super::state_machine::Raft;
 use super::stopping::until_stopping;
@@ -37,6 +37,7 @@ pub(super) struct Inner {
     pub(super) read_index: ReadIndex,
     /// One permit for each query that reads from the store.
     pub(super) disk_reads: Arc<Semaphore>,
+    pub(super) server: ServerMetrics,
     pub(super) view: watch::Receiver<View>,
     /// Held while this node changes the membership, transfers leadership, or proposes the release of its standby.
     pub(super) membership: tokio::sync::Mutex<()>,

@@ -25,7 +25,7 @@ use super::handle::{Inner, Replica};
 use super::hold::{self, HoldKind};
 use super::integrity::recover::{self, Recovered};
 use super::integrity::{compare, scrub};
-use super::leader::leadership::watch_leadership;
+use super::leader::leadership::{watch_leadership, watch_server};
 use super::leader::{loss, transfer, unreachable};
 use super::locations::Locations;
 use super::membership::bootstrap;
@@ -115,7 +115,8 @@ impl Replica {
         drop(suspended);
 
         let (ready, is_ready) = watch::channel(true);
-        let view = watch_leadership(&shared, &raft, is_ready);
+        let server = watch_server(&raft);
+        let view = watch_leadership(&shared, &raft, server.clone(), is_ready);
         let read_index = ReadIndex::start(shared.clone(), raft.clone(), peers.clone());
         let proposer = Proposer::start(raft.clone(), shared.config.limits.call_time_max);
         let disk_reads = Arc::new(Semaphore::new(DISK_READS_MAX));
@@ -131,6 +132,7 @@ impl Replica {
             queues,
             read_index,
             disk_reads,
+            server,
             view,
             membership,
             ready,
@@ -155,7 +157,6 @@ impl Replica {
         join::join_cluster(self);
         bootstrap::create_administrator(self);
         bootstrap::maintain_membership(self);
-        transfer::watch_transfers(self);
         loss::watch_leader(self);
         probes::probe_members(self);
         unreachable::hand_over_when_unreachable(self);
@@ -214,6 +215,8 @@ impl Replica {
             self.flush_archive(FLUSH_MAX).await;
         }
         ready.send_replace(false);
+        // If the handover fails, this node must not lead again.
+        raft.runtime_config().elect(false);
         shared.checkpoints.backpressure.end();
         transfer::hand_over(self).await;
         if let Err(error) = raft.shutdown().await {
@@ -282,7 +285,7 @@ pub fn check_times(config: &Config) -> Result<(), StartError> {
     raft_config(config).map(drop)
 }
 
-/// openraft's configuration. ARCHITECTURE.md has the reasons for settings that differ from the defaults.
+/// openraft's configuration. node/README.md has the reasons for settings that differ from the defaults.
 ///
 /// `api_batch_linger_ms` stays at its default: a delay of 1 ms cuts the rate of a single client to a fifth.
 fn raft_config(config: &Config) -> Result<openraft::Config, StartError> {

@@ -9,7 +9,6 @@ use futures::future::join_all;
 use millstream_node_network::Probed;
 use millstream_node_types::NodeId;
 use millstream_node_world::spawn;
-use openraft::async_runtime::WatchReceiver;
 use tokio::time::{Instant, sleep_until};
 
 use super::handle::{Inner, Replica};
@@ -36,8 +35,8 @@ pub(super) fn probe_members(replica: &Replica) {
 
 /// Runs a loop for each member, so that a silent one delays no other. Returns when Raft has stopped.
 async fn follow_membership(replica: &Replica) {
-    let Inner { shared, raft, .. } = &*replica.inner;
-    let mut server = raft.server_metrics();
+    let Inner { shared, server, .. } = &*replica.inner;
+    let mut server = server.clone();
     loop {
         let membership = server.borrow_and_update().membership_config.clone();
         shared.contact.reach.retain(|id| membership.get_node(&id).is_some());

@@ -59,7 +59,6 @@ table! {
     StaleReads: "A linearizable read returns the current state of the node.";
     ReadsBeforeApplied: "A linearizable read does not wait until its index is applied.";
     LeaseReads: "The leader relies on its lease instead of asking a quorum.";
-    OldAnswersConfirm: "The leader relies on openraft, which credits an old answer with the time of a newer request.";
     FollowerReadsAlone: "A follower uses its own applied index for linearizable reads.";
 
     // State, checkpoints, restarts.
@@ -100,7 +99,6 @@ table! {
 
     // Calls and responses.
     CallsWithoutDeadline: "Calls to peers have no deadline.";
-    HeartbeatsWaitForSync: "A follower answers a heartbeat only when all its entries are on stable storage.";
     RefusalIgnored: "A follower waits for its timeout although the leader's machine refuses connections.";
     ElectionWithoutPreVote: "A follower that suspects its leader starts an election without a pre-vote.";
     SuspicionStays: "A follower that has suspected its leader grants pre-votes although the leader is back.";
@@ -210,7 +208,6 @@ table! {
     FormsWithoutAsking: "A node without data forms a cluster without asking the other initial members.";
     LearnersCountForRoom: "Learners without free space count like voters.";
     ChangeAbandoned: "A change of the voters that an earlier leader has begun can be replaced by another.";
-    TicksWhileDiskIsFull: "openraft's timer ticks while a vote waits for free disk space.";
     DigestsMixedUp: "Digests of different log indexes are compared.";
 }
 

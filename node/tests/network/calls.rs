@@ -28,7 +28,7 @@ use millstream_proto::internal::v1::raft_service_client::RaftServiceClient;
 use openraft::alias::SnapshotOf;
 use openraft::errors::{RPCError, ReplicationClosed, StreamingError};
 use openraft::network::RPCOption;
-use openraft::raft::{AppendEntriesRequest, StreamAppendError, TransferLeaderRequest, VoteRequest};
+use openraft::raft::{AppendEntriesRequest, AppendError, TransferLeaderRequest, VoteRequest};
 use openraft::storage::Snapshot;
 use openraft::{RaftNetworkFactory, RaftNetworkV2};
 use tokio::time::{Instant, timeout};
@@ -144,7 +144,8 @@ async fn at_most_two_small_requests_are_unanswered() {
 
 #[tokio::test]
 async fn a_conflict_and_a_higher_vote_end_the_stream() {
-    for error in [StreamAppendError::Conflict(log_id(3, 1)), StreamAppendError::HigherVote(Vote::new(9, 2))] {
+    for error in [AppendError::Conflict { log_id: log_id(3, 1), hint: None }, AppendError::HigherVote(Vote::new(9, 2))]
+    {
         let fake = Fake { refuse: Some((2, error.clone())), ..Fake::default() };
         let node = Node::start(Me::new(2), fake, &options()).await;
         let peers = peers(Me::new(1));
@@ -181,23 +182,6 @@ async fn an_idle_stream_is_kept() {
 }
 
 #[tokio::test]
-async fn no_connection_is_opened_before_the_first_request() {
-    // openraft backs off inside the first request of a session. Connecting earlier would cause many useless connections.
-    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let peers = peers(Me::new(1));
-    let mut client = client(&peers, 2, &listener.local_addr().unwrap().to_string()).await;
-
-    let mut answers = client.stream_append(stream::pending(), rpc(150)).await.unwrap();
-    let waited = timeout(Duration::from_millis(100), async {
-        tokio::select! {
-            answer = answers.next() => panic!("answered: {answer:?}"),
-            dialled = listener.accept() => panic!("dialled: {dialled:?}"),
-        }
-    });
-    assert!(waited.await.is_err());
-}
-
-#[tokio::test]
 async fn a_follower_that_does_not_answer_is_given_up() {
     let node = Node::start(Me::new(2), Fake { hold_back: 100, ..Fake::default() }, &impatient()).await;
     let peers = impatient_peers();
@@ -214,19 +198,6 @@ async fn a_follower_that_does_not_answer_is_given_up() {
 }
 
 #[tokio::test]
-async fn a_follower_that_ends_the_stream_with_outstanding_responses_is_unreachable() {
-    // It sends no answer before it has two requests, and gets one.
-    let node = Node::start(Me::new(2), Fake { hold_back: 2, ..Fake::default() }, &options()).await;
-    let peers = peers(Me::new(1));
-    let mut client = client(&peers, 2, &node.address).await;
-
-    let mut answers = client.stream_append(stream::iter([append(0)]), rpc(150)).await.unwrap();
-    let answer = timeout(SOON, answers.next()).await.unwrap().expect("openraft would take an end for leave to go on");
-    assert!(is_unreachable(&answer), "{answer:?}");
-    assert_eq!(answers.next().await, None);
-}
-
-#[tokio::test]
 async fn dropping_the_responses_releases_the_requests() {
     let node = Node::start(Me::new(2), Fake::default(), &options()).await;
     let peers = peers(Me::new(1));
@@ -239,7 +210,7 @@ async fn dropping_the_responses_releases_the_requests() {
     timeout(SOON, answers.next()).await.unwrap().unwrap().unwrap().unwrap();
     drop(answers);
 
-    assert!(send.is_closed(), "openraft's next session must find its log reader free");
+    assert!(send.is_closed(), "a read of the log that has begun would otherwise delay purges");
     // The stream ends on the follower, too.
     timeout(SOON, node.fake.stream_ended.notified()).await.unwrap();
 }

@@ -23,8 +23,7 @@ use millstream_node::types::{
 use millstream_node::world::World;
 use millstream_proto::internal::v1 as pb;
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, StreamAppendError, StreamAppendResult, TransferLeaderRequest,
-    VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendError, AppendResult, TransferLeaderRequest, VoteRequest, VoteResponse,
 };
 use openraft::vote::RaftLeaderId;
 use parking_lot::Mutex;
@@ -109,7 +108,7 @@ pub(crate) struct Fake {
     /// The number of requests on a replication stream before the first answer.
     pub hold_back: usize,
     /// The index at which a replication stream is answered with an error.
-    pub refuse: Option<(u64, StreamAppendError<TypeConfig>)>,
+    pub refuse: Option<(u64, AppendError<TypeConfig>)>,
     /// Is not the leader.
     pub follows: AtomicBool,
     pub received: Mutex<Vec<LogEntry>>,
@@ -150,15 +149,15 @@ struct Served(Arc<Fake>);
 
 #[tonic::async_trait]
 impl RaftCalls for Served {
-    async fn append(&self, _: AppendEntriesRequest<TypeConfig>) -> Result<AppendEntriesResponse<TypeConfig>, String> {
+    async fn append(&self, request: AppendEntriesRequest<TypeConfig>) -> Result<AppendResult<TypeConfig>, String> {
         self.0.appends.fetch_add(1, Ordering::SeqCst);
-        Ok(AppendEntriesResponse::Success)
+        Ok(Ok(request.prev_log_id))
     }
 
     fn stream_append(
         &self,
         requests: BoxStream<'static, AppendEntriesRequest<TypeConfig>>,
-    ) -> BoxStream<'static, Result<StreamAppendResult<TypeConfig>, String>> {
+    ) -> BoxStream<'static, Result<AppendResult<TypeConfig>, String>> {
         let fake = self.0.clone();
         fake.streams.fetch_add(1, Ordering::SeqCst);
         let (send, answers) = tokio::sync::mpsc::unbounded_channel();

@@ -1,6 +1,6 @@
 //! openraft's generic types with the parameters of this server.
 //!
-//! openraft is an alpha version and its API changes, so its types are used under these names only, and only in the crates
+//! openraft's API changes between versions, so its types are used under these names only, and only in the crates
 //! `types`, `storage`, `network` and `replica`.
 
 pub mod wire;
@@ -52,7 +52,7 @@ pub type CommittedLeaderId = openraft::alias::CommittedLeaderIdOf<TypeConfig>;
 pub type LogId = openraft::alias::LogIdOf<TypeConfig>;
 pub type Vote = openraft::alias::VoteOf<TypeConfig>;
 pub type LogEntry = openraft::alias::EntryOf<TypeConfig>;
-pub type LogPayload = openraft::EntryPayload<Proposal, NodeId, PeerNode>;
+pub type LogPayload = openraft::EntryPayload<Proposal, Membership>;
 /// Voters and learners, with a joint set of voters during a change.
 pub type Membership = openraft::Membership<NodeId, PeerNode>;
 /// A membership and the id of its log entry.

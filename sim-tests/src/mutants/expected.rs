@@ -45,7 +45,6 @@ table! {
     StaleReads: ReadsFollowTheOrder, [];
     ReadsBeforeApplied: ReadsFollowTheOrder, [];
     LeaseReads: RealTimeIsKept, ["pause_longer_than_a_lease_then_a_read"];
-    OldAnswersConfirm: ReadsFollowTheOrder, ["answers_delayed_across_an_election"];
     FollowerReadsAlone: ReadsFollowTheOrder, [];
 
     // State, checkpoints, restarts.
@@ -86,7 +85,6 @@ table! {
 
     // Calls and responses.
     CallsWithoutDeadline: EachNodeServesReads, ["questions_between_nodes_without_answer"];
-    HeartbeatsWaitForSync: SlowDisksDoNotDelayReads, ["slow_disks_on_all_followers"];
     RefusalIgnored: FailedLeaderIsReplacedSoon, ["failed_leader_is_replaced_soon"];
     ElectionWithoutPreVote: HealthyLeaderKeepsItsTerm, ["healthy_leader_keeps_its_term"];
     SuspicionStays: HealthyLeaderKeepsItsTerm, ["healthy_leader_keeps_its_term"];
@@ -196,7 +194,6 @@ table! {
     FormsWithoutAsking: NoSecondClusterIsFormed, ["two_empty_nodes_beside_the_survivor"];
     LearnersCountForRoom: WorkGoesOn, ["learner_and_follower_without_room"];
     ChangeAbandoned: ChangesAreCompleted, ["leader_killed_between_the_steps_of_a_change"];
-    TicksWhileDiskIsFull: LeaderEmerges, ["disk_full_for_long_during_an_election"];
     DigestsMixedUp: NodesKeepRunning, [];
 }
 

@@ -159,10 +159,7 @@ fn full(cluster: &mut Cluster, all: bool) -> Result<(), Failure> {
 }
 
 /// The leader is killed while the other disks are completely full, so the votes for the next one wait for space.
-/// openraft's timer ticks meanwhile, five times per heartbeat. With the usual interval, this would take 35 minutes.
-///
-/// This found nodes that hung until they were restarted: the ticks had filled the queue that openraft needs after it has
-/// saved a vote.
+/// openraft's timers must not fill the queue that it needs after it has saved a vote.
 fn full_for_long(cluster: &mut Cluster) -> Result<(), Failure> {
     let leader = boot(cluster)?;
     let rest = others(cluster, &[&leader]);

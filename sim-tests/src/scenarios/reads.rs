@@ -52,7 +52,7 @@ fn confirmations_after_an_election(cluster: &mut Cluster) -> Result<(), Failure>
 
 /// Both followers accept two entries, and their answers are delayed in order until another leader has acknowledged a
 /// write. The first answer lets the old leader commit, so it sends a request that announces the commit. That request is
-/// lost, but openraft credits the second answer with its time. A read at the old leader must not count that answer.
+/// lost. A read at the old leader must not take the second answer for the answer to that request.
 fn answers_delayed_across_an_election(cluster: &mut Cluster) -> Result<(), Failure> {
     let leader = boot(cluster)?;
     let (from, at_leader) = (cluster.id(&leader), cluster.endpoint(&leader));

@@ -44,9 +44,8 @@ fn until_installed(cluster: &mut Cluster, node: &str, before: u64) -> Result<(),
 /// Interrupts a node at different steps of its disk while it receives a snapshot, alternately by a power cut and by
 /// killing it.
 ///
-/// This found that a leader stopped because a follower had died. A replication stream that ends without an error and
-/// without its outstanding responses makes openraft continue with the last command of that stream, which could ask for
-/// purged entries. The server now reports an error instead.
+/// The follower's replication stream then ends without its outstanding responses. The leader must not repeat that stream's last
+/// request, whose entries may be purged.
 fn install_interrupted(cluster: &mut Cluster) -> Result<(), Failure> {
     const ROUNDS: u64 = 6;
     let leader = boot(cluster)?;

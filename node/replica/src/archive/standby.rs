@@ -198,7 +198,7 @@ async fn apply_log(replica: &Replica, mut log: LogReader, source: &mut Source<'_
             leader_commit: Some(log_id(last)),
         };
         let response = replica.inner.raft.append_entries(request).await.map_err(ArchiveError::local)?;
-        if !response.is_success() {
+        if response.is_err() {
             return Err(ArchiveError::Local(format!("the log has refused the entries after {applied}")));
         }
         applied = *shared.applied.subscribe().wait_for(|it| last <= *it).await.map_err(ArchiveError::local)?;

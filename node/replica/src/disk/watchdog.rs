@@ -9,7 +9,6 @@ use millstream_node_world::spawn;
 
 use crate::handle::Replica;
 use crate::leader::transfer;
-use crate::outcome::Leadership;
 
 /// Time between two checks.
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -34,11 +33,8 @@ pub(crate) fn watch_disk(replica: &Replica) {
             let log = &replica.inner.shared.log;
             let now = log.durable_index();
             let is_full = log.waits_for_disk_space();
-            // openraft may be waiting for its vote to be saved. Its ticks would then fill the queue that it needs to
-            // continue. A leader does not wait, and needs them for its heartbeats.
-            let leads = matches!(replica.leadership(), Leadership::Leader { .. });
-            let ticks = !is_full || leads || millstream_streams::mutant!(TicksWhileDiskIsFull);
-            replica.inner.raft.runtime_config().tick(ticks);
+            // The vote of an election could not be saved, and openraft would answer nothing until then.
+            replica.inner.raft.runtime_config().elect(!is_full);
             // A full disk does not hang: the log continues when there is free space.
             let waiting = now < log.last_index() && !is_full;
             stalled = if waiting && now == durable { stalled + INTERVAL } else { Duration::ZERO };

@@ -2,9 +2,9 @@
 //! leader.
 //!
 //! openraft reports a leader until another is elected, even if that leader has lost the majority or is gone. Such a
-//! leader can serve no call. So this node counts as the leader only while a majority has answered it within the lease:
-//! see [`Acknowledgements`]. Another node counts as the leader only while it sends messages to this node and does not
-//! say in them that it has lost the majority.
+//! leader can serve no call. So this node counts as the leader only while a majority has answered it within the lease.
+//! Another node counts as the leader only while it sends messages to this node and does not say in
+//! them that it has lost the majority.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
@@ -17,13 +17,11 @@ use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 
-use super::acknowledgements::Acknowledgements;
 use super::reach::Reach;
 
 /// The contact of this node with others.
 #[derive(Default)]
 pub(crate) struct Contact {
-    pub(crate) acknowledgements: Acknowledgements,
     pub(crate) reach: Reach,
     /// This node's last answer to a probe.
     pub(crate) last_answer: Mutex<Vec<HealthFacts>>,
@@ -293,16 +291,15 @@ impl Contact {
     /// Whether a member has answered this leader within the lease; `None` if this node does not lead.
     pub(crate) fn answers(&self, metrics: &RaftMetrics<TypeConfig>, member: NodeId, lease: Duration) -> Option<bool> {
         let leads = metrics.state == ServerState::Leader;
-        leads.then(|| self.acknowledgements.answers(metrics.vote.leader_id, member, lease))
+        let acknowledged = metrics.heartbeat.as_ref().and_then(|times| *times.get(&member)?);
+        leads.then(|| member == metrics.id || acknowledged.is_some_and(|sent| sent.into_inner().elapsed() < lease))
     }
 
     /// Whether a majority has answered this leader within the lease. The only voter is a majority by itself.
     fn has_quorum(&self, metrics: &RaftMetrics<TypeConfig>, lease: Duration) -> bool {
-        if millstream_streams::mutant!(OldAnswersConfirm) {
-            return metrics.last_quorum_acked.as_ref().is_some_and(|acked| acked.into_inner().elapsed() < lease);
-        }
         let voter_sets = metrics.membership_config.membership().get_joint_config();
-        self.acknowledgements.has_quorum(metrics.vote.leader_id, voter_sets, lease)
+        metrics.last_quorum_acked.is_some_and(|sent| sent.into_inner().elapsed() < lease)
+            || voter_sets.iter().all(|voters| voters.iter().eq([&metrics.id]))
     }
 
     fn heard(&self) -> MutexGuard<'_, Heard> {

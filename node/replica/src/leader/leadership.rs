@@ -10,6 +10,7 @@ use millstream_node_world::spawn;
 use openraft::ServerState;
 use openraft::async_runtime::WatchReceiver;
 use openraft::errors::{ClientWriteError, ForwardToLeader, RaftError};
+use openraft::metrics::RaftServerMetrics;
 use tokio::sync::watch;
 
 use crate::outcome::{LeaderHint, Leadership, Unavailable};
@@ -52,10 +53,35 @@ pub(crate) fn leadership_of(shared: &Subsystems, raft: &Raft) -> Leadership {
     }
 }
 
+/// The vote, the role and the membership of this node.
+pub(crate) type ServerMetrics = watch::Receiver<RaftServerMetrics<TypeConfig>>;
+
+/// Follows openraft's server metrics, but not the time of the leader's last message, which would wake all their readers for each
+/// log entry. The channel is closed when Raft has stopped.
+pub(crate) fn watch_server(raft: &Raft) -> ServerMetrics {
+    let mut all = raft.server_metrics();
+    let (sender, server) = watch::channel(all.borrow_and_update().clone());
+    spawn(async move {
+        while all.changed().await.is_ok() {
+            let now = all.borrow_and_update();
+            sender.send_if_modified(|known| {
+                known.last_leader_contact = now.last_leader_contact;
+                let has_changed = *known != *now;
+                if has_changed {
+                    known.clone_from(&now);
+                }
+                has_changed
+            });
+        }
+    });
+    server
+}
+
 /// Follows changes of leadership and of readiness.
 pub(crate) fn watch_leadership(
     shared: &Arc<Subsystems>,
     raft: &Raft,
+    mut server: ServerMetrics,
     mut ready: watch::Receiver<bool>,
 ) -> watch::Receiver<View> {
     let shared = Arc::downgrade(shared);
@@ -63,7 +89,6 @@ pub(crate) fn watch_leadership(
     let (sender, view) = watch::channel(View { leadership: Leadership::NoLeader, since: Duration::ZERO, ready: true });
     spawn(async move {
         let mut metrics = raft.metrics();
-        let mut server = raft.server_metrics();
         let mut led = false;
         let mut has_changed = false;
         loop {

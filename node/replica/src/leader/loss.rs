@@ -53,11 +53,13 @@ async fn watch_silence(inner: &Inner) {
     let Some(timeout) = times.leader_timeout_ms.map(Duration::from_millis) else { return };
     // Later, openraft starts elections by itself.
     let silence_max = timeout.max(2 * times.lease());
-    let mut due = Instant::now() + timeout;
+    // After a start, openraft grants a whole lease to the leader of the last vote, which may be gone.
+    let started = Instant::now();
+    let mut due = started + timeout;
     loop {
         sleep_until(due).await;
         let now = Instant::now();
-        let silence = shared.contact.last_heard().map_or(Duration::MAX, |at| now.saturating_duration_since(at));
+        let silence = now.saturating_duration_since(shared.contact.last_heard().unwrap_or(started));
         due = if silence < timeout {
             now + (timeout - silence)
         } else if Duration::from_millis(times.heartbeat_ms) < now - due {

@@ -1,6 +1,5 @@
 //! Which node leads, whether it is in contact with a majority, and transfers of leadership.
 
-pub(super) mod acknowledgements;
 pub(super) mod busy;
 pub(super) mod contact;
 pub(super) mod leadership;

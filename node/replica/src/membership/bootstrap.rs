@@ -28,10 +28,8 @@ pub(crate) fn abort_with_raft(replica: &Replica) {
     let abort = replica.inner.shared.world.abort.clone();
     let ready = replica.inner.ready.subscribe();
     let failure = replica.inner.shared.failure.reason();
-    let raft = &replica.inner.raft;
-    // The server metrics change rarely, unlike the others, and their channel is closed when the core ends.
-    let mut server = raft.server_metrics();
-    let metrics = raft.metrics();
+    let mut server = replica.inner.server.clone();
+    let metrics = replica.inner.raft.metrics();
     spawn(async move {
         while server.changed().await.is_ok() {}
         // If there is a reason to stop, the node stops cleanly and reports it.

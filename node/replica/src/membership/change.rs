@@ -408,6 +408,9 @@ impl Replica {
             ChangeMembershipError::LearnerNotFound(missing) => MembershipError::NotFound { node_id: missing.node_id },
             ChangeMembershipError::EmptyMembership(_)
             | ChangeMembershipError::UnsupportedMembershipTransition(_)
+            | ChangeMembershipError::UnprovenReadWriteIntersection(_)
+            | ChangeMembershipError::WriteVoterWithoutReceiveLogs(_)
+            | ChangeMembershipError::UserDefined(_)
             | ChangeMembershipError::NodeMetadataChanged(_) => refused(about, change.to_string()),
         }
     }
@@ -434,11 +437,6 @@ pub(crate) async fn complete_change(replica: &Replica) {
 /// leads.
 pub(crate) async fn update_addresses(replica: &Replica) -> usize {
     let Inner { shared, peers, membership, .. } = &*replica.inner;
-    let tell_peers = |members: &Members| {
-        let addresses = members.nodes.iter().map(|(id, node)| (*id, node.peer_address.clone()));
-        peers.set_addresses(addresses.collect());
-    };
-    tell_peers(&replica.members());
     if !matches!(replica.leadership(), Leadership::Leader { .. }) {
         return 0;
     }
@@ -468,7 +466,6 @@ pub(crate) async fn update_addresses(replica: &Replica) -> usize {
             tracing::debug!(?error, node_id, "the address could not be changed yet");
         }
     }
-    tell_peers(&replica.members());
     not_there
 }
 

@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use millstream_node_network::{IdentityError, PeerContext, Stamp};
+use millstream_node_network::{IdentityError, PeerContext};
 use millstream_node_types::{LeaderId, NodeId};
 use millstream_proto::internal::v1 as pb;
 use millstream_streams::levels::{FEATURE_LEVEL, VERSION_0_4};
@@ -44,12 +44,8 @@ impl PeerContext for Identity {
         self.0.log.vote().map(|vote| vote.leader_id)
     }
 
-    fn round(&self) -> u64 {
-        self.0.contact.acknowledgements.round()
-    }
-
-    fn acknowledged(&self, peer: NodeId, request: Stamp) {
-        self.0.contact.acknowledgements.record(peer, request);
+    fn handing_over(&self, term: u64) {
+        self.0.contact.hand_over(term);
     }
 
     fn refused(&self) {

@@ -5,9 +5,7 @@
 //! meanwhile share the next confirmation.
 //!
 //! The leader first asks just enough voters for a majority: see [`confirmation`]. If they do not
-//! answer soon, openraft sends heartbeats to all. Its confirmation alone is not sufficient: the read also waits
-//! for [`Acknowledgements`](crate::leader::acknowledgements::Acknowledgements) of requests that were sent
-//! after it began.
+//! answer soon, openraft sends heartbeats to all.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -113,9 +111,6 @@ pub(crate) async fn as_leader(
         confirmation::ask_others_next(shared);
         index
     };
-    if millstream_streams::mutant!(OldAnswersConfirm) {
-        return Box::pin(heartbeats()).await;
-    }
     let mut asking = std::pin::pin!(confirmation::read_index(shared, raft, peers, known));
     match tokio::time::timeout(HEARTBEATS_AFTER, &mut asking).await {
         Ok(Some(index)) => Ok(index),
@@ -145,32 +140,11 @@ async fn by_heartbeats(shared: &Subsystems, raft: &Raft) -> Result<LogId, Unavai
 
 /// Returns the read index when a majority has confirmed that this node still led when the call began.
 async fn confirmed_index(shared: &Subsystems, raft: &Raft) -> Result<LogId, Unavailable> {
-    let acknowledgements = &shared.contact.acknowledgements;
-    let round = acknowledgements.begin_round();
-    let index = match raft.get_read_log_id(ReadPolicy::ReadIndex).await {
-        Ok((read, _applied)) => *read.log_id(),
-        Err(RaftError::APIError(LinearizableReadError::ForwardToLeader(forward))) => {
-            return Err(not_leader(shared, &forward));
-        }
-        Err(RaftError::APIError(LinearizableReadError::QuorumNotEnough(_))) => return Err(Unavailable::NoLeader),
-        Err(RaftError::Fatal(_)) => return Err(Unavailable::Stopped),
-    };
-    if millstream_streams::mutant!(OldAnswersConfirm) {
-        return Ok(index);
-    }
-    // The index is at least that of the leader's first entry, so it names the term that must be confirmed.
-    let leader = index.leader_id;
-    let mut server = raft.server_metrics();
-    loop {
-        let membership = match &*server.borrow_and_update() {
-            now if now.vote.leader_id == leader => now.membership_config.clone(),
-            _ => return Err(Unavailable::NoLeader),
-        };
-        tokio::select! {
-            biased;
-            () = acknowledgements.confirmed(leader, membership.membership().get_joint_config(), round) => return Ok(index),
-            changed = server.changed() => changed.map_err(|_| Unavailable::Stopped)?,
-        }
+    match raft.get_read_log_id(ReadPolicy::ReadIndex).await {
+        Ok((read, _applied)) => Ok(*read.log_id()),
+        Err(RaftError::APIError(LinearizableReadError::ForwardToLeader(forward))) => Err(not_leader(shared, &forward)),
+        Err(RaftError::APIError(LinearizableReadError::QuorumNotEnough(_))) => Err(Unavailable::NoLeader),
+        Err(RaftError::Fatal(_)) => Err(Unavailable::Stopped),
     }
 }
 

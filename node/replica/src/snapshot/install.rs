@@ -9,7 +9,7 @@ use std::path::Path;
 
 use millstream_node_network::{SnapshotBytes, SnapshotSource};
 use millstream_node_storage::{Batch, NextGeneration, SnapshotFile, StateStore, StoreError};
-use millstream_node_types::{CommittedLeaderId, NodeId, PeerNode, SnapshotMeta};
+use millstream_node_types::{CommittedLeaderId, Membership, SnapshotMeta};
 use millstream_node_world::{World, is_disk_full, spawn};
 use millstream_streams::{RestoreError, RowKey, State};
 use openraft::storage::Snapshot;
@@ -28,7 +28,7 @@ const INSTALL_BATCH_BYTES: usize = 4 << 20;
 pub(crate) type SnapshotData = Box<dyn SnapshotSource>;
 
 /// The data and coverage of a snapshot.
-pub(crate) type CheckpointSnapshot = Snapshot<CommittedLeaderId, NodeId, PeerNode, SnapshotData>;
+pub(crate) type CheckpointSnapshot = Snapshot<CommittedLeaderId, Membership, SnapshotData>;
 
 /// Restores the state of the core from its rows, without block bodies.
 pub(crate) fn restore_state(store: &dyn StateStore) -> Result<State, RestoreError<StoreError>> {

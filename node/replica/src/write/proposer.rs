@@ -12,7 +12,7 @@ use futures::stream::BoxStream;
 use millstream_node_types::{Proposal, TypeConfig};
 use millstream_node_world::spawn;
 use openraft::errors::{ClientWriteError, Fatal, RaftError};
-use openraft::raft::{WriteResponse, WriteResult};
+use openraft::raft::{WriteOption, WriteResponse, WriteResult};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, timeout_at};
 
@@ -44,7 +44,9 @@ impl Proposer {
     /// Starts the task that passes on the proposals. It ends when this is dropped. `timeout` limits the wait for a commit.
     pub(crate) fn start(raft: Raft, timeout: Duration) -> Self {
         let (sender, queue) = mpsc::unbounded_channel();
-        spawn(async move { run(|proposals| raft.client_write_many(proposals), queue, timeout).await });
+        spawn(async move {
+            run(|proposals| raft.client_write_many(proposals, WriteOption::default()), queue, timeout).await
+        });
         Self(sender)
     }
 

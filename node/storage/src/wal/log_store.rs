@@ -3,7 +3,6 @@
 use std::fmt::Debug;
 use std::io;
 use std::ops::{Bound, RangeBounds, RangeInclusive};
-use std::time::Duration;
 
 use futures::Stream;
 use millstream_node_metrics::Recorded;
@@ -16,8 +15,6 @@ use super::scrub::{ScrubCursor, Scrubbed};
 
 /// Entries are read in portions of at most this many bytes, or one entry if it is larger: 2 MiB.
 const READ_BYTES_MAX: usize = 2 << 20;
-/// How long openraft may take to close the replication of a former leader.
-const CLOSING_MAX: Duration = Duration::from_secs(1);
 
 /// The log of one Raft group. Cheap to clone; all clones share one log.
 #[derive(Clone)]
@@ -132,12 +129,7 @@ impl RaftLogReader<TypeConfig> for LogStore {
         match entries.first() {
             Some(first) if first.log_id.index == start => Ok(entries),
             None if end <= start => Ok(entries),
-            _ => {
-                // The error stops the node. But a node that leads no more may purge entries while openraft still closes
-                // the replication that reads them. That ends this call as well.
-                tokio::time::sleep(CLOSING_MAX).await;
-                Err(io::Error::new(io::ErrorKind::NotFound, format!("entry {start} is not in the log")))
-            }
+            _ => Err(io::Error::new(io::ErrorKind::NotFound, format!("entry {start} is not in the log"))),
         }
     }
 
