@@ -1,38 +1,24 @@
 //! Interrupts a running script every few milliseconds.
 //!
 //! Luau calls its interrupt function in each iteration of a loop and at each call, which takes ten times as long as a short iteration.
-//! So the function is installed only while a check is due. Luau allows another thread to install it.
+//! So the function is installed only while a check is due.
 
-#![allow(unsafe_code, reason = "mlua cannot install the interrupt function while Lua runs")]
-
-use std::ffi::c_void;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicPtr, Ordering};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::thread::{self, Thread};
 use std::time::Duration;
 
-use mlua::{Error, Lua, Result, ffi};
-use parking_lot::Mutex;
+use mlua::{Error, InterruptHandle, Result};
 
 /// The time between two checks.
 const INTERVAL: Duration = Duration::from_millis(5);
 
-/// Tells whether a check is due, and installs the interrupt function while it is.
+/// Tells whether a check is due, and then interrupts the script once.
 #[derive(Default)]
 pub(super) struct Due {
     is_due: AtomicBool,
-    /// `Some` only while an [`Alarm`] keeps the Lua state alive.
-    hook: Mutex<Option<Hook>>,
+    interrupt: OnceLock<InterruptHandle>,
 }
-
-struct Hook {
-    /// The field `interrupt` of the state's callbacks.
-    field: *mut *mut c_void,
-    function: *mut c_void,
-}
-
-// SAFETY: `function` points to code. `field` is written atomically, and Luau documents that any thread may write it.
-unsafe impl Send for Hook {}
 
 impl Due {
     #[inline]
@@ -41,12 +27,9 @@ impl Due {
     }
 
     pub(super) fn set(&self, is_due: bool) {
-        let hook = self.hook.lock();
         self.is_due.store(is_due, Ordering::Relaxed);
-        if let Some(Hook { field, function }) = *hook {
-            // SAFETY: The state lives while the hook is there, and the field is an optional function pointer, for which null is `None`.
-            let field = unsafe { AtomicPtr::from_ptr(field) };
-            field.store(if is_due { function } else { std::ptr::null_mut() }, Ordering::Relaxed);
+        if is_due && let Some(interrupt) = self.interrupt.get() {
+            interrupt.arm();
         }
     }
 }
@@ -55,7 +38,6 @@ impl Due {
 pub(super) struct Alarm {
     shared: Arc<Shared>,
     thread: Thread,
-    _lua: Lua,
 }
 
 struct Shared {
@@ -66,22 +48,13 @@ struct Shared {
 }
 
 impl Alarm {
-    /// Takes control of the interrupt function that `lua` has now.
-    pub(super) fn new(lua: &Lua, due: Arc<Due>) -> Result<Self> {
-        let mut hook = None;
-        // SAFETY: The closure does not touch the stack. The callbacks belong to the global state, which never moves.
-        unsafe {
-            lua.exec_raw::<()>((), |state| {
-                let field = (&raw mut (*ffi::lua_callbacks(state)).interrupt).cast::<*mut c_void>();
-                hook = Some(Hook { field, function: *field });
-            })?;
-        }
+    pub(super) fn new(interrupt: InterruptHandle, due: Arc<Due>) -> Result<Self> {
+        due.interrupt.get_or_init(|| interrupt);
         let shared = Arc::new(Shared { due, is_on: AtomicBool::new(false), is_dropped: AtomicBool::new(false) });
         let ringing = shared.clone();
         let spawned = thread::Builder::new().name("lua-alarm".into()).spawn(move || ringing.run());
         let thread = spawned.map_err(Error::external)?.thread().clone();
-        *shared.due.hook.lock() = hook;
-        Ok(Self { shared, thread, _lua: lua.clone() })
+        Ok(Self { shared, thread })
     }
 
     /// Makes checks due regularly while `script` runs.
@@ -106,7 +79,6 @@ impl Shared {
 
 impl Drop for Alarm {
     fn drop(&mut self) {
-        *self.shared.due.hook.lock() = None;
         self.shared.is_dropped.store(true, Ordering::SeqCst);
         self.thread.unpark();
     }

@@ -60,10 +60,11 @@ impl Control {
             return Ok(());
         }
         let run = self.run.lock();
+        // A script can catch the error, so an aborted script is interrupted again and again.
+        self.due.set(run.abort.is_some());
         if run.abort.is_some() {
             return Err(aborted());
         }
-        self.due.set(false);
         let poll = run.poll.clone();
         drop(run);
         poll.map_or(Ok(()), |poll| poll.call(())).map_err(|error| self.abort(self.abort_for(&error)))

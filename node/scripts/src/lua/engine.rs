@@ -91,8 +91,8 @@ impl Engine {
             list_functions: exports.get("list_functions")?,
         };
         let interrupted = context.clone();
-        lua.set_interrupt(move |_| interrupted.control.step().map(|()| VmState::Continue));
-        let alarm = Alarm::new(&lua, context.control.due.clone())?;
+        let interrupt = lua.set_interrupt_oneshot(move |_| interrupted.control.step().map(|()| VmState::Continue));
+        let alarm = Alarm::new(interrupt, context.control.due.clone())?;
         let poll_lua = Lua::new_with(StdLib::NONE, LuaOptions::new())?;
         Ok(Self { live_bytes: lua.used_memory(), lua, poll_lua, alarm, context, sandbox })
     }
