@@ -192,7 +192,7 @@ impl Server {
         };
 
         let access = Access::new(must_authenticate);
-        let is_closed = access.anonymous(&replica.users()).is_err();
+        let is_closed = access.anonymous(&replica.reads().users()).is_err();
         let certificates = config.security.client_certificates;
         if !is_closed && client_tls.is_some() && certificates != ClientCertificates::Required {
             tracing::warn!("connections of clients are encrypted, but no client needs a password");
@@ -230,7 +230,13 @@ impl Server {
         });
         let audit_log = spawn(service.clone().run_audit_log(stopping.clone()));
         let commands = Arc::new(LeaderCalls(service.clone()));
-        let raft = raft_service(world.clone(), replica.calls(), commands, replica.peer_context(), options.clone());
+        let raft = raft_service(
+            world.clone(),
+            replica.remote().calls(),
+            commands,
+            replica.remote().peer_context(),
+            options.clone(),
+        );
         let console_options =
             millstream_node_console::Options { hosts: config.console_hosts(), has_tls: client_tls.is_some() };
         let sender = config.traces.map(|options| {
@@ -307,7 +313,7 @@ fn until_removed(replica: &Replica, mut stopping: watch::Receiver<bool>) -> watc
             biased;
             // An error means that the whole node was dropped.
             stopped = stopping.wait_for(|stop| *stop) => drop(stopped),
-            () = replica.removed() => {}
+            () = replica.members().removed() => {}
         }
         stop.send_replace(true);
     });

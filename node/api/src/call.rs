@@ -217,8 +217,8 @@ impl Api {
     /// Checks the permission again after a read, whose state may be newer than the first check.
     pub(super) fn still_permits(&self, caller: &Caller, command: &Command) -> Result<()> {
         let replica = &self.service.replica;
-        if replica.users_changed_at() != caller.users_at {
-            caller.renewed(&replica.users(), command)?;
+        if replica.reads().users_changed_at() != caller.users_at {
+            caller.renewed(&replica.reads().users(), command)?;
         }
         Ok(())
     }

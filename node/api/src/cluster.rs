@@ -161,7 +161,7 @@ async fn send_backup(
         let sending = parts.send(Ok(pb::BackupResponse { part: Some(part) }));
         matches!(tokio::time::timeout(BACKUP_IDLE, sending).await, Ok(Ok(())))
     };
-    let preparing = replica.backup();
+    let preparing = replica.storage().backup();
     tokio::pin!(preparing);
     let backup = loop {
         tokio::select! {
@@ -206,7 +206,7 @@ fn node_ids(field: &str, ids: &[u64]) -> Result<BTreeSet<u64>, ApiError> {
 
 fn status(replica: &Replica) -> (pb::GetStatusResponse, pb::StatusExtension) {
     let status = replica.status();
-    let health_facts = replica.health_facts(&status);
+    let health_facts = replica.health().facts(&status);
     let replica::Status {
         cluster_id,
         node_id,
@@ -275,7 +275,7 @@ fn status(replica: &Replica) -> (pb::GetStatusResponse, pb::StatusExtension) {
     extension.clock_offset_ms = Some(clock_offset_ms);
     extension.cluster_time_offset_ms = Some(cluster_time_offset_ms);
     extension.archive_lag_ms = archive.as_ref().map(|archive| archive.lag.as_millis() as u64);
-    extension.archive_problems = replica.archive_problems();
+    extension.archive_problems = replica.health().archive_problems();
     extension.health_facts = health_facts;
     extension.hold = hold.map_or("", replica::HoldKind::name).to_owned();
     extension.unoptimised = millstream_node_config::IS_UNOPTIMISED;

@@ -86,7 +86,7 @@ impl Api {
     /// Passes a read barrier. Returns the caller as of the state after it, which may be newer than the first permission.
     async fn after_barrier(&self, caller: &Caller, freshness: Freshness) -> Result<Caller> {
         self.service.barrier(freshness).await?;
-        Ok(caller.current(&self.service.replica.users())?)
+        Ok(caller.current(&self.service.replica.reads().users())?)
     }
 
     fn report_rows(&self, groups: &[GroupReport]) -> Vec<pb::GroupReport> {

@@ -40,8 +40,8 @@ pub(super) fn follow(service: Service, reporter: HealthReporter, services: Vec<S
         let (mut reported, mut reported_writes) = (None, None);
         loop {
             // Subscribed before the check, so that a later change is not missed.
-            let changed = replica.leadership_changed();
-            let health = replica.health();
+            let changed = replica.leader().changed();
+            let health = replica.health().check();
             let serves = health.is_ok();
             let runs = health != Err(Unhealthy::Stopping);
             // Each report is sent to the clients that watch.

@@ -167,7 +167,7 @@ impl Router {
             return None;
         }
         let replica = &self.api.service.replica;
-        match replica.leadership() {
+        match replica.leader().current() {
             Leadership::Leader { .. } => None,
             _ if !replica.is_ready() => Some(Unavailable::NotReady.into()),
             Leadership::Follower { leader } => Some(ApiError::not_leader(leader)),

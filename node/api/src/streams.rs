@@ -423,7 +423,7 @@ impl Api {
         let after = page_token(&token, prefix.as_ref())?;
         self.service.barrier(freshness).await.map_err(ApiError::from)?;
         // The state may be newer than the permission.
-        let caller = caller.current(&self.service.replica.users()).map_err(ApiError::from)?;
+        let caller = caller.current(&self.service.replica.reads().users()).map_err(ApiError::from)?;
         caller.check(const { table::named("scan") }, [].into_iter()).map_err(ApiError::from)?;
         // One more than asked for shows whether there is a next page.
         let mut found =

@@ -190,7 +190,7 @@ impl RaftCalls for Calls {
     }
 
     fn health_facts(&self) -> Vec<HealthFacts> {
-        self.0.answer_probe()
+        self.0.health().answer_probe()
     }
 
     async fn register(
@@ -201,7 +201,7 @@ impl RaftCalls for Calls {
         client_address: String,
     ) -> Result<RegisterOutcome, String> {
         let unrecorded = RegisterOutcome { recorded: false, leader_id: 0, removed: false };
-        let leader_id = match self.0.leadership() {
+        let leader_id = match self.0.leader().current() {
             Leadership::Leader { .. } => self.0.inner.shared.node_id(),
             Leadership::Follower { leader } => return Ok(RegisterOutcome { leader_id: leader.node_id, ..unrecorded }),
             Leadership::NoLeader => return Ok(unrecorded),
@@ -215,10 +215,10 @@ impl RaftCalls for Calls {
         }
         // A former leader may have added the node without committing that. Registering the node would make its id
         // unusable.
-        if !self.0.is_member(node_id) {
+        if !self.0.members().is_member(node_id) {
             return Ok(RegisterOutcome { leader_id, ..unrecorded });
         }
-        let committed = self.0.propose(None, Command::RegisterNode(command)).await;
+        let committed = self.0.writes().propose(None, Command::RegisterNode(command)).await;
         match committed.map_err(|unavailable| format!("{unavailable:?}"))?.outcome {
             Ok(_) => Ok(RegisterOutcome { recorded: true, leader_id, removed: false }),
             Err(refusal) => Err(refusal.to_string()),
@@ -226,7 +226,7 @@ impl RaftCalls for Calls {
     }
 
     async fn join(&self, request: JoinRequest) -> JoinOutcome {
-        self.0.admit(request).await
+        self.0.members().admit(request).await
     }
 
     async fn agree_on_release(&self, message: String) -> Result<String, String> {

@@ -14,7 +14,7 @@ use millstream_streams::limits::DATABASES;
 use millstream_streams::{Expectations, OtherCluster, Refusal, SetExpectations};
 use millstream_text::time::{self, Zone};
 
-use super::handle::Replica;
+use super::handle::{Health, Replica};
 use super::locations::Locations;
 
 /// The time between two comparisons of the record with the leader's observations.
@@ -47,7 +47,7 @@ pub(crate) fn record_expectations(replica: &Replica) {
             *shared.hold.reason.lock() = locations.restore_doubt;
         }
         loop {
-            replica.record_observations().await;
+            replica.health().record_observations().await;
             tokio::time::sleep(INTERVAL).await;
         }
     });
@@ -59,13 +59,13 @@ fn voters_to_keep(voters: u32) -> u32 {
     if voters < 3 { 0 } else { (voters - 1) / 2 * 2 + 1 }
 }
 
-impl Replica {
+impl Health<'_> {
     /// The record in the state, and the same with the observations of this node.
-    pub(crate) fn expectations(&self) -> (Expectations, Expectations) {
-        let shared = &self.inner.shared;
-        let recorded = self.with_state(|state| state.expectations().clone());
+    pub(crate) fn expectations(self) -> (Expectations, Expectations) {
+        let shared = &self.replica.inner.shared;
+        let recorded = self.replica.with_state(|state| state.expectations().clone());
         let mut observed = recorded.clone();
-        observed.voters = recorded.voters.max(voters_to_keep(self.voters().len() as u32));
+        observed.voters = recorded.voters.max(voters_to_keep(self.replica.members().voters().len() as u32));
         // Earlier versions have no record, and the flag may have been lost with the upgrade, or be missing on a released standby.
         let had_archive = shared.archive.was_used.load(Ordering::Relaxed) || shared.config.archive.source.is_some();
         if shared.config.archive.store.is_some() || had_archive && recorded.has_archive.is_none() {
@@ -78,33 +78,38 @@ impl Replica {
     }
 
     /// Brings the record up to date if this node leads and can. The next call repeats what fails.
-    pub(crate) async fn record_observations(&self) {
-        if self.leads_for().is_none() || self.hold().is_some() || self.feature_level() < VERSION_0_6 {
+    pub(crate) async fn record_observations(self) {
+        if self.replica.leader().leads_for().is_none()
+            || self.replica.hold().is_some()
+            || self.replica.members().feature_level() < VERSION_0_6
+        {
             return;
         }
         let (from, to) = self.expectations();
-        if from != to && self.with_state(|state| state.cluster_id().is_some()) {
-            let _ = self.propose(None, SetExpectations { from: from.into(), to: to.into() }.into()).await;
+        if from != to && self.replica.with_state(|state| state.cluster_id().is_some()) {
+            let _ =
+                self.replica.writes().propose(None, SetExpectations { from: from.into(), to: to.into() }.into()).await;
         }
     }
 
     /// Whether this cluster began empty beside the archive of an earlier one, and no operator has accepted that.
-    pub fn has_empty_start(&self) -> bool {
-        !self.inner.shared.hold.is_standby() && self.expectations().1.other_clusters.iter().any(|it| it.is_missed)
+    pub fn has_empty_start(self) -> bool {
+        !self.replica.inner.shared.hold.is_standby()
+            && self.expectations().1.other_clusters.iter().any(|it| it.is_missed)
     }
 
     /// The problems of the archive that follow from the expectations.
-    pub(crate) fn unmet(&self, expectations: &Expectations) -> impl Iterator<Item = String> {
+    pub(crate) fn unmet(self, expectations: &Expectations) -> impl Iterator<Item = String> {
         // While the flag is added or removed node by node, the archive depends on the leader.
         let lacks_archive = expectations.has_archive == Some(true)
-            && self.config().archive.store.is_none()
-            && (self.leads_for().is_some() || self.members_with_archive().is_empty());
+            && self.replica.config().archive.store.is_none()
+            && (self.replica.leader().leads_for().is_some() || self.members_with_archive().is_empty());
         self.describe_empty_start(&expectations.other_clusters)
             .into_iter()
             .chain(lacks_archive.then(|| NO_ARCHIVE.to_owned()))
     }
 
-    fn describe_empty_start(&self, others: &[OtherCluster]) -> Option<String> {
+    fn describe_empty_start(self, others: &[OtherCluster]) -> Option<String> {
         let mut missed: Vec<_> = others.iter().filter(|other| other.is_missed).collect();
         missed.sort_by_key(|other| Reverse(other.unix_ms));
         let location = &missed.first()?.location;
@@ -112,7 +117,7 @@ impl Replica {
             |it: &&OtherCluster| format!("cluster {} up to {}", it.cluster_id, time::format(it.unix_ms, Zone::Utc));
         let mut names: Vec<_> = missed.iter().take(NAMED_MAX).map(name).collect();
         names.extend((NAMED_MAX < missed.len()).then(|| format!("{} more", missed.len() - NAMED_MAX)));
-        let (verb, loss) = match self.with_state(|state| (0..DATABASES).all(|db| state.key_count(db) == 0)) {
+        let (verb, loss) = match self.replica.with_state(|state| (0..DATABASES).all(|db| state.key_count(db) == 0)) {
             true => ("is", ""),
             false => ("began", " in place of the present keys"),
         };
@@ -125,10 +130,10 @@ impl Replica {
     }
 
     /// The members that answer this node and have `--archive`.
-    fn members_with_archive(&self) -> BTreeSet<NodeId> {
-        let others = self.inner.shared.contact.reach.facts(None).into_iter();
+    fn members_with_archive(self) -> BTreeSet<NodeId> {
+        let others = self.replica.inner.shared.contact.reach.facts(None).into_iter();
         let others = others.filter(|(_, facts)| facts.flags.get("--archive").is_some_and(|it| it != "not set"));
-        let own = self.config().archive.store.as_ref().map(|_| self.config().node_id);
+        let own = self.replica.config().archive.store.as_ref().map(|_| self.replica.config().node_id);
         others.map(|(id, _)| id).chain(own).collect()
     }
 
@@ -137,14 +142,14 @@ impl Replica {
     /// # Errors
     ///
     /// The reason why the problem cannot be accepted, for the operator.
-    pub fn acceptance(&self, problem: AcceptableProblem) -> Result<Option<SetExpectations>, String> {
-        if self.feature_level() < VERSION_0_6 {
+    pub fn acceptance(self, problem: AcceptableProblem) -> Result<Option<SetExpectations>, String> {
+        if self.replica.members().feature_level() < VERSION_0_6 {
             return Err(Refusal::unsupported(VERSION_0_6).to_string());
         }
         let (from, observed) = self.expectations();
         let mut to = observed.clone();
         match problem {
-            AcceptableProblem::FewerVoters => to.voters = to.voters.min(self.voters().len() as u32),
+            AcceptableProblem::FewerVoters => to.voters = to.voters.min(self.replica.members().voters().len() as u32),
             AcceptableProblem::NoArchive => {
                 // Such a member would record the archive again as soon as it leads.
                 let members = self.members_with_archive();

@@ -1,6 +1,6 @@
-//! The handle of a replica, with which the services above propose commands and read the state.
+//! What a replica offers to the layers above: a few methods of its own, and a handle for each subject.
 //!
-//! Each subsystem adds its own methods, for example in `write/propose.rs` and `read/state.rs`.
+//! For example, a read is `replica.reads().barrier(freshness)`, followed by `replica.with_state(..)`.
 
 use std::sync::Arc;
 
@@ -45,6 +45,47 @@ pub(super) struct Inner {
     pub(super) ready: watch::Sender<bool>,
 }
 
+/// Declares each handle, and the method of the replica that returns it.
+macro_rules! handles {
+    ($($(#[$doc:meta])* $method:ident: $handle:ident,)*) => {
+        $(
+            $(#[$doc])*
+            #[derive(Clone, Copy)]
+            pub struct $handle<'a> {
+                pub(super) replica: &'a Replica,
+            }
+        )*
+
+        impl Replica {
+            $(
+                $(#[$doc])*
+                pub fn $method(&self) -> $handle<'_> {
+                    $handle { replica: self }
+                }
+            )*
+        }
+    };
+}
+
+handles! {
+    /// Proposes commands, and tries scripts on a clone of the state.
+    writes: Writes,
+    /// Read barriers, stored blocks, and the users and limits in the state.
+    reads: Reads,
+    /// Which node leads, and since when.
+    leader: Leader,
+    /// The members and their feature level. Only the leader changes them.
+    members: Members,
+    /// Calls to other nodes, and from them.
+    remote: Remote,
+    /// The time of the cluster.
+    time: Time,
+    /// Whether this node can serve, and the problems of the cluster.
+    health: Health,
+    /// The log, the checkpoints and the disk of this node.
+    storage: Storage,
+}
+
 impl Replica {
     /// Reports an event to the [`Probe`](millstream_node_world::Probe) of this node.
     pub fn mark(&self, name: &'static str) {
@@ -59,21 +100,6 @@ impl Replica {
     /// The configuration of this node.
     pub fn config(&self) -> &Config {
         &self.inner.shared.config
-    }
-
-    /// Resolves when this node learns that it was removed from its cluster.
-    pub async fn removed(&self) {
-        self.inner.shared.removal.learn().await;
-    }
-
-    /// Free disk space when last checked, in bytes.
-    pub fn free_bytes(&self) -> u64 {
-        self.inner.shared.free_space.free_bytes()
-    }
-
-    /// How long the syncs of the log took.
-    pub fn sync_times(&self) -> Recorded {
-        self.inner.shared.log.sync_times()
     }
 
     /// Whether the replica takes calls: false once it begins to stop.
@@ -108,5 +134,24 @@ impl Replica {
             // Cannot happen while `self` lives.
             Err(_) => std::future::pending().await,
         }
+    }
+}
+
+impl Members<'_> {
+    /// Resolves when this node learns that it was removed from its cluster.
+    pub async fn removed(self) {
+        self.replica.inner.shared.removal.learn().await;
+    }
+}
+
+impl Storage<'_> {
+    /// Free disk space when last checked, in bytes.
+    pub fn free_bytes(self) -> u64 {
+        self.replica.inner.shared.free_space.free_bytes()
+    }
+
+    /// How long the syncs of the log took.
+    pub fn sync_times(self) -> Recorded {
+        self.replica.inner.shared.log.sync_times()
     }
 }

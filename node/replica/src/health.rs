@@ -3,7 +3,7 @@
 use millstream_node_types::NodeId;
 use openraft::async_runtime::WatchReceiver;
 
-use super::handle::Replica;
+use super::handle::Health;
 use super::hold::HoldKind;
 use super::outcome::Leadership;
 
@@ -36,11 +36,11 @@ pub enum Unhealthy {
     Forming,
 }
 
-impl Replica {
+impl Health<'_> {
     /// Succeeds if this node can serve reads and writes now.
-    pub fn health(&self) -> Result<(), Unhealthy> {
-        let shared = &self.inner.shared;
-        if !self.is_ready() {
+    pub fn check(self) -> Result<(), Unhealthy> {
+        let shared = &self.replica.inner.shared;
+        if !self.replica.is_ready() {
             return Err(Unhealthy::Stopping);
         }
         if shared.removal.is_known() {
@@ -50,17 +50,17 @@ impl Replica {
         if !foreign.is_empty() {
             return Err(Unhealthy::OtherClusters(foreign.into_iter().collect()));
         }
-        let leader = self.inner.raft.metrics().borrow_watched().current_leader;
+        let leader = self.replica.inner.raft.metrics().borrow_watched().current_leader;
         if let Some(leader) = leader.filter(|leader| shared.contact.reach.is_unreachable(*leader)) {
             return Err(Unhealthy::LeaderUnreachable(leader));
         }
         let applied = *shared.applied.borrow();
         let lag_max = BEHIND_AFTER_LEASES * shared.config.raft.lease();
-        match self.leadership() {
+        match self.replica.leader().current() {
             _ if shared.hold.is_standby() && applied == 0 => Err(Unhealthy::Behind),
             leadership if !leadership.takes_calls() => Err(Unhealthy::NoLeader),
             Leadership::Follower { .. } if !shared.contact.is_current(applied, lag_max) => Err(Unhealthy::Behind),
-            _ if self.hold() == Some(HoldKind::Forming) => Err(Unhealthy::Forming),
+            _ if self.replica.hold() == Some(HoldKind::Forming) => Err(Unhealthy::Forming),
             _ => Ok(()),
         }
     }

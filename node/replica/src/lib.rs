@@ -1,9 +1,9 @@
 //! One Raft group's replica on this node.
 //!
-//! A write: [`Replica::propose`] stamps the leader's time, encodes the proposal once and passes it through [`write`] to
+//! A write: [`Writes::propose`] stamps the leader's time, encodes the proposal once and passes it through [`write`] to
 //! openraft, which appends it to the log of this node and to those of the followers.
 //! When a majority has it on stable storage, [`state_machine`] applies it and the caller gets the outcome. A read:
-//! [`Replica::read_barrier`], then [`Replica::with_state`].
+//! [`Reads::barrier`], then [`Replica::with_state`].
 //!
 //! The crates above this one do not use openraft. A fault stops the node: at once by `World::abort`, or cleanly by
 //! [`Replica::failed`] if an operator has to repair something.
@@ -57,7 +57,7 @@ pub use archive::sites::release::Released;
 pub use archive::sites::switch::Site;
 pub use archive::verify::Verification;
 pub use expectations::AcceptableProblem;
-pub use handle::Replica;
+pub use handle::{Health, Leader, Members, Reads, Remote, Replica, Storage, Time, Writes};
 pub use health::Unhealthy;
 pub use hold::HoldKind;
 pub use integrity::digests::Comparison;

@@ -21,7 +21,7 @@ use super::checkpoint::blocks::Uncached;
 use super::checkpoint::{gc, migrate, schedule};
 use super::disk::{compact, pressure, watchdog};
 use super::expectations;
-use super::handle::{Inner, Replica};
+use super::handle::{Inner, Remote, Replica};
 use super::hold::{self, HoldKind};
 use super::integrity::recover::{self, Recovered};
 use super::integrity::{compare, scrub};
@@ -191,16 +191,6 @@ impl Replica {
         gc::collect_garbage(&shared.checkpoints, ready.subscribe());
     }
 
-    /// The calls that other nodes may make to this one.
-    pub fn calls(&self) -> Arc<dyn RaftCalls> {
-        Arc::new(Calls(self.clone()))
-    }
-
-    /// Checks the sender and the receiver of messages between nodes.
-    pub fn peer_context(&self) -> Arc<dyn PeerContext> {
-        Arc::new(Identity(self.inner.shared.clone()))
-    }
-
     /// Takes no new calls, hands leadership to a follower that has the whole log, writes a checkpoint and stops. Gives
     /// up after 60 s: a log that waits for free disk space may wait forever.
     pub async fn shutdown(&self) -> io::Result<()> {
@@ -210,7 +200,7 @@ impl Replica {
 
     async fn stop(&self) -> io::Result<()> {
         let Inner { shared, raft, ready, .. } = &*self.inner;
-        if shared.hold.kind().is_none() && self.archive().is_some() && self.leads_for().is_some() {
+        if shared.hold.kind().is_none() && self.archive().is_some() && self.leader().leads_for().is_some() {
             // No other node may be left to upload the last second.
             self.flush_archive(FLUSH_MAX).await;
         }
@@ -223,6 +213,18 @@ impl Replica {
             tracing::warn!(%error, "Raft did not stop cleanly");
         }
         shared.checkpoints.write().await.map(drop)
+    }
+}
+
+impl Remote<'_> {
+    /// The calls that other nodes may make to this one.
+    pub fn calls(self) -> Arc<dyn RaftCalls> {
+        Arc::new(Calls(self.replica.clone()))
+    }
+
+    /// Checks the sender and the receiver of messages between nodes.
+    pub fn peer_context(self) -> Arc<dyn PeerContext> {
+        Arc::new(Identity(self.replica.inner.shared.clone()))
     }
 }
 

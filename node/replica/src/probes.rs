@@ -26,7 +26,7 @@ pub(super) fn probe_members(replica: &Replica) {
     spawn(async move {
         tokio::select! {
             biased;
-            () = until_stopping(replica.inner.ready.subscribe(), replica.removed()) => {}
+            () = until_stopping(replica.inner.ready.subscribe(), replica.members().removed()) => {}
             () = follow_membership(&replica) => {}
         }
         replica.inner.shared.contact.reach.retain(|_| false);
@@ -68,10 +68,10 @@ async fn probe_member(replica: &Replica, id: NodeId, address: &str) {
         let leads = shared.log.vote().is_some_and(|vote| vote.committed && vote.leader_id.node_id == id);
         let probed = match peers.probe(id, address, timeout).await {
             // Reads take another connection to the leader, and a firewall may stop only new ones.
-            Probed::Answered(_) if leads && !replica.answers(id, timeout).await => Probed::Failed,
+            Probed::Answered(_) if leads && !replica.remote().answers(id, timeout).await => Probed::Failed,
             probed => probed,
         };
-        let is_busy = replica.is_busy() || replica.is_leader_busy();
+        let is_busy = replica.writes().is_busy() || replica.writes().is_leader_busy();
         reach.record(id, probed, was_running && runs(replica, id), is_busy);
         if reach.is_unreachable(id) && !was_unreachable {
             tracing::warn!(peer = id, address, "this node cannot connect to a member that runs");
@@ -84,6 +84,6 @@ async fn probe_member(replica: &Replica, id: NodeId, address: &str) {
 fn runs(replica: &Replica, id: NodeId) -> bool {
     let shared = &replica.inner.shared;
     shared.contact.hears(id, shared.config.raft.lease())
-        || matches!(replica.leadership(), Leadership::Follower { leader }
+        || matches!(replica.leader().current(), Leadership::Follower { leader }
             if !shared.contact.silent_members_of(leader.node_id).contains(&id))
 }

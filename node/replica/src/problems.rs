@@ -5,7 +5,7 @@ use std::time::Duration;
 use millstream_health::{Kind, LAG_MAX, Problem};
 use millstream_proto::admin::v1::{HealthFacts, Member};
 
-use super::handle::Replica;
+use super::handle::Health;
 use super::hold::HoldKind;
 use super::status::{MemberStatus, Status};
 
@@ -14,41 +14,41 @@ const REPORT_TIME: Duration = Duration::from_secs(1);
 /// How long a probe waits for the state. Without any wait, the facts of a node under steady load would often be outdated.
 const LOCK_WAIT_MAX: Duration = Duration::from_millis(5);
 
-impl Replica {
+impl Health<'_> {
     /// The problems that `millstream cluster health` reports. Those of other members arrive within about a second.
-    pub fn problems(&self) -> Vec<Problem> {
-        millstream_health::problems(&self.health_facts(&self.status()), LAG_MAX)
+    pub fn problems(self) -> Vec<Problem> {
+        millstream_health::problems(&self.facts(&self.replica.status()), LAG_MAX)
     }
 
     /// The problems of the archive, whichever member has found them.
-    pub fn archive_problems(&self) -> Vec<String> {
+    pub fn archive_problems(self) -> Vec<String> {
         self.problems().into_iter().filter(|problem| problem.kind == Kind::Archive).map(|it| it.text).collect()
     }
 
     /// The facts of this node, which has this status, followed by those of the other members.
-    pub fn health_facts(&self, status: &Status) -> Vec<HealthFacts> {
-        let mut others = self.inner.shared.contact.reach.facts(status.leader_id);
+    pub fn facts(self, status: &Status) -> Vec<HealthFacts> {
+        let mut others = self.replica.inner.shared.contact.reach.facts(status.leader_id);
         others.remove(&status.node_id);
         std::iter::once(self.own_facts(status)).chain(others.into_values()).collect()
     }
 
     /// Repeats the last answer while a long command holds the state, because a waiting thread of the runtime sends no heartbeats.
-    pub(super) fn answer_probe(&self) -> Vec<HealthFacts> {
-        let shared = &self.inner.shared;
+    pub(super) fn answer_probe(self) -> Vec<HealthFacts> {
+        let shared = &self.replica.inner.shared;
         if shared.stays_locked_for(LOCK_WAIT_MAX) {
             return shared.contact.last_answer.lock().clone();
         }
-        let status = self.status();
+        let status = self.replica.status();
         let facts = match status.leader_id == Some(status.node_id) {
-            true => self.health_facts(&status),
+            true => self.facts(&status),
             false => vec![self.own_facts(&status)],
         };
         shared.contact.last_answer.lock().clone_from(&facts);
         facts
     }
 
-    pub(super) fn own_facts(&self, status: &Status) -> HealthFacts {
-        let shared = &self.inner.shared;
+    pub(super) fn own_facts(self, status: &Status) -> HealthFacts {
+        let shared = &self.replica.inner.shared;
         let (reach, hold) = (&shared.contact.reach, &shared.hold);
         // A member that has just died counts as running for a lease.
         let has_run_since =
@@ -82,10 +82,12 @@ impl Replica {
         facts.reached_members = ids().filter(|id| reach.is_reached(*id)).collect();
         facts.unreachable_members =
             ids().filter(|id| reach.unreachable_for(*id).is_some_and(|time| has_run_since(*id, time))).collect();
-        facts.flags = self.config().common_flags(self.users().anonymous(false).is_ok());
-        facts.node_problems.extend(self.config().memory_problem(self.with_state(|state| state.value_memory().0)));
+        facts.flags = self.replica.config().common_flags(self.replica.reads().users().anonymous(false).is_ok());
+        facts
+            .node_problems
+            .extend(self.replica.config().memory_problem(self.replica.with_state(|state| state.value_memory().0)));
         if hold.is_standby() {
-            facts.standby_nodes = self.config().other_initial_members().count() as u32 + 1;
+            facts.standby_nodes = self.replica.config().other_initial_members().count() as u32 + 1;
             facts.missing_standby_nodes.clone_from(&hold.missing_nodes.lock());
         } else {
             // The expectations in the state of a standby are those of the cluster that it follows.

@@ -10,22 +10,22 @@ use millstream_streams::levels::WITH_PIPELINES;
 use openraft::ServerState;
 use openraft::async_runtime::WatchReceiver;
 
-use super::handle::Replica;
+use super::handle::Remote;
 use super::leader::leadership::{leader_hint, peer_address};
 use super::outcome::{Leadership, Unavailable};
 
-impl Replica {
+impl Remote<'_> {
     /// Sends a command to the leader; calls `on_blocked` when it waits there. After a [`PeerError`] other than `NotSent`,
     /// the outcome is unknown.
     pub async fn execute_at(
-        &self,
+        self,
         leader: NodeId,
         call: &Execute<'_>,
         deadline: Duration,
         on_blocked: &(dyn Fn() + Sync),
     ) -> Result<Executed, PeerError> {
-        let peers = &self.inner.peers;
-        let executed = match peer_address(&self.inner.raft, leader) {
+        let peers = &self.replica.inner.peers;
+        let executed = match peer_address(&self.replica.inner.raft, leader) {
             Some(address) if call.wait.is_zero() => peers.execute(leader, &address, call, deadline).await,
             Some(address) => peers.execute_waiting(leader, &address, call, deadline, on_blocked).await,
             None => Ok(Err(Unavailable::NoLeader)),
@@ -33,7 +33,7 @@ impl Replica {
         match executed {
             // The answer has only the id of the new leader.
             Ok(Err(Unavailable::NotLeader(leader))) => {
-                Ok(Err(Unavailable::NotLeader(leader_hint(&self.inner.shared, leader.node_id))))
+                Ok(Err(Unavailable::NotLeader(leader_hint(&self.replica.inner.shared, leader.node_id))))
             }
             executed => executed,
         }
@@ -41,54 +41,59 @@ impl Replica {
 
     /// Sends a change of the membership to the leader. After [`PeerError::Unreachable`], the outcome is unknown.
     pub async fn change_members_at(
-        &self,
+        self,
         leader: NodeId,
         change: &MemberChange,
         users_at: u64,
         deadline: Duration,
     ) -> Result<Result<ChangeOutcome, MembershipError>, PeerError> {
-        let Some(address) = peer_address(&self.inner.raft, leader) else {
+        let Some(address) = peer_address(&self.replica.inner.raft, leader) else {
             return Ok(Err(Unavailable::NoLeader.into()));
         };
-        match self.inner.peers.change_members(leader, &address, change, users_at, deadline).await {
+        match self.replica.inner.peers.change_members(leader, &address, change, users_at, deadline).await {
             // The answer has only the id of the new leader.
             Ok(Err(MembershipError::Unavailable(Unavailable::NotLeader(leader)))) => {
-                Ok(Err(Unavailable::NotLeader(leader_hint(&self.inner.shared, leader.node_id)).into()))
+                Ok(Err(Unavailable::NotLeader(leader_hint(&self.replica.inner.shared, leader.node_id)).into()))
             }
             outcome => outcome,
         }
     }
 
     /// Returns true if another member answers a request within `timeout`, or has a version that lacks this request.
-    pub async fn answers(&self, node_id: NodeId, timeout: Duration) -> bool {
-        if self.inner.shared.feature_levels.lowest([node_id].into_iter()) < WITH_PIPELINES {
+    pub async fn answers(self, node_id: NodeId, timeout: Duration) -> bool {
+        if self.replica.inner.shared.feature_levels.lowest([node_id].into_iter()) < WITH_PIPELINES {
             return true;
         }
-        let Some(address) = peer_address(&self.inner.raft, node_id) else { return false };
-        matches!(tokio::time::timeout(timeout, self.inner.peers.vote_of(node_id, &address)).await, Ok(Ok(_)))
+        let Some(address) = peer_address(&self.replica.inner.raft, node_id) else { return false };
+        matches!(tokio::time::timeout(timeout, self.replica.inner.peers.vote_of(node_id, &address)).await, Ok(Ok(_)))
     }
 
     /// Asks another member about itself; `None` if it does not answer within `deadline`.
-    pub async fn describe_peer(&self, node_id: NodeId, deadline: Duration) -> Option<NodeDescription> {
-        self.inner.peers.describe(node_id, &peer_address(&self.inner.raft, node_id)?, deadline).await.ok()
+    pub async fn describe_peer(self, node_id: NodeId, deadline: Duration) -> Option<NodeDescription> {
+        self.replica
+            .inner
+            .peers
+            .describe(node_id, &peer_address(&self.replica.inner.raft, node_id)?, deadline)
+            .await
+            .ok()
     }
 
     /// On which nodes a log entry is on stable storage, according to the leader; `None` if no leader answers.
-    pub async fn stored(&self, log_index: u64) -> Option<Stored> {
-        match self.leadership() {
+    pub async fn stored(self, log_index: u64) -> Option<Stored> {
+        match self.replica.leader().current() {
             Leadership::Leader { .. } => self.stored_here(log_index),
             Leadership::Follower { leader } => {
-                let address = peer_address(&self.inner.raft, leader.node_id)?;
-                self.inner.peers.stored(leader.node_id, &address, log_index).await.ok().flatten()
+                let address = peer_address(&self.replica.inner.raft, leader.node_id)?;
+                self.replica.inner.peers.stored(leader.node_id, &address, log_index).await.ok().flatten()
             }
             Leadership::NoLeader => None,
         }
     }
 
     /// On which nodes a log entry is on stable storage; `None` if this node does not lead.
-    pub fn stored_here(&self, log_index: u64) -> Option<Stored> {
-        let shared = &self.inner.shared;
-        let receiver = self.inner.raft.metrics();
+    pub fn stored_here(self, log_index: u64) -> Option<Stored> {
+        let shared = &self.replica.inner.shared;
+        let receiver = self.replica.inner.raft.metrics();
         let metrics = receiver.borrow_watched();
         let progress = metrics.replication.as_ref().filter(|_| metrics.state == ServerState::Leader)?;
         // A follower confirms an entry once that is on its stable storage.

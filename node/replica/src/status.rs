@@ -152,7 +152,7 @@ impl Replica {
         let identities = shared.identities().clone();
         let lease = shared.config.raft.lease();
         let voters: Vec<NodeId> = metrics.membership_config.voter_ids().collect();
-        let leadership = self.leadership();
+        let leadership = self.leader().current();
         let silent = match &leadership {
             Leadership::Leader { .. } => Some(shared.contact.silent_members()),
             Leadership::Follower { leader } => Some(shared.contact.silent_members_of(leader.node_id)),
@@ -209,12 +209,12 @@ impl Replica {
                 Some(HoldKind::Switched) => Vec::new(),
                 _ => shared.other_clusters.members().into_iter().collect(),
             },
-            feature_level: matches!(leadership, Leadership::Leader { .. }).then(|| self.feature_level()),
+            feature_level: matches!(leadership, Leadership::Leader { .. }).then(|| self.members().feature_level()),
             store_format: if shared.blocks.store().needs_migration() { 1 } else { 2 },
             redis_address: shared.config.resp.advertise.clone(),
             engine: shared.config.engine,
-            clock_offset_ms: self.clock_offset_ms(),
-            cluster_time_offset_ms: self.cluster_time_offset_ms(),
+            clock_offset_ms: self.time().clock_offset_ms(),
+            cluster_time_offset_ms: self.time().cluster_time_offset_ms(),
             archive: self.archive_status(has_segments),
             hold: shared.hold.kind(),
         }

@@ -205,7 +205,7 @@ impl SingleNode {
                 idempotency: None,
                 defaults: None,
             };
-            self.replica.propose(None, append.into()).await.unwrap().outcome.unwrap();
+            self.replica.writes().propose(None, append.into()).await.unwrap().outcome.unwrap();
         }
     }
 

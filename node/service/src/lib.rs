@@ -242,7 +242,7 @@ impl Service {
 
     /// The leader, if it is another node.
     pub fn remote_leader(&self) -> Option<LeaderHint> {
-        match self.replica.leadership() {
+        match self.replica.leader().current() {
             Leadership::Follower { leader } => Some(leader),
             Leadership::Leader { .. } | Leadership::NoLeader => None,
         }
@@ -255,7 +255,7 @@ impl Service {
 
     /// Waits until this node has applied a committed entry, as long as it would wait for a leader.
     pub async fn applied(&self, index: u64) -> Result<()> {
-        let applied = self.replica.read_barrier(Freshness::Local { min_applied_index: index });
+        let applied = self.replica.reads().barrier(Freshness::Local { min_applied_index: index });
         let mut applied = std::pin::pin!(applied);
         loop {
             match tokio::time::timeout(self.timeouts.leader, &mut applied).await {
@@ -274,13 +274,13 @@ impl Service {
 
     /// How long every command waits for a leader. A client that is refused during an election would pause for longer than that takes.
     fn election_wait(&self) -> Duration {
-        let is_cut_off = self.replica.time_without_leader().is_some_and(|time| ELECTION_WAIT < time);
+        let is_cut_off = self.replica.leader().time_without_leader().is_some_and(|time| ELECTION_WAIT < time);
         if is_cut_off { Duration::ZERO } else { ELECTION_WAIT }
     }
 
     /// Returns true if a caller that waits at all, for `timeout`, must wait longer, because this node applies a heavy command.
     fn is_behind_for_heavy_command(&self, timeout: Duration) -> bool {
-        !timeout.is_zero() && self.replica.is_busy()
+        !timeout.is_zero() && self.replica.writes().is_busy()
     }
 
     /// Waits until the state of this node is as fresh as asked, and at most `timeout` for a leader.
@@ -290,8 +290,8 @@ impl Service {
         }
         let end = Instant::now() + timeout;
         loop {
-            let leadership_changed = self.replica.leadership_changed();
-            let unavailable = match self.replica.read_barrier(freshness).await {
+            let leadership_changed = self.replica.leader().changed();
+            let unavailable = match self.replica.reads().barrier(freshness).await {
                 Ok(()) => return Ok(()),
                 // The node is shutting down. A read has no outcome that could be unknown.
                 Err(_) if !self.replica.is_ready() => return Err(Unavailable::NotReady.into()),

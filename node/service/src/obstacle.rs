@@ -32,7 +32,7 @@ pub(crate) fn follow(replica: Replica, patience: Duration) -> watch::Receiver<Op
         let mut failing_since = None;
         loop {
             // Subscribed before the check, so that a later change is not missed.
-            let changed = replica.leadership_changed();
+            let changed = replica.leader().changed();
             if !replica.is_ready() {
                 sender.send_replace(Some(Obstacle::Unavailable));
                 return;
@@ -52,6 +52,7 @@ pub(crate) fn follow(replica: Replica, patience: Duration) -> watch::Receiver<Op
 
 fn cannot_serve(replica: &Replica) -> bool {
     // All nodes must apply a heavy command, and a standby that loads its data is held.
-    let may_be_behind = || replica.is_busy() || replica.hold() == Some(HoldKind::Standby);
-    replica.time_without_leader().is_some() || replica.health() == Err(Unhealthy::Behind) && !may_be_behind()
+    let may_be_behind = || replica.writes().is_busy() || replica.hold() == Some(HoldKind::Standby);
+    replica.leader().time_without_leader().is_some()
+        || replica.health().check() == Err(Unhealthy::Behind) && !may_be_behind()
 }

@@ -59,13 +59,13 @@ impl Service {
     pub fn accepts_writes(&self) -> Result<(), String> {
         match self.hold_advice() {
             Some(advice) => Err(advice.to_owned()),
-            None => self.replica.health().map_err(|reason| reason.to_string()),
+            None => self.replica.health().check().map_err(|reason| reason.to_string()),
         }
     }
 
     /// The client addresses of the members, if this node cannot serve and they may. Empty during an ordinary election.
     pub fn alternative_nodes(&self) -> Vec<String> {
-        if !self.replica.is_cut_off() && self.obstacle() != Some(Obstacle::Unavailable) {
+        if !self.replica.leader().is_cut_off() && self.obstacle() != Some(Obstacle::Unavailable) {
             return Vec::new();
         }
         let addresses = self.replica.status().members.into_iter().map(|member| member.client_address);

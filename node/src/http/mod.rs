@@ -42,7 +42,7 @@ async fn answer<B>(service: &Service, request: &Request<B>) -> Response<Full<Byt
         // An orchestrator restarts a node that is not alive, so this does not depend on other nodes.
         "/livez" if replica.is_ready() => respond(StatusCode::OK, "ok\n"),
         "/livez" => respond(StatusCode::SERVICE_UNAVAILABLE, "the node stops\n"),
-        "/readyz" => match replica.health() {
+        "/readyz" => match replica.health().check() {
             Ok(()) => respond(StatusCode::OK, "ok\n"),
             Err(reason) => respond(StatusCode::SERVICE_UNAVAILABLE, format!("{reason}\n")),
         },

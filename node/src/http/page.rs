@@ -36,7 +36,7 @@ pub(super) async fn read(service: &Service) -> Vec<Family> {
 
 fn replica(service: &Service, status: &Status) -> Vec<Family> {
     let leads = matches!(status.role, Role::Leader);
-    let has_leader = service.replica.leadership() != Leadership::NoLeader;
+    let has_leader = service.replica.leader().current() != Leadership::NoLeader;
     // 0 until the member has answered this leader.
     let lag = |matched: Option<u64>| {
         matched.filter(|matched| 0 < *matched).map(|matched| status.last_log_index.saturating_sub(matched) as f64)
@@ -44,7 +44,7 @@ fn replica(service: &Service, status: &Status) -> Vec<Family> {
     let others = || status.members.iter().filter(|member| member.node_id != status.node_id);
     let members = |voter| status.members.iter().filter(|member| member.voter == voter).count() as f64;
     let log = &status.log_counts;
-    let problems = service.replica.problems();
+    let problems = service.replica.health().problems();
     let count = |kind| problems.iter().filter(|problem| problem.kind == kind).count() as f64;
     let archive_problems = Some(count(Kind::Archive)).filter(|count| status.archive.is_some() || 0.0 < *count);
     vec![
@@ -102,7 +102,7 @@ fn replica(service: &Service, status: &Status) -> Vec<Family> {
             "empty_start",
             "Whether the cluster began empty beside the archive of an earlier one, until that is accepted",
         )
-        .value(f64::from(service.replica.has_empty_start())),
+        .value(f64::from(service.replica.health().has_empty_start())),
         Family::gauge("offloaded_entries", "Entries that are only in the object store")
             .value(offloaded(service, |info| info.offloaded_entries)),
         Family::gauge("offloaded_bytes", "Size of the offloaded entries before compression")
@@ -113,8 +113,9 @@ fn replica(service: &Service, status: &Status) -> Vec<Family> {
             .value(f64::from(status.hold.is_some())),
         Family::counter("log_entries", "Entries written to the log").count(log.entries),
         Family::counter("log_bytes", "Bytes written to the log").count(log.bytes),
-        Family::histogram("log_sync_seconds", "Duration of the syncs of the log").record(service.replica.sync_times()),
-        Family::gauge("disk_free_bytes", "Free space for data").value(service.replica.free_bytes() as f64),
+        Family::histogram("log_sync_seconds", "Duration of the syncs of the log")
+            .record(service.replica.storage().sync_times()),
+        Family::gauge("disk_free_bytes", "Free space for data").value(service.replica.storage().free_bytes() as f64),
         Family::gauge("memory_bytes", "Resident memory of the process")
             .value(millstream_node_metrics::resident_bytes() as f64),
         Family::counter("scrubs", "Complete checks of all stored data for damage").count(status.scrub.rounds),

@@ -21,7 +21,7 @@ fn order(customer: &'static str) -> Append {
 #[test]
 fn a_key_outlasts_a_failover_and_a_restart() {
     let mut cluster = Cluster::start(3, |_| {});
-    let level = || cluster.server(cluster.leader()).replica().feature_level();
+    let level = || cluster.server(cluster.leader()).replica().members().feature_level();
     cluster.eventually("known versions", || (level() == FEATURE_LEVEL).then_some(()));
     let append =
         |cluster: &Cluster, customer| run(cluster.client(1..=3).with_request_key("order-1").append(order(customer)));

@@ -55,7 +55,7 @@ impl Cluster {
         let mut leader = None;
         let mut hints = Vec::new();
         for (id, server) in &self.servers {
-            match server.replica().leadership() {
+            match server.replica().leader().current() {
                 Leadership::Leader { .. } => leader = Some(*id),
                 Leadership::Follower { leader } => hints.push(leader),
                 Leadership::NoLeader => return None,

@@ -212,11 +212,11 @@ async fn of_a_cluster(seen: &mut Seen) {
         servers.insert(id, server);
     }
     let leader_of = |servers: &BTreeMap<u64, Server>| {
-        let follows = servers.values().find_map(|server| match server.replica().leadership() {
+        let follows = servers.values().find_map(|server| match server.replica().leader().current() {
             Leadership::Follower { leader } if !leader.client_address.is_empty() => Some(leader.node_id),
             _ => None,
         });
-        follows.filter(|id| matches!(servers[id].replica().leadership(), Leadership::Leader { .. }))
+        follows.filter(|id| matches!(servers[id].replica().leader().current(), Leadership::Leader { .. }))
     };
     eventually("a leader", || leader_of(&servers).is_some()).await;
     let leader = leader_of(&servers).expect("it is stable");

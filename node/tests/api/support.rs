@@ -163,7 +163,7 @@ impl Node {
     pub async fn start_in(world: impl FnOnce(&Directory) -> World, adjust: impl FnOnce(&mut Config)) -> Self {
         let node = Self::start_alone(world, adjust).await;
         eventually("a leader that has introduced itself", || {
-            let leads = matches!(node.server.replica().leadership(), Leadership::Leader { .. });
+            let leads = matches!(node.server.replica().leader().current(), Leadership::Leader { .. });
             leads && node.status().members.iter().all(|member| !member.client_address.is_empty())
         })
         .await;

@@ -12,7 +12,7 @@ use crate::support::{peer, wipe};
 pub(super) const NO_ARCHIVE: &str = "restart the nodes with --archive, or run `millstream cluster accept no-archive`";
 
 fn texts(cluster: &Cluster, node: u64) -> Vec<String> {
-    cluster.server(node).replica().problems().into_iter().map(|problem| problem.text).collect()
+    cluster.server(node).replica().health().problems().into_iter().map(|problem| problem.text).collect()
 }
 
 /// Waits until each running node has exactly one problem for each of these parts.
@@ -78,7 +78,7 @@ fn an_empty_start_outlasts_writes_leaders_and_restarts_until_it_is_accepted() {
     wait_for(&cluster, &[&problem]);
     restart(&mut cluster, |_| {});
     wait_for(&cluster, &[&problem]);
-    assert!(cluster.server(1).replica().has_empty_start());
+    assert!(cluster.server(1).replica().health().has_empty_start());
 
     assert_eq!([accept(&cluster, EmptyStart), accept(&cluster, EmptyStart)], [Ok(true), Ok(false)]);
     cluster.eventually("the audit record", || {

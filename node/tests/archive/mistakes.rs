@@ -220,7 +220,7 @@ fn nothing_is_offloaded_to_a_location_that_the_other_members_have_left() {
     let (leader, location) = (cluster.leader(), directory.path().to_string_lossy());
     let moved = millstream_objects::open(&location, &Default::default()).expect("a store");
     let reports = |cluster: &Cluster, words: &str| {
-        let problems = || cluster.server(leader).replica().problems();
+        let problems = || cluster.server(leader).replica().health().problems();
         cluster.eventually(words, || problems().into_iter().find(|problem| problem.text.contains(words)));
     };
     let followers: Vec<u64> = (1..=3).filter(|id| *id != leader).collect();

@@ -256,7 +256,7 @@ fn the_check_of_a_backup_says_that_it_lacks_the_segments() {
     let (cluster, _) = start_with(1, |_| {});
     let file = cluster.directory.path().join("backup");
     run(async {
-        let backup = cluster.server(1).replica().backup().await.expect("made");
+        let backup = cluster.server(1).replica().storage().backup().await.expect("made");
         assert!(backup.needs_segments);
         std::fs::write(&file, backup.read(0, backup.length() as usize).await.expect("read")).expect("written");
     });

@@ -120,7 +120,8 @@ fn a_node_that_is_cut_off_names_the_others() {
     let cluster = Cluster::start(3, |_| {});
     let alone = cluster.leader();
     (1..=3).for_each(|node| cluster.cut(&[alone, node]));
-    cluster.eventually("the loss of the majority", || cluster.server(alone).replica().is_cut_off().then_some(()));
+    cluster
+        .eventually("the loss of the majority", || cluster.server(alone).replica().leader().is_cut_off().then_some(()));
     run(async {
         let discovering = || cluster.client([alone]).with_discovery();
         let id = discovering().append(order()).await.expect("appended at another node").id;

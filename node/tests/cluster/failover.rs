@@ -240,11 +240,15 @@ fn proposals_above_the_byte_limit_are_refused() {
         defaults: None,
     };
     run(async {
-        assert!(replica.propose(None, append(500_000).into()).await.is_ok(), "a larger one goes when it is alone");
-        let results = futures::future::join_all((0..8).map(|_| replica.propose(None, append(40_000).into()))).await;
+        assert!(
+            replica.writes().propose(None, append(500_000).into()).await.is_ok(),
+            "a larger one goes when it is alone"
+        );
+        let results =
+            futures::future::join_all((0..8).map(|_| replica.writes().propose(None, append(40_000).into()))).await;
         let refused = Unavailable::Overloaded { limit: 100_000 };
         let refusals = results.iter().filter(|result| result.as_ref().is_err_and(|error| *error == refused));
         assert_eq!(refusals.count(), 6, "two have room");
-        assert!(replica.propose(None, append(40_000).into()).await.is_ok(), "room is given back");
+        assert!(replica.writes().propose(None, append(40_000).into()).await.is_ok(), "room is given back");
     });
 }

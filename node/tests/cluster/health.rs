@@ -102,7 +102,7 @@ fn a_follower_serves_only_when_it_has_caught_up() {
     // It gets heartbeats, but no entries.
     cluster.cuts.lock().extend(others.iter().map(|id| (Some(RpcKind::Append), *id, follower)));
     cluster.boot(follower).expect("it starts");
-    let is_behind = || cluster.server(follower).replica().health() == Err(Unhealthy::Behind);
+    let is_behind = || cluster.server(follower).replica().health().check() == Err(Unhealthy::Behind);
     cluster.eventually("a follower that is behind", || is_behind().then_some(()));
     serving(&cluster, &others);
     cluster.heal();

@@ -187,7 +187,7 @@ fn retrying_an_interrupted_change_does_not_report_success_early() {
         tokio::select! {
             biased;
             () = until_joint => {}
-            changed = replica.change_voters(&add, &remove, Duration::from_secs(30)) => changed.expect("changed"),
+            changed = replica.members().change_voters(&add, &remove, Duration::from_secs(30)) => changed.expect("changed"),
         }
     });
     // A repeat is refused as not ready until the first step is committed.
@@ -195,10 +195,10 @@ fn retrying_an_interrupted_change_does_not_report_success_early() {
         let status = cluster.status(leader);
         (status.last_log_index <= status.applied_index).then_some(())
     });
-    run(replica.change_voters(&add, &remove, Duration::from_secs(30))).expect("a repeat goes on with it");
+    run(replica.members().change_voters(&add, &remove, Duration::from_secs(30))).expect("a repeat goes on with it");
     assert_eq!((votes(&cluster, leader, 4), votes(&cluster, leader, others[0])), (Some(true), None));
     let before = cluster.status(leader).last_log_index;
-    run(replica.change_voters(&add, &remove, Duration::ZERO)).expect("a repeat does no harm");
+    run(replica.members().change_voters(&add, &remove, Duration::ZERO)).expect("a repeat does no harm");
     assert_eq!(cluster.status(leader).last_log_index, before, "and writes nothing");
 
     // One that cannot be committed: of the four that there would be, two are down. It is never "done".
@@ -216,7 +216,7 @@ fn retrying_an_interrupted_change_does_not_report_success_early() {
     let nothing = BTreeSet::new();
     for _ in 0..3 {
         let changed = run(async {
-            let change = replica.change_voters(&add, &nothing, Duration::ZERO);
+            let change = replica.members().change_voters(&add, &nothing, Duration::ZERO);
             tokio::time::timeout(Duration::from_secs(2), change).await
         });
         assert!(!matches!(changed, Ok(Ok(()))), "it is not committed");
@@ -226,7 +226,7 @@ fn retrying_an_interrupted_change_does_not_report_success_early() {
     cluster.eventually("five voters", || {
         changed = run(async {
             let leads = cluster.server(cluster.leader()).replica();
-            leads.change_voters(&add, &nothing, Duration::from_secs(10)).await.map_err(drop)
+            leads.members().change_voters(&add, &nothing, Duration::from_secs(10)).await.map_err(drop)
         });
         changed.ok()
     });

@@ -248,11 +248,11 @@ fn a_last_commit_before_a_partition_does_not_make_the_leader_busy() {
     let append = async || client.append(Append::to("events").field("a", "b")).await.expect("appended");
     // On a slow machine, a commit can be so late that the leader is rightly busy.
     cluster.eventually("a wait after which the leader is not busy", || {
-        run(replica.wait_for_follower(async {
+        run(replica.writes().wait_for_follower(async {
             tokio::time::sleep(Duration::from_millis(100)).await;
             append().await;
             tokio::time::sleep(Duration::from_secs(1)).await;
         }));
-        (!replica.is_busy()).then_some(())
+        (!replica.writes().is_busy()).then_some(())
     });
 }

@@ -9,7 +9,7 @@ use crate::resp::support::{Redis, with_resp};
 use crate::support::{Cluster, client_address, run, with_stable_leader};
 
 fn problems(cluster: &Cluster, node: u64) -> Vec<String> {
-    cluster.server(node).replica().problems().into_iter().map(|problem| problem.text).collect()
+    cluster.server(node).replica().health().problems().into_iter().map(|problem| problem.text).collect()
 }
 
 /// Waits until each of the nodes has exactly these problems.

@@ -28,7 +28,7 @@ fn succeed(data_dir: &Path, arguments: &[&str]) -> String {
 
 fn lose_disks(cluster: &mut Cluster, mut nodes: [u64; 2]) {
     // The leader is killed last. Otherwise the other two could elect the survivor, which would send its log to the empty nodes.
-    nodes.sort_by_key(|id| matches!(cluster.server(*id).replica().leadership(), Leadership::Leader { .. }));
+    nodes.sort_by_key(|id| matches!(cluster.server(*id).replica().leader().current(), Leadership::Leader { .. }));
     nodes.iter().for_each(|id| cluster.kill(*id));
     nodes.iter().for_each(|id| wipe(&cluster.data_dir(*id)));
 }
@@ -52,7 +52,7 @@ fn a_cluster_starts_without_one_member_and_reports_if_that_one_has_another_clust
     cluster.kill(3);
     lose_disks(&mut cluster, [1, 2]);
     (1..=2).for_each(|id| cluster.boot(id).expect("it starts"));
-    let health = |cluster: &Cluster, id| cluster.server(id).replica().health();
+    let health = |cluster: &Cluster, id| cluster.server(id).replica().health().check();
     let is_formed = |id| health(&cluster, id).is_ok() && !cluster.status(id).cluster_id.is_empty();
     cluster.eventually("a second cluster", || (1..=2).all(is_formed).then_some(()));
 
@@ -124,7 +124,7 @@ fn one_survivor_becomes_a_new_cluster() {
         }
         let voters = cluster.status(3).members.into_iter().filter(|member| member.voter);
         assert_eq!(voters.map(|member| member.node_id).collect::<Vec<_>>(), [3, 4, 5]);
-        cluster.eventually("a healthy node", || cluster.server(3).replica().health().ok());
+        cluster.eventually("a healthy node", || cluster.server(3).replica().health().check().ok());
 
         // The new cluster survives the loss of the restored node.
         [1, 3].into_iter().for_each(|id| cluster.kill(id));

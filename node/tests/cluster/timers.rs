@@ -13,7 +13,7 @@ fn orders() -> StreamName {
 }
 
 fn propose(cluster: &Cluster, command: impl Into<Command>) -> Outcome {
-    run(cluster.server(cluster.leader()).replica().propose(None, command.into())).expect("committed").outcome
+    run(cluster.server(cluster.leader()).replica().writes().propose(None, command.into())).expect("committed").outcome
 }
 
 /// Appends an entry that expires after `max_age_ms`.

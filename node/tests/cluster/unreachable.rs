@@ -29,7 +29,7 @@ fn append(cluster: &Cluster, node: u64) {
 }
 
 fn health(cluster: &Cluster, node: u64) -> Result<(), Unhealthy> {
-    cluster.server(node).replica().health()
+    cluster.server(node).replica().health().check()
 }
 
 #[test]

@@ -171,7 +171,7 @@ fn the_check_of_a_backup_finds_missing_and_damaged_segments() {
     let store = millstream_objects::open(&archive.to_string_lossy(), &S3Options::default()).expect("a directory");
     let cluster = start_with_segments(store);
     let segments = run(async {
-        let backup = cluster.server(1).replica().backup().await.expect("made");
+        let backup = cluster.server(1).replica().storage().backup().await.expect("made");
         let content = backup.read(0, backup.length() as usize).await.expect("read");
         std::fs::write(directory.path().join("backup"), content).expect("written");
         archive.join(&*backup.cluster_id).join("segments")

@@ -297,7 +297,7 @@ fn a_restore_keeps_the_engine_of_the_backup_unless_one_is_named() {
     let cluster = Cluster::start(1, |config| config.engine = Engine::Redb);
     let file = cluster.directory.path().join("backup");
     run(async {
-        let backup = cluster.server(1).replica().backup().await.expect("made");
+        let backup = cluster.server(1).replica().storage().backup().await.expect("made");
         std::fs::write(&file, backup.read(0, backup.length() as usize).await.expect("read")).expect("written");
     });
     let earlier = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures/data-e84e9cd/redb.backup");

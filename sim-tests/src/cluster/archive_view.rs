@@ -42,7 +42,7 @@ pub(super) async fn publish_view(replica: &Replica, view: &Mutex<ArchiveView>) -
                 segments.map(|segment| format!("{cluster_id}/segments/{}", segment.id)).collect()
             })
         });
-        let problems = replica.problems().into_iter().map(|problem| problem.text).collect();
+        let problems = replica.health().problems().into_iter().map(|problem| problem.text).collect();
         let has_write_after_stop = replica.with_state(|state| {
             let changed_at = || state.last_change_index(&Key::new(SITE_STREAM).ok()?);
             state.switch().is_some_and(|switch| Some(switch.stopped_at) < changed_at())

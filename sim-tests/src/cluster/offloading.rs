@@ -23,9 +23,9 @@ pub(super) async fn configure_offloading(replica: &Replica) -> Infallible {
         for name in &names {
             let differs =
                 replica.with_state(|state| state.offload_info(name)).is_some_and(|info| info.limits != limits);
-            if differs && matches!(replica.leadership(), Leadership::Leader { .. }) {
+            if differs && matches!(replica.leader().current(), Leadership::Leader { .. }) {
                 // The next round repeats it.
-                let _ = replica.propose(None, Offload::Configure(name.clone(), limits).into()).await;
+                let _ = replica.writes().propose(None, Offload::Configure(name.clone(), limits).into()).await;
             }
         }
     }

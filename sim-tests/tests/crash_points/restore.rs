@@ -37,7 +37,7 @@ fn backup() -> Vec<u8> {
         while replica.with_state(|state| state.node(1).is_none()) {
             tokio::time::sleep(Duration::from_millis(1)).await;
         }
-        let backup = replica.backup().await.expect("a leader makes one");
+        let backup = replica.storage().backup().await.expect("a leader makes one");
         let taken = backup.read(0, backup.length() as usize).await.expect("reads");
         drop(backup);
         replica.shutdown().await.expect("stops");

@@ -92,7 +92,7 @@ async fn serve(
         biased;
         consumed = consume(&api, caller, requests, &responses, stopping) => consumed,
         // The client continues at another node, and repeats the settlements that were not confirmed.
-        () = api.service.replica.cut_off() => Err(Unavailable::NoLeader.into()),
+        () = api.service.replica.leader().cut_off() => Err(Unavailable::NoLeader.into()),
     };
     if let Err(error) = consumed {
         // The client may be gone.
@@ -239,8 +239,8 @@ impl<'a> Consumer<'a> {
     async fn permit(&self, command: &Command) -> Result<Caller> {
         let replica = &self.api.service.replica;
         let mut caller = self.caller.lock().clone();
-        if caller.users_at != replica.users_changed_at() {
-            caller = caller.current(&replica.users())?;
+        if caller.users_at != replica.reads().users_changed_at() {
+            caller = caller.current(&replica.reads().users())?;
             *self.caller.lock() = caller.clone();
         }
         Ok(self.api.permit(&caller, command).await?.into_owned())

@@ -66,7 +66,7 @@ pub(super) async fn watch_other_clusters(replica: &Replica, archive: &Archive) -
 async fn find_other_clusters(replica: &Replica, archive: &Archive) -> Result<(), ArchiveError> {
     let first_ms = |bases: Bases| bases.complete.first().map(|base| base.id.point.unix_ms);
     let mut others = archive.others().await?;
-    let (_, known) = replica.expectations();
+    let (_, known) = replica.health().expectations();
     others.retain(|other| known.other_clusters.iter().all(|it| it.cluster_id != other.cluster_id()));
     // A longer id is that of a foreign object.
     others.retain(|other| other.cluster_id().len() <= CLUSTER_ID_BYTES_MAX);

@@ -102,9 +102,9 @@ impl<'a> Ownership<'a> {
 
     /// Succeeds if a majority confirms, after the call, that this node leads in its term. It has then applied all committed entries.
     pub(super) async fn confirm(&self) -> Result<(), ArchiveError> {
-        let is_confirmed = self.replica.read_barrier(Freshness::Linearizable).await.is_ok()
-            && self.replica.synchronize_time().await.is_ok()
-            && self.replica.leadership() == Leadership::Leader { term: self.term };
+        let is_confirmed = self.replica.reads().barrier(Freshness::Linearizable).await.is_ok()
+            && self.replica.time().synchronize().await.is_ok()
+            && self.replica.leader().current() == Leadership::Leader { term: self.term };
         if is_confirmed { Ok(()) } else { Err(ArchiveError::local("no majority confirms the leader")) }
     }
 
@@ -198,13 +198,14 @@ impl<'a> Ownership<'a> {
         let (options, progress) = (self.options(), &self.replica.inner.shared.archive);
         let is_idle = known.uploaded.is_none_or(|at| IDLE_INTERVALS * options.interval <= at.elapsed());
         // A leader of version 0.4.0 would not keep the promise of `newest`.
-        let announces = (is_idle || self.archive.reads_whole_folder()) && VERSION_0_5 <= self.replica.feature_level();
+        let announces =
+            (is_idle || self.archive.reads_whole_folder()) && VERSION_0_5 <= self.replica.members().feature_level();
         let counts = known.sign_of_copy().is_none();
         // Without an earlier heartbeat, nothing proves that time has passed.
         let uptime = known.uptime.get_or_insert(Uptime::until(0));
         let step_max =
             if counts { 2 * options.heartbeat_interval() + WAIT_INTERVALS * options.interval } else { Duration::ZERO };
-        uptime.advance(self.replica.stamp_ms(), step_max.as_millis() as u64);
+        uptime.advance(self.replica.time().stamp_ms(), step_max.as_millis() as u64);
         let heartbeat = Heartbeat {
             writer: self.writer(),
             replaces: known.replaces,
@@ -241,7 +242,7 @@ impl<'a> Ownership<'a> {
         Writer {
             id: self.id,
             address: self.replica.config().advertise.clone(),
-            unix_ms: self.replica.unix_us() / 1_000,
+            unix_ms: self.replica.time().unix_us() / 1_000,
         }
     }
 

@@ -182,10 +182,12 @@ pub(crate) fn release_when_formed(replica: &Replica) {
             let status = replica.status();
             let is_ready =
                 |it: &MemberStatus| Some(status.applied_index) <= it.matched_index && !it.client_address.is_empty();
-            if replica.leads_for().is_some() && status.members.iter().filter(|it| it.voter).all(is_ready) {
+            if replica.leader().leads_for().is_some() && status.members.iter().filter(|it| it.voter).all(is_ready) {
                 // The next look repeats what fails.
-                let _ =
-                    replica.propose(None, SetHold { expected: Some(ClusterHold::Forming), hold: None }.into()).await;
+                let _ = replica
+                    .writes()
+                    .propose(None, SetHold { expected: Some(ClusterHold::Forming), hold: None }.into())
+                    .await;
             }
             tokio::time::sleep(INTERVAL).await;
         }

@@ -142,7 +142,7 @@ pub(super) async fn longest_window_ms(replica: &Replica, archive: &Archive) -> R
 /// Fails unless the archive may get the only copy of entries: a majority of the voters has written to it, and it has kept that. A node
 /// that is down must not stop the uploads of segments.
 pub(super) async fn require_shared(replica: &Replica, archive: &Archive) -> Result<(), ArchiveError> {
-    let (mut nodes, voters) = (archive.nodes().await?, replica.voters());
+    let (mut nodes, voters) = (archive.nodes().await?, replica.members().voters());
     // The object of a node stays when the node gets another location.
     for (id, facts) in replica.inner.shared.contact.reach.facts(None) {
         if facts.flags.get("--archive").is_some_and(|location| location != archive.location()) {

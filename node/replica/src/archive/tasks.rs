@@ -32,17 +32,19 @@ pub(crate) fn run_archive(replica: &Replica) {
     spawn(async move {
         let shared = &replica.inner.shared;
         while replica.is_ready() {
-            let leadership = replica.leadership();
+            let leadership = replica.leader().current();
             // A held node may be a trial that is never released.
             let archive = || replica.archive().filter(|_| !shared.hold.stops_clock());
             let had_archive = archive().is_some();
             let changed = async {
-                while replica.is_ready() && replica.leadership() == leadership && archive().is_some() == had_archive {
+                while replica.is_ready()
+                    && replica.leader().current() == leadership
+                    && archive().is_some() == had_archive
+                {
                     if had_archive {
                         shared.archive.expect(shared.machine().complete_index());
                     }
-                    let _ =
-                        tokio::time::timeout(shared.config.archive.interval / 4, replica.leadership_changed()).await;
+                    let _ = tokio::time::timeout(shared.config.archive.interval / 4, replica.leader().changed()).await;
                 }
             };
             match (&leadership, archive()) {

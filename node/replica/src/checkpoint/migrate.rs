@@ -25,7 +25,7 @@ pub(crate) fn migrate_store(replica: &Replica) {
         let shared = &replica.inner.shared;
         let mut steps = 0_u64;
         loop {
-            let is_supported = WITH_PACKS <= replica.update_cluster_level();
+            let is_supported = WITH_PACKS <= replica.members().update_cluster_level();
             let pause = match step(&shared.checkpoints, is_supported).await {
                 Ok(None) => INTERVAL,
                 Ok(Some(Migration::Incomplete)) => {

@@ -108,7 +108,7 @@ pub(crate) fn compare_replicas(replica: &Replica) {
                 stopping = ready.wait_for(|ready| !ready) => { drop(stopping); return }
                 () = tokio::time::sleep(interval) => {}
             }
-            if matches!(replica.leadership(), Leadership::Leader { .. }) {
+            if matches!(replica.leader().current(), Leadership::Leader { .. }) {
                 compare(&replica).await;
             }
         }

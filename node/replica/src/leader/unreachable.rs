@@ -44,7 +44,7 @@ async fn watch_reports(replica: &Replica) {
         }
         tracing::warn!(to, "members cannot connect to this leader: it hands over to a node that more of them reach");
         // This node may not learn the result, because the new leader cannot connect to it either.
-        if let Err(error) = replica.transfer_leader(to).await {
+        if let Err(error) = replica.members().transfer_leader(to).await {
             tracing::info!(to, ?error, "the handover is not confirmed");
         }
         sleep(pause).await;
@@ -55,14 +55,14 @@ async fn watch_reports(replica: &Replica) {
 
 /// The voter that should lead in place of this node.
 fn successor(replica: &Replica) -> Option<NodeId> {
-    replica.leads_for()?;
+    replica.leader().leads_for()?;
     let me = replica.inner.shared.node_id();
     let mut facts = replica.inner.shared.contact.reach.facts(None);
     if !facts.values().any(|member| member.unreachable_members.contains(&me)) {
         return None;
     }
     let status = replica.status();
-    facts.insert(me, replica.own_facts(&status));
+    facts.insert(me, replica.health().own_facts(&status));
     let voters = status.members.iter().filter(|member| member.voter).count();
     let serving_now = serving_under(me, &status, &facts).len();
     let rank = |candidate: &MemberStatus| {

@@ -49,7 +49,7 @@ pub(crate) fn register(replica: &Replica) {
     spawn(async move {
         let mut asked = 0;
         while replica.is_ready() && !is_registered(&replica) && !replica.inner.shared.removal.is_known() {
-            match replica.leadership() {
+            match replica.leader().current() {
                 Leadership::Leader { .. } => register_as_leader(&replica).await,
                 Leadership::Follower { leader } => register_with(&replica, leader.node_id).await,
                 Leadership::NoLeader => {
@@ -90,7 +90,7 @@ async fn register_as_leader(replica: &Replica) {
         let random = &shared.world.random;
         let cluster_id = format!("{:016x}{:016x}", random.next_u64(), random.next_u64());
         // Two leaders may both propose an id; the state keeps the first.
-        if replica.propose(None, Command::CreateCluster(CreateCluster { cluster_id })).await.is_err() {
+        if replica.writes().propose(None, Command::CreateCluster(CreateCluster { cluster_id })).await.is_err() {
             return;
         }
     }
@@ -100,7 +100,7 @@ async fn register_as_leader(replica: &Replica) {
         peer_address: shared.config.peer_advertise.clone(),
         client_address: shared.config.advertise.clone(),
     };
-    match replica.propose(None, Command::RegisterNode(register)).await {
+    match replica.writes().propose(None, Command::RegisterNode(register)).await {
         Ok(committed) => {
             if let Err(refusal) = committed.outcome {
                 shared.failure.stop_node(format!("this node cannot take part in its cluster: {refusal}"));
@@ -137,15 +137,15 @@ pub(crate) fn create_administrator(replica: &Replica) {
             set.push(access::unrestricted(DEFAULT_USER));
         }
         let mut last_problem = String::new();
-        while replica.is_ready() && replica.users_changed_at() == 0 {
+        while replica.is_ready() && replica.reads().users_changed_at() == 0 {
             let mut set = set.clone();
             // Members of earlier versions cannot store permissions for channels.
-            if (levels::WITH_USERS..levels::WITH_VALUES).contains(&replica.feature_level()) {
+            if (levels::WITH_USERS..levels::WITH_VALUES).contains(&replica.members().feature_level()) {
                 set.iter_mut().for_each(|user| user.channels = None);
             }
-            if let Leadership::Leader { .. } = replica.leadership()
+            if let Leadership::Leader { .. } = replica.leader().current()
                 && let Ok(committed) =
-                    replica.propose(None, Command::from(ChangeUsers { set, delete: Vec::new() })).await
+                    replica.writes().propose(None, Command::from(ChangeUsers { set, delete: Vec::new() })).await
                 && let Err(refusal) = committed.outcome
             {
                 let problem = refusal.to_string();

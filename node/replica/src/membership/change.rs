@@ -23,7 +23,7 @@ use openraft::async_runtime::WatchReceiver;
 use openraft::errors::{ChangeMembershipError, ClientWriteError, RaftError};
 use tokio::time::Instant;
 
-use crate::handle::{Inner, Replica};
+use crate::handle::{Inner, Members, Replica};
 use crate::leader::leadership::not_leader;
 use crate::outcome::{Freshness, Leadership, Unavailable};
 
@@ -53,7 +53,7 @@ fn not_ready(node_id: u64, problem: impl Into<String>) -> MembershipError {
 }
 
 /// A membership of the log.
-struct Members {
+struct LoggedMembers {
     /// The newest set of voters.
     voters: BTreeSet<NodeId>,
     /// The change from one set of voters to another is not complete: majorities of both are required.
@@ -61,7 +61,7 @@ struct Members {
     nodes: Vec<(NodeId, PeerNode)>,
 }
 
-impl Members {
+impl LoggedMembers {
     fn of(membership: &StoredMembership) -> Self {
         let configs = membership.membership().get_joint_config();
         Self {
@@ -76,9 +76,9 @@ impl Members {
     }
 }
 
-impl Replica {
+impl<'a> Members<'a> {
     /// Adds a node that was started with `--join` as a learner. Leader only.
-    pub async fn add_learner(&self, node_id: u64, peer_address: &str) -> Result<(), MembershipError> {
+    pub async fn add_learner(self, node_id: u64, peer_address: &str) -> Result<(), MembershipError> {
         let _one_at_a_time = self.begin_change().await?;
         if let Some(node) = self.applied_members().node(node_id) {
             return match node.peer_address == peer_address {
@@ -93,18 +93,18 @@ impl Replica {
                 )),
             };
         }
-        if self.with_state(|state| state.node(node_id).is_some()) {
+        if self.replica.with_state(|state| state.node(node_id).is_some()) {
             return Err(refused(
                 node_id,
                 "a node of this id was in the cluster before, and ids are never reused: start the new node with an \
                  empty data directory and a new node id",
             ));
         }
-        if self.inner.shared.node_id() == node_id {
+        if self.replica.inner.shared.node_id() == node_id {
             return Err(refused(node_id, "this is the leader's own id"));
         }
         // A member with a wrong address could only be removed, which uses up its id.
-        self.inner.peers.check_address(node_id, peer_address).await.map_err(|error| match error {
+        self.replica.inner.peers.check_address(node_id, peer_address).await.map_err(|error| match error {
             AddressError::Absent(problem) => not_ready(node_id, format!("start the node with --join first: {problem}")),
             AddressError::Unwelcome(problem) | AddressError::WrongPort(problem) => refused(node_id, problem),
         })?;
@@ -115,7 +115,7 @@ impl Replica {
     /// Makes voters of learners, and removes voters or learners permanently. Waits up to `wait` for new voters that are
     /// far behind. Leader only.
     pub async fn change_voters(
-        &self,
+        self,
         add: &BTreeSet<u64>,
         remove: &BTreeSet<u64>,
         wait: Duration,
@@ -131,9 +131,9 @@ impl Replica {
 
         let _one_at_a_time = self.begin_change().await?;
         // The present voters may be newer than the last record.
-        self.record_observations().await;
+        self.replica.health().record_observations().await;
         let members = self.applied_members();
-        let is_known = |node_id: u64| self.with_state(|state| state.node(node_id).is_some());
+        let is_known = |node_id: u64| self.replica.with_state(|state| state.node(node_id).is_some());
         for node_id in add {
             if members.node(*node_id).is_none() {
                 return Err(MembershipError::NotFound { node_id: *node_id });
@@ -151,7 +151,7 @@ impl Replica {
             return Err(refused(node_id, "no voter would remain: promote another node first"));
         }
         let unknown: BTreeSet<_> = removed.iter().copied().filter(|id| !is_known(*id)).collect();
-        let me = self.inner.shared.node_id();
+        let me = self.replica.inner.shared.node_id();
         if removed.contains(&me)
             && let Some(node_id) = unknown.first()
         {
@@ -180,25 +180,25 @@ impl Replica {
     }
 
     /// Hands leadership to a voter, waits until it leads, and returns its term. Leader only.
-    pub async fn transfer_leader(&self, node_id: u64) -> Result<u64, MembershipError> {
+    pub async fn transfer_leader(self, node_id: u64) -> Result<u64, MembershipError> {
         let _one_at_a_time = self.begin_change().await?;
-        let members = self.members();
+        let members = self.newest_members();
         if members.node(node_id).is_none() {
             return Err(MembershipError::NotFound { node_id });
         }
         if !members.voters.contains(&node_id) {
             return Err(refused(node_id, "a learner cannot lead: promote it first"));
         }
-        let raft = &self.inner.raft;
-        if node_id == self.inner.shared.node_id() {
+        let raft = &self.replica.inner.raft;
+        if node_id == self.replica.inner.shared.node_id() {
             return Ok(raft.metrics().borrow_watched().current_term);
         }
         if let Some(problem) = self.describe_lag(node_id) {
             return Err(not_ready(node_id, problem));
         }
         // There is no leader until a failed transfer is noticed, so this checks that it can succeed.
-        let lease = self.inner.shared.config.raft.lease();
-        if self.inner.shared.contact.answers(&raft.metrics().borrow_watched(), node_id, lease) != Some(true) {
+        let lease = self.replica.inner.shared.config.raft.lease();
+        if self.replica.inner.shared.contact.answers(&raft.metrics().borrow_watched(), node_id, lease) != Some(true) {
             return Err(not_ready(node_id, "the node does not answer"));
         }
         let mut metrics = raft.metrics();
@@ -220,7 +220,7 @@ impl Replica {
             }
         };
         // Enough for the transfer, and for an election if it fails.
-        let timeout = Duration::from_millis(4 * self.inner.shared.config.raft.election_ms_max);
+        let timeout = Duration::from_millis(4 * self.replica.inner.shared.config.raft.election_ms_max);
         match tokio::time::timeout(timeout, next_leader).await {
             Ok(Some((leader, term))) if leader == node_id => Ok(term),
             Ok(Some((leader, _))) => {
@@ -231,11 +231,11 @@ impl Replica {
         }
     }
 
-    fn lead_or_refuse(&self) -> Result<(), Unavailable> {
-        if !self.is_ready() {
+    fn lead_or_refuse(self) -> Result<(), Unavailable> {
+        if !self.replica.is_ready() {
             return Err(Unavailable::NotReady);
         }
-        match self.leadership() {
+        match self.replica.leader().current() {
             Leadership::Leader { .. } => Ok(()),
             Leadership::Follower { leader } => Err(Unavailable::NotLeader(leader)),
             Leadership::NoLeader => Err(Unavailable::NoLeader),
@@ -244,20 +244,20 @@ impl Replica {
 
     /// Waits for the previous change, and completes it if necessary. Ensures that this node leads and has applied
     /// everything that is committed.
-    async fn begin_change(&self) -> Result<tokio::sync::MutexGuard<'_, ()>, MembershipError> {
+    async fn begin_change(self) -> Result<tokio::sync::MutexGuard<'a, ()>, MembershipError> {
         self.lead_or_refuse()?;
-        let timeout = self.inner.shared.config.limits.call_time_max;
-        let turn = tokio::time::timeout(timeout, self.inner.membership.lock()).await;
+        let timeout = self.replica.inner.shared.config.limits.call_time_max;
+        let turn = tokio::time::timeout(timeout, self.replica.inner.membership.lock()).await;
         let turn = turn.map_err(|_| MembershipError::NotReady {
             node_id: None,
             problem: "another change of the membership is in progress".into(),
         })?;
-        self.read_barrier(Freshness::Linearizable).await?;
+        self.replica.reads().barrier(Freshness::Linearizable).await?;
         self.lead_or_refuse()?;
         let members = self.applied_members();
         if members.joint && !millstream_streams::mutant!(ChangeAbandoned) {
             self.complete(members).await?;
-            if self.applied_members().node(self.inner.shared.node_id()).is_none() {
+            if self.applied_members().node(self.replica.inner.shared.node_id()).is_none() {
                 return Err(Unavailable::NoLeader.into());
             }
         }
@@ -267,11 +267,11 @@ impl Replica {
     /// Writes the second entry of a change of voters whose caller ended after the first. Until then, majorities of two
     /// sets of voters are required, and removed voters are still members. No other change may take its place: if one
     /// leader returned to the old voters while another completed the change, each could commit its own entries.
-    async fn complete(&self, members: Members) -> Result<(), MembershipError> {
+    async fn complete(self, members: LoggedMembers) -> Result<(), MembershipError> {
         tracing::info!(voters = ?members.voters, "completing an interrupted change of the voters");
         self.change(ChangeMembers::ReplaceAllVoters(members.voters), false, 0).await?;
         // The caller would have done this as well.
-        let now = self.members();
+        let now = self.newest_members();
         for (node_id, _) in members.nodes.into_iter().filter(|(id, _)| now.node(*id).is_none()) {
             if let Err(error) = self.record_removed(node_id).await {
                 tracing::warn!(node_id, ?error, "a node that was removed could not be registered");
@@ -281,37 +281,37 @@ impl Replica {
     }
 
     /// The newest membership of the log, committed or not.
-    fn members(&self) -> Members {
-        Members::of(&self.inner.raft.metrics().borrow_watched().membership_config)
+    fn newest_members(self) -> LoggedMembers {
+        LoggedMembers::of(&self.replica.inner.raft.metrics().borrow_watched().membership_config)
     }
 
     /// Whether a node is in the newest membership of the log, committed or not.
-    pub(crate) fn is_member(&self, node_id: NodeId) -> bool {
-        self.members().node(node_id).is_some()
+    pub(crate) fn is_member(self, node_id: NodeId) -> bool {
+        self.newest_members().node(node_id).is_some()
     }
 
     /// The voters of the newest membership of the log, committed or not.
-    pub(crate) fn voters(&self) -> BTreeSet<NodeId> {
-        self.members().voters
+    pub(crate) fn voters(self) -> BTreeSet<NodeId> {
+        self.newest_members().voters
     }
 
     /// The members that have registered this address for other nodes.
-    pub(crate) fn members_at(&self, peer_address: &str) -> BTreeSet<NodeId> {
+    pub(crate) fn members_at(self, peer_address: &str) -> BTreeSet<NodeId> {
         let members = self.applied_members().nodes.into_iter().filter(|(_, node)| node.peer_address == peer_address);
         let is_registered = |node_id: &NodeId| {
-            self.with_state(|state| state.node(*node_id).is_some_and(|node| node.peer_address == peer_address))
+            self.replica.with_state(|state| state.node(*node_id).is_some_and(|node| node.peer_address == peer_address))
         };
         members.map(|(node_id, _)| node_id).filter(is_registered).collect()
     }
 
     /// The applied membership. After [`begin_change`](Self::begin_change) it is no older than the call.
-    fn applied_members(&self) -> Members {
-        Members::of(&self.inner.shared.machine().membership)
+    fn applied_members(self) -> LoggedMembers {
+        LoggedMembers::of(&self.replica.inner.shared.machine().membership)
     }
 
     /// Describes the lag of a member that lacks more than [`LAG_MAX`] entries, as far as the leader knows.
-    fn describe_lag(&self, node_id: NodeId) -> Option<String> {
-        let receiver = self.inner.raft.metrics();
+    fn describe_lag(self, node_id: NodeId) -> Option<String> {
+        let receiver = self.replica.inner.raft.metrics();
         let metrics = receiver.borrow_watched();
         let matched = metrics.replication.as_ref().and_then(|progress| progress.get(&node_id));
         let matched = matched.and_then(|matched| matched.as_ref()).map(|id| id.index);
@@ -324,10 +324,10 @@ impl Replica {
     }
 
     /// Waits until a learner has registered and is near the end of the log.
-    async fn wait_for_learner(&self, node_id: NodeId, deadline: Instant) -> Result<(), MembershipError> {
+    async fn wait_for_learner(self, node_id: NodeId, deadline: Instant) -> Result<(), MembershipError> {
         loop {
             self.lead_or_refuse()?;
-            let members = self.members();
+            let members = self.newest_members();
             if members.node(node_id).is_none() {
                 return Err(MembershipError::NotFound { node_id });
             }
@@ -336,7 +336,7 @@ impl Replica {
             }
             let problem = if let Some(lag) = self.describe_lag(node_id) {
                 format!("{lag}: it may vote when it has caught up")
-            } else if self.with_state(|state| state.node(node_id).is_none()) {
+            } else if self.replica.with_state(|state| state.node(node_id).is_none()) {
                 // Unless its incarnation is registered, a node that loses its disk could vote twice.
                 "the node has not registered yet".to_owned()
             } else {
@@ -351,44 +351,40 @@ impl Replica {
 
     /// Registers a removed node that has not registered itself, so that its id cannot be used again. Only after the
     /// removal: a member could not register any more.
-    async fn record_removed(&self, node_id: NodeId) -> Result<(), MembershipError> {
-        if self.with_state(|state| state.node(node_id).is_some()) {
+    async fn record_removed(self, node_id: NodeId) -> Result<(), MembershipError> {
+        if self.replica.with_state(|state| state.node(node_id).is_some()) {
             return Ok(());
         }
         // An incarnation that no node has. If the node registers at the same time, this command is refused, and the id
         // is known as well.
-        let incarnation = self.inner.shared.world.random.next_u64();
+        let incarnation = self.replica.inner.shared.world.random.next_u64();
         let peer_address = String::new();
         let client_address = String::new();
         let command = RegisterNode { node_id, incarnation, peer_address, client_address };
-        self.propose(None, Command::RegisterNode(command)).await?;
+        self.replica.writes().propose(None, Command::RegisterNode(command)).await?;
         Ok(())
     }
 
     async fn change(
-        &self,
+        self,
         change: ChangeMembers<NodeId, PeerNode>,
         retain: bool,
         about: NodeId,
     ) -> Result<(), MembershipError> {
         tracing::info!(%change, "changing the membership");
-        let timeout = self.inner.shared.config.limits.call_time_max;
-        match tokio::time::timeout(timeout, self.inner.raft.change_membership(change, retain)).await {
+        let timeout = self.replica.inner.shared.config.limits.call_time_max;
+        match tokio::time::timeout(timeout, self.replica.inner.raft.change_membership(change, retain)).await {
             Ok(Ok(_)) => Ok(()),
             Ok(Err(error)) => Err(self.not_changed(error, about)),
             Err(_) => Err(Unavailable::CommitUnknown("the change was not committed in time".into()).into()),
         }
     }
 
-    fn not_changed(
-        &self,
-        error: RaftError<TypeConfig, ClientWriteError<TypeConfig>>,
-        about: NodeId,
-    ) -> MembershipError {
+    fn not_changed(self, error: RaftError<TypeConfig, ClientWriteError<TypeConfig>>, about: NodeId) -> MembershipError {
         let change = match error {
             RaftError::APIError(ClientWriteError::ForwardToLeader(forward)) => {
                 // The first of two entries may be committed.
-                let unavailable = not_leader(&self.inner.shared, &forward);
+                let unavailable = not_leader(&self.replica.inner.shared, &forward);
                 tracing::info!(?unavailable, "leadership was lost during a change of the membership");
                 return Unavailable::CommitUnknown("leadership was lost during the change".into()).into();
             }
@@ -418,14 +414,14 @@ impl Replica {
 
 /// Completes a change of voters whose caller ended in between. Does nothing unless this node leads.
 pub(crate) async fn complete_change(replica: &Replica) {
-    if !replica.members().joint || !matches!(replica.leadership(), Leadership::Leader { .. }) {
+    if !replica.members().newest_members().joint || !matches!(replica.leader().current(), Leadership::Leader { .. }) {
         return;
     }
     // While the lock is held, the caller of the change still completes it.
     let Ok(_one_at_a_time) = replica.inner.membership.try_lock() else { return };
-    let members = replica.members();
+    let members = replica.members().newest_members();
     if members.joint
-        && let Err(error) = replica.complete(members).await
+        && let Err(error) = replica.members().complete(members).await
     {
         tracing::debug!(?error, "not completed yet");
     }
@@ -437,11 +433,11 @@ pub(crate) async fn complete_change(replica: &Replica) {
 /// leads.
 pub(crate) async fn update_addresses(replica: &Replica) -> usize {
     let Inner { shared, peers, membership, .. } = &*replica.inner;
-    if !matches!(replica.leadership(), Leadership::Leader { .. }) {
+    if !matches!(replica.leader().current(), Leadership::Leader { .. }) {
         return 0;
     }
     let Ok(_one_at_a_time) = membership.try_lock() else { return 0 };
-    let members = replica.applied_members();
+    let members = replica.members().applied_members();
     if members.joint {
         return 0;
     }
@@ -462,7 +458,9 @@ pub(crate) async fn update_addresses(replica: &Replica) -> usize {
         tracing::info!(node_id, from = node.peer_address, to = address, "the address of a member has changed");
         shared.world.probe.mark("readdressed");
         let node = PeerNode { peer_address: address };
-        if let Err(error) = replica.change(ChangeMembers::SetNodes([(*node_id, node)].into()), true, *node_id).await {
+        if let Err(error) =
+            replica.members().change(ChangeMembers::SetNodes([(*node_id, node)].into()), true, *node_id).await
+        {
             tracing::debug!(?error, node_id, "the address could not be changed yet");
         }
     }

@@ -21,7 +21,7 @@ use millstream_node_world::{World, spawn};
 
 use super::change::MembershipError;
 use super::formation::objection;
-use crate::handle::Replica;
+use crate::handle::{Members, Replica};
 use crate::leader::leadership::peer_address;
 use crate::outcome::{Freshness, Leadership};
 
@@ -131,7 +131,7 @@ async fn check_removal(replica: Replica) {
     let shared = &replica.inner.shared;
     let identity = shared.data_dir.identity();
     // Only a member passes a read barrier.
-    while replica.is_ready() && replica.read_barrier(Freshness::Linearizable).await.is_err() {
+    while replica.is_ready() && replica.reads().barrier(Freshness::Linearizable).await.is_err() {
         if is_removed(&shared.world, &shared.config, &identity).await {
             let problem = "this node was removed from its cluster, and joins again at its next start";
             return shared.failure.stop_node(format!("{problem}: start the node again"));
@@ -165,7 +165,7 @@ fn ask_members(replica: Replica) {
         let mut addresses = config.initial_members.values().cloned().cycle();
         let mut next = None;
         let mut last_problem = String::new();
-        while replica.is_ready() && !replica.is_voter() && !shared.removal.is_known() {
+        while replica.is_ready() && !replica.members().is_voter() && !shared.removal.is_known() {
             let Some(address) = next.take().or_else(|| addresses.next()) else { return };
             let problem = match ask_to_join(&shared.world, &address, request.clone(), JOIN_TIMEOUT).await {
                 Ok(answer) if answer.is_voter => return,
@@ -184,37 +184,38 @@ fn ask_members(replica: Replica) {
     });
 }
 
-impl Replica {
+impl Members<'_> {
     /// Whether this node has a vote, as far as its log says.
-    fn is_voter(&self) -> bool {
-        self.voters().contains(&self.inner.shared.node_id())
+    fn is_voter(self) -> bool {
+        self.voters().contains(&self.replica.inner.shared.node_id())
     }
 
     /// Whether the removal of a node is committed, and a majority of the present voters still answers. That majority has
     /// every entry that the removed node has helped to commit.
-    async fn confirms_removal(&self, node_id: NodeId, incarnation: u64) -> bool {
-        self.inner.shared.has_removed(node_id, incarnation) && self.read_barrier(Freshness::Linearizable).await.is_ok()
+    async fn confirms_removal(self, node_id: NodeId, incarnation: u64) -> bool {
+        self.replica.inner.shared.has_removed(node_id, incarnation)
+            && self.replica.reads().barrier(Freshness::Linearizable).await.is_ok()
     }
 
     /// Answers a node that wants to join. Only the leader adds it.
-    pub(crate) async fn admit(&self, request: JoinRequest) -> JoinOutcome {
+    pub(crate) async fn admit(self, request: JoinRequest) -> JoinOutcome {
         let JoinRequest { node_id, incarnation, peer_address: address, only_ask } = request;
-        let is_used = self
-            .with_state(|state| state.node(node_id).is_some_and(|known| known.incarnation != incarnation))
-            || self.confirms_removal(node_id, incarnation).await;
-        let me = self.inner.shared.node_id();
+        let is_used =
+            self.replica.with_state(|state| state.node(node_id).is_some_and(|known| known.incarnation != incarnation))
+                || self.confirms_removal(node_id, incarnation).await;
+        let me = self.replica.inner.shared.node_id();
         let is_member = self.is_member(node_id);
         // A node that has just joined does not know the members yet.
         let cluster_id = match self.voters().is_empty() {
             true => String::new(),
-            false => self.inner.shared.identities().cluster_id.to_string(),
+            false => self.replica.inner.shared.identities().cluster_id.to_string(),
         };
         let answer = JoinOutcome { node_id: me, cluster_id, is_used, is_member, ..JoinOutcome::default() };
         if only_ask {
-            let problem = objection(self).filter(|_| answer.cluster_id.is_empty()).unwrap_or_default();
+            let problem = objection(self.replica).filter(|_| answer.cluster_id.is_empty()).unwrap_or_default();
             return JoinOutcome { problem, ..answer };
         }
-        match self.leadership() {
+        match self.replica.leader().current() {
             Leadership::Leader { .. } => match self.take_in(node_id, &address).await {
                 Ok(()) => JoinOutcome { is_voter: true, ..answer },
                 Err(MembershipError::Refused { problem, .. } | MembershipError::NotReady { problem, .. }) => {
@@ -223,7 +224,7 @@ impl Replica {
                 Err(error) => JoinOutcome { problem: format!("{error:?}"), ..answer },
             },
             Leadership::Follower { leader } => {
-                let leader_address = peer_address(&self.inner.raft, leader.node_id).unwrap_or_default();
+                let leader_address = peer_address(&self.replica.inner.raft, leader.node_id).unwrap_or_default();
                 JoinOutcome { leader_address, ..answer }
             }
             Leadership::NoLeader => JoinOutcome { problem: "no leader is known".to_owned(), ..answer },
@@ -231,7 +232,7 @@ impl Replica {
     }
 
     /// Adds a node with a vote, and removes the members that it replaces.
-    async fn take_in(&self, node_id: NodeId, peer_address: &str) -> Result<(), MembershipError> {
+    async fn take_in(self, node_id: NodeId, peer_address: &str) -> Result<(), MembershipError> {
         self.add_learner(node_id, peer_address).await?;
         // The new node answers at this address, so no other one does.
         let mut replaced = self.members_at(peer_address);

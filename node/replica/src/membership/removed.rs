@@ -33,7 +33,7 @@ pub(crate) fn detect_removal(replica: &Replica) {
                 stopping = ready.wait_for(|ready| !ready) => { drop(stopping); return }
                 () = tokio::time::sleep(interval) => {}
             }
-            let leads = matches!(replica.leadership(), Leadership::Leader { .. });
+            let leads = matches!(replica.leader().current(), Leadership::Leader { .. });
             let heard = shared.removal.take_heard();
             alone = if leads || heard { 0 } else { alone + 1 };
             let removed = shared.has_removed(shared.node_id(), shared.data_dir.identity().incarnation)

@@ -8,70 +8,73 @@ use millstream_streams::{BlockKey, Blocks, State};
 
 use super::barrier;
 use crate::checkpoint::blocks::Cached;
-use crate::handle::Replica;
+use crate::handle::{Reads, Replica};
 use crate::integrity::scrub;
 use crate::outcome::{Freshness, Leadership, Unavailable};
 
-impl Replica {
+impl Reads<'_> {
     /// Waits until this node's state is as fresh as asked.
-    pub async fn read_barrier(&self, freshness: Freshness) -> Result<(), Unavailable> {
-        if !self.is_ready() {
+    pub async fn barrier(self, freshness: Freshness) -> Result<(), Unavailable> {
+        if !self.replica.is_ready() {
             return Err(Unavailable::NotReady);
         }
-        self.inner.shared.note_read();
+        self.replica.inner.shared.note_read();
         let index = match freshness {
             Freshness::Local { min_applied_index } => min_applied_index,
             // A standby has no newer state to wait for, but an empty one is not the state of the cluster.
-            Freshness::Linearizable if self.inner.shared.hold.is_standby() => match *self.inner.shared.applied.borrow()
-            {
-                0 => return Err(Unavailable::NotReady),
-                applied => applied,
-            },
+            Freshness::Linearizable if self.replica.inner.shared.hold.is_standby() => {
+                match *self.replica.inner.shared.applied.borrow() {
+                    0 => return Err(Unavailable::NotReady),
+                    applied => applied,
+                }
+            }
             Freshness::Linearizable if millstream_streams::mutant!(StaleReads) => 0,
-            Freshness::Linearizable => self.inner.read_index.get().await?,
+            Freshness::Linearizable => self.replica.inner.read_index.get().await?,
         };
-        let Config { raft, limits, .. } = &self.inner.shared.config;
-        let timeout = match (freshness, self.leadership()) {
+        let Config { raft, limits, .. } = &self.replica.inner.shared.config;
+        let timeout = match (freshness, self.replica.leader().current()) {
             // This follower may no longer get new entries, and another node can serve the read.
             (Freshness::Linearizable, Leadership::Follower { .. }) => Duration::from_millis(2 * raft.election_ms_max),
             _ => limits.call_time_max,
         };
-        barrier::applied_at_least(&self.inner.shared, index, timeout).await
-    }
-
-    /// Reads the state under its lock. Keep it short: apply waits.
-    pub fn with_state<R>(&self, f: impl FnOnce(&State) -> R) -> R {
-        f(&self.inner.shared.machine().state)
+        barrier::applied_at_least(&self.replica.inner.shared, index, timeout).await
     }
 
     /// The stored blocks that are in memory.
-    pub fn cached_blocks(&self) -> impl Blocks {
-        Cached(&self.inner.shared.blocks)
+    pub fn cached_blocks(self) -> impl Blocks {
+        Cached(&self.replica.inner.shared.blocks)
     }
 
     /// Keeps the stored blocks of later clones of the state until the result is dropped. No disk space is freed meanwhile.
-    pub fn hold_blocks(&self) -> impl Send + use<> {
-        self.inner.shared.checkpoints.pins.hold_bodies()
+    pub fn hold_blocks(self) -> impl Send + use<> {
+        self.replica.inner.shared.checkpoints.pins.hold_bodies()
     }
 
     /// Runs `read` with all stored blocks, on a thread that may wait for the disk. Fails if it panics.
     pub(crate) async fn with_blocks<R: Send + 'static>(
-        &self,
+        self,
         read: impl FnOnce(&Replica, &dyn Blocks) -> R + Send + 'static,
     ) -> io::Result<R> {
-        let replica = self.clone();
-        let permit = self.inner.disk_reads.clone().acquire_owned().await;
+        let replica = self.replica.clone();
+        let permit = self.replica.inner.disk_reads.clone().acquire_owned().await;
         let job = move || {
             let _permit = permit;
             Ok(read(&replica, &*replica.inner.shared.blocks))
         };
-        self.inner.shared.world.blocking(job).await
+        self.replica.inner.shared.world.blocking(job).await
     }
 
     /// Reports a block that the state names and the store repeatedly did not have. Stops this node if the store is
     /// corrupt. Reads some rows.
-    pub fn lost_block(&self, key: BlockKey) {
-        scrub::check_body(&self.inner.shared, key);
+    pub fn lost_block(self, key: BlockKey) {
+        scrub::check_body(&self.replica.inner.shared, key);
+    }
+}
+
+impl Replica {
+    /// Reads the state under its lock. Keep it short: apply waits.
+    pub fn with_state<R>(&self, f: impl FnOnce(&State) -> R) -> R {
+        f(&self.inner.shared.machine().state)
     }
 }
 
@@ -86,7 +89,7 @@ mod tests {
         let node = SingleNode::start().await;
         node.append("orders", 1).await;
         node.until(|_| !node.shared().has_readers()).await;
-        node.replica.read_barrier(Freshness::Local { min_applied_index: 0 }).await.unwrap();
+        node.replica.reads().barrier(Freshness::Local { min_applied_index: 0 }).await.unwrap();
         assert!(node.shared().has_readers());
         node.until(|_| !node.shared().has_readers()).await;
         node.stop().await;

@@ -28,7 +28,7 @@ use super::install::{fill, restore_state, why_not_restored};
 use super::restored_index::restored_index;
 use super::send;
 use crate::checkpoint::rows;
-use crate::handle::Replica;
+use crate::handle::Storage;
 use crate::locations::Locations;
 use crate::outcome::{Freshness, Unavailable};
 
@@ -73,16 +73,16 @@ pub enum BackupError {
     Io(io::Error),
 }
 
-impl Replica {
+impl Storage<'_> {
     /// Makes a backup that covers everything acknowledged before the call. Fails as overloaded while another backup
     /// lives.
-    pub async fn backup(&self) -> Result<Backup, BackupError> {
-        let alone = self.inner.shared.outgoing.begin_backup();
+    pub async fn backup(self) -> Result<Backup, BackupError> {
+        let alone = self.replica.inner.shared.outgoing.begin_backup();
         let alone = alone.ok_or(BackupError::Unavailable(Unavailable::Overloaded { limit: 1 }))?;
-        self.read_barrier(Freshness::Linearizable).await.map_err(BackupError::Unavailable)?;
-        let shared = &self.inner.shared;
+        self.replica.reads().barrier(Freshness::Linearizable).await.map_err(BackupError::Unavailable)?;
+        let shared = &self.replica.inner.shared;
         // Also before the copy, because the last segment can get or lose its record meanwhile.
-        let has_segments = || self.with_state(|state| state.segments().next().is_some());
+        let has_segments = || self.replica.with_state(|state| state.segments().next().is_some());
         let had_segments = has_segments();
         let copy = shared.outgoing.copy_applied(shared).await.map_err(BackupError::Io)?;
         let cluster_id = shared.identities().cluster_id.clone();

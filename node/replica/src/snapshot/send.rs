@@ -507,7 +507,7 @@ mod tests {
     #[tokio::test]
     async fn damage_found_by_copying_stops_the_node_and_no_snapshot_is_sent() {
         let node = SingleNode::start().await;
-        let (shared, calls) = (node.shared(), node.replica.calls());
+        let (shared, calls) = (node.shared(), node.replica.remote().calls());
         node.append("orders", 10).await;
         let good = shared.outgoing.copy_applied(shared).await.unwrap();
         node.append("orders", 10).await;
@@ -529,7 +529,7 @@ mod tests {
         let announced = newest(&shared.data, &shared.outgoing).unwrap();
         let spooled = announced.snapshot.spool().await.map(drop);
         assert!(spooled.unwrap_err().to_string().contains("ask another node"));
-        assert!(node.replica.backup().await.is_err());
+        assert!(node.replica.storage().backup().await.is_err());
         assert!(!shared.checkpoints.write().await.unwrap(), "no checkpoint is written either");
     }
 

@@ -9,7 +9,7 @@ use millstream_streams::{Command, Reply, SetTimeOffset, State, TimeOffsetSet};
 use openraft::async_runtime::WatchReceiver;
 
 use super::majority::{Majority, TOLERANCE_US};
-use crate::handle::Replica;
+use crate::handle::{Replica, Time};
 use crate::outcome::{Committed, Leadership, Unavailable};
 use crate::write::queues::Submitted;
 
@@ -28,11 +28,11 @@ pub(crate) fn follow_wall_clocks(replica: &Replica) {
     let mut ready = replica.inner.ready.subscribe();
     spawn(async move {
         loop {
-            let leadership_changed = replica.leadership_changed();
-            let leads = matches!(replica.leadership(), Leadership::Leader { .. });
+            let leadership_changed = replica.leader().changed();
+            let leads = matches!(replica.leader().current(), Leadership::Leader { .. });
             if leads {
                 // The next check repeats what fails.
-                let _ = replica.correct_time().await;
+                let _ = replica.time().correct_time().await;
             }
             tokio::select! {
                 biased;
@@ -44,43 +44,45 @@ pub(crate) fn follow_wall_clocks(replica: &Replica) {
     });
 }
 
-impl Replica {
+impl<'a> Time<'a> {
     /// Returns when this node can give a time to a command. A step of its own wall clock that a majority shares takes effect
     /// before that command. Fails if the state's clock does not run, and this node cannot start it.
-    pub async fn synchronize_time(&self) -> Result<(), Unavailable> {
-        match self.inner.shared.clock.wall_ahead_us(self.with_state(State::time_offset)) {
+    pub async fn synchronize(self) -> Result<(), Unavailable> {
+        match self.replica.inner.shared.clock.wall_ahead_us(self.replica.with_state(State::time_offset)) {
             Some(ahead_us) if ahead_us.abs() <= TOLERANCE_US => Ok(()),
             _ => self.correct_time().await,
         }
     }
 
     /// The milliseconds by which this node's wall clock is ahead of the cluster's time; 0 while it does not know that time.
-    pub(crate) fn clock_offset_ms(&self) -> i64 {
-        self.inner.shared.clock.wall_ahead_us(self.with_state(State::time_offset)).unwrap_or(0) / 1_000
+    pub(crate) fn clock_offset_ms(self) -> i64 {
+        self.replica.inner.shared.clock.wall_ahead_us(self.replica.with_state(State::time_offset)).unwrap_or(0) / 1_000
     }
 
     /// The milliseconds by which the cluster's time is ahead of the wall clocks of a majority; 0 if this node does not lead.
-    pub(crate) fn cluster_time_offset_ms(&self) -> i64 {
-        let offset = self.with_state(State::time_offset);
-        self.majority().and_then(|majority| self.inner.shared.clock.cluster_ahead_us(offset, majority)).unwrap_or(0)
+    pub(crate) fn cluster_time_offset_ms(self) -> i64 {
+        let offset = self.replica.with_state(State::time_offset);
+        self.majority()
+            .and_then(|majority| self.replica.inner.shared.clock.cluster_ahead_us(offset, majority))
+            .unwrap_or(0)
             / 1_000
     }
 
     /// The wall clocks of the voters, if this node leads and knows enough of them.
-    fn majority(&self) -> Option<Majority> {
-        let Leadership::Leader { .. } = self.leadership() else { return None };
-        let voters: Vec<_> = self.inner.raft.metrics().borrow_watched().membership_config.voter_ids().collect();
-        self.inner.shared.clock.majority(self.inner.shared.node_id(), &voters)
+    fn majority(self) -> Option<Majority> {
+        let Leadership::Leader { .. } = self.replica.leader().current() else { return None };
+        let voters: Vec<_> = self.replica.inner.raft.metrics().borrow_watched().membership_config.voter_ids().collect();
+        self.replica.inner.shared.clock.majority(self.replica.inner.shared.node_id(), &voters)
     }
 
     /// Boxed, because a proposal calls it, and it makes a proposal.
-    fn correct_time(&self) -> BoxFuture<'_, Result<(), Unavailable>> {
+    fn correct_time(self) -> BoxFuture<'a, Result<(), Unavailable>> {
         Box::pin(async move {
-            if self.inner.shared.hold.stops_clock() {
+            if self.replica.inner.shared.hold.stops_clock() {
                 return Ok(());
             }
             let correct = async {
-                let _only_one = self.inner.time_change.lock().await;
+                let _only_one = self.replica.inner.time_change.lock().await;
                 self.start_clock().await?;
                 self.follow_step().await;
                 Ok(())
@@ -88,16 +90,16 @@ impl Replica {
             match tokio::time::timeout(WAIT_MAX, correct).await {
                 Ok(result) => result,
                 // A step that is not committed yet is no reason to refuse a command.
-                Err(_) if self.inner.shared.clock.is_running() => Ok(()),
+                Err(_) if self.replica.inner.shared.clock.is_running() => Ok(()),
                 Err(_) => Err(Unavailable::NotReady),
             }
         })
     }
 
-    async fn start_clock(&self) -> Result<(), Unavailable> {
-        let shared = &self.inner.shared;
+    async fn start_clock(self) -> Result<(), Unavailable> {
+        let shared = &self.replica.inner.shared;
         while !shared.clock.is_running() {
-            let term = match self.leadership() {
+            let term = match self.replica.leader().current() {
                 Leadership::Leader { term } => term,
                 Leadership::Follower { leader } => return Err(Unavailable::NotLeader(leader)),
                 Leadership::NoLeader => return Err(Unavailable::NoLeader),
@@ -115,21 +117,21 @@ impl Replica {
         Ok(())
     }
 
-    async fn follow_step(&self) {
-        let clock = &self.inner.shared.clock;
-        let (state_ms, offset) = self.with_state(|state| (state.clock_ms(), state.time_offset()));
+    async fn follow_step(self) {
+        let clock = &self.replica.inner.shared.clock;
+        let (state_ms, offset) = self.replica.with_state(|state| (state.clock_ms(), state.time_offset()));
         // This node's continuation of the clock may be behind the state.
         clock.stamp_ms(state_ms);
         let Some(corrected) = self.majority().and_then(|majority| clock.corrected(offset, majority)) else { return };
-        if self.feature_level() < VERSION_0_4 {
+        if self.replica.members().feature_level() < VERSION_0_4 {
             return;
         }
         // It cannot wait in the queue, because commands in progress and scripts wait for it. It changes no key.
         let command = Command::from(SetTimeOffset { offset_ms: corrected.0 });
         if let Ok(Committed { outcome: Ok(Reply::TimeOffsetSet(TimeOffsetSet { step_ms })), .. }) =
-            self.propose_now(Submitted::new(command, 0), None).await
+            self.replica.writes().propose_now(Submitted::new(command, 0), None).await
         {
-            self.mark("time_stepped");
+            self.replica.mark("time_stepped");
             tracing::warn!(step_ms, "the cluster's time has followed the wall clocks of a majority of the voters");
         }
     }

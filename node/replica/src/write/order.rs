@@ -21,51 +21,55 @@ use tokio::sync::{mpsc, oneshot};
 
 use super::clone::clone_in_steps;
 use super::queues::{Job, Receivers, Request, Submitted, Turn};
-use crate::handle::Replica;
+use crate::handle::{Replica, Writes};
 use crate::outcome::{Committed, Unavailable};
 
-impl Replica {
+impl Writes<'_> {
     /// Proposes a command of this node, as [`submit`](Self::submit) does. It is refused if it needs a permission and the cluster has
     /// users.
-    pub async fn propose(&self, request: Option<RequestId>, command: Command) -> Result<Committed, Unavailable> {
+    pub async fn propose(self, request: Option<RequestId>, command: Command) -> Result<Committed, Unavailable> {
         self.submit(Execute::new(request, &command, 0)).await
     }
 
     /// Proposes a valid command and waits until it is applied here. The first poll gives it its place in the queue, unless it has
     /// thousands of operations.
-    pub async fn submit(&self, call: Execute<'_>) -> Result<Committed, Unavailable> {
+    pub async fn submit(self, call: Execute<'_>) -> Result<Committed, Unavailable> {
         let Execute { request, users_at, queue_timeout, .. } = call;
         let command = clone_in_steps(call.command).await;
-        self.inner.queues.send(Submitted { request, command, users_at, queue_timeout, keeps_clock: false }).await
+        self.replica
+            .inner
+            .queues
+            .send(Submitted { request, command, users_at, queue_timeout, keeps_clock: false })
+            .await
     }
 
     /// Waits for a turn. Other commands wait until it is used or dropped. Fails if this node stops.
-    pub async fn take_turn(&self) -> Result<Turn, Unavailable> {
+    pub async fn take_turn(self) -> Result<Turn, Unavailable> {
         // This first wait does not delay other commands.
         self.waiters_served(None).await;
-        self.inner.queues.take_turn().await
+        self.replica.inner.queues.take_turn().await
     }
 
     /// What a command could take from the clients that wait for elements now.
-    pub fn takes_from_waiters(&self, command: &Command) -> Takes {
-        let watch = self.watch();
+    pub fn takes_from_waiters(self, command: &Command) -> Takes {
+        let watch = self.replica.watch();
         if watch.has_queues() { command.takes(|key| watch.awaits_elements(key)) } else { Takes::Nothing }
     }
 
     /// Waits until the woken readers of the keys from which a command removes something have their places in the queue.
-    pub async fn let_waiters_go_first(&self, command: &Command) {
-        if self.watch().has_queues() {
+    pub async fn let_waiters_go_first(self, command: &Command) {
+        if self.replica.watch().has_queues() {
             let keys: Vec<_> = command.operations().filter(|it| it.may_remove()).flat_map(Command::keys).collect();
             self.waiters_served(Some(&keys)).await;
         }
     }
 
     /// Waits until the woken clients of these keys have submitted their commands. `None`: the clients that wait for any element.
-    async fn waiters_served(&self, keys: Option<&[&Key]>) {
-        if keys.is_none_or(|keys| !keys.is_empty()) && self.watch().has_queues() {
+    async fn waiters_served(self, keys: Option<&[&Key]>) {
+        if keys.is_none_or(|keys| !keys.is_empty()) && self.replica.watch().has_queues() {
             // The leader may have to ask the follower of a client whether it still runs.
-            let time_max = Duration::from_millis(self.config().raft.election_ms_max);
-            let _ = Box::pin(tokio::time::timeout(time_max, self.watch().woken_served(keys))).await;
+            let time_max = Duration::from_millis(self.replica.config().raft.election_ms_max);
+            let _ = Box::pin(tokio::time::timeout(time_max, self.replica.watch().woken_served(keys))).await;
         }
     }
 }
@@ -119,7 +123,7 @@ impl Order<'_> {
         let mut job = match request {
             Request::Command(waiting) => {
                 let Some(job) = waiting.upgrade().and_then(|job| job.lock().take()) else { return };
-                if self.replica.takes_from_waiters(&job.0.command) == Takes::Nothing {
+                if self.replica.writes().takes_from_waiters(&job.0.command) == Takes::Nothing {
                     return self.start(job, None);
                 }
                 self.begin_turn().await;
@@ -134,7 +138,7 @@ impl Order<'_> {
                 job
             }
         };
-        if self.replica.takes_from_waiters(&job.0.command) == Takes::ByExpiry {
+        if self.replica.writes().takes_from_waiters(&job.0.command) == Takes::ByExpiry {
             // Scripts advance the clock only to the time at which they have run.
             job.0.keeps_clock = matches!(job.0.command, Command::CommitScripts(_));
             self.start(job, None);
@@ -155,7 +159,7 @@ impl Order<'_> {
     async fn serve_waiters(&mut self, pops: Pops) {
         self.drain().await;
         let replica = self.replica;
-        self.wait(replica.waiters_served(None), pops).await;
+        self.wait(replica.writes().waiters_served(None), pops).await;
         self.start_pops(pops);
     }
 
@@ -194,7 +198,7 @@ impl Order<'_> {
             if !caller.is_closed() {
                 tokio::select! {
                     biased;
-                    result = replica.propose_now(submitted, on_queued) => drop(caller.send(result)),
+                    result = replica.writes().propose_now(submitted, on_queued) => drop(caller.send(result)),
                     () = caller.closed() => {}
                 }
             }

@@ -12,7 +12,7 @@ use tokio::sync::oneshot;
 use super::admission::Admitted;
 use super::queues::Submitted;
 use crate::disk::pressure;
-use crate::handle::Replica;
+use crate::handle::Writes;
 use crate::leader::leadership::{is_alone, not_written};
 use crate::membership::feature_levels::without_newer_fields;
 use crate::outcome::{Committed, Freshness, Leadership, Unavailable};
@@ -29,22 +29,22 @@ const SILENCE_MAX_ALONE: Duration = Duration::from_secs(10);
 /// A command that waits this long is in a backlog: 1 s.
 const QUEUE_TIME_LONG: Duration = Duration::from_secs(1);
 
-impl Replica {
+impl<'a> Writes<'a> {
     /// Proposes a command whose [order](super::order) is decided. Drops `on_queued` when its place in the log is certain.
     pub(crate) async fn propose_now(
-        &self,
+        self,
         submitted: Submitted,
         on_queued: Option<oneshot::Sender<()>>,
     ) -> Result<Committed, Unavailable> {
         let Submitted { request, command, users_at, queue_timeout, keeps_clock } = submitted;
-        let inner = &*self.inner;
+        let inner = &*self.replica.inner;
         if !*inner.ready.borrow() {
             return Err(Unavailable::NotReady);
         }
         if !inner.shared.hold.permits(&command) {
             return Ok(Committed::refused(Refusal::Held));
         }
-        if self.hold().is_some()
+        if self.replica.hold().is_some()
             && let Some(refusal) = Box::pin(self.refusal_by_hold(request, &command)).await?
         {
             return Ok(Committed::refused(refusal));
@@ -55,13 +55,13 @@ impl Replica {
         let refused = |_: &Unavailable| probe.mark("disk_full_refused");
         pressure::check_growth(&inner.shared, &inner.raft, growth).inspect_err(refused)?;
         if !matches!(command, Command::SetTimeOffset(_)) {
-            self.synchronize_time().await?;
+            self.replica.time().synchronize().await?;
         }
         let bytes = command.byte_len();
         let is_large = inner.shared.config.log.part_bytes < bytes && self.may_have_parts(&command);
         let admitted = self.wait_for_admission(bytes, is_large, queue_timeout.unwrap_or(ADMISSION_TIME)).await;
         let admitted = admitted.inspect_err(|_| probe.mark("overloaded"))?;
-        if !self.is_ready() {
+        if !self.replica.is_ready() {
             return Err(Unavailable::NotReady);
         }
 
@@ -70,9 +70,9 @@ impl Replica {
         let _reserved = pressure::reserve(&inner.shared, &inner.raft, &command).inspect_err(refused)?;
 
         // Other proposals may get an earlier place in the log with a later time. The state's clock never goes back.
-        let at_ms = if keeps_clock { self.with_state(State::clock_ms) } else { self.stamp_ms() };
+        let at_ms = if keeps_clock { self.replica.with_state(State::clock_ms) } else { self.replica.time().stamp_ms() };
         let bytes_max = inner.shared.config.limits.response_bytes_max as u64;
-        if let Err(refusal) = self.check_supported(&command) {
+        if let Err(refusal) = self.replica.members().check_supported(&command) {
             return Ok(Committed::refused(refusal));
         }
         let name = command.name();
@@ -93,7 +93,7 @@ impl Replica {
         let response = match written {
             Ok(Ok(response)) => response,
             // The node stops cleanly.
-            Ok(Err(RaftError::Fatal(_))) if !self.is_ready() => {
+            Ok(Err(RaftError::Fatal(_))) if !self.replica.is_ready() => {
                 return Err(Unavailable::CommitUnknown("this node stops".into()));
             }
             Ok(Err(error)) => return Err(not_written(&inner.shared, error)),
@@ -117,33 +117,33 @@ impl Replica {
 
     /// Keeps the commands that a held cluster would refuse out of its log.
     async fn refusal_by_hold(
-        &self,
+        self,
         request: Option<RequestId>,
         command: &Command,
     ) -> Result<Option<Refusal>, Unavailable> {
         let refusal = |state: &State| {
             state.refusal_by_hold(command).filter(|_| !request.is_some_and(|it| state.request_recorded(&it)))
         };
-        if self.with_state(refusal).is_none() {
+        if self.replica.with_state(refusal).is_none() {
             return Ok(None);
         }
         // Another leader may have ended the hold, and applied an earlier attempt of this request.
-        self.read_barrier(Freshness::Linearizable).await?;
-        Ok(self.with_state(refusal))
+        self.replica.reads().barrier(Freshness::Linearizable).await?;
+        Ok(self.replica.with_state(refusal))
     }
 
     /// The command as the log gets it: without the fields that a member would ignore.
-    pub fn for_all_members(&self, command: Command) -> Command {
-        without_newer_fields(&command, || self.feature_level()).unwrap_or(command)
+    pub fn for_all_members(self, command: Command) -> Command {
+        without_newer_fields(&command, || self.replica.members().feature_level()).unwrap_or(command)
     }
 
-    fn may_have_parts(&self, command: &Command) -> bool {
-        self.inner.shared.limits().is_some() && command.may_have_parts()
+    fn may_have_parts(self, command: &Command) -> bool {
+        self.replica.inner.shared.limits().is_some() && command.may_have_parts()
     }
 
     /// Encodes a large command as the log entries of its [parts](Part), on another thread.
-    async fn encode_in_parts(&self, proposal: millstream_streams::Proposal) -> Result<Vec<Proposal>, Unavailable> {
-        let shared = &self.inner.shared;
+    async fn encode_in_parts(self, proposal: millstream_streams::Proposal) -> Result<Vec<Proposal>, Unavailable> {
+        let shared = &self.replica.inner.shared;
         shared.world.probe.mark("command_in_parts");
         let part_bytes = shared.config.log.part_bytes;
         let encode = move || Ok(Part::split(&proposal.encode(), part_bytes).map(Proposal).collect());
@@ -153,12 +153,12 @@ impl Replica {
     /// Waits for admission. A large command, and one that follows it, wait longer than `timeout`: the checkpoint of a large command
     /// takes time even on an idle node.
     async fn wait_for_admission(
-        &self,
+        self,
         bytes: usize,
         is_large: bool,
         timeout: Duration,
-    ) -> Result<Admitted<'_>, Unavailable> {
-        let shared = &self.inner.shared;
+    ) -> Result<Admitted<'a>, Unavailable> {
+        let shared = &self.replica.inner.shared;
         if is_large || shared.checkpoints.backpressure.delays(bytes) && shared.checkpoints.lacks_large_command() {
             let timeout = timeout.max(shared.config.limits.call_time_max);
             return Box::pin(shared.busy.during(self.admit_within(bytes, timeout))).await;
@@ -167,11 +167,11 @@ impl Replica {
     }
 
     /// Waits at most `timeout` until there is memory for the effects of a command, and room in the log.
-    async fn admit_within(&self, bytes: usize, mut timeout: Duration) -> Result<Admitted<'_>, Unavailable> {
-        let shared = &self.inner.shared;
+    async fn admit_within(self, bytes: usize, mut timeout: Duration) -> Result<Admitted<'a>, Unavailable> {
+        let shared = &self.replica.inner.shared;
         let backpressure = &shared.checkpoints.backpressure;
         // A follower refuses the command anyway, with a better reason.
-        if backpressure.delays(bytes) && matches!(self.leadership(), Leadership::Leader { .. }) {
+        if backpressure.delays(bytes) && matches!(self.replica.leader().current(), Leadership::Leader { .. }) {
             shared.world.probe.mark("writes_throttled");
             let deadline = tokio::time::Instant::now() + timeout;
             let throttled = Box::pin(tokio::time::timeout_at(deadline, backpressure.throttle(bytes))).await;
@@ -183,16 +183,16 @@ impl Replica {
 
     /// Whether this node leads and has committed something recently, or is busy: then commands in progress will probably be
     /// committed.
-    pub fn makes_progress(&self) -> bool {
-        let silence_max = if is_alone(&self.inner.raft) { SILENCE_MAX_ALONE } else { SILENCE_MAX };
-        matches!(self.leadership(), Leadership::Leader { .. })
-            && (self.inner.shared.admission.since_commit() < silence_max || self.is_busy())
+    pub fn makes_progress(self) -> bool {
+        let silence_max = if is_alone(&self.replica.inner.raft) { SILENCE_MAX_ALONE } else { SILENCE_MAX };
+        matches!(self.replica.leader().current(), Leadership::Leader { .. })
+            && (self.replica.inner.shared.admission.since_commit() < silence_max || self.is_busy())
     }
 
     /// Waits for the command of a follower. If it waits long in a queue while other commands are committed, this node counts as busy,
     /// so that the follower continues to wait, as a client of this node would.
-    pub async fn wait_for_follower<T>(&self, command: impl Future<Output = T>) -> T {
-        let shared = &self.inner.shared;
+    pub async fn wait_for_follower<T>(self, command: impl Future<Output = T>) -> T {
+        let shared = &self.replica.inner.shared;
         let mut command = pin!(command);
         loop {
             match tokio::time::timeout(QUEUE_TIME_LONG, &mut command).await {
@@ -205,13 +205,13 @@ impl Replica {
     }
 
     /// Whether this node has recently worked on a long script or a large command.
-    pub fn is_busy(&self) -> bool {
-        self.inner.shared.busy.is_busy()
+    pub fn is_busy(self) -> bool {
+        self.replica.inner.shared.busy.is_busy()
     }
 
     /// Whether the leader has recently said that commands wait for a long script or a large command.
-    pub fn is_leader_busy(&self) -> bool {
-        self.inner.shared.busy.is_leader_busy()
+    pub fn is_leader_busy(self) -> bool {
+        self.replica.inner.shared.busy.is_leader_busy()
     }
 }
 
@@ -239,13 +239,13 @@ mod tests {
     async fn a_command_of_one_byte_too_many_is_refused_before_the_log() {
         let node = SingleNode::start().await;
         let bytes_max = node.shared().config.limits.response_bytes_max as u64;
-        let at_ms = node.replica.stamp_ms();
+        let at_ms = node.replica.time().stamp_ms();
         let encoded = |bytes| encode_proposal(at_ms, None, &batch(bytes), bytes_max, 0).len();
         let most = COMMAND_BYTES_MAX - (encoded(COMMAND_BYTES_MAX) - COMMAND_BYTES_MAX);
         assert_eq!(encoded(most), COMMAND_BYTES_MAX);
-        let done = node.replica.propose(None, batch(most)).await.unwrap();
+        let done = node.replica.writes().propose(None, batch(most)).await.unwrap();
         assert!(done.outcome.is_ok() && 0 < done.log_index);
-        let refused = node.replica.propose(None, batch(most + 1)).await.unwrap();
+        let refused = node.replica.writes().propose(None, batch(most + 1)).await.unwrap();
         let limit = COMMAND_BYTES_MAX as u64;
         assert_eq!(refused.outcome, Err(Refusal::LimitExceeded { field: "command".into(), limit }));
         assert_eq!((refused.log_index, node.shared().log.last_index()), (0, done.log_index));

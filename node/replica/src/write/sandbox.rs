@@ -9,7 +9,7 @@ use millstream_node_watch::Watch;
 use millstream_node_world::Clock;
 use millstream_streams::{BlockError, Blocks, Command, CommitScripts, RequestId, State, TimeOffset, Trial, Tried};
 
-use crate::handle::Replica;
+use crate::handle::Writes;
 use crate::outcome::{Freshness, Leadership, Unavailable};
 use crate::shared::Shared;
 
@@ -55,15 +55,15 @@ impl Sandbox<'_> {
     }
 }
 
-impl Replica {
+impl Writes<'_> {
     /// Runs `work` with a clone of `state` or of the current state, on a thread that may wait.
     pub async fn in_sandbox<R: Send + 'static>(
-        &self,
+        self,
         state: Option<State>,
         work: impl FnOnce(&Sandbox<'_>, Trial) -> Result<R, BlockError> + Send + 'static,
     ) -> Result<R, Interrupted> {
-        let shared = self.inner.shared.data.clone();
-        let stamp_ms = self.stamp_ms();
+        let shared = self.replica.inner.shared.data.clone();
+        let stamp_ms = self.replica.time().stamp_ms();
         let job = move || {
             let machine = shared.machine();
             let versions = (machine.applied_index(), shared.checkpoint_index());
@@ -83,19 +83,19 @@ impl Replica {
                 }
             }))
         };
-        let running = self.inner.shared.world.blocking(job);
-        self.inner.shared.busy.during(running).await.unwrap_or(Err(Interrupted::Panicked))
+        let running = self.replica.inner.shared.world.blocking(job);
+        self.replica.inner.shared.busy.during(running).await.unwrap_or(Err(Interrupted::Panicked))
     }
 
     /// The term in which this node leads, if the scripts of `commit` need no log entry: they have no effects, and their clone contains
     /// the whole log and no key that has expired.
-    pub fn term_if_only_reads(&self, commit: &CommitScripts) -> Option<u64> {
-        let Leadership::Leader { term } = self.leadership() else { return None };
-        if self.is_held_alone() {
+    pub fn term_if_only_reads(self, commit: &CommitScripts) -> Option<u64> {
+        let Leadership::Leader { term } = self.replica.leader().current() else { return None };
+        if self.replica.is_held_alone() {
             // Its clock stands still, so each script finds the same keys expired.
             return commit.only_deletes_expired().then_some(term);
         }
-        let shared = &self.inner.shared;
+        let shared = &self.replica.inner.shared;
         let machine = shared.machine();
         let only_reads = commit.effects.is_empty()
             && machine.state.applied_index() == commit.after
@@ -108,14 +108,14 @@ impl Replica {
 
     /// Confirms that a clone with this [term](Self::term_if_only_reads) had all acknowledged writes. After a read barrier this node has
     /// applied them, so it would know of another leader that had committed one.
-    pub async fn confirm_newest(&self, term: u64) -> Result<(), Unavailable> {
-        self.read_barrier(Freshness::Linearizable).await?;
-        let last_applied = self.inner.shared.machine().last_applied;
-        if !self.is_held_alone() && last_applied.is_none_or(|last| last.leader_id.term != term) {
+    pub async fn confirm_newest(self, term: u64) -> Result<(), Unavailable> {
+        self.replica.reads().barrier(Freshness::Linearizable).await?;
+        let last_applied = self.replica.inner.shared.machine().last_applied;
+        if !self.replica.is_held_alone() && last_applied.is_none_or(|last| last.leader_id.term != term) {
             return Err(Unavailable::NoLeader);
         }
         // The scripts that still wait in the queue will be answered, too.
-        self.inner.shared.admission.note_success();
+        self.replica.inner.shared.admission.note_success();
         Ok(())
     }
 }

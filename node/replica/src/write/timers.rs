@@ -24,14 +24,14 @@ pub(crate) fn fire_timers(replica: &Replica) {
     spawn(async move {
         let mut appends_wait_until = Instant::now();
         loop {
-            let leadership_changed = replica.leadership_changed();
+            let leadership_changed = replica.leader().changed();
             first_deadline.mark_unchanged();
             let sleep = fire_due(&replica, &mut appends_wait_until).await;
             tokio::select! {
                 biased;
                 stopping = ready.wait_for(|ready| !ready) => { drop(stopping); return }
                 () = leadership_changed => {}
-                _ = first_deadline.changed(), if matches!(replica.leadership(), Leadership::Leader { .. }) => {}
+                _ = first_deadline.changed(), if matches!(replica.leader().current(), Leadership::Leader { .. }) => {}
                 () = tokio::time::sleep(sleep.unwrap_or_default()), if sleep.is_some() => {}
             }
         }
@@ -42,12 +42,12 @@ pub(crate) fn fire_timers(replica: &Replica) {
 ///
 /// While disks are full, timers that append are left out until `appends_wait_until`, so that they do not delay the others.
 async fn fire_due(replica: &Replica, appends_wait_until: &mut Instant) -> Option<Duration> {
-    let Leadership::Leader { .. } = replica.leadership() else { return None };
+    let Leadership::Leader { .. } = replica.leader().current() else { return None };
     let may_append = *appends_wait_until <= Instant::now();
     let may_fire = |(_, timer): &(u64, &Timer)| may_append || !timer.appends();
     let first_ms = replica.with_state(|state| state.timers().find(may_fire).map(|(deadline_ms, _)| deadline_ms));
     let Some(first_ms) = first_ms else { return (!may_append).then_some(SLEEP_MAX) };
-    let now_ms = replica.stamp_ms();
+    let now_ms = replica.time().stamp_ms();
     if now_ms < first_ms {
         return Some(Duration::from_millis(first_ms - now_ms).min(SLEEP_MAX));
     }
@@ -57,14 +57,17 @@ async fn fire_due(replica: &Replica, appends_wait_until: &mut Instant) -> Option
         due.map(|(_, timer)| timer.clone()).collect()
     });
     let appends = timers.iter().any(Timer::appends);
-    let command =
-        if WITH_TIMERS <= replica.feature_level() { FireTimers { timers }.into() } else { retention_only(&timers) };
+    let command = if WITH_TIMERS <= replica.members().feature_level() {
+        FireTimers { timers }.into()
+    } else {
+        retention_only(&timers)
+    };
     // The list is empty if the timers are gone meanwhile, or if none of them is that of a stream.
     if command.check().is_err() {
         return Some(SLEEP_MAX);
     }
     replica.mark("retention_due");
-    match replica.propose(None, command).await {
+    match replica.writes().propose(None, command).await {
         Ok(committed) if committed.outcome.is_ok() => Some(Duration::ZERO),
         Err(Unavailable::DiskFull { .. }) if appends => {
             *appends_wait_until = Instant::now() + SLEEP_MAX;

@@ -5,18 +5,20 @@
 
 use millstream_streams::{ClusterLimits, Command, RequestId, Rules, WriteValues};
 
-use crate::handle::Replica;
+use crate::handle::{Reads, Writes};
 use crate::outcome::{Leadership, Unavailable};
 
-impl Replica {
+impl Reads<'_> {
     /// The limits of the cluster, as of the last applied command.
-    pub fn cluster_limits(&self) -> ClusterLimits {
-        self.inner.shared.limits().unwrap_or(ClusterLimits::DEFAULT)
+    pub fn cluster_limits(self) -> ClusterLimits {
+        self.replica.inner.shared.limits().unwrap_or(ClusterLimits::DEFAULT)
     }
+}
 
+impl Writes<'_> {
     /// Returns true if this node must call [`upgrade`](Self::upgrade) before it executes a command.
-    pub fn needs_upgrade(&self, request: Option<RequestId>, command: &Command) -> bool {
-        let shared = &self.inner.shared;
+    pub fn needs_upgrade(self, request: Option<RequestId>, command: &Command) -> bool {
+        let shared = &self.replica.inner.shared;
         let rules = shared.rules();
         let may_depend = match rules {
             Rules::NEWEST => false,
@@ -27,19 +29,19 @@ impl Replica {
             _ => command.needs_permission() && !matches!(command, Command::Query(_)),
         };
         may_depend
-            && matches!(self.leadership(), Leadership::Leader { .. })
-            && rules < Rules::supported_at(self.feature_level())
+            && matches!(self.replica.leader().current(), Leadership::Leader { .. })
+            && rules < Rules::supported_at(self.replica.members().feature_level())
     }
 
     /// After an error, the command that needs the upgrade must not be proposed.
-    pub async fn upgrade(&self) -> Result<(), Unavailable> {
+    pub async fn upgrade(self) -> Result<(), Unavailable> {
         let turn = self.take_turn().await?;
-        let supported = Rules::supported_at(self.feature_level());
-        if supported <= self.inner.shared.rules() {
+        let supported = Rules::supported_at(self.replica.members().feature_level());
+        if supported <= self.replica.inner.shared.rules() {
             return Ok(());
         }
         let upgrade = WriteValues::switch_to(supported).into();
-        match turn.propose(upgrade, self.users_changed_at()).await {
+        match turn.propose(upgrade, self.replica.reads().users_changed_at()).await {
             // After a refusal, the command follows the earlier rules, and the next one tries again.
             Ok(_) | Err(Unavailable::DiskFull { .. }) => Ok(()),
             Err(Unavailable::CommitUnknown(_) | Unavailable::Stopped) => Err(Unavailable::NoLeader),

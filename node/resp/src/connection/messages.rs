@@ -97,7 +97,7 @@ impl Connection {
 
     /// Returns false if the user has been disabled, or has lost the permission for one of the subscriptions.
     fn permits_subscriptions(&mut self) -> bool {
-        let users = self.server.service.replica.users();
+        let users = self.server.service.replica.reads().users();
         let Some(subscriptions) = self.subscriptions.as_mut().filter(|it| it.users_at != users.changed_at) else {
             return true;
         };

@@ -159,7 +159,7 @@ pub(crate) async fn serve(server: Arc<Server>, io: BoxedIo, mut stop: watch::Rec
         multi: None,
         watched: Vec::new(),
         subscriptions: None,
-        users_at: server.service.replica.users_changed_at(),
+        users_at: server.service.replica.reads().users_changed_at(),
         caller: server.service.anonymous(),
         last_write: 0,
         deliveries: Deliveries::default(),
@@ -226,7 +226,7 @@ impl Connection {
                 if self.wire.is_between_requests() {
                     self.deadline = Deadline::default();
                     // Most clients stay with a node that answers with errors.
-                    if self.server.service.replica.is_cut_off() {
+                    if self.server.service.replica.leader().is_cut_off() {
                         self.disconnect_unavailable(&Unavailable::NoLeader);
                     }
                 }
@@ -335,12 +335,12 @@ impl Connection {
 
     /// The error for a request or a reply that exceeds a limit of the cluster.
     fn limit_error(&self, limit: ClusterLimit) -> String {
-        format!("ERR {}", self.server.service.replica.cluster_limits().refusal(limit))
+        format!("ERR {}", self.server.service.replica.reads().cluster_limits().refusal(limit))
     }
 
     /// The current value of a limit of the cluster.
     fn limit(&self, limit: ClusterLimit) -> usize {
-        usize::try_from(self.server.service.replica.cluster_limits().get(limit)).unwrap_or(usize::MAX)
+        usize::try_from(self.server.service.replica.reads().cluster_limits().get(limit)).unwrap_or(usize::MAX)
     }
 
     /// Updates the bytes that this connection holds: input and replies that wait, queued commands, current requests.

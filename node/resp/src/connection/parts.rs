@@ -45,7 +45,8 @@ impl Gathered {
     /// Returns true if further entries are left for the next call of the client.
     fn is_full(&self, server: &Server) -> bool {
         ENTRY_REPLY_BYTES_MAX <= self.entries.iter().flatten().map(|entry| entry.fields.packed_len()).sum()
-            || server.service.replica.cluster_limits().get(ClusterLimit::Reply) <= encode::entry_bytes(&self.entries)
+            || server.service.replica.reads().cluster_limits().get(ClusterLimit::Reply)
+                <= encode::entry_bytes(&self.entries)
     }
 
     pub(crate) fn is_empty(&self) -> bool {

@@ -86,7 +86,7 @@ impl Connection {
             let now_ms = if millstream_streams::mutant!(ReadsExpireLocally) {
                 self.server.world.clock.wall_ms()
             } else {
-                self.server.service.replica.now_ms_of(state)
+                self.server.service.replica.time().now_ms_of(state)
             };
             let mut keys = operation.commands.iter().flat_map(Command::keys);
             state.may_have_expired(now_ms)

@@ -188,7 +188,7 @@ impl Connection {
     }
 
     fn has_leader(&self) -> bool {
-        self.server.service.replica.leadership() != Leadership::NoLeader
+        self.server.service.replica.leader().current() != Leadership::NoLeader
     }
 
     fn confirmation(&self, word: &str, kind: SubscriptionKind, name: Option<&Blob>) -> Resp {

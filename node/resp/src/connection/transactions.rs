@@ -123,7 +123,7 @@ impl Connection {
 
     /// Queues a command. Its arguments are parsed by EXEC.
     pub(crate) fn queue(&mut self, found: &'static CommandSpec, request: Vec<Bytes>) -> Resp {
-        let limits = self.server.service.replica.cluster_limits();
+        let limits = self.server.service.replica.reads().cluster_limits();
         let Some(multi) = &mut self.multi else { return Resp::OK };
         if multi.is_broken {
             // EXEC will refuse the transaction. Further commands get no error, because clients process errors much more
@@ -384,7 +384,7 @@ impl Connection {
     pub(super) async fn barrier_with_expiry(&mut self, mut keys: Vec<Key>) -> service::Result<()> {
         self.barrier().await?;
         let replica = &self.server.service.replica;
-        let now_ms = self.server.service.replica.now_ms();
+        let now_ms = self.server.service.replica.time().now_ms();
         replica.with_state(|state| keys.retain(|key| state.has_expired_data(key, now_ms)));
         if keys.is_empty() {
             return Ok(());

@@ -226,7 +226,8 @@ impl Connection {
             }
             // Without a leader, nothing can be learned about a delivery in progress.
             let replica = &self.server.service.replica;
-            let is_hopeless = || client.is_dismissed() && is_blocked() && replica.time_without_leader().is_some();
+            let is_hopeless =
+                || client.is_dismissed() && is_blocked() && replica.leader().time_without_leader().is_some();
             // Whether the work is blocked is known only after it has been polled.
             let working = std::future::poll_fn(|cx| match work.as_mut().poll(cx) {
                 Poll::Ready(done) => Poll::Ready(Some(done)),

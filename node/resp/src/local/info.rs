@@ -131,7 +131,7 @@ fn memory(server: &Server) -> String {
         ("maxmemory", limit.to_string()),
         ("maxmemory_human", human(limit)),
         ("maxmemory_policy", "noeviction".into()),
-        ("proto_max_bulk_len", server.service.replica.cluster_limits().get(ClusterLimit::String).to_string()),
+        ("proto_max_bulk_len", server.service.replica.reads().cluster_limits().get(ClusterLimit::String).to_string()),
     ])
 }
 
@@ -184,7 +184,7 @@ fn replication(server: &Server) -> String {
         Role::Learner => "learner",
         Role::LeaderWithoutQuorum => "leader_without_quorum",
     };
-    let leader = match server.service.replica.leadership() {
+    let leader = match server.service.replica.leader().current() {
         Leadership::Leader { .. } => status.node_id,
         Leadership::Follower { leader } => leader.node_id,
         Leadership::NoLeader => 0,
@@ -217,7 +217,7 @@ fn cluster(server: &Server) -> String {
 }
 
 fn keyspace(server: &Server) -> String {
-    let now_ms = server.service.replica.now_ms();
+    let now_ms = server.service.replica.time().now_ms();
     server.service.replica.with_state(|state| {
         let line = |(db, (expires, mean_expiry_ms)): (u8, (usize, u64))| {
             let keys = state.key_count(db);

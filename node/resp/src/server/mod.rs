@@ -112,7 +112,7 @@ impl Server {
 /// Closes the connections of each user that is deleted, and makes subscribers check their permissions, until the replica is
 /// dropped.
 fn follow_users(service: &Service, clients: Arc<Clients>) {
-    let mut changes = service.replica.watch_users();
+    let mut changes = service.replica.reads().watch_users();
     let channels = service.replica.watch().channels().clone();
     spawn(async move {
         while changes.changed().await.is_ok() {

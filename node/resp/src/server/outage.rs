@@ -36,6 +36,6 @@ impl Outage {
 
     fn has_no_leader_since(&self, time: Instant) -> bool {
         let elapsed = time.elapsed();
-        self.replica.time_without_leader().is_some_and(|without_leader| elapsed <= without_leader)
+        self.replica.leader().time_without_leader().is_some_and(|without_leader| elapsed <= without_leader)
     }
 }

@@ -59,7 +59,7 @@ impl SubscriberReports {
     /// timeout, the cluster counts them until their numbers expire.
     pub(crate) async fn withdraw(&self) {
         self.channels.shut_down();
-        if self.service.replica.leadership() != Leadership::NoLeader {
+        if self.service.replica.leader().current() != Leadership::NoLeader {
             let _ = self.flush(WITHDRAWAL_TIME_MAX).await;
         }
     }
@@ -148,7 +148,7 @@ impl SubscriberReports {
         if LEASE <= reported_at.elapsed() {
             progress.applied = None;
             // The other nodes may publish without this one. Its subscribers would wait without noticing that.
-            if self.service.replica.leadership() == Leadership::NoLeader {
+            if self.service.replica.leader().current() == Leadership::NoLeader {
                 self.channels.close_all();
             }
         }

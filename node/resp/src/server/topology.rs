@@ -184,7 +184,7 @@ impl Discovery {
 
     /// Returns true if this node has known no leader for longer than an election takes.
     pub(crate) fn is_cut_off(&self) -> bool {
-        let time = self.service.replica.time_without_leader();
+        let time = self.service.replica.leader().time_without_leader();
         time.is_some_and(|time| self.election_time <= time.min(self.started.elapsed()))
     }
 
@@ -236,7 +236,7 @@ impl Discovery {
         let mut is_down = false;
         let master = |Address { host, port }: &Address| format!("{master_name} {host} {port}");
         loop {
-            let changed = replica.leadership_changed();
+            let changed = replica.leader().changed();
             let status = replica.status();
             // The address is looked up now, because the first leader registers it after its election.
             let known = known_id.map(|id| self.address_of(id));

@@ -79,9 +79,10 @@ impl Importer<'_> {
         let (used, limit) = replica.with_state(|state| state.value_memory());
         let status = replica.status();
         let others = status.members.iter().filter(|member| member.node_id != status.node_id);
-        let answers: Vec<_> = others.map(|member| replica.describe_peer(member.node_id, PAUSE)).collect();
+        let answers: Vec<_> = others.map(|member| replica.remote().describe_peer(member.node_id, PAUSE)).collect();
         let free = futures::future::join_all(answers).await.into_iter().flatten().map(|node| node.disk_free_bytes);
-        let disk = free.fold(replica.free_bytes(), u64::min).saturating_sub(replica.config().log.reserve_bytes);
+        let disk =
+            free.fold(replica.storage().free_bytes(), u64::min).saturating_sub(replica.config().log.reserve_bytes);
         let memory = if limit == 0 { u64::MAX } else { limit.saturating_sub(used) };
         // The store needs room for its index, and for rewriting its files.
         for (needed, free, what) in [

@@ -85,7 +85,7 @@ impl Service {
     /// What can be restored, with the problems that the members have found.
     pub async fn archive_content(&self) -> Result<Content> {
         let mut content = self.archive()?.content().await?;
-        content.problems.extend(self.replica.archive_problems());
+        content.problems.extend(self.replica.health().archive_problems());
         Ok(content)
     }
 

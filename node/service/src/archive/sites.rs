@@ -59,7 +59,7 @@ impl Service {
     /// The site of this node. For a cluster, this is a linearizable read.
     pub async fn site(&self) -> Result<Site> {
         if !self.is_standby() {
-            self.replica.read_barrier(Freshness::Linearizable).await?;
+            self.replica.reads().barrier(Freshness::Linearizable).await?;
         }
         Ok(self.replica.site())
     }
@@ -169,7 +169,7 @@ impl Service {
     }
 
     async fn cluster_hold(&self) -> Result<Option<ClusterHold>> {
-        self.replica.read_barrier(Freshness::Linearizable).await?;
+        self.replica.reads().barrier(Freshness::Linearizable).await?;
         Ok(self.replica.with_state(|state| state.hold().cloned()))
     }
 

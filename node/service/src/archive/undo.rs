@@ -250,7 +250,7 @@ impl Service {
             (Until::BeforeTime(_), Selection::Command) => {
                 return Err(refused("before", "the keys of one command need its log index"));
             }
-            (Until::BeforeTime(unix_ms), _) if self.replica.unix_us() / 1_000 + CLOCK_TOLERANCE_MS < unix_ms => {
+            (Until::BeforeTime(unix_ms), _) if self.replica.time().unix_us() / 1_000 + CLOCK_TOLERANCE_MS < unix_ms => {
                 return Err(refused("before", "this time is in the future; check the date and the time zone"));
             }
             _ if undo.is_dry_run => return Ok(()),
@@ -263,9 +263,9 @@ impl Service {
             _ => {}
         }
         self.barrier(Freshness::Linearizable).await?;
-        self.request_rules(Rules::supported_at(self.replica.feature_level())).await;
-        let is_supported =
-            Rules::V0_5 <= self.replica.with_state(State::rules) || levels::VERSION_0_5 <= self.replica.feature_level();
+        self.request_rules(Rules::supported_at(self.replica.members().feature_level())).await;
+        let is_supported = Rules::V0_5 <= self.replica.with_state(State::rules)
+            || levels::VERSION_0_5 <= self.replica.members().feature_level();
         is_supported.then_some(()).ok_or_else(|| refused("selection", "this needs version 0.5.0 on all members"))
     }
 
@@ -309,7 +309,9 @@ impl Importer<'_> {
         }
         let replica = &self.service.replica;
         let at_present = |state: &State| {
-            Arc::new(state.trial(state.time_offset().to_clock(replica.unix_us() / 1_000), 0).state().clone_keys())
+            Arc::new(
+                state.trial(state.time_offset().to_clock(replica.time().unix_us() / 1_000), 0).state().clone_keys(),
+            )
         };
         let state = if replaying.is_present { at_present(&self.replay.state) } else { replica.with_state(at_present) };
         let (mut planned, mut trimming, total) = (Vec::new(), Vec::new(), losses.len());

@@ -38,7 +38,7 @@ impl Service {
     }
 
     fn present_point(&self) -> Point {
-        Point { log_index: self.replica.position().applied_index, unix_ms: self.replica.unix_us() / 1_000 }
+        Point { log_index: self.replica.position().applied_index, unix_ms: self.replica.time().unix_us() / 1_000 }
     }
 
     /// Must be called before the commands are executed, because it looks up what they will delete.

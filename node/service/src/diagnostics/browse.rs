@@ -35,7 +35,7 @@ pub struct Searched {
 impl Service {
     /// The time for ages and idle times, in milliseconds since the Unix epoch.
     pub fn now_ms(&self) -> u64 {
-        self.replica.unix_us() / 1_000
+        self.replica.time().unix_us() / 1_000
     }
 
     /// Checks a query and the permission for it, and answers it.
@@ -48,7 +48,7 @@ impl Service {
 
     /// Answers a query of a request that may last long, with the permissions that the caller has by now.
     pub async fn answer_again_for(&self, caller: &Caller, query: &Query) -> Result<Answered> {
-        let caller = caller.current(&self.replica.users())?;
+        let caller = caller.current(&self.replica.reads().users())?;
         self.answer_for(&caller, query).await
     }
 

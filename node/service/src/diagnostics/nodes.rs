@@ -47,7 +47,7 @@ impl Service {
 
     /// The leader, if this node knows one that can serve calls, and the current term.
     pub fn leader_and_term(&self) -> (Option<u64>, u64) {
-        let leader = match self.replica.leadership() {
+        let leader = match self.replica.leader().current() {
             Leadership::Leader { .. } => Some(self.node_id()),
             Leadership::Follower { leader } => Some(leader.node_id),
             Leadership::NoLeader => None,
@@ -68,7 +68,7 @@ impl Service {
             redis_address: member.redis_address.clone(),
             description: match member.node_id == status.node_id {
                 true => Some(self.describe()),
-                false => self.replica.describe_peer(member.node_id, ANSWER_TIME_MAX).await,
+                false => self.replica.remote().describe_peer(member.node_id, ANSWER_TIME_MAX).await,
             },
         });
         Ok(ClusterView {
@@ -76,7 +76,7 @@ impl Service {
             cluster_id: status.cluster_id.to_string(),
             committed_index: status.committed_index,
             archive_lag_ms: status.archive.as_ref().map(|archive| archive.lag.as_millis() as u64),
-            problem: self.replica.health().err().map(|problem| problem.to_string()),
+            problem: self.replica.health().check().err().map(|problem| problem.to_string()),
         })
     }
 
@@ -84,7 +84,7 @@ impl Service {
         NodeDescription {
             version: env!("CARGO_PKG_VERSION").to_owned(),
             applied_index: self.replica.position().applied_index,
-            disk_free_bytes: self.replica.free_bytes(),
+            disk_free_bytes: self.replica.storage().free_bytes(),
             memory_bytes: millstream_node_metrics::resident_bytes(),
             certificate_expiry_s: self.certificates.iter().filter_map(|tls| tls.first_expiry()).min(),
         }

@@ -10,7 +10,7 @@ impl Service {
     /// A sentence for each problem of the cluster; empty if there is none. A caller without the permission `cluster|status` learns
     /// only that there are problems.
     pub fn warnings_for(&self, caller: &Caller) -> Vec<String> {
-        let problems = self.replica.problems();
+        let problems = self.replica.health().problems();
         if problems.is_empty() || caller.check(const { table::named("cluster|status") }, [].into_iter()).is_ok() {
             return problems.into_iter().map(|problem| sentence(problem.text)).collect();
         }

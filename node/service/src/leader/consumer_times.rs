@@ -73,7 +73,7 @@ impl Service {
         if let Some(reads) = self.local_reads() {
             return reads;
         }
-        let Leadership::Follower { leader } = self.replica.leadership() else { return Reads::Unknown };
+        let Leadership::Follower { leader } = self.replica.leader().current() else { return Reads::Unknown };
         let query = match query.clone() {
             // The entries are of no interest.
             Query::Details { stream, .. } => Query::Details { stream, count: 0 },
@@ -81,7 +81,7 @@ impl Service {
         };
         let command = Command::Query(query);
         let call = Execute::new(None, &command, 0);
-        match self.replica.execute_at(leader.node_id, &call, ANSWER_TIMEOUT, &|| {}).await {
+        match self.replica.remote().execute_at(leader.node_id, &call, ANSWER_TIMEOUT, &|| {}).await {
             Ok(Ok(Some(Committed { outcome, .. }))) => self.remote_reads(&command, outcome),
             _ => Reads::Unknown,
         }
@@ -89,12 +89,12 @@ impl Service {
 
     /// `None`: this node does not lead.
     fn local_reads(&self) -> Option<Reads> {
-        let leads_for = u64::try_from(self.replica.leads_for()?.as_millis()).unwrap_or(u64::MAX);
-        Some(Reads::Local { since_ms: self.replica.now_ms().saturating_sub(leads_for) })
+        let leads_for = u64::try_from(self.replica.leader().leads_for()?.as_millis()).unwrap_or(u64::MAX);
+        Some(Reads::Local { since_ms: self.replica.time().now_ms().saturating_sub(leads_for) })
     }
 
     fn remote_reads(&self, command: &Command, outcome: Outcome) -> Reads {
-        let now_ms = self.replica.now_ms();
+        let now_ms = self.replica.time().now_ms();
         let mut last = BTreeMap::new();
         match (command, outcome) {
             (
@@ -118,7 +118,7 @@ impl Service {
     }
 
     fn correct(&self, reads: &Reads, query: &Query, answer: &mut Answer) {
-        let now_ms = self.replica.now_ms();
+        let now_ms = self.replica.time().now_ms();
         self.replica.with_state(|state| match (query, answer) {
             (Query::Consumers { stream, group, .. }, Answer::Consumers { consumers, .. }) => {
                 for info in consumers {

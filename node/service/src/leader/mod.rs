@@ -31,7 +31,7 @@ impl CommandCalls for LeaderCalls {
         let permit = (!call.wait.is_zero()).then(|| permits.acquire_for(from, call.command.keys()));
         let executing = pin!(self.0.execute_here(Some(from), call, on_blocked));
         match permit {
-            None => self.0.replica.wait_for_follower(executing).await,
+            None => self.0.replica.writes().wait_for_follower(executing).await,
             Some(Ok(_permit)) => executing.await,
             Some(Err(full)) => to_executed(Err(full.into())),
         }
@@ -46,7 +46,7 @@ impl CommandCalls for LeaderCalls {
     }
 
     fn stored(&self, log_index: u64) -> Option<Stored> {
-        self.0.replica.stored_here(log_index)
+        self.0.replica.remote().stored_here(log_index)
     }
 
     fn describe(&self) -> NodeDescription {
@@ -64,8 +64,8 @@ impl Service {
         on_blocked: &(dyn Fn() + Sync),
     ) -> Executed {
         let Execute { request, command, users_at, wait, .. } = call;
-        if self.replica.needs_upgrade(request, command) {
-            Box::pin(self.replica.upgrade()).await?;
+        if self.replica.writes().needs_upgrade(request, command) {
+            Box::pin(self.replica.writes().upgrade()).await?;
         }
         let presence = || self.presence(from.filter(|_| !wait.is_zero()));
         let mut executed = match command {
@@ -81,13 +81,13 @@ impl Service {
                     .await
             }
             _ => {
-                self.replica.let_waiters_go_first(command).await;
+                self.replica.writes().let_waiters_go_first(command).await;
                 // A trial ends a pipeline after the request that adds an awaited element, so the next one cannot remove it.
                 let may_need_dividing = matches!(command, Command::Pipeline(_))
-                    && self.replica.takes_from_waiters(command) != Takes::Nothing;
+                    && self.replica.writes().takes_from_waiters(command) != Takes::Nothing;
                 match may_need_dividing || command.has_scripts() {
                     true => Box::pin(self.run_scripts(call)).await.map(Some),
-                    false => Ok(Some(self.replica.submit(call).await?)),
+                    false => Ok(Some(self.replica.writes().submit(call).await?)),
                 }
             }
         };
@@ -100,7 +100,7 @@ impl Service {
     /// Answers a query of a follower from the state of the leader, without the log.
     async fn query_as_leader(&self, query: &Query) -> Result<Committed> {
         self.barrier(Freshness::Linearizable).await?;
-        match self.replica.leadership() {
+        match self.replica.leader().current() {
             Leadership::Leader { .. } => {}
             Leadership::Follower { leader } => return Err(Unavailable::NotLeader(leader).into()),
             Leadership::NoLeader => return Err(Unavailable::NoLeader.into()),

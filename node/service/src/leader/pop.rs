@@ -26,7 +26,7 @@ impl Service {
         mut presence: Presence,
         on_blocked: &(dyn Fn() + Sync),
     ) -> Result<Option<Committed>> {
-        self.replica.check_supported(command)?;
+        self.replica.members().check_supported(command)?;
         // A call that may not wait has no permit for the memory of its keys.
         let mut waiter = (Instant::now() < deadline).then(|| self.replica.watch().element_waiter(kind, keys));
         let is_recorded = |state: &State| identity.is_some_and(|identity| state.request_recorded(&identity));
@@ -35,7 +35,7 @@ impl Service {
         let mut is_fresh = false;
         let mut has_waited = false;
         loop {
-            let leadership_changed = self.replica.leadership_changed();
+            let leadership_changed = self.replica.leader().changed();
             self.require_leader()?;
             // As in Redis, another type is an error at first, but does not end a wait.
             let is_ready = |state: &State, key| state.value_type(key).is_some_and(|found| found == kind || !has_waited);
@@ -51,7 +51,8 @@ impl Service {
                     continue;
                 }
                 let identity = identity.filter(|_| !millstream_streams::mutant!(PopWithoutRequestId));
-                let mut proposing = std::pin::pin!(self.replica.submit(Execute::new(identity, command, users_at)));
+                let mut proposing =
+                    std::pin::pin!(self.replica.writes().submit(Execute::new(identity, command, users_at)));
                 // The first poll fixes its order. The next call in the queue may propose its pop after that.
                 let made = futures::poll!(proposing.as_mut());
                 if let Some(waiter) = &waiter {

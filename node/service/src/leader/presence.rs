@@ -44,7 +44,9 @@ impl Service {
             return Ok(false);
         }
         let timeout = Duration::from_millis(self.replica.config().raft.election_ms_min);
-        if is_new || Box::pin(questions.ask(presence.sent_before, self.replica.answers(*follower, timeout))).await {
+        if is_new
+            || Box::pin(questions.ask(presence.sent_before, self.replica.remote().answers(*follower, timeout))).await
+        {
             return Ok(true);
         }
         self.replica.mark("waiting_follower_silent");

@@ -70,12 +70,12 @@ impl Service {
         let mut claimed_until_ms: Option<u64> = None;
         loop {
             // Subscribed before the check, so that a later change wakes this call.
-            let leadership_changed = self.replica.leadership_changed();
+            let leadership_changed = self.replica.leader().changed();
             // A barrier may have succeeded although this node became a follower meanwhile.
             self.require_leader()?;
             let is_ready = || {
                 let found = self.replica.with_state(|state| check(state, call, identity.as_ref(), claimed_until_ms));
-                found.is_ok_and(|found| found.has_effect(self.replica.stamp_ms()))
+                found.is_ok_and(|found| found.has_effect(self.replica.time().stamp_ms()))
             };
             let may_take = self.may_take(&mut presence, is_ready).await?;
             begin_check(&mut waiter, call)?;
@@ -85,14 +85,14 @@ impl Service {
                     () = waiter.turn() => {}
                     // An outcome on record is returned in any case, and takes nothing from the others.
                     () = tokio::time::sleep_until(deadline) => if !is_recorded() {
-                        let now_ms = self.replica.stamp_ms();
+                        let now_ms = self.replica.time().stamp_ms();
                         self.replica.with_state(|state| consumer_times::note(state, call, now_ms));
                         return Ok(None);
                     }
                 }
             }
 
-            let now_ms = self.replica.stamp_ms();
+            let now_ms = self.replica.time().stamp_ms();
             let found = self.replica.with_state(|state| {
                 consumer_times::note(state, call, now_ms);
                 check(state, call, identity.as_ref(), claimed_until_ms)
@@ -113,7 +113,8 @@ impl Service {
             }
             if has_effect {
                 let command = call.clone().into();
-                let mut proposing = std::pin::pin!(self.replica.submit(Execute::new(identity, &command, users_at)));
+                let mut proposing =
+                    std::pin::pin!(self.replica.writes().submit(Execute::new(identity, &command, users_at)));
                 // The first poll fixes its order. The next call in the queue may propose its read after that.
                 let made = futures::poll!(proposing.as_mut());
                 if let Some(waiter) = &waiter {
@@ -190,7 +191,7 @@ impl Service {
         if !self.replica.is_ready() {
             return Err(Unavailable::NotReady.into());
         }
-        match self.replica.leadership() {
+        match self.replica.leader().current() {
             Leadership::Leader { .. } => Ok(()),
             Leadership::Follower { leader } => Err(Unavailable::NotLeader(leader).into()),
             Leadership::NoLeader => Err(Unavailable::NoLeader.into()),

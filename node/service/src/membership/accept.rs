@@ -14,8 +14,10 @@ impl Service {
             let problem = "this node is a standby, which has no such problem; use the cluster that it follows";
             return Err(ArchiveError::Invalid(problem.to_owned()).into());
         }
-        self.replica.read_barrier(Freshness::Linearizable).await?;
-        let Some(command) = self.replica.acceptance(problem).map_err(ArchiveError::Invalid)? else { return Ok(false) };
+        self.replica.reads().barrier(Freshness::Linearizable).await?;
+        let Some(command) = self.replica.health().acceptance(problem).map_err(ArchiveError::Invalid)? else {
+            return Ok(false);
+        };
         let detail = match problem {
             AcceptableProblem::FewerVoters => format!("fewer-voters: {}", command.to.voters),
             AcceptableProblem::NoArchive => "no-archive".to_owned(),

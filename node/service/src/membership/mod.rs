@@ -32,7 +32,7 @@ impl Service {
         let mut users_at = caller.users_at;
         loop {
             let changing = async {
-                match self.replica.leadership() {
+                match self.replica.leader().current() {
                     _ if !self.replica.is_ready() => Err(Unavailable::NotReady.into()),
                     Leadership::Leader { .. } => self.change_members_here(change, users_at).await,
                     Leadership::Follower { leader } => self.change_members_at(leader, change, users_at).await,
@@ -49,8 +49,12 @@ impl Service {
                 ChangeOutcome::Changed(changed) => return Ok(changed),
                 ChangeOutcome::UsersChanged(changed_at) => changed_at,
             };
-            self.replica.read_barrier(Freshness::Local { min_applied_index }).await.map_err(MembershipError::from)?;
-            let caller = caller.current(&self.replica.users())?;
+            self.replica
+                .reads()
+                .barrier(Freshness::Local { min_applied_index })
+                .await
+                .map_err(MembershipError::from)?;
+            let caller = caller.current(&self.replica.reads().users())?;
             caller.check(action, [].into_iter())?;
             users_at = caller.users_at;
         }
@@ -81,19 +85,19 @@ impl Service {
             return Err(MembershipError::Refused { node_id: self.node_id(), problem: Refusal::Held.to_string() });
         }
         // A new leader may not have applied the last change of the users yet.
-        replica.read_barrier(Freshness::Linearizable).await?;
-        let changed_at = replica.users_changed_at();
+        replica.reads().barrier(Freshness::Linearizable).await?;
+        let changed_at = replica.reads().users_changed_at();
         if users_at < changed_at {
             return Ok(ChangeOutcome::UsersChanged(changed_at));
         }
         let term = match change {
             MemberChange::AddLearner { node_id, peer_address } => {
-                replica.add_learner(*node_id, peer_address).await.map(|()| 0)
+                replica.members().add_learner(*node_id, peer_address).await.map(|()| 0)
             }
             MemberChange::ChangeVoters { add, remove, wait } => {
-                replica.change_voters(add, remove, *wait).await.map(|()| 0)
+                replica.members().change_voters(add, remove, *wait).await.map(|()| 0)
             }
-            MemberChange::TransferLeader { node_id } => replica.transfer_leader(*node_id).await,
+            MemberChange::TransferLeader { node_id } => replica.members().transfer_leader(*node_id).await,
         }?;
         let members = replica.status().members.into_iter().map(Into::into).collect();
         Ok(ChangeOutcome::Changed(MembersChanged { members, term }))
@@ -108,7 +112,7 @@ impl Service {
         let limit = remote_calls_max(&self.limits) as u64;
         let _permit = self.remote_calls.try_acquire().map_err(|_| Unavailable::Overloaded { limit })?;
         let time = VOTERS_WAIT_MAX.saturating_add(self.limits.call_time_max.saturating_mul(STEPS_MAX));
-        match self.replica.change_members_at(leader.node_id, change, users_at, time).await {
+        match self.replica.remote().change_members_at(leader.node_id, change, users_at, time).await {
             Ok(outcome) => outcome,
             Err(PeerError::Unreachable(_)) => Err(Unavailable::CommitUnknown(Unavailable::LEADER_LOST.into()).into()),
             Err(PeerError::NotSent(_)) => Err(Unavailable::NoLeader.into()),

@@ -23,7 +23,7 @@ impl Service {
         while !self.try_to_register_redis_address().await.unwrap_or(false) {
             tokio::select! {
                 biased;
-                () = self.replica.leadership_changed() => pause = PAUSE_MIN,
+                () = self.replica.leader().changed() => pause = PAUSE_MIN,
                 () = tokio::time::sleep(pause) => pause = PAUSE_MAX.min(2 * pause),
             }
         }

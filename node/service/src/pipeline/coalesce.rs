@@ -29,7 +29,7 @@ impl Service {
         if READ_COUNT_MAX < read.count {
             return false;
         }
-        let is_leader = || matches!(self.replica.leadership(), Leadership::Leader { .. });
+        let is_leader = || matches!(self.replica.leader().current(), Leadership::Leader { .. });
         if may_wait && (!is_leader() || self.replica.watch().awaits_entries(stream, &read.group)) {
             return false;
         }
@@ -69,7 +69,7 @@ impl Service {
     async fn execute_queued(self) {
         // Lets the other connections add their commands to the queue first.
         tokio::task::yield_now().await;
-        if self.replica.leads_for().is_some() {
+        if self.replica.leader().leads_for().is_some() {
             self.coalesce_queue.gather().await;
         }
         join_all(self.coalesce_queue.take().into_iter().map(|entry| self.execute_entry(entry).boxed())).await;

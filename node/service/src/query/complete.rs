@@ -28,11 +28,11 @@ impl Service {
             reply => return reply,
         }
         // Checkpoints must not delete a block of the next clone. If every read held its blocks, overlapping reads would never let them go.
-        let _held = self.replica.hold_blocks();
+        let _held = self.replica.reads().hold_blocks();
         match self.answer_from_clone(operation, may_grow).await {
             // The store was replaced by a snapshot, or is damaged.
             Err(Error::Storage(BlockError::Missing { key })) => {
-                self.replica.with_segments(move |replica, _, _| replica.lost_block(key)).await?;
+                self.replica.with_segments(move |replica, _, _| replica.reads().lost_block(key)).await?;
                 self.answer_from_clone(operation, may_grow).await
             }
             reply => reply,
@@ -45,7 +45,7 @@ impl Service {
         may_grow: &(dyn Fn(usize) -> bool + Sync),
     ) -> Result<Option<Resp>> {
         let state = Arc::new(self.replica.with_state(State::clone_keys));
-        let now_ms = self.replica.now_ms();
+        let now_ms = self.replica.time().now_ms();
         let bytes_max = state.limits().get(ClusterLimit::Reply);
         let mut progress = Progress::new(operation.clone(), Recipient::Client { bytes_max });
         let mut is_continued = false;

@@ -78,7 +78,7 @@ impl Service {
     fn run_cached(&self, plan: Result<QueryPlan>, bytes_max: usize) -> Option<Result<Answered>> {
         let answered = match plan {
             Ok(plan) if plan.is_heavy() => return None,
-            Ok(plan) => run(plan, &self.replica.cached_blocks(), bytes_max),
+            Ok(plan) => run(plan, &self.replica.reads().cached_blocks(), bytes_max),
             Err(error) => Err(error),
         };
         Some(answered).filter(|answered| {
@@ -136,7 +136,7 @@ fn plan(replica: &Replica, query: &Query, bytes_max: usize) -> Result<QueryPlan>
         Query::Values(read) => matches!(read.operation, ValueRead::Key(_)),
         query => !matches!(query, Query::Length(_)),
     };
-    let now_ms = if needs_time { replica.now_ms() } else { 0 };
+    let now_ms = if needs_time { replica.time().now_ms() } else { 0 };
     Ok(replica.with_state(|state| state.plan_query(query, now_ms, bytes_max as u64))?)
 }
 
@@ -156,7 +156,7 @@ fn run_stored(replica: &Replica, blocks: &dyn Blocks, query: &Query, bytes_max: 
         }
     }
     if let Some(key) = missing {
-        replica.lost_block(key);
+        replica.reads().lost_block(key);
     }
     Err(Error::Internal("the state names a block that the store does not have"))
 }

@@ -77,7 +77,7 @@ impl Service {
         let cut_off = async {
             // A local read may have chosen a node that is cut off already, and a short wait there is no error.
             tokio::time::sleep(self.replica.config().raft.lease()).await;
-            self.replica.cut_off().await;
+            self.replica.leader().cut_off().await;
         };
         let has_switched = |obstacle| matches!(obstacle, Obstacle::Held { kind: HoldKind::Switched });
         tokio::select! {
@@ -86,9 +86,9 @@ impl Service {
             unavailable = self.no_longer_ready() => Err(unavailable.into()),
             // In these cases no new entry would arrive here.
             () = cut_off, if self.clients_fail_over() => Err(Unavailable::NoLeader.into()),
-            () = self.replica.without_leader_for(self.timeouts.blocked) => Err(Unavailable::NoLeader.into()),
+            () = self.replica.leader().without_leader_for(self.timeouts.blocked) => Err(Unavailable::NoLeader.into()),
             _ = self.obstructed_by(has_switched) => Err(Refusal::Held.into()),
-            () = self.replica.removed() => Err(Unavailable::NoLeader.into()),
+            () = self.replica.members().removed() => Err(Unavailable::NoLeader.into()),
         }
     }
 
@@ -96,11 +96,11 @@ impl Service {
     fn no_longer_ready(&self) -> impl Future<Output = Unavailable> + Send + use<> {
         let replica = self.replica.clone();
         // Subscribed before `is_ready` is read, so that no change is missed in between.
-        let mut changed = Box::pin(replica.leadership_changed());
+        let mut changed = Box::pin(replica.leader().changed());
         async move {
             while replica.is_ready() {
                 changed.await;
-                changed = Box::pin(replica.leadership_changed());
+                changed = Box::pin(replica.leader().changed());
             }
             Unavailable::NotReady
         }

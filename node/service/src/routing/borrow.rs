@@ -27,7 +27,7 @@ impl Service {
             }
             Ok(_) => Err(Error::Internal("the reply does not fit the command")),
             // The client's command was not proposed, and an unused session expires.
-            Err(Error::Unavailable(Unavailable::CommitUnknown(_))) if self.replica.makes_progress() => {
+            Err(Error::Unavailable(Unavailable::CommitUnknown(_))) if self.replica.writes().makes_progress() => {
                 Err(Unavailable::Overloaded { limit: self.limits.proposals_max as u64 }.into())
             }
             Err(Error::Unavailable(Unavailable::CommitUnknown(_))) => Err(Unavailable::NoLeader.into()),

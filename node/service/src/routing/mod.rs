@@ -76,7 +76,9 @@ impl Service {
 
     /// Makes the leader switch the state to these rules if all members support them. The caller must work with earlier rules too.
     pub async fn request_rules(&self, rules: Rules) {
-        if self.replica.with_state(State::rules) < rules && rules.feature_level() <= self.replica.feature_level() {
+        if self.replica.with_state(State::rules) < rules
+            && rules.feature_level() <= self.replica.members().feature_level()
+        {
             // The leader switches before any write of a value.
             let _ = self.execute_for_node(&WriteValues::internal(Vec::new(), KeyWrite::Nothing).into()).await;
         }

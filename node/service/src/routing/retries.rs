@@ -52,7 +52,7 @@ impl Service {
         let mut expects_successor = false;
         loop {
             // Subscribed before the attempt, so that a change during it ends the pause.
-            let leadership_changed = self.replica.leadership_changed();
+            let leadership_changed = self.replica.leader().changed();
             let answer_by = until.max(idle_since) + self.timeouts.answer;
             let was_accepted = AtomicBool::new(false);
             let failed = match self.attempt(routed, until, answer_by, &was_accepted).await {
@@ -105,7 +105,7 @@ impl Service {
                 Error::Unavailable(Unavailable::NoLeader) => idle_since + timeout.max(self.election_wait()),
                 _ => idle_since + timeout,
             };
-            if end <= Instant::now() || self.clients_fail_over() && self.replica.is_cut_off() {
+            if end <= Instant::now() || self.clients_fail_over() && self.replica.leader().is_cut_off() {
                 if millstream_streams::mutant!(RespLostMeansNothing) {
                     return Err(Unavailable::NoLeader.into());
                 }
@@ -133,7 +133,7 @@ impl Service {
     ) -> std::result::Result<Option<Committed>, Failed> {
         let now = Instant::now();
         routed.execute.wait = until.saturating_duration_since(now);
-        let leadership = self.replica.leadership();
+        let leadership = self.replica.leader().current();
         let is_here = matches!(leadership, Leadership::Leader { .. });
         routed.execute.is_first_attempt = routed.outcome_unknown.is_none();
         // The rest of the time is for the commit, of which another leader needs more.
@@ -183,8 +183,8 @@ impl Service {
     pub(crate) async fn leader_lost(&self) -> Unavailable {
         tokio::select! {
             biased;
-            () = self.replica.cut_off() => {}
-            () = self.replica.without_leader_for(self.timeouts.outcome) => {}
+            () = self.replica.leader().cut_off() => {}
+            () = self.replica.leader().without_leader_for(self.timeouts.outcome) => {}
         }
         if millstream_streams::mutant!(TimeoutMeansNothing) {
             return Unavailable::NoLeader;
@@ -196,11 +196,11 @@ impl Service {
     /// Returns true if a command that was sent under this leadership, and is late since `answer_by`, will probably still be answered.
     fn may_be_answered(&self, command: &Command, leadership: &Leadership, answer_by: Instant) -> bool {
         if matches!(leadership, Leadership::Leader { .. }) {
-            return self.replica.makes_progress();
+            return self.replica.writes().makes_progress();
         }
         let transfer_time = NetworkOptions::time_for(command.byte_len());
-        self.replica.leadership() == *leadership
-            && (self.replica.is_leader_busy() || answer_by.elapsed() < transfer_time)
+        self.replica.leader().current() == *leadership
+            && (self.replica.writes().is_leader_busy() || answer_by.elapsed() < transfer_time)
     }
 
     /// Executes the command here if this node leads, or else sends it to the leader.
@@ -217,7 +217,7 @@ impl Service {
             Leadership::Leader { .. } => self.execute_here(None, execute, on_blocked).await,
             Leadership::NoLeader => Err(Unavailable::NoLeader),
             Leadership::Follower { leader } => {
-                let readable = self.replica.check_leader_can_read(leader.node_id, execute.command);
+                let readable = self.replica.members().check_leader_can_read(leader.node_id, execute.command);
                 readable.map_err(|refusal| Failed::Final(refusal.into()))?;
                 let Ok(_permit) = self.remote_calls.try_acquire() else {
                     let limit = remote_calls_max(&self.limits) as u64;
@@ -228,8 +228,8 @@ impl Service {
                 // The connection to a silent leader stays open for seconds after its successor was elected.
                 let answered = tokio::select! {
                     biased;
-                    answered = Box::pin(self.replica.execute_at(leader.node_id, &execute, time, on_blocked)) => answered,
-                    () = self.replica.replaced(leader.node_id), if may_repeat(&execute) => {
+                    answered = Box::pin(self.replica.remote().execute_at(leader.node_id, &execute, time, on_blocked)) => answered,
+                    () = self.replica.leader().replaced(leader.node_id), if may_repeat(&execute) => {
                         Err(PeerError::Unreachable("another node leads".to_owned()))
                     }
                 };

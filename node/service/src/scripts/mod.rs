@@ -60,11 +60,11 @@ impl Service {
     pub(super) async fn run_scripts(&self, call: Execute<'_>) -> Result<Committed> {
         let Execute { request: id, command, users_at, is_first_attempt, .. } = call;
         self.require_leader()?;
-        self.replica.check_supported(command)?;
+        self.replica.members().check_supported(command)?;
         let (result, done) = oneshot::channel();
         let command = clone_in_steps(command).await;
         // Without scripts, a retry may go into the log, where it must look like the same command.
-        let command = if command.has_scripts() { command } else { self.replica.for_all_members(command) };
+        let command = if command.has_scripts() { command } else { self.replica.writes().for_all_members(command) };
         let request = Arc::new(ScriptRequest { id, command, users_at, is_first_attempt });
         {
             let mut queue = self.scripts.queue.lock();
@@ -121,9 +121,9 @@ impl Service {
     }
 
     async fn take_turn(&self) -> Result<Turn> {
-        let turn = self.replica.take_turn().await?;
+        let turn = self.replica.writes().take_turn().await?;
         self.require_leader()?;
-        self.replica.synchronize_time().await?;
+        self.replica.time().synchronize().await?;
         Ok(turn)
     }
 
@@ -132,9 +132,9 @@ impl Service {
         let mut callers = self.scripts.take_all();
         let requests: Vec<_> = callers.iter().map(|waiting| waiting.request.clone()).collect();
         let service = self.clone();
-        let leadership = self.replica.leadership();
+        let leadership = self.replica.leader().current();
         let is_ahead = state.is_some();
-        let ran = self.replica.in_sandbox(state, move |sandbox, mut trial| {
+        let ran = self.replica.writes().in_sandbox(state, move |sandbox, mut trial| {
             let interpreter = &mut *service.scripts.interpreter.lock();
             if let Leadership::Leader { term } = leadership {
                 interpreter.set_term(term);
@@ -175,7 +175,7 @@ impl Service {
         };
         // An earlier attempt may still arrive, and have an effect. Only a recorded outcome prevents that.
         if callers.iter().all(|caller| caller.request.is_first_attempt)
-            && let Some(term) = self.replica.term_if_only_reads(&commit)
+            && let Some(term) = self.replica.writes().term_if_only_reads(&commit)
         {
             // The next round need not wait for that.
             spawn(self.clone().confirm_and_answer(term, callers, finish(0, 0).collect()));
@@ -196,7 +196,7 @@ impl Service {
     }
 
     async fn confirm_and_answer(self, term: u64, callers: Callers, mut results: Vec<Result<Committed>>) {
-        match self.replica.confirm_newest(term).await {
+        match self.replica.writes().confirm_newest(term).await {
             Ok(()) => self.replica.mark("scripts_only_read"),
             Err(unavailable) => results.fill(Err(unavailable.into())),
         }

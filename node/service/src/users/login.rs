@@ -26,7 +26,7 @@ impl Service {
 
     /// Returns the caller with its current permissions. A login ends when its user is deleted or disabled, or loses the password.
     pub fn caller_of(&self, login: &Login) -> Result<Caller, Denied> {
-        let caller = login.caller.current(&self.replica.users())?;
+        let caller = login.caller.current(&self.replica.reads().users())?;
         let user = &caller.account.user;
         let is_valid = if user.no_password {
             login.caller.account.user.no_password
@@ -43,6 +43,6 @@ impl Service {
 
     /// Returns true if the state of this node has caught up with all acknowledged commands within `timeout`.
     pub async fn catch_up(&self, timeout: Duration) -> bool {
-        matches!(tokio::time::timeout(timeout, self.replica.read_barrier(Freshness::Linearizable)).await, Ok(Ok(())))
+        matches!(tokio::time::timeout(timeout, self.replica.reads().barrier(Freshness::Linearizable)).await, Ok(Ok(())))
     }
 }

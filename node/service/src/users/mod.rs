@@ -15,7 +15,7 @@ use crate::{BARRIER_PAUSE, Error, Result, Service};
 impl Service {
     /// The caller of a client that has not authenticated.
     pub fn anonymous(&self) -> std::result::Result<Caller, Denied> {
-        self.access.anonymous(&self.replica.users())
+        self.access.anonymous(&self.replica.reads().users())
     }
 
     /// Checks a password that came from `address`, by the users that this node knows.
@@ -25,7 +25,7 @@ impl Service {
         user: &str,
         password: &[u8],
     ) -> std::result::Result<Caller, Denied> {
-        self.access.authenticate(&self.replica.users(), address, user, password)
+        self.access.authenticate(&self.replica.reads().users(), address, user, password)
     }
 
     /// The same, but refuses only after [`Self::update_users`], and reports the refusal.
@@ -40,14 +40,15 @@ impl Service {
             self.update_users().await;
             result = self.authenticate(address, user, password);
         }
-        result.inspect_err(|denied| self.access.report_failed_login(&self.replica.users(), address, user, denied))
+        result
+            .inspect_err(|denied| self.access.report_failed_login(&self.replica.reads().users(), address, user, denied))
     }
 
     /// Waits until this node knows every change of the users that was acknowledged before this call. Gives up after two
     /// seconds, or earlier if the node has been without a leader for longer.
     pub async fn update_users(&self) {
         let update = |may_wait: bool| async move {
-            while self.replica.read_barrier(Freshness::Linearizable).await.is_err() {
+            while self.replica.reads().barrier(Freshness::Linearizable).await.is_err() {
                 if !may_wait || !self.replica.is_ready() {
                     return false;
                 }
@@ -61,11 +62,11 @@ impl Service {
 
     /// Waits until the cluster has users, and warns if the administrator of the configuration cannot log in.
     pub async fn check_administrator(&self, Administrator { name, password }: &Administrator) {
-        if self.replica.watch_users().wait_for(|users| 0 < users.changed_at).await.is_err() {
+        if self.replica.reads().watch_users().wait_for(|users| 0 < users.changed_at).await.is_err() {
             return;
         }
         self.update_users().await;
-        match self.replica.users().authenticate(name, password.as_bytes()) {
+        match self.replica.reads().users().authenticate(name, password.as_bytes()) {
             Ok(_) => tracing::info!(user = name, "the cluster has the administrator of the configuration"),
             Err(_) => tracing::warn!(
                 "--admin-file or MILLSTREAM_ADMIN is ignored: the cluster has users already, and none with this name and \
@@ -83,7 +84,7 @@ impl Service {
     ) -> std::result::Result<UsersChanged, E> {
         loop {
             let prepare = || {
-                let users = self.replica.users();
+                let users = self.replica.reads().users();
                 let caller = caller.current(&users).map_err(Error::from)?;
                 let change = change(&users)?;
                 if !self.access.has_administrator(&after(&users, &change)) {
@@ -147,7 +148,7 @@ impl Service {
     pub(crate) async fn renewed(&self, caller: &Caller, changed_at: u64, command: &Command) -> Result<Caller> {
         self.barrier(Freshness::Local { min_applied_index: changed_at }).await?;
         self.replica.mark("permission_renewed");
-        Ok(caller.renewed(&self.replica.users(), command)?)
+        Ok(caller.renewed(&self.replica.reads().users(), command)?)
     }
 }
 

@@ -45,7 +45,7 @@ async fn run(replica: &Replica) {
 }
 
 fn is_responsible(replica: &Replica) -> bool {
-    replica.leads_for().is_some() && replica.hold().is_none()
+    replica.leader().leads_for().is_some() && replica.hold().is_none()
 }
 
 /// Returns whether a task has taken effect, and the first error.
@@ -92,7 +92,7 @@ async fn plan(replica: &Replica) -> Result<Vec<OffloadTask>, ArchiveError> {
     }
     let options = OffloadOptions { segment_bytes: replica.config().archive.segment_bytes, loaded_ms: LOADED_MS };
     // A plan may visit many blocks, which must not delay the log.
-    let (copy, now_ms) = (replica.with_state(|state| state.trial(0, 0)), replica.stamp_ms());
+    let (copy, now_ms) = (replica.with_state(|state| state.trial(0, 0)), replica.time().stamp_ms());
     let mut tasks =
         replica.inner.shared.world.blocking(move || Ok(copy.state().plan_offloads(now_ms, options))).await?;
     // Evictions free space, and usually need no upload.
@@ -102,7 +102,7 @@ async fn plan(replica: &Replica) -> Result<Vec<OffloadTask>, ArchiveError> {
 
 /// Returns false if the command no longer fits its stream. After an error, it may still take effect.
 async fn propose(replica: &Replica, command: Offload) -> Result<bool, ArchiveError> {
-    let committed = replica.propose(None, command.into()).await;
+    let committed = replica.writes().propose(None, command.into()).await;
     match committed.map_err(|_| ArchiveError::local("the leader is busy, or disks are nearly full"))?.outcome {
         Ok(_) => Ok(true),
         Err(Refusal::Outdated) => Ok(false),
@@ -116,7 +116,7 @@ async fn upload(replica: &Replica, plan: SegmentPlan) -> Result<bool, ArchiveErr
     let Some(writer) = shared.archive.writer() else { return Ok(false) };
     let time = UPLOAD_TIME.min(shared.config.archive.window);
     let random = writer & WRITER_BITS | replica.random() & !WRITER_BITS;
-    let id = SegmentId { deadline_ms: replica.stamp_ms().saturating_add(time.as_millis() as u64), random };
+    let id = SegmentId { deadline_ms: replica.time().stamp_ms().saturating_add(time.as_millis() as u64), random };
     let record = Offload::Record(plan.stream, plan.range, id);
     let Some(bytes) = encode_local(replica, plan, id).await? else { return Ok(false) };
     // Again after the upload, because a directory also accepts it after its file system was unmounted.

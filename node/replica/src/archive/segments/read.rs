@@ -116,8 +116,10 @@ impl Replica {
             QuerySegments { cache, downloaded: BTreeMap::new(), missing: None.into(), ahead: None.into() };
         loop {
             let result;
-            (result, read, segments) =
-                self.with_blocks(move |replica, blocks| (read(replica, blocks, &segments), read, segments)).await?;
+            (result, read, segments) = self
+                .reads()
+                .with_blocks(move |replica, blocks| (read(replica, blocks, &segments), read, segments))
+                .await?;
             let ahead = segments.ahead.get_mut().take();
             let Some(missing) = segments.missing.get_mut().take() else {
                 drop(ahead.map(|id| self.fetch_segment(id)));

@@ -45,7 +45,7 @@ pub(in crate::archive) async fn sweep_segments(ownership: &Ownership<'_>) -> Inf
     let shared = &ownership.replica.inner.shared;
     let options = &shared.config.archive;
     // The uploads of earlier leaders have earlier deadlines.
-    let from_ms = ownership.replica.stamp_ms().saturating_add(2 * UPLOAD_TIME.as_millis() as u64);
+    let from_ms = ownership.replica.time().stamp_ms().saturating_add(2 * UPLOAD_TIME.as_millis() as u64);
     let mut uploads = ForeignUploads { from_ms, writer: shared.archive.writer().unwrap_or(0), newest: None };
     let mut backoff = options.interval;
     loop {
@@ -82,7 +82,7 @@ async fn round(ownership: &Ownership<'_>, uploads: &mut ForeignUploads) -> Resul
         let oldest_base = archive.bases().await?.complete.first().map(|base| base.id.point.log_index);
         Ok(oldest_base.zip(ownership.window_start_ms().await?))
     };
-    delete_unused(replica, archive.cluster_id(), &records, replica.stamp_ms(), oldest).await
+    delete_unused(replica, archive.cluster_id(), &records, replica.time().stamp_ms(), oldest).await
 }
 
 /// Looks for the objects of a copy that runs version 0.4.0, which writes no heartbeat. `foreign` are tombstones of recorded segments.
@@ -115,14 +115,14 @@ async fn collect_garbage(
     if !ownership.is_alone().await? {
         return Ok(());
     }
-    let now_ms = replica.stamp_ms();
+    let now_ms = replica.time().stamp_ms();
     // A tombstone from a start with a wrong clock can lie in the future.
     let known: BTreeSet<_> = tombstones.iter().filter(|it| it.clock_ms <= now_ms).map(|it| it.segment).collect();
     let unrecorded = stored.iter().filter(|id| !records.segments.contains_key(id) && !known.contains(id));
     let (garbage, undecided): (Vec<SegmentId>, Vec<_>) = unrecorded.partition(|id| id.deadline_ms < records.clock_ms);
     if undecided.iter().any(|id| id.deadline_ms < now_ms) {
         // The clock of an idle state only advances with a command. The next round repeats this if it fails.
-        let _ = replica.propose(None, FireTimers { timers: vec![Timer::Sessions] }.into()).await;
+        let _ = replica.writes().propose(None, FireTimers { timers: vec![Timer::Sessions] }.into()).await;
     }
     let write = |segment| {
         let name = Tombstone { segment, log_index: records.log_index, clock_ms: now_ms };

@@ -134,7 +134,7 @@ async fn agree_to_follow(replica: &Replica, switch: &Switch) -> Result<bool, Arc
     if switch.found_by.is_some() {
         return Ok(true);
     }
-    if replica.leads_for().is_some() {
+    if replica.leader().leads_for().is_some() {
         if !replica.has_found_successor(switch).await? {
             return Ok(false);
         }
@@ -144,7 +144,7 @@ async fn agree_to_follow(replica: &Replica, switch: &Switch) -> Result<bool, Arc
             hold: Some(ClusterHold::Switch(found.clone())),
         };
         // The next look repeats what fails.
-        let _ = replica.propose(None, step.into()).await;
+        let _ = replica.writes().propose(None, step.into()).await;
         if replica.site().switch == Some(found) {
             return Ok(true);
         }
