@@ -6,6 +6,7 @@ mod http;
 pub mod server;
 
 pub use millstream_node_archive as archive;
+pub use millstream_node_archiver as archiver;
 pub use millstream_node_config as config;
 pub use millstream_node_network as network;
 pub use millstream_node_offline as offline;

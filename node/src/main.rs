@@ -194,7 +194,7 @@ async fn run(world: World, arguments: Arguments) -> Result<(), String> {
         message = server.failed() => Some(message),
         () = warn_if_alone(&server), if expects_others => None,
         never = watch_memory(&server) => match never {},
-        () = server.replica().promoted() => {
+        () = server.promoted() => {
             is_promoted = true;
             None
         }

@@ -8,10 +8,11 @@ use futures::future::BoxFuture;
 use hyper::server::conn::http2::Builder;
 use hyper_util::rt::TokioExecutor;
 use millstream_node_access::Access;
+use millstream_node_archiver::{self as archiver, Archiver};
 use millstream_node_config::{self as config, ClientCertificates, Config, Security};
 use millstream_node_metrics::{Counted, Metrics, Traces};
 use millstream_node_network::{NetworkOptions, raft_service, server_builder};
-use millstream_node_replica::{self as replica, Replica, ReplicaParts};
+use millstream_node_replica::{self as replica, Replica, ReplicaParts, StateProbe};
 use millstream_node_resp::Subscribers;
 use millstream_node_service::{LeaderCalls, Service, operations};
 use millstream_node_storage::{self as storage, DataDir, DataDirError, Wal, WalError, WalOptions};
@@ -73,7 +74,7 @@ pub struct Checked {
 
 /// A running node.
 pub struct Server {
-    replica: Replica,
+    archiver: Archiver,
     wal: Wal,
     stop: watch::Sender<bool>,
     listeners: Vec<JoinHandle<()>>,
@@ -114,10 +115,19 @@ impl Server {
 
     /// Returns when the node listens. It may not have a leader yet.
     pub fn start(world: World, config: Config) -> BoxFuture<'static, Result<Self, StartError>> {
-        Box::pin(Self::start_node(world, config))
+        Self::start_with_probe(world, config, None)
     }
 
-    async fn start_node(world: World, config: Config) -> Result<Self, StartError> {
+    /// The same for a test that observes the state.
+    pub fn start_with_probe(
+        world: World,
+        config: Config,
+        probe: Option<Arc<dyn StateProbe>>,
+    ) -> BoxFuture<'static, Result<Self, StartError>> {
+        Box::pin(Self::start_node(world, config, probe))
+    }
+
+    async fn start_node(world: World, config: Config, probe: Option<Arc<dyn StateProbe>>) -> Result<Self, StartError> {
         let ports = prepare(&world, &config)?;
         let all_tls: Arc<[_]> = ports.all_tls().cloned().collect();
         let client_tls = ports.client_tls.clone();
@@ -127,7 +137,7 @@ impl Server {
             0 => replica::choose_id(&World { net: peer_net.clone(), ..world.clone() }, config).await?,
             _ => config,
         };
-        Box::pin(replica::restore_at_start(&World { net: peer_net.clone(), ..world.clone() }, &config))
+        Box::pin(archiver::restore_at_start(&World { net: peer_net.clone(), ..world.clone() }, &config))
             .await
             .map_err(StartError::Restore)?;
         let traces = config.traces.as_ref().map(|options| Traces::new(world.clock.clone(), options.every.max(1)));
@@ -168,7 +178,7 @@ impl Server {
             None => None,
         };
 
-        Box::pin(replica::promote(&world, &config, &data_dir)).await?;
+        Box::pin(archiver::promote(&world, &config, &data_dir)).await?;
         let options = WalOptions {
             segment_bytes: config.log.segment_bytes,
             tail_bytes_max: config.log.tail_bytes_max,
@@ -179,11 +189,11 @@ impl Server {
         let wal = Wal::open(&world, &data_dir.wal_path(), options)?;
         data_dir.set_has_log()?;
         let watch = Watch::new(config.limits.waiters_max);
-        let (limits, raft_times) = (config.limits.clone(), config.raft.clone());
         let peer_world = World { net: peer_net, ..world.clone() };
-        let parts = ReplicaParts { world: peer_world, config: config.clone(), data_dir, log: wal.group(0), watch };
-        let replica = match Replica::start(parts).await {
-            Ok(replica) => replica,
+        let parts =
+            ReplicaParts { world: peer_world, config: config.clone(), data_dir, log: wal.group(0), watch, probe };
+        let archiver = match Archiver::start(parts).await {
+            Ok(archiver) => archiver,
             Err(error) => {
                 // The caller may try again, and then no thread may use the files any more.
                 wal.close().await;
@@ -191,6 +201,7 @@ impl Server {
             }
         };
 
+        let replica = archiver.replica().clone();
         let access = Access::new(must_authenticate);
         let is_closed = access.anonymous(&replica.reads().users()).is_err();
         let certificates = config.security.client_certificates;
@@ -198,7 +209,7 @@ impl Server {
             tracing::warn!("connections of clients are encrypted, but no client needs a password");
         }
         if let Err(problem) = check_protection(&config, is_closed, refuses_unprotected) {
-            let _ = replica.shutdown().await;
+            let _ = archiver.shutdown().await;
             wal.close().await;
             return Err(problem);
         }
@@ -208,8 +219,7 @@ impl Server {
             tls.follow_files(metrics.clone(), stopping.clone());
         }
         let options = NetworkOptions::default();
-        let service =
-            Service::new(replica.clone(), limits, &raft_times, access).with_metrics(metrics).with_certificates(all_tls);
+        let service = Service::new(archiver.clone(), access).with_metrics(metrics).with_certificates(all_tls);
         if let Some(administrator) = config.security.administrator.clone() {
             let (service, mut stopping) = (service.clone(), stopping.clone());
             spawn(async move {
@@ -269,16 +279,21 @@ impl Server {
             audit_log,
         ];
         listeners.extend(resp_listener.into_iter().chain(http_listener).chain(console_listener).chain(sender));
-        Ok(Self { replica, wal, stop, listeners, subscribers })
+        Ok(Self { archiver, wal, stop, listeners, subscribers })
     }
 
     pub fn replica(&self) -> &Replica {
-        &self.replica
+        self.archiver.replica()
+    }
+
+    /// Resolves when the node must restart in a new role: a standby as a cluster, or a cluster as the standby of its successor.
+    pub async fn promoted(&self) {
+        self.archiver.promoted().await;
     }
 
     /// Resolves when the node must stop, with a message for the operator.
     pub async fn failed(&self) -> String {
-        self.replica.failed().await
+        self.replica().failed().await
     }
 
     /// Stops cleanly: disconnects the subscribers, refuses new calls, hands over the leadership, writes a checkpoint and flushes the log.
@@ -290,9 +305,10 @@ impl Server {
         if let Some(subscribers) = self.subscribers {
             subscribers.withdraw().await;
         }
-        let stopped = self.replica.shutdown().await;
+        let stopped = self.archiver.shutdown().await;
         self.stop.send_replace(true);
-        let drain = if self.replica.hold() == Some(replica::HoldKind::Standby) { STANDBY_DRAIN } else { DRAIN };
+        let drain =
+            if self.archiver.replica().hold() == Some(replica::HoldKind::Standby) { STANDBY_DRAIN } else { DRAIN };
         for listener in self.listeners {
             let abort = listener.abort_handle();
             // Closes connections that are still open, such as the idle channel of a client.

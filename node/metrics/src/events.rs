@@ -1,11 +1,10 @@
 //! Counts the events that the simulation uses to measure its coverage, and records those of traces.
 
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use millstream_node_world::{MARKS, Probe, StateAccess};
-use millstream_streams::{Blocks, Outcome, State};
+use millstream_node_world::{MARKS, Probe};
 
 use super::{Metrics, Traces};
 
@@ -24,12 +23,8 @@ impl Counted {
 }
 
 impl Probe for Counted {
-    fn applied(&self, index: u64, term: u64, proposal: &[u8], outcome: Option<&Outcome>, repeated: bool) {
-        self.traces(|traces| traces.applied(index));
-        self.next.applied(index, term, proposal, outcome, repeated);
-    }
-
     fn applied_payload(&self, index: u64, term: u64, payload: &[u8]) {
+        self.traces(|traces| traces.applied(index));
         self.next.applied_payload(index, term, payload);
     }
 
@@ -51,18 +46,6 @@ impl Probe for Counted {
     fn committed(&self, index: u64, term: u64) {
         self.traces(|traces| traces.committed(index));
         self.next.committed(index, term);
-    }
-
-    fn restored(&self, index: u64, state: &State, blocks: &dyn Blocks) {
-        self.next.restored(index, state, blocks);
-    }
-
-    fn checkpoint(&self, index: u64, state: &State, blocks: &dyn Blocks) {
-        self.next.checkpoint(index, state, blocks);
-    }
-
-    fn started(&self, access: Weak<dyn StateAccess>) {
-        self.next.started(access);
     }
 
     fn mark(&self, name: &'static str) {

@@ -5,8 +5,9 @@ use std::path::{Path, PathBuf};
 
 use clap::Subcommand;
 use millstream_node_archive::{Archive, ArchiveError, Copies, Folder, Point, Window, decode_segment};
+use millstream_node_archiver::{OnProgress, Replayer, Verification};
 use millstream_node_config::Engine;
-use millstream_node_replica::{self as replica, OnProgress, Replayer, Restore, RestoreError, Verification};
+use millstream_node_replica::{self as replica, Restore, RestoreError};
 use millstream_node_storage::StoreError;
 use millstream_node_world::World;
 use millstream_streams::SegmentId;

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use clap::{Args, Subcommand};
 use millstream_node_archive::ArchiveError;
-use millstream_node_replica::OnProgress;
+use millstream_node_archiver::OnProgress;
 use millstream_node_world::World;
 use parking_lot::Mutex;
 

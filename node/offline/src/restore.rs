@@ -4,8 +4,9 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use millstream_node_archive::{ArchiveError, Until};
+use millstream_node_archiver::OnProgress;
 use millstream_node_config::{Engine, LogOptions};
-use millstream_node_replica::{self as replica, OnProgress, Restore, RestoreError, Restored};
+use millstream_node_replica::{self as replica, Restore, RestoreError, Restored};
 use millstream_node_world::World;
 use millstream_streams::Overdue;
 use millstream_text::escape::bytes_as_text;
@@ -72,7 +73,7 @@ pub async fn restore(
     let archive = store.archive_at(&file, &on_progress).await?;
     let engine = match (engine, &archive) {
         (Some(engine), _) => engine,
-        (None, Some(archive)) => Restore::engine_in(archive).await?.unwrap_or_default(),
+        (None, Some(archive)) => millstream_node_archiver::engine_in_archive(archive).await?.unwrap_or_default(),
         (None, None) => Restore::engine_of(world, &file)?.unwrap_or_default(),
     };
     let asked = Restore {
@@ -86,7 +87,8 @@ pub async fn restore(
     };
     let restored = match (archive, until) {
         (Some(archive), _) => {
-            replica::restore_archive(world, archive, until.unwrap_or(Until::End), &asked, on_progress).await?
+            millstream_node_archiver::restore_archive(world, archive, until.unwrap_or(Until::End), &asked, on_progress)
+                .await?
         }
         (None, None) => replica::restore(world, &file, &asked).await?,
         (None, Some(_)) => {

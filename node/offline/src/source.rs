@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use clap::Args;
 use millstream_node_archive::{Archive, ArchiveError};
-use millstream_node_replica::OnProgress;
+use millstream_node_archiver::OnProgress;
 use millstream_objects::{Encryption, ObjectStore, Retries, S3Options};
 
 /// The heading of these flags in the help text.

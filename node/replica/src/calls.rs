@@ -230,7 +230,8 @@ impl RaftCalls for Calls {
     }
 
     async fn agree_on_release(&self, message: String) -> Result<String, String> {
-        self.0.answer_standby(&message).await
+        let archiver = self.0.inner.archiver.as_ref().ok_or("it is no standby")?;
+        archiver.agree_on_release(&self.0, &message).await
     }
 
     async fn compare_digest(&self, agreed: Vec<StateDigest>) -> Vec<StateDigest> {

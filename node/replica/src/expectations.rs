@@ -129,10 +129,25 @@ impl Health<'_> {
         ))
     }
 
+    /// The clusters that have been found beside the archive.
+    pub fn other_clusters(self) -> Vec<OtherCluster> {
+        self.expectations().1.other_clusters
+    }
+
+    /// Adds to [those clusters](Self::other_clusters).
+    pub fn note_other_clusters(self, found: Vec<OtherCluster>) {
+        self.replica.inner.shared.archive.other_clusters.lock().extend(found);
+    }
+
+    /// The `--archive` of each other member that answers this node, or the words "not set".
+    pub fn archive_flags(self) -> impl Iterator<Item = (NodeId, String)> + use<> {
+        let others = self.replica.inner.shared.contact.reach.facts(None).into_iter();
+        others.filter_map(|(id, mut facts)| Some((id, facts.flags.remove("--archive")?)))
+    }
+
     /// The members that answer this node and have `--archive`.
     fn members_with_archive(self) -> BTreeSet<NodeId> {
-        let others = self.replica.inner.shared.contact.reach.facts(None).into_iter();
-        let others = others.filter(|(_, facts)| facts.flags.get("--archive").is_some_and(|it| it != "not set"));
+        let others = self.archive_flags().filter(|(_, location)| location != "not set");
         let own = self.replica.config().archive.store.as_ref().map(|_| self.replica.config().node_id);
         others.map(|(id, _)| id).chain(own).collect()
     }

@@ -5,15 +5,19 @@
 use std::sync::Arc;
 
 use millstream_node_config::Config;
-use millstream_node_metrics::Recorded;
 use millstream_node_network::Peers;
 use millstream_node_watch::Watch;
-use millstream_node_world::spawn;
+use millstream_node_world::{World, spawn};
+use millstream_proto::admin::v1::HealthFacts;
+use millstream_streams::State;
 use tokio::sync::{Semaphore, watch};
 
+use super::archive::{ArchiveStatus, ArchivedIndex};
 use super::hold::HoldKind;
 use super::leader::leadership::{ServerMetrics, View};
+use super::parts::ReplicaParts;
 use super::read::barrier::ReadIndex;
+use super::start_error::StartError;
 use super::state_machine::Raft;
 use super::stopping::until_stopping;
 use super::subsystems::Subsystems;
@@ -30,6 +34,7 @@ pub(super) struct Inner {
     pub(super) shared: Arc<Subsystems>,
     pub(super) raft: Raft,
     pub(super) peers: Arc<Peers>,
+    pub(super) archiver: Option<Arc<dyn ArchiverCalls>>,
     /// Held while this node starts the state's clock or proposes a step of the time.
     pub(super) time_change: tokio::sync::Mutex<()>,
     pub(super) proposer: Proposer,
@@ -39,7 +44,7 @@ pub(super) struct Inner {
     pub(super) disk_reads: Arc<Semaphore>,
     pub(super) server: ServerMetrics,
     pub(super) view: watch::Receiver<View>,
-    /// Held while this node changes the membership, transfers leadership, or proposes the release of its standby.
+    /// Held while this node changes the membership or transfers leadership.
     pub(super) membership: tokio::sync::Mutex<()>,
     /// Becomes false when the node begins to stop.
     pub(super) ready: watch::Sender<bool>,
@@ -84,12 +89,43 @@ handles! {
     health: Health,
     /// The log, the checkpoints and the disk of this node.
     storage: Storage,
+    /// The hold of this node, which the archiver changes; and for a standby, the log of another cluster.
+    standby: Standby,
+}
+
+/// The calls of a replica to its archiver.
+#[async_trait::async_trait]
+pub trait ArchiverCalls: Send + Sync {
+    /// The index that the archiver shares with the replica.
+    fn archived_index(&self) -> ArchivedIndex;
+
+    /// The hold with which a node starts that has these parts and this stored state. `is_empty`: it has never had data or voted.
+    fn hold_at_start(
+        &self,
+        parts: &ReplicaParts,
+        state: &State,
+        is_empty: bool,
+    ) -> Result<Option<HoldKind>, StartError>;
+
+    /// `None` if the node does not have, follow or need an archive. `has_segments`: its state has records of segments.
+    fn status(&self, replica: &Replica, has_segments: bool) -> Option<ArchiveStatus>;
+
+    /// Adds what the archiver knows about a standby, or about the cluster that it has become.
+    fn add_facts(&self, replica: &Replica, facts: &mut HealthFacts);
+
+    /// Answers another node of a standby.
+    async fn agree_on_release(&self, replica: &Replica, message: &str) -> Result<String, String>;
 }
 
 impl Replica {
     /// Reports an event to the [`Probe`](millstream_node_world::Probe) of this node.
     pub fn mark(&self, name: &'static str) {
         self.inner.shared.world.probe.mark(name);
+    }
+
+    /// The environment of this node. Its network reaches the other nodes.
+    pub fn world(&self) -> &World {
+        &self.inner.shared.world
     }
 
     /// Where readers wait for changes of the state.
@@ -107,23 +143,14 @@ impl Replica {
         *self.inner.ready.borrow()
     }
 
-    /// Runs a task in the background, see [`until_stopping`].
-    pub(super) fn spawn_until_stopping<F: Future<Output = ()> + Send + 'static>(&self, task: impl FnOnce(Self) -> F) {
+    /// Runs a task in the background. When the replica begins to stop, the task is dropped wherever it waits.
+    pub fn spawn_until_stopping<F: Future<Output = ()> + Send + 'static>(&self, task: impl FnOnce(Self) -> F) {
         spawn(until_stopping(self.inner.ready.subscribe(), task(self.clone())));
     }
 
     /// Why this node accepts no writes; `None` if it does.
     pub fn hold(&self) -> Option<HoldKind> {
         self.inner.shared.hold.kind()
-    }
-
-    /// Returns true if this node has a hold that is not replicated, so that its cluster can get no further members.
-    pub fn is_held_alone(&self) -> bool {
-        self.inner.shared.hold.of_node().is_some()
-    }
-
-    pub fn random(&self) -> u64 {
-        self.inner.shared.world.random.next_u64()
     }
 
     /// Resolves when this node must stop, with the reason for the operator.
@@ -134,24 +161,5 @@ impl Replica {
             // Cannot happen while `self` lives.
             Err(_) => std::future::pending().await,
         }
-    }
-}
-
-impl Members<'_> {
-    /// Resolves when this node learns that it was removed from its cluster.
-    pub async fn removed(self) {
-        self.replica.inner.shared.removal.learn().await;
-    }
-}
-
-impl Storage<'_> {
-    /// Free disk space when last checked, in bytes.
-    pub fn free_bytes(self) -> u64 {
-        self.replica.inner.shared.free_space.free_bytes()
-    }
-
-    /// How long the syncs of the log took.
-    pub fn sync_times(self) -> Recorded {
-        self.replica.inner.shared.log.sync_times()
     }
 }

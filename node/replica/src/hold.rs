@@ -1,22 +1,12 @@
 //! A held node serves reads, but accepts no writes. So retention, expiry and schedules do not run.
 //!
-//! The [hold of a cluster](ClusterHold) is replicated. That of a single node is in the file `state/HOLD`: the node is a standby, changes
-//! its role at the next start, or was restored with `--hold` by version 0.4.0.
+//! The [hold of a cluster](ClusterHold) is replicated. That of a single node comes from the archiver, at the start.
 
-use std::collections::BTreeMap;
-use std::io;
-use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Duration;
 
-use millstream_node_storage::DataDir;
-use millstream_node_world::World;
 use millstream_streams::{ClusterHold, Command, State};
 use parking_lot::Mutex;
 use tokio::sync::watch;
-use tokio::time::Instant;
-
-use super::archive::sites::record::Record;
 
 /// Why a node is held.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -77,53 +67,14 @@ impl HoldKind {
     }
 }
 
-fn path(data_dir: &DataDir) -> PathBuf {
-    data_dir.state_path().join("HOLD")
-}
-
-/// Reads the file. Blocks.
-pub(super) fn load(world: &World, data_dir: &DataDir) -> io::Result<Option<HoldKind>> {
-    let path = path(data_dir);
-    if !world.fs.exists(&path)? {
-        return Ok(None);
-    }
-    let content = world.fs.read_durably(&path)?;
-    let kinds = [HoldKind::Held, HoldKind::Standby, HoldKind::Promoted, HoldKind::Switched];
-    let kind = kinds.into_iter().find(|kind| kind.name().as_bytes() == content.trim_ascii());
-    kind.map(Some).ok_or_else(|| io::Error::other(format!("{} is damaged", path.display())))
-}
-
-/// Replaces or removes the file durably. Blocks.
-pub(super) fn store(world: &World, data_dir: &DataDir, kind: Option<HoldKind>) -> io::Result<()> {
-    let path = path(data_dir);
-    if let Some(kind) = kind {
-        return world.fs.write_atomically(&path, format!("{}\n", kind.name()).as_bytes());
-    }
-    if world.fs.exists(&path)? {
-        world.fs.remove_file(&path)?;
-    }
-    world.fs.sync_dir(&data_dir.state_path())
-}
-
 /// The hold of a running node.
 pub(crate) struct Hold {
     at_start: Option<HoldKind>,
     is_released: AtomicBool,
     /// Copied from the state.
     pub(super) of_cluster: watch::Sender<Option<HoldKind>>,
-    /// Copied from its file.
-    pub(super) record: watch::Sender<Record>,
-    /// When a standby has found the last sign of life of its cluster, and how old that was. `None`: too long ago, or the
-    /// cluster has switched to this standby.
-    pub(super) source_seen: Mutex<Option<(Instant, Duration)>>,
     /// Why a restore has held the cluster without being asked to.
     pub(super) reason: Mutex<Option<String>>,
-    /// The peer addresses of the other nodes of a standby that could not take part in a release, each with the reason.
-    pub(super) missing_nodes: Mutex<BTreeMap<String, String>>,
-    /// Becomes true when the node must restart in its new role.
-    pub(super) restarts: watch::Sender<bool>,
-    /// Held while a standby applies a part of the archive, and during each step of a release.
-    pub(super) turn: tokio::sync::Mutex<()>,
 }
 
 impl Hold {
@@ -132,12 +83,7 @@ impl Hold {
             at_start,
             is_released: false.into(),
             of_cluster: watch::Sender::new(state.hold().map(HoldKind::of)),
-            record: Default::default(),
-            source_seen: Default::default(),
             reason: Default::default(),
-            missing_nodes: Default::default(),
-            restarts: Default::default(),
-            turn: Default::default(),
         }
     }
 
@@ -157,10 +103,6 @@ impl Hold {
     /// Returns true if the clock stands still, and nothing is archived. A switch needs the archive.
     pub(crate) fn stops_clock(&self) -> bool {
         !matches!(self.kind(), None | Some(HoldKind::Stopped | HoldKind::Switched))
-    }
-
-    pub(crate) fn record(&self) -> Record {
-        self.record.borrow().clone()
     }
 
     /// Copies the hold of the cluster. Returns true if it has changed.

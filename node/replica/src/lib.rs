@@ -26,17 +26,21 @@ mod lifecycle;
 mod locations;
 mod membership;
 mod outcome;
+mod parts;
 mod prepare;
+mod probe;
 mod probes;
 mod problems;
 mod read;
 mod remote;
 mod shared;
 mod snapshot;
+mod standby;
 mod start_error;
 mod state_machine;
 mod status;
 mod stopping;
+mod storage;
 mod subsystems;
 #[cfg(test)]
 #[allow(clippy::unwrap_used, reason = "in a test a panic is a failure")]
@@ -45,29 +49,23 @@ mod time;
 mod users;
 mod write;
 
-pub use archive::events::HistoryEvent;
-pub use archive::history::History;
-pub use archive::progress::ArchiveStatus;
-pub use archive::replay::{OnProgress, Replay, Replayer};
-pub use archive::restore::restore_archive;
-pub use archive::restore_at_start::restore_at_start;
-pub use archive::segments::read::SEGMENT_WAIT;
-pub use archive::sites::convert::promote;
-pub use archive::sites::release::Released;
-pub use archive::sites::switch::Site;
-pub use archive::verify::Verification;
+pub use archive::{ArchiveStatus, ArchivedIndex};
 pub use expectations::AcceptableProblem;
-pub use handle::{Health, Leader, Members, Reads, Remote, Replica, Storage, Time, Writes};
+pub use handle::{ArchiverCalls, Health, Leader, Members, Reads, Remote, Replica, Standby, Storage, Time, Writes};
 pub use health::Unhealthy;
 pub use hold::HoldKind;
 pub use integrity::digests::Comparison;
 pub use integrity::inspect;
 pub use integrity::scrub::ScrubStatus;
-pub use lifecycle::{ReplicaParts, check_times};
+pub use lifecycle::check_times;
+pub use locations::Locations;
 pub use membership::change::MembershipError;
 pub use membership::join::choose_id;
 pub use outcome::{Committed, Freshness, LeaderHint, Leadership, Unavailable};
+pub use parts::ReplicaParts;
+pub use probe::{StateAccess, StateProbe};
 pub use snapshot::backup::{Backup, BackupError, Restore, RestoreError, Restored, restore};
+pub use snapshot::export::Export;
 pub use snapshot::replay::{Replayed, replay_to_file};
 pub use start_error::StartError;
 pub use status::{MemberStatus, Position, Role, Status};
@@ -75,3 +73,14 @@ pub use write::admission::SMALL_BYTES_MAX;
 pub use write::clone::clone_in_steps;
 pub use write::queues::Turn;
 pub use write::sandbox::{Interrupted, Sandbox};
+
+/// Reads and converts a stored state that no running replica uses, for replays, restores and the changes of a standby's role.
+pub mod stored {
+    pub use crate::checkpoint::blocks::StoredBlocks;
+    pub use crate::checkpoint::gc::next_batch as next_garbage;
+    pub use crate::checkpoint::rows::{core_key, engine_in_coverage};
+    pub use crate::membership::identity::GROUP;
+    pub use crate::snapshot::backup::{Founding, begin_cluster};
+    pub use crate::snapshot::restored_index::restored_index;
+    pub use crate::standby::{convert_to_standby, cover_as_standby, standby_log_id};
+}

@@ -1,37 +1,30 @@
 //! Starts and stops a replica.
 
 use std::io;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use millstream_node_config::Config;
 use millstream_node_network::{NetworkFactory, NetworkOptions, PeerContext, Peers, RaftCalls};
-use millstream_node_storage::{DataDir, LogStore};
-use millstream_node_watch::Watch;
-use millstream_node_world::{StateAccess, World};
 use openraft::SnapshotPolicy;
 use tokio::sync::{Semaphore, watch};
 
-use super::archive::segments::{offload, repair};
-use super::archive::sites::record::Record;
-use super::archive::sites::{other, presence, release, switch};
-use super::archive::{restore_at_start, standby, tasks};
 use super::calls::Calls;
 use super::checkpoint::blocks::Uncached;
 use super::checkpoint::{gc, migrate, schedule};
 use super::disk::{compact, pressure, watchdog};
 use super::expectations;
-use super::handle::{Inner, Remote, Replica};
-use super::hold::{self, HoldKind};
+use super::handle::{ArchiverCalls, Inner, Remote, Replica};
 use super::integrity::recover::{self, Recovered};
 use super::integrity::{compare, scrub};
 use super::leader::leadership::{watch_leadership, watch_server};
 use super::leader::{loss, transfer, unreachable};
-use super::locations::Locations;
 use super::membership::bootstrap;
 use super::membership::identity::Identity;
 use super::membership::join;
 use super::membership::{formation, other_clusters, removed};
+use super::parts::ReplicaParts;
+use super::probe::StateAccess;
 use super::probes;
 use super::read::barrier::ReadIndex;
 use super::shared::{Parts, Shared};
@@ -48,38 +41,18 @@ use super::write::timers;
 /// How long an orderly stop may take: 60 s.
 const SHUTDOWN_MAX: Duration = Duration::from_secs(60);
 
-/// How long a stopping leader waits for the archive. After a start, its first upload takes 4 s.
-const FLUSH_MAX: Duration = Duration::from_secs(5);
 /// Queries that may read from the store at once. Each takes a thread, and memory for its answer.
 const DISK_READS_MAX: usize = 8;
 
-/// What a replica is started with.
-pub struct ReplicaParts {
-    pub world: World,
-    pub config: Config,
-    /// Locked by this process.
-    pub data_dir: DataDir,
-    /// Recovered.
-    pub log: LogStore,
-    /// Where readers wait for changes of the state.
-    pub watch: Arc<Watch>,
-}
-
 impl Replica {
     /// Restores the state from the newest checkpoint, replays the log and joins the group.
-    pub async fn start(parts: ReplicaParts) -> Result<Self, StartError> {
-        let ReplicaParts { world, config, data_dir, log, watch } = parts;
-        send::prepare_spool(&world, &data_dir.spool_path()).map_err(StartError::Spool)?;
-        let recovered = recover::recover(&world, &config, &data_dir, &log).await?;
+    pub async fn start(parts: ReplicaParts, archiver: Option<Arc<dyn ArchiverCalls>>) -> Result<Self, StartError> {
+        send::prepare_spool(&parts.world, &parts.data_dir.spool_path()).map_err(StartError::Spool)?;
+        let recovered = recover::recover(&parts.world, &parts.config, &parts.data_dir, &parts.log).await?;
         let Recovered { state_dir, store, machine, checkpoint } = recovered;
-        let record = Record::load(&world, &data_dir).map_err(|error| StartError::Store(error.into()))?;
-        let is_empty = checkpoint.is_none() && log.vote().is_none() && record.chosen.is_none();
-        let hold =
-            hold_at_start(&world, &config, &data_dir, is_empty).map_err(|error| StartError::Store(error.into()))?;
-        // A cluster that has switched accepts no writes, and becomes the standby when it finds its successor.
-        if hold != Some(HoldKind::Standby) && machine.state.switch().is_none() {
-            check_standby_flag(&world, &config, &data_dir, &record, machine.state.is_restored())?;
-        }
+        let is_empty = checkpoint.is_none() && parts.log.vote().is_none();
+        let hold = archiver.as_ref().map_or(Ok(None), |it| it.hold_at_start(&parts, &machine.state, is_empty))?;
+        let ReplicaParts { world, config, data_dir, log, watch, probe } = parts;
         let options = NetworkOptions::default();
         let raft_config = Arc::new(raft_config(&config)?);
 
@@ -95,12 +68,12 @@ impl Replica {
             checkpoint,
             hold,
             watch,
+            probe,
         });
-        data.hold.record.send_replace(record);
-        let shared = Subsystems::new(data);
-        if checkpoint_index.is_some() {
+        let shared = Subsystems::new(data, archiver.as_ref().map(|it| it.archived_index()).unwrap_or_default());
+        if let Some(probe) = shared.probe.as_ref().filter(|_| checkpoint_index.is_some()) {
             let machine = shared.machine();
-            world.probe.restored(machine.applied_index(), &machine.state, &Uncached(&shared.blocks));
+            probe.restored(machine.applied_index(), &machine.state, &Uncached(&shared.blocks));
         }
         let backpressure = &shared.checkpoints.backpressure;
         shared.free_space.check(&shared);
@@ -127,6 +100,7 @@ impl Replica {
             shared,
             raft,
             peers,
+            archiver,
             time_change,
             proposer,
             queues,
@@ -138,11 +112,7 @@ impl Replica {
             ready,
         };
         let replica = Self { inner: Arc::new(inner) };
-        if replica.inner.shared.hold.is_standby() {
-            standby::follow_archive(&replica);
-            release::complete_release(&replica);
-            presence::watch_other_nodes(&replica);
-        } else {
+        if !replica.inner.shared.hold.is_standby() {
             formation::form_cluster(&replica).await?;
             replica.start_member_tasks();
         }
@@ -166,27 +136,21 @@ impl Replica {
         timers::fire_timers(self);
         compare::compare_replicas(self);
         migrate::migrate_store(self);
-        tasks::run_archive(self);
-        offload::offload_segments(self);
-        restore_at_start::release_when_formed(self);
-        release::elect_founder(self);
-        switch::watch_hold(self);
-        other::watch_first_site(self);
         expectations::record_expectations(self);
     }
 
     /// Starts the tasks that look after the data of this node.
     fn start_tasks(&self) {
         let Inner { shared, raft, ready, .. } = &*self.inner;
-        let access: Arc<dyn StateAccess> = shared.data.clone();
-        shared.world.probe.started(Arc::downgrade(&access));
+        if let Some(probe) = &shared.probe {
+            probe.started(Arc::downgrade(&shared.data) as Weak<dyn StateAccess>);
+        }
         bootstrap::abort_with_raft(self);
         schedule::schedule_checkpoints(self);
         watchdog::watch_disk(self);
         pressure::watch_space(shared, raft, ready.subscribe());
         compact::compact_when_short(shared, ready.subscribe());
         bootstrap::stop_serving_on_failure(self);
-        repair::watch_unreadable(self);
         scrub::start_scrub(&shared.data, &shared.scrub, ready.subscribe());
         gc::collect_garbage(&shared.checkpoints, ready.subscribe());
     }
@@ -200,10 +164,6 @@ impl Replica {
 
     async fn stop(&self) -> io::Result<()> {
         let Inner { shared, raft, ready, .. } = &*self.inner;
-        if shared.hold.kind().is_none() && self.archive().is_some() && self.leader().leads_for().is_some() {
-            // No other node may be left to upload the last second.
-            self.flush_archive(FLUSH_MAX).await;
-        }
         ready.send_replace(false);
         // If the handover fails, this node must not lead again.
         raft.runtime_config().elect(false);
@@ -226,60 +186,6 @@ impl Remote<'_> {
     pub fn peer_context(self) -> Arc<dyn PeerContext> {
         Arc::new(Identity(self.replica.inner.shared.clone()))
     }
-}
-
-/// Reads the hold of the data directory. Only an empty node becomes a standby, so that a released one can keep its flags.
-fn hold_at_start(world: &World, config: &Config, data_dir: &DataDir, is_empty: bool) -> io::Result<Option<HoldKind>> {
-    if is_empty && config.archive.source.is_some() {
-        if config.joins() {
-            // It replaces a node of a released standby, or is added to it.
-            Locations::new(config).store(world, data_dir)?;
-        } else {
-            hold::store(world, data_dir, Some(HoldKind::Standby))?;
-        }
-    }
-    let kind = hold::load(world, data_dir)?;
-    if let Some(kind) = kind {
-        tracing::warn!(hold = kind.name(), "this node accepts no writes; `millstream cluster health` says why");
-    }
-    Ok(kind)
-}
-
-/// Refuses `--standby-of` for a node with its own data, unless the node was that standby. Otherwise a site that should follow its
-/// successor would accept writes on outdated data.
-///
-/// With the flags of its release, a node starts even if a successor exists: that may be a test, which must not stop this site. Only a
-/// changed flag shows that the operator wants a standby.
-fn check_standby_flag(
-    world: &World,
-    config: &Config,
-    data_dir: &DataDir,
-    record: &Record,
-    is_restored: bool,
-) -> Result<(), StartError> {
-    let Some(source) = &config.archive.source else { return Ok(()) };
-    let locations = Locations::load(world, data_dir).map_err(|error| StartError::Store(error.into()))?;
-    // A standby that version 0.4.0 has released looks like any restored node.
-    if locations.as_ref().map_or(is_restored, |it| it.standby_of.as_deref() == Some(source.location())) {
-        if let Some(id) = &config.archive.source_cluster
-            && locations.is_some_and(|it| it.source_cluster.as_ref() != Some(id))
-            && record.chosen.as_ref().is_none_or(|it| it.source_id != *id)
-        {
-            return Err(StartError::Config(format!(
-                "{} has the data of a cluster, which may have writes that the cluster {id} lacks: give the standby an empty \
-                 --data-dir, or remove --source-cluster to run the old cluster",
-                config.data_dir.display()
-            )));
-        }
-        tracing::warn!("this node does not follow the archive of --standby-of, because it was released");
-        return Ok(());
-    }
-    Err(StartError::Config(format!(
-        "{} has the data of a cluster, and never was a standby of {}: give the standby an empty --data-dir, or remove --standby-of \
-         to run that cluster",
-        config.data_dir.display(),
-        source.location()
-    )))
 }
 
 /// Whether openraft accepts the times of the configuration.

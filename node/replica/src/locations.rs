@@ -11,17 +11,17 @@ use serde::{Deserialize, Serialize};
 
 /// The content of the file, which is JSON.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Locations {
+pub struct Locations {
     /// The last archive to which this node has written the object with its id.
-    pub(super) archive: Option<String>,
+    pub archive: Option<String>,
     /// The archive that it has followed as a standby, before it was released.
-    pub(super) standby_of: Option<String>,
+    pub standby_of: Option<String>,
     /// Its `--source-cluster` at that time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(super) source_cluster: Option<String>,
+    pub source_cluster: Option<String>,
     /// Why its `--restore` has held the cluster without being asked to.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(super) restore_doubt: Option<String>,
+    pub restore_doubt: Option<String>,
 }
 
 fn path(data_dir: &DataDir) -> PathBuf {
@@ -30,7 +30,7 @@ fn path(data_dir: &DataDir) -> PathBuf {
 
 impl Locations {
     /// For a node whose `--standby-of`, if it has that flag, is known to be right.
-    pub(super) fn new(config: &Config) -> Self {
+    pub fn new(config: &Config) -> Self {
         Self {
             archive: None,
             standby_of: config.archive.source.as_ref().map(|source| source.location().to_owned()),
@@ -40,7 +40,7 @@ impl Locations {
     }
 
     /// `None` if there is no such file, as before version 0.5.0, or if it is damaged. Blocks.
-    pub(super) fn load(world: &World, data_dir: &DataDir) -> io::Result<Option<Self>> {
+    pub fn load(world: &World, data_dir: &DataDir) -> io::Result<Option<Self>> {
         let path = path(data_dir);
         if !world.fs.exists(&path)? {
             return Ok(None);
@@ -49,7 +49,7 @@ impl Locations {
     }
 
     /// Replaces the file durably. Blocks.
-    pub(super) fn store(&self, world: &World, data_dir: &DataDir) -> io::Result<()> {
+    pub fn store(&self, world: &World, data_dir: &DataDir) -> io::Result<()> {
         world.fs.write_atomically(&path(data_dir), &serde_json::to_vec(self)?)
     }
 }

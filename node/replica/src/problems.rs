@@ -86,16 +86,15 @@ impl Health<'_> {
         facts
             .node_problems
             .extend(self.replica.config().memory_problem(self.replica.with_state(|state| state.value_memory().0)));
-        if hold.is_standby() {
-            facts.standby_nodes = self.replica.config().other_initial_members().count() as u32 + 1;
-            facts.missing_standby_nodes.clone_from(&hold.missing_nodes.lock());
-        } else {
+        if let Some(archiver) = &self.replica.inner.archiver {
+            archiver.add_facts(self.replica, &mut facts);
+        }
+        if !hold.is_standby() {
             // The expectations in the state of a standby are those of the cluster that it follows.
             let (_, expectations) = self.expectations();
             facts.expected_voters = expectations.voters;
             facts.archive_problems.extend(self.unmet(&expectations));
             facts.hold_reason = hold.reason.lock().clone().filter(|_| facts.held).unwrap_or_default();
-            facts.former_cluster_id = hold.record().chosen.map(|it| it.source_id).unwrap_or_default();
         }
         facts
     }

@@ -11,7 +11,7 @@ use millstream_node_config::Config;
 use millstream_node_storage::{DataDir, DataDirError, LogStore, StateDir, StateStore};
 use millstream_node_types::{LogId, NodeId, SnapshotMeta, StoredMembership};
 use millstream_node_watch::Watch;
-use millstream_node_world::{StateAccess, World, is_disk_full};
+use millstream_node_world::{World, is_disk_full};
 use millstream_streams::{Blocks, ClusterLimits, NodeRecord, Rules, State};
 use parking_lot::{RwLock, RwLockReadGuard, RwLockWriteGuard};
 use tokio::sync::watch;
@@ -19,6 +19,7 @@ use tokio::sync::watch;
 use super::checkpoint::blocks::{StoredBlocks, Uncached};
 use super::hold::{Hold, HoldKind};
 use super::integrity::failure::NodeFailure;
+use super::probe::{StateAccess, StateProbe};
 use super::time::cluster_clock::ClusterClock;
 
 /// Time after a read during which a node counts as having readers, in milliseconds.
@@ -40,6 +41,7 @@ pub(crate) struct Shared {
     /// Coverage of the newest synced checkpoint.
     checkpoint: watch::Sender<Option<SnapshotMeta>>,
     pub(crate) watch: Arc<Watch>,
+    pub(crate) probe: Option<Arc<dyn StateProbe>>,
     /// Until when this node counts as having readers, in milliseconds of the monotonic clock.
     readers_until_ms: AtomicU64,
     /// Index of the last applied entry.
@@ -102,6 +104,7 @@ pub(crate) struct Parts {
     pub(crate) checkpoint: Option<SnapshotMeta>,
     pub(crate) hold: Option<HoldKind>,
     pub(crate) watch: Arc<Watch>,
+    pub(crate) probe: Option<Arc<dyn StateProbe>>,
 }
 
 impl StateAccess for Shared {
@@ -113,7 +116,7 @@ impl StateAccess for Shared {
 
 impl Shared {
     pub(crate) fn new(parts: Parts) -> Arc<Self> {
-        let Parts { world, config, data_dir, log, state_dir, store, machine, checkpoint, hold, watch } = parts;
+        let Parts { world, config, data_dir, log, state_dir, store, machine, checkpoint, hold, watch, probe } = parts;
         // The data directory knows the cluster's id even while the state, which is rebuilt, does not.
         let cluster_id: Arc<str> = data_dir.identity().cluster_id.as_deref().unwrap_or_default().into();
         let applied = watch::Sender::new(machine.applied_index());
@@ -137,6 +140,7 @@ impl Shared {
             blocks: Arc::new(blocks),
             checkpoint: watch::Sender::new(checkpoint),
             watch,
+            probe,
             readers_until_ms: AtomicU64::new(0),
             applied,
             first_deadline_ms: watch::Sender::new(None),

@@ -77,14 +77,24 @@ impl StateMachine {
             "entry {index} is applied after entry {}",
             machine.applied_index()
         );
-        let probe = &*self.shared.world.probe;
+        let report = |proposal: &[u8], applied: Option<&Applied>| {
+            if let Some(probe) = &self.shared.probe {
+                probe.applied(
+                    index,
+                    term,
+                    proposal,
+                    applied.map(|it| &it.outcome),
+                    applied.is_some_and(|it| it.repeated),
+                );
+            }
+        };
         if !matches!(prepared, Prepared::Part) || millstream_streams::mutant!(CheckpointWithinParts) {
             machine.last_complete = Some(entry.log_id);
         }
         let applied = match prepared {
             Prepared::Command(proposal, decoded) => {
                 let applied = machine.state.apply_decoded(index, decoded, &*self.shared.blocks, serve)?;
-                probe.applied(index, term, &proposal, Some(&applied.outcome), applied.repeated);
+                report(&proposal, Some(&applied));
                 Some(applied)
             }
             Prepared::Applied(proposal, done) => {
@@ -92,17 +102,17 @@ impl StateMachine {
                 let previous = machine.state.replace(clone);
                 // Freeing what the command has replaced can take as long as the command.
                 spawn(self.shared.world.spawn.blocking(Box::new(move || drop(previous))));
-                probe.applied(index, term, &proposal, Some(&applied.outcome), applied.repeated);
+                report(&proposal, Some(&applied));
                 Some(applied)
             }
             Prepared::Failed(error) => return Err(error),
             Prepared::Nothing | Prepared::Part => {
-                probe.applied(index, term, &[], None, false);
+                report(&[], None);
                 None
             }
         };
         let payload = if let LogPayload::Normal(proposal) = &entry.payload { &proposal.0[..] } else { &[] };
-        probe.applied_payload(index, term, payload);
+        self.shared.world.probe.applied_payload(index, term, payload);
         if let LogPayload::Membership(membership) = entry.payload {
             machine.membership = StoredMembership::new(Some(entry.log_id), membership);
         }

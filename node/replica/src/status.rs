@@ -9,7 +9,7 @@ use millstream_proto::admin::v1 as admin;
 use openraft::ServerState;
 use openraft::async_runtime::WatchReceiver;
 
-use super::archive::progress::ArchiveStatus;
+use super::archive::ArchiveStatus;
 use super::disk::pressure;
 use super::handle::Replica;
 use super::hold::HoldKind;
@@ -215,7 +215,7 @@ impl Replica {
             engine: shared.config.engine,
             clock_offset_ms: self.time().clock_offset_ms(),
             cluster_time_offset_ms: self.time().cluster_time_offset_ms(),
-            archive: self.archive_status(has_segments),
+            archive: self.inner.archiver.as_ref().and_then(|archiver| archiver.status(self, has_segments)),
             hold: shared.hold.kind(),
         }
     }

@@ -10,8 +10,7 @@ use std::sync::atomic::AtomicBool;
 
 use millstream_node_network::StateDigest;
 
-use super::archive::progress::Progress;
-use super::archive::segments::cache::SegmentCache;
+use super::archive::{ArchivedIndex, Observations};
 use super::checkpoint::write::Checkpoints;
 use super::disk::space::FreeSpace;
 use super::integrity::digests::Digests;
@@ -42,18 +41,16 @@ pub(crate) struct Subsystems {
     pub(crate) feature_levels: FeatureLevels,
     pub(crate) digests: Arc<Digests>,
     pub(crate) scrub: Arc<Scrub>,
-    pub(crate) archive: Progress,
-    pub(crate) segments: Arc<SegmentCache>,
+    pub(crate) archive: Observations,
 }
 
 impl Subsystems {
-    pub(crate) fn new(data: Arc<Shared>) -> Arc<Self> {
+    pub(crate) fn new(data: Arc<Shared>, archived: ArchivedIndex) -> Arc<Self> {
         let admission = Arc::new(Admission::new(&data.config.limits));
         let free_space = Arc::new(FreeSpace::new(data.config.log.reserve_bytes));
         let checkpoints = Checkpoints::new(data.clone(), free_space.clone());
         Arc::new(Self {
             outgoing: Arc::new(Outgoing::new(checkpoints.clone())),
-            segments: Arc::new(SegmentCache::new(data.config.archive.cache_bytes)),
             data,
             admission,
             proposed: Proposed::default(),
@@ -68,7 +65,7 @@ impl Subsystems {
             feature_levels: FeatureLevels::default(),
             digests: Arc::default(),
             scrub: Arc::default(),
-            archive: Progress::default(),
+            archive: Observations { index: archived, ..Observations::default() },
         })
     }
 

@@ -24,7 +24,7 @@ use super::checkpoint::blocks::StoredBlocks;
 use super::checkpoint::rows;
 use super::checkpoint::write::batch;
 use super::handle::Replica;
-use super::lifecycle::ReplicaParts;
+use super::parts::ReplicaParts;
 use super::snapshot::install::restore_state;
 use super::subsystems::Subsystems;
 
@@ -171,8 +171,8 @@ impl SingleNode {
         (config.raft.heartbeat_ms, config.raft.election_ms_min, config.raft.election_ms_max) = (20, 60, 100);
         let data_dir = DataDir::open(&world, &config.data_dir, config.node_id).unwrap();
         let wal = Wal::open(&world, &data_dir.wal_path(), WalOptions::default()).unwrap();
-        let parts = ReplicaParts { world, config, data_dir, log: wal.group(0), watch: Watch::new(10) };
-        let replica = Replica::start(parts).await.unwrap();
+        let parts = ReplicaParts { world, config, data_dir, log: wal.group(0), watch: Watch::new(10), probe: None };
+        let replica = Replica::start(parts, None).await.unwrap();
         let node = Self { replica, aborts, disk, wal, _directory: directory };
         node.until(|node| node.shared().identities().nodes.contains_key(&1)).await;
         node

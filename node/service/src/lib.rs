@@ -49,11 +49,13 @@ use millstream_node_access::Access;
 pub use millstream_node_access::{Caller, Denied, Origin};
 use millstream_node_archive::ArchiveError;
 pub use millstream_node_archive::{Content, Point, Until, Window};
-use millstream_node_config::{Limits, RaftTimes};
+use millstream_node_archiver::Archiver;
+pub use millstream_node_archiver::OnProgress;
+pub use millstream_node_archiver::{History, HistoryEvent, Released, Site, Verification};
+use millstream_node_config::Limits;
 use millstream_node_metrics::Metrics;
+pub use millstream_node_replica::Unavailable;
 use millstream_node_replica::{Committed, Freshness, LeaderHint, Leadership, Replica};
-pub use millstream_node_replica::{History, HistoryEvent};
-pub use millstream_node_replica::{OnProgress, Unavailable};
 use millstream_node_transport::Tls;
 use millstream_node_watch::Full;
 use millstream_streams::{BlockError, ClusterLimit, Refusal};
@@ -151,6 +153,7 @@ struct Timeouts {
 #[derive(Clone)]
 pub struct Service {
     pub replica: Replica,
+    archiver: Archiver,
     pub limits: Limits,
     pub access: Arc<Access>,
     /// `None` without `--http-listen`.
@@ -184,7 +187,9 @@ impl Service {
     /// If the outcome of a numbered command is unknown, the service looks for the next leader for as long as an election usually
     /// takes. After that another node may know more, and the client can ask it. A node that is cut off does not wait that long.
     /// Needs a runtime.
-    pub fn new(replica: Replica, limits: Limits, raft: &RaftTimes, access: Access) -> Self {
+    pub fn new(archiver: Archiver, access: Access) -> Self {
+        let replica = archiver.replica().clone();
+        let (limits, raft) = (replica.config().limits.clone(), &replica.config().raft);
         let remote_calls = Arc::new(Semaphore::new(remote_calls_max(&limits).min(Semaphore::MAX_PERMITS)));
         let outcome = Duration::from_millis(3 * raft.election_ms_max);
         let blocked = replica.config().resp.wait.max(outcome);
@@ -195,6 +200,7 @@ impl Service {
             replaying: Arc::default(),
             loading: Arc::default(),
             replica,
+            archiver,
             limits,
             access: Arc::new(access),
             metrics: None,

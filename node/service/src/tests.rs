@@ -6,7 +6,8 @@ use std::time::Duration;
 use futures::FutureExt;
 use futures::future::join_all;
 use millstream_node_access::{Access, Caller, Users};
-use millstream_node_config::{Config, Engine, Limits, RaftTimes};
+use millstream_node_archiver::Archiver;
+use millstream_node_config::{Config, Engine};
 use millstream_node_replica::{Committed, Freshness, Replica, ReplicaParts};
 use millstream_node_storage::{DataDir, Wal, WalOptions};
 use millstream_node_watch::Watch;
@@ -42,10 +43,10 @@ async fn start_in(directory: TempDir) -> (SingleNode, Service, Caller) {
     let config = Config { data_dir: directory.path().join("data"), engine: Engine::Memory, ..Config::single_node() };
     let data_dir = DataDir::open(&world, &config.data_dir, config.node_id).unwrap();
     let wal = Wal::open(&world, &data_dir.wal_path(), WalOptions::default()).unwrap();
-    let parts = ReplicaParts { world, config, data_dir, log: wal.group(0), watch: Watch::new(10) };
-    let replica = Replica::start(parts).await.unwrap();
-    let service = Service::new(replica.clone(), Limits::default(), &RaftTimes::default(), Access::new(false))
-        .with_sessions(Duration::from_secs(30));
+    let parts = ReplicaParts { world, config, data_dir, log: wal.group(0), watch: Watch::new(10), probe: None };
+    let archiver = Archiver::start(parts).await.unwrap();
+    let replica = archiver.replica().clone();
+    let service = Service::new(archiver, Access::new(false)).with_sessions(Duration::from_secs(30));
     service.barrier(Freshness::Linearizable).await.unwrap();
     let registered = async {
         while replica.status().members.iter().all(|member| member.client_address.is_empty()) {

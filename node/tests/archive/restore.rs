@@ -3,8 +3,9 @@
 use std::path::Path;
 
 use millstream_node::archive::{Archive, Until};
+use millstream_node::archiver::restore_archive;
 use millstream_node::config::Engine;
-use millstream_node::replica::{Restore, Restored, restore_archive};
+use millstream_node::replica::{Restore, Restored};
 use millstream_node::world::World;
 use millstream_objects::{ObjectStore, S3Options};
 

@@ -8,9 +8,10 @@ use std::time::Duration;
 use millstream_client::proto::admin as pb;
 use millstream_client::{Append, Client};
 use millstream_node::archive::{Archive, Until};
+use millstream_node::archiver::restore_archive;
 use millstream_node::config::Engine;
 use millstream_node::offline;
-use millstream_node::replica::{Restore, restore, restore_archive};
+use millstream_node::replica::{Restore, restore};
 use millstream_node::world::World;
 use millstream_objects::{ObjectStore, S3Options};
 

@@ -28,7 +28,7 @@ pub use fs::{File, Fs, OpenMode, RealFs, is_disk_full};
 pub use logging::{AUDIT_TARGET, FixedLogging, LOG_FILTER, Logging};
 pub use net::{BoxedIo, Connect, Connection, Incoming, Listen, Net, TcpNet};
 pub use pinned::PinnedFs;
-pub use probe::{MARKS, NoProbe, Probe, StateAccess};
+pub use probe::{MARKS, NoProbe, Probe};
 pub use random::{OsRandom, Random};
 pub use rpc::{NoTap, OnAnswer, OnRequest, RpcKind, RpcTap};
 pub use spawn::{FlushTask, Job, Spawn, ThreadSpawn, spawn};

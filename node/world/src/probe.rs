@@ -1,22 +1,12 @@
 //! Observes a node from inside, for tests, metrics and traces.
 
-use std::sync::Weak;
 use std::time::Duration;
-
-use millstream_streams::{Blocks, Outcome, State};
 
 /// The node calls these methods during its work, often under a lock:
 /// they must return soon and must not call the node.
 pub trait Probe: Send + Sync + 'static {
-    /// The entry at `index` and `term` was applied to this node's state, for the first time or again after a restart.
-    /// `proposal`: the bytes of the command that it has or completes, empty if there is none; `outcome`: that of the
-    /// command. `repeated`: the session had the outcome already, and nothing was executed.
-    fn applied(&self, index: u64, term: u64, proposal: &[u8], outcome: Option<&Outcome>, repeated: bool) {
-        let _ = (index, term, proposal, outcome, repeated);
-    }
-
-    /// Follows [`applied`](Self::applied) with the bytes that the entry has in the log, which may be only a part of a command. They are
-    /// empty for a blank entry or a membership.
+    /// The entry at `index` and `term` was applied. `payload`: its bytes in the log, which may be only a part of a command. They
+    /// are empty for a blank entry or a membership.
     fn applied_payload(&self, index: u64, term: u64, payload: &[u8]) {
         let _ = (index, term, payload);
     }
@@ -41,32 +31,10 @@ pub trait Probe: Send + Sync + 'static {
         let _ = (index, term);
     }
 
-    /// The state was replaced by a stored or received one, in which all entries up to `index` are applied.
-    fn restored(&self, index: u64, state: &State, blocks: &dyn Blocks) {
-        let _ = (index, state, blocks);
-    }
-
-    /// A checkpoint of the state begins. All entries up to `index` are applied.
-    fn checkpoint(&self, index: u64, state: &State, blocks: &dyn Blocks) {
-        let _ = (index, state, blocks);
-    }
-
-    /// The replica has started. `access` gives access to its state while it runs.
-    fn started(&self, access: Weak<dyn StateAccess>) {
-        let _ = access;
-    }
-
     /// An event that tests may require to have happened: see [`MARKS`].
     fn mark(&self, name: &'static str) {
         let _ = name;
     }
-}
-
-/// Access to the state of a node from outside.
-pub trait StateAccess: Send + Sync {
-    /// Calls `see` with the index of the last applied entry, the state, and the source of its stored blocks. Holds the
-    /// lock of the state during the call.
-    fn with_state(&self, see: &mut dyn FnMut(u64, &State, &dyn Blocks));
 }
 
 /// Ignores all events.

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use futures::FutureExt;
 use millstream_node::archive::{Archive, ArchiveError, Until, Window};
-use millstream_node::replica::Replayer;
+use millstream_node::archiver::Replayer;
 use millstream_timeline::FaultKind;
 
 use super::{Cluster, Failure, failure, host};

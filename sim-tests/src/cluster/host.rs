@@ -12,11 +12,11 @@ use millstream_node::config::{
     ArchiveOptions, CheckOptions, CheckpointOptions, Config, Engine, Limits, LogOptions, RaftTimes, RespOptions,
     Security,
 };
-use millstream_node::replica::{self, Restore};
+use millstream_node::replica::{self, Restore, StateAccess, StateProbe};
 use millstream_node::server::Server;
 use millstream_node::storage::SnapshotFile;
 use millstream_node::world::{
-    Abort, FixedLogging, FlushTask, Fs, NoProbe, NoTap, OpenMode, Probe, Random, Spawn, StateAccess, World,
+    Abort, FixedLogging, FlushTask, Fs, NoProbe, NoTap, OpenMode, Probe, Random, Spawn, World,
 };
 use millstream_streams::{Blocks, Outcome, Reply, RowKey, State};
 use parking_lot::{Mutex, MutexGuard};
@@ -33,7 +33,7 @@ use crate::net::{Faults, SimNet};
 use crate::plan::{EnginePlan, OFFLOAD_SEGMENT_BYTES, SetupPlan};
 use crate::rpc::RpcFaults;
 use crate::trace::Trace;
-use crate::witness::Witness;
+use crate::witness::{NodeProbe, Witness};
 use crate::workload::resp;
 
 const CLIENT_PORT: u16 = 7420;
@@ -188,9 +188,9 @@ impl Host {
         let has_archive = config.archive.store.is_some() || config.archive.source.is_some();
         view.lock().wants_restart = false;
         let leaps = timers.new_life();
-        let probe: Arc<dyn Probe> = match config.data_dir == data_dir {
-            true => Arc::new(Probes { witness: witness.probe(&name), events: events.listener(config.node_id) }),
-            false => Arc::new(OnlyMarks(witness.probe(&name))),
+        let (probe, state_probe) = match config.data_dir == data_dir {
+            true => as_both(Probes { witness: witness.probe(&name), events: events.listener(config.node_id) }),
+            false => as_both(OnlyMarks(witness.probe(&name))),
         };
         let world = World {
             fs: Arc::new(disk.mount()),
@@ -204,11 +204,11 @@ impl Host {
             logging: Arc::new(FixedLogging),
         };
         let node = async {
-            match Server::start(world, config).await {
+            match Server::start_with_probe(world, config, Some(state_probe)).await {
                 Ok(server) => tokio::select! {
                     biased;
                     problem = server.failed() => format!("stopped: {problem}"),
-                    () = server.replica().promoted() => {
+                    () = server.promoted() => {
                         let _ = server.shutdown().await;
                         view.lock().wants_restart = true;
                         std::future::pending().await
@@ -305,25 +305,20 @@ impl Spawn for OneThread {
     }
 }
 
+fn as_both(observer: impl Probe + StateProbe) -> (Arc<dyn Probe>, Arc<dyn StateProbe>) {
+    let observer = Arc::new(observer);
+    (observer.clone(), observer)
+}
+
 /// Both observers of a node.
 struct Probes {
-    witness: Arc<dyn Probe>,
+    witness: NodeProbe,
     events: Listener,
 }
 
-impl Probe for Probes {
+impl StateProbe for Probes {
     fn applied(&self, index: u64, term: u64, proposal: &[u8], outcome: Option<&Outcome>, repeated: bool) {
         self.witness.applied(index, term, proposal, outcome, repeated);
-    }
-
-    fn applied_payload(&self, index: u64, term: u64, payload: &[u8]) {
-        self.events.applied_payload(index, term, payload);
-        self.witness.applied_payload(index, term, payload);
-    }
-
-    fn committed(&self, index: u64, term: u64) {
-        self.events.committed(index, term);
-        self.witness.committed(index, term);
     }
 
     fn restored(&self, index: u64, state: &State, blocks: &dyn Blocks) {
@@ -340,6 +335,18 @@ impl Probe for Probes {
         self.events.started(access.clone());
         self.witness.started(access);
     }
+}
+
+impl Probe for Probes {
+    fn applied_payload(&self, index: u64, term: u64, payload: &[u8]) {
+        self.events.applied_payload(index, term, payload);
+        self.witness.applied_payload(index, term, payload);
+    }
+
+    fn committed(&self, index: u64, term: u64) {
+        self.events.committed(index, term);
+        self.witness.committed(index, term);
+    }
 
     fn mark(&self, name: &'static str) {
         self.witness.mark(name);
@@ -347,15 +354,17 @@ impl Probe for Probes {
 }
 
 /// The observer of a node whose log is not that of the simulated cluster.
-struct OnlyMarks(Arc<dyn Probe>);
+struct OnlyMarks(NodeProbe);
 
-impl Probe for OnlyMarks {
+impl StateProbe for OnlyMarks {
     fn applied(&self, _: u64, _: u64, _: &[u8], outcome: Option<&Outcome>, repeated: bool) {
         if matches!(outcome, Some(Ok(Reply::Imported(_)))) && !repeated {
             self.mark("import_step");
         }
     }
+}
 
+impl Probe for OnlyMarks {
     fn mark(&self, name: &'static str) {
         self.0.mark(name);
     }

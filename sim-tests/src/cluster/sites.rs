@@ -11,8 +11,9 @@ use futures::FutureExt;
 use futures::future::RemoteHandle;
 use millstream_client::ClientOptions;
 use millstream_node::archive::{Archive, Until};
+use millstream_node::archiver::restore_archive;
 use millstream_node::config::{ArchiveOptions, Config};
-use millstream_node::replica::{Restore, restore_archive};
+use millstream_node::replica::Restore;
 use millstream_node::world::{Fs, Random, World};
 use millstream_timeline::FaultKind;
 

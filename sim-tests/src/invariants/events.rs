@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use millstream_node::replica::StateProbe;
 use millstream_node::world::Probe;
 use millstream_streams::{Blocks, State};
 use parking_lot::Mutex;
@@ -59,6 +60,12 @@ pub struct Listener {
     events: Events,
 }
 
+impl StateProbe for Listener {
+    fn restored(&self, index: u64, _: &State, _: &dyn Blocks) {
+        self.events.push(self.node, EventKind::Restored { index });
+    }
+}
+
 impl Probe for Listener {
     fn applied_payload(&self, index: u64, term: u64, payload: &[u8]) {
         self.events.push(self.node, EventKind::Applied { index, term, proposal: fingerprint(payload) });
@@ -66,9 +73,5 @@ impl Probe for Listener {
 
     fn committed(&self, index: u64, term: u64) {
         self.events.push(self.node, EventKind::Committed { index, term });
-    }
-
-    fn restored(&self, index: u64, _: &State, _: &dyn Blocks) {
-        self.events.push(self.node, EventKind::Restored { index });
     }
 }

@@ -38,9 +38,10 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
-use millstream_node::world::StateAccess;
+use millstream_node::replica::StateAccess;
 use millstream_streams::{Command, RowKey};
 use parking_lot::{Mutex, MutexGuard};
+pub use probe::NodeProbe;
 
 use self::coverage::AFTER_RESTART;
 pub use self::coverage::marks;

@@ -1,9 +1,10 @@
 //! The probe that reports the events of a node to the witness.
 
-use std::sync::{Arc, Weak};
+use std::sync::Weak;
 
 use bytes::Bytes;
-use millstream_node::world::{Probe, StateAccess};
+use millstream_node::replica::{StateAccess, StateProbe};
+use millstream_node::world::Probe;
 use millstream_streams::{Blocks, Outcome, Part, Reply, State};
 
 use super::Witness;
@@ -12,22 +13,22 @@ use super::log::Applied;
 use crate::checks::Check;
 
 /// The probe of one process.
-struct NodeProbe {
+pub struct NodeProbe {
     node: String,
     witness: Witness,
 }
 
 impl Witness {
     /// Creates the probe for a new process of a node.
-    pub fn probe(&self, node: &str) -> Arc<dyn Probe> {
+    pub fn probe(&self, node: &str) -> NodeProbe {
         let mut inner = self.lock();
         inner.node_states.remove(node);
         inner.log.begin(node);
-        Arc::new(NodeProbe { node: node.to_owned(), witness: self.clone() })
+        NodeProbe { node: node.to_owned(), witness: self.clone() }
     }
 }
 
-impl Probe for NodeProbe {
+impl StateProbe for NodeProbe {
     fn applied(&self, index: u64, term: u64, proposal: &[u8], outcome: Option<&Outcome>, repeated: bool) {
         if repeated {
             self.mark("dedup_hit");
@@ -46,18 +47,6 @@ impl Probe for NodeProbe {
         inner.states.grew(proposal.len());
         let seen = inner.log.applied(&self.node, index, &applied);
         inner.note(Check::AllApplyTheSame, seen);
-    }
-
-    fn applied_payload(&self, index: u64, _: u64, payload: &[u8]) {
-        if Part::decode(&Bytes::copy_from_slice(payload)).is_some_and(|part| part.number + 1 < part.count) {
-            self.witness.lock().within_commands.insert(index);
-        }
-    }
-
-    fn committed(&self, index: u64, _: u64) {
-        let mut inner = self.witness.lock();
-        let seen = inner.log.committed(&self.node, index);
-        inner.note(Check::CommitsAreFinal, seen);
     }
 
     fn restored(&self, index: u64, state: &State, blocks: &dyn Blocks) {
@@ -86,6 +75,20 @@ impl Probe for NodeProbe {
 
     fn started(&self, access: Weak<dyn StateAccess>) {
         self.witness.lock().node_states.insert(self.node.clone(), access);
+    }
+}
+
+impl Probe for NodeProbe {
+    fn applied_payload(&self, index: u64, _: u64, payload: &[u8]) {
+        if Part::decode(&Bytes::copy_from_slice(payload)).is_some_and(|part| part.number + 1 < part.count) {
+            self.witness.lock().within_commands.insert(index);
+        }
+    }
+
+    fn committed(&self, index: u64, _: u64) {
+        let mut inner = self.witness.lock();
+        let seen = inner.log.committed(&self.node, index);
+        inner.note(Check::CommitsAreFinal, seen);
     }
 
     fn mark(&self, name: &'static str) {

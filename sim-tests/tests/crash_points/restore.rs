@@ -32,8 +32,15 @@ fn backup() -> Vec<u8> {
         (config.raft.heartbeat_ms, config.raft.election_ms_min, config.raft.election_ms_max) = (20, 60, 100);
         let data_dir = DataDir::open(&world, Path::new(DATA), 1).expect("opens");
         let wal = Wal::open(&world, &data_dir.wal_path(), options()).expect("opens");
-        let parts = ReplicaParts { world: world.clone(), config, data_dir, log: wal.group(0), watch: Watch::new(1) };
-        let replica = Replica::start(parts).await.expect("starts");
+        let parts = ReplicaParts {
+            world: world.clone(),
+            config,
+            data_dir,
+            log: wal.group(0),
+            watch: Watch::new(1),
+            probe: None,
+        };
+        let replica = Replica::start(parts, None).await.expect("starts");
         while replica.with_state(|state| state.node(1).is_none()) {
             tokio::time::sleep(Duration::from_millis(1)).await;
         }

@@ -29,7 +29,7 @@ const MANY_BODIES: usize = 4_096;
 const SMALL_BODY_BYTES: usize = 4 << 10;
 
 /// The state store as the core sees it. The store behind it is replaced when a snapshot is installed.
-pub(crate) struct StoredBlocks {
+pub struct StoredBlocks {
     store: RwLock<Arc<dyn StateStore>>,
     cache: Mutex<Cache>,
     /// Stops this node if a block does not verify.
@@ -85,7 +85,7 @@ impl Cache {
 }
 
 impl StoredBlocks {
-    pub(crate) fn new(store: Arc<dyn StateStore>) -> Self {
+    pub fn new(store: Arc<dyn StateStore>) -> Self {
         Self { store: RwLock::new(store), cache: Mutex::new(Cache::new()), failure: Weak::new() }
     }
 

@@ -103,7 +103,7 @@ async fn round(checkpoints: &Checkpoints) -> Result<Collected, StoreError> {
 
 /// The next rows to delete, not many more than `rows_max`; empty if there is no garbage. A row that names garbage is
 /// deleted in the same batch as the last of that garbage.
-pub(crate) fn next_batch(store: &dyn StateStore, rows_max: usize) -> Result<Batch, StoreError> {
+pub fn next_batch(store: &dyn StateStore, rows_max: usize) -> Result<Batch, StoreError> {
     let mut batch = Batch::new();
     let (start, end) = garbage_range();
     for row in store.scan(&rows::core_key(&start), &rows::core_key(&end)) {

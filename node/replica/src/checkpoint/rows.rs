@@ -17,7 +17,7 @@ pub(crate) const COVERAGE: &[u8] = &[0x00, 0x01];
 const CORE: u8 = 0x01;
 
 /// Stored key of a row of the core.
-pub(crate) fn core_key(key: &RowKey) -> Vec<u8> {
+pub fn core_key(key: &RowKey) -> Vec<u8> {
     let key = key.as_bytes();
     let mut stored = Vec::with_capacity(1 + key.len());
     stored.push(CORE);
@@ -85,7 +85,7 @@ pub(crate) fn coverage_with_engine(row: &[u8], engine: Engine) -> Vec<u8> {
 }
 
 /// The engine in the coverage row of a snapshot file. `None` if the row names none that this version has.
-pub(crate) fn engine_in_coverage(row: &[u8]) -> Result<Option<Engine>, String> {
+pub fn engine_in_coverage(row: &[u8]) -> Result<Option<Engine>, String> {
     let (_, membership) = split_coverage(row)?;
     let origin = wire::decode_snapshot_origin(membership).map_err(|error| error.to_string())?;
     Ok([Engine::Sled, Engine::Redb, Engine::Memory].into_iter().find(|engine| engine_number(*engine) == origin.engine))

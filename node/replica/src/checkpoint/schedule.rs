@@ -146,9 +146,11 @@ fn purgeable(shared: &Subsystems, floor: Option<u64>) -> Option<u64> {
     };
     // Unlike followers, the archive must not take the reserve, because writes would then wait for it.
     let next = match shared.config.archive.store.is_some() && !millstream_streams::mutant!(LogNotKeptForArchive) {
-        true => {
-            next_kept(next, shared.archive.index() + 1, kept(options.bytes_kept_for_transfer.min(bytes_beside_reserve)))
-        }
+        true => next_kept(
+            next,
+            shared.archive.index.get() + 1,
+            kept(options.bytes_kept_for_transfer.min(bytes_beside_reserve)),
+        ),
         false => next,
     };
     // Entries that the checkpoint does not cover are never purged.

@@ -244,7 +244,9 @@ impl Checkpoints {
         }
         self.backpressure.frozen(machine.state.dirty_bytes());
         self.free_space.frozen(machine.state.checkpoint_bytes());
-        shared.world.probe.checkpoint(machine.complete_index(), &machine.state, &Uncached(&shared.blocks));
+        if let Some(probe) = &shared.probe {
+            probe.checkpoint(machine.complete_index(), &machine.state, &Uncached(&shared.blocks));
+        }
         machine.state.begin_freeze();
         Some(SnapshotMeta { last_log_id: machine.last_complete, last_membership: machine.membership.clone() })
     }

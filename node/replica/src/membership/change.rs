@@ -285,13 +285,23 @@ impl<'a> Members<'a> {
         LoggedMembers::of(&self.replica.inner.raft.metrics().borrow_watched().membership_config)
     }
 
+    /// Resolves when this node learns that it was removed from its cluster.
+    pub async fn removed(self) {
+        self.replica.inner.shared.removal.learn().await;
+    }
+
+    /// The voters and learners of the newest membership of the log, committed or not.
+    pub fn ids(self) -> BTreeSet<NodeId> {
+        self.newest_members().nodes.into_iter().map(|(id, _)| id).collect()
+    }
+
     /// Whether a node is in the newest membership of the log, committed or not.
     pub(crate) fn is_member(self, node_id: NodeId) -> bool {
         self.newest_members().node(node_id).is_some()
     }
 
     /// The voters of the newest membership of the log, committed or not.
-    pub(crate) fn voters(self) -> BTreeSet<NodeId> {
+    pub fn voters(self) -> BTreeSet<NodeId> {
         self.newest_members().voters
     }
 

@@ -11,7 +11,7 @@ use millstream_streams::levels::{FEATURE_LEVEL, VERSION_0_4};
 use crate::subsystems::Subsystems;
 
 /// The id of the only Raft group.
-pub(crate) const GROUP: u32 = 0;
+pub const GROUP: u32 = 0;
 
 /// The identity of this node, for [`millstream_node_network`].
 pub(crate) struct Identity(pub(crate) Arc<Subsystems>);
@@ -32,7 +32,7 @@ impl PeerContext for Identity {
             silent_members: self.0.contact.silent_members(),
             clocks: Some(self.0.clock.clocks_for(to)),
             busy: self.0.busy.is_busy(),
-            archived_index: self.0.archive.index(),
+            archived_index: self.0.archive.index.get(),
         }
     }
 
@@ -109,7 +109,7 @@ impl PeerContext for Identity {
                 self.0.free_space.note(envelope.from, envelope.no_room);
                 self.0.contact.note(envelope.from, envelope.lost_quorum);
                 self.0.contact.note_silent_members(envelope.from, &envelope.silent_members);
-                self.0.archive.advance(envelope.archived_index);
+                self.0.archive.index.advance(envelope.archived_index);
                 let is_leader = self.vote().is_some_and(|leader| leader.node_id == envelope.from);
                 if envelope.busy && is_leader {
                     self.0.busy.note_leader();

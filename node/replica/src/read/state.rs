@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use millstream_node_config::Config;
 use millstream_streams::{BlockKey, Blocks, State};
+use tokio::sync::watch;
 
 use super::barrier;
 use crate::checkpoint::blocks::Cached;
@@ -40,6 +41,17 @@ impl Reads<'_> {
         barrier::applied_at_least(&self.replica.inner.shared, index, timeout).await
     }
 
+    /// The index of the last applied entry, and its changes.
+    pub fn applied(self) -> watch::Receiver<u64> {
+        self.replica.inner.shared.applied.subscribe()
+    }
+
+    /// Like [`Replica::with_state`], with the log index that a checkpoint would cover. That is never within the parts of a command.
+    pub fn with_complete_state<R>(self, f: impl FnOnce(u64, &State) -> R) -> R {
+        let machine = self.replica.inner.shared.machine();
+        f(machine.complete_index(), &machine.state)
+    }
+
     /// The stored blocks that are in memory.
     pub fn cached_blocks(self) -> impl Blocks {
         Cached(&self.replica.inner.shared.blocks)
@@ -51,7 +63,7 @@ impl Reads<'_> {
     }
 
     /// Runs `read` with all stored blocks, on a thread that may wait for the disk. Fails if it panics.
-    pub(crate) async fn with_blocks<R: Send + 'static>(
+    pub async fn with_blocks<R: Send + 'static>(
         self,
         read: impl FnOnce(&Replica, &dyn Blocks) -> R + Send + 'static,
     ) -> io::Result<R> {

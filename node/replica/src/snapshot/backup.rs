@@ -222,27 +222,27 @@ pub async fn restore(world: &World, file: &Path, restore: &Restore) -> Result<Re
 }
 
 /// A cluster that begins with the state of another one.
-pub(crate) struct Founding {
-    pub(crate) cluster_id: String,
+pub struct Founding {
+    pub cluster_id: String,
     /// Its log begins after this index.
-    pub(crate) restored_at: u64,
+    pub restored_at: u64,
     /// The voters with their peer addresses. `None`: this node has another state than the one with which the cluster begins. It keeps
     /// that, at its old log index and unable to lead, until a snapshot replaces it.
-    pub(crate) members: Option<BTreeMap<NodeId, String>>,
-    pub(crate) with_users: bool,
-    pub(crate) hold: Option<ClusterHold>,
+    pub members: Option<BTreeMap<NodeId, String>>,
+    pub with_users: bool,
+    pub hold: Option<ClusterHold>,
 }
 
 impl Founding {
     /// For the state of the old cluster at `log_index`.
-    pub(crate) fn new(world: &World, log_index: u64, members: BTreeMap<NodeId, String>) -> Self {
+    pub fn new(world: &World, log_index: u64, members: BTreeMap<NodeId, String>) -> Self {
         let cluster_id = format!("{:016x}{:016x}", world.random.next_u64(), world.random.next_u64());
         let restored_at = restored_index(log_index, world.clock.wall_ms(), world.random.next_u64());
         Self { cluster_id, restored_at, members: Some(members), with_users: true, hold: None }
     }
 
     /// Converts the state in `store`, which has the log up to `covered`, and replaces the log. It can be repeated after a crash.
-    pub(crate) async fn convert(
+    pub async fn convert(
         &self,
         world: &World,
         data_dir: &DataDir,
@@ -269,7 +269,7 @@ impl Founding {
 
 /// Turns the state in `store`, which is that of another cluster at `log_index`, into that of a new cluster. It has only this
 /// node, or these `members`, for which it then waits.
-pub(crate) async fn begin_cluster(
+pub async fn begin_cluster(
     world: &World,
     data_dir: &DataDir,
     store: &dyn StateStore,

@@ -91,7 +91,9 @@ pub(crate) async fn install(
         let mut current = shared.machine_mut();
         let before = std::mem::replace(&mut *current, machine);
         shared.refresh_settings(&current.state);
-        shared.world.probe.restored(index, &current.state, &Uncached(&shared.blocks));
+        if let Some(probe) = &shared.probe {
+            probe.restored(index, &current.state, &Uncached(&shared.blocks));
+        }
         before
     };
     shared.set_checkpoint(meta.clone());

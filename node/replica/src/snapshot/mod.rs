@@ -1,6 +1,7 @@
 //! Snapshots: copies of a checkpoint that are sent to other nodes or saved as a backup.
 
 pub(crate) mod backup;
+pub(crate) mod export;
 pub(crate) mod fetch;
 pub(crate) mod incoming;
 pub(crate) mod install;

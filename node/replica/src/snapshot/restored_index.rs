@@ -16,7 +16,7 @@ const GAP: u64 = 1 << 38;
 
 /// The index after which the log of a restored cluster continues. If the wall clock is wrong, or was ahead at an earlier
 /// restore, `random` separates the restores of one backup.
-pub(crate) fn restored_index(backup_index: u64, wall_ms: u64, random: u64) -> u64 {
+pub fn restored_index(backup_index: u64, wall_ms: u64, random: u64) -> u64 {
     let micros = wall_ms.saturating_mul(1_000);
     if PLAUSIBLE_MICROS.contains(&micros) && backup_index < micros {
         return micros;

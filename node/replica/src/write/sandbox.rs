@@ -91,7 +91,7 @@ impl Writes<'_> {
     /// the whole log and no key that has expired.
     pub fn term_if_only_reads(self, commit: &CommitScripts) -> Option<u64> {
         let Leadership::Leader { term } = self.replica.leader().current() else { return None };
-        if self.replica.is_held_alone() {
+        if self.replica.standby().hold_of_node().is_some() {
             // Its clock stands still, so each script finds the same keys expired.
             return commit.only_deletes_expired().then_some(term);
         }
@@ -111,7 +111,9 @@ impl Writes<'_> {
     pub async fn confirm_newest(self, term: u64) -> Result<(), Unavailable> {
         self.replica.reads().barrier(Freshness::Linearizable).await?;
         let last_applied = self.replica.inner.shared.machine().last_applied;
-        if !self.replica.is_held_alone() && last_applied.is_none_or(|last| last.leader_id.term != term) {
+        if self.replica.standby().hold_of_node().is_none()
+            && last_applied.is_none_or(|last| last.leader_id.term != term)
+        {
             return Err(Unavailable::NoLeader);
         }
         // The scripts that still wait in the queue will be answered, too.

@@ -1,6 +1,6 @@
 //! Lists the destructive commands in an archive.
 
-use millstream_node_replica::{History, OnProgress};
+use millstream_node_archiver::{History, OnProgress};
 use millstream_streams::Key;
 
 use crate::archive::{BEHIND, Source, check_readable};
@@ -29,7 +29,7 @@ impl Service {
         history.problems.extend(replaying.end.is_none().then(|| BEHIND.to_owned()));
         if replaying.is_present && history.searched.first().is_none_or(|window| since_ms < window.first.unix_ms) {
             let others: Vec<_> = self
-                .replica
+                .archiver
                 .earlier_archives()
                 .await
                 .iter()

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use millstream_node_archive::ArchiveError;
-use millstream_node_replica::{OnProgress, Replay};
+use millstream_node_archiver::{OnProgress, Replay};
 use millstream_objects::Retries;
 use millstream_streams::undo::{EntryReader, KeyCopy, Page, TEMPORARY_PREFIX};
 use millstream_streams::{DeleteStream, EntryId, Import, ImportStep, Imported, Key, Offload, Refusal, Reply};
@@ -66,7 +66,7 @@ impl Importer<'_> {
             let (reader, replay) = (reader.clone(), self.replay.clone());
             let page = self
                 .service
-                .replica
+                .archiver
                 .with_segments(move |_, _, segments| reader.page(start, &segments.with(replay.blocks())));
             Ok(page.await?.map_err(ArchiveError::local)?)
         };
@@ -103,7 +103,7 @@ impl Importer<'_> {
 
     /// Returns the log index of the last step. `db` is the database of the target.
     pub(super) async fn import(&self, copy: &KeyCopy, db: u8) -> Result<u64> {
-        let name = format!("{TEMPORARY_PREFIX}{:016x}", self.service.replica.random());
+        let name = format!("{TEMPORARY_PREFIX}{:016x}", self.service.replica.world().random.next_u64());
         let temporary = Key::from_bytes(db, name.as_bytes()).map_err(|_| Error::Internal("an invalid name"))?;
         let mut unfinished = Unfinished { importer: self, key: Some(temporary.clone()) };
         let imported = self.send_all(copy, &temporary).await;
@@ -141,7 +141,7 @@ impl Importer<'_> {
         let replica = &self.service.replica;
         let waiting_max = replica.config().archive.segment_bytes.saturating_mul(WAITING_SEGMENTS_MAX);
         let local_bytes = self.service.offload_info(temporary).map_or(0, |info| info.local_bytes);
-        waiting_max < local_bytes.saturating_sub(copy.local_bytes) || !replica.has_room_for_segment().await
+        waiting_max < local_bytes.saturating_sub(copy.local_bytes) || !replica.storage().has_room_for_segment().await
     }
 
     /// Updates `log_index`, which is 0 before the first step. That step creates the key, which then gets the `limits`.

@@ -10,7 +10,8 @@ pub(crate) mod undo;
 use std::time::Duration;
 
 use millstream_node_archive::{Archive, ArchiveError, Content};
-use millstream_node_replica::{HoldKind, OnProgress, Replayer, Verification};
+use millstream_node_archiver::{OnProgress, Replayer, Verification};
+use millstream_node_replica::HoldKind;
 use millstream_objects::Retries;
 use millstream_streams::Key;
 use millstream_streams::redis::table;
@@ -50,7 +51,7 @@ pub(crate) fn check_readable(caller: &Caller, key: &Key) -> std::result::Result<
 impl Service {
     pub(crate) fn archive(&self) -> Result<Archive> {
         let options = &self.replica.config().archive;
-        let problem = match (self.replica.hold(), self.replica.archive()) {
+        let problem = match (self.replica.hold(), self.archiver.archive()) {
             (Some(HoldKind::Held | HoldKind::Forming), _) => "a held node has no archive yet",
             (_, Some(archive)) => return Ok(archive),
             (None, None) if options.store.is_none() => NO_ARCHIVE,
@@ -64,7 +65,7 @@ impl Service {
         let archive = match source {
             Source { location: None, cluster_id: None } => self.archive()?,
             Source { location, cluster_id } => {
-                self.replica.earlier_archive(location.as_deref(), cluster_id.as_deref()).await?
+                self.archiver.earlier_archive(location.as_deref(), cluster_id.as_deref()).await?
             }
         };
         let is_present = self.archive().is_ok_and(|present| present == archive);
@@ -72,9 +73,9 @@ impl Service {
         let alone = self.replaying.try_lock().map_err(|_| Unavailable::Overloaded { limit: 1 })?;
         // The archive can also be read without a leader.
         self.catch_up(FLUSH_TIME).await;
-        let end = if is_present { self.replica.flush_archive(FLUSH_TIME).await } else { Some(0) };
+        let end = if is_present { self.archiver.flush_archive(FLUSH_TIME).await } else { Some(0) };
         Ok(Replaying {
-            replayer: self.replica.replayer(archive.clone(), on_progress).await?,
+            replayer: self.archiver.replayer(archive.clone(), on_progress).await?,
             archive,
             is_present,
             end,

@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use millstream_node_archive::ArchiveError;
-use millstream_node_replica::{Freshness, SEGMENT_WAIT};
+use millstream_node_archiver::SEGMENT_WAIT;
+use millstream_node_replica::Freshness;
 use millstream_streams::redis::table;
 use millstream_streams::{Command, EntryId, Key, LocalLimits, Offload, OffloadInfo, Refusal, SegmentRef};
 
@@ -87,7 +88,7 @@ impl Service {
     pub(crate) fn load_segment(&self, segment: SegmentRef) -> BoxFuture<'_, Result<()>> {
         Box::pin(async move {
             // Before the lock, so that a slow download delays no other segment.
-            self.replica.segment(segment, self.replica.with_state(|state| state.next_segment(segment))).await?;
+            self.archiver.segment(segment, self.replica.with_state(|state| state.next_segment(segment))).await?;
             let turn = tokio::time::timeout(SEGMENT_WAIT, self.loading.lock()).await;
             let _turn = turn.map_err(|_| Unavailable::Overloaded { limit: 1 })?;
             // All consumers of a group reach a segment at the same time.
@@ -95,10 +96,10 @@ impl Service {
             if !self.replica.with_state(|state| state.is_offloaded(segment)) {
                 return Ok(());
             }
-            if !self.replica.has_room_for_segment().await {
+            if !self.replica.storage().has_room_for_segment().await {
                 tokio::time::sleep(SHORT_OF_SPACE_PAUSE).await;
             }
-            let load = Offload::load(segment, &self.replica.segment(segment, None).await?);
+            let load = Offload::load(segment, &self.archiver.segment(segment, None).await?);
             self.replica.mark("offload_loaded");
             match self.execute_for_node(&load.into()).await {
                 Ok(_) | Err(Error::Refused(Refusal::Outdated) | Error::Unavailable(Unavailable::CommitUnknown(_))) => {

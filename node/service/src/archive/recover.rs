@@ -3,7 +3,8 @@
 use std::sync::Arc;
 
 use millstream_node_archive::{ArchiveError, Point, Until};
-use millstream_node_replica::{Freshness, OnProgress, Replayer};
+use millstream_node_archiver::{OnProgress, Replayer};
+use millstream_node_replica::Freshness;
 use millstream_objects::Retries;
 use millstream_streams::redis::table;
 use millstream_streams::undo::{KeyCopy, describe_retention};

@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use millstream_node_archive::ArchiveError;
-use millstream_node_replica::{Freshness, HoldKind, Released, Site};
+use millstream_node_archiver::{Released, Site};
+use millstream_node_replica::{Freshness, HoldKind};
 use millstream_streams::{ClusterHold, HoldSet, Reply, SetHold, Switch, mutant};
 
 use crate::audit::log::Action;
@@ -40,7 +41,7 @@ fn check_abort(switch: &Switch) -> Result<()> {
 impl Service {
     /// Ends the hold of this node or of its cluster, if there is one.
     pub async fn release(&self, caller: &Caller) -> Result<Released> {
-        let mut released = self.replica.release().await?;
+        let mut released = self.archiver.release().await?;
         if released.kind.is_none()
             && let Some(hold) = self.cluster_hold().await?
         {
@@ -61,7 +62,7 @@ impl Service {
         if !self.is_standby() {
             self.replica.reads().barrier(Freshness::Linearizable).await?;
         }
-        Ok(self.replica.site())
+        Ok(self.archiver.site())
     }
 
     /// Makes a step of the switch that leaves the cluster `cluster_id`.
@@ -82,16 +83,16 @@ impl Service {
             return Err(invalid(format!("this node is no {role} of the cluster {cluster_id}")));
         }
         // Only before the writes are stopped.
-        if let Some(problem) = self.replica.future_archive_problem().filter(|_| switch.successor_id.is_empty()) {
+        if let Some(problem) = self.archiver.future_archive_problem().filter(|_| switch.successor_id.is_empty()) {
             return Err(invalid(problem));
         }
         let done = match step {
             SwitchStep::CatchUp => {
                 return self
-                    .replica
+                    .archiver
                     .wait_for_standby(switch.stopped_at)
                     .await
-                    .map(|()| self.replica.site())
+                    .map(|()| self.archiver.site())
                     .map_err(Error::from);
             }
             SwitchStep::Stop => self.stop_writes(&switch.standby).await.map(|()| "stop the writes"),
@@ -109,7 +110,7 @@ impl Service {
         match self.cluster_hold().await? {
             _ if standby.is_empty() => Err(invalid("the name of the standby is missing")),
             None => {
-                let successor_id = self.replica.new_cluster_id();
+                let successor_id = self.archiver.new_cluster_id();
                 let switch = Switch {
                     successor_id,
                     standby: standby.to_owned(),
@@ -143,7 +144,7 @@ impl Service {
                     "this site is becoming the standby of the second one; start all its nodes with --standby-of, and release it then",
                 ));
             } else if let Ok(Ok(true)) =
-                tokio::time::timeout(SEARCH_TIME, self.replica.has_found_successor(&present)).await
+                tokio::time::timeout(SEARCH_TIME, self.archiver.has_found_successor(&present)).await
             {
                 return Err(invalid(
                     "this site is becoming the standby of the second one; release it when it has caught up",
@@ -155,16 +156,16 @@ impl Service {
     }
 
     async fn take_over(&self, switch: &Switch) -> Result<()> {
-        if self.replica.site().log_index < switch.stopped_at {
-            self.replica.wait_for_standby(switch.stopped_at).await?;
+        if self.archiver.site().log_index < switch.stopped_at {
+            self.archiver.wait_for_standby(switch.stopped_at).await?;
         }
-        let site = self.replica.site();
+        let site = self.archiver.site();
         let is_named =
             |it: &Switch| it.successor_id == switch.successor_id && Some(&it.standby) == site.standby.as_ref();
         let Some(logged) = site.switch.filter(is_named).filter(|_| switch.is_final) else {
             return Err(invalid("the cluster has not switched to this standby"));
         };
-        self.replica.release_standby(logged.successor_id, logged.stopped_at).await?;
+        self.archiver.release_standby(logged.successor_id, logged.stopped_at).await?;
         Ok(())
     }
 

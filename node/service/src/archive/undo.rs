@@ -5,7 +5,8 @@ use std::sync::Arc;
 
 use futures::{StreamExt, TryStreamExt};
 use millstream_node_archive::{ArchiveError, Until};
-use millstream_node_replica::{Freshness, OnProgress, Replay, Replayer};
+use millstream_node_archiver::{OnProgress, Replay, Replayer};
+use millstream_node_replica::Freshness;
 use millstream_streams::redis::table;
 use millstream_streams::undo::{KeyCopy, Loss, Losses, Plan, Planner, Selection, describe_retention, key_named_by};
 use millstream_streams::{ConfigureStream, Key, Refusal, Retention, Rules, State, ValueType, levels};
@@ -188,7 +189,7 @@ impl Service {
         let replaying = self.begin_replay(&undo.source, on_progress.clone()).await?;
         // Without the newest acknowledgements, an undo would deliver their entries again. So it waits longer than other calls.
         let end =
-            if replaying.end.is_some() { replaying.end } else { self.replica.flush_archive(6 * FLUSH_TIME).await };
+            if replaying.end.is_some() { replaying.end } else { self.archiver.flush_archive(6 * FLUSH_TIME).await };
         let end = end.ok_or_else(|| ArchiveError::Unavailable(BEHIND.to_owned()))?;
         let (replay, losses) = replaying.replayer.find_losses(undo.selection.clone(), undo.before, end).await?;
         let importer = Importer { service: self, caller, replay: Arc::new(replay), on_progress: &on_progress };
@@ -278,7 +279,7 @@ impl Service {
         losses: &Mutex<Losses>,
     ) -> Result<()> {
         self.catch_up(FLUSH_TIME).await;
-        let end = self.replica.flush_archive(6 * FLUSH_TIME).await;
+        let end = self.archiver.flush_archive(6 * FLUSH_TIME).await;
         replayer.discard(replay.catch_up(end.unwrap_or(0)).await?).await;
         let commands = losses.lock().take_late_commands();
         for command in commands {
@@ -315,7 +316,7 @@ impl Importer<'_> {
         };
         let state = if replaying.is_present { at_present(&self.replay.state) } else { replica.with_state(at_present) };
         let (mut planned, mut trimming, total) = (Vec::new(), Vec::new(), losses.len());
-        let undo_id = replica.random();
+        let undo_id = replica.world().random.next_u64();
         // A script that cancels a job finds it in no queue after the mistake, and so deletes only its hash.
         let cancelled =
             losses.iter().filter(|loss| loss.is_deleted_hash() && state.value_type(&loss.damage.key).is_none());

@@ -5,7 +5,7 @@ use std::ops::Range;
 
 use futures::{StreamExt, TryStreamExt};
 use millstream_node_archive::{Archive, ArchiveError, Folder, LogName};
-use millstream_node_replica::HistoryEvent;
+use millstream_node_archiver::HistoryEvent;
 use millstream_streams::Key;
 use millstream_streams::redis::table;
 

@@ -55,7 +55,7 @@ impl Service {
 
     /// Uploads `unsent`, and then the new records. An object stays in `unsent` until it is stored, so a retry adds no duplicate.
     async fn upload_records(&self, unsent: &mut VecDeque<(LogName, Bytes)>) -> Result<(), ArchiveError> {
-        let Some(archive) = self.replica.own_archive() else { return Ok(()) };
+        let Some(archive) = self.archiver.own_archive() else { return Ok(()) };
         for takes_new in [false, true] {
             if takes_new {
                 unsent.extend(objects(&self.audit_log.take()));

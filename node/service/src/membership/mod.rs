@@ -81,7 +81,7 @@ impl Service {
         users_at: u64,
     ) -> Result<ChangeOutcome, MembershipError> {
         let replica = &self.replica;
-        if replica.is_held_alone() {
+        if replica.standby().hold_of_node().is_some() {
             return Err(MembershipError::Refused { node_id: self.node_id(), problem: Refusal::Held.to_string() });
         }
         // A new leader may not have applied the last change of the users yet.

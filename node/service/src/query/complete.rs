@@ -32,7 +32,7 @@ impl Service {
         match self.answer_from_clone(operation, may_grow).await {
             // The store was replaced by a snapshot, or is damaged.
             Err(Error::Storage(BlockError::Missing { key })) => {
-                self.replica.with_segments(move |replica, _, _| replica.reads().lost_block(key)).await?;
+                self.archiver.with_segments(move |replica, _, _| replica.reads().lost_block(key)).await?;
                 self.answer_from_clone(operation, may_grow).await
             }
             reply => reply,
@@ -76,7 +76,7 @@ impl Service {
             Some(answered) => answered?,
             None => {
                 let (state, query) = (state.clone(), query.clone());
-                let reading = self.replica.with_segments(move |_, blocks, segments| {
+                let reading = self.archiver.with_segments(move |_, blocks, segments| {
                     run(plan(&state, &query)?, &segments.with(blocks), bytes_max)
                 });
                 Box::pin(reading).await??

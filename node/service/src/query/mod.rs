@@ -89,7 +89,7 @@ impl Service {
     /// Answers from the state as it is, on another thread. Downloads the segments that the query needs.
     async fn look_up_slowly(&self, query: &Query, bytes_max: usize) -> Result<Answered> {
         let query = query.clone();
-        self.replica
+        self.archiver
             .with_segments(move |replica, blocks, segments| {
                 run_stored(replica, &segments.with(blocks), &query, bytes_max)
             })

@@ -1,0 +1,79 @@
+//! Creates the first node of a new cluster from an archive.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use millstream_node_archive::{Archive, ArchiveError, Folder, Until, decode_rows};
+use millstream_node_config::Engine;
+use millstream_node_replica::stored::{begin_cluster, engine_in_coverage};
+use millstream_node_replica::{Restore, RestoreError, Restored};
+use millstream_node_storage::{DataDir, Restoring, StateDir};
+use millstream_node_types::NodeId;
+use millstream_node_world::World;
+
+use super::replay::{OnProgress, Replayer};
+
+/// Creates a data directory with the state at `until`. It is built elsewhere and renamed at the end, so an interrupted restore
+/// can be repeated.
+pub async fn restore_archive(
+    world: &World,
+    archive: Archive,
+    until: Until,
+    restore: &Restore,
+    on_progress: OnProgress,
+) -> Result<Restored, RestoreError> {
+    restore_with_members(world, archive, until, restore, None, on_progress).await
+}
+
+/// The same for a cluster that may have further `members`.
+pub(crate) async fn restore_with_members(
+    world: &World,
+    archive: Archive,
+    until: Until,
+    restore: &Restore,
+    members: Option<&BTreeMap<NodeId, String>>,
+    on_progress: OnProgress,
+) -> Result<Restored, RestoreError> {
+    let not_empty = || RestoreError::NotEmpty { path: restore.data_dir.clone() };
+    if !Restoring::is_possible(world, &restore.data_dir)? {
+        return Err(not_empty());
+    }
+    let restoring = Restoring::begin(world, &restore.data_dir)?.ok_or_else(not_empty)?;
+    let build = async {
+        let data_dir = DataDir::open(world, restoring.path(), restore.node_id)?;
+        let directory = Arc::new(StateDir::open(world, &data_dir.state_path(), restore.engine)?.0);
+        directory.allow_packs()?;
+        let replayer = Replayer::new(world, archive, directory.clone(), data_dir.state_path(), on_progress);
+        let mut replay = replayer.replay(until).await?;
+        replay.store_changes()?;
+        let log_index = replay.point().log_index;
+        drop(replay.state);
+        directory.prepare(&replay.generation)?;
+        let store = directory.switch_to(replay.generation)?;
+        let restored = begin_cluster(world, &data_dir, &*store, restore, members, log_index).await?;
+        Ok(Restored { digests_compared: replay.digests_compared, damaged_bases: replay.damaged_bases, ..restored })
+    };
+    let restored: Result<_, RestoreError> = Box::pin(build).await;
+    match restored {
+        Ok(_) => restoring.finish()?,
+        // The next restore removes what is left.
+        Err(_) => drop(world.fs.remove_dir_all(restoring.path())),
+    }
+    restored
+}
+
+/// The storage engine of the node that made the newest base; `None` if that base is missing or damaged.
+///
+/// # Errors
+///
+/// [`ArchiveError::Unavailable`], so that an outage does not select another engine.
+pub async fn engine_in_archive(archive: &Archive) -> Result<Option<Engine>, ArchiveError> {
+    let bases = archive.bases().await?;
+    let Some(&part) = bases.complete.last().and_then(|base| base.parts.first()) else { return Ok(None) };
+    let rows = match archive.get(Folder::Base, part).await.and_then(|object| decode_rows(&object)) {
+        Err(error @ ArchiveError::Unavailable(_)) => return Err(error),
+        rows => rows.unwrap_or_default(),
+    };
+    // The coverage row has the smallest key.
+    Ok(rows.first().and_then(|(_, row)| engine_in_coverage(row).ok()?))
+}
