@@ -449,6 +449,19 @@ fn the_console_imports_only_from_the_service() {
     assert_eq!(used, ["millstream-node-service"]);
 }
 
+#[test]
+fn the_protocols_reach_the_replica_only_through_the_service() {
+    for protocol in ["api", "resp"] {
+        let below = ["millstream-node-replica", "millstream-node-archiver", "millstream-node-storage"];
+        assert!(dependencies(protocol).iter().all(|name| !below.contains(&name.as_str())), "{protocol}");
+    }
+}
+
+#[test]
+fn the_lowest_layer_depends_on_no_other() {
+    assert!(dependencies("world").iter().all(|name| !name.starts_with("millstream")));
+}
+
 /// Checks the crate in `src`. Unit tests are exempt, because they drive one part through the layers above it.
 fn assert_imports_only_from_lower_layers(src: &str, layers: &[&[&str]]) {
     let sources = Crate::read(src);

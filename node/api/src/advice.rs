@@ -16,7 +16,7 @@ pub(super) fn complete(mut status: Status, service: &Service) -> Status {
         return status;
     }
     if is_refusal_by_hold(&status)
-        && let (Some(kind), Some(advice)) = (service.replica.hold(), service.hold_advice())
+        && let (Some(kind), Some(advice)) = (service.node().hold(), service.hold_advice())
     {
         return ApiError::held(kind, advice).into();
     }

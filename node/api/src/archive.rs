@@ -9,9 +9,9 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use futures::{Stream, StreamExt};
 use millstream_node_archive::Content;
-use millstream_node_replica::HoldKind;
-use millstream_node_service::{Caller, Error, Service, SwitchStep, Unavailable};
-use millstream_node_service::{Released, Site, Verification};
+use millstream_node_service::{
+    Caller, Error, HoldKind, Released, Service, Site, SwitchStep, Unavailable, Verification,
+};
 use millstream_node_transport::grpc::Handler;
 use millstream_node_world::spawn;
 use millstream_proto::admin::v1 as pb;

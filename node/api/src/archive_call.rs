@@ -2,8 +2,7 @@
 
 use bytes::Bytes;
 use millstream_node_archive::{Point, Window};
-use millstream_node_service::OnProgress;
-use millstream_node_service::{Caller, Service};
+use millstream_node_service::{Caller, OnProgress, Service};
 use millstream_proto::admin::v1 as pb;
 use millstream_streams::Key;
 use millstream_streams::limits::DATABASES;

@@ -8,8 +8,7 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use millstream_node_access::Caller;
 use millstream_node_config::Limits;
-use millstream_node_replica::Freshness;
-use millstream_node_service::{Answered, Service};
+use millstream_node_service::{Answered, Freshness, Service};
 use millstream_proto::v1 as pb;
 use millstream_streams::{Command, Query, Reply, RequestId, State};
 use prost::Message;
@@ -202,13 +201,13 @@ impl Api {
     pub(super) async fn permit_session(&self, caller: &Caller, session: Option<u64>) -> Result<()> {
         let Some(session) = session.filter(|_| !caller.is_unrestricted()) else { return Ok(()) };
         let is_own = |state: &State| state.session_owner(session).map(|owner| owner == caller.name());
-        if self.service.replica.with_state(is_own) == Some(true) {
+        if self.service.node().with_state(is_own) == Some(true) {
             return Ok(());
         }
         // This node may not have applied the command that opened it.
         let opened = self.service.barrier(Freshness::Local { min_applied_index: session });
         let is_known = matches!(tokio::time::timeout(SESSION_WAIT, opened).await, Ok(Ok(())));
-        match is_known && self.service.replica.with_state(is_own) != Some(false) {
+        match is_known && self.service.node().with_state(is_own) != Some(false) {
             true => Ok(()),
             false => Err(ApiError::session_not_found(session)),
         }
@@ -216,9 +215,9 @@ impl Api {
 
     /// Checks the permission again after a read, whose state may be newer than the first check.
     pub(super) fn still_permits(&self, caller: &Caller, command: &Command) -> Result<()> {
-        let replica = &self.service.replica;
-        if replica.reads().users_changed_at() != caller.users_at {
-            caller.renewed(&replica.reads().users(), command)?;
+        let node = self.service.node();
+        if node.users_changed_at() != caller.users_at {
+            caller.renewed(&node.users(), command)?;
         }
         Ok(())
     }
@@ -255,6 +254,6 @@ impl Api {
 
     /// Describes this node and how new its state is.
     pub(super) fn header(&self) -> pb::ResponseHeader {
-        response::header(&self.service.replica.position())
+        response::header(&self.service.node().position())
     }
 }

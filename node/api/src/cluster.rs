@@ -11,8 +11,10 @@ use bytes::Bytes;
 use futures::StreamExt;
 use millstream_node_access::Caller;
 use millstream_node_network::{MemberChange, MembersChanged, VOTERS_WAIT_MAX};
-use millstream_node_replica::{self as replica, AcceptableProblem, Replica, Role};
-use millstream_node_service::{Action, Error, Service, Unavailable};
+use millstream_node_service::{
+    AcceptableProblem, Action, BackupError, Error, HoldKind, LocalNode, Role, Service, Status as NodeStatus,
+    Unavailable,
+};
 use millstream_node_transport::grpc::Handler;
 use millstream_node_world::spawn;
 use millstream_proto::admin::v1 as pb;
@@ -53,7 +55,7 @@ pub(super) const BACKUP: &str = "/millstream.admin.v1.ClusterService/Backup";
 impl Api {
     fn get_status(&self, request: Bytes) -> RpcResult<Encoded> {
         let pb::GetStatusRequest {} = decode(request)?;
-        let (status, extension) = status(&self.service.replica);
+        let (status, extension) = status(self.service.node());
         // Protobuf reads two messages in a row as one with the fields of both.
         Ok(Response::new([status.encode_to_vec(), extension.encode_to_vec()].concat()))
     }
@@ -133,7 +135,7 @@ pub(super) fn backups(service: Service) -> Handler {
             if let Ok(caller) = super::credentials::of(&request) {
                 service.audit(&caller, Action::administrative("cluster|backup", ""));
             }
-            let parts = decode(request.into_inner()).map(|pb::BackupRequest {}| begin_backup(service.replica.clone()));
+            let parts = decode(request.into_inner()).map(|pb::BackupRequest {}| begin_backup(service.clone()));
             let encoded = parts.map(|parts| parts.map(|part| part.map(|part| part.encode_to_vec())));
             ready(encoded.map(Response::new).map_err(Status::from))
         });
@@ -141,10 +143,10 @@ pub(super) fn backups(service: Service) -> Handler {
     })
 }
 
-fn begin_backup(replica: Replica) -> ReceiverStream<Result<pb::BackupResponse, Status>> {
+fn begin_backup(service: Service) -> ReceiverStream<Result<pb::BackupResponse, Status>> {
     let (parts, sent) = mpsc::channel(BACKUP_AHEAD);
     spawn(async move {
-        if let Err(failure) = send_backup(&replica, &parts).await {
+        if let Err(failure) = send_backup(service.node(), &parts).await {
             // The client may be gone.
             let _ = parts.send(Err(failure.into())).await;
         }
@@ -154,14 +156,14 @@ fn begin_backup(replica: Replica) -> ReceiverStream<Result<pb::BackupResponse, S
 
 /// Sends a backup until it is complete or the client stops reading.
 async fn send_backup(
-    replica: &Replica,
+    node: LocalNode<'_>,
     parts: &mpsc::Sender<Result<pb::BackupResponse, Status>>,
 ) -> Result<(), ApiError> {
     let send = async |part| {
         let sending = parts.send(Ok(pb::BackupResponse { part: Some(part) }));
         matches!(tokio::time::timeout(BACKUP_IDLE, sending).await, Ok(Ok(())))
     };
-    let preparing = replica.storage().backup();
+    let preparing = node.backup();
     tokio::pin!(preparing);
     let backup = loop {
         tokio::select! {
@@ -181,7 +183,7 @@ async fn send_backup(
     let mut offset = 0;
     while offset < length {
         let data = backup.read(offset, BACKUP_CHUNK_BYTES.min(length - offset) as usize).await;
-        let data = data.map_err(replica::BackupError::Io)?;
+        let data = data.map_err(BackupError::Io)?;
         let crc32c = crc32c::crc32c(&data);
         let next = offset + data.len() as u64;
         if !send(Part::Chunk(pb::BackupChunk { offset, data, crc32c })).await {
@@ -204,10 +206,10 @@ fn node_ids(field: &str, ids: &[u64]) -> Result<BTreeSet<u64>, ApiError> {
     ids.iter().map(|id| node_id(field, *id)).collect()
 }
 
-fn status(replica: &Replica) -> (pb::GetStatusResponse, pb::StatusExtension) {
-    let status = replica.status();
-    let health_facts = replica.health().facts(&status);
-    let replica::Status {
+fn status(node: LocalNode<'_>) -> (pb::GetStatusResponse, pb::StatusExtension) {
+    let status = node.status();
+    let health_facts = node.health().facts(&status);
+    let NodeStatus {
         cluster_id,
         node_id,
         role,
@@ -275,9 +277,9 @@ fn status(replica: &Replica) -> (pb::GetStatusResponse, pb::StatusExtension) {
     extension.clock_offset_ms = Some(clock_offset_ms);
     extension.cluster_time_offset_ms = Some(cluster_time_offset_ms);
     extension.archive_lag_ms = archive.as_ref().map(|archive| archive.lag.as_millis() as u64);
-    extension.archive_problems = replica.health().archive_problems();
+    extension.archive_problems = node.health().archive_problems();
     extension.health_facts = health_facts;
-    extension.hold = hold.map_or("", replica::HoldKind::name).to_owned();
+    extension.hold = hold.map_or("", HoldKind::name).to_owned();
     extension.unoptimised = millstream_node_config::IS_UNOPTIMISED;
     (status, extension)
 }

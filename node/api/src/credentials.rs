@@ -68,7 +68,7 @@ pub(super) async fn permit_again(
     check: impl FnOnce(&Caller) -> Result<(), Denied>,
 ) -> Result<Caller, Denied> {
     service.update_users().await;
-    let caller = caller.current(&service.replica.reads().users())?;
+    let caller = caller.current(&service.node().users())?;
     check(&caller).inspect_err(|denied| {
         service.access.log.add(denied, caller.name(), action, RefusedIn::Request, String::new())
     })?;
@@ -77,7 +77,7 @@ pub(super) async fn permit_again(
 
 /// Resolves when the user of a call is deleted. A connection may have calls of several users, so it stays open.
 pub(super) async fn deleted(service: &Service, caller: &Caller) {
-    let mut users = service.replica.reads().watch_users();
+    let mut users = service.node().watch_users();
     // The sender lives as long as the service.
     let _ = users.wait_for(|users| caller.is_deleted(users)).await;
 }
@@ -96,7 +96,7 @@ pub(super) fn permission_of(caller: &Caller, path: &str) -> Result<&'static Comm
 
 async fn log_in(service: &Service, header: &HeaderValue, address: Option<IpAddr>) -> Result<Caller, Denied> {
     let Some((user, password)) = parse(header) else {
-        service.access.report_failed_login(&service.replica.reads().users(), address, "", &Denied::Malformed);
+        service.access.report_failed_login(&service.node().users(), address, "", &Denied::Malformed);
         return Err(Denied::Malformed);
     };
     let caller = service.log_in(address, &user, &password).await;
@@ -109,7 +109,7 @@ fn authenticated(service: &Service, header: &HeaderValue, connection: &Connectio
     let known = memory.as_ref().and_then(|memory| memory.downcast_ref::<Known>());
     if let Some(Known { header: known, caller }) = known
         && known == header
-        && caller.users_at == service.replica.reads().users_changed_at()
+        && caller.users_at == service.node().users_changed_at()
     {
         return Ok(caller.clone());
     }

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use millstream_node_access::Caller;
-use millstream_node_replica::Freshness;
+use millstream_node_service::Freshness;
 use millstream_proto::v1 as pb;
 use millstream_streams::limits::NAME_BYTES_MAX;
 use millstream_streams::redis::table;
@@ -86,7 +86,7 @@ impl Api {
     /// Passes a read barrier. Returns the caller as of the state after it, which may be newer than the first permission.
     async fn after_barrier(&self, caller: &Caller, freshness: Freshness) -> Result<Caller> {
         self.service.barrier(freshness).await?;
-        Ok(caller.current(&self.service.replica.reads().users())?)
+        Ok(caller.current(&self.service.node().users())?)
     }
 
     fn report_rows(&self, groups: &[GroupReport]) -> Vec<pb::GroupReport> {

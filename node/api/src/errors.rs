@@ -7,8 +7,7 @@ use std::time::Duration;
 
 use millstream_node_access::Denied;
 use millstream_node_archive::ArchiveError;
-use millstream_node_replica::{BackupError, HoldKind, LeaderHint, MembershipError, Unavailable};
-use millstream_node_service::Error;
+use millstream_node_service::{BackupError, Error, HoldKind, LeaderHint, MembershipError, Unavailable};
 use millstream_proto::reasons;
 use millstream_proto::v1::{ErrorReason, OperationError};
 use millstream_streams::limits::{PRODUCER_BYTES_MAX, REQUEST_KEYS_BYTES_MAX};

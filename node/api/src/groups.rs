@@ -5,7 +5,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use millstream_node_access::Caller;
 use millstream_node_config::Limits;
-use millstream_node_replica::Freshness;
+use millstream_node_service::{Blocking, Freshness};
 use millstream_proto::v1 as pb;
 use millstream_streams::limits::GROUP_READ_STREAMS_MAX;
 use millstream_streams::{
@@ -464,7 +464,10 @@ impl Api {
         self.permit_session(caller, session_of(identity)).await?;
         let Command::ReadGroup(read) = &command else { return Err(ApiError::mismatched().into()) };
         let cancel = credentials::deleted(&self.service, caller);
-        let delivered = self.service.read_group(identity, caller, read.clone(), deadline, cancel, &|| {}).await;
+        let delivered = self
+            .service
+            .execute_waiting(identity, caller, &read.clone().into(), Blocking::until(deadline, cancel))
+            .await;
         let Some(committed) = delivered.map_err(ApiError::from)? else {
             self.still_permits(caller, &command)?;
             let empty = |read: &GroupRead| pb::StreamDelivery { stream: read.stream.to_string(), entries: Vec::new() };
@@ -496,12 +499,12 @@ impl Api {
         if read.no_ack || response.streams.iter().flat_map(|stream| &stream.entries).all(|entry| entry.token != 0) {
             return;
         }
-        let replica = &self.service.replica;
-        if replica.with_state(|state| state.applied_index() < log_index) {
+        let node = self.service.node();
+        if node.with_state(|state| state.applied_index() < log_index) {
             let applied = tokio::time::timeout_at(deadline, self.service.barrier(Freshness::Linearizable));
             let Ok(Ok(())) = Box::pin(applied).await else { return };
         }
-        replica.with_state(|state| {
+        node.with_state(|state| {
             for (GroupRead { stream, .. }, delivery) in read.streams.iter().zip(&mut response.streams) {
                 let find = state.deliveries_of(stream, &read.group, &read.consumer);
                 for delivered in delivery.entries.iter_mut().filter(|delivered| delivered.token == 0) {

@@ -1,15 +1,14 @@
 //! Whether this node can serve calls, for load balancers and orchestrators (`grpc.health.v1`).
 //!
 //! The empty service name, which load balancers ask for unless told otherwise, and the names of the other services say
-//! whether a call can succeed now: see [`Replica::health`](millstream_node_replica::Replica::health). [`WRITES`] also needs a node
+//! whether a call can succeed now: see [`Replica::health`](millstream_node_service::Replica::health). [`WRITES`] also needs a node
 //! that is not held.
 //! `millstream.admin.v1.ClusterService` answers without a leader, so its name says that the node runs: serving until it begins
 //! to stop. An orchestrator that restarts nodes asks for that one.
 
 use std::time::Duration;
 
-use millstream_node_replica::Unhealthy;
-use millstream_node_service::Service;
+use millstream_node_service::{Service, Unhealthy};
 use millstream_node_world::spawn;
 use millstream_proto::admin::v1::cluster_service_server as cluster;
 use tonic_health::ServingStatus;
@@ -36,12 +35,12 @@ pub(super) fn service() -> (HealthServer<impl Health>, HealthReporter) {
 /// Reports what the replica says for all `services`, until it stops.
 pub(super) fn follow(service: Service, reporter: HealthReporter, services: Vec<String>) {
     spawn(async move {
-        let replica = &service.replica;
+        let node = service.node();
         let (mut reported, mut reported_writes) = (None, None);
         loop {
             // Subscribed before the check, so that a later change is not missed.
-            let changed = replica.leader().changed();
-            let health = replica.health().check();
+            let changed = node.leadership_changed();
+            let health = node.health().check();
             let serves = health.is_ok();
             let runs = health != Err(Unhealthy::Stopping);
             // Each report is sent to the clients that watch.

@@ -115,7 +115,7 @@ pub fn dismissal(service: Service) -> Dismissal {
                 biased;
                 _ = service.obstructed() => {}
                 // Calls fail from now on, and the retries of a stub would soon be used up.
-                () = service.replica.leader().cut_off() => {}
+                () = service.node().cut_off() => {}
             }
         })
     })

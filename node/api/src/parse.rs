@@ -8,7 +8,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use millstream_node_replica::Freshness;
+use millstream_node_service::Freshness;
 use millstream_proto::v1 as pb;
 use millstream_streams::limits::{COUNT_MAX, FIELDS_MAX, GROUP_READ_STREAMS_MAX, IDS_MAX};
 use millstream_streams::{

@@ -1,7 +1,7 @@
 //! Parts of responses, from the values of the state machine.
 
 use bytes::Bytes;
-use millstream_node_replica::{Committed, Position};
+use millstream_node_service::{Committed, Position};
 use millstream_proto::v1 as pb;
 use millstream_streams::{Entry, EntryId, Fields, Removal};
 

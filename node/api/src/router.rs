@@ -17,7 +17,7 @@ use futures::TryFutureExt;
 use futures::future::ready;
 use http::{HeaderMap, HeaderName, Request, Response};
 use millstream_node_access::{Caller, Origin};
-use millstream_node_replica::{Leadership, Unavailable};
+use millstream_node_service::{Leadership, Unavailable};
 use millstream_node_transport::grpc::{self, Handler, ResponseFuture};
 use millstream_node_world::Connection;
 use millstream_proto::internal::v1::raft_service_server;
@@ -166,10 +166,10 @@ impl Router {
         if !headers.contains_key(FORWARDED) {
             return None;
         }
-        let replica = &self.api.service.replica;
-        match replica.leader().current() {
+        let node = self.api.service.node();
+        match node.leadership() {
             Leadership::Leader { .. } => None,
-            _ if !replica.is_ready() => Some(Unavailable::NotReady.into()),
+            _ if !node.is_ready() => Some(Unavailable::NotReady.into()),
             Leadership::Follower { leader } => Some(ApiError::not_leader(leader)),
             Leadership::NoLeader => Some(Unavailable::NoLeader.into()),
         }

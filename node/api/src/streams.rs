@@ -423,11 +423,11 @@ impl Api {
         let after = page_token(&token, prefix.as_ref())?;
         self.service.barrier(freshness).await.map_err(ApiError::from)?;
         // The state may be newer than the permission.
-        let caller = caller.current(&self.service.replica.reads().users()).map_err(ApiError::from)?;
+        let caller = caller.current(&self.service.node().users()).map_err(ApiError::from)?;
         caller.check(const { table::named("scan") }, [].into_iter()).map_err(ApiError::from)?;
         // One more than asked for shows whether there is a next page.
         let mut found =
-            self.service.replica.with_state(|state| state.list_streams(prefix.as_ref(), after.as_ref(), count + 1));
+            self.service.node().with_state(|state| state.list_streams(prefix.as_ref(), after.as_ref(), count + 1));
         let more = count < found.len();
         found.truncate(count);
         // At least one, or the next page would be this one again.

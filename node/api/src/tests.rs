@@ -5,7 +5,7 @@
 use std::time::Duration;
 
 use millstream_node_config::Limits;
-use millstream_node_replica::Freshness;
+use millstream_node_service::Freshness;
 use millstream_proto::v1 as pb;
 use millstream_proto::v1::ErrorReason::{InvalidArgument, LimitExceeded};
 use millstream_streams::{Command, DeliveryTime, EntryId, NackMode, NewId, Query, References};

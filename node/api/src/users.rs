@@ -21,7 +21,7 @@ impl UserService for Api {
             Ok(ChangeUsers { set: vec![users.changed(&name, &rules).map_err(invalid)?], delete: Vec::new() })
         };
         self.service.change_users::<ApiError>(&caller, change).await?;
-        let users = self.service.replica.reads().users();
+        let users = self.service.node().users();
         let user = users.get(&name).map(|account| described(&account.user));
         Ok(Response::new(pb::SetUserResponse { user }))
     }
@@ -39,7 +39,7 @@ impl UserService for Api {
     async fn list_users(&self, request: Request<pb::ListUsersRequest>) -> RpcResult<pb::ListUsersResponse> {
         let caller = credentials::of(&request)?;
         self.service.update_users().await;
-        let users = self.service.replica.reads().users();
+        let users = self.service.node().users();
         // The update may have withdrawn the permission.
         let action = const { table::named("acl|list") };
         caller.current(&users).and_then(|caller| caller.account.check_action(action)).map_err(ApiError::from)?;

@@ -3,8 +3,7 @@
 use millstream_node_access::Denied;
 use millstream_node_archive::ArchiveError;
 use millstream_node_metrics as metrics;
-use millstream_node_replica::Unavailable;
-use millstream_node_service::{Error, Service};
+use millstream_node_service::{Error, Service, Unavailable};
 use millstream_streams::Refusal;
 use millstream_streams::redis::arguments::ErrorReply;
 use millstream_streams::redis::{Resp, encode};

@@ -132,7 +132,7 @@ impl Connection {
         let service = &self.server.service;
         let caller = match &self.caller {
             _ if self.server.options.sentinel_without_auth => return Ok(()),
-            Some(caller) => caller.current(&service.replica.reads().users()),
+            Some(caller) => caller.current(&service.node().users()),
             None => service.anonymous(),
         };
         caller.map(drop).map_err(|why| ErrorReply::new(errors::denied(&why)))

@@ -1,5 +1,15 @@
 //! Commands and queries of clients, for the gRPC API, the RESP server and the console alike. Each of them calls a [`Service`].
 //!
+//! There are four ways to execute a command. To follow XADD, begin with the first:
+//!
+//! | method | use |
+//! |---|---|
+//! | [`Service::execute`] | one command in a log entry of its own |
+//! | [`Service::execute_coalesced`] | one command that may share its entry with those of other callers |
+//! | [`Service::execute_pipeline`] | several commands of one caller in one entry |
+//! | [`Service::execute_waiting`] | a group read or a pop that waits until it finds something |
+//!
+//! - [`local_node`] is all that a protocol sees of the replica.
 //! - [`routing`] runs a command on the leader, wherever that is. The request id of the client, or for clients of Redis one from a
 //!   session of this node, makes it safe to send the command again after a lost answer or a change of leaders.
 //! - [`pipeline`] executes independent commands as one log entry, also those of concurrent Redis clients.
@@ -16,6 +26,7 @@ mod archive;
 mod audit;
 mod diagnostics;
 mod leader;
+mod local_node;
 mod measure;
 mod membership;
 mod obstacle;
@@ -42,6 +53,7 @@ pub use diagnostics::{Amount, ClusterView, Examined, Explanation, NodeView, Repo
 use diagnostics::{LetterCounts, ReportCache, Trends};
 pub use leader::LeaderCalls;
 use leader::questions::Followers;
+pub use local_node::LocalNode;
 use measure::limit_refusals::LimitWarnings;
 pub use measure::operations;
 use measure::redeliveries::Redeliveries;
@@ -54,8 +66,11 @@ pub use millstream_node_archiver::OnProgress;
 pub use millstream_node_archiver::{History, HistoryEvent, Released, Site, Verification};
 use millstream_node_config::Limits;
 use millstream_node_metrics::Metrics;
-pub use millstream_node_replica::Unavailable;
-use millstream_node_replica::{Committed, Freshness, LeaderHint, Leadership, Replica};
+use millstream_node_replica::Replica;
+pub use millstream_node_replica::{
+    AcceptableProblem, BackupError, Committed, Freshness, HoldKind, LeaderHint, Leadership, MemberStatus,
+    MembershipError, Position, Role, Status, Unavailable, Unhealthy,
+};
 use millstream_node_transport::Tls;
 use millstream_node_watch::Full;
 use millstream_streams::{BlockError, ClusterLimit, Refusal};
@@ -63,6 +78,7 @@ pub use obstacle::{CONNECTION_AGE_MIN, Obstacle};
 use pipeline::coalesce_queue::CoalesceQueue;
 pub use query::Answered;
 use routing::sessions::Sessions;
+pub use routing::waiting::Blocking;
 pub use scripts::SCRIPTS_DISABLED;
 use scripts::queue::Scripts;
 use tokio::sync::{Semaphore, watch};
@@ -152,7 +168,7 @@ struct Timeouts {
 /// Executes commands and queries. Cheap to clone; clones share their sessions.
 #[derive(Clone)]
 pub struct Service {
-    pub replica: Replica,
+    replica: Replica,
     archiver: Archiver,
     pub limits: Limits,
     pub access: Arc<Access>,

@@ -37,12 +37,12 @@ async fn answer<B>(service: &Service, request: &Request<B>) -> Response<Full<Byt
         response.headers_mut().insert(ALLOW, HeaderValue::from_static("GET, HEAD"));
         return response;
     }
-    let replica = &service.replica;
+    let node = service.node();
     match request.uri().path() {
         // An orchestrator restarts a node that is not alive, so this does not depend on other nodes.
-        "/livez" if replica.is_ready() => respond(StatusCode::OK, "ok\n"),
+        "/livez" if node.is_ready() => respond(StatusCode::OK, "ok\n"),
         "/livez" => respond(StatusCode::SERVICE_UNAVAILABLE, "the node stops\n"),
-        "/readyz" => match replica.health().check() {
+        "/readyz" => match node.health().check() {
             Ok(()) => respond(StatusCode::OK, "ok\n"),
             Err(reason) => respond(StatusCode::SERVICE_UNAVAILABLE, format!("{reason}\n")),
         },

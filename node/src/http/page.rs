@@ -5,8 +5,7 @@ use std::sync::atomic::Ordering;
 use millstream_health::Kind;
 use millstream_node_access::Access;
 use millstream_node_metrics::Metrics;
-use millstream_node_replica::{Leadership, Role, Status};
-use millstream_node_service::{Answered, Service};
+use millstream_node_service::{Answered, Leadership, Role, Service, Status};
 use millstream_node_watch::Channels;
 use millstream_node_world::MARKS;
 use millstream_streams::ClusterLimit;
@@ -24,19 +23,19 @@ const PENDING_MAX: u32 = 100;
 
 /// All metrics.
 pub(super) async fn read(service: &Service) -> Vec<Family> {
-    let mut all = replica(service, &service.replica.status());
+    let mut all = replica(service, &service.node().status());
     if let Some(metrics) = &service.metrics {
         all.extend(work(metrics));
     }
     all.extend(access(&service.access));
-    all.extend(subscriptions(service.replica.watch().channels()));
+    all.extend(subscriptions(service.node().watch().channels()));
     all.extend(data(service).await);
     all
 }
 
 fn replica(service: &Service, status: &Status) -> Vec<Family> {
     let leads = matches!(status.role, Role::Leader);
-    let has_leader = service.replica.leader().current() != Leadership::NoLeader;
+    let has_leader = service.node().leadership() != Leadership::NoLeader;
     // 0 until the member has answered this leader.
     let lag = |matched: Option<u64>| {
         matched.filter(|matched| 0 < *matched).map(|matched| status.last_log_index.saturating_sub(matched) as f64)
@@ -44,7 +43,7 @@ fn replica(service: &Service, status: &Status) -> Vec<Family> {
     let others = || status.members.iter().filter(|member| member.node_id != status.node_id);
     let members = |voter| status.members.iter().filter(|member| member.voter == voter).count() as f64;
     let log = &status.log_counts;
-    let problems = service.replica.health().problems();
+    let problems = service.node().health().problems();
     let count = |kind| problems.iter().filter(|problem| problem.kind == kind).count() as f64;
     let archive_problems = Some(count(Kind::Archive)).filter(|count| status.archive.is_some() || 0.0 < *count);
     vec![
@@ -102,7 +101,7 @@ fn replica(service: &Service, status: &Status) -> Vec<Family> {
             "empty_start",
             "Whether the cluster began empty beside the archive of an earlier one, until that is accepted",
         )
-        .value(f64::from(service.replica.health().has_empty_start())),
+        .value(f64::from(service.node().health().has_empty_start())),
         Family::gauge("offloaded_entries", "Entries that are only in the object store")
             .value(offloaded(service, |info| info.offloaded_entries)),
         Family::gauge("offloaded_bytes", "Size of the offloaded entries before compression")
@@ -113,9 +112,8 @@ fn replica(service: &Service, status: &Status) -> Vec<Family> {
             .value(f64::from(status.hold.is_some())),
         Family::counter("log_entries", "Entries written to the log").count(log.entries),
         Family::counter("log_bytes", "Bytes written to the log").count(log.bytes),
-        Family::histogram("log_sync_seconds", "Duration of the syncs of the log")
-            .record(service.replica.storage().sync_times()),
-        Family::gauge("disk_free_bytes", "Free space for data").value(service.replica.storage().free_bytes() as f64),
+        Family::histogram("log_sync_seconds", "Duration of the syncs of the log").record(service.node().sync_times()),
+        Family::gauge("disk_free_bytes", "Free space for data").value(service.node().free_bytes() as f64),
         Family::gauge("memory_bytes", "Resident memory of the process")
             .value(millstream_node_metrics::resident_bytes() as f64),
         Family::counter("scrubs", "Complete checks of all stored data for damage").count(status.scrub.rounds),
@@ -186,7 +184,7 @@ fn subscriptions(channels: &Channels) -> Vec<Family> {
 
 /// The streams and groups.
 async fn data(service: &Service) -> Vec<Family> {
-    let (count, streams) = service.replica.with_state(|state| {
+    let (count, streams) = service.node().with_state(|state| {
         let listed = state.list_streams(None, None, STREAMS_MAX).into_iter();
         let info = listed.filter_map(|found| Some((state.stream_info(&found.stream).ok()?, found.stream)));
         (state.stream_count(), info.collect::<Vec<_>>())
@@ -209,12 +207,12 @@ async fn data(service: &Service) -> Vec<Family> {
         for group in groups {
             let labels = [("stream", stream.to_string()), ("group", group.group.to_string())];
             // After an XDEL ahead of the group, Redis's rules give no lag. An alert needs one.
-            let estimate = || service.replica.with_state(|state| state.estimate_lag(stream, &group.group).ok());
+            let estimate = || service.node().with_state(|state| state.estimate_lag(stream, &group.group).ok());
             lag.extend(group.lag.or_else(estimate).map(|lag| (labels.clone(), lag as f64)));
-            let policy = service.replica.with_state(|state| state.policy_info(stream, &group.group).ok());
+            let policy = service.node().with_state(|state| state.policy_info(stream, &group.group).ok());
             policies.extend(policy.filter(|it| it.policy.is_some() || it.paused).map(|it| (labels.clone(), it)));
             let now_ms = service.now_ms();
-            let report = service.replica.with_state(|state| state.group_report(stream, &group.group, now_ms).ok());
+            let report = service.node().with_state(|state| state.group_report(stream, &group.group, now_ms).ok());
             trimmed.extend(report.map(|report| (labels.clone(), Value::Count(report.trimmed_unread))));
             let again = redeliveries.get(&(stream.clone(), group.group.clone())).copied().unwrap_or(0);
             redelivered.push((labels.clone(), Value::Count(again)));
@@ -246,14 +244,14 @@ async fn data(service: &Service) -> Vec<Family> {
     let entries = streams.iter().map(|(info, stream)| (of_stream(stream), info.length as f64));
     let added = streams.iter().map(|(info, stream)| (of_stream(stream), Value::Count(info.entries_added)));
     let bytes = streams.iter().map(|(info, stream)| (of_stream(stream), info.bytes as f64));
-    let scheduled: Vec<_> = service.replica.with_state(|state| {
+    let scheduled: Vec<_> = service.node().with_state(|state| {
         let counts = streams.iter().map(|(_, stream)| (stream, state.scheduled_count(stream)));
         counts.filter(|(_, count)| 0 < *count).map(|(stream, count)| (of_stream(stream), count as f64)).collect()
     });
     let next_due =
         streams.iter().filter_map(|(_, stream)| Some((of_stream(stream), seconds_until_due(service, stream)?)));
     let (keys, (value_bytes, value_bytes_max)) = service
-        .replica
+        .node()
         .with_state(|state| ((0..DATABASES).map(|db| state.key_count(db)).sum::<usize>(), state.value_memory()));
     let mut families = vec![
         Family::gauge("keys", "Number of keys of all types").value(keys as f64),
@@ -350,5 +348,5 @@ fn policy_families(groups: &[([(&'static str, String); 2], PolicyInfo)]) -> Vec<
 
 /// The sum of a figure over the streams that may have segments.
 fn offloaded(service: &Service, figure: fn(&OffloadInfo) -> u64) -> f64 {
-    service.replica.with_state(|state| state.offload_infos().map(|(_, info)| figure(&info)).sum::<u64>() as f64)
+    service.node().with_state(|state| state.offload_infos().map(|(_, info)| figure(&info)).sum::<u64>() as f64)
 }

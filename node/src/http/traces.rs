@@ -72,7 +72,7 @@ async fn post(world: &World, collector: &str, body: String) -> io::Result<()> {
 
 /// The message with the complete traces, if there are any. `epoch`: the Unix time at which the node's monotonic clock was 0.
 fn body(service: &Service, traces: &Traces, last_call: Duration, epoch: Duration) -> Option<Value> {
-    let position = service.replica.position();
+    let position = service.node().position();
     let entries = traces.take(last_call);
     let spans: Vec<_> = entries
         .iter()

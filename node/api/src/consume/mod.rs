@@ -15,8 +15,7 @@ use bytes::Bytes;
 use futures::StreamExt;
 use futures::future::ready;
 use millstream_node_access::Caller;
-use millstream_node_replica::{Committed, Freshness, Unavailable};
-use millstream_node_service::{Obstacle, Service};
+use millstream_node_service::{Blocking, Committed, Freshness, Obstacle, Service, Unavailable};
 use millstream_node_transport::grpc::Handler;
 use millstream_node_world::spawn;
 use millstream_proto::v1 as pb;
@@ -92,7 +91,7 @@ async fn serve(
         biased;
         consumed = consume(&api, caller, requests, &responses, stopping) => consumed,
         // The client continues at another node, and repeats the settlements that were not confirmed.
-        () = api.service.replica.leader().cut_off() => Err(Unavailable::NoLeader.into()),
+        () = api.service.node().cut_off() => Err(Unavailable::NoLeader.into()),
     };
     if let Err(error) = consumed {
         // The client may be gone.
@@ -216,7 +215,7 @@ impl<'a> Consumer<'a> {
         };
         api.service.barrier(Freshness::Linearizable).await?;
         // Before `started`, after which clients reconnect without a pause. A standby may also lack the group.
-        if api.service.replica.hold().is_some() {
+        if api.service.node().hold().is_some() {
             return Err(Refusal::Held.into());
         }
         consumer.permit(&consumer.read(1, 0).into()).await?;
@@ -237,10 +236,10 @@ impl<'a> Consumer<'a> {
 
     /// Checks a command against the current users, and returns the caller as of those.
     async fn permit(&self, command: &Command) -> Result<Caller> {
-        let replica = &self.api.service.replica;
+        let node = self.api.service.node();
         let mut caller = self.caller.lock().clone();
-        if caller.users_at != replica.reads().users_changed_at() {
-            caller = caller.current(&replica.reads().users())?;
+        if caller.users_at != node.users_changed_at() {
+            caller = caller.current(&node.users())?;
             *self.caller.lock() = caller.clone();
         }
         Ok(self.api.permit(&caller, command).await?.into_owned())
@@ -248,7 +247,7 @@ impl<'a> Consumer<'a> {
 
     /// The lease of the group, by the state of this node.
     fn lease_ms(&self) -> Result<u64> {
-        let info = self.api.service.replica.with_state(|state| state.policy_info(&self.stream, &self.group))?;
+        let info = self.api.service.node().with_state(|state| state.policy_info(&self.stream, &self.group))?;
         let problem = "needs a policy with a lease, so that the entries of a broken call are delivered again";
         info.policy.and_then(|policy| policy.lease_ms).ok_or_else(|| ApiError::invalid("group", problem))
     }
@@ -284,7 +283,8 @@ impl<'a> Consumer<'a> {
             let lease_ms = self.lease_ms()?;
             let deadline = Instant::now() + READ_WAIT;
             let cancel = self.left(Phase::Delivering);
-            if let Some(committed) = self.api.service.read_group(None, &caller, read, deadline, cancel, &|| {}).await? {
+            let blocking = Blocking::until(deadline, cancel);
+            if let Some(committed) = self.api.service.execute_waiting(None, &caller, &read.into(), blocking).await? {
                 // The policy may have changed during the wait.
                 self.pass_on(committed, self.lease_ms().unwrap_or(lease_ms)).await?;
             }
@@ -313,7 +313,7 @@ impl<'a> Consumer<'a> {
             if tokio::time::timeout(pause, self.window_freed.notified()).await.is_ok() {
                 continue;
             }
-            self.api.service.replica.with_state(|state| {
+            self.api.service.node().with_state(|state| {
                 if std::mem::replace(&mut searched_at, state.applied_index()) != searched_at {
                     let find = state.deliveries_of(&self.stream, &self.group, &self.name);
                     // The token does not matter: XCLAIM by the same consumer changes it, and the client still has the entry.

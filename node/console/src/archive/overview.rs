@@ -37,7 +37,7 @@ pub(crate) async fn show(visit: &Visit) -> Result<Response> {
 pub(super) async fn with_problem(visit: &Visit, problem: Option<String>) -> Result<Response> {
     let Visit { service, caller, frame, form, background, .. } = visit;
     check(visit, READ)?;
-    let has_archive = frame.is_standby || service.replica.config().archive.store.is_some();
+    let has_archive = frame.is_standby || service.node().config().archive.store.is_some();
     let content = background.listing.content(service).await;
     let tasks = background.tasks.all();
     let is_final = content.is_some() && !tasks.iter().any(|task| task.is_running());

@@ -7,8 +7,7 @@
 
 use std::time::Duration;
 
-use millstream_node_replica::Unavailable;
-use millstream_node_service::{self as service, Error};
+use millstream_node_service::{self as service, Error, Unavailable};
 use tokio::time::Instant;
 
 /// The deadline of the requests that a connection has received.

@@ -4,7 +4,7 @@ use std::io;
 use std::time::Duration;
 
 use bytes::Bytes;
-use millstream_node_replica::Committed;
+use millstream_node_service::Committed;
 use millstream_streams::redis::CommandSpec;
 use millstream_streams::redis::Resp;
 use millstream_streams::redis::call::Call;

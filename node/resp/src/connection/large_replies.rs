@@ -4,7 +4,7 @@ use std::io;
 use std::pin::pin;
 use std::time::Duration;
 
-use millstream_node_replica::Committed;
+use millstream_node_service::Committed;
 use millstream_streams::{Answer, Batched, Command, Outcome, Reply};
 use tokio::sync::OwnedMutexGuard;
 use tokio::time::timeout;

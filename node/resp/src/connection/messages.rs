@@ -97,7 +97,7 @@ impl Connection {
 
     /// Returns false if the user has been disabled, or has lost the permission for one of the subscriptions.
     fn permits_subscriptions(&mut self) -> bool {
-        let users = self.server.service.replica.reads().users();
+        let users = self.server.service.node().users();
         let Some(subscriptions) = self.subscriptions.as_mut().filter(|it| it.users_at != users.changed_at) else {
             return true;
         };
@@ -114,7 +114,7 @@ impl Connection {
         let client = self.client.id;
         match why {
             Closed::TooSlow => {
-                self.server.service.replica.watch().channels().slow_subscribers.fetch_add(1, Ordering::Relaxed);
+                self.server.service.node().watch().channels().slow_subscribers.fetch_add(1, Ordering::Relaxed);
                 tracing::warn!(client, limit_bytes = UNREAD_BYTES_MAX, "a slow subscriber is disconnected");
                 // Its output must not stay in memory until it is read.
                 self.client.kill();

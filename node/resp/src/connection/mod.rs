@@ -39,8 +39,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use millstream_node_access::{Caller, Denied};
 use millstream_node_config::{RespMode, RespOptions};
-use millstream_node_replica::Unavailable;
 use millstream_node_service as service;
+use millstream_node_service::Unavailable;
 use millstream_node_world::BoxedIo;
 use millstream_streams::redis::CommandSpec;
 use millstream_streams::redis::{Resp, Version};
@@ -159,7 +159,7 @@ pub(crate) async fn serve(server: Arc<Server>, io: BoxedIo, mut stop: watch::Rec
         multi: None,
         watched: Vec::new(),
         subscriptions: None,
-        users_at: server.service.replica.reads().users_changed_at(),
+        users_at: server.service.node().users_changed_at(),
         caller: server.service.anonymous(),
         last_write: 0,
         deliveries: Deliveries::default(),
@@ -172,7 +172,7 @@ pub(crate) async fn serve(server: Arc<Server>, io: BoxedIo, mut stop: watch::Rec
         server,
     };
     connection.publish_user();
-    connection.client.with_info(|info| info.first_hold = connection.server.service.replica.hold());
+    connection.client.with_info(|info| info.first_hold = connection.server.service.node().hold());
     let _counted = connection.server.service.metrics.as_ref().map(|metrics| metrics.redis_clients.clone());
     let client = connection.client.clone();
     let ended = {
@@ -226,7 +226,7 @@ impl Connection {
                 if self.wire.is_between_requests() {
                     self.deadline = Deadline::default();
                     // Most clients stay with a node that answers with errors.
-                    if self.server.service.replica.leader().is_cut_off() {
+                    if self.server.service.node().is_cut_off() {
                         self.disconnect_unavailable(&Unavailable::NoLeader);
                     }
                 }
@@ -335,12 +335,12 @@ impl Connection {
 
     /// The error for a request or a reply that exceeds a limit of the cluster.
     fn limit_error(&self, limit: ClusterLimit) -> String {
-        format!("ERR {}", self.server.service.replica.reads().cluster_limits().refusal(limit))
+        format!("ERR {}", self.server.service.node().cluster_limits().refusal(limit))
     }
 
     /// The current value of a limit of the cluster.
     fn limit(&self, limit: ClusterLimit) -> usize {
-        usize::try_from(self.server.service.replica.reads().cluster_limits().get(limit)).unwrap_or(usize::MAX)
+        usize::try_from(self.server.service.node().cluster_limits().get(limit)).unwrap_or(usize::MAX)
     }
 
     /// Updates the bytes that this connection holds: input and replies that wait, queued commands, current requests.

@@ -25,7 +25,7 @@ impl Connection {
             }
             [Command::Publish(publish)] => {
                 let receivers =
-                    self.server.service.replica.watch().channels().receivers(&publish.channel, publish.is_sharded);
+                    self.server.service.node().watch().channels().receivers(&publish.channel, publish.is_sharded);
                 operation.set_reply(encode::integer(receivers as u64));
             }
             _ => {}
@@ -34,7 +34,7 @@ impl Connection {
 
     /// PUBSUB. It needs no leader.
     fn describe_own_subscribers(&self, read: &ChannelRead) -> Resp {
-        let channels = self.server.service.replica.watch().channels();
+        let channels = self.server.service.node().watch().channels();
         match read {
             ChannelRead::Count(kind) => encode::integer(channels.names(*kind) as u64),
             ChannelRead::Subscribers(kind, names) => {

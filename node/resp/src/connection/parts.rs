@@ -4,8 +4,7 @@ use std::future::Future;
 
 use millstream_node_access::Caller;
 use millstream_node_network::Committed;
-use millstream_node_replica::Freshness;
-use millstream_node_service::{self as service, Error};
+use millstream_node_service::{self as service, Blocking, Error, Freshness};
 use millstream_streams::limits::{ENTRY_REPLY_BYTES_MAX, GROUP_READ_STREAMS_MAX};
 use millstream_streams::redis::call::Executed;
 use millstream_streams::redis::encode;
@@ -45,8 +44,7 @@ impl Gathered {
     /// Returns true if further entries are left for the next call of the client.
     fn is_full(&self, server: &Server) -> bool {
         ENTRY_REPLY_BYTES_MAX <= self.entries.iter().flatten().map(|entry| entry.fields.packed_len()).sum()
-            || server.service.replica.reads().cluster_limits().get(ClusterLimit::Reply)
-                <= encode::entry_bytes(&self.entries)
+            || server.service.node().cluster_limits().get(ClusterLimit::Reply) <= encode::entry_bytes(&self.entries)
     }
 
     pub(crate) fn is_empty(&self) -> bool {
@@ -59,7 +57,7 @@ impl Gathered {
     }
 }
 
-/// Delivers entries of a group, from any number of streams. See [`Service::read_group`](millstream_node_service::Service::read_group).
+/// Delivers entries of a group, from any number of streams. See [`execute_waiting`](service::Service::execute_waiting).
 pub(crate) async fn read_group(
     server: &Server,
     caller: &Caller,
@@ -76,13 +74,14 @@ pub(crate) async fn read_group(
         gathered.add(streams, committed.map(|committed| (committed.outcome, committed.entries)))
     };
     if read.streams.len() <= GROUP_READ_STREAMS_MAX {
-        let done = service.read_group(None, caller, read.clone(), deadline, cancel, on_blocked).await?;
+        let blocking = Blocking { on_blocked, ..Blocking::until(deadline, cancel) };
+        let done = service.execute_waiting(None, caller, &read.clone().into(), blocking).await?;
         add(&mut gathered, read.streams.len(), done)?;
         return Ok(gathered);
     }
     // A missing group is an error for the whole read.
     service.barrier(Freshness::Linearizable).await?;
-    service.replica.with_state(|state| check_groups(state, read))?;
+    service.node().with_state(|state| check_groups(state, read))?;
     let part = |streams: &[GroupRead]| ReadGroup { streams: streams.to_vec(), ..read.clone() };
     let parts: Vec<ReadGroup> = read.streams.chunks(GROUP_READ_STREAMS_MAX).map(part).collect();
     for part in &parts {
@@ -90,7 +89,8 @@ pub(crate) async fn read_group(
             add(&mut gathered, part.streams.len(), None)?;
             continue;
         }
-        let done = service.read_group(None, caller, part.clone(), Instant::now(), std::future::pending(), &|| {}).await;
+        let at_once = Blocking::until(Instant::now(), std::future::pending());
+        let done = service.execute_waiting(None, caller, &part.clone().into(), at_once).await;
         match done {
             Ok(done) => add(&mut gathered, part.streams.len(), done)?,
             // Entries that were delivered before an error are returned.
@@ -103,7 +103,7 @@ pub(crate) async fn read_group(
         return Ok(gathered);
     }
 
-    let permit = &service.replica.watch().permits().acquire(read.streams.iter().map(|read| &read.stream))?;
+    let permit = &service.node().watch().permits().acquire(read.streams.iter().map(|read| &read.stream))?;
     // Each part waits in the queues of its streams. When one of them has entries, the others are cancelled, and return what
     // they have delivered meanwhile.
     let (over, is_over) = watch::channel(false);
@@ -115,7 +115,8 @@ pub(crate) async fn read_group(
             let _ = is_over.wait_for(|over| *over).await;
         };
         async move {
-            let done = service.read_group_part(permit, caller, part.clone(), deadline, cancel, on_blocked).await;
+            let blocking = Blocking { deadline, cancel, on_blocked, permit: Some(permit) };
+            let done = service.execute_waiting(None, caller, &part.clone().into(), blocking).await;
             over.send_replace(true);
             done
         }

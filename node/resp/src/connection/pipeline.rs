@@ -9,8 +9,7 @@ use std::collections::VecDeque;
 use std::io;
 
 use bytes::Bytes;
-use millstream_node_replica::Unavailable;
-use millstream_node_service::Error;
+use millstream_node_service::{Error, Unavailable};
 use millstream_streams::Command;
 use millstream_streams::redis::CommandSpec;
 use millstream_streams::redis::Resp;

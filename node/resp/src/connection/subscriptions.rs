@@ -7,8 +7,7 @@
 //! again.
 
 use bytes::{Bytes, BytesMut};
-use millstream_node_replica::Leadership;
-use millstream_node_service::Error;
+use millstream_node_service::{Error, Leadership};
 use millstream_streams::SubscriptionKind::{self, Channel, Pattern, ShardChannel};
 use millstream_streams::redis::arguments::{ErrorReply, Parsed};
 use millstream_streams::redis::local::Local;
@@ -97,16 +96,16 @@ impl Connection {
     /// Notes the new subscriptions in `added`, even if it fails.
     async fn add_subscriptions(&mut self, kind: SubscriptionKind, names: &[Blob], added: &mut Vec<Blob>) -> Parsed<()> {
         let began = self.begin_wait().await.map_err(|error| self.subscription_failed(error))?;
-        let replica = &self.server.service.replica;
+        let node = self.server.service.node();
         let users_at = self.users_at;
         let subscriptions = self.subscriptions.get_or_insert_with(|| {
-            let subscriber = replica.watch().channels().subscriber(self.client.id);
+            let subscriber = node.watch().channels().subscriber(self.client.id);
             let unconfirmed = ByKind::default();
             Box::new(Subscriptions { subscriber, unconfirmed, held_from: None, delivered_to: 0, users_at })
         });
         subscriptions.held_from = Some(0);
         subscriptions.users_at = subscriptions.users_at.min(users_at);
-        let after = replica.with_state(State::applied_index);
+        let after = node.with_state(State::applied_index);
         for name in names {
             let is_new = subscriptions.subscriber.add(kind, name, after);
             if is_new.map_err(|limit| ErrorReply::limit(format!("{limit} in Millstream")))? {
@@ -188,7 +187,7 @@ impl Connection {
     }
 
     fn has_leader(&self) -> bool {
-        self.server.service.replica.leader().current() != Leadership::NoLeader
+        self.server.service.node().leadership() != Leadership::NoLeader
     }
 
     fn confirmation(&self, word: &str, kind: SubscriptionKind, name: Option<&Blob>) -> Resp {

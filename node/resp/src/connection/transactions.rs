@@ -123,7 +123,7 @@ impl Connection {
 
     /// Queues a command. Its arguments are parsed by EXEC.
     pub(crate) fn queue(&mut self, found: &'static CommandSpec, request: Vec<Bytes>) -> Resp {
-        let limits = self.server.service.replica.reads().cluster_limits();
+        let limits = self.server.service.node().cluster_limits();
         let Some(multi) = &mut self.multi else { return Resp::OK };
         if multi.is_broken {
             // EXEC will refuse the transaction. Further commands get no error, because clients process errors much more
@@ -131,7 +131,7 @@ impl Connection {
             return Resp::Simple("QUEUED");
         }
         let adds_values = found.has(Flag::DenyOom) && found.group != "stream";
-        if adds_values && self.server.service.replica.with_state(State::is_out_of_memory) {
+        if adds_values && self.server.service.node().with_state(State::is_out_of_memory) {
             multi.is_broken = true;
             return encode::refused(&Refusal::OutOfMemory);
         }
@@ -193,9 +193,9 @@ impl Connection {
             return self.failed(&error);
         }
         let watched = &mut self.watched;
-        let replica = &self.server.service.replica;
+        let node = self.server.service.node();
         let local_ms = millstream_streams::mutant!(WatchExpiresLocally).then(|| self.server.world.clock.wall_ms());
-        replica.with_state(|state| {
+        node.with_state(|state| {
             let now_ms = local_ms.unwrap_or(state.clock_ms());
             for stream in names {
                 // A key that is watched already keeps its first guard.
@@ -376,16 +376,16 @@ impl Connection {
         }
         let keys = guards.iter().map(Guard::key).cloned().collect();
         self.barrier_with_expiry(keys).await.map_err(|error| self.failed(&error))?;
-        Ok(self.server.service.replica.with_state(|state| state.check_guards(guards, state.clock_ms())).is_ok())
+        Ok(self.server.service.node().with_state(|state| state.check_guards(guards, state.clock_ms())).is_ok())
     }
 
     /// Passes a read barrier, after which the state's clock tells whether these keys have expired. The clock of this node may
     /// be ahead, so it only decides whether the leader is asked.
     pub(super) async fn barrier_with_expiry(&mut self, mut keys: Vec<Key>) -> service::Result<()> {
         self.barrier().await?;
-        let replica = &self.server.service.replica;
-        let now_ms = self.server.service.replica.time().now_ms();
-        replica.with_state(|state| keys.retain(|key| state.has_expired_data(key, now_ms)));
+        let node = self.server.service.node();
+        let now_ms = self.server.service.node().now_ms();
+        node.with_state(|state| keys.retain(|key| state.has_expired_data(key, now_ms)));
         if keys.is_empty() {
             return Ok(());
         }

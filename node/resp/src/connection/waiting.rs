@@ -8,8 +8,7 @@ use std::sync::OnceLock;
 use std::task::Poll;
 use std::time::Duration;
 
-use millstream_node_replica::{Committed, Freshness, Unavailable};
-use millstream_node_service::Error;
+use millstream_node_service::{Blocking, Committed, Error, Freshness, Unavailable};
 use millstream_streams::redis::call::Wait;
 use millstream_streams::redis::streams::reads;
 use millstream_streams::redis::{Resp, encode, to_resp};
@@ -168,7 +167,8 @@ impl Connection {
         let cancel = async {
             until_unblocked(&client, &blocked).await;
         };
-        let popping = server.service.execute_waiting(None, &caller, &command, deadline(wait), cancel, &on_blocked);
+        let blocking = Blocking { on_blocked: &on_blocked, ..Blocking::until(deadline(wait), cancel) };
+        let popping = server.service.execute_waiting(None, &caller, &command, blocking);
         let done = self.while_there(popping).await?;
         self.deadline.note(&done, began, server.options.wait);
         let ended = blocked.get().and_then(Blocked::ended);
@@ -225,9 +225,8 @@ impl Connection {
                 break;
             }
             // Without a leader, nothing can be learned about a delivery in progress.
-            let replica = &self.server.service.replica;
-            let is_hopeless =
-                || client.is_dismissed() && is_blocked() && replica.leader().time_without_leader().is_some();
+            let node = self.server.service.node();
+            let is_hopeless = || client.is_dismissed() && is_blocked() && node.time_without_leader().is_some();
             // Whether the work is blocked is known only after it has been polled.
             let working = std::future::poll_fn(|cx| match work.as_mut().poll(cx) {
                 Poll::Ready(done) => Poll::Ready(Some(done)),

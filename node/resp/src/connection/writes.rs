@@ -1,7 +1,6 @@
 //! Executes the commands of a connection on the leader.
 
-use millstream_node_replica::Committed;
-use millstream_node_service::{self as service, Error};
+use millstream_node_service::{self as service, Committed, Error};
 use millstream_streams::redis::Resp;
 use millstream_streams::redis::call::{Executed, Operation};
 use millstream_streams::redis::complete::{Progress, Recipient};
@@ -88,7 +87,7 @@ impl Connection {
     async fn repeat_with_memory(&mut self, command: &Command) -> service::Result<Committed> {
         let _turn = self.wait_for_memory().await;
         let caller = self.caller.as_ref().map_err(|why| Error::Denied(why.clone()))?;
-        self.server.service.execute_alone(caller, command).await
+        self.server.service.execute_coalesced(caller, command).await
     }
 
     /// Executes the commands of several requests. See [`Service::execute_pipeline`](service::Service::execute_pipeline).

@@ -26,10 +26,10 @@ impl Connection {
     /// Takes changes of the users into account.
     pub(crate) fn refresh_caller(&mut self) {
         let service = &self.server.service;
-        if service.replica.reads().users_changed_at() == self.users_at {
+        if service.node().users_changed_at() == self.users_at {
             return;
         }
-        let users = service.replica.reads().users();
+        let users = service.node().users();
         self.caller = self.caller_among(&users);
         self.users_at = users.changed_at;
         self.publish_user();
@@ -74,11 +74,11 @@ impl Connection {
     pub(crate) fn still_permits(&self, found: &'static CommandSpec, request: &[Bytes]) -> Result<(), Denied> {
         // XDEFAULTS LIST lacks the flag, because @read would otherwise permit it.
         let is_read = || found.has(Flag::ReadOnly) || found.index == const { table::named("xdefaults|list") }.index;
-        if self.server.service.replica.reads().users_changed_at() == self.users_at || !is_read() {
+        if self.server.service.node().users_changed_at() == self.users_at || !is_read() {
             return Ok(());
         }
         // The connection keeps its caller: the writes that wait in its pipeline were checked with that.
-        self.caller_among(&self.server.service.replica.reads().users())?.account.check_words(found, request)
+        self.caller_among(&self.server.service.node().users())?.account.check_words(found, request)
     }
 
     /// Adds a refusal to the log, and returns the error for it.
@@ -127,7 +127,7 @@ impl Connection {
     }
 
     fn default_has_no_password(&self) -> bool {
-        let users = self.server.service.replica.reads().users();
+        let users = self.server.service.node().users();
         !self.server.service.access.lacks_users(&users)
             && users.get(DEFAULT_USER).is_some_and(|default| default.user.no_password)
     }
@@ -139,7 +139,7 @@ impl Connection {
         }
         self.client.with_info(|info| info.caller = self.caller.as_ref().ok().cloned());
         // After the info, so that either this or `Clients::close_deleted` notices a deletion during a login.
-        let users = self.server.service.replica.reads().users();
+        let users = self.server.service.node().users();
         self.closing |= self.caller.as_ref().is_ok_and(|caller| caller.is_deleted(&users));
     }
 
@@ -157,7 +157,7 @@ impl Connection {
                 .and_then(|caller| caller.account.check_action(found))
                 .map_err(|why| ErrorReply::new(errors::denied(&why)))?;
         }
-        let users = self.server.service.replica.reads().users();
+        let users = self.server.service.node().users();
         match subcommand {
             AclCommand::WhoAmI => Ok(Resp::text(self.caller.as_ref().map_or(DEFAULT_USER, |caller| caller.name()))),
             AclCommand::Users => Ok(Resp::Array(users.all().map(|account| Resp::text(&*account.user.name)).collect())),

@@ -131,7 +131,7 @@ impl Connection {
                 keep_type(&mut clients, left.next()?)?;
             } else if left.take_option("USER", 1) {
                 let user = String::from_utf8_lossy(left.next()?);
-                if self.server.service.replica.reads().users().get(&user).is_none() {
+                if self.server.service.node().users().get(&user).is_none() {
                     return Err(ErrorReply::err(format!("No such user '{user}'")));
                 }
                 clients.retain(|client| client.with_info(|info| info.user() == user));

@@ -7,7 +7,7 @@ use std::sync::atomic::Ordering;
 use bytes::Bytes;
 use millstream_node_config::RespMode;
 use millstream_node_metrics::{cpu_times, resident_bytes};
-use millstream_node_replica::{Leadership, Role};
+use millstream_node_service::{Leadership, Role};
 use millstream_streams::ClusterLimit;
 use millstream_streams::redis::arguments::is_word;
 use millstream_streams::{State, SubscriptionKind};
@@ -94,7 +94,7 @@ fn server(server: &Server) -> String {
         ("redis_mode", mode(server).into()),
         ("millstream_version", env!("CARGO_PKG_VERSION").into()),
         ("millstream_build", if millstream_node_config::IS_UNOPTIMISED { "unoptimised" } else { "optimised" }.into()),
-        ("millstream_engine", server.service.replica.config().engine.name().into()),
+        ("millstream_engine", server.service.node().config().engine.name().into()),
         ("os", std::env::consts::OS.into()),
         ("arch_bits", usize::BITS.to_string()),
         ("process_id", std::process::id().to_string()),
@@ -110,14 +110,14 @@ fn clients(server: &Server) -> String {
         ("connected_clients", server.clients.count().to_string()),
         ("maxclients", server.options.connections_max.to_string()),
         ("blocked_clients", server.clients.blocked().to_string()),
-        ("pubsub_clients", server.service.replica.watch().channels().subscribers().to_string()),
+        ("pubsub_clients", server.service.node().watch().channels().subscribers().to_string()),
     ])
 }
 
 /// As in Redis, `used_memory` is the number that `maxmemory` limits: alerts divide one by the other.
 fn memory(server: &Server) -> String {
-    let (of_values, limit) = server.service.replica.with_state(State::value_memory);
-    let peak = server.service.replica.with_state(State::peak_value_memory);
+    let (of_values, limit) = server.service.node().with_state(State::value_memory);
+    let peak = server.service.node().with_state(State::peak_value_memory);
     let resident = resident_bytes();
     lines(&[
         ("used_memory", of_values.to_string()),
@@ -131,12 +131,12 @@ fn memory(server: &Server) -> String {
         ("maxmemory", limit.to_string()),
         ("maxmemory_human", human(limit)),
         ("maxmemory_policy", "noeviction".into()),
-        ("proto_max_bulk_len", server.service.replica.reads().cluster_limits().get(ClusterLimit::String).to_string()),
+        ("proto_max_bulk_len", server.service.node().cluster_limits().get(ClusterLimit::String).to_string()),
     ])
 }
 
 fn persistence(server: &Server) -> String {
-    let status = server.service.replica.status();
+    let status = server.service.node().status();
     lines(&[
         ("loading", "0".into()),
         ("aof_enabled", "1".into()),
@@ -149,10 +149,10 @@ fn persistence(server: &Server) -> String {
 }
 
 fn stats(server: &Server) -> String {
-    let channels = server.service.replica.watch().channels();
+    let channels = server.service.node().watch().channels();
     let statistics = &server.statistics;
     let [requests_per_second, received_per_second, sent_per_second] = statistics.rates();
-    let (expired_keys, expired_fields) = server.service.replica.with_state(State::expired_counts);
+    let (expired_keys, expired_fields) = server.service.node().with_state(State::expired_counts);
     let (keys_before, fields_before) = *statistics.expired_before.lock();
     lines(&[
         ("total_connections_received", server.connections_received().to_string()),
@@ -175,7 +175,7 @@ fn stats(server: &Server) -> String {
 }
 
 fn replication(server: &Server) -> String {
-    let status = server.service.replica.status();
+    let status = server.service.node().status();
     let others = status.members.iter().filter(|member| member.node_id != status.node_id);
     let role = match status.role {
         Role::Leader => "leader",
@@ -184,7 +184,7 @@ fn replication(server: &Server) -> String {
         Role::Learner => "learner",
         Role::LeaderWithoutQuorum => "leader_without_quorum",
     };
-    let leader = match server.service.replica.leader().current() {
+    let leader = match server.service.node().leadership() {
         Leadership::Leader { .. } => status.node_id,
         Leadership::Follower { leader } => leader.node_id,
         Leadership::NoLeader => 0,
@@ -217,8 +217,8 @@ fn cluster(server: &Server) -> String {
 }
 
 fn keyspace(server: &Server) -> String {
-    let now_ms = server.service.replica.time().now_ms();
-    server.service.replica.with_state(|state| {
+    let now_ms = server.service.node().now_ms();
+    server.service.node().with_state(|state| {
         let line = |(db, (expires, mean_expiry_ms)): (u8, (usize, u64))| {
             let keys = state.key_count(db);
             let ttl_ms = mean_expiry_ms.saturating_sub(now_ms);

@@ -91,7 +91,7 @@ impl Connection {
             }
             Local::Subscribe(kind) => Box::pin(self.subscribe(kind, arguments, !may_wait)).await.transpose()?,
             Local::Unsubscribe(kind) => return Box::pin(self.unsubscribe(kind, arguments, !may_wait)).await,
-            Local::Time => Ok(local::time(self.server.service.replica.time().unix_us())),
+            Local::Time => Ok(local::time(self.server.service.node().unix_us())),
             Local::Wait => self.wait(&mut left, may_wait).await,
             Local::WaitAof => self.wait_aof(&mut left, may_wait).await,
             Local::Info => Ok(Resp::Verbatim(info::info(&self.server, arguments))),
@@ -193,7 +193,7 @@ impl Connection {
         let looking = async {
             let mut pause = CHECK_PAUSE_MIN;
             loop {
-                if let Some(stored) = server.service.replica.remote().stored(last_write).await {
+                if let Some(stored) = server.service.node().stored(last_write).await {
                     found = (i64::from(stored.here), i64::from(stored.elsewhere));
                 }
                 let is_over = end.is_some_and(|end| end <= Instant::now());
@@ -217,7 +217,7 @@ impl Connection {
     fn config_get(&self, patterns: &[Bytes]) -> Resp {
         let mut found = self.server.settings.get(patterns.iter().map(|pattern| &**pattern));
         let service = &self.server.service;
-        for (name, value) in service.replica.with_state(|state| limits::values(state, &service.limits)) {
+        for (name, value) in service.node().with_state(|state| limits::values(state, &service.limits)) {
             if patterns.iter().any(|pattern| glob::matches(&pattern.to_ascii_lowercase(), name.as_bytes())) {
                 found.push((name.to_owned(), value));
             }

@@ -128,7 +128,7 @@ pub(crate) async fn answer(
 
 fn master(server: &Server, port: Port, shard: &Shard, flags: &str) -> Resp {
     let more = [
-        ("down-after-milliseconds", server.service.replica.config().raft.election_ms_max.to_string()),
+        ("down-after-milliseconds", server.service.node().config().raft.election_ms_max.to_string()),
         ("role-reported", "master".to_owned()),
         ("config-epoch", shard.epoch.to_string()),
         ("num-slaves", port.replicas(server, shard).len().to_string()),

@@ -86,7 +86,7 @@ pub(crate) struct ClientInfo {
     /// CLIENT NO-TOUCH. It has no effect, as no key is evicted.
     pub(crate) no_touch: bool,
     /// The hold of the node when the client connected.
-    pub(crate) first_hold: Option<millstream_node_replica::HoldKind>,
+    pub(crate) first_hold: Option<millstream_node_service::HoldKind>,
     /// A hold has refused one of its writes.
     pub(crate) was_refused: bool,
     /// The connection waits in a blocking command; and how CLIENT UNBLOCK ends the wait.

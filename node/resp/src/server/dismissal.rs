@@ -5,8 +5,7 @@
 
 use std::time::Duration;
 
-use millstream_node_replica::HoldKind;
-use millstream_node_service::{CONNECTION_AGE_MIN, Obstacle};
+use millstream_node_service::{CONNECTION_AGE_MIN, HoldKind, Obstacle};
 
 use super::Server;
 use super::clients::Client;

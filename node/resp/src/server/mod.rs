@@ -58,18 +58,18 @@ impl Server {
             let drawn = world.random.next_u64().to_le_bytes();
             part.iter_mut().zip(drawn).for_each(|(to, from)| *to = from);
         });
-        let clients = Arc::new(Clients::of(service.replica.position().node_id, options.clients_bytes_max));
+        let clients = Arc::new(Clients::of(service.node().position().node_id, options.clients_bytes_max));
         follow_users(&service, clients.clone());
         Arc::new(Self {
             settings: Settings::new(&options, world.logging.clone()).with("tcp-keepalive", keepalive.to_string()),
             clients,
-            sentinel_clients: Arc::new(Clients::of(service.replica.position().node_id, 0)),
+            sentinel_clients: Arc::new(Clients::of(service.node().position().node_id, 0)),
             subscriber_reports: SubscriberReports::new(
                 service.clone(),
                 id.first_chunk().map_or(0, |id| u64::from_le_bytes(*id)),
             ),
             discovery: Discovery::new(service.clone(), &options),
-            outage: Outage::new(service.replica.clone()),
+            outage: Outage::new(service.clone()),
             service,
             since: Instant::now(),
             run_id: id.iter().map(|byte| format!("{byte:02x}")).collect(),
@@ -91,7 +91,7 @@ impl Server {
     pub(crate) fn reset_statistics(&self) {
         self.statistics.reset();
         *self.statistics.expired_before.lock() =
-            self.service.replica.with_state(millstream_streams::State::expired_counts);
+            self.service.node().with_state(millstream_streams::State::expired_counts);
         self.connections_before.store(self.clients.ever(), Ordering::Relaxed);
     }
 
@@ -112,8 +112,8 @@ impl Server {
 /// Closes the connections of each user that is deleted, and makes subscribers check their permissions, until the replica is
 /// dropped.
 fn follow_users(service: &Service, clients: Arc<Clients>) {
-    let mut changes = service.replica.reads().watch_users();
-    let channels = service.replica.watch().channels().clone();
+    let mut changes = service.node().watch_users();
+    let channels = service.node().watch().channels().clone();
     spawn(async move {
         while changes.changed().await.is_ok() {
             let users = changes.borrow_and_update().clone();

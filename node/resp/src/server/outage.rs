@@ -4,20 +4,20 @@
 //! node ends a blocking call by closing its connection. The worker then connects again and sends ordinary commands first, which
 //! must get LOADING instead of CLUSTERDOWN, as they do from a Redis that restarts.
 
-use millstream_node_replica::Replica;
+use millstream_node_service::Service;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
 pub(crate) struct Outage {
-    replica: Replica,
+    service: Service,
     /// When the node first disconnected a client in its last period without a leader. The start of the node counts as such an
     /// event, because the clients of the previous run have lost their connections.
     disconnected_at: Mutex<Instant>,
 }
 
 impl Outage {
-    pub(super) fn new(replica: Replica) -> Self {
-        Self { replica, disconnected_at: Mutex::new(Instant::now()) }
+    pub(super) fn new(service: Service) -> Self {
+        Self { service, disconnected_at: Mutex::new(Instant::now()) }
     }
 
     /// Records that a client is disconnected because the cluster is unavailable.
@@ -36,6 +36,6 @@ impl Outage {
 
     fn has_no_leader_since(&self, time: Instant) -> bool {
         let elapsed = time.elapsed();
-        self.replica.leader().time_without_leader().is_some_and(|without_leader| elapsed <= without_leader)
+        self.service.node().time_without_leader().is_some_and(|without_leader| elapsed <= without_leader)
     }
 }

@@ -6,8 +6,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use millstream_node_replica::{Leadership, Unavailable};
-use millstream_node_service::{Error, Result, Service};
+use millstream_node_service::{Error, Leadership, Result, Service, Unavailable};
 use millstream_node_watch::Channels;
 use millstream_streams::limits::{SUBSCRIBER_COUNTS_MAX, SUBSCRIBER_LEASE_MS};
 use millstream_streams::{Refusal, ReportSubscribers};
@@ -43,7 +42,7 @@ struct Progress {
 impl SubscriberReports {
     /// `random` must differ between runs of the node.
     pub(super) fn new(service: Service, random: u64) -> Self {
-        let channels = service.replica.watch().channels().clone();
+        let channels = service.node().watch().channels().clone();
         Self { service, channels, first_version: random >> 1, waiting: Mutex::default() }
     }
 
@@ -59,7 +58,7 @@ impl SubscriberReports {
     /// timeout, the cluster counts them until their numbers expire.
     pub(crate) async fn withdraw(&self) {
         self.channels.shut_down();
-        if self.service.replica.leader().current() != Leadership::NoLeader {
+        if self.service.node().leadership() != Leadership::NoLeader {
             let _ = self.flush(WITHDRAWAL_TIME_MAX).await;
         }
     }
@@ -112,15 +111,15 @@ impl SubscriberReports {
             progress.applied = progress.applied.filter(|_| !is_renewal_due);
             return Ok(false);
         }
-        let node_id = self.service.replica.config().node_id;
+        let node_id = self.service.node().config().node_id;
         let mut left = &counts[..];
         loop {
             let (next, later) = left.split_at(left.len().min(SUBSCRIBER_COUNTS_MAX));
             progress.sent += 1;
             let version = progress.sent;
             let base = progress.applied;
-            let report = ReportSubscribers { node_id, version, base, counts: next.to_vec() }.into();
-            self.service.execute_for_node(&report).await.inspect_err(|_| self.channels.mark_changed(left))?;
+            let report = ReportSubscribers { node_id, version, base, counts: next.to_vec() };
+            self.service.report_subscribers(report).await.inspect_err(|_| self.channels.mark_changed(left))?;
             progress.applied = Some(version);
             left = later;
             if left.is_empty() {
@@ -136,9 +135,9 @@ impl SubscriberReports {
             return Ok(false);
         }
         progress.sent += 1;
-        let node_id = self.service.replica.config().node_id;
+        let node_id = self.service.node().config().node_id;
         let report = ReportSubscribers { node_id, version: progress.sent, base: None, counts: Vec::new() };
-        self.service.execute_for_node(&report.into()).await?;
+        self.service.report_subscribers(report).await?;
         progress.applied = None;
         Ok(true)
     }
@@ -148,7 +147,7 @@ impl SubscriberReports {
         if LEASE <= reported_at.elapsed() {
             progress.applied = None;
             // The other nodes may publish without this one. Its subscribers would wait without noticing that.
-            if self.service.replica.leader().current() == Leadership::NoLeader {
+            if self.service.node().leadership() == Leadership::NoLeader {
                 self.channels.close_all();
             }
         }

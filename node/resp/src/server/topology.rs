@@ -9,8 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use millstream_node_config::{RespMode, RespOptions};
-use millstream_node_replica::{Freshness, MemberStatus, Status};
-use millstream_node_service::Service;
+use millstream_node_service::{Freshness, MemberStatus, Service, Status};
 use millstream_node_watch::Channels;
 use millstream_streams::redis::topology::{SLOTS, SWITCH_MASTER};
 use millstream_streams::{Message, State};
@@ -161,7 +160,7 @@ impl Discovery {
             own_address: own_address.unwrap_or_default(),
             mode: options.mode,
             started: Instant::now(),
-            election_time: Duration::from_millis(service.replica.config().raft.election_ms_max),
+            election_time: Duration::from_millis(service.node().config().raft.election_ms_max),
             events: Arc::default(),
             service,
         }
@@ -169,7 +168,7 @@ impl Discovery {
 
     /// The topology as far as this node knows it. The leader may have failed a moment ago.
     pub(crate) fn current(&self) -> Topology {
-        Topology::new(&self.service.replica.status(), &self.own_address)
+        Topology::new(&self.service.node().status(), &self.own_address)
     }
 
     /// The topology after a majority has confirmed the leader, so that clients are not sent to a node that has just failed. It
@@ -184,12 +183,12 @@ impl Discovery {
 
     /// Returns true if this node has known no leader for longer than an election takes.
     pub(crate) fn is_cut_off(&self) -> bool {
-        let time = self.service.replica.leader().time_without_leader();
+        let time = self.service.node().time_without_leader();
         time.is_some_and(|time| self.election_time <= time.min(self.started.elapsed()))
     }
 
     pub(crate) fn is_held(&self) -> bool {
-        self.service.replica.hold().is_some()
+        self.service.node().hold().is_some()
     }
 
     /// Returns false if clients should ask another node for the primary.
@@ -212,7 +211,7 @@ impl Discovery {
 
     /// These events go only to the Sentinel port. At the Redis port, they would also reach an application's `PSUBSCRIBE *`.
     async fn announce_replicas(&self, master_name: &str) {
-        if self.service.replica.config().resp.sentinel_listen.is_none() {
+        if self.service.node().config().resp.sentinel_listen.is_none() {
             return;
         }
         let mut known: Option<Shard> = None;
@@ -231,13 +230,13 @@ impl Discovery {
     }
 
     async fn announce_primaries(&self, master_name: &str) {
-        let replica = &self.service.replica;
+        let node = self.service.node();
         let mut known_id = None;
         let mut is_down = false;
         let master = |Address { host, port }: &Address| format!("{master_name} {host} {port}");
         loop {
-            let changed = replica.leader().changed();
-            let status = replica.status();
+            let changed = node.leadership_changed();
+            let status = node.status();
             // The address is looked up now, because the first leader registers it after its election.
             let known = known_id.map(|id| self.address_of(id));
             match (Topology::new(&status, &self.own_address).own_shard(), known) {
@@ -269,12 +268,12 @@ impl Discovery {
     /// The address that stands for a node: its own if it has registered one, otherwise that of this node.
     fn address_of(&self, node_id: u64) -> Address {
         let registered = |state: &State| Address::parse(state.node(node_id)?.redis_address.as_deref()?);
-        self.service.replica.with_state(registered).unwrap_or_else(|| self.own_address.clone())
+        self.service.node().with_state(registered).unwrap_or_else(|| self.own_address.clone())
     }
 
     fn message(&self, channel: &str, payload: &str) -> Message {
         // Later than every subscription so far.
-        let index = self.service.replica.with_state(State::applied_index) + 1;
+        let index = self.service.node().with_state(State::applied_index) + 1;
         Message { index, channel: channel.into(), is_sharded: false, payload: payload.into() }
     }
 
@@ -282,7 +281,7 @@ impl Discovery {
     fn publish(&self, channel: &str, payload: String) {
         let message = self.message(channel, &payload);
         self.events.announce(message.clone());
-        self.service.replica.watch().channels().announce(message);
+        self.service.node().watch().channels().announce(message);
     }
 }
 

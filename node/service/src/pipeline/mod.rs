@@ -49,7 +49,7 @@ impl Service {
     }
 
     /// Executes one command without a request id, and without counting the call.
-    pub async fn execute_alone(&self, caller: &Caller, command: &Command) -> Result<Committed> {
+    async fn execute_alone(&self, caller: &Caller, command: &Command) -> Result<Committed> {
         match (self.execute_permitted(None, caller, command).await, command) {
             (Err(Error::Refused(refusal)), Command::Batch(batch)) if refusal.is_unsupported() => {
                 Box::pin(self.execute_permitted(None, caller, &batch.clone().without_lengths())).await

@@ -11,7 +11,7 @@
 mod borrow;
 mod retries;
 pub(crate) mod sessions;
-mod waiting;
+pub(crate) mod waiting;
 
 use std::ops::ControlFlow;
 use std::pin::Pin;
@@ -21,7 +21,9 @@ use millstream_node_access::Caller;
 use millstream_node_network::Committed;
 use millstream_node_replica::HoldKind;
 use millstream_streams::commands::values::KeyWrite;
-use millstream_streams::{Command, Delivered, Delivery, Refusal, Reply, RequestId, Rules, State, WriteValues};
+use millstream_streams::{
+    Command, Delivered, Delivery, Refusal, Reply, ReportSubscribers, RequestId, Rules, State, WriteValues,
+};
 use retries::Routed;
 use tokio::time::Instant;
 use waiting::Wait;
@@ -69,9 +71,14 @@ impl Service {
 
     /// Executes a command of this node that needs no permission. It has no request id, so its outcome may remain
     /// unknown.
-    pub async fn execute_for_node(&self, command: &Command) -> Result<Committed> {
+    pub(crate) async fn execute_for_node(&self, command: &Command) -> Result<Committed> {
         command.check()?;
         self.send_with_retries(&mut Routed::new(None, command, 0), Instant::now()).await?.ok_or(NO_OUTCOME)
+    }
+
+    /// Tells the cluster how many subscribers this node has. The outcome may remain unknown.
+    pub async fn report_subscribers(&self, report: ReportSubscribers) -> Result<()> {
+        self.execute_for_node(&report.into()).await.map(drop)
     }
 
     /// Makes the leader switch the state to these rules if all members support them. The caller must work with earlier rules too.

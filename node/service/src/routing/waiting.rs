@@ -31,31 +31,32 @@ impl<'a, C> Wait<'a, C> {
     }
 }
 
-impl Service {
-    /// Delivers entries of a group, and waits for the first until `deadline` or until `cancel` resolves; calls
-    /// `on_blocked` when it begins to wait. `None`: there were none.
-    pub async fn read_group(
-        &self,
-        request: Option<RequestId>,
-        caller: &Caller,
-        read: ReadGroup,
-        deadline: Instant,
-        cancel: impl Future<Output = ()>,
-        on_blocked: &(dyn Fn() + Sync),
-    ) -> Result<Option<Committed>> {
-        self.execute_waiting(request, caller, &read.into(), deadline, cancel, on_blocked).await
-    }
+/// How long a command waits until it finds something.
+pub struct Blocking<'a, C> {
+    pub deadline: Instant,
+    /// Resolves when the client ends the wait before the deadline.
+    pub cancel: C,
+    /// Called when the command begins to wait.
+    pub on_blocked: &'a (dyn Fn() + Sync),
+    /// The caller's place among the waiting clients, if it has one already. The parts of a read of very many streams share one.
+    pub permit: Option<&'a Permit>,
+}
 
-    /// Executes a group read or a blocking pop, as [`Service::read_group`] describes. If too many calls of this node
-    /// wait, it is executed without a wait, and refused if it finds nothing.
+impl<C> Blocking<'_, C> {
+    pub fn until(deadline: Instant, cancel: C) -> Self {
+        Self { deadline, cancel, on_blocked: &|| {}, permit: None }
+    }
+}
+
+impl Service {
+    /// Executes a group read or a blocking pop. `None`: it has found nothing. If too many calls of this node wait, it is executed
+    /// without a wait, and refused if it finds nothing.
     pub async fn execute_waiting(
         &self,
         request: Option<RequestId>,
         caller: &Caller,
         command: &Command,
-        deadline: Instant,
-        cancel: impl Future<Output = ()>,
-        on_blocked: &(dyn Fn() + Sync),
+        Blocking { deadline, cancel, on_blocked, permit }: Blocking<'_, impl Future<Output = ()>>,
     ) -> Result<Option<Committed>> {
         let measured = self.measure(command.name());
         let on_blocked = || {
@@ -63,7 +64,8 @@ impl Service {
             on_blocked();
         };
         let now = Instant::now();
-        let permit = (now < deadline).then(|| self.replica.watch().permits().acquire(command.keys())).transpose();
+        let needs_permit = now < deadline && permit.is_none();
+        let permit = needs_permit.then(|| self.replica.watch().permits().acquire(command.keys())).transpose();
         let cancel = pin!(cancel);
         let wait = match permit {
             Ok(_) => Wait::new(deadline, cancel, &on_blocked),
@@ -74,28 +76,6 @@ impl Service {
             (Ok(committed), Err(full)) if delivers_nothing(&committed) => Err(full.into()),
             (result, _) => result,
         })
-    }
-
-    /// Executes a part of a group read that has too many streams for one command. All parts share the permit of their
-    /// client.
-    pub async fn read_group_part(
-        &self,
-        _permit: &Permit,
-        caller: &Caller,
-        read: ReadGroup,
-        deadline: Instant,
-        cancel: impl Future<Output = ()>,
-        on_blocked: &(dyn Fn() + Sync),
-    ) -> Result<Option<Committed>> {
-        let command = Command::from(read);
-        let measured = self.measure(command.name());
-        let on_blocked = || {
-            measured.waits();
-            on_blocked();
-        };
-        let cancel = pin!(cancel);
-        let result = self.route(None, caller, &command, Some(Wait::new(deadline, cancel, &on_blocked))).await;
-        measured.end(result)
     }
 
     /// Executes a group read under one request id. Returns `Continue` if the read found no entries and must continue
