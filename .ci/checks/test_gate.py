@@ -8,6 +8,7 @@ import subprocess
 import tempfile
 import unittest
 from pathlib import Path
+from unittest import mock
 
 RUN = Path(__file__).resolve().parents[1] / "run"
 
@@ -16,46 +17,19 @@ suite first default true
 suite library build true
 suite broken-library build false
 suite user default --needs=library true
-suite left rotation true
-suite right rotation true
+suite more full test "$tier" != default
 suite slow release test "$seed" = 7
 """
 SKIPS = "bash -c 'echo skipped: no root; exit 77'"
-WITH_PATHS = """
-suite library build true
-suite spare rotation true
-suite left rotation --needs=library true
-paths left left
-suite right rotation true
-paths right right.rs
-paths right 'shared/*.proto'
-"""
 
 
-class WithGate(unittest.TestCase):
+class Gate(unittest.TestCase):
     def setUp(self):
-        self.folder = Path(self.enterContext(tempfile.TemporaryDirectory()))
-        (self.folder / ".ci").mkdir()
+        self.outside = Path(self.enterContext(tempfile.TemporaryDirectory()))
+        self.enterContext(mock.patch.dict(os.environ, XDG_CACHE_HOME=str(self.outside)))
+        self.folder = self.outside / "tree"
+        (self.folder / ".ci").mkdir(parents=True)
         self.gate = shutil.copy(RUN, self.folder / ".ci")
-        shutil.copy(RUN.with_name("changes.sh"), self.folder / ".ci")
-
-    def git(self, *arguments):
-        git = ["git", "-C", self.folder, "-c", "user.name=test", "-c", "user.email=test@example.net"]
-        return subprocess.check_output([*git, *arguments], text=True).strip()
-
-    def change(self, name):
-        path = self.folder / name
-        path.parent.mkdir(parents=True, exist_ok=True)
-        with path.open("a") as file:
-            file.write("a line\n")
-
-    def commit(self, *names):
-        """Changes these files, commits all files, and returns the hash."""
-        for name in names:
-            self.change(name)
-        self.git("add", ".")
-        self.git("commit", "--quiet", "--no-gpg-sign", "--message", "Test")
-        return self.git("rev-parse", "HEAD")
 
     def declare(self, suites):
         (self.folder / ".ci/suites.sh").write_text(suites)
@@ -67,45 +41,63 @@ class WithGate(unittest.TestCase):
         self.assertEqual(done.returncode, status, done.stdout)
         return dict(re.findall(r"^(\S+) +\d+\.\d\d +\d+\.\d\d   (.+)$", done.stdout, re.MULTILINE))
 
-
-class Gate(WithGate):
     def test_tiers(self):
         self.declare(SUITES)
-        self.assertEqual(list(self.run_gate(0, "--seed", "4")), ["first", "library", "user", "left"])
-        self.assertEqual(list(self.run_gate(0, "--seed", "5")), ["first", "library", "user", "right"])
-        everything = self.run_gate(0, "--release", "--seed", "7")
-        self.assertEqual(everything, dict.fromkeys(["first", "library", "user", "left", "right", "slow"], "passed"))
+        self.assertEqual(list(self.run_gate(0)), ["first", "library", "user"])
+        self.assertEqual(list(self.run_gate(0, "--full")), ["first", "user", "more"])
+        self.assertEqual(list(self.run_gate(0, "--release", "--seed", "7")), ["first", "user", "more", "slow"])
+        self.assertEqual(self.run_gate(0, "user"), {"library": "passed", "user": "passed"})
 
-    def test_names_select_only_their_builds(self):
-        self.declare(SUITES)
-        self.assertEqual(list(self.run_gate(0, "right", "first")), ["first", "right"])
-        self.assertEqual(list(self.run_gate(0, "user")), ["library", "user"])
+    def test_a_run_repeats_only_what_has_not_passed_with_the_same_files_and_seed(self):
+        self.declare(f"""
+            suite library default true
+            suite first default true
+            suite seeded full test "$seed" -gt 0
+            suite flaky default --needs=library test -e ../repaired
+            suite part default {SKIPS}
+        """)
+        (self.folder / ".gitignore").write_text("ignored\n")
+        self.run_gate(1, "--full")
+        for name in [self.outside / "repaired", self.folder / "ignored"]:
+            name.touch()
+        expected = {"library": "passed", "first": "passed earlier", "flaky": "passed", "part": "skipped: no root"}
+        self.assertEqual(self.run_gate(0), expected)
+        self.assertEqual(self.run_gate(1, "--full")["seeded"], "passed earlier")
+        self.assertEqual(self.run_gate(1, "--full", "--seed", "3")["seeded"], "passed")
+        new = self.folder / "new"
+        for change in [new.touch, lambda: new.write_text("text"), lambda: new.chmod(0o755), lambda: new.rename(self.folder / "other")]:
+            change()
+            self.assertEqual(self.run_gate(0)["first"], "passed")
 
-    def test_the_commit_gives_the_seed(self):
-        self.declare(SUITES)
-        self.git("init", "--quiet")
-        for name in ["a.rs", "b.rs"]:
-            seed = int(self.commit(name)[:8], 16)
-            self.run_gate(0, "first")
-            self.assertIn(f"--seed {seed}\n", self.output)
-        self.commit("README.md")
-        self.run_gate(0, "first")
-        self.assertIn(f"--seed {seed}\n", self.output)
+    def test_a_pass_does_not_count_after_an_edit_or_a_later_failure(self):
+        self.declare("suite flaky default test ! -e ../broken\nsuite edited default touch edit")
+        self.run_gate(0)
+        (self.folder / "edit").unlink()
+        (self.outside / "broken").touch()
+        self.run_gate(1, "flaky")
+        self.assertEqual(self.run_gate(1), {"flaky": "FAILED: exit code 1", "edited": "passed"})
+
+    def test_the_real_first_tier_has_no_new_seed(self):
+        listings = [subprocess.check_output([RUN, "--list", "--seed", seed], text=True) for seed in ["11", "22"]]
+        first, second = ([line for line in listing.splitlines() if line.split()[1] == "default"] for listing in listings)
+        self.assertIn("sweep", [line.split()[0] for line in first])
+        self.assertEqual(first, second)
 
     def test_wrong_arguments_and_the_list_run_nothing(self):
         self.declare("suite first default touch ran")
-        for arguments in [["first", "missing"], ["--missing"], ["--seed"], ["--seed", "x"], ["--time-limit", "-1"], [""]]:
+        for arguments in [["first", "missing"], ["--missing"], ["--seed"], ["--full", "--release"], ["--seed", "x"], ["--time-limit", "-1"], [""]]:
             self.run_gate(2, *arguments)
             self.assertIn("error: ", self.output)
         self.run_gate(0, "--list")
         self.assertEqual(self.output.split(), ["first", "default", "touch", "ran"])
         self.assertFalse((self.folder / "ran").exists())
 
-    def test_a_skip_is_shown_and_fails_a_release(self):
+    def test_a_skip_is_shown_and_fails_the_higher_tiers(self):
         self.declare(f"suite whole default {SKIPS}\nsuite part default printf 'skipped: a\\nok\\nskipped: b\\n'")
         self.assertEqual(self.run_gate(0), {"whole": "skipped: no root", "part": "skipped: a; b"})
         self.assertIn("0 passed, 0 failed, 2 skipped", self.output)
-        self.assertEqual(self.run_gate(1, "--release"), {"whole": "FAILED: skipped: no root", "part": "FAILED: skipped: a; b"})
+        for tier in ["--full", "--release"]:
+            self.assertEqual(self.run_gate(1, tier), {"whole": "FAILED: skipped: no root", "part": "FAILED: skipped: a; b"})
 
     def test_failures(self):
         self.declare("""
@@ -113,7 +105,7 @@ class Gate(WithGate):
             suite user default --needs=library true
             suite silent default bash -c 'exit 77'
             suite both default bash -c 'echo skipped: a part; echo the cause; exit 3'
-            suite behind default --background false
+            suite behind default --lane=background false
             suite last default true
         """)
         expected = {
@@ -136,112 +128,33 @@ class Gate(WithGate):
         self.assertEqual(outcomes["late"], "FAILED: not started, because the time has ended")
 
     def test_a_background_suite_runs_until_another_one_needs_it(self):
-        os.mkfifo(self.folder / "pipe")
+        os.mkfifo(self.outside / "pipe")
         self.declare("""
-            suite reader build --background cp pipe copy
-            suite writer default bash -c 'echo text >pipe'
+            suite reader build --lane=background cp ../pipe copy
+            suite writer default bash -c 'echo text >../pipe'
             suite user default --needs=reader grep text copy
         """)
         self.assertEqual(self.run_gate(0, "--time-limit", "60"), dict.fromkeys(["reader", "writer", "user"], "passed"))
 
+    def test_lanes_run_side_by_side_and_other_suites_alone(self):
+        os.mkfifo(self.outside / "pipe")
+        self.declare("""
+            suite reader default --lane=left cp ../pipe copy
+            suite same-lane default --lane=left cp copy second
+            suite writer default --lane=right bash -c 'echo text >../pipe'
+            suite alone default cp second third
+            suite later default --lane=right grep text third
+        """)
+        self.assertEqual(set(self.run_gate(0, "--time-limit", "60").values()), {"passed"})
+
     def test_a_signal_stops_the_suite(self):
-        self.declare("suite endless default bash -c 'trap \"touch stopped; exit\" TERM; sleep 100 & echo ready; wait'")
-        with subprocess.Popen([self.gate], stdout=subprocess.PIPE, text=True) as gate:
-            self.assertIn("ready\n", iter(gate.stdout.readline, ""))
+        os.mkfifo(self.outside / "ready")
+        self.declare("suite endless default bash -c 'trap \"touch stopped; exit\" TERM; sleep 100 & echo >../ready; wait'")
+        with subprocess.Popen([self.gate], stdout=subprocess.DEVNULL) as gate:
+            (self.outside / "ready").read_text()
             gate.send_signal(signal.SIGTERM)
             self.assertEqual(gate.wait(timeout=60), 143)
         self.assertTrue((self.folder / "stopped").exists())
-
-
-class ChangedPaths(WithGate):
-    def setUp(self):
-        super().setUp()
-        self.declare(WITH_PATHS)
-        self.git("init", "--quiet", "--initial-branch=main")
-        self.first = self.commit("left/a.rs", "right.rs")
-
-    def reasons(self, *arguments):
-        outcomes = self.run_gate(0, *arguments)
-        reasons = dict(re.findall(r"^  (\S+) +(.+)$", self.output, re.MULTILINE))
-        self.assertEqual(list(reasons), list(outcomes))
-        return reasons
-
-    def touched(self, *arguments):
-        return [name for name, reason in self.reasons(*arguments).items() if reason.endswith(" has changed")]
-
-    def test_the_seed_adds_a_suite_that_no_change_has_chosen(self):
-        self.change("left/new/ä b.rs")
-        by_path = {"library": "left needs it", "left": "left/new/ä b.rs has changed"}
-        self.assertEqual(self.reasons("--seed", "0"), by_path | {"spare": "chosen by the seed"})
-        self.assertEqual(self.reasons("--seed", "1"), by_path | {"right": "chosen by the seed"})
-        self.assertEqual(self.reasons("right"), {"right": "named"})
-
-    def test_all_suites_may_be_touched(self):
-        self.declare(WITH_PATHS + "paths spare .ci")
-        self.commit("left/a.rs", "right.rs")
-        self.assertEqual(self.touched(), ["spare", "left", "right"])
-
-    def test_a_path_matches_whole_names(self):
-        self.commit("leftover/a.rs", "other/left/a.rs", "right.rs.old", "shared/a.rs")
-        self.assertEqual(self.touched(), [])
-        self.commit("shared/v1/a.proto")
-        self.assertEqual(self.touched(), ["right"])
-
-    def test_uncommitted_changes_and_the_old_name_of_a_file_count(self):
-        self.change("right.rs")
-        self.git("mv", "left/a.rs", "moved.rs")
-        self.assertEqual(self.touched("--base", "HEAD"), ["left", "right"])
-
-    def test_ten_commits_that_change_code_count(self):
-        for name in ["left/a.rs", *["other.rs"] * 9, "README.md"]:
-            self.commit(name)
-        self.assertEqual(self.touched(), ["left"])
-        self.commit("other.rs")
-        self.assertEqual(self.touched(), [])
-        self.assertEqual(self.touched("--base", self.first), ["left"])
-
-    def test_a_branch_that_is_ahead_is_compared_with_the_merge_base(self):
-        self.commit("left/a.rs")
-        self.git("branch", "--quiet", "--track", "topic", "main")
-        self.commit("left/a.rs")
-        self.git("switch", "--quiet", "topic")
-        self.assertEqual(self.touched(), ["left"])
-        self.commit("right.rs")
-        self.assertEqual(self.touched(), ["right"])
-        self.assertEqual(self.touched("--base", "main"), ["right"])
-
-    def test_a_shallow_clone_uses_the_commits_that_it_has(self):
-        self.commit("left/a.rs")
-        self.commit("right.rs")
-        for depth, expected in [(1, []), (2, ["right"])]:
-            self.git("clone", "--quiet", f"--depth={depth}", self.folder.as_uri(), f"clone-{depth}")
-            self.gate = self.folder / f"clone-{depth}/.ci/run"
-            self.assertEqual(self.touched(), expected)
-            self.assertIn("in a shallow clone", self.output)
-            self.run_gate(2, "--base", self.first)
-
-    def test_a_source_archive_ignores_the_repository_around_it(self):
-        self.gate = shutil.copytree(self.folder / ".ci", self.folder / "archive/.ci") / "run"
-        self.change("archive/right.rs")
-        self.assertEqual(self.reasons("--seed", "0"), {"spare": "chosen by the seed"})
-        self.assertIn("changed files: unknown", self.output)
-        self.run_gate(2, "--base", "HEAD")
-
-    def test_all_files_are_new_before_the_first_commit(self):
-        self.git("checkout", "--quiet", "--orphan", "new")
-        self.assertEqual(self.touched(), ["left", "right"])
-
-    def test_a_failure_of_git_stops_the_gate(self):
-        (self.folder / ".git/index").write_text("damaged")
-        self.assertEqual(self.run_gate(128), {})
-
-    def test_wrong_bases_and_paths_are_refused(self):
-        for base in [[], [""], ["missing"], ["--all"], ["HEAD:left"]]:
-            self.run_gate(2, "--base", *base)
-            self.assertIn("error: --base needs a commit", self.output)
-        self.declare(WITH_PATHS + "paths missing left")
-        self.run_gate(2)
-        self.assertIn("missing has paths, but is not a rotating suite", self.output)
 
 
 if __name__ == "__main__":

@@ -1,4 +1,4 @@
-# Runs the gate, and for a tag builds the files of a release as artifacts of the run. It publishes nothing, so it needs no secret
+# Runs the gate, after a push with --full, and for a tag builds the files of a release as artifacts of the run. It publishes nothing, so it needs no secret
 # and no permission to write. The work is in scripts that also run locally.
 name: CI
 
@@ -18,7 +18,7 @@ defaults:
 jobs:
   gate:
     runs-on: ubuntu-24.04
-    timeout-minutes: 200
+    timeout-minutes: 350
     container:
       # Several suites use the packages of Debian 12.
       image: rust:1.95-bookworm
@@ -27,7 +27,7 @@ jobs:
     steps:
       - uses: actions/checkout@de0fac2e4500dabe0009e67214ff5f5447ce83dd # v6.0.2
         with:
-          # For the changed paths, and for the node of the last release.
+          # For the node of the last release.
           fetch-depth: 0
           persist-credentials: false
       - name: Let root use the runner's checkout
@@ -39,10 +39,8 @@ jobs:
         with:
           init-shell: none
       - run: .ci/prepare
-      - run: .ci/run --time-limit 10800 ${BASE:+--base "$BASE"}
-        env:
-          # A new tag or branch has no earlier commit, and after a forced push the clone may lack it.
-          BASE: ${{ github.event.pull_request.base.sha || (!github.event.created && !github.event.forced && github.event.before) || '' }}
+      - run: .ci/run advisories
+      - run: .ci/run ${{ github.event_name == 'push' && '--full' || '' }} --time-limit 19800
 
   packages:
     if: github.ref_type == 'tag'

@@ -2,13 +2,11 @@
 //! depend on other load on the machine. Needs valgrind.
 //!
 //! ```sh
-//! cargo build-sim --example instructions
+//! cargo build --release --workspace --example instructions
 //! target/release/examples/instructions            # fails if an operation needs many more
 //! target/release/examples/instructions --update   # writes the present counts to expected.txt
 //! target/release/examples/instructions --growth   # checks the complexity of all commands
 //! ```
-//!
-//! The expected counts include the assertions of that build, because a build without them would compile the server once more.
 //!
 //! To see where the instructions of a workload are spent, run its name under callgrind:
 //!
