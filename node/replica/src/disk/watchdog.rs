@@ -33,8 +33,8 @@ pub(crate) fn watch_disk(replica: &Replica) {
             let log = &replica.inner.shared.log;
             let now = log.durable_index();
             let is_full = log.waits_for_disk_space();
-            // The vote of an election could not be saved, and openraft would answer nothing until then.
-            replica.inner.raft.runtime_config().elect(!is_full);
+            // The vote of an election could not be saved, and openraft would answer nothing until then. A removed node needs no election.
+            replica.inner.raft.runtime_config().elect(!is_full && !replica.inner.shared.removal.is_known());
             // A full disk does not hang: the log continues when there is free space.
             let waiting = now < log.last_index() && !is_full;
             stalled = if waiting && now == durable { stalled + INTERVAL } else { Duration::ZERO };

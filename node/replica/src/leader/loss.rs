@@ -23,8 +23,32 @@ pub(crate) fn watch_leader(replica: &Replica) {
     replica.spawn_until_stopping(|replica| async move {
         let inner = &*replica.inner;
         // Separate, because a connection to a silent leader takes long to fail.
-        tokio::join!(watch_connection(inner), watch_silence(inner));
+        tokio::join!(watch_start(inner), watch_connection(inner), watch_silence(inner));
     });
+}
+
+/// After a start, openraft lets the node of the last vote go first, although that node may be gone.
+async fn watch_start(inner: &Inner) {
+    let Inner { shared, raft, .. } = inner;
+    let me = shared.node_id();
+    // The vote of a restored node names a leader of the old cluster.
+    let is_alone = raft.with_raft_state(move |state| {
+        state.vote_ref().leader_id.node_id != me && state.membership_state.effective().voter_ids().eq([me])
+    });
+    if is_alone.await == Ok(true) {
+        let _ = raft.trigger().elect(false).await;
+    }
+    // Without its whole lease, a start of all nodes needs only an election timeout.
+    sleep(Duration::from_millis(shared.config.raft.election_ms_min)).await;
+    if let Some(vote) = followed(inner).filter(|_| shared.contact.last_heard().is_none()) {
+        shared.contact.suspect(vote.leader_id);
+        end_lease(inner, vote).await;
+    }
+}
+
+/// openraft has no call that only ends a lease. A transfer to another node does that, if the vote is still the same.
+async fn end_lease(inner: &Inner, vote: Vote) {
+    let _ = inner.raft.handle_transfer_leader(TransferLeaderRequest::new(vote, vote.leader_id.node_id, None)).await;
 }
 
 /// Connects to the leader whenever its replication stream has ended, until the leader sends a message again.
@@ -53,13 +77,11 @@ async fn watch_silence(inner: &Inner) {
     let Some(timeout) = times.leader_timeout_ms.map(Duration::from_millis) else { return };
     // Later, openraft starts elections by itself.
     let silence_max = timeout.max(2 * times.lease());
-    // After a start, openraft grants a whole lease to the leader of the last vote, which may be gone.
-    let started = Instant::now();
-    let mut due = started + timeout;
+    let mut due = Instant::now() + timeout;
     loop {
         sleep_until(due).await;
         let now = Instant::now();
-        let silence = now.saturating_duration_since(shared.contact.last_heard().unwrap_or(started));
+        let silence = shared.contact.last_heard().map_or(Duration::MAX, |at| now.saturating_duration_since(at));
         due = if silence < timeout {
             now + (timeout - silence)
         } else if Duration::from_millis(times.heartbeat_ms) < now - due {
@@ -94,10 +116,7 @@ async fn suspect(inner: &Inner, vote: Vote, cause: &'static str) {
         shared.world.probe.mark(cause);
         tracing::warn!(leader, cause, "the leader seems to have failed: this node asks the others for an election");
     }
-    // openraft has no call that only ends a lease. A transfer to another node does that, if the vote is still the same.
-    if raft.handle_transfer_leader(TransferLeaderRequest::new(vote, leader, None)).await.is_err() {
-        return;
-    }
+    end_lease(inner, vote).await;
     // If this node has voted meanwhile, a pre-vote would disturb that election.
     let is_unchanged = raft.with_raft_state(move |state| *state.vote_ref() == vote).await.unwrap_or(false);
     if is_unchanged && !shared.free_space.is_full() {
