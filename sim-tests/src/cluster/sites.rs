@@ -64,6 +64,16 @@ impl Cluster {
         self.set_lives(&[(machine.to_owned(), Life::Runs)].into())
     }
 
+    /// Restarts a node of a site with an empty directory, as a standby of this cluster.
+    pub fn restart_empty(&mut self, machine: &str, source_cluster: String) -> Result<(), Failure> {
+        self.record_event(FaultKind::Other, &[machine], format!("give {machine} an empty data directory"));
+        self.set_lives(&[(machine.to_owned(), Life::Dead)].into())?;
+        let mut config = self.node(machine).config.lock().clone();
+        config.archive.source_cluster = Some(source_cluster);
+        self.prepare_outsider(machine, config);
+        self.set_lives(&[(machine.to_owned(), Life::Runs)].into())
+    }
+
     /// Restores the end of the cluster's archive on this machine, and starts the new cluster.
     pub fn start_restored(&mut self, machine: &str) -> Result<(), Failure> {
         self.record_event(FaultKind::Other, &[machine], format!("restore the archive on {machine}"));

@@ -14,7 +14,7 @@ use millstream_node::replica::HoldKind;
 
 use super::tools::*;
 use crate::checks::Check;
-use crate::cluster::{Cluster, Failure, Life, SITE_STREAM, Setup, failure};
+use crate::cluster::{ArchiveView, Cluster, Failure, Life, SITE_STREAM, Setup, failure};
 
 pub(super) type Site = [&'static str; 3];
 
@@ -175,10 +175,22 @@ impl<'a> TwoSites<'a> {
     /// Waits until all nodes of the second site are a standby with all that is acknowledged now.
     pub(super) fn standby_follows(&mut self) -> Result<(), Failure> {
         let index = self.ledger.borrow().acknowledged.keys().next_back().copied();
+        let behind = move |sites: &Self| {
+            let follows = |view: ArchiveView| view.hold == Some(HoldKind::Standby) && index <= Some(view.applied_index);
+            sites.second.into_iter().filter(|node| !follows(sites.cluster.archive_view(node))).collect::<Vec<_>>()
+        };
+        self.until(Check::StandbyFollows, |sites| (behind(sites).len() < 2).then_some(()))?;
+        let patience = self.cluster.elapsed() + secs(20);
         self.until(Check::StandbyFollows, |sites| {
-            let mut views = sites.second.iter().map(|node| sites.cluster.archive_view(node));
-            views.all(|view| view.hold == Some(HoldKind::Standby) && index <= Some(view.applied_index)).then_some(())
-        })
+            (behind(sites).is_empty() || patience <= sites.cluster.elapsed()).then_some(())
+        })?;
+        // A node that was down during the whole switch knows of no hold. The manual tells the operator to replace its data.
+        if let [node] = behind(self)[..]
+            && self.cluster.archive_view(node).hold.is_none()
+        {
+            self.cluster.restart_empty(node, self.cluster.archive_view(self.first[0]).cluster_id)?;
+        }
+        self.until(Check::StandbyFollows, |sites| behind(sites).is_empty().then_some(()))
     }
 
     pub(super) fn begin_switch(&mut self) -> Switching {
