@@ -372,6 +372,7 @@ impl Session {
     }
 
     /// Must be called before a record is added or removed. Returns the size of its page, unless that is dirty already.
+    #[inline]
     fn mark_dirty(&mut self, sequence: u64) -> u64 {
         let page = page_of(sequence);
         let is_new = self.last_dirty.replace(page) != Some(page) && self.dirty_pages.insert(page);

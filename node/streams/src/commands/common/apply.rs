@@ -340,8 +340,9 @@ impl<'a, 'c> Calls<'a, 'c> {
             operation.run(&mut context)?
         };
         match (operation, &outcome) {
+            _ if self.futile_deletions_left == 0 => {}
             (Command::DeleteStream(_), Ok(Reply::StreamDeleted(done))) if !done.existed => {
-                if let Some(effects) = context.effects.filter(|_| 0 < self.futile_deletions_left) {
+                if let Some(effects) = context.effects {
                     effects.push(operation.clone());
                     self.futile_deletions_left -= 1;
                 }
