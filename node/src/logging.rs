@@ -56,8 +56,10 @@ pub(crate) fn start(format: LogFormat) -> Arc<dyn Logging> {
 }
 
 /// Parses a filter. Up to version 0.4.0 the node was one crate, so `millstream_node::replica` also means `millstream_node_replica`.
+/// Up to version 0.5.0 the archiver was a module of the replica.
 fn parse(text: &str) -> Result<EnvFilter, String> {
     let for_crates = text.replace("millstream_node::", "millstream_node_");
+    let for_crates = for_crates.replace("millstream_node_replica::archive", "millstream_node_archiver");
     EnvFilter::try_new(format!("{text},{for_crates}")).map_err(|error| error.to_string())
 }
 
@@ -157,9 +159,10 @@ mod tests {
 
     #[test]
     fn filters_with_the_modules_of_version_0_4_apply_to_the_crates() {
-        let text = "error,millstream_node=warn,millstream_node::replica=info,millstream_node::server=off";
+        let text = "error,millstream_node=warn,millstream_node::replica=info,millstream_node::server=off,millstream_node_replica::archive=info";
         let _default = tracing_subscriber::registry().with(parse(text).expect("valid")).set_default();
         assert!(tracing::enabled!(target: "millstream_node_replica::leader", Level::INFO));
+        assert!(tracing::enabled!(target: "millstream_node_archiver::upload", Level::INFO));
         assert!(tracing::enabled!(target: "millstream_node_storage::wal", Level::WARN));
         assert!(!tracing::enabled!(target: "millstream_node_storage::wal", Level::INFO));
         assert!(!tracing::enabled!(target: "millstream_node::server", Level::ERROR));

@@ -1,4 +1,4 @@
-//! Finds paths that work for whoever runs `config check`, but not for the systemd service.
+//! Finds paths that work for the user who runs `config check`, but not for the systemd service.
 
 use std::io;
 use std::os::unix::process::CommandExt;

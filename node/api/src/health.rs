@@ -1,7 +1,7 @@
 //! Whether this node can serve calls, for load balancers and orchestrators (`grpc.health.v1`).
 //!
 //! The empty service name, which load balancers ask for unless told otherwise, and the names of the other services say
-//! whether a call can succeed now: see [`Replica::health`](millstream_node_service::Replica::health). [`WRITES`] also needs a node
+//! whether a call can succeed now: see [`health`](millstream_node_service::LocalNode::health). [`WRITES`] also needs a node
 //! that is not held.
 //! `millstream.admin.v1.ClusterService` answers without a leader, so its name says that the node runs: serving until it begins
 //! to stop. An orchestrator that restarts nodes asks for that one.

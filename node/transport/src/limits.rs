@@ -27,7 +27,7 @@ const PEER_CONNECTIONS_MAX: u64 = 256;
 const HTTP_CONNECTIONS_MAX: u64 = 64;
 /// Connections that a port for clients has besides the shared ones.
 const OWN_CONNECTIONS_MAX: u64 = 16;
-/// Refused connections of a port that are still being told so.
+/// Refused connections of a port to which the error is still being sent.
 const REFUSALS_MAX: u64 = 16;
 const REFUSAL_TIME_MAX: Duration = Duration::from_secs(2);
 const REDIS_REFUSAL: &[u8] = b"-ERR max number of clients reached\r\n";

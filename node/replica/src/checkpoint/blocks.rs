@@ -199,7 +199,7 @@ fn join(first: &Block, position: u32, rest: &Block) -> Option<Arc<Block>> {
     Some(Arc::new(whole))
 }
 
-/// Reads blocks for a [`Probe`](millstream_node_world::Probe): without the cache, and without stopping the node if one is
+/// Reads blocks for a [`StateProbe`](crate::StateProbe): without the cache, and without stopping the node if one is
 /// damaged.
 pub(crate) struct Uncached<'a>(pub(crate) &'a StoredBlocks);
 

@@ -6,8 +6,8 @@
 //! must be able to start without a minority of its members. The remaining risk is that exactly those members have the
 //! data; [`super::other_clusters`] reports that when they return.
 //!
-//! Nodes that choose their ids do not take that risk, because an orchestrator gives them empty disks and starts them while
-//! nobody looks. They need the answers of all initial members. Members that have joined later are not in that list, but they
+//! Nodes that choose their ids do not take that risk, because an orchestrator gives them empty disks and starts them without
+//! an operator. They need the answers of all initial members. Members that have joined later are not in that list, but they
 //! probe the address of this node, so it also listens for [`LISTEN_TIME`].
 //!
 //! A member that expects its data from an archive objects, because clients would take an empty cluster for the restored one.

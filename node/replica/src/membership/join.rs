@@ -77,7 +77,7 @@ fn random_id(world: &World) -> NodeId {
 }
 
 /// Whether the cluster of this directory confirms that it has removed the node. That proves that the cluster has the data of
-/// the directory: see [`Replica::confirms_removal`]. Silence and other clusters prove nothing.
+/// the directory: see [`Members::confirms_removal`]. Silence and other clusters prove nothing.
 async fn is_removed(world: &World, config: &Config, identity: &Identity) -> bool {
     let Identity { node_id, incarnation, .. } = *identity;
     let request = JoinRequest { node_id, incarnation, peer_address: config.peer_advertise.clone(), only_ask: true };

@@ -615,7 +615,7 @@ impl LostValue {
         if self.expires_at_ms.is_some_and(|at_ms| at_ms <= unix_ms) {
             return unchanged("the lost key would have expired");
         }
-        // A hash of which so much was set again is probably that of another job, which must not get the fields of this one.
+        // A hash in which a third of the fields was set again probably belongs to another job, which must not get the old fields.
         if let Some(conflict) = self.changed_field().filter(|_| (1..=3 * self.fields.1).contains(&self.fields.0)) {
             return Verdict::Conflict(conflict);
         }
