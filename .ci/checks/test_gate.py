@@ -65,7 +65,8 @@ class Gate(unittest.TestCase):
         self.assertEqual(self.run_gate(1, "--full")["seeded"], "passed earlier")
         self.assertEqual(self.run_gate(1, "--full", "--seed", "3")["seeded"], "passed")
         new = self.folder / "new"
-        for change in [new.touch, lambda: new.write_text("text"), lambda: new.chmod(0o755), lambda: new.rename(self.folder / "other")]:
+        other = self.folder / "other"
+        for change in [new.touch, lambda: new.write_text("text"), lambda: new.chmod(0o755), lambda: new.rename(other)]:
             change()
             self.assertEqual(self.run_gate(0)["first"], "passed")
 
@@ -85,7 +86,8 @@ class Gate(unittest.TestCase):
 
     def test_wrong_arguments_and_the_list_run_nothing(self):
         self.declare("suite first default touch ran")
-        for arguments in [["first", "missing"], ["--missing"], ["--seed"], ["--full", "--release"], ["--seed", "x"], ["--time-limit", "-1"], [""]]:
+        wrong_values = [["--seed"], ["--seed", "x"], ["--time-limit", "-1"]]
+        for arguments in [["first", "missing"], ["--missing"], ["--full", "--release"], [""], *wrong_values]:
             self.run_gate(2, *arguments)
             self.assertIn("error: ", self.output)
         self.run_gate(0, "--list")
