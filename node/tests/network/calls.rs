@@ -135,7 +135,8 @@ async fn at_most_two_small_requests_are_unanswered() {
             };
             AppendEntriesRequest { entries, ..append(index) }
         };
-        let mut answers = client.stream_append(stream::iter((0..8).map(request)), rpc(150)).await.unwrap();
+        let requests = stream::iter((0..8).map(request)).chain(stream::pending());
+        let mut answers = client.stream_append(requests, rpc(150)).await.unwrap();
         let answer = timeout(SOON, answers.next()).await.unwrap().unwrap();
         assert!(is_unreachable(&answer), "there is no answer in time: {answer:?}");
         assert_eq!(node.fake.received.lock().len(), expected, "{sizes:?}");

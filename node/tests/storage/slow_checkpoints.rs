@@ -89,12 +89,15 @@ fn followers_that_wait_for_a_checkpoint_still_accept_entries() {
     let followers: Vec<u64> = (1..=3).filter(|id| *id != leader).collect();
     let resume: Vec<_> = followers.iter().map(|id| Resume(&disks[*id as usize - 1])).collect();
     resume.iter().for_each(|resume| resume.0.0.store(true, Ordering::SeqCst));
-    run(async {
-        let mut client = Redis::connect(&cluster, leader);
-        for number in 1..=2_000 {
-            assert_eq!(client.ask(&format!("XADD orders {number}-0 a b")).await, format!("\"{number}-0\""));
-        }
-    });
+    // In parts, because a busy machine may need more than the time limit of `run` for all 2,000 commits.
+    for part in 0..10 {
+        run(async {
+            let mut client = Redis::connect(&cluster, leader);
+            for number in part * 200 + 1..=(part + 1) * 200 {
+                assert_eq!(client.ask(&format!("XADD orders {number}-0 a b")).await, format!("\"{number}-0\""));
+            }
+        });
+    }
     assert!(followers.iter().all(|id| cluster.status(*id).applied_index < 900), "they have waited");
     drop(resume);
     cluster.converged();

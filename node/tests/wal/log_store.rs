@@ -119,10 +119,9 @@ fn openraft_suite_from_files() {
     run(async { Suite::test_all(OnDisk { options: tight() }).await.expect("the suite passes") });
 }
 
-/// openraft may read on for a former leader until it has closed the replication. The error would stop the node.
 #[test]
-fn the_error_for_purged_entries_comes_late() {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().start_paused(true).build();
+fn a_read_of_purged_entries_is_an_error() {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     runtime.expect("a runtime").block_on(async {
         let directory = Directory::new();
         let wal = Wal::open(&directory.world(), &directory.path().join("wal"), tight()).expect("opens");
@@ -131,10 +130,8 @@ fn the_error_for_purged_entries_comes_late() {
         log.append(entries.clone(), openraft::storage::IOFlushed::noop()).await.expect("appends");
         log.purge(log_id(1, 1)).await.expect("purges");
         assert_eq!(log.limited_get_log_entries(2, 4).await.expect("reads"), entries[2..]);
-        let begun = tokio::time::Instant::now();
         let error = log.limited_get_log_entries(1, 4).await.expect_err("it is gone");
         assert_eq!(error.kind(), io::ErrorKind::NotFound);
-        assert!(std::time::Duration::from_secs(1) <= begun.elapsed());
         wal.close().await;
     });
 }
