@@ -93,6 +93,18 @@ pub fn membership_from_pb(membership: pb::Membership) -> Result<Membership, Wire
             return Err(WireError::Duplicate(node_id));
         }
     }
+    checked_membership(configs, nodes)
+}
+
+/// Makes a membership from decoded parts. Fails if a voter has no node, or if a set of voters is empty.
+pub fn checked_membership(
+    configs: Vec<BTreeSet<NodeId>>,
+    nodes: BTreeMap<NodeId, PeerNode>,
+) -> Result<Membership, WireError> {
+    // openraft accepts an empty set, but that has no majority.
+    if configs.iter().any(BTreeSet::is_empty) {
+        return Err(WireError::Membership("a set of voters is empty".to_owned()));
+    }
     Membership::new(configs, nodes).map_err(|error| WireError::Membership(error.to_string()))
 }
 

@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 
 use bytes::Bytes;
+use millstream_node_types::wire::checked_membership;
 use millstream_node_types::{LogPayload, Membership, PeerNode, Proposal};
 use minicbor::{Decoder, Encoder};
 
@@ -84,7 +85,7 @@ fn membership(bytes: &[u8]) -> Result<Membership, minicbor::decode::Error> {
     let nodes = (0..nodes)
         .map(|_| Ok((from.u64()?, PeerNode { peer_address: from.str()?.to_owned() })))
         .collect::<Result<BTreeMap<_, _>, minicbor::decode::Error>>()?;
-    Membership::new(configs, nodes).map_err(minicbor::decode::Error::message)
+    checked_membership(configs, nodes).map_err(minicbor::decode::Error::message)
 }
 
 #[cfg(test)]
@@ -114,5 +115,12 @@ mod tests {
         assert!(decode(9, Bytes::new()).is_err());
         assert!(decode(MEMBERSHIP, Bytes::from_static(&[0x83, 2, 0x80, 0xa0])).is_err());
         assert!(decode(MEMBERSHIP, Bytes::from_static(&[0x83])).is_err());
+    }
+
+    #[test]
+    fn an_empty_set_of_voters_is_refused() {
+        let bytes = Bytes::from_static(&[0x83, MEMBERSHIP_VERSION, 0x81, 0x80, 0xa0]);
+        let error = decode(MEMBERSHIP, bytes).expect_err("it has no majority");
+        assert!(error.to_string().contains("a set of voters is empty"), "{error}");
     }
 }
