@@ -33,6 +33,9 @@ const EXIT_USAGE: u8 = 2;
 const EXIT_TOOL_FAILED: u8 = 2;
 /// Time between two comparisons of `maxmemory` with the memory limit.
 const MEMORY_INTERVAL: Duration = Duration::from_secs(10);
+/// The stack of the runtime's threads, which also run scripts. tokio's 2 MiB are too small for the deepest nesting in Lua.
+/// Only the pages in use take memory.
+const THREAD_STACK_BYTES: usize = 8 << 20;
 
 fn main() -> ExitCode {
     #[cfg(feature = "mutants")]
@@ -95,7 +98,7 @@ fn run_tool(arguments: &Arguments, tool: Tool) -> ExitCode {
 /// The runtime for connections and Raft. The log and the store have other threads.
 fn runtime(threads: usize) -> std::io::Result<Runtime> {
     let mut builder = if threads == 1 { Builder::new_current_thread() } else { Builder::new_multi_thread() };
-    builder.worker_threads(threads).enable_all().build()
+    builder.worker_threads(threads).thread_stack_size(THREAD_STACK_BYTES).enable_all().build()
 }
 
 async fn serve(arguments: Arguments) -> ExitCode {

@@ -54,6 +54,8 @@ impl Interpreter {
     /// The reply can be encoded in either version of the protocol.
     ///
     /// After `Err`, the host must discard all effects of the request. After `Ok(Resp::Error)` they stay, as in Redis.
+    ///
+    /// A script with the deepest nesting needs up to 4 MiB of the thread's stack, beside what the host needs for a command.
     pub fn execute(&mut self, request: &[Bytes], host: &mut dyn Host) -> Result<Resp, Abort> {
         match commands::execute(&mut self.cache, request, host) {
             Ok(reply) => Ok(reply),

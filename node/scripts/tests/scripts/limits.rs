@@ -83,6 +83,11 @@ fn a_large_reply_aborts() {
 
 #[test]
 fn deep_nesting_gives_errors() {
+    // The size that `Interpreter::execute` documents.
+    std::thread::Builder::new().stack_size(4 << 20).spawn(nest_deeply).unwrap().join().unwrap();
+}
+
+fn nest_deeply() {
     let mut server = Server::new();
     let cycle = "local t = {} t[1] = t";
     for (script, expected) in [
