@@ -77,7 +77,7 @@ fn answers_to_clients_lost(cluster: &mut Cluster) -> Result<(), Failure> {
 /// claimed by others.
 fn group_reads_without_answer(cluster: &mut Cluster) -> Result<(), Failure> {
     boot(cluster)?;
-    for _ in 0..5 {
+    for round in 1..=30 {
         let nodes = cluster.nodes();
         one_way(cluster, &nodes, &[CLIENTS]);
         let away = cluster.rng.duration(ms(300), secs(3));
@@ -85,7 +85,17 @@ fn group_reads_without_answer(cluster: &mut Cluster) -> Result<(), Failure> {
         heal(cluster);
         cluster.run_for(secs(5))?;
         work_goes_on(cluster)?;
+        // Most responses still arrive late, so a seed may need more rounds.
+        if 5 <= round && has_lost_delivery(cluster) {
+            break;
+        }
     }
+    require("deliveries found in pending lists only", has_lost_delivery(cluster), cluster)?;
+    repair_and_verify(cluster)
+}
+
+/// Whether a client has received an entry from a pending list that no group read has returned.
+fn has_lost_delivery(cluster: &Cluster) -> bool {
     let (mut delivered, mut found) = (BTreeSet::<Id>::new(), BTreeSet::<Id>::new());
     for call in cluster.history().calls() {
         let Some(Outcome::Delivered { entries, .. }) = call.outcome() else { continue };
@@ -95,9 +105,7 @@ fn group_reads_without_answer(cluster: &mut Cluster) -> Result<(), Failure> {
             _ => found.extend(ids),
         }
     }
-    let lost = found.difference(&delivered).count();
-    require("deliveries found in pending lists only", 0 < lost, cluster)?;
-    repair_and_verify(cluster)
+    !found.is_subset(&delivered)
 }
 
 /// Consumers claim entries while their owner acknowledges them. One of the two succeeds, and both responses must be
