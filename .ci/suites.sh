@@ -21,7 +21,7 @@ export CARGO_TERM_COLOR=${CARGO_TERM_COLOR:-never}
 export RUST_TEST_THREADS=${RUST_TEST_THREADS:-$((2 * $(nproc)))}
 # Scripts use the programs of the builds that their suites need.
 export MILLSTREAM_NO_BUILD=1
-unset CLUSTER_PROFILE
+unset CLUSTER_PROFILE MILLSTREAM_NODE MILLSTREAM_CLI
 
 built=$CARGO_TARGET_DIR/release
 jobs=$(nproc)
@@ -30,8 +30,8 @@ suite format default cargo fmt --all --check
 suite lint default .ci/lint
 suite site default .ci/site
 suite dependencies default .ci/dependencies
-# Its result changes without a change of the files, and it needs the internet.
-suite advisories release .ci/dependencies advisories
+# It needs the internet. Its result changes without a change of the files, so a pass counts for one day.
+suite advisories release env "DAY=$(date +%F)" .ci/dependencies advisories
 
 # The README's commands: `demo` is the first one, and `test-build` and `tests` together are the second one.
 suite demo default env -u MILLSTREAM_NO_BUILD deploy/local/run.sh --demo
@@ -72,6 +72,8 @@ suite sled default "${simulation[@]}" check --engine sled --seeds 1
 suite sweep default "${simulation[@]}" sweep --seeds 1..20 --jobs "$jobs"
 suite scenarios full "${simulation[@]}" scenarios --jobs "$jobs"
 suite new-seeds full "${simulation[@]}" sweep --seeds "$seed..$((seed + 39))" --jobs "$jobs"
+suite new-determinism full "${simulation[@]}" check --seeds "$seed"
+suite new-sled full "${simulation[@]}" check --engine sled --seeds "$seed"
 suite mutants full "${simulation[@]}" mutants --sample 10 --sample-seed "$seed" --jobs "$jobs"
 suite old-node full --lane=background .ci/old-node
 # Instructions are counted without assertions, as in the product.
@@ -85,13 +87,8 @@ suite optimised-demo default --lane=own --needs=programs deploy/local/run.sh --r
 suite manual default "${own[@]}" .ci/manual
 suite python-short default "${own[@]}" client/python/test.sh -k test_examples -k test_appends -k when_the_leader_is_killed
 suite node-short default "${own[@]}" client/node/test.sh package producer worker
-suite bounds default "${own[@]}" "$built/bounds" "${node[@]}" --entries 200000
 suite python full "${own[@]}" client/python/test.sh
 suite node full "${own[@]}" client/node/test.sh
-suite prometheus full "${own[@]}" deploy/prometheus/test.sh
-suite small-streams full "${own[@]}" "$built/bounds" "${node[@]}" --small-streams 100000
-# At this size the node catches up from the log, without a snapshot.
-suite catch-up full "${own[@]}" "$built/bounds" "${node[@]}" --catch-up --entries 200000
 
 interop=(--lane=interop "${nodes[@]}")
 suite redis-clients-short default "${interop[@]}" sim-tests/interop/redis/run.sh --quick
@@ -99,6 +96,7 @@ suite redis-compare-short default "${interop[@]}" sim-tests/interop/redis/differ
 suite archive-short default "${interop[@]}" sim-tests/interop/archive/run.sh -k ArchiveTest -k store_is_down -k its_filter
 suite lab-short default "${interop[@]}" sim-tests/interop/lab/run.sh -k test_scenario -k test_restart -k gets_the_addresses
 suite console-short default "${interop[@]}" sim-tests/interop/console/run.sh --grep 'shared link|live tail|stays text'
+suite prometheus full "${interop[@]}" deploy/prometheus/test.sh
 suite redis-compare full "${interop[@]}" sim-tests/interop/redis/differential/run.sh --seconds 60 --seed "$seed"
 suite redis-secure full "${interop[@]}" sim-tests/interop/redis/run.sh --quick --secure
 suite undo-drills full "${interop[@]}" sim-tests/interop/archive/run.sh -k test_drill_undo
@@ -111,6 +109,10 @@ suite migrate full "${interop[@]}" sim-tests/interop/migrate/run.sh --quick
 
 suite no-mutants default --needs=test-build --needs=programs .ci/no-mutants "$built/sim"
 # These measure pauses, or need much CPU time.
+suite bounds default "${nodes[@]}" "$built/bounds" "${node[@]}" --entries 200000
+suite small-streams full "${nodes[@]}" "$built/bounds" "${node[@]}" --small-streams 100000
+# At this size the node catches up from the log, without a snapshot.
+suite catch-up full "${nodes[@]}" "$built/bounds" "${node[@]}" --catch-up --entries 200000
 suite failover full "${nodes[@]}" sim-tests/interop/failover/run.sh --quick
 suite languages full "${nodes[@]}" sim-tests/interop/languages/run.sh
 suite systemd full "${nodes[@]}" deploy/tests/systemd.sh
@@ -119,6 +121,8 @@ suite kubernetes full "${nodes[@]}" deploy/helm/test.sh
 # The other suites run nodes with the default number of threads, which is one on a machine with two cores.
 suite upgrade full --needs=old-node "${nodes[@]}" env MILLSTREAM_THREADS=3 .ci/hosts --upgrade --minutes 1 "${node[@]}"
 
+# Not in the background, where they could last until the measurements below.
+simulation=(--needs=programs "$built/sim")
 suite all-mutants release "${simulation[@]}" mutants --jobs "$jobs"
 suite full-sweep release "${simulation[@]}" sweep --seeds "$((seed + 40))..$((seed + 539))" --jobs "$jobs"
 suite sled-sweep release "${simulation[@]}" sweep --engine sled --seeds "$seed..$((seed + 49))" --jobs "$jobs"
@@ -129,6 +133,7 @@ suite packages release --needs=packaged env "MILLSTREAM_NODE=$packaged/millstrea
 suite kubernetes-all release "${nodes[@]}" deploy/helm/test.sh --all
 suite hosts release "${nodes[@]}" .ci/hosts --minutes 5 "${node[@]}"
 suite hosts-threads release "${nodes[@]}" env MILLSTREAM_THREADS=3 .ci/hosts --minutes 5 "${node[@]}"
+suite hosts-assertions release --needs=programs env MILLSTREAM_THREADS=3 .ci/hosts --minutes 5
 suite power release "${nodes[@]}" .ci/hosts power --cuts 20 "${node[@]}"
 suite upgrade-from-0.2 release "${nodes[@]}" .ci/hosts --upgrade=b2219df --minutes 2 "${node[@]}"
 suite upgrade-from-0.3 release "${nodes[@]}" .ci/hosts --upgrade=e84e9cd --minutes 2 "${node[@]}"
