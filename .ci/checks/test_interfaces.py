@@ -86,7 +86,7 @@ class Interfaces(unittest.TestCase):
         schema = "values.schema.json"
         self.edit(schema, '"global":', '"added": {"type": "string"}, "global":')
         self.edit(schema, '"one-primary", ', '"one-primary", "added", ')
-        self.edit(schema, '"minimum": 1, "maximum": 9', '"minimum": 0, "maximum": 11')
+        self.edit(schema, '"minimum": 0, "maximum": 9', '"minimum": 0, "maximum": 11')
         self.edit(schema, '"size": {"type": "string"', '"size": {"description": "added", "type": ["string", "integer"]')
         self.edit("values.yaml", "\nreplicas: 3", "\nadded: text\nreplicas: 3")
         self.expect("chart")
