@@ -84,7 +84,8 @@ fn a_large_reply_aborts() {
 #[test]
 fn deep_nesting_gives_errors() {
     // The size that `Interpreter::execute` documents.
-    std::thread::Builder::new().stack_size(4 << 20).spawn(nest_deeply).unwrap().join().unwrap();
+    let thread = std::thread::Builder::new().stack_size(4 << 20).spawn(nest_deeply).expect("a thread");
+    thread.join().expect("each script gives its error");
 }
 
 fn nest_deeply() {
