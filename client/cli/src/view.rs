@@ -293,6 +293,19 @@ impl View {
         (voters().filter(|member| self.runs(member)).count(), voters().count())
     }
 
+    /// The voters that are down, if the cluster has a majority now but would have none without `node_id`.
+    pub(crate) fn voters_needed_to_remove(&self, node_id: u64) -> Option<BTreeSet<u64>> {
+        // A new leader has not heard from all nodes yet, so a node that has given its status is not down.
+        let has_status = |member: &Member| self.statuses().any(|status| status.node_id == member.node_id);
+        let is_down = |member: &&Member| member.answers == Some(false) && !has_status(member);
+        let voters = || self.members().iter().filter(|member| member.voter);
+        let down: BTreeSet<u64> = voters().filter(is_down).map(|member| member.node_id).collect();
+        let (all, running) = (voters().count(), voters().count() - down.len());
+        let is_running = voters().any(|member| member.node_id == node_id) && !down.contains(&node_id);
+        let ends_majority = is_running && 0 <= spare(running, all) && spare(running - 1, all - 1) < 0;
+        (ends_majority && !down.is_empty()).then_some(down)
+    }
+
     /// Why the removal of a node needs confirmation; `None` if it does not.
     pub(crate) fn risk_of_removing(&self, node_id: u64) -> Option<String> {
         if let Some(warning) = self.split_warning() {

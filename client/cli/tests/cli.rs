@@ -388,6 +388,19 @@ async fn two_clusters_are_reported_prominently() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_removal_that_would_end_the_majority_is_refused_even_with_yes() {
+    let member = |node_id| Member { node_id, voter: true, answers: Some(node_id != 2), ..Member::default() };
+    let (members, role) = ((1..=3).map(member).collect(), NodeRole::Leader.into());
+    let cluster = Cluster::default();
+    cluster.set_status(NodeStatus { node_id: 1, role, leader_id: 1, members, ..Default::default() });
+    let node = cluster.start_tcp().await;
+    let (code, _, stderr) = millstream(&node, &["cluster", "remove", "3", "--yes"]);
+    assert_eq!((code, stderr.contains("start or remove node 2 first")), (2, true), "{stderr}");
+    let (code, _, stderr) = millstream(&node, &["cluster", "remove", "2"]);
+    assert_eq!(code, 0, "{stderr}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_node_that_refuses_its_status_is_not_reported_as_down() {
     let cluster = Cluster::default();
     let node = cluster.start_tcp().await;

@@ -43,7 +43,7 @@ pub(crate) enum Cluster {
         wait: Duration,
     },
     /// Removes a node permanently: its id can never be used again. Stop the node afterwards. Asks for confirmation if
-    /// the node leads or the cluster would tolerate fewer failures
+    /// the cluster would tolerate fewer failures
     Remove {
         /// The id of the member to remove
         #[arg(value_parser = clap::value_parser!(u64).range(1..))]
@@ -89,6 +89,13 @@ impl Cluster {
             Self::Promote { node_id, wait } => members(client.change_voters([node_id], [], wait).await?, out),
             Self::Remove { node_id, yes } => {
                 let view = View::when_reachable(client, reach).await?;
+                // The removal could not be committed, and no write after it. So --yes does not allow it.
+                if let Some(down) = view.voters_needed_to_remove(node_id) {
+                    let down = millstream_health::nodes(&down);
+                    return Err(CliError::Usage(format!(
+                        "without node {node_id}, too few voters run for a majority: start or remove {down} first"
+                    )));
+                }
                 if !yes && let Some(risk) = view.risk_of_removing(node_id) {
                     ask(&risk)?;
                 }
