@@ -26,6 +26,11 @@ unset CLUSTER_PROFILE MILLSTREAM_NODE MILLSTREAM_CLI
 built=$CARGO_TARGET_DIR/release
 jobs=$(nproc)
 
+# One optimised build serves the simulation and all suites with real nodes, which therefore run with assertions. It is the longest
+# step, so it starts first, and uses the CPU time that the suites before the simulations leave.
+suite programs build --lane=background cargo build-sim --bin millstream-node --bin millstream \
+  --example order_pipeline --example order_scenario
+
 suite format default cargo fmt --all --check
 suite lint default .ci/lint
 suite site default .ci/site
@@ -36,16 +41,12 @@ suite advisories release env "DAY=$(date +%F)" .ci/dependencies advisories
 # The README's commands: `demo` is the first one, and `test-build` and `tests` together are the second one.
 suite demo default env -u MILLSTREAM_NO_BUILD deploy/local/run.sh --demo
 suite test-build default cargo test --workspace --no-run
-# One optimised build serves the simulation and all suites with real nodes, which therefore run with assertions. It uses the CPU time
-# in which the tests wait.
-suite programs build --lane=background cargo build-sim --bin millstream-node --bin millstream \
-  --example order_pipeline --example order_scenario
 suite tests default --needs=test-build cargo test --workspace --no-fail-fast
 # The randomised tests with more repetitions than the README's command has.
 repetitions=(env MILLSTREAM_MODEL_COMMANDS=500000 MILLSTREAM_LAW_CASES=192 MILLSTREAM_POWER_LOSSES=3 MILLSTREAM_OFFLOAD_RUNS=200)
 suite repetitions full --needs=test-build "${repetitions[@]}" cargo test --workspace --test integration -- model:: laws:: crash_points::
 
-# After the README's commands, so that their times are those of a first build, and clippy reuses their macros and C libraries.
+# After the README's commands, so that clippy reuses their macros and C libraries.
 suite clippy default cargo clippy --workspace --all-targets -- -D warnings
 suite compatibility default --needs=test-build .ci/compatibility
 suite reference default --needs=test-build .ci/reference --check
