@@ -1,7 +1,8 @@
 //! When a node reports an entry as committed, the entry is durable on a quorum of the voters.
 
 use super::events::{Event, EventKind};
-use super::seen::Seen;
+use super::log::Voters;
+use super::seen::{NodeSeen, Seen};
 use crate::checks::Check;
 
 /// Keeps no state: an entry is checked when the first node reports it as committed.
@@ -31,7 +32,8 @@ impl super::Invariant for CommittedIsDurable {
             let enough = holders().any(|holder| {
                 [index, u64::MAX].into_iter().filter_map(|last| seen.members.by_log(holder.log, last)).any(|voters| {
                     known = true;
-                    seen.has_quorum(voters, |node| leader.is_some_and(|leader| node.holds(index, leader)))
+                    let holds = |node: &NodeSeen<'_>| leader.is_some_and(|leader| node.holds(index, leader));
+                    seen.has_quorum(voters, holds) || is_half(seen, voters, holds)
                 })
             });
             let unknown = leader.is_some() && !known;
@@ -45,6 +47,15 @@ impl super::Invariant for CommittedIsDurable {
         }
         Ok(())
     }
+}
+
+/// Whether the holders are half of the voters. A leader adds or removes a single voter with one entry, and counts by the new
+/// voters while that entry is in its memory only: two of four voters are then a majority of the remaining three. Nothing can be
+/// lost, because each majority of the four contains one of the two.
+fn is_half(seen: &Seen<'_>, voters: &Voters, holds: impl Fn(&NodeSeen<'_>) -> bool) -> bool {
+    let [set] = voters.as_slice() else { return false };
+    let holders = seen.nodes.iter().filter(|node| set.contains(&node.id) && (node.damaged || holds(node)));
+    2 * holders.count() == set.len()
 }
 
 #[cfg(test)]
@@ -67,6 +78,19 @@ mod tests {
         cluster.append(1, 1, 1, "a");
         cluster.committed(1, 1, 1);
         cluster.is_violated("durable on [\"n1\"] only");
+    }
+
+    #[test]
+    fn each_majority_must_contain_a_holder() {
+        let durable_on = |holders: u64, voters: &[u64]| {
+            let mut cluster = Cluster::<CommittedIsDurable>::new(voters);
+            (1..=holders).for_each(|node| cluster.append(node, 1, 1, "a"));
+            cluster.committed(1, 1, 1);
+            cluster
+        };
+        durable_on(2, &[1, 2, 3, 4]).holds();
+        durable_on(1, &[1, 2, 3, 4]).is_violated("only");
+        durable_on(2, &[1, 2, 3, 4, 5]).is_violated("only");
     }
 
     #[test]

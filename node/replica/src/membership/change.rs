@@ -1,8 +1,9 @@
 //! Changes the membership of the cluster: adds, promotes and removes nodes, and transfers leadership.
 //!
 //! Each call describes the desired result, so it can be repeated. Only one change is made at a time: a lock separates
-//! the calls of this node, and openraft rejects a change while that of a former leader is not complete. A change of
-//! voters takes two log entries; if its caller ends in between, [`complete_change`] writes the second.
+//! the calls of this node, and openraft rejects a change while that of a former leader is not complete. Adding or
+//! removing one voter takes one log entry, which openraft writes only after it has committed an entry of its own term. Any other
+//! change of voters takes two; if its caller ends in between, [`complete_change`] writes the second.
 //!
 //! Ids are never reused. A registered node that is not a member was removed. A node that is removed before it has
 //! registered is registered for it, so that its id is known.
