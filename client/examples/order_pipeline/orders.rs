@@ -7,7 +7,7 @@ const COUNT: usize = 2_400;
 
 // The lengths of these lists have no common divisor, so their items appear in many combinations.
 const CUSTOMERS: [&str; 7] =
-    ["Zoë Łukasiewicz", "Nguyễn Thị Hằng", "王小明", "محمد بن سلمى", "प्रिया शर्मा", "Mary O'Brien", "J. \"Bo\" Smith"];
+    ["Café Łódź", "Hiệu sách Huế", "北京书店", "مكتبة القاهرة", "दिल्ली बाज़ार", "Bakers' Guild", "The \"Corner\" Shop"];
 /// Names and prices in cents.
 const GOODS: [(&str, usize); 5] = [
     ("龍井 green tea, 250 g", 1_890),
@@ -45,6 +45,7 @@ fn sample(number: usize) -> Order {
         "total_cents": total,
         "currency": CURRENCIES[number % CURRENCIES.len()],
     });
+    // Some orders are large, and have a line break and Chinese text.
     if number.is_multiple_of(13) {
         order["note"] = "Leave it at the door.\n請勿折疊。".repeat(1 + number % 60).into();
     }
