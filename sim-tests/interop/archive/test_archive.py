@@ -67,6 +67,8 @@ class ArchiveTest(unittest.TestCase):
         nodes.wait_until("healthy")
         eventually("the standby has all entries", lambda: ids_of(standby) == ids)
         self.assertGreater(nodes.cli("archive", "verify", "--all")[0]["digests_compared"], 0)
+        # `cluster health` asks every node. This command asks one, which learns of the leader's recovery with its next probe.
+        eventually("a status without problems", lambda: not nodes.cli("archive", "status", code=None)[0]["problems"])
         self.assertEqual(len(nodes.cli("archive", "status")[0]["windows"]), 1)
 
         nodes.kill()
