@@ -3,7 +3,7 @@
 import { create, fromBinary, toBinary, type DescMethodUnary, type MessageInitShape, type MessageShape } from '@bufbuild/protobuf';
 import * as check from './check.js';
 import { ClosedError, invalid, MillstreamError, OutcomeUnknownError, RefusedError, StreamFullError } from './errors.js';
-import { Failure, fullPauseMs } from './failure.js';
+import { BACKOFF_MS_MAX, Failure, fullPauseMs } from './failure.js';
 import { SessionService } from './gen/millstream/v1/session_service_pb.js';
 import { abortable } from './signals.js';
 import type { Transport } from './transport.js';
@@ -119,6 +119,7 @@ export class Calls {
     const body = toBinary(method.input, create<M['input']>(method.input, request));
     const writes = 'request' in method.input.field;
     let maybeApplied = false;
+    let previous: Failure | undefined;
     try {
       for (let failures = 0; ; failures++) {
         const node = transport.current;
@@ -126,6 +127,7 @@ export class Calls {
           return fromBinary<M['output']>(method.output, await transport.unary(node, method, body, deadline, signal));
         } catch (failure) {
           if (!(failure instanceof Failure)) throw failure;
+          previous = failure.after(previous);
           maybeApplied ||= writes && !failure.noSideEffects;
           // A session records this refusal for all attempts. A key does not, so a lost attempt may still be applied.
           if (failure.reason === 'STREAM_FULL' && !(hasKey && maybeApplied)) {
@@ -134,10 +136,11 @@ export class Calls {
           if (!failure.retryable) throw failure.toError(maybeApplied);
           transport.checkActive(signal);
           transport.moveOn(node, failure);
+          if (failure.retryDelayMs > deadline - performance.now()) throw failure.toError(maybeApplied);
           const pauseMs = failure.pauseMs(failures);
           await transport.pause(Math.max(0, Math.min(pauseMs, deadline - performance.now())), signal);
           // An attempt without time for an answer would only make the outcome unknown, and hide the reason.
-          if (deadline - performance.now() < pauseMs) {
+          if (deadline - performance.now() < Math.min(pauseMs, BACKOFF_MS_MAX)) {
             transport.checkActive(signal);
             throw failure.toError(maybeApplied);
           }

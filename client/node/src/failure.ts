@@ -7,6 +7,8 @@ import { OutcomeUnknownError, refusal, UnavailableError, type MillstreamError, t
 import { ErrorReasonSchema, traits } from './gen/millstream/v1/errors_pb.js';
 import { ErrorInfoSchema, RetryInfoSchema, StatusSchema, type ErrorInfo, type RetryInfo } from './gen/status_pb.js';
 
+/** The longest pause between two attempts, unless a node asks for a longer one. */
+export const BACKOFF_MS_MAX = 200;
 const TRAITS = new Map(ErrorReasonSchema.values.slice(1).map((value) => [value.localName, getOption(value, traits)]));
 /** Status codes without a reason that prove that the call was not executed. */
 const NOT_EXECUTED = new Set([
@@ -20,6 +22,7 @@ const INCONCLUSIVE = new Set<Reason>([
 ]);
 /** Only the text tells that grpc-js had no connection. If it changes, more outcomes count as unknown. */
 const NOT_CONNECTED = /^(No connection established|Name resolution failed)/;
+const TOO_LARGE = 'Received HTTP status code 413';
 
 /** A failed attempt; by default one that was not sent. It does not leave the library: `toError` converts it. */
 export class Failure extends Error {
@@ -28,17 +31,33 @@ export class Failure extends Error {
   retryable = true;
   noSideEffects = true;
   retryDelayMs = 0;
+  /** It tells only that time has passed. */
+  #isTimeout = false;
+  /** For a timeout: the message of the last attempt that failed for another reason. */
+  #cause?: string;
+
+  /** Returns the failure of an attempt that had no time to be sent. */
+  static timeout(message: string): Failure {
+    const failure = new Failure(message);
+    failure.#isTimeout = true;
+    return failure;
+  }
 
   static of(address: string, ended: StatusObject): Failure {
     const { info, retry } = detailsOf(ended);
     const known = info?.domain === 'millstream' && TRAITS.get(info.reason);
     const failure = new Failure(known ? ended.details : `${address}: ${status[ended.code]}: ${ended.details}`);
+    failure.#isTimeout = ended.code === status.DEADLINE_EXCEEDED;
     if (known) {
       failure.reason = info.reason as Reason;
       failure.metadata = info.metadata;
       failure.retryable = known.retryable;
       failure.noSideEffects = known.noSideEffects;
       failure.retryDelayMs = retry?.retryDelay ? durationMs(retry.retryDelay) : 0;
+    } else if (ended.details.startsWith(TOO_LARGE)) {
+      failure.message = `${address}: a proxy has refused the request as too large (HTTP status 413); raise its limit for request bodies`;
+      failure.reason = 'LIMIT_EXCEEDED';
+      failure.retryable = false;
     } else {
       failure.retryable = !NOT_EXECUTED.has(ended.code);
       failure.noSideEffects = !failure.retryable || NOT_CONNECTED.test(ended.details);
@@ -46,16 +65,24 @@ export class Failure extends Error {
     return failure;
   }
 
+  /** Keeps the cause of the previous attempt if this one has only run out of time. */
+  after(previous: Failure | undefined): this {
+    if (previous && this.#isTimeout) this.#cause = previous.#isTimeout ? previous.#cause : previous.message;
+    return this;
+  }
+
   /** Returns the error of a call that ends with this attempt. `maybeApplied`: any attempt may have changed data. */
   toError(maybeApplied: boolean): MillstreamError {
-    const { message, reason, metadata, retryable } = this;
+    const { reason, metadata, retryable, retryDelayMs } = this;
+    let message = this.#cause ? `${this.message}; before that: ${this.#cause}` : this.message;
+    if (retryDelayMs > 1000) message += `; try again in ${Math.ceil(retryDelayMs / 1000)} s`;
     if (maybeApplied && (retryable || INCONCLUSIVE.has(reason))) return new OutcomeUnknownError(message, reason, metadata);
     return retryable ? new UnavailableError(message, reason, metadata) : refusal(message, reason, metadata);
   }
 
   /** The pause before the next attempt. It is random, so that clients do not retry together, and shorter than an election. */
   pauseMs(earlierFailures: number): number {
-    return Math.max(this.retryDelayMs, backoffMs(earlierFailures, 200));
+    return Math.max(this.retryDelayMs, backoffMs(earlierFailures, BACKOFF_MS_MAX));
   }
 }
 

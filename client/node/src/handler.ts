@@ -18,15 +18,20 @@ export interface ConsumeOptions {
   concurrency?: number;
   /** Stops the worker: it releases waiting entries, lets running handlers finish, and returns. */
   signal?: AbortSignal;
-  /** How long handlers may run after a stop. Then their signals abort, and their leases are left to expire. Default: 30,000. */
+  /** How long handlers may run after a stop. Then their signals abort, and their entries are released. Default: 30,000. */
   graceMs?: number;
-  /** The name of the consumer. The default is unique, and contains the host name and the process id. */
+  /**
+   * After this time the delivery fails, its signal aborts, and another handler takes the place. The late result is ignored.
+   * The time in which a returned batch waits does not count. Default: no limit.
+   */
+  handlerTimeoutMs?: number;
+  /** The name of the consumer. The default is unique, contains the host name and the process id, and is deleted after a stop. */
   name?: string;
   /** How many entries the worker holds, including those that wait for a handler: 1 to 10,000. Default: twice `concurrency`. */
   maxEntries?: number;
   /** The size of the entries that the worker holds. The last entry can exceed it. Default: 16 MiB. */
   maxBytes?: number;
-  /** Gets lost connections and leases, refused batches, and errors of handlers except Reject and Retry. Default: `console.error`. */
+  /** Gets failed connections, lost leases, refused batches, and errors of handlers except Reject and Retry. Default: `console.error`. */
   onError?: (error: unknown, delivery?: Delivery) => unknown;
 }
 
@@ -43,7 +48,7 @@ export class Delivery extends Entry {
     this.deliveryCount = Number(deliveryCount);
   }
 
-  /** Aborts when the handler's result can no longer count: a node has reported the lease as lost, or `graceMs` has passed. */
+  /** Aborts when the handler's result can no longer count: the lease is lost, or `handlerTimeoutMs` or `graceMs` has passed. */
   get signal(): AbortSignal {
     return (this.#controller ??= new AbortController()).signal;
   }

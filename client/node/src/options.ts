@@ -1,15 +1,21 @@
 // How a client connects to a cluster.
 
 import { readFileSync } from 'node:fs';
-import { createSecureContext, type SecureContext } from 'node:tls';
 import * as check from './check.js';
 import { invalid } from './errors.js';
+import { Certificates, readFiles } from './tls.js';
 
-/** The contents of PEM files. Without `ca`, the roots of Node.js are trusted. `cert` and `key` identify the client. */
+/**
+ * The contents of PEM files, or their paths. Files are read for each connection, so they can be renewed.
+ * Without `ca`, the roots of Node.js are trusted. `cert` and `key` identify the client.
+ */
 export interface TlsOptions {
   ca?: string | Buffer;
   cert?: string | Buffer;
   key?: string | Buffer;
+  caFile?: string;
+  certFile?: string;
+  keyFile?: string;
 }
 
 export interface ClientOptions {
@@ -27,7 +33,7 @@ export interface ClientOptions {
 export interface Settings {
   addresses: string[];
   authorization?: string;
-  tls?: SecureContext;
+  tls?: Certificates;
   timeoutMs: number;
 }
 
@@ -48,12 +54,12 @@ export function optionsFromEnv(): ClientOptions {
   const user = variable('USER');
   const line = user && file('PASSWORD_FILE')?.replace(/[\r\n]+$/, '');
   if (line && /[\r\n]/.test(line)) throw invalid('MILLSTREAM_PASSWORD_FILE', 'the file has more than one line');
-  const tls = { ca: file('TLS_CA'), cert: file('TLS_CERT'), key: file('TLS_KEY') };
+  const paths = { caFile: variable('TLS_CA'), certFile: variable('TLS_CERT'), keyFile: variable('TLS_KEY') };
   return {
     endpoints: variable('ENDPOINTS'),
     user,
     password: user && (line ?? variable('PASSWORD')),
-    tls: Object.values(tls).some((pem) => pem !== undefined) ? tls : undefined,
+    tls: Object.values(paths).some(Boolean) ? readFiles(paths, (part) => `MILLSTREAM_TLS_${part.toUpperCase()}`) : undefined,
   };
 }
 
@@ -65,7 +71,7 @@ export function toSettings(options: ClientOptions): Settings {
   return {
     addresses: [...new Set(listed.map(toAddress))],
     authorization: toAuthorization(options),
-    tls: tls === undefined ? undefined : toSecureContext(tls),
+    tls: tls === undefined ? undefined : new Certificates(tls),
     timeoutMs: check.integer('timeoutMs', timeoutMs, 1, check.TIMER_MS_MAX),
   };
 }
@@ -83,16 +89,4 @@ function toAuthorization({ user, password }: ClientOptions): string | undefined 
   if (user === undefined) return undefined;
   if (check.text('user', user).includes(':')) throw invalid('user', 'must not contain a colon');
   return `Basic ${Buffer.from(`${user}:${check.text('password', password)}`).toString('base64')}`;
-}
-
-function toSecureContext(tls: TlsOptions): SecureContext {
-  for (const [name, pem] of Object.entries(check.object('tls', tls, ['ca', 'cert', 'key']))) {
-    if (pem !== undefined && !String(pem).includes('-----BEGIN ')) throw invalid(`tls.${name}`, 'must be the content of a PEM file');
-  }
-  if ((tls.cert === undefined) !== (tls.key === undefined)) throw invalid('tls', 'cert and key must be given together');
-  try {
-    return createSecureContext(tls);
-  } catch (error) {
-    throw invalid('tls', (error as Error).message);
-  }
 }

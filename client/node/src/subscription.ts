@@ -1,14 +1,19 @@
 // A call of Consume that outlives its connections: it reconnects, extends leases, and repeats unconfirmed settlements.
 
-import { create, fromBinary, toBinary, type MessageInitShape } from '@bufbuild/protobuf';
+import { create, fromBinary } from '@bufbuild/protobuf';
 import type { StatusObject } from '@grpc/grpc-js';
 import type { Connection } from './connection.js';
 import { Failure } from './failure.js';
 import * as pb from './gen/millstream/v1/delivery_service_pb.js';
+import { Leases, type Lease } from './leases.js';
+import { Outbox } from './outbox.js';
+import { within } from './signals.js';
 import type { Duplex, Transport } from './transport.js';
 
-/** With the longest reasons, a message stays below the 4 MiB that a node accepts. */
-const MESSAGE_SETTLEMENTS_MAX = 1000;
+/** The time between two reports of a lasting failure. The contract of workers allows 10 s. */
+const REPORT_MS = 8000;
+/** How long a node may take to end the call, and to delete the consumer before that. */
+const CLOSE_MS = 1000;
 
 export type Outcome = Pick<pb.Settlement, 'action'> & Partial<Pick<pb.Settlement, 'reason' | 'delayMs'>>;
 
@@ -16,8 +21,20 @@ export interface Listener {
   delivered(entries: pb.LeasedEntry[]): void;
   leaseLost(entry: pb.LeasedEntry): void;
   disconnected(error: Error): void;
-  /** `isSettled` may have changed. */
+  /** Called after the first attempt to connect that fails, and then at intervals. */
+  cannotConnect(error: Error): void;
+  /** `isSettled` or the result of `prepare` may have changed. */
   progressed(): void;
+}
+
+interface Call {
+  readonly duplex: Duplex;
+  readonly outbox: Outbox;
+  /** 0 from a node before 0.6.0, which refuses heartbeats and changes of the window. */
+  readonly heartbeatMs: number;
+  heartbeatAt: number;
+  maxEntries: number;
+  drained: boolean;
 }
 
 export function toSettlement({ entry, token }: pb.LeasedEntry, { action, reason, delayMs }: Outcome): pb.Settlement {
@@ -25,18 +42,22 @@ export function toSettlement({ entry, token }: pb.LeasedEntry, { action, reason,
 }
 
 export class Subscription {
-  /** The deliveries whose leases are extended, by token. */
-  readonly #held = new Map<bigint, pb.LeasedEntry>();
+  readonly #leases = new Leases();
   readonly #unconfirmed = new Map<bigint, pb.Settlement>();
+  #maxEntries: number;
   #draining = false;
+  #isClosed = false;
   /** A node has been asked for entries, so some can be on their way even before `started`. */
   #isCalling = false;
-  #leaseMs = 0n;
-  #extension?: NodeJS.Timeout;
+  #ticks?: NodeJS.Timeout;
   /** The current call, from the server's `started` on. */
-  #call?: { duplex: Duplex; unsent: pb.Settlement[]; extending: Set<bigint>; drained: boolean };
+  #call?: Call;
+  /** Exists while attempts to connect fail. */
+  #outage?: { failure: Failure; reports: NodeJS.Timeout };
 
-  constructor(private readonly transport: Transport, private readonly start: pb.ConsumeStart, private readonly listener: Listener) {}
+  constructor(private readonly transport: Transport, private readonly start: pb.ConsumeStart, private readonly listener: Listener) {
+    this.#maxEntries = start.maxEntries;
+  }
 
   /** After `drain`: no further entries arrive, and all settlements are confirmed. */
   get isSettled(): boolean {
@@ -48,94 +69,149 @@ export class Subscription {
     return [...this.#unconfirmed.values()].filter(({ action }) => action !== pb.SettleAction.RELEASE).length;
   }
 
-  /** Throws after an abort, after a refusal, or if the first call does not start within `timeoutMs`. */
-  async run(timeoutMs: number, signal: AbortSignal): Promise<never> {
+  /** Whether `resize` has an effect now. */
+  get canResize(): boolean {
+    return !!this.#call?.heartbeatMs;
+  }
+
+  /** Returns after `close`. Throws after an abort, after a refusal, or if the first call does not start within `timeoutMs`. */
+  async run(timeoutMs: number, signal: AbortSignal): Promise<void> {
     let firstDeadline = performance.now() + timeoutMs;
-    for (let failures = 0; ; failures++) {
-      const node = this.transport.current;
-      const deadline = Math.min(firstDeadline, performance.now() + timeoutMs);
-      const failure = await this.#serve(node, deadline, signal).catch((error: unknown) => error);
-      const hadStarted = this.#call !== undefined;
-      this.#call = undefined;
-      this.#isCalling = false;
-      clearTimeout(this.#extension);
-      this.transport.checkActive(signal);
-      if (!(failure instanceof Failure)) throw failure;
-      if (!failure.retryable) throw failure.toError(false);
-      this.transport.moveOn(node, failure);
-      if (hadStarted) {
-        firstDeadline = Infinity;
-        failures = 0;
-        this.listener.disconnected(failure.toError(false));
+    try {
+      for (let failures = 0; ; failures++) {
+        const node = this.transport.current;
+        const deadline = Math.min(firstDeadline, performance.now() + timeoutMs);
+        const failure = await this.#serve(node, deadline, signal).catch((error: unknown) => error);
+        const hadStarted = this.#call !== undefined;
+        this.#call = undefined;
+        this.#isCalling = false;
+        if (this.#isClosed) return;
+        this.transport.checkActive(signal);
+        if (!(failure instanceof Failure)) throw failure;
+        if (!failure.retryable) throw failure.toError(false);
+        this.transport.moveOn(node, failure);
+        if (hadStarted) {
+          firstDeadline = Infinity;
+          failures = 0;
+          this.listener.disconnected(failure.toError(false));
+        } else {
+          this.#noteOutage(failure);
+        }
+        this.listener.progressed();
+        const pauseMs = failure.pauseMs(failures);
+        if (performance.now() + pauseMs >= firstDeadline) throw failure.toError(false);
+        await this.transport.pause(pauseMs, signal);
       }
-      this.listener.progressed();
-      const pauseMs = failure.pauseMs(failures);
-      if (performance.now() + pauseMs >= firstDeadline) throw failure.toError(false);
-      await this.transport.pause(pauseMs, signal);
+    } finally {
+      this.#endOutage();
     }
   }
 
   /** Asks for no further entries. */
   drain(): void {
     this.#draining = true;
-    if (this.#call) send(this.#call.duplex, { message: { case: 'drain', value: true } });
+    this.#call?.outbox.send({ case: 'drain', value: true });
+  }
+
+  /** Ends the call in the orderly way, after which the node deletes a generated consumer. */
+  async close(): Promise<void> {
+    this.#isClosed = true;
+    const call = this.#call;
+    if (!call || !this.isSettled) return;
+    call.outbox.close();
+    await within(CLOSE_MS, new Promise((resolve) => call.duplex.end().once('status', () => resolve())));
+  }
+
+  /** Changes the number of unsettled entries that nodes deliver. It takes effect before later settlements. */
+  resize(maxEntries: number): void {
+    this.#maxEntries = maxEntries;
+    const call = this.#call;
+    if (!call?.heartbeatMs || call.maxEntries === maxEntries) return;
+    call.maxEntries = maxEntries;
+    call.outbox.send({ case: 'maxEntries', value: maxEntries });
+  }
+
+  /**
+   * Prepares for the handler of an entry, which may block the event loop. Returns false until the leases would outlast that: old ones are
+   * extended, and their extensions and results have left the process.
+   */
+  prepare({ token }: pb.LeasedEntry, now: number): boolean {
+    if (!this.#call) return false;
+    const { freshMs } = this.#leases;
+    this.#leases.renew(freshMs, now, this.#extend);
+    return now - this.#call.outbox.oldestLease < freshMs && !this.#leases.get(token)?.doubtful;
   }
 
   holds({ token }: pb.LeasedEntry): boolean {
-    return this.#held.has(token);
+    return this.#leases.get(token) !== undefined;
   }
 
   /** Stops extending a lease. */
   forget({ token }: pb.LeasedEntry): void {
-    this.#held.delete(token);
+    this.#leases.delete(token);
   }
 
   /** Ends a delivery, unless it is lost or forgotten. */
   settle(entry: pb.LeasedEntry, outcome: Outcome): void {
-    if (!this.#held.delete(entry.token)) return;
+    const lease = this.#leases.get(entry.token);
+    if (!lease) return;
+    this.forget(entry);
     const settlement = toSettlement(entry, outcome);
     this.#unconfirmed.set(entry.token, settlement);
-    this.#queue(settlement);
+    this.#call?.outbox.settle(settlement, lease.renewedAt);
   }
 
-  /** Processes the responses of one call until it fails. The first one must arrive before `deadline`. */
+  /** Processes the responses of one call until it ends. The first one must arrive before `deadline`. */
   async #serve(node: Connection, deadline: number, signal: AbortSignal): Promise<never> {
     const duplex = await this.transport.duplex(node, pb.DeliveryService.method.consume, deadline, signal);
+    const outbox = new Outbox(duplex, () => this.listener.progressed());
     this.#isCalling = true;
-    // A node can answer pings without serving calls.
-    const timer = setTimeout(() => duplex.cancel(), Math.max(0, deadline - performance.now()));
+    let timer: NodeJS.Timeout | undefined;
     try {
       return await new Promise<never>((_, reject: (error: Error) => void) => {
-        duplex.on('status', (ended: StatusObject) => reject(Failure.of(node.address, ended)));
+        // A node can answer pings without serving calls.
+        const giveUp = (): void => reject(Failure.timeout(`${node.name}: the node did not start the call in time`));
+        timer = setTimeout(giveUp, Math.max(0, deadline - performance.now()));
+        duplex.on('status', (ended: StatusObject) => reject(node.failureOf(ended)));
         duplex.on('data', (bytes: Buffer) => {
           clearTimeout(timer);
           try {
-            this.#receive(duplex, fromBinary(pb.ConsumeResponseSchema, bytes));
+            this.#receive(duplex, outbox, fromBinary(pb.ConsumeResponseSchema, bytes));
           } catch (error) {
             reject(error as Error);
           }
         });
-        send(duplex, { message: { case: 'start', value: this.start } });
+        outbox.send({ case: 'start', value: this.start });
       });
     } finally {
       clearTimeout(timer);
+      clearInterval(this.#ticks);
+      this.#leases.callEnded();
+      outbox.close();
       duplex.removeAllListeners('data').cancel();
     }
   }
 
-  #receive(duplex: Duplex, { message }: pb.ConsumeResponse): void {
+  #receive(duplex: Duplex, outbox: Outbox, { message }: pb.ConsumeResponse): void {
     switch (message.case) {
-      case 'started':
-        this.#call = { duplex, unsent: [], extending: new Set(), drained: false };
+      case 'started': {
+        const heartbeatMs = Number(message.value.heartbeatMs);
+        this.#call = { duplex, outbox, heartbeatMs, heartbeatAt: performance.now(), maxEntries: this.start.maxEntries, drained: false };
+        this.#endOutage();
+        this.resize(this.#maxEntries);
         if (this.#draining) this.drain();
         // The token makes a repeated settlement harmless.
-        for (const settlement of this.#unconfirmed.values()) this.#queue(settlement);
-        this.#extendLeases(message.value.leaseMs);
+        for (const settlement of this.#unconfirmed.values()) outbox.settle(settlement, -Infinity);
+        this.#restartLeases(Number(message.value.leaseMs));
         break;
+      }
       case 'entries':
-        if (message.value.leaseMs !== this.#leaseMs) this.#extendLeases(message.value.leaseMs);
-        for (const entry of message.value.entries) this.#held.set(entry.token, entry);
+        this.#noteLease(Number(message.value.leaseMs));
+        this.#leases.add(message.value.entries, performance.now());
         this.listener.delivered(message.value.entries);
+        break;
+      case 'heartbeat':
+        this.#noteLease(Number(message.value.leaseMs));
         break;
       case 'settled':
         for (const result of message.value.results) this.#confirm(result);
@@ -151,40 +227,50 @@ export class Subscription {
       this.#unconfirmed.delete(token);
       return;
     }
-    this.#call?.extending.delete(token);
-    const entry = this.#held.get(token);
-    if (entry && !accepted) {
-      this.forget(entry);
-      this.listener.leaseLost(entry);
+    const lease = this.#leases.get(token);
+    if (!lease) return;
+    if (accepted) return this.#leases.confirm(lease);
+    this.forget(lease.entry);
+    this.listener.leaseLost(lease.entry);
+  }
+
+  #noteLease(leaseMs: number): void {
+    if (leaseMs !== this.#leases.durationMs) this.#restartLeases(leaseMs);
+  }
+
+  /** Extends all leases now, and again after each third of `leaseMs`. */
+  #restartLeases(leaseMs: number): void {
+    this.#leases.durationMs = leaseMs;
+    this.#leases.renew(0, performance.now(), this.#extend);
+    clearInterval(this.#ticks);
+    this.#ticks = setInterval(() => this.#tick(), this.#leases.tickMs);
+  }
+
+  #tick(): void {
+    const [call, now] = [this.#call, performance.now()];
+    this.#leases.noteAwake(now);
+    this.#leases.renew(this.#leases.durationMs / 3, now, this.#extend);
+    if (!call?.heartbeatMs || now - call.heartbeatAt < call.heartbeatMs) return;
+    call.heartbeatAt = now;
+    call.outbox.send({ case: 'heartbeat', value: true });
+  }
+
+  readonly #extend = ({ entry, renewedAt }: Lease): void => {
+    this.#call?.outbox.settle(toSettlement(entry, { action: pb.SettleAction.EXTEND }), renewedAt);
+  };
+
+  #noteOutage(failure: Failure): void {
+    if (this.#outage) {
+      this.#outage.failure = failure.after(this.#outage.failure);
+      return;
     }
+    const report = (): void => this.listener.cannotConnect(outage.failure.toError(false));
+    const outage = (this.#outage = { failure, reports: setInterval(report, REPORT_MS) });
+    report();
   }
 
-  /** Extends all leases now, and again after each third of the lease. */
-  #extendLeases(leaseMs: bigint): void {
-    if (!this.#call) return;
-    for (const [token, entry] of this.#held) {
-      if (this.#call.extending.has(token)) continue;
-      this.#call.extending.add(token);
-      this.#queue(toSettlement(entry, { action: pb.SettleAction.EXTEND }));
-    }
-    this.#leaseMs = leaseMs;
-    clearTimeout(this.#extension);
-    this.#extension = setTimeout(() => this.#extendLeases(leaseMs), Number(leaseMs) / 3);
+  #endOutage(): void {
+    clearInterval(this.#outage?.reports);
+    this.#outage = undefined;
   }
-
-  /** Sends a settlement together with the others of this turn of the event loop, if there is a call. */
-  #queue(settlement: pb.Settlement): void {
-    const call = this.#call;
-    if (call?.unsent.push(settlement) !== 1) return;
-    setImmediate(() => {
-      while (call === this.#call && call.unsent.length > 0) {
-        send(call.duplex, { message: { case: 'settle', value: { settlements: call.unsent.splice(0, MESSAGE_SETTLEMENTS_MAX) } } });
-      }
-    });
-  }
-}
-
-/** The window of the call limits what can wait in its buffer. */
-function send(duplex: Duplex, request: MessageInitShape<typeof pb.ConsumeRequestSchema>): void {
-  duplex.write(toBinary(pb.ConsumeRequestSchema, create(pb.ConsumeRequestSchema, request)));
 }

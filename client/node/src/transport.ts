@@ -42,12 +42,14 @@ export class Transport {
     const client = await node.ready(deadline, signal);
     this.checkActive(signal);
     const leftMs = deadline - performance.now();
-    if (leftMs <= 0) throw new Failure('the time limit passed before the call was sent');
+    if (leftMs <= 0) throw Failure.timeout('the time limit passed before the call was sent');
     return new Promise((resolve, reject) => {
       const options = { deadline: Date.now() + Math.ceil(leftMs) };
+      node.watch.begin(client, request.length);
       const call = client.makeUnaryRequest(pathOf(method), asBuffer, asBuffer, request, this.#metadata, options, (error, response) => {
         unsubscribe();
-        if (error) reject(Failure.of(node.address, error));
+        node.watch.end(request.length);
+        if (error) reject(node.failureOf(error));
         else resolve(response!);
       });
       const unsubscribe = this.#onEnd(signal, () => call.cancel());
@@ -62,6 +64,8 @@ export class Transport {
     const client = await node.ready(deadline, signal);
     this.checkActive(signal);
     const call = client.makeBidiStreamRequest(pathOf(method), asBuffer, asBuffer, this.#metadata);
+    node.watch.begin(client, 0);
+    call.on('status', () => node.watch.end(0));
     // The status repeats the error.
     return call.on('error', () => {}).on('status', this.#onEnd(signal, () => call.cancel()));
   }

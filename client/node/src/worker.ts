@@ -8,7 +8,7 @@ import { create } from '@bufbuild/protobuf';
 import { Batch, IS_BATCH, type Operation } from './batch.js';
 import type { Calls } from './calls.js';
 import * as check from './check.js';
-import { toGroup } from './convert.js';
+import { optional, toGroup } from './convert.js';
 import {
   AccessDeniedError, ConflictError, invalid, MillstreamError, OutcomeUnknownError, StreamFullError, UnavailableError,
 } from './errors.js';
@@ -23,6 +23,8 @@ const WINDOW_ENTRIES_MAX = 10_000;
 const REASON_LENGTH_MAX = 1024;
 /** After this time, handlers that never wait for I/O give way to the event loop, which sends results and extends leases. */
 const TURN_MS = 10;
+/** If all handlers are busy for this time, the entries that wait go to other consumers. */
+const STALL_MS = 2000;
 /** How a node of an earlier version refuses a batch that settles an entry. Every other entry would fail in the same way. */
 const OLDER_NODE = /runs a version without|one of its choices must be set/;
 const LEASE_LOST = 'the lease is lost; the entry may be processed again';
@@ -32,6 +34,7 @@ export class Worker {
   readonly #subscription: Subscription;
   readonly #concurrency: number;
   readonly #graceMs: number;
+  readonly #handlerTimeoutMs?: number;
   readonly #onError: NonNullable<ConsumeOptions['onError']>;
   readonly #waiting: LeasedEntry[] = [];
   readonly #running = new Map<LeasedEntry, Delivery>();
@@ -41,11 +44,14 @@ export class Worker {
   #stopping = false;
   #fatal?: Error;
   #turnEnd?: number;
+  /** When a handler has last started, or entries have begun to wait. */
+  #movedAt = 0;
+  #stallTimer?: NodeJS.Timeout;
   /** Checks the condition that `run` waits for. */
   #progressed = (): void => {};
 
   constructor(private readonly calls: Calls, stream: string, group: string, private readonly handler: Handler, options: ConsumeOptions) {
-    check.options(options, 'concurrency', 'graceMs', 'name', 'maxEntries', 'maxBytes', 'onError');
+    check.options(options, 'concurrency', 'graceMs', 'handlerTimeoutMs', 'name', 'maxEntries', 'maxBytes', 'onError');
     const { concurrency = 1, graceMs = 30_000, maxEntries, maxBytes = 16 << 20, name = defaultName(), onError = print } = options;
     // The body of a generator would never run, and all entries would be acknowledged.
     if (typeof handler !== 'function' || isGeneratorFunction(handler)) throw invalid('handler', 'must be a plain or an async function');
@@ -53,16 +59,19 @@ export class Worker {
     this.#onError = onError;
     this.#concurrency = check.integer('concurrency', concurrency, 1, WINDOW_ENTRIES_MAX);
     this.#graceMs = check.integer('graceMs', graceMs, 0, check.TIMER_MS_MAX);
+    this.#handlerTimeoutMs = optional(options.handlerTimeoutMs, (ms) => check.integer('handlerTimeoutMs', ms, 1, check.TIMER_MS_MAX));
     this.#start = create(ConsumeStartSchema, {
       ...toGroup(stream, group),
       consumer: check.text('name', name),
       maxEntries: check.integer('maxEntries', maxEntries ?? Math.min(2 * concurrency, WINDOW_ENTRIES_MAX), 1, WINDOW_ENTRIES_MAX),
       maxBytes: BigInt(check.integer('maxBytes', maxBytes, 1)),
+      extendsLeases: true,
+      deleteConsumer: options.name === undefined,
     });
     this.#subscription = new Subscription(calls.transport, this.#start, {
       delivered: (entries) => {
+        if (this.#waiting.length === 0) this.#movedAt = performance.now();
         this.#waiting.push(...entries);
-        this.#startHandlers();
       },
       leaseLost: (entry) => {
         // The server refills the window, so lost entries would accumulate behind a handler that hangs.
@@ -75,7 +84,8 @@ export class Worker {
         this.#releaseWaiting();
         void this.#report(error);
       },
-      progressed: () => this.#progressed(),
+      cannotConnect: (error) => void this.#report(error),
+      progressed: () => this.#continue(),
     });
   }
 
@@ -93,12 +103,14 @@ export class Worker {
       await within(this.#graceMs, this.#until(() => this.#running.size === 0));
       for (const entry of this.#running.keys()) this.#abandon(entry, 'the handler did not finish within graceMs');
       await within(this.calls.timeoutMs, this.#until(() => this.#committing.size === 0 && (!!failure || subscription.isSettled)));
+      const unconfirmed = subscription.unconfirmedResults + this.#committing.size;
+      await subscription.close();
       if (this.#fatal) throw this.#fatal;
       if (failure) throw failure;
-      const unconfirmed = subscription.unconfirmedResults + this.#committing.size;
       if (unconfirmed > 0) throw new OutcomeUnknownError(`no node confirmed the results of ${unconfirmed} deliveries`);
     } finally {
       unsubscribe();
+      clearTimeout(this.#stallTimer);
       this.#ended.abort();
       await connection;
     }
@@ -135,46 +147,96 @@ export class Worker {
     const delivery = this.#running.get(entry);
     if (!delivery) return;
     const error = new MillstreamError(why);
-    this.#subscription.forget(entry);
+    this.#subscription.settle(entry, { action: SettleAction.RELEASE });
     delivery.abort(error);
     void this.#report(error, delivery);
   }
 
-  #startHandlers(): void {
-    if (this.#stopping) this.#releaseWaiting();
-    while (this.#waiting.length > 0 && this.#running.size + this.#committing.size < this.#concurrency && this.#hasTimeInTurn()) {
-      void this.#process(this.#waiting.shift()!);
-    }
+  get #isBusy(): boolean {
+    return this.#running.size + this.#committing.size >= this.#concurrency;
   }
 
-  #hasTimeInTurn(): boolean {
-    if (this.#turnEnd !== undefined) return performance.now() < this.#turnEnd;
-    this.#turnEnd = performance.now() + TURN_MS;
+  /** Starts handlers for the entries that wait. */
+  #continue(): void {
+    if (this.#stopping) this.#releaseWaiting();
+    while (this.#waiting.length > 0 && !this.#isBusy) {
+      const now = performance.now();
+      if (!this.#hasTimeInTurn(now) || !this.#subscription.prepare(this.#waiting[0]!, now)) break;
+      this.#movedAt = now;
+      void this.#process(this.#waiting.shift()!, now);
+    }
+    if (this.#waiting.length > 0) {
+      this.#stallTimer ??= setTimeout(() => this.#checkStall(), Math.max(1, this.#movedAt + STALL_MS - performance.now()));
+    }
+    this.#progressed();
+  }
+
+  #hasTimeInTurn(now: number): boolean {
+    if (this.#turnEnd !== undefined) return now < this.#turnEnd;
+    this.#turnEnd = now + TURN_MS;
     setImmediate(() => {
       this.#turnEnd = undefined;
-      this.#startHandlers();
+      this.#continue();
     });
     return true;
   }
 
-  async #process(entry: LeasedEntry): Promise<void> {
+  #checkStall(): void {
+    this.#stallTimer = undefined;
+    const now = performance.now();
+    if (now - this.#movedAt >= STALL_MS) {
+      this.#movedAt = now;
+      if (this.#waiting.length > 0 && this.#isBusy && this.#subscription.canResize) {
+        // Otherwise the node would deliver the released entries to this worker again.
+        this.#subscription.resize(0);
+        this.#releaseWaiting();
+      }
+    }
+    this.#continue();
+  }
+
+  /** Gives the place of a delivery to the next one. Entries are fetched ahead only behind fast handlers. */
+  #vacate(startedAt: number): void {
+    const { maxEntries } = this.#start;
+    this.#subscription.resize(performance.now() - startedAt < STALL_MS ? maxEntries : Math.min(maxEntries, this.#concurrency));
+    this.#continue();
+  }
+
+  async #process(entry: LeasedEntry, startedAt: number): Promise<void> {
     const delivery = new Delivery(entry);
-    const { handler } = this;
     this.#running.set(entry, delivery);
+    let batch: Batch | undefined;
     try {
-      // The promise defers a synchronous exception, so that `#startHandlers` does not recurse.
-      const result = await new Promise((resolve) => resolve(handler(delivery)));
+      const result = await this.#handle(delivery);
       const problem = problemOf(result);
       if (problem) this.#stopWith(invalid('handler', problem), entry);
-      else if (result instanceof Batch) void this.#commit(entry, delivery, result);
+      else if (result instanceof Batch) batch = result;
       else if (isError(result)) this.#fail(entry, delivery, result);
       else this.#subscription.settle(entry, { action: SettleAction.ACK });
     } catch (error) {
       this.#fail(entry, delivery, error);
     }
     this.#running.delete(entry);
-    this.#startHandlers();
-    this.#progressed();
+    if (batch) await this.#commit(entry, delivery, batch);
+    this.#vacate(startedAt);
+  }
+
+  /** Returns the result of the handler, or fails at its time limit. */
+  #handle(delivery: Delivery): Promise<unknown> {
+    const { handler } = this;
+    const limitMs = this.#handlerTimeoutMs;
+    // The promise defers a synchronous exception, so that `#continue` does not recurse.
+    const call = (): Promise<unknown> => new Promise((resolve) => resolve(handler(delivery)));
+    if (limitMs === undefined) return call();
+    return new Promise((resolve, reject) => {
+      // It must not keep the process alive for a handler that a stop has abandoned.
+      const timer = setTimeout(() => {
+        const error = new MillstreamError(`the handler did not finish within its time limit of ${limitMs} ms`);
+        reject(error);
+        delivery.abort(error);
+      }, limitMs).unref();
+      call().finally(() => clearTimeout(timer)).then(resolve, reject);
+    });
   }
 
   /** Applies a batch together with the acknowledgement. The lease is extended meanwhile. */
@@ -185,21 +247,24 @@ export class Worker {
     const settle: Operation = { operation: { case: 'settle', value: { stream, group, consumer, settlements } } };
     const request = { operations: [...batch.operations, settle], guards: [...batch.guards] };
     this.#committing.add(entry);
-    let refusals = 0;
+    this.#progressed();
+    let [failures, isWaitReported] = [0, false];
     while (this.#subscription.holds(entry)) {
       try {
         await this.calls.writeUnlessFull(BatchService.method.batch, request, { signal: this.#ended.signal });
         this.#subscription.forget(entry);
       } catch (error) {
         if (this.#ended.signal.aborted) break;
-        if (error instanceof StreamFullError) {
-          if (refusals === 0) void this.#report(error, delivery);
+        if (error instanceof StreamFullError || (error instanceof UnavailableError && error.reason === 'OVERLOADED')) {
+          if (!isWaitReported) void this.#report(error, delivery);
+          isWaitReported = true;
           // Unlike a failure or an expired lease, a release uses up no delivery.
           if (this.#stopping) this.#subscription.settle(entry, { action: SettleAction.RELEASE });
-          else await this.calls.transport.pause(fullPauseMs(refusals++), this.#ended.signal);
+          else await this.calls.transport.pause(fullPauseMs(failures++), this.#ended.signal);
         } else if (error instanceof UnavailableError || error instanceof OutcomeUnknownError) {
           // An outage is no failure of the entry. The token lets only one of the attempts succeed.
           void this.#report(error, delivery);
+          await this.calls.transport.pause(fullPauseMs(failures++), this.#ended.signal);
         } else if (error instanceof ConflictError && 'operation' in error.metadata) {
           this.#subscription.forget(entry);
           void this.#report(new MillstreamError(LEASE_LOST, error.reason, error.metadata), delivery);
@@ -211,8 +276,6 @@ export class Worker {
       }
     }
     this.#committing.delete(entry);
-    this.#startHandlers();
-    this.#progressed();
   }
 
   #fail(entry: LeasedEntry, delivery: Delivery, error: unknown): void {
