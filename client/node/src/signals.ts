@@ -2,11 +2,14 @@
 
 import { AbortError } from './errors.js';
 
-/** Returns a signal that aborts on the first SIGINT or SIGTERM. A second one ends the process as usual. */
+/** npm forwards each signal, so its child gets the signal of a process group twice. */
+const REPETITION_MS = 1000;
+
+/** Returns a signal that aborts on the first SIGINT or SIGTERM. After a second, a further one ends the process as usual. */
 export function shutdownSignal(): AbortSignal {
   const controller = new AbortController();
   const abort = (): void => {
-    process.off('SIGINT', abort).off('SIGTERM', abort);
+    setTimeout(() => process.off('SIGINT', abort).off('SIGTERM', abort), REPETITION_MS).unref();
     controller.abort();
   };
   process.on('SIGINT', abort).on('SIGTERM', abort);
