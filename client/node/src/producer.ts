@@ -12,10 +12,10 @@ import type { Transport } from './transport.js';
 import type { CallOptions, EntryId, Fields } from './types.js';
 
 const BATCH_ENTRIES_MAX = 1000;
-/** Well below the 4 MiB that a node accepts in a request. A larger entry is sent alone. */
-const BATCH_BYTES_MAX = 1 << 20;
-/** The tags and lengths of an encoded field. */
-const FIELD_OVERHEAD_BYTES = 12;
+/** With the rest of the request, half of the 1 MiB that nginx accepts by default. A larger entry is sent alone. */
+const BATCH_BYTES_MAX = 511 << 10;
+/** The tags and lengths of an encoded field, and those of an encoded operation. */
+const OVERHEAD_BYTES = 12;
 
 export interface ProducerOptions {
   /** The maximum number of entries without a result. Default: 100,000. */
@@ -45,6 +45,8 @@ interface Queued extends Prepared {
 export class Producer {
   readonly #calls: Calls;
   readonly #stream: string;
+  /** The size of an operation without its fields. */
+  readonly #operationBytes: number;
   readonly #maxEntries: number;
   readonly #maxBytes: number;
   /** The entries without a result, beginning with those of the batch in progress. */
@@ -62,6 +64,7 @@ export class Producer {
     check.object('options', options, ['maxEntries', 'maxBytes', 'timeoutMs']);
     const { maxEntries = 100_000, maxBytes = 32 << 20, timeoutMs = 60_000 } = options;
     this.#stream = check.text('stream', stream);
+    this.#operationBytes = Buffer.byteLength(stream) + OVERHEAD_BYTES;
     this.#maxEntries = check.integer('maxEntries', maxEntries, 1);
     this.#maxBytes = check.integer('maxBytes', maxBytes, 1);
     // In a session of its own, each batch declares all earlier ones complete. The server then refuses a late attempt of an abandoned
@@ -118,7 +121,7 @@ export class Producer {
 
   #prepare(given: Fields): Prepared {
     const fields = toFields(given);
-    const bytes = fields.reduce((sum, { name, value }) => sum + name.length + value.length + FIELD_OVERHEAD_BYTES, this.#stream.length);
+    const bytes = fields.reduce((sum, { name, value }) => sum + name.length + value.length + OVERHEAD_BYTES, this.#operationBytes);
     return { operation: { operation: { case: 'append', value: { stream: this.#stream, fields } } }, bytes };
   }
 
