@@ -30,9 +30,9 @@ export class Batch {
   }
 
   /** Its result is the id. */
-  append(stream: string, fields: Fields, options: Pick<AppendOptions, 'maxLength'> = {}): this {
-    const { maxLength } = check.object('options', options, ['maxLength']);
-    return this.#add({ operation: { case: 'append', value: toAppend(stream, fields, maxLength) } });
+  append(stream: string, fields: Fields, options: Pick<AppendOptions, 'maxLength' | 'idempotency'> = {}): this {
+    const { maxLength, idempotency } = check.object('options', options, ['maxLength', 'idempotency']);
+    return this.#add({ operation: { case: 'append', value: toAppend(stream, fields, maxLength, idempotency) } });
   }
 
   /** Its result is the ticket. */

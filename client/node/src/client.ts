@@ -12,12 +12,12 @@ import { StreamService } from './gen/millstream/v1/stream_service_pb.js';
 import type { ConsumeOptions, Handler } from './handler.js';
 import { optionsFromEnv, toSettings, type ClientOptions } from './options.js';
 import * as pages from './pages.js';
-import { fromPolicyInfo, toPolicy, toUpdate } from './policy.js';
+import { emitWarnings, fromPolicyInfo, toPolicy, toUpdate } from './policy.js';
 import { Producer, type ProducerOptions } from './producer.js';
 import { Transport } from './transport.js';
 import type {
-  AppendOptions, CallOptions, Capacity, CapacityInfo, ConsumerInfo, Due, EntryId, Fields, GroupInfo, ListOptions, PendingEntry, Policy,
-  PolicyChanges, PolicyInfo, RangeOptions, StreamInfo, Threshold, WriteOptions,
+  AppendOptions, AppendResult, CallOptions, Capacity, CapacityInfo, ConsumerInfo, Due, EntryId, Fields, GroupInfo, IdempotencyWindow,
+  ListOptions, PendingEntry, Policy, PolicyChanges, PolicyInfo, RangeOptions, StreamInfo, Threshold, WriteOptions,
 } from './types.js';
 import { Worker } from './worker.js';
 
@@ -45,12 +45,37 @@ export class Client {
 
   /** Appends an entry, and creates a missing stream. Concurrent calls have no order; a producer keeps it, and is faster. */
   async append(stream: string, fields: Fields, options: AppendOptions = {}): Promise<EntryId> {
-    const { maxLength, ifLastId, ...write } = check.options(options, 'maxLength', 'ifLastId', 'key');
-    if (ifLastId !== undefined) {
-      const [id] = await this.commit(new Batch().ifLastId(stream, ifLastId).append(stream, fields, { maxLength }), write);
-      return id as EntryId;
+    return (await this.#append(stream, fields, options)).id;
+  }
+
+  /** Appends an entry with a request key (`key`) or an idempotency key (`idempotency`), and tells whether that was used before. */
+  async appendOnce(stream: string, fields: Fields, options: AppendOptions): Promise<AppendResult> {
+    if (options?.key === undefined && options?.idempotency === undefined) throw invalid('options', 'needs key or idempotency');
+    return this.#append(stream, fields, options);
+  }
+
+  async #append(stream: string, fields: Fields, options: AppendOptions): Promise<AppendResult> {
+    const { maxLength, ifLastId, idempotency, ...write } = check.options(options, 'maxLength', 'ifLastId', 'idempotency', 'key');
+    if (ifLastId === undefined) {
+      const request = toAppend(stream, fields, maxLength, idempotency);
+      const { id, duplicate } = await this.#calls.write(StreamService.method.append, request, write);
+      return { id: fromId(id), duplicate };
     }
-    return fromId((await this.#calls.write(StreamService.method.append, toAppend(stream, fields, maxLength), write)).id);
+    const { operations, guards } = new Batch().ifLastId(stream, ifLastId).append(stream, fields, { maxLength, idempotency });
+    const result = (await this.#calls.write(BatchService.method.batch, { operations, guards }, write)).results[0]!;
+    return { id: fromResult(result) as EntryId, duplicate: result.result.case === 'append' && result.result.value.duplicate };
+  }
+
+  /** Sets how long a stream remembers idempotency keys, and creates a missing stream. A change discards the keys that it has. */
+  async setIdempotencyWindow(stream: string, window: IdempotencyWindow, options: WriteOptions = {}): Promise<void> {
+    const { durationMs, maxKeys } = check.object('window', window, ['durationMs', 'maxKeys']);
+    const request = {
+      ...toStream(stream),
+      createStream: true,
+      idempotencyDurationS: Math.ceil(check.integer('durationMs', durationMs, 1000, 86_400_000) / 1000),
+      idempotencyKeysMax: check.integer('maxKeys', maxKeys, 1, 10_000),
+    };
+    await this.#calls.write(StreamService.method.configureStream, request, options);
   }
 
   /** Returns a producer, which appends to a stream in batches. Keep it for many entries: each producer opens a session. */
@@ -168,15 +193,16 @@ export class Client {
     return Number((await this.#calls.write(ConsumerGroupService.method.ack, request, options)).acknowledged);
   }
 
-  /** Replaces the whole policy of a group. null removes it. */
+  /** Replaces the whole policy of a group. null removes it. A probable mistake causes a process warning named MillstreamWarning. */
   async setPolicy(stream: string, group: string, policy: Policy | null, options: WriteOptions = {}): Promise<void> {
     const request = { ...toGroup(stream, group), policy: policy === null ? undefined : toPolicy(policy) };
-    await this.#calls.write(DeliveryService.method.setPolicy, request, options);
+    emitWarnings(request, await this.#calls.write(DeliveryService.method.setPolicy, request, options));
   }
 
-  /** Sets the given options of a policy, removes those that are null, and keeps the others. */
+  /** Sets the given options of a policy, removes those that are null, and keeps the others. It warns as `setPolicy`. */
   async updatePolicy(stream: string, group: string, changes: PolicyChanges, options: WriteOptions = {}): Promise<void> {
-    await this.#calls.write(DeliveryService.method.setPolicy, { ...toGroup(stream, group), ...toUpdate(changes) }, options);
+    const request = { ...toGroup(stream, group), ...toUpdate(changes) };
+    emitWarnings(request, await this.#calls.write(DeliveryService.method.setPolicy, request, options));
   }
 
   /** Returns the policy of a group with its counters. */

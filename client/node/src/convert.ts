@@ -6,7 +6,8 @@ import * as check from './check.js';
 import { invalid } from './errors.js';
 import * as pb from './gen/millstream/v1/common_pb.js';
 import type { ScheduleRequest } from './gen/millstream/v1/delivery_service_pb.js';
-import type { Due, EntryId, Fields, Threshold, Value } from './types.js';
+import { IdempotencySchema, type Idempotency } from './gen/millstream/v1/stream_service_pb.js';
+import type { Due, EntryId, Fields, IdempotencyKey, Threshold, Value } from './types.js';
 
 const UINT64_MAX = 2n ** 64n - 1n;
 
@@ -76,9 +77,18 @@ export function toGroup(stream: string, group: string): { stream: string; group:
 }
 
 export function toAppend(
-  stream: string, fields: Fields, maxLength?: number,
-): { stream: string; fields: pb.Field[]; trim?: pb.TrimPolicy } {
-  return { ...toStream(stream), fields: toFields(fields), trim: maxLength === undefined ? undefined : toTrim({ maxLength }) };
+  stream: string, fields: Fields, maxLength?: number, idempotency?: IdempotencyKey,
+): { stream: string; fields: pb.Field[]; trim?: pb.TrimPolicy; idempotency?: Idempotency } {
+  const trim = maxLength === undefined ? undefined : toTrim({ maxLength });
+  return { ...toStream(stream), fields: toFields(fields), trim, idempotency: optional(idempotency, toIdempotency) };
+}
+
+function toIdempotency(idempotency: IdempotencyKey): Idempotency {
+  const { producer, key } = check.object('idempotency', idempotency, ['producer', 'key']);
+  return create(IdempotencySchema, {
+    producerId: Buffer.from(check.text('idempotency.producer', producer)),
+    keyChoice: { case: 'key', value: Buffer.from(check.text('idempotency.key', key)) },
+  });
 }
 
 export function toTrim(threshold: Threshold): pb.TrimPolicy {

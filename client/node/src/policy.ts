@@ -67,6 +67,10 @@ export function toUpdate(changes: PolicyChanges): { policy: pb.Policy; update: p
   return { policy: toPolicy(present(changes) as Policy), update };
 }
 
+export function emitWarnings({ stream, group }: { stream: string; group: string }, { warnings }: pb.SetPolicyResponse): void {
+  for (const warning of warnings) process.emitWarning(`the policy of the group ${group} of ${stream}: ${warning}`, 'MillstreamWarning');
+}
+
 function toCondition(condition: Condition): pb.FieldCondition {
   check.object('filter', condition, ['field', 'equals', 'oneOf', 'prefix', 'exists']);
   const message = create(pb.FieldConditionSchema, { field: Buffer.from(check.text('filter.field', condition.field)) });

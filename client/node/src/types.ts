@@ -15,7 +15,7 @@ export interface CallOptions {
 export interface WriteOptions extends CallOptions {
   /**
    * A request key of 1 to 1,024 bytes. For at least 5 minutes, the same request of this user with this key returns the first result.
-   * Another request with the key fails with an AlreadyExistsError.
+   * Another request with the key fails with an AlreadyExistsError. `appendOnce` tells whether a request was a repetition.
    */
   key?: string;
 }
@@ -25,6 +25,29 @@ export interface AppendOptions extends WriteOptions {
   maxLength?: number;
   /** Fails with a ConflictError unless this is the last id of the stream. '0-0': the stream has never had an entry. */
   ifLastId?: EntryId;
+  /** Appends only if the stream does not remember this key of this producer. Otherwise the result is the id of the first entry. */
+  idempotency?: IdempotencyKey;
+}
+
+/** Unlike a request key, it belongs to one stream, lasts for its `IdempotencyWindow`, and does not compare the fields. */
+export interface IdempotencyKey {
+  /** A name that stays the same after a restart. */
+  producer: string;
+  key: string;
+}
+
+/** How long a stream remembers idempotency keys. A key is forgotten at the first of the two limits. */
+export interface IdempotencyWindow {
+  /** From 1 s to 24 hours, rounded up to seconds. A new stream has 100 s. */
+  durationMs: number;
+  /** For each producer: 1 to 10,000. A new stream has 100. */
+  maxKeys: number;
+}
+
+export interface AppendResult {
+  id: EntryId;
+  /** The key was used before, so nothing was appended. The entry with `id` may have been deleted since. */
+  duplicate: boolean;
 }
 
 export interface ListOptions extends CallOptions {
