@@ -123,7 +123,7 @@ impl Call for pb::DeleteConsumerRequest {
     fn command(self, _: &Limits) -> Result<Command> {
         let stream = stream(&self.stream)?;
         let group = group(&self.group)?;
-        Ok(DeleteConsumer { stream, group, consumer: consumer(&self.consumer)? }.into())
+        Ok(DeleteConsumer { stream, group, consumer: consumer(&self.consumer)?, if_empty: None }.into())
     }
 
     fn response(_: &Command, reply: Reply, _: &mut Payloads) -> Result<pb::DeleteConsumerResponse> {

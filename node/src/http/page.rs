@@ -213,6 +213,8 @@ async fn data(service: &Service) -> Vec<Family> {
             policies.extend(policy.filter(|it| it.policy.is_some() || it.paused).map(|it| (labels.clone(), it)));
             let now_ms = service.now_ms();
             let report = service.node().with_state(|state| state.group_report(stream, &group.group, now_ms).ok());
+            let longest = report.as_ref().and_then(|report| report.longest_delivery.as_ref());
+            oldest.extend(longest.map(|delivery| (labels.clone(), delivery.held_ms as f64 / 1_000.0)));
             trimmed.extend(report.map(|report| (labels.clone(), Value::Count(report.trimmed_unread))));
             let again = redeliveries.get(&(stream.clone(), group.group.clone())).copied().unwrap_or(0);
             redelivered.push((labels.clone(), Value::Count(again)));
@@ -230,8 +232,6 @@ async fn data(service: &Service) -> Vec<Family> {
                     service.look_up_quickly(&first, usize::MAX)
             {
                 let first = page.entries.first();
-                let idle_ms = first.and_then(|entry| entry.idle_ms);
-                oldest.extend(idle_ms.map(|idle_ms| (labels.clone(), idle_ms as f64 / 1_000.0)));
                 deliveries.extend(first.map(|entry| (labels.clone(), entry.delivery_count as f64)));
                 let most = page.entries.iter().map(|entry| entry.delivery_count).max();
                 most_deliveries.extend(most.map(|most| (labels.clone(), most as f64)));
@@ -253,7 +253,12 @@ async fn data(service: &Service) -> Vec<Family> {
     let (keys, (value_bytes, value_bytes_max)) = service
         .node()
         .with_state(|state| ((0..DATABASES).map(|db| state.key_count(db)).sum::<usize>(), state.value_memory()));
+    let request_keys = service.node().with_state(|state| state.request_key_memory());
     let mut families = vec![
+        Family::gauge("request_key_memory_bytes", "Approximate memory of the kept results of request keys")
+            .value(request_keys.bytes as f64),
+        Family::gauge("request_key_memory_limit_bytes", "The limit on that memory, request-keys-max-bytes")
+            .value(request_keys.bytes_max as f64),
         Family::gauge("keys", "Number of keys of all types").value(keys as f64),
         Family::gauge("value_memory_bytes", "Approximate memory of the values that are not streams")
             .value(value_bytes as f64),
@@ -271,7 +276,7 @@ async fn data(service: &Service) -> Vec<Family> {
         Family::gauge("group_pending_entries", "Entries that a group has received and not acknowledged").rows(pending),
         Family::gauge(
             "group_oldest_pending_seconds",
-            "Time since the last delivery of the pending entry with the smallest id",
+            "Time since the oldest delivery that a consumer still has. With a policy, an extension does not reset it",
         )
         .rows(oldest),
         Family::gauge("group_oldest_pending_deliveries", "Delivery count of the pending entry with the smallest id")

@@ -41,6 +41,7 @@ mod value;
 pub use cluster::expectations::{Expectations, OtherCluster};
 pub use cluster::hold::{ClusterHold, Switch};
 pub use cluster::nodes::NodeRecord;
+pub use cluster::request_keys::RequestKeyMemory;
 pub use cluster::sessions::RequestId;
 pub use cluster::users::{DEFAULT_USER, PasswordHash, StreamPattern, User, UserRecord};
 pub use commands::*;

@@ -171,7 +171,7 @@ pub const SESSION_EXPIRIES_MAX: u64 = 1_000;
 pub const SESSION_PAGE_REPLIES: u64 = 128;
 /// Milliseconds for which the outcome of a request with a key is kept at least: five minutes.
 pub const REQUEST_KEY_MS: u64 = 300_000;
-/// Memory of all request keys and their outcomes, from which on new keys are refused: 256 MiB.
+/// The default for the memory of all request keys and their outcomes, from which on new keys are refused: 256 MiB.
 pub const REQUEST_KEYS_BYTES_MAX: u64 = 256 << 20;
 
 /// Entries in one block. Also limited by the bits of the mask of deleted entries.

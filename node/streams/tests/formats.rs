@@ -493,6 +493,36 @@ fn rewinds_of_version_12_stay_readable() {
     assert_eq!(reads.flatten().map(|entry| entry.id.ms).collect::<Vec<_>>(), [2, 3, 5, 6]);
 }
 
+#[test]
+fn workers_and_key_shares_of_version_12_stay_readable() {
+    let limit = values::KeyWrite::SetLimits(vec![(ClusterLimit::RequestKeys, 1 << 20)]);
+    let (stream, group, consumer) = (stream("s"), "g".parse().unwrap(), "bob".parse().unwrap());
+    let mut commands: Vec<Command> =
+        vec![WriteValues::switch_to(Rules::V0_6).into(), WriteValues::internal(Vec::new(), limit).into()];
+    let requests = "XGROUP CREATE s g 0 MKSTREAM; XGROUP POLICY s g LEASE 9000 MAXDELIVERIES 9 DEADLETTER dead BREAKER 9 9000; \
+        XADD s 1 f v; XADD s 2 f v; XREADGROUP GROUP g ada STREAMS s >; XGROUP DELCONSUMER s g ada; \
+        XREADGROUP GROUP g ada COUNT 1 STREAMS s >; XGROUP POLICY s g UPDATE LEASE 1000";
+    commands.extend(requests.split("; ").map(|request| redis_command(0, request)));
+    let timer = Timer::Retries { stream: stream.clone(), group: "g".parse().unwrap() };
+    commands.push(FireTimers { timers: vec![timer] }.into());
+    commands.extend(["XCLAIM s g bob 0 2", "XEXTEND s g bob 2"].map(|request| redis_command(0, request)));
+    commands.push(DeleteConsumer { stream, group, consumer, if_empty: Some(true) }.into());
+    let story = Vec::from_iter(commands.into_iter().zip(1..).map(|(command, n)| {
+        let request = (n == 5).then(|| RequestId::for_key(1).of_user(7.try_into().unwrap()));
+        Proposal { at_ms: 1_000 * n, request, command, bytes_max: 0, users_at: 0 }
+    }));
+    let fixture = fixture("version-12-workers", || Fixture::of(&story));
+    check(&fixture, &story);
+    let (state, name) = (fixture.store().restore(), "s".parse().unwrap());
+    let status = |ms| match state.entry_status(&name, &"g".parse().unwrap(), id(ms, 0)) {
+        Ok(EntryStatus::Pending(status)) => status,
+        other => panic!("{other:?}"),
+    };
+    assert!(status(1).is_suspect);
+    assert!(matches!(status(2).stage, PendingStage::InFlight { delivered_ms: 12_000, lease_end_ms: Some(14_000), .. }));
+    assert_eq!(state.request_key_memory().bytes_max, 1 << 20);
+}
+
 /// Merges a trim into a group that has deferred the entries of one tenant, and has delivered one of another tenant among them.
 fn story_of_rewinds() -> Vec<Proposal> {
     let mut node = Node::new();
@@ -1178,7 +1208,11 @@ fn story() -> Vec<Proposal> {
     );
     say(None, create("short", GroupPosition::End, true).into());
     say(None, CreateConsumer { stream: stream("short"), group: billing.clone(), consumer: bob.clone() }.into());
-    say(None, DeleteConsumer { stream: stream("short"), group: billing.clone(), consumer: bob.clone() }.into());
+    say(
+        None,
+        DeleteConsumer { stream: stream("short"), group: billing.clone(), consumer: bob.clone(), if_empty: None }
+            .into(),
+    );
     say(None, DeleteGroup { stream: stream("short"), group: billing.clone() }.into());
     say(None, DeleteStream { stream: stream("short") }.into());
 

@@ -242,7 +242,7 @@ fn job_command(state: &State, (kind, number, consumer, action): (u8, u64, Consum
         }
         .into(),
         19 => AutoClaim { stream, group, consumer, min_idle_ms: 3, start: EntryId::MIN, count, ids_only }.into(),
-        20 => DeleteConsumer { stream, group, consumer }.into(),
+        20 => DeleteConsumer { stream, group, consumer, if_empty: None }.into(),
         21 => PauseGroup { stream, group, paused: ids_only }.into(),
         22 => redrive(stream, group, count),
         23 => ScheduleEntry { stream, due: Due::AfterMs(number), fields, idempotency: None }.into(),
@@ -312,7 +312,7 @@ fn operation() -> impl Strategy<Value = Command> {
         1 => (stream(), group(), consumer())
             .prop_map(|(stream, group, consumer)| CreateConsumer { stream, group, consumer }.into()),
         1 => (stream(), group(), consumer())
-            .prop_map(|(stream, group, consumer)| DeleteConsumer { stream, group, consumer }.into()),
+            .prop_map(|(stream, group, consumer)| DeleteConsumer { stream, group, consumer, if_empty: None }.into()),
         15 => read_group(),
         6 => (stream(), group(), ids()).prop_map(|(stream, group, ids)| Ack { stream, group, ids }.into()),
         3 => (stream(), group(), ids(), references())

@@ -43,10 +43,10 @@ impl PendingRow {
     /// `has_overdue`: the group has an overdue delivery. Otherwise a long one is within its lease.
     fn new((id, status): (EntryId, PendingStatus), now_ms: u64, has_overdue: bool) -> Self {
         let (stage, detail) = match status.stage {
-            PendingStage::InFlight { consumer, delivered_ms } => {
-                let idle_ms = now_ms.saturating_sub(delivered_ms);
-                let class = if has_overdue && LATE_MS <= idle_ms { "bad" } else { "info" };
-                ((class, "In flight"), format!("at {}, idle for {}", text::name(&consumer), text::duration(idle_ms)))
+            PendingStage::InFlight { consumer, delivered_ms, .. } => {
+                let held_ms = now_ms.saturating_sub(delivered_ms);
+                let class = if has_overdue && LATE_MS <= held_ms { "bad" } else { "info" };
+                ((class, "In flight"), format!("at {} for {}", text::name(&consumer), text::duration(held_ms)))
             }
             PendingStage::Ready => (("plain", "Ready"), "without a consumer".to_owned()),
             PendingStage::Backoff { until_ms } => {

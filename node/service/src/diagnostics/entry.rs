@@ -168,7 +168,9 @@ fn with_obstacle(explanation: Explanation, group: &GroupFacts) -> Explanation {
 fn pending(entry: &EntryFacts, status: &PendingStatus, group: &GroupFacts) -> Explanation {
     let id = entry.id;
     let mut explanation = match &status.stage {
-        PendingStage::InFlight { consumer, delivered_ms } => in_flight(id, consumer, *delivered_ms, group),
+        PendingStage::InFlight { consumer, delivered_ms, lease_end_ms } => {
+            in_flight(id, consumer, *delivered_ms, *lease_end_ms, group)
+        }
         PendingStage::Ready if group.info.policy.is_none() => Explanation::new(
             Finding::Ready,
             format!(
@@ -262,26 +264,29 @@ fn pending(entry: &EntryFacts, status: &PendingStatus, group: &GroupFacts) -> Ex
     explanation
 }
 
-fn in_flight(id: EntryId, consumer: &ConsumerName, delivered_ms: u64, group: &GroupFacts) -> Explanation {
-    let idle_ms = group.now_ms.saturating_sub(delivered_ms);
-    let sentence = format!(
-        "Consumer {consumer:?} has had entry {id} for {}, since {}.",
-        group.time_held(idle_ms),
-        date(delivered_ms)
-    );
+fn in_flight(
+    id: EntryId,
+    consumer: &ConsumerName,
+    delivered_ms: u64,
+    lease_end_ms: Option<u64>,
+    group: &GroupFacts,
+) -> Explanation {
+    let held_ms = group.now_ms.saturating_sub(delivered_ms);
+    let sentence =
+        format!("Consumer {consumer:?} has had entry {id} for {}, since {}.", duration(held_ms), date(delivered_ms));
     let silence =
         group.silence_ms(consumer).map(|ms| format!("That consumer has not tried to read for {}.", duration(ms)));
-    let (lease, next_step) = match group.setting(|policy| policy.lease_ms) {
-        Some(lease_ms) => (
+    let (lease, next_step) = match lease_end_ms {
+        Some(end_ms) => (
             format!(
                 "Its lease ends in {}, unless the consumer extends it.",
-                duration(lease_ms.saturating_sub(idle_ms))
+                duration(end_ms.saturating_sub(group.now_ms))
             ),
             "Wait for the consumer or for the end of the lease. To retry the entry now, fail it (XFAIL).",
         ),
         None => (
             "The group has no lease, so the entry stays there until it is acknowledged or claimed.".to_owned(),
-            match idle_ms < LATE_MS {
+            match held_ms < LATE_MS {
                 true => "Wait for the consumer to acknowledge it.",
                 false if group.info.policy.is_some() => {
                     "Check that consumer. If it is gone, fail the entry (XFAIL), so that the server delivers it again. A lease \

@@ -187,12 +187,6 @@ impl GroupFacts {
         Some(info.idle_ms).filter(|idle_ms| LATE_MS <= *idle_ms)
     }
 
-    /// For how long a consumer has had an entry. An extension of its lease resets `idle_ms`.
-    pub(super) fn time_held(&self, idle_ms: u64) -> String {
-        let bound = if self.setting(|policy| policy.lease_ms).is_some() { "at least " } else { "" };
-        format!("{bound}{}", duration(idle_ms))
-    }
-
     /// Finds what keeps the group from delivering entries, apart from a pause, the circuit breaker and the rate limit.
     pub(super) fn obstacle(&self) -> Option<Obstacle> {
         let obstacle = |sentence, next_step| Some(Obstacle { sentence, next_step });

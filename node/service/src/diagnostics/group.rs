@@ -11,6 +11,7 @@ use super::words::{counted, duration, number};
 
 /// A shorter delivery is not worth a sentence.
 const SLOW_MS: u64 = 1_000;
+const NO_BACKOFF: &str = "Its policy has no backoff, so a short outage can turn entries into dead letters.";
 const NOTHING_TO_DO: &str = "Nothing to do.";
 
 /// `warnings` concern the stream and the filter, the most important one first.
@@ -22,7 +23,27 @@ pub(super) fn explain(facts: &GroupFacts, warnings: impl Iterator<Item = Explana
         }
         earlier => (explanation.and(earlier), None),
     };
+    let explanation = explanation
+        .and(facts.info.policy.as_ref().filter(|policy| policy.lacks_backoff()).map(|_| NO_BACKOFF.to_owned()));
+    let explanation = match facts.report.longest_delivery.as_ref().filter(|delivery| is_long(delivery)) {
+        Some(delivery) => with_long_delivery(explanation, delivery),
+        None => explanation,
+    };
     loss.into_iter().chain(warnings).fold(explanation, with_warning)
+}
+
+fn is_long(delivery: &InFlight) -> bool {
+    delivery.is_long && !delivery.is_overdue
+}
+
+/// The server cannot tell a handler that hangs from one with a long job.
+fn with_long_delivery(explanation: Explanation, InFlight { id, consumer, held_ms, .. }: &InFlight) -> Explanation {
+    let sentence =
+        format!("Consumer {consumer:?} has had entry {id} for {}, and keeps extending its lease.", duration(*held_ms));
+    let next_step =
+        "If no job takes that long, the handler hangs: fail the entry (XFAIL), and give the handler a time limit.";
+    let explanation = with_warning(explanation, Explanation::new(Finding::Behind, sentence, next_step));
+    Explanation { consumer: Some(consumer.clone()), related_id: Some(*id), ..explanation }
 }
 
 /// The more urgent of the two gives the finding and the next step. The advice of the other one becomes a sentence.
@@ -115,9 +136,9 @@ fn waiting(facts: &GroupFacts) -> String {
     )
 }
 
-fn held_back(facts: &GroupFacts, InFlight { id, consumer, idle_ms, .. }: &InFlight) -> Explanation {
+fn held_back(facts: &GroupFacts, InFlight { id, consumer, held_ms, .. }: &InFlight) -> Explanation {
     let sentence =
-        format!("Consumer {consumer:?} holds the group back: it has had entry {id} for {}.", facts.time_held(*idle_ms));
+        format!("Consumer {consumer:?} holds the group back: it has had entry {id} for {}.", duration(*held_ms));
     let silence =
         facts.silence_ms(consumer).map(|ms| format!("That consumer has not tried to read for {}.", duration(ms)));
     let next_step = match facts.info.policy {
@@ -179,7 +200,7 @@ fn stages(facts: &GroupFacts) -> Option<String> {
 fn with_lag(facts: &GroupFacts) -> Explanation {
     let GroupReport { health, lag, ref longest_delivery, .. } = facts.report;
     let entries = counted(lag, "entry", "entries");
-    let slowest = longest_delivery.as_ref().filter(|delivery| SLOW_MS <= delivery.idle_ms);
+    let slowest = longest_delivery.as_ref().filter(|delivery| SLOW_MS <= delivery.held_ms && !is_long(delivery));
     let explanation = match (facts.trend.filter(|trend| 0 < trend.read), facts.obstacle()) {
         (None, Some(obstacle)) => {
             let finding = if health == GroupHealth::Stuck { Finding::Stuck } else { Finding::Behind };
@@ -222,8 +243,7 @@ fn with_lag(facts: &GroupFacts) -> Explanation {
             }
         }
     };
-    let Some(InFlight { id, consumer, idle_ms, .. }) = slowest else { return explanation };
-    let sentence =
-        format!("The slowest consumer is {consumer:?}: it has had entry {id} for {}.", facts.time_held(*idle_ms));
+    let Some(InFlight { id, consumer, held_ms, .. }) = slowest else { return explanation };
+    let sentence = format!("The slowest consumer is {consumer:?}: it has had entry {id} for {}.", duration(*held_ms));
     Explanation { consumer: Some(consumer.clone()), related_id: Some(*id), ..explanation.and([sentence]) }
 }

@@ -141,7 +141,11 @@ impl Cluster {
         let is_nothing = matches!(outcome, Ok(Reply::Delivered(delivered)) if delivered.streams.iter().all(|one| one.ids.is_empty()));
         let waits = matches!(command, Command::WriteValues(WriteValues { waits: true, .. }));
         let is_null = matches!(outcome, Ok(Reply::ValuesWritten(ValuesWritten(Datum::Null | Datum::NullArray))));
-        let is_retried = RequestId::is_key_session(*id) && matches!(outcome, Err(Refusal::StreamFull { .. }));
+        let is_full = |outcome: &Outcome| matches!(outcome, Err(Refusal::StreamFull { .. }));
+        let has_written = |outcome: &Outcome| outcome.as_ref().is_ok_and(|reply| !matches!(reply, Reply::Answer(_)));
+        let is_refused_batch = Rules::V0_6 <= self.model.rules
+            && matches!(outcome, Ok(Reply::Batched(Batched { results })) if results.iter().any(is_full) && !results.iter().any(has_written));
+        let is_retried = RequestId::is_key_session(*id) && (is_full(outcome) || is_refused_batch);
         if is_nothing || is_retried || waits && is_null {
             return;
         }

@@ -19,6 +19,8 @@ pub struct Flow {
     pub deferred: Vec<Deferred>,
     /// The waiting entries have their places from an earlier policy.
     pub must_reclassify: bool,
+    /// No lease ends before this time, because the lease was shortened.
+    pub leases_last_until_ms: u64,
 }
 
 #[derive(Debug, Clone, Copy, Default)]

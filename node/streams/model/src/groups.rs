@@ -34,12 +34,13 @@ impl Model {
             self.corners.reach("4.9 MKSTREAM made the stream");
             self.streams.insert(name.clone(), Stream::new(*defaults));
         }
+        let next_token = self.tokens;
         let stream = self.named_stream(name)?;
         if stream.groups.contains_key(group) {
             return Err(Refusal::GroupExists { stream: name.clone(), group: group.clone() }.into());
         }
         let (last_id, entries_read) = stream.place(*position, *entries_read);
-        stream.groups.insert(group.clone(), Group { last_id, entries_read, ..Group::default() });
+        stream.groups.insert(group.clone(), Group { last_id, entries_read, next_token, ..Group::default() });
         stream.last_change_index = index;
         Ok(GroupCreated {})
     }
@@ -93,10 +94,13 @@ impl Model {
 
     /// XGROUP DELCONSUMER: discards the consumer's pending entries. With a policy, their deliveries fail instead.
     pub(crate) fn delete_consumer(&mut self, index: u64, command: &DeleteConsumer) -> Step<ConsumerDeleted> {
-        let DeleteConsumer { stream: name, group, consumer } = command;
+        let DeleteConsumer { stream: name, group, consumer, if_empty } = command;
         let stream = self.named_stream(name)?;
         let group = stream.groups.get_mut(group).ok_or_else(|| group_not_found(name, group))?;
         let own: Vec<Pending> = group.of_consumer(consumer).into_iter().cloned().collect();
+        if if_empty.is_some() && !own.is_empty() {
+            return Ok(ConsumerDeleted { pending: 0 });
+        }
         let failure = Failure {
             mode: NackMode::Fail,
             reason: "consumer deleted",
@@ -162,6 +166,9 @@ impl Model {
                     delivery
                 }
             };
+            if Rules::V0_6 <= self.rules {
+                self.tokens = self.tokens.max(group.next_token);
+            }
             stream.groups.insert(group_name.clone(), group);
             deliveries.push(delivery);
         }

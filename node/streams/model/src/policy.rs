@@ -62,7 +62,8 @@ impl Group {
 
     /// Returns true if an entry may have crashed its last consumer.
     pub(crate) fn is_suspect(&self, id: EntryId) -> bool {
-        self.silent_consumer(id).is_some()
+        let is_risky = |it: &Pending| it.is_repeated_loss || self.is_exhausted(it.delivery_count.saturating_add(1));
+        self.silent_consumer(id).is_some() && (self.rules < Rules::V0_6 || self.find(id).is_some_and(is_risky))
     }
 
     /// Returns true if a claim must not add an entry to those that it has taken.
@@ -135,6 +136,12 @@ impl Group {
         let before = self.find(id).cloned().unwrap_or_default();
         let is_excused = before.consumer.is_some() && mode == NackMode::Fail && self.is_circuit_open();
         let count = count.saturating_sub(is_excused.into());
+        let is_loss = lost_batch.is_some() && Rules::V0_6 <= self.rules;
+        let is_repeated_loss = is_loss && self.silent_consumer(id).is_some();
+        let has_breaker = self.policy.as_ref().is_some_and(|policy| policy.circuit_breaker.is_some());
+        let owner = before.consumer.as_ref().and_then(|name| self.consumers.get_mut(name));
+        let loser = owner.filter(|owner| is_loss && has_breaker && owner.lost_before <= before.token);
+        let is_new_loss = loser.map(|owner| owner.lost_before = self.next_token).is_some();
         self.put(id, None, 0, count);
         let Some(policy) = &self.policy else { return };
         if matches!(before.wait, Some(Wait::Key | Wait::DeadLetter)) {
@@ -147,15 +154,16 @@ impl Group {
             _ => Wait::Reader,
         };
         let pending = self.find_mut(id).unwrap();
-        pending.wait = Some(wait);
+        (pending.wait, pending.is_repeated_loss) = (Some(wait), is_repeated_loss);
         let consumer = before.consumer.as_ref().map(ToString::to_string);
         let consumer = consumer.or(before.failure.map(|[consumer, ..]| consumer)).unwrap_or_default();
         pending.failure = Some([consumer, before.delivery_count.to_string(), reason.to_owned()]);
         if before.consumer.is_some() && mode != NackMode::Silent {
             self.counters.failed += 1;
-            self.count_failure(
-                before.consumer.map(|it| it.to_string()).zip(lost_batch).filter(|_| Rules::V0_5 <= self.rules),
-            );
+            if !is_loss || is_new_loss {
+                let batch = before.consumer.map(|it| it.to_string()).zip(lost_batch);
+                self.count_failure(batch.filter(|_| self.rules == Rules::V0_5));
+            }
         }
     }
 
@@ -225,7 +233,10 @@ impl Group {
     pub fn deadline_ms(&self, pending: &Pending) -> Option<u64> {
         match pending.wait {
             Some(Wait::Backoff(until_ms)) => Some(until_ms),
-            _ => pending.consumer.as_ref().and(Some(pending.delivered_ms + self.policy.as_ref()?.lease_ms?)),
+            _ => {
+                let end_ms = pending.delivered_ms + self.policy.as_ref()?.lease_ms?;
+                pending.consumer.as_ref().map(|_| end_ms.max(self.flow.leases_last_until_ms))
+            }
         }
     }
 }
@@ -253,8 +264,11 @@ impl Model {
         if !policy.as_ref().is_none_or(is_coherent) {
             return Err(invalid().into());
         }
+        let retries_at_once = |it: &Policy| it.backoff.is_none() && Some(1) < it.max_deliveries;
+        let lacks_backoff = Rules::V0_6 <= self.rules && policy.as_ref().is_some_and(retries_at_once);
+        let reply = PolicySet { lacks_backoff: lacks_backoff.then_some(true) };
         if group.policy == *policy {
-            return Ok(PolicySet {});
+            return Ok(reply);
         }
         let key = |policy: &Option<Policy>| policy.clone().and_then(|policy| policy.ordering_key);
         let has_dead_letters = old.dead_letter_stream.is_some();
@@ -268,6 +282,9 @@ impl Model {
         if !group.flow.deferred.is_empty() && (policy.is_none() || fields(&old) != fields(&new)) {
             self.corners.reach("policy: not changed, because entries are deferred");
             return Err(invalid().into());
+        }
+        if let Some(lease_ms) = new.lease_ms.filter(|_| new.lease_ms < old.lease_ms && Rules::V0_6 <= self.rules) {
+            group.flow.leases_last_until_ms = self.clock_ms + lease_ms;
         }
         if old.circuit_breaker != new.circuit_breaker {
             group.flow.close_circuit();
@@ -310,7 +327,7 @@ impl Model {
         }
         *self.group_mut(stream, name).unwrap() = group;
         self.touch(stream, index);
-        Ok(PolicySet {})
+        Ok(reply)
     }
 
     /// XGROUP PAUSE and XGROUP RESUME.

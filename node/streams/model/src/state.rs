@@ -18,6 +18,8 @@ pub struct Model {
     pub ignores_other_databases: bool,
     /// The rules to which the log has switched.
     pub rules: Rules,
+    /// The first token of a new group.
+    pub tokens: u64,
     pub corners: Corners,
     /// The expected events for waiting readers after the last command, added up. Without [`Change::Available`], which
     /// is an estimate.
@@ -157,6 +159,8 @@ pub struct Pending {
     pub key: Option<Vec<u8>>,
     /// The consumer, the delivery count and the reason of the last failure, as in a dead letter.
     pub failure: Option<[String; 3]>,
+    /// Neither that failure nor the one before it was reported.
+    pub is_repeated_loss: bool,
     /// The fields of a redriven or trimmed entry.
     pub copy: Option<Fields>,
     pub place: Option<Place>,
@@ -182,6 +186,8 @@ pub struct Consumer {
     pub seen_ms: u64,
     /// `None`: never.
     pub active_ms: Option<u64>,
+    /// The circuit breaker has counted the loss of the deliveries before this token.
+    pub lost_before: u64,
 }
 
 impl Model {
@@ -328,7 +334,11 @@ impl Group {
 
     /// Creates the consumer if it does not exist, and records its attempt.
     pub fn see(&mut self, consumer: &ConsumerName, now_ms: u64) {
-        let seen = self.consumers.entry(consumer.clone()).or_insert(Consumer { seen_ms: now_ms, active_ms: None });
+        let seen = self.consumers.entry(consumer.clone()).or_insert(Consumer {
+            seen_ms: now_ms,
+            active_ms: None,
+            lost_before: 0,
+        });
         seen.seen_ms = now_ms;
     }
 

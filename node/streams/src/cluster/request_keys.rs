@@ -3,6 +3,7 @@
 //! No client says when such a request is finished, so outcomes expire by time. They are stored in pages in the order of their
 //! requests: a checkpoint writes the newest pages, and deletes the oldest.
 
+use std::num::NonZeroU32;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -11,7 +12,7 @@ use minicbor::{Decode, Encode};
 use crate::encoding::codec::{self, DecodeError};
 use crate::encoding::freeze::Piece;
 use crate::encoding::row::row_kind;
-use crate::limits::{REQUEST_KEY_MS, REQUEST_KEYS_BYTES_MAX, SESSION_PAGE_REPLIES};
+use crate::limits::{REQUEST_KEY_MS, SESSION_PAGE_REPLIES};
 use crate::types::blob::Blob;
 use crate::types::cow_map::CowMap;
 
@@ -21,9 +22,25 @@ const RECORD_BYTES: u64 = 88;
 const PAGE_BYTES_MAX: u64 = 64 << 10;
 /// A page gets records for this many milliseconds at most, because they expire together.
 const PAGE_MS: u64 = 5_000;
+/// In a cluster with several users, the results of one take at most this multiple of the free memory. So one user gets up to 80 % of the
+/// limit, and a second one up to 80 % of the rest. Unlike equal shares, this needs no number of active users.
+const SHARE_PER_FREE_BYTE: u64 = 4;
 
 /// A hash of the user and the key.
 pub(super) type KeyHash = (u64, u64);
+/// A hash of the user. `None` before the rules of 0.6.0, and for a request that a node of an earlier version has received.
+pub(super) type Owner = Option<NonZeroU32>;
+
+/// See [`State::request_key_memory`](crate::State::request_key_memory).
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct RequestKeyMemory {
+    /// The approximate memory of the kept results.
+    pub bytes: u64,
+    /// New keys are refused from this size on.
+    pub bytes_max: u64,
+    /// When the oldest results expire, in milliseconds since the Unix epoch. No memory becomes free before that.
+    pub next_expiry_ms: Option<u64>,
+}
 
 row_kind! {
     27 "RequestKeys" RequestKeysKey { page: u64 } => SharedPage,
@@ -32,13 +49,14 @@ row_kind! {
 
 /// A clone takes constant time.
 #[derive(Debug, Clone, Default)]
-pub(super) struct RequestKeys {
+pub(crate) struct RequestKeys {
     /// By the log index of their first record.
     pages: CowMap<u64, SharedPage>,
     /// The page of each key.
     index: CowMap<KeyHash, u64>,
     /// Of all pages.
     bytes: u64,
+    bytes_by_owner: CowMap<NonZeroU32, u64>,
     /// The pages that were changed or deleted since the last freeze, with their bytes.
     dirty: CowMap<u64, u64>,
     dirty_bytes: u64,
@@ -69,6 +87,14 @@ struct Record {
     /// Encoded.
     #[n(2)]
     outcome: Blob,
+    #[n(3)]
+    owner: Owner,
+}
+
+impl Record {
+    fn bytes(&self) -> u64 {
+        RECORD_BYTES + self.outcome.len() as u64
+    }
 }
 
 impl Encode<()> for SharedPage {
@@ -99,12 +125,36 @@ impl RequestKeys {
             .map(|record| (record.fingerprint, (&record.outcome).into()))
     }
 
-    pub(super) fn is_full(&self) -> bool {
-        REQUEST_KEYS_BYTES_MAX <= self.bytes
+    pub(crate) fn bytes(&self) -> u64 {
+        self.bytes
+    }
+
+    /// Returns true if a new key must be refused. With an `owner`, it also applies that user's share.
+    pub(super) fn is_full(&self, bytes_max: u64, owner: Owner) -> bool {
+        let own = owner.and_then(|owner| self.bytes_by_owner.get(&owner)).copied().unwrap_or(0);
+        bytes_max.saturating_sub(self.bytes).saturating_mul(SHARE_PER_FREE_BYTE) <= own
+    }
+
+    fn count(&mut self, owner: Owner, bytes: u64, is_added: bool) {
+        let Some(owner) = owner else { return };
+        match self.bytes_by_owner.get_mut(&owner) {
+            Some(own) if is_added => *own += bytes,
+            Some(own) if bytes < *own => *own -= bytes,
+            None if is_added => _ = self.bytes_by_owner.insert(owner, bytes),
+            _ => _ = self.bytes_by_owner.remove(&owner),
+        }
     }
 
     /// Records the outcome of the command at this log index.
-    pub(super) fn insert(&mut self, key: KeyHash, fingerprint: u64, outcome: &[u8], index: u64, now_ms: u64) {
+    pub(super) fn insert(
+        &mut self,
+        key: KeyHash,
+        owner: Owner,
+        fingerprint: u64,
+        outcome: &[u8],
+        index: u64,
+        now_ms: u64,
+    ) {
         let open = self.pages.last_key_value().filter(|(_, page)| page.0.has_room_at(now_ms));
         let number = open.map(|(number, _)| *number).unwrap_or_else(|| {
             let expires_ms = now_ms.saturating_add(REQUEST_KEY_MS + PAGE_MS);
@@ -113,17 +163,19 @@ impl RequestKeys {
         });
         let Some(SharedPage(page)) = self.pages.get_mut(&number) else { return };
         let page = Arc::make_mut(page);
-        let bytes = RECORD_BYTES + outcome.len() as u64;
-        page.records.push(Record { key, fingerprint, outcome: outcome.into() });
+        let record = Record { key, fingerprint, outcome: outcome.into(), owner };
+        let bytes = record.bytes();
+        page.records.push(record);
         page.bytes += bytes;
         let page_bytes = page.bytes;
         self.bytes += bytes;
+        self.count(owner, bytes, true);
         self.index.insert(key, number);
         self.mark_dirty(number, page_bytes);
     }
 
     /// When the oldest page expires, in milliseconds of the state's clock.
-    pub(super) fn next_expiry_ms(&self) -> Option<u64> {
+    pub(crate) fn next_expiry_ms(&self) -> Option<u64> {
         self.pages.first_key_value().map(|(_, page)| page.0.expires_ms)
     }
 
@@ -136,6 +188,7 @@ impl RequestKeys {
             pages_max -= 1;
             for record in &page.records {
                 self.index.remove(&record.key);
+                self.count(record.owner, record.bytes(), false);
             }
             self.bytes = self.bytes.saturating_sub(page.bytes);
             self.mark_dirty(number, RECORD_BYTES);
@@ -172,6 +225,7 @@ impl RequestKeys {
         let page: Page = codec::decode(row)?;
         for record in &page.records {
             self.index.insert(record.key, number);
+            self.count(record.owner, record.bytes(), true);
         }
         self.bytes = self.bytes.saturating_add(page.bytes);
         self.pages.insert(number, SharedPage(Arc::new(page)));

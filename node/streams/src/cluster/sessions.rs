@@ -8,11 +8,12 @@
 //! A request with a [key](RequestId::for_key) needs no session. Its outcome is recorded [for some minutes](super::request_keys).
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::num::NonZeroU32;
 
 use bytes::Bytes;
 use minicbor::{Decode, Encode, Encoder, encode};
 
-use super::request_keys::{KeyHash, RequestKeys, RequestKeysKey};
+use super::request_keys::{KeyHash, Owner, RequestKeys, RequestKeysKey};
 use crate::encoding::codec::{self, DecodeError};
 use crate::encoding::freeze::Piece;
 use crate::encoding::row::{RowKind, row_kind};
@@ -21,6 +22,7 @@ use crate::limits::{
 };
 use crate::timers::{Timer, Timers, next_tick};
 use crate::types::refusal::Refusal;
+use crate::types::rules::Rules;
 
 /// What a changed session adds to the dirty bytes. More than its rows need: this limits how many sessions a freeze
 /// processes in one step.
@@ -43,7 +45,8 @@ pub struct RequestId {
     /// The number of the request in its session, from 1. A retry has the number of the first attempt.
     #[n(1)]
     pub sequence: u64,
-    /// All requests of the session with smaller sequences are finished and will not be retried. 0: none.
+    /// All requests of the session with smaller sequences are finished and will not be retried. 0: none. A key has its
+    /// [user](Self::of_user) here, which earlier versions ignore.
     #[n(2)]
     pub completed_below: u64,
 }
@@ -53,6 +56,11 @@ impl RequestId {
     /// the request is refused like one of an unknown session, as earlier versions do.
     pub fn for_key(hash: u128) -> RequestId {
         RequestId { session: (hash >> 64) as u64 | KEY_BIT, sequence: hash as u64, completed_below: 0 }
+    }
+
+    /// The id of a key whose result counts against the share of the user with this hash.
+    pub fn of_user(self, hash: NonZeroU32) -> RequestId {
+        RequestId { completed_below: hash.get().into(), ..self }
     }
 
     /// Returns true for the `session` of [`RequestId::for_key`].
@@ -67,6 +75,10 @@ impl RequestId {
 
     fn key(&self) -> KeyHash {
         (self.session, self.sequence)
+    }
+
+    fn owner(&self, rules: Rules) -> Owner {
+        NonZeroU32::new(self.completed_below as u32).filter(|_| Rules::V0_6 <= rules)
     }
 }
 
@@ -287,12 +299,32 @@ impl Sessions {
     }
 }
 
+/// How much memory the results of request keys may take.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct KeyLimit {
+    pub(crate) bytes_max: u64,
+    /// The cluster has other users than the default one.
+    pub(crate) is_shared: bool,
+    pub(crate) rules: Rules,
+}
+
 /// Requests with keys.
 impl Sessions {
-    pub(crate) fn admit_key(&mut self, request: RequestId, fingerprint: u64, now_ms: u64) -> Admission {
+    pub(crate) fn keys(&self) -> &RequestKeys {
+        &self.keys
+    }
+
+    pub(crate) fn admit_key(
+        &mut self,
+        request: RequestId,
+        fingerprint: u64,
+        now_ms: u64,
+        limit: KeyLimit,
+    ) -> Admission {
+        let owner = request.owner(limit.rules).filter(|_| limit.is_shared);
         self.keys.expire(now_ms, KEY_PAGES_PER_REQUEST);
         match self.keys.get(request.key()) {
-            None if self.keys.is_full() => Admission::Refused(Refusal::TooManyRequestKeys),
+            None if self.keys.is_full(limit.bytes_max, owner) => Admission::Refused(Refusal::TooManyRequestKeys),
             None => Admission::New,
             _ if crate::mutant!(DedupOff) => Admission::New,
             Some((first, outcome)) if first == fingerprint => Admission::Repeated(outcome),
@@ -308,9 +340,10 @@ impl Sessions {
         outcome: &[u8],
         index: u64,
         now_ms: u64,
+        rules: Rules,
     ) -> bool {
         let is_first = self.keys.next_expiry_ms().is_none();
-        self.keys.insert(request.key(), fingerprint, outcome, index, now_ms);
+        self.keys.insert(request.key(), request.owner(rules), fingerprint, outcome, index, now_ms);
         is_first
     }
 

@@ -129,6 +129,11 @@ impl Users {
         self.by_name.len()
     }
 
+    /// Returns true if there is another user than the default one.
+    pub(crate) fn has_named_users(&self) -> bool {
+        self.by_name.keys().any(|name| name != DEFAULT_USER)
+    }
+
     pub(crate) fn contains(&self, name: &str) -> bool {
         self.by_name.contains_key(name)
     }

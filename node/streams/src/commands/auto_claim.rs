@@ -112,7 +112,7 @@ impl Apply for AutoClaim {
         }
         let (mut has_any, mut has_suspect, mut has_ended) = (false, false, false);
         claimed.retain(|&Pending { id, delivery_count, .. }| {
-            let is_suspect = Rules::V0_4 <= rules && !self.ids_only && group.is_suspect(id);
+            let is_suspect = Rules::V0_4 <= rules && !self.ids_only && group.is_suspect(id, rules);
             let stays_apart = has_any && must_stay_apart(is_suspect, has_suspect, rules);
             if stays_apart && !has_ended && Rules::V0_5 <= rules {
                 (next, has_ended) = (id, true);
@@ -123,7 +123,7 @@ impl Apply for AutoClaim {
             has_any = true;
             has_suspect |= is_suspect;
             let delivery_count = delivery_count.saturating_add(u64::from(!self.ids_only)).min(DELIVERY_COUNT_MAX);
-            group.give(id, consumer, now_ms, delivery_count);
+            group.give_claimed(id, consumer, now_ms, delivery_count, !self.ids_only, rules);
             true
         });
         if !claimed.is_empty() {

@@ -123,7 +123,7 @@ impl Apply for Claim {
                 None if self.force && group.waiting(id).is_none() => 1,
                 None => continue,
             };
-            let is_suspect = Rules::V0_4 <= rules && !self.ids_only && group.is_suspect(id);
+            let is_suspect = Rules::V0_4 <= rules && !self.ids_only && group.is_suspect(id, rules);
             if !ids.is_empty() && must_stay_apart(is_suspect, has_suspect, rules)
                 || !group.admit_claim(id, consumer, !self.ids_only, now_ms)
             {
@@ -134,7 +134,7 @@ impl Apply for Claim {
             }
             let counted = count_before.saturating_add(u64::from(!self.ids_only)).min(DELIVERY_COUNT_MAX);
             let delivery_count = self.delivery_count.unwrap_or(counted);
-            group.give(id, consumer, delivered_ms, delivery_count);
+            group.give_claimed(id, consumer, delivered_ms, delivery_count, !self.ids_only, rules);
             ids.push(id);
             has_suspect |= is_suspect;
         }

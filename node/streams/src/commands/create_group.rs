@@ -59,7 +59,7 @@ impl Apply for CreateGroup {
     }
 
     fn apply(&self, context: &mut Context<'_>) -> Result<GroupCreated, Stop> {
-        let (first_token, rules) = (context.state.counters_start(), context.state.rules());
+        let (first_token, rules) = (context.state.first_token(), context.state.rules());
         let keyspace = &mut context.state.keyspace;
         match keyspace.stream(&self.stream) {
             None if !self.create_stream => return Err(Refusal::StreamNotFound { stream: self.stream.clone() }.into()),

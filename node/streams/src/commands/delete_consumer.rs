@@ -17,6 +17,9 @@ pub struct DeleteConsumer {
     pub group: GroupName,
     #[n(2)]
     pub consumer: ConsumerName,
+    /// `Some(true)`: a consumer with pending entries stays. Only for a state that follows [`Rules::V0_6`].
+    #[n(3)]
+    pub if_empty: Option<bool>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
@@ -46,7 +49,13 @@ impl Apply for DeleteConsumer {
         let mut stream = context.state.keyspace.find_stream_mut(&self.stream)?;
         let (_, group) =
             stream.with_group(&self.group).ok_or_else(|| Refusal::group_not_found(&self.stream, &self.group))?;
-        let deleted = match group.number(&self.consumer).filter(|_| group.policy().is_some()) {
+        let number = group.number(&self.consumer);
+        if self.if_empty.is_some()
+            && number.and_then(|it| group.consumer(it)).is_some_and(|it| !it.pending().is_empty())
+        {
+            return Ok(ConsumerDeleted { pending: 0 });
+        }
+        let deleted = match number.filter(|_| group.policy().is_some()) {
             Some(number) => {
                 let pending = group.consumer(number).map(|consumer| consumer.pending().len() as u64);
                 let limit = if rules < Rules::V0_5 { u64::MAX } else { FIRED_ENTRIES_MAX };

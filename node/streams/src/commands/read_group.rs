@@ -190,7 +190,12 @@ impl Apply for ReadGroup {
                     Delivery { ids, ..Delivery::default() }
                 }
             });
-            context.state.keyspace.touch(stream, context.index);
+            let next_token = group.next_token();
+            let keyspace = &mut context.state.keyspace;
+            if Rules::V0_6 <= rules {
+                keyspace.tokens = keyspace.tokens.max(next_token);
+            }
+            keyspace.touch(stream, context.index);
         }
         context.budget.settle(&budget);
         let delivered = Delivered { streams, more: budget.is_cut() || obstacles.is_unfinished };

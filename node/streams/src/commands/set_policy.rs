@@ -8,14 +8,15 @@ use crate::stream::group::policy::{Policy, PolicyOption};
 use crate::types::change::Change;
 use crate::types::names::{GroupName, StreamName};
 use crate::types::refusal::Refusal;
+use crate::types::rules::Rules;
 
 /// More than there are options.
 const UPDATED_OPTIONS_MAX: u64 = 100;
 
 /// Replaces, changes or removes the policy of a group (XGROUP POLICY).
 ///
-/// The new lease applies to the entries in flight, from the time of their delivery. A backoff that has begun keeps its end. The
-/// ordering key can only change while the group has no pending or unread entries. After a removal, the group first delivers its
+/// The new lease applies to the entries in flight: a longer one from their delivery, and a shorter one from the change. A backoff that
+/// has begun keeps its end. The ordering key can only change while the group has no pending or unread entries. After a removal, the group first delivers its
 /// unread entries and its retries.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct SetPolicy {
@@ -54,7 +55,11 @@ impl SetPolicy {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
-pub struct PolicySet {}
+pub struct PolicySet {
+    /// `Some(true)`: the new policy [lacks a backoff](Policy::lacks_backoff). `None` before the rules of 0.6.0.
+    #[n(0)]
+    pub lacks_backoff: Option<bool>,
+}
 
 impl Apply for SetPolicy {
     type Reply = PolicySet;
@@ -93,7 +98,8 @@ impl Apply for SetPolicy {
         }
         context.state.streams_depend_on_rules = true;
         context.state.require_level(levels::WITH_POLICIES);
-        Ok(PolicySet {})
+        let lacks_backoff = Rules::V0_6 <= rules && policy.is_some_and(|policy| policy.lacks_backoff());
+        Ok(PolicySet { lacks_backoff: lacks_backoff.then_some(true) })
     }
 }
 

@@ -122,7 +122,7 @@ impl Apply for Settle {
     }
 
     fn apply(&self, context: &mut Context<'_>) -> Result<Settled, Stop> {
-        let now_ms = context.now_ms;
+        let (now_ms, rules) = (context.now_ms, context.state.rules());
         let (_, group) = context.state.keyspace.find_group_mut(&self.stream, &self.group)?;
         if group.policy().is_none() && self.has_delay() {
             return Err(Refusal::invalid("settlements.delay_ms", "needs a group with a policy").into());
@@ -140,7 +140,7 @@ impl Apply for Settle {
             let mode = match action {
                 SettleAction::Ack => return group.remove_pending(*id),
                 SettleAction::Extend => {
-                    group.extend_lease(pending, now_ms);
+                    group.extend_lease(pending, now_ms, rules);
                     return true;
                 }
                 SettleAction::Release => NackMode::Silent,

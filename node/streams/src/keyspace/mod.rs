@@ -52,6 +52,8 @@ pub(crate) struct Keyspace {
     pub(crate) defaults: Patterns,
     /// The last incarnation: the next one is greater by one.
     incarnations: u64,
+    /// No read of any group has returned this token or a greater one since the rules of 0.6.0 began.
+    pub(crate) tokens: u64,
     changes: Changes,
     /// The deletions since the last freeze: each has one object, or all of them.
     gone: CowMap<usize, Objects>,

@@ -43,9 +43,12 @@ pub(crate) struct KeyspaceBuilder {
 }
 
 impl KeyspaceBuilder {
-    /// `incarnations` is the last incarnation, from the meta row.
-    pub(crate) fn new(incarnations: u64) -> KeyspaceBuilder {
-        KeyspaceBuilder { keyspace: Keyspace { incarnations, ..Keyspace::default() }, ..KeyspaceBuilder::default() }
+    /// The last incarnation and the bound of the tokens are in the meta row.
+    pub(crate) fn new(incarnations: u64, tokens: u64) -> KeyspaceBuilder {
+        KeyspaceBuilder {
+            keyspace: Keyspace { incarnations, tokens, ..Keyspace::default() },
+            ..KeyspaceBuilder::default()
+        }
     }
 
     pub(crate) fn add_stream(&mut self, key: StreamKey, row: &[u8]) -> Result<(), RowError> {

@@ -8,7 +8,6 @@ use crate::stream::group::queue::Stage;
 use crate::types::entry_id::EntryId;
 use crate::types::names::{ConsumerName, GroupName, StreamName};
 use crate::types::refusal::Refusal;
-use crate::types::time_offset::TimeOffset;
 
 /// The place of an id in a group. Except for `Pending`, it does not say whether the stream contains the entry.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -51,7 +50,10 @@ pub struct PendingStatus {
 pub enum PendingStage {
     InFlight {
         consumer: ConsumerName,
+        /// An extension does not change it in a group with a policy.
         delivered_ms: u64,
+        /// `None` without a lease.
+        lease_end_ms: Option<u64>,
     },
     /// With a policy it waits for the next reader, and otherwise for a claim.
     Ready,
@@ -76,9 +78,9 @@ impl State {
         self.keyspace.find_stream(stream)?;
         let (stream, group) = self.keyspace.find_group(stream, group)?;
         Ok(if let Some(pending) = group.pending().get(id) {
-            EntryStatus::Pending(status(group, pending, self.time_offset()))
+            EntryStatus::Pending(self.pending_status(group, pending))
         } else if group.waiting(id).is_some() {
-            EntryStatus::Pending(status(group, &Pending::undelivered(id), self.time_offset()))
+            EntryStatus::Pending(self.pending_status(group, &Pending::undelivered(id)))
         } else if stream.entries.counters().last_id < id {
             EntryStatus::NotAppended
         } else if !group.has_passed(id) {
@@ -102,43 +104,46 @@ impl State {
             .pending()
             .iter_from(start)
             .take(count)
-            .map(|pending| (pending.id, status(group, pending, self.time_offset())))
+            .map(|pending| (pending.id, self.pending_status(group, pending)))
             .collect())
     }
-}
 
-fn status(group: &Group, pending: &Pending, offset: TimeOffset) -> PendingStatus {
-    let note = group.queue().and_then(|queue| queue.note(pending.id));
-    let (stage, class) = group.queue().and_then(|queue| queue.stage(pending.id)).unzip();
-    let stage = match (group.owner_name(pending), stage) {
-        (Some(consumer), _) => {
-            PendingStage::InFlight { consumer: consumer.clone(), delivered_ms: offset.to_unix(pending.delivered_ms) }
+    fn pending_status(&self, group: &Group, pending: &Pending) -> PendingStatus {
+        let offset = self.time_offset();
+        let note = group.queue().and_then(|queue| queue.note(pending.id));
+        let (stage, class) = group.queue().and_then(|queue| queue.stage(pending.id)).unzip();
+        let stage = match (group.owner_name(pending), stage) {
+            (Some(consumer), _) => PendingStage::InFlight {
+                consumer: consumer.clone(),
+                delivered_ms: offset.to_unix(group.began_ms(pending)),
+                lease_end_ms: group.lease_end_ms(pending).map(|end_ms| offset.to_unix(end_ms)),
+            },
+            (None, None | Some(Stage::Delivered | Stage::Ready)) => match group.rate_limited_until_ms(pending.id) {
+                Some(until_ms) => PendingStage::RateLimited { until_ms: offset.to_unix(until_ms) },
+                None => PendingStage::Ready,
+            },
+            (None, Some(Stage::Backoff(until_ms))) => PendingStage::Backoff { until_ms: offset.to_unix(until_ms) },
+            (None, Some(Stage::Held)) => {
+                PendingStage::Held { behind: group.queue().and_then(|queue| queue.in_progress_with_key(class?.key?)) }
+            }
+            (None, Some(Stage::Dead)) => PendingStage::Dead,
+        };
+        let failure = note.and_then(|note| note.failure.as_deref());
+        // XNACK FATAL sets the count to its maximum.
+        let delivery_count =
+            failure.filter(|_| stage == PendingStage::Dead).map_or(pending.delivery_count, |it| it.deliveries);
+        PendingStatus {
+            stage,
+            delivery_count,
+            failure: failure.map(|failure| (failure.consumer.clone(), failure.reason.clone())),
+            is_redriven: note.is_some_and(|note| note.copy.is_some() && note.is_kept.is_none()),
+            is_kept: note.is_some_and(|note| note.is_kept.is_some()),
+            is_suspect: group.is_suspect(pending.id, self.rules()),
+            is_unread: group.waiting(pending.id).is_some(),
+            is_tenant_at_limit: group
+                .queue()
+                .zip(class.and_then(|class| class.place))
+                .is_some_and(|(queue, place)| queue.index.turns.is_at_limit(place.value)),
         }
-        (None, None | Some(Stage::Delivered | Stage::Ready)) => match group.rate_limited_until_ms(pending.id) {
-            Some(until_ms) => PendingStage::RateLimited { until_ms: offset.to_unix(until_ms) },
-            None => PendingStage::Ready,
-        },
-        (None, Some(Stage::Backoff(until_ms))) => PendingStage::Backoff { until_ms: offset.to_unix(until_ms) },
-        (None, Some(Stage::Held)) => {
-            PendingStage::Held { behind: group.queue().and_then(|queue| queue.in_progress_with_key(class?.key?)) }
-        }
-        (None, Some(Stage::Dead)) => PendingStage::Dead,
-    };
-    let failure = note.and_then(|note| note.failure.as_deref());
-    // XNACK FATAL sets the count to its maximum.
-    let delivery_count =
-        failure.filter(|_| stage == PendingStage::Dead).map_or(pending.delivery_count, |it| it.deliveries);
-    PendingStatus {
-        stage,
-        delivery_count,
-        failure: failure.map(|failure| (failure.consumer.clone(), failure.reason.clone())),
-        is_redriven: note.is_some_and(|note| note.copy.is_some() && note.is_kept.is_none()),
-        is_kept: note.is_some_and(|note| note.is_kept.is_some()),
-        is_suspect: group.is_suspect(pending.id),
-        is_unread: group.waiting(pending.id).is_some(),
-        is_tenant_at_limit: group
-            .queue()
-            .zip(class.and_then(|class| class.place))
-            .is_some_and(|(queue, place)| queue.index.turns.is_at_limit(place.value)),
     }
 }

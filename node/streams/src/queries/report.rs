@@ -30,7 +30,7 @@ pub enum GroupHealth {
     Ok,
     DeadLetters,
     /// An entry that is pending or not delivered is older than [`LATE_MS`], and is not within its lease or backoff. Or an
-    /// unread entry was trimmed within [`RECENT_LOSS_MS`].
+    /// unread entry was trimmed within [`RECENT_LOSS_MS`], or a delivery [is long](InFlight::is_long).
     Behind,
     /// The group is paused, or its circuit breaker is open.
     Paused,
@@ -62,7 +62,7 @@ pub struct GroupReport {
     pub trimmed_unread: u64,
     /// Milliseconds since the last of those.
     pub trimmed_unread_ago_ms: Option<u64>,
-    /// The delivery that began or was extended the longest time ago.
+    /// An overdue delivery, or else the one that began first.
     pub longest_delivery: Option<InFlight>,
     /// The id of the last entry that the group has passed.
     pub position: EntryId,
@@ -92,10 +92,12 @@ pub enum LookAheadStop {
 pub struct InFlight {
     pub id: EntryId,
     pub consumer: ConsumerName,
-    /// Milliseconds since the delivery or its last extension.
-    pub idle_ms: u64,
-    /// It has lasted [`LATE_MS`] longer than the lease, or that long in a group without one.
+    /// Milliseconds since the delivery. In a group without a policy, an extension counts as a delivery.
+    pub held_ms: u64,
+    /// Its lease has ended [`LATE_MS`] ago. Without a lease, it has not been extended for that time.
     pub is_overdue: bool,
+    /// It has lasted [`LATE_MS`] longer than one lease. Its consumer has a long job, or a handler that hangs.
+    pub is_long: bool,
 }
 
 /// The last stream and group that a report has examined. Without a group, it has examined all groups of the stream.
@@ -237,17 +239,21 @@ impl State {
         });
         let lag = lag.saturating_add(group.unread_count());
         let age_of = |pending: &Pending| {
-            let since_delivery_ms = pending.consumer.map_or(0, |_| pending.idle_ms(clock_ms));
+            let since_delivery_ms = pending.consumer.map_or(0, |_| clock_ms.saturating_sub(group.began_ms(pending)));
             age_ms(pending.id, now_ms).unwrap_or(since_delivery_ms)
         };
         let oldest_pending = pending.iter_from(EntryId::MIN).next().map(|first| (first.id, age_of(first)));
         let undelivered_ms = stream.entries.early_id_after(group.unread_after()).and_then(|id| age_ms(id, now_ms));
         let lease_ms = group.policy().and_then(|policy| policy.lease_ms);
-        let longest_delivery = pending.in_order_from(Some(0)).next().and_then(|first| {
-            let idle_ms = first.idle_ms(clock_ms);
-            let is_overdue = lease_ms.unwrap_or(0) + LATE_MS <= idle_ms;
-            Some(InFlight { id: first.id, consumer: group.owner_name(first)?.clone(), idle_ms, is_overdue })
+        let is_overdue =
+            |it: &Pending| group.lease_end_ms(it).unwrap_or(it.delivered_ms).saturating_add(LATE_MS) <= clock_ms;
+        let overdue = pending.in_order_from(Some(0)).next().filter(|first| is_overdue(first));
+        let longest_delivery = overdue.or_else(|| group.longest_delivery()).and_then(|first| {
+            let held_ms = clock_ms.saturating_sub(group.began_ms(first));
+            let (is_overdue, is_long) = (overdue.is_some(), lease_ms.unwrap_or(0) + LATE_MS <= held_ms);
+            Some(InFlight { id: first.id, consumer: group.owner_name(first)?.clone(), held_ms, is_overdue, is_long })
         });
+        let has_long_delivery = longest_delivery.as_ref().is_some_and(|delivery| delivery.is_long);
         let waiting_ms = oldest_pending.map(|(_, ms)| ms).max(undelivered_ms).unwrap_or(0);
         let has_late_pending = has_late_pending(group, age_of, work);
         let is_skipping = is_skipping(stream, group, now_ms);
@@ -271,7 +277,7 @@ impl State {
             GroupHealth::Paused
         } else if is_skipping || longest_delivery.as_ref().is_some_and(|it| it.is_overdue) || has_stopped() {
             GroupHealth::Stuck
-        } else if has_late_pending || has_lost || undelivered_ms.is_some_and(|ms| LATE_MS <= ms) {
+        } else if has_late_pending || has_long_delivery || has_lost || undelivered_ms.is_some_and(|ms| LATE_MS <= ms) {
             GroupHealth::Behind
         } else if 0 < dead_letters {
             GroupHealth::DeadLetters

@@ -9,7 +9,7 @@ use crate::types::rules::Rules;
 
 row_kind! {
     1 "Meta" MetaKey {} => Meta, ["clock_ms", "digest", "applied", "cluster_id", "incarnations", "users_changed_at", "feature_level", "value_memory_bytes_max",
-        "time_offset_ms", "set_back_ms", "hold", "last_merge"]
+        "time_offset_ms", "set_back_ms", "hold", "last_merge", "tokens"]
 }
 
 row_kind! {
@@ -62,4 +62,7 @@ pub(crate) struct Meta {
     /// The id of the undo that has last merged a key, and the log index of that step.
     #[n(11)]
     pub(crate) last_merge: Option<(u64, u64)>,
+    /// See [`crate::State::first_token`]. `None` until the first delivery under the rules of 0.6.0.
+    #[n(12)]
+    pub(crate) tokens: Option<u64>,
 }

@@ -17,6 +17,7 @@ use crate::cluster::expectations::{Expectations, ExpectationsKey};
 use crate::cluster::hold::{ClusterHold, Switch};
 use crate::cluster::nodes::{NodeRecord, Nodes};
 use crate::cluster::origin::{Origin, OriginKey};
+use crate::cluster::request_keys::RequestKeyMemory;
 use crate::cluster::sessions::{RequestId, Sessions};
 use crate::cluster::users::{UserRecord, Users};
 use crate::encoding::block::{Block, BlockError, Blocks};
@@ -26,7 +27,7 @@ use crate::encoding::row::RowKey;
 use crate::keyspace::Keyspace;
 use crate::levels;
 use crate::timers::{Timer, Timers};
-use crate::types::cluster_limits::ClusterLimits;
+use crate::types::cluster_limits::{ClusterLimit, ClusterLimits};
 use crate::types::events::KeyspaceEvents;
 use crate::types::rules::Rules;
 use crate::types::time_offset::TimeOffset;
@@ -178,6 +179,16 @@ impl State {
         self.sessions.is_recorded(request)
     }
 
+    /// The memory of the kept results of request keys.
+    pub fn request_key_memory(&self) -> RequestKeyMemory {
+        let keys = self.sessions.keys();
+        RequestKeyMemory {
+            bytes: keys.bytes(),
+            bytes_max: self.limits().get(ClusterLimit::RequestKeys),
+            next_expiry_ms: keys.next_expiry_ms().map(|expires_ms| self.time_offset().to_unix(expires_ms)),
+        }
+    }
+
     /// `None` until the cluster is created.
     pub fn cluster_id(&self) -> Option<&str> {
         self.meta.cluster_id.as_deref()
@@ -191,6 +202,12 @@ impl State {
     /// The number from which delivery tokens and tickets count. It is 0 unless the cluster was restored.
     pub(crate) fn counters_start(&self) -> u64 {
         self.origin.map_or(0, |origin| origin.restored_at)
+    }
+
+    /// The first delivery token of a new group. The group may replace a deleted one, whose tokens workers still have, and have used in
+    /// request keys.
+    pub(crate) fn first_token(&self) -> u64 {
+        self.counters_start().max(self.keyspace.tokens)
     }
 
     /// Returns true if the cluster began with the state of another one, by a restore or as a standby.
@@ -324,6 +341,7 @@ impl State {
             MetaKey {},
             Meta {
                 incarnations: self.keyspace.incarnations(),
+                tokens: Some(self.keyspace.tokens).filter(|tokens| 0 < *tokens),
                 users_changed_at,
                 value_memory_bytes_max: self.keyspace.values.configured_bytes_max,
                 hold: self.meta.hold.clone().filter(|_| !crate::mutant!(HoldNotStored)),

@@ -63,7 +63,7 @@ impl State {
 impl Builder {
     fn new(meta_row: &[u8]) -> Result<Builder, DecodeError> {
         let meta = MetaKey::decode_value(meta_row)?;
-        let keyspace = KeyspaceBuilder::new(meta.incarnations);
+        let keyspace = KeyspaceBuilder::new(meta.incarnations, meta.tokens.unwrap_or(0));
         let users = Users::restored(meta.users_changed_at.unwrap_or_default());
         Ok(Builder { state: State { meta, users, ..State::default() }, keyspace })
     }

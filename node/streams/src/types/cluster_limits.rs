@@ -3,7 +3,7 @@
 
 use minicbor::{Decode, Encode};
 
-use crate::limits::{REPLY_BYTES_MAX, STRING_BYTES_MAX};
+use crate::limits::{REPLY_BYTES_MAX, REQUEST_KEYS_BYTES_MAX, STRING_BYTES_MAX};
 
 const MIB: u64 = 1 << 20;
 const GIB: u64 = 1 << 30;
@@ -30,12 +30,22 @@ pub enum ClusterLimit {
     /// The scheduled entries of all streams.
     #[n(5)]
     Scheduled,
+    /// The kept results of request keys. Members before 0.6.0 cannot decode it.
+    #[n(6)]
+    RequestKeys,
 }
 
 impl ClusterLimit {
     /// In the order of their numbers.
-    pub const ALL: [ClusterLimit; 6] =
-        [Self::String, Self::Reply, Self::Transaction, Self::ScriptMemory, Self::ScriptTime, Self::Scheduled];
+    pub const ALL: [ClusterLimit; 7] = [
+        Self::String,
+        Self::Reply,
+        Self::Transaction,
+        Self::ScriptMemory,
+        Self::ScriptTime,
+        Self::Scheduled,
+        Self::RequestKeys,
+    ];
 
     /// The name of the parameter in CONFIG GET and SET.
     pub fn name(self) -> &'static str {
@@ -46,6 +56,7 @@ impl ClusterLimit {
             Self::ScriptMemory => "script-max-memory",
             Self::ScriptTime => "script-max-time-ms",
             Self::Scheduled => "scheduled-max-bytes",
+            Self::RequestKeys => "request-keys-max-bytes",
         }
     }
 
@@ -55,7 +66,7 @@ impl ClusterLimit {
         match self {
             Self::String => MIB..=512 * MIB,
             Self::Reply | Self::Transaction => MIB..=GIB,
-            Self::ScriptMemory | Self::Scheduled => MIB..=i64::MAX as u64,
+            Self::ScriptMemory | Self::Scheduled | Self::RequestKeys => MIB..=i64::MAX as u64,
             Self::ScriptTime => 0..=50_000,
         }
     }
@@ -75,6 +86,7 @@ impl ClusterLimit {
             Self::ScriptMemory => "the script needs too much memory",
             Self::ScriptTime => "the script takes too long",
             Self::Scheduled => "the scheduled entries take too much memory",
+            Self::RequestKeys => "the results of request keys take too much memory",
         };
         let unit = if self == Self::ScriptTime { "ms" } else { "bytes" };
         format!("{what}: it exceeds the limit of {value} {unit}, and had no effect; {RAISED_BY}{}", self.name())
@@ -96,11 +108,12 @@ pub struct ClusterLimits([u64; ClusterLimit::ALL.len()]);
 impl ClusterLimits {
     /// They let a script move and return 200,000 jobs of 1 kB. Logs depend on these values, so other defaults would have to be set
     /// by a command.
-    pub const DEFAULT: ClusterLimits = ClusterLimits([64 * MIB, 384 * MIB, 384 * MIB, GIB, 0, GIB]);
+    pub const DEFAULT: ClusterLimits =
+        ClusterLimits([64 * MIB, 384 * MIB, 384 * MIB, GIB, 0, GIB, REQUEST_KEYS_BYTES_MAX]);
 
     /// The limits of 0.3.0, with which the effects and the reply of a script fit into one log entry.
     pub const OF_0_3: ClusterLimits =
-        ClusterLimits([STRING_BYTES_MAX as u64, REPLY_BYTES_MAX, 12 * MIB, GIB, 0, u64::MAX]);
+        ClusterLimits([STRING_BYTES_MAX as u64, REPLY_BYTES_MAX, 12 * MIB, GIB, 0, u64::MAX, REQUEST_KEYS_BYTES_MAX]);
 
     #[inline]
     pub fn get(&self, limit: ClusterLimit) -> u64 {
@@ -113,8 +126,10 @@ impl ClusterLimits {
         self
     }
 
+    /// The limits as they are stored. One that earlier versions lack is left out until it is changed.
     pub(crate) fn to_vec(self) -> Vec<(ClusterLimit, u64)> {
-        ClusterLimit::ALL.into_iter().zip(self.0).collect()
+        let limits = ClusterLimit::ALL.into_iter().zip(self.0);
+        limits.filter(|limit| *limit != (ClusterLimit::RequestKeys, REQUEST_KEYS_BYTES_MAX)).collect()
     }
 }
 
@@ -124,8 +139,8 @@ mod tests {
 
     #[test]
     fn a_refusal_names_its_limit_and_the_defaults_can_be_set() {
-        for (limit, value) in ClusterLimits::DEFAULT.to_vec() {
-            assert_eq!(ClusterLimits::DEFAULT.get(limit), value);
+        for limit in ClusterLimit::ALL {
+            let value = ClusterLimits::DEFAULT.get(limit);
             assert!(limit.range().contains(&value));
             let reply = format!("-ERR {}\r\n", limit.describe(value));
             assert!(reply.contains(&format!(" {value} ")));

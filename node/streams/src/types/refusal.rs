@@ -211,7 +211,8 @@ pub enum Refusal {
     /// The request has a new key, and no other key has expired to make room for it. This refusal is not recorded.
     #[n(27)]
     #[error(
-        "the results of the request keys of the last 5 minutes have reached their limit; retry later, or use a session"
+        "the results of the request keys of the last 5 minutes have reached their limit, or this user's share of it; retry later, \
+         or raise the limit with CONFIG SET request-keys-max-bytes"
     )]
     TooManyRequestKeys,
     /// A guard of a batch names another last id than the stream has.

@@ -23,7 +23,9 @@ pub enum Rules {
     /// with its first delivery, trims count what groups have not read, and a trim of acknowledged entries continues where it has stopped.
     #[n(2)]
     V0_5,
-    /// A merge gives a group the lost entries before those that wait or are deferred.
+    /// A merge gives a group the lost entries before those that wait or are deferred. An entry is a suspect only after its second loss,
+    /// and all deliveries that a consumer loses together are one failure for the circuit breaker. A group remembers when an extended
+    /// delivery began, a shorter lease counts from its change, and new groups repeat no tokens. Users share the memory for request keys.
     #[n(3)]
     V0_6,
 }

@@ -172,7 +172,7 @@ fn of_group(
         .into(),
         "delete_group" => DeleteGroup { stream, group }.into(),
         "create_consumer" => CreateConsumer { stream, group, consumer }.into(),
-        "delete_consumer" => DeleteConsumer { stream, group, consumer }.into(),
+        "delete_consumer" => DeleteConsumer { stream, group, consumer, if_empty: None }.into(),
         "ack" => Ack { stream, group, ids: ids(args)? }.into(),
         "ack_and_delete" => AckAndDelete { stream, group, ids: ids(args)?, references: references(flag) }.into(),
         "nack" => Nack {

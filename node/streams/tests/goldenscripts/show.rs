@@ -92,7 +92,7 @@ fn reply(reply: &Reply) -> String {
         Reply::AckedAndDeleted(AckedAndDeleted { results }) => removals(results),
         Reply::Nacked(Nacked { released }) => format!("gave back {released}"),
         Reply::AllDeleted(AllDeleted { streams }) => format!("deleted {streams} streams"),
-        Reply::PolicySet(PolicySet {}) => "policy set".to_owned(),
+        Reply::PolicySet(PolicySet { .. }) => "policy set".to_owned(),
         Reply::GroupPaused(GroupPaused { changed }) => format!("changed: {changed}"),
         Reply::Settled(Settled { accepted }) => format!("accepted {accepted:?}"),
         Reply::Redriven(Redriven { redriven, skipped, next }) => {

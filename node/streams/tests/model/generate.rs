@@ -257,7 +257,7 @@ impl Generator {
             }
             Kind::DeleteGroup => DeleteGroup { stream: name, group }.into(),
             Kind::CreateConsumer => CreateConsumer { stream: name, group, consumer }.into(),
-            Kind::DeleteConsumer => DeleteConsumer { stream: name, group, consumer }.into(),
+            Kind::DeleteConsumer => DeleteConsumer { stream: name, group, consumer, if_empty: None }.into(),
             Kind::ReadGroup => self.read_group(group, consumer, model).into(),
             Kind::Ack => Ack { stream: name, group, ids: self.ids(stream) }.into(),
             Kind::AckAndDelete => {

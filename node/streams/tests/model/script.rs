@@ -199,7 +199,7 @@ fn tell(text: &mut String, command: &Command) {
             who = Some(consumer);
             Line::new("create_consumer").word(stream).word(group)
         }
-        Command::DeleteConsumer(DeleteConsumer { stream, group, consumer }) => {
+        Command::DeleteConsumer(DeleteConsumer { stream, group, consumer, if_empty: _ }) => {
             who = Some(consumer);
             Line::new("delete_consumer").word(stream).word(group)
         }

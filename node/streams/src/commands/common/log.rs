@@ -4,7 +4,7 @@ use bytes::Bytes;
 
 use super::apply::Context;
 use super::proposal::{Proposal, decode_outcome, decode_proposal, encode_outcome};
-use crate::cluster::sessions::Admission;
+use crate::cluster::sessions::{Admission, KeyLimit};
 use crate::commands::{Answer, Batched, Command, Outcome, Pipelined, Reply, ValuesWritten};
 use crate::encoding::block::{BlockError, Blocks};
 use crate::encoding::codec::DecodeError;
@@ -12,6 +12,7 @@ use crate::encoding::digest::{self, Summary};
 use crate::limits::RECORDED_BYTES_MAX;
 use crate::state::State;
 use crate::types::change::Change;
+use crate::types::cluster_limits::ClusterLimit;
 use crate::types::datum::Measured;
 use crate::types::entry::Entry;
 use crate::types::refusal::Refusal;
@@ -94,6 +95,18 @@ fn is_recorded_later(command: &Command, outcome: &Outcome) -> bool {
         || matches!(outcome, Ok(Reply::Delivered(_))) && crate::mutant!(DeliveriesNotRecorded)
 }
 
+/// Returns true if a full stream has refused a command, or a batch has changed nothing for that reason. The client repeats such a request
+/// with the same key.
+fn only_lacked_room(outcome: &Outcome, rules: Rules) -> bool {
+    let is_full = |outcome: &Outcome| matches!(outcome, Err(Refusal::StreamFull { .. }));
+    match outcome {
+        Ok(Reply::Batched(Batched { results })) if Rules::V0_6 <= rules => {
+            results.iter().all(|result| matches!(result, Err(_) | Ok(Reply::Answer(_)))) && results.iter().any(is_full)
+        }
+        outcome => is_full(outcome),
+    }
+}
+
 /// The values and the replies of scripts in an outcome have at least this many bytes when they are encoded.
 fn encoded_bytes_min(outcome: &Outcome) -> usize {
     match outcome {
@@ -153,7 +166,9 @@ impl State {
 
         let mut admission = match request {
             Some(request) if request.is_key() && Rules::V0_5 <= self.rules() => {
-                self.sessions.admit_key(request, fingerprint, self.meta.clock_ms)
+                let bytes_max = self.limits().get(ClusterLimit::RequestKeys);
+                let limit = KeyLimit { bytes_max, is_shared: self.users.has_named_users(), rules: self.rules() };
+                self.sessions.admit_key(request, fingerprint, self.meta.clock_ms, limit)
             }
             Some(request) => self.sessions.admit(request, fingerprint, self.meta.clock_ms),
             None => Admission::New,
@@ -193,12 +208,12 @@ impl State {
                 }
                 if let Some(request) = request
                     && !is_recorded_later(&command, &outcome)
-                    && !(request.is_key() && matches!(outcome, Err(Refusal::StreamFull { .. })))
+                    && !(request.is_key() && only_lacked_room(&outcome, self.rules()))
                 {
                     let recorded = self.recorded(&outcome, RECORDED_BYTES_MAX);
                     if !request.is_key() {
                         self.sessions.record(request, fingerprint, recorded);
-                    } else if self.sessions.record_key(request, fingerprint, &recorded, index, now_ms) {
+                    } else if self.sessions.record_key(request, fingerprint, &recorded, index, now_ms, self.rules()) {
                         self.sessions.schedule(&mut self.timers, now_ms);
                     }
                 }

@@ -261,7 +261,7 @@ impl Selection<'_> {
             return self.take_waiting(group, id, budget);
         }
         let is_suspect =
-            Rules::V0_4 <= self.rules && group.is_suspect(id) && !crate::mutant!(SuspectsDeliveredTogether);
+            Rules::V0_4 <= self.rules && group.is_suspect(id, self.rules) && !crate::mutant!(SuspectsDeliveredTogether);
         match group.packed_len(id, &mut self.cursor)? {
             None => {
                 group.discard_deleted(id, self.now_ms);

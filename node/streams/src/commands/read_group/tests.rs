@@ -308,7 +308,7 @@ fn what_was_given_back_is_claimed_whatever_its_idle_time() {
     // A released entry is not deleted with a consumer.
     shop.nack(&[2], NackMode::Fail, None, false);
     let (stream, group, consumer) = (orders(), billing(), name("bob"));
-    let deleted = shop.run(DeleteConsumer { stream, group, consumer });
+    let deleted = shop.run(DeleteConsumer { stream, group, consumer, if_empty: None });
     assert_eq!(deleted, Ok(ConsumerDeleted { pending: 1 }.into()));
     assert_eq!(shop.pending(), ["1 alice 0 1", "2 - - 2", "4 alice 0 1"]);
     let info = &shop.state.groups(&orders(), None, 10).unwrap()[0];
@@ -366,7 +366,7 @@ fn nothing_done_is_no_change() {
     let before = shop.last_change();
     let nothing: Vec<Command> = vec![
         Ack { stream: stream.clone(), group: group.clone(), ids: ids(&[1]) }.into(),
-        DeleteConsumer { stream: stream.clone(), group: group.clone(), consumer: name("alice") }.into(),
+        DeleteConsumer { stream: stream.clone(), group: group.clone(), consumer: name("alice"), if_empty: None }.into(),
         SetGroupPosition {
             stream: stream.clone(),
             group: group.clone(),

@@ -26,7 +26,7 @@ pub(super) struct StreamCopy {
 impl StreamCopy {
     /// Refuses a stream that is too large to copy in one log entry.
     pub(super) fn read(name: &StreamName, context: &mut Context<'_>) -> Result<StreamCopy, Stop> {
-        let first_token = context.state.counters_start();
+        let first_token = context.state.first_token();
         let keyspace = &mut context.state.keyspace;
         let stream = keyspace.find_stream(name)?;
         let counters = *stream.entries.counters();

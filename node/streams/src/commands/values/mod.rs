@@ -42,6 +42,7 @@ use crate::levels;
 use crate::state::State;
 use crate::types::blob::Blob;
 use crate::types::budget::Budget;
+use crate::types::cluster_limits::ClusterLimit;
 use crate::types::datum::{Datum, Measured};
 use crate::types::names::Key;
 use crate::types::refusal::Refusal;
@@ -134,6 +135,11 @@ impl ValueWrite {
     pub(super) fn feature_level(&self) -> u32 {
         match self {
             ValueWrite::Key(KeyWrite::SetRules(rules)) => rules.feature_level().max(levels::VERSION_0_5),
+            ValueWrite::Key(KeyWrite::SetLimits(limits))
+                if limits.iter().any(|(it, _)| *it == ClusterLimit::RequestKeys) =>
+            {
+                levels::VERSION_0_6
+            }
             ValueWrite::Key(KeyWrite::SetLimits(_) | KeyWrite::SetEvents(_))
             | ValueWrite::String(
                 StringWrite::CompareAndSet { .. } | StringWrite::DeleteIf(_) | StringWrite::SetManyAndExpire { .. },

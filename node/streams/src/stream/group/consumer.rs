@@ -10,7 +10,7 @@ use crate::types::entry_id::EntryId;
 use crate::types::names::ConsumerName;
 
 row_kind! {
-    6 "Consumer" ConsumerKey { group: u64, consumer: u64 } => ConsumerRow, ["name", "seen_ms", "active_ms"]
+    6 "Consumer" ConsumerKey { group: u64, consumer: u64 } => ConsumerRow, ["name", "seen_ms", "active_ms", "lost_before"]
 }
 
 #[derive(Debug)]
@@ -33,6 +33,9 @@ pub(crate) struct ConsumerRow {
     /// When an entry was last delivered to it or claimed by it, in milliseconds of the state's clock; `None`: never.
     #[n(2)]
     pub(super) active_ms: Option<u64>,
+    /// The loss of a delivery with a smaller token has been counted for the circuit breaker.
+    #[n(3)]
+    pub(super) lost_before: Option<u64>,
 }
 
 impl Clone for Consumer {

@@ -33,6 +33,9 @@ pub(crate) struct Flow {
     /// The waiting entries after this id have their tenants and priorities from an earlier policy.
     #[n(7)]
     pub(super) reclassify_after: Option<EntryId>,
+    /// No lease ends before this time, in milliseconds of the state's clock. Consumers need time to learn of a shorter lease.
+    #[n(8)]
+    pub(super) leases_last_until_ms: Option<u64>,
 }
 
 /// The state of a circuit breaker.
@@ -44,7 +47,7 @@ pub(crate) struct Circuit {
     /// When the next probe may be delivered, in milliseconds of the state's clock. `None`: now.
     #[n(1)]
     pub(super) paused_until_ms: Option<u64>,
-    /// A hash of the consumer and the time of the last batch that was lost.
+    /// A hash of the consumer and the time of the last batch that was lost. Only the rules of 0.5.0 use it.
     #[n(2)]
     pub(super) lost_batch: Option<u64>,
 }

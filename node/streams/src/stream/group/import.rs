@@ -70,7 +70,7 @@ impl Group {
         let policy = self.queue().and_then(|queue| queue.row()).cloned().map(|row| PolicyRow {
             policy: Policy { lease_ms: None, dead_letter_stream: None, ..row.policy },
             // The consumers get other numbers.
-            flow: row.flow.map(|flow| Flow { deleted_consumers: None, ..flow }),
+            flow: row.flow.map(|flow| Flow { deleted_consumers: None, leases_last_until_ms: None, ..flow }),
             ..row
         });
         ExportedGroup {
@@ -151,7 +151,7 @@ impl Group {
 
     pub(crate) fn import_member(&mut self, member: Member) {
         match member {
-            Member::Consumer(ConsumerRow { name, seen_ms, active_ms }) => {
+            Member::Consumer(ConsumerRow { name, seen_ms, active_ms, lost_before: _ }) => {
                 let (number, _) = self.create_consumer(&name, seen_ms);
                 if let Some(active_ms) = active_ms {
                     self.active(number, active_ms);

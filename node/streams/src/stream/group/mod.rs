@@ -10,6 +10,7 @@ pub(crate) mod filter;
 mod flow;
 mod flow_state;
 pub(crate) mod import;
+mod leases;
 mod look_ahead;
 pub(crate) mod pending;
 pub(crate) mod policy;
@@ -31,7 +32,7 @@ use minicbor::{Decode, Encode};
 
 use self::pending::{Pending, PendingList};
 use self::policy::Policy;
-use self::queue::{Queue, Stage};
+use self::queue::{Note, Queue, Stage};
 use self::rewind_state::Rewinds;
 use crate::encoding::codec::DecodeError;
 use crate::encoding::freeze::{Piece, Rows};
@@ -264,7 +265,7 @@ impl Group {
         self.dirty_name_bytes += name.as_bytes().len() as u64;
         self.change_consumer(number);
         self.numbers.insert(name.clone(), number);
-        let row = ConsumerRow { name: name.clone(), seen_ms: now_ms, active_ms: None };
+        let row = ConsumerRow { name: name.clone(), seen_ms: now_ms, active_ms: None, lost_before: None };
         self.consumers.insert(number, Consumer::new(row));
         debug_assert_eq!(self.numbers.len(), self.consumers.len(), "each consumer has exactly one name");
         (number, true)
@@ -315,9 +316,9 @@ impl Group {
             put_number: self.head.next_put,
         });
         if let Some(queue) = self.queue_mut()
-            && queue.note(id).is_some_and(|note| note.stage != Stage::Delivered)
+            && let Some(note) = queue.note(id).filter(|note| note.stage != Stage::Delivered || note.began_ms.is_some())
         {
-            queue.set_stage(id, Stage::Delivered);
+            queue.set_note(id, Some(Note { stage: Stage::Delivered, began_ms: None, ..note.clone() }));
         }
     }
 

@@ -158,6 +158,15 @@ pub struct PolicyCounters {
 }
 
 impl Policy {
+    /// What to tell the user of a policy that [lacks a backoff](Self::lacks_backoff).
+    pub const BACKOFF_WARNING: &str = "the policy limits the deliveries but has no backoff, so an outage of a few milliseconds can \
+        turn entries into dead letters; set a backoff, such as 1 s to 1 min";
+
+    /// Returns true if an entry can use up all its retries at once.
+    pub fn lacks_backoff(&self) -> bool {
+        self.backoff.is_none() && self.max_deliveries.is_some_and(|deliveries| 1 < deliveries)
+    }
+
     /// Refuses options that no group of this stream can have.
     pub(crate) fn check_options(&self, stream: &StreamName) -> Result<(), Refusal> {
         let breaker = self.circuit_breaker;

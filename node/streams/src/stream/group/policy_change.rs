@@ -34,6 +34,12 @@ impl Group {
         let (counters, flow) = queue.row_mut().take().map(|row| (row.counters, row.flow)).unwrap_or_default();
         *queue.row_mut() = Some(PolicyRow { policy: policy.clone(), counters, flow });
         queue.update_tenant_limit();
+        if let Some(lease_ms) = policy.lease_ms.filter(|new| old.lease_ms.is_some_and(|old| *new < old))
+            && Rules::V0_6 <= rules
+            && let Some(flow) = queue.flow_mut()
+        {
+            flow.leases_last_until_ms = Some(now_ms.saturating_add(lease_ms));
+        }
         if old.circuit_breaker != policy.circuit_breaker {
             queue.close_circuit();
         }

@@ -1,7 +1,7 @@
 //! What a group with a policy knows about its pending entries, besides the list of pending entries itself.
 //!
 //! An entry that waits for another delivery is pending without a consumer, like one that XNACK has released. Its [`Note`] says what it
-//! waits for. A delivered entry has a note only if it has an ordering key or a place, has failed before, or has a copy.
+//! waits for. A delivered entry has a note only if it has an ordering key or a place, has failed before, has a copy, or was extended.
 //! The indexes are derived from the notes, and from the [`Unread`] entries that wait for their first delivery.
 
 use minicbor::{Decode, Encode};
@@ -35,13 +35,16 @@ row_kind! {
         "policy.max_in_flight_per_tenant",
         "counters", "counters.failed", "counters.leases_expired", "counters.dead_lettered", "counters.redriven",
         "counters.filtered", "flow", "flow.circuit", "flow.bucket", "flow.last_value", "flow.deferred", "flow.new_values",
-        "flow.had_extra_turn", "flow.deleted_consumers", "flow.reclassify_after",
+        "flow.had_extra_turn", "flow.deleted_consumers", "flow.reclassify_after", "flow.leases_last_until_ms",
     ]
 }
 
 row_kind! {
     15 "Note" NoteKey { group: u64, id: EntryId } => Note,
-    ["stage", "key", "failure", "failure.consumer", "failure.reason", "failure.deliveries", "copy", "place", "is_kept"]
+    [
+        "stage", "key", "failure", "failure.consumer", "failure.reason", "failure.deliveries", "failure.is_repeated_loss", "copy", "place",
+        "is_kept", "began_ms",
+    ]
 }
 
 #[derive(Debug, Clone, Encode, Decode)]
@@ -74,6 +77,9 @@ pub(crate) struct Note {
     /// `Some(true)`: the copy was made by a trim.
     #[n(5)]
     pub(crate) is_kept: Option<bool>,
+    /// When the present delivery began, in milliseconds of the state's clock, if its lease was extended.
+    #[n(6)]
+    pub(crate) began_ms: Option<u64>,
 }
 
 /// Of the pending entries with one ordering key, exactly one is not [`Stage::Held`].
@@ -107,6 +113,9 @@ pub(crate) struct Failure {
     /// The delivery count before the failure. XNACK can overwrite that of the pending entry.
     #[n(2)]
     pub(crate) deliveries: u64,
+    /// `Some(true)`: neither this failure nor the one before it was reported by its consumer.
+    #[n(3)]
+    pub(crate) is_repeated_loss: Option<bool>,
 }
 
 #[derive(Debug, Clone, Default)]
@@ -130,6 +139,8 @@ pub(crate) struct Index {
     waiting: CowMap<u64, u64>,
     pub(crate) backoff: CowSet<(u64, EntryId)>,
     pub(crate) dead: CowSet<EntryId>,
+    /// The deliveries whose leases were extended, by [`Note::began_ms`].
+    pub(super) extended: CowSet<(u64, EntryId)>,
     /// The number of held entries.
     pub(crate) held: u64,
     /// The number of entries whose notes need a policy.
@@ -183,6 +194,9 @@ impl Index {
                 None => _ = self.waiting.insert(partition, 1),
             }
         }
+        if let Some(began_ms) = note.began_ms {
+            _ = if is_added { self.extended.insert((began_ms, id)) } else { self.extended.remove(&(began_ms, id)) };
+        }
         add(&mut self.undelivered, note.is_undelivered().into());
         add(&mut self.dependent, note.needs_policy().into());
         add(&mut self.copied_bytes, note.copied_bytes());
@@ -210,7 +224,7 @@ impl Note {
             && (self.key.is_some() || self.place.is_some())
     }
 
-    /// Returns false if the note only records an earlier failure or a place.
+    /// Returns false if the note only records an earlier failure, a place or an extension.
     fn needs_policy(&self) -> bool {
         self.stage != Stage::Delivered || self.key.is_some() || self.copy.is_some()
     }
@@ -338,7 +352,8 @@ impl Queue {
 
     /// Sets or removes the note of an entry, and returns the previous one. A note without information is not kept.
     pub(super) fn set_note(&mut self, id: EntryId, note: Option<Note>) -> Option<Note> {
-        let note = note.filter(|note| note.needs_policy() || note.failure.is_some() || note.place.is_some());
+        let note =
+            note.filter(|it| it.needs_policy() || it.failure.is_some() || it.place.is_some() || it.began_ms.is_some());
         let exists = note.is_some();
         let old = self.notes.set(id, note);
         if let Some(old) = &old {

@@ -34,6 +34,8 @@ pub(crate) enum Retry {
     After(u64),
     /// After the backoff. All deliveries with this number were lost together, and count as one failure for the circuit breaker.
     WithBatch(u64),
+    /// After the backoff. This replaces `WithBatch` from [`Rules::V0_6`] on; see [`Group::is_new_loss`].
+    Lost,
     Never,
 }
 
@@ -41,6 +43,7 @@ impl Retry {
     /// For the deliveries that a consumer has lost without a report. `batch` distinguishes them from its others.
     pub(super) fn of_lost(consumer: Option<&ConsumerName>, batch: u64, rules: Rules) -> Retry {
         match consumer.filter(|_| Rules::V0_5 <= rules) {
+            Some(_) if Rules::V0_6 <= rules => Retry::Lost,
             Some(name) => Retry::WithBatch(xxh3_64_with_seed(name.as_bytes(), batch)),
             None => Retry::AfterBackoff,
         }
@@ -90,8 +93,30 @@ impl Group {
     }
 
     /// Returns true if an entry may have crashed its last consumer. It is delivered alone, so that another crash affects no other entry.
-    pub(crate) fn is_suspect(&self, id: EntryId) -> bool {
-        self.silent_failure(id).is_some()
+    ///
+    /// That is slow, and most crashes have other causes. So one loss suffices only if another one would make the entry a dead letter.
+    pub(crate) fn is_suspect(&self, id: EntryId, rules: Rules) -> bool {
+        let is_last = |pending: &Pending| {
+            self.policy().is_some_and(|policy| policy.is_exhausted(pending.delivery_count.saturating_add(1)))
+        };
+        self.silent_failure(id).is_some_and(|failure| {
+            rules < Rules::V0_6 || failure.is_repeated_loss.is_some() || self.pending.get(id).is_some_and(is_last)
+        })
+    }
+
+    /// Returns true if the loss of this delivery counts for the circuit breaker. The other deliveries that its consumer has at that
+    /// moment do not count, because one crash loses them all.
+    fn is_new_loss(&mut self, pending: &Pending) -> bool {
+        let has_breaker = self.policy().is_some_and(|policy| policy.circuit_breaker.is_some());
+        let is_new = |number: &u64| {
+            self.consumer(*number).is_some_and(|it| it.row.lost_before.is_none_or(|token| token <= pending.put_number))
+        };
+        let Some(number) = pending.consumer.filter(|number| has_breaker && is_new(number)) else { return false };
+        self.change_consumer(number);
+        if let Some(consumer) = self.consumers.get_mut(&number) {
+            consumer.row.lost_before = Some(self.head.next_put);
+        }
+        true
     }
 
     /// Returns true if a release may be meant for a delivery that has ended. `sender` is the consumer that has sent it, if known.
@@ -276,10 +301,12 @@ impl Group {
             _ if policy.is_exhausted(delivery_count) => Stage::Dead,
             Retry::Now | Retry::After(0) => Stage::Ready,
             Retry::After(delay_ms) if !crate::mutant!(RetryDelayIgnored) => after(delay_ms),
-            Retry::After(_) | Retry::AfterBackoff | Retry::WithBatch(_) => {
+            Retry::After(_) | Retry::AfterBackoff | Retry::WithBatch(_) | Retry::Lost => {
                 policy.backoff_of_entry_ms(id, delivery_count).map_or(Stage::Ready, after)
             }
         };
+        let is_for_breaker = retry != Retry::Lost || before.is_some_and(|pending| self.is_new_loss(&pending));
+        let is_repeated_loss = (retry == Retry::Lost && self.silent_failure(id).is_some()).then_some(true);
         self.release(id, delivery_count);
         let Some(queue) = self.queue_mut() else { return };
         let mut note = queue.note(id).cloned().unwrap_or_default();
@@ -288,19 +315,14 @@ impl Group {
         }
         if owner.is_some() && retry != Retry::Now {
             queue.count(|counters| &mut counters.failed);
-            queue.note_failure(if let Retry::WithBatch(batch) = retry { Some(batch) } else { None }, now_ms);
+            if is_for_breaker {
+                queue.note_failure(if let Retry::WithBatch(batch) = retry { Some(batch) } else { None }, now_ms);
+            }
         }
         let consumer = owner.or_else(|| note.failure.take()?.consumer);
         let deliveries = before.map_or(0, |pending| pending.delivery_count);
-        let failure = Some(Box::new(Failure { consumer, reason: reason.to_owned(), deliveries }));
-        queue.set_note(id, Some(Note { stage, failure, ..note }));
-    }
-
-    /// Restarts the lease of a delivered entry. Its token stays valid.
-    pub(crate) fn extend_lease(&mut self, pending: Pending, now_ms: u64) {
-        if !crate::mutant!(ExtensionIgnored) {
-            self.pending.put(Pending { delivered_ms: now_ms, ..pending });
-        }
+        let failure = Some(Box::new(Failure { consumer, reason: reason.to_owned(), deliveries, is_repeated_loss }));
+        queue.set_note(id, Some(Note { stage, failure, began_ms: None, ..note }));
     }
 
     /// Returns true if a pending entry has this ordering key.
@@ -347,13 +369,6 @@ impl Group {
         if let Some(queue) = self.queue_mut() {
             queue.count(|counters| &mut counters.dead_lettered);
         }
-    }
-
-    /// The delivery whose lease ends first, and that time.
-    fn first_lease(&self) -> Option<(u64, Pending)> {
-        let lease_ms = self.policy()?.lease_ms?;
-        let first = self.pending.in_order_from(Some(0)).next()?;
-        Some((first.delivered_ms.saturating_add(lease_ms), *first))
     }
 
     /// When the first lease, backoff or other wait ends, in milliseconds of the state's clock.
