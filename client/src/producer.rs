@@ -23,8 +23,8 @@ const BUFFER_BYTES_DEFAULT: u32 = 16 << 20;
 /// What an entry counts in the buffer besides its encoded request: about the memory of its place in the queue.
 const ENTRY_OVERHEAD_BYTES: usize = 256;
 const BATCH_ENTRIES_MAX: usize = 1_000;
-/// Well below the 4 MiB that a node accepts. A larger entry is sent alone.
-const BATCH_BYTES_MAX: usize = 1 << 20;
+/// Well below the 1 MiB that nginx accepts by default, and less than 5 s on a link of 1 Mbit/s. A larger entry is sent alone.
+const BATCH_BYTES_MAX: usize = 512 << 10;
 
 /// Appends entries in batches, in the order of the calls of [`send`](Self::send).
 ///

@@ -216,7 +216,7 @@ pub(crate) fn ms(duration: Duration) -> u64 {
 }
 
 pub(crate) fn receipt(receipt: Option<pb::Receipt>) -> Receipt {
-    let pb::Receipt { log_index, term, group_id } = receipt.unwrap_or_default();
+    let pb::Receipt { log_index, term, group_id, repeated: _ } = receipt.unwrap_or_default();
     Receipt { log_index, term, group_id }
 }
 

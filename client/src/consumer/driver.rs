@@ -18,6 +18,9 @@ use super::leases::{Key, Leases};
 use super::link::{Link, protocol_error};
 use crate::{Client, Error, ErrorReason, SettleAction};
 
+/// If no handler has started for this time, the entries that wait go to other consumers.
+const STALL: Duration = Duration::from_secs(2);
+
 /// The settings of a consumer.
 #[derive(Clone)]
 pub(super) struct Settings {
@@ -25,6 +28,7 @@ pub(super) struct Settings {
     pub(super) start: pb::ConsumeStart,
     pub(super) concurrency: u32,
     pub(super) handler_timeout: Option<Duration>,
+    pub(super) grace: Option<Duration>,
     pub(super) observer: Option<Observer>,
 }
 
@@ -32,9 +36,12 @@ pub(super) struct Settings {
 enum Wake {
     Shutdown,
     Message(Result<Received, Error>),
-    HandlerEnded,
+    HandlerEnded(Option<Ended>),
     Timer,
 }
+
+/// The result of a handler, and when it has started.
+type Ended = (Key, SettleAction, Instant);
 
 struct Driver<'a> {
     settings: Settings,
@@ -45,11 +52,17 @@ struct Driver<'a> {
     shutdown: Option<BoxFuture<'a, ()>>,
     link: Link,
     leases: Leases,
-    running: JoinSet<(Key, SettleAction)>,
+    running: JoinSet<Ended>,
+    /// When a handler has last started.
+    started: Instant,
+    /// The most unsettled entries. It is lower than in the settings while the handlers are slow.
+    max_entries: u32,
     reporter: Reporter,
     timer: Pin<Box<Sleep>>,
     /// When the call counts as failed, unless a confirmation arrives. A node may answer pings and still commit nothing.
     confirmation_deadline: Option<Instant>,
+    /// When the running handlers are cancelled. Set when the shutdown begins.
+    grace_deadline: Option<Instant>,
     /// When the shutdown is given up. Set when the last handler has ended.
     shutdown_deadline: Option<Instant>,
 }
@@ -64,6 +77,9 @@ pub(super) fn run(
         link: Link::new(settings.client.clone(), settings.start.clone()),
         reporter: Reporter { observer: settings.observer.clone(), totals: ConsumerTotals::default() },
         start: Arc::new(settings.start.clone()),
+        max_entries: settings.start.max_entries,
+        started: Instant::now(),
+        grace_deadline: None,
         settings,
         handler,
         shutdown: Some(shutdown),
@@ -80,17 +96,24 @@ impl Driver<'_> {
     async fn run(mut self) -> Result<ConsumerTotals, ConsumerError> {
         loop {
             let wake = self.wait().await;
-            if matches!(wake, Wake::HandlerEnded) && !self.running.is_empty() {
+            if matches!(wake, Wake::HandlerEnded(_)) && !self.running.is_empty() {
                 // Handlers that are about to end then share a message.
                 tokio::task::yield_now().await;
             }
             let now = Instant::now();
             let outcome = match wake {
                 Wake::Message(message) => message.and_then(|message| self.receive(message, now)),
-                Wake::Timer if self.confirmation_deadline.is_some_and(|deadline| deadline <= now) => {
+                Wake::Timer
+                    if self.confirmation_deadline.take_if(|deadline| *deadline <= now).is_some()
+                        && !self.link.is_receiving() =>
+                {
                     Err(protocol_error("the node did not confirm the settlements in time"))
                 }
-                Wake::Shutdown | Wake::HandlerEnded | Wake::Timer => Ok(()),
+                Wake::HandlerEnded(Some(ended)) => {
+                    self.finish_handler(ended, now);
+                    Ok(())
+                }
+                Wake::Shutdown | Wake::HandlerEnded(None) | Wake::Timer => Ok(()),
             };
             match outcome {
                 Ok(()) => {}
@@ -109,9 +132,17 @@ impl Driver<'_> {
     }
 
     async fn wait(&mut self) -> Wake {
-        let deadlines = [self.leases.next_check(), self.confirmation_deadline, self.shutdown_deadline];
+        let deadlines = [
+            self.leases.next_check(),
+            self.link.next_heartbeat(),
+            self.stall_deadline(),
+            self.confirmation_deadline,
+            self.grace_deadline.filter(|_| !self.running.is_empty()),
+            self.shutdown_deadline,
+        ];
         let deadline = deadlines.into_iter().flatten().min();
-        if let Some(deadline) = deadline.filter(|deadline| *deadline != self.timer.deadline()) {
+        // Most deadlines move later with each entry. A timer that ends early costs less than one that is set each time.
+        if let Some(deadline) = deadline.filter(|it| *it < self.timer.deadline() || self.timer.is_elapsed()) {
             self.timer.as_mut().reset(deadline);
         }
         let mut message = pin!(self.link.next());
@@ -127,11 +158,8 @@ impl Driver<'_> {
                 return Poll::Ready(Wake::Timer);
             }
             match self.running.poll_join_next(cx) {
-                Poll::Ready(Some(ended)) => {
-                    // A task fails only if the runtime shuts down.
-                    ended.into_iter().for_each(|(key, action)| self.leases.finish(key, action));
-                    Poll::Ready(Wake::HandlerEnded)
-                }
+                // A task fails only if it is cancelled.
+                Poll::Ready(Some(ended)) => Poll::Ready(Wake::HandlerEnded(ended.ok())),
                 Poll::Ready(None) | Poll::Pending => Poll::Pending,
             }
         })
@@ -144,7 +172,12 @@ impl Driver<'_> {
                 self.leases.set_duration(started.lease_ms);
                 self.reporter.report(&ConsumerEvent::Connected { address: self.link.address() });
             }
-            Received::Entries(entries) => self.leases.receive(entries, &self.start, now),
+            Received::Entries(entries) => {
+                // The node commits, and on a slow link its confirmations follow these entries.
+                self.confirmation_deadline = None;
+                self.leases.receive(entries, &self.start, now);
+            }
+            Received::Heartbeat(heartbeat) => self.leases.set_duration(heartbeat.lease_ms),
             Received::Settled(settled) => {
                 self.confirmation_deadline = None;
                 for result in &settled.results {
@@ -166,28 +199,54 @@ impl Driver<'_> {
         self.link.reopen();
     }
 
+    fn finish_handler(&mut self, (key, action, started): Ended, now: Instant) {
+        self.leases.finish(key, action);
+        self.max_entries = match now.duration_since(started) < STALL {
+            true => self.start.max_entries,
+            false => self.max_entries.max(self.settings.concurrency),
+        };
+    }
+
+    /// When the entries that wait are released, because all handlers are slow or hang.
+    fn stall_deadline(&self) -> Option<Instant> {
+        self.leases.waits_since().filter(|_| self.link.can_resize()).map(|since| since.max(self.started) + STALL)
+    }
+
     /// Collects the results of handlers, and starts handlers for the deliveries that wait.
     async fn update_handlers(&mut self, now: Instant) {
         while let Some(ended) = self.running.try_join_next() {
-            ended.into_iter().for_each(|(key, action)| self.leases.finish(key, action));
+            ended.into_iter().for_each(|ended| self.finish_handler(ended, now));
         }
         // One of these handlers may have requested the shutdown, and no other may start after that.
         poll_fn(|cx| Poll::Ready(begins(&mut self.shutdown, cx))).await;
         if self.shutdown.is_none() {
+            self.grace_deadline = self.grace_deadline.or_else(|| now.checked_add(self.settings.grace?));
+            if self.grace_deadline.is_some_and(|deadline| deadline <= now) {
+                self.running.abort_all();
+                self.running.detach_all();
+                self.leases.release_all();
+            }
             return self.leases.release_waiting();
         }
         while self.running.len() < self.settings.concurrency as usize
             && let Some((key, delivery)) = self.leases.next_waiting(now)
         {
             let (handler, timeout) = (self.handler.clone(), self.settings.handler_timeout);
-            self.running.spawn(async move { (key, handle(handler, delivery, timeout).await) });
+            self.running.spawn(async move { (key, handle(handler, delivery, timeout).await, now) });
+            self.started = now;
+        }
+        if self.stall_deadline().is_some_and(|deadline| deadline <= now) {
+            self.max_entries = 0;
+            self.leases.release_waiting();
         }
     }
 
     fn send(&mut self, now: Instant) {
         self.leases.extend_due(now);
+        self.link.send_heartbeat(now);
+        // Before the releases, or the node would deliver those entries to this consumer again.
+        self.link.resize(self.max_entries);
         if self.shutdown.is_none() {
-            // Before the releases, or the node would deliver those entries to this consumer again.
             self.link.drain();
         }
         while self.link.is_open()

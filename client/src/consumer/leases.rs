@@ -94,6 +94,19 @@ impl Leases {
         None
     }
 
+    /// When the delivery that waits longest has arrived.
+    pub(super) fn waits_since(&self) -> Option<Instant> {
+        Some(self.held.get(&self.waiting.front()?.0)?.received)
+    }
+
+    /// Releases the deliveries whose handlers were cancelled, and those that wait.
+    pub(super) fn release_all(&mut self) {
+        self.waiting.clear();
+        while let Some(key) = self.held.keys().next().copied() {
+            self.finish(key, SettleAction::Release);
+        }
+    }
+
     pub(super) fn release_waiting(&mut self) {
         while let Some((key, _)) = self.waiting.pop_front() {
             self.finish(key, SettleAction::Release);

@@ -7,6 +7,7 @@ use millstream_proto::v1 as pb;
 use millstream_proto::v1::consume_request::Message as Sent;
 use millstream_proto::v1::consume_response::Message as Received;
 use prost::Message;
+use tokio::time::Instant;
 
 use crate::call::backoff::Backoff;
 use crate::call::retry::query_error;
@@ -20,6 +21,7 @@ const PATH: &str = "/millstream.v1.DeliveryService/Consume";
 const FAILURES_COUNTED: usize = 8;
 /// How long a node has to end a call on which everything is confirmed.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
+const HEARTBEAT_INTERVAL_MAX: Duration = Duration::from_secs(3_600);
 
 pub(super) struct Link {
     client: Client,
@@ -42,6 +44,10 @@ struct Call {
     connection: u64,
     has_sent_drain: bool,
     is_drained: bool,
+    /// The window that the node knows.
+    max_entries: u32,
+    /// The time between heartbeats, and when the next one is due. `None` at a node before 0.6.0, which also cannot change the window.
+    heartbeats: Option<(Duration, Instant)>,
 }
 
 impl Link {
@@ -105,6 +111,41 @@ impl Link {
         }
     }
 
+    /// Whether the node of an open call accepts [`Link::resize`].
+    pub(super) fn can_resize(&self) -> bool {
+        self.next_heartbeat().is_some()
+    }
+
+    /// Changes the most unsettled entries of an open call.
+    pub(super) fn resize(&mut self, max_entries: u32) {
+        if let State::Open(call @ Call { heartbeats: Some(_), .. }) = &mut self.state
+            && std::mem::replace(&mut call.max_entries, max_entries) != max_entries
+        {
+            call.requests.send(&request(Sent::MaxEntries(max_entries)));
+        }
+    }
+
+    /// When [`Link::send_heartbeat`] has work.
+    pub(super) fn next_heartbeat(&self) -> Option<Instant> {
+        let State::Open(call) = &self.state else { return None };
+        call.heartbeats.map(|(_, due)| due)
+    }
+
+    /// Sends a heartbeat if one is due. A proxy would otherwise end the call during a long job.
+    pub(super) fn send_heartbeat(&mut self, now: Instant) {
+        if let State::Open(Call { requests, heartbeats: Some((interval, due)), .. }) = &mut self.state
+            && *due <= now
+        {
+            *due = now + *interval;
+            requests.send(&request(Sent::Heartbeat(true)));
+        }
+    }
+
+    /// Whether a message is arriving, behind which confirmations wait.
+    pub(super) fn is_receiving(&self) -> bool {
+        matches!(&self.state, State::Open(call) if call.responses.is_within_message())
+    }
+
     /// Sends settlements if the call is open.
     pub(super) fn settle(&mut self, settlements: pb::Settlements) {
         if let State::Open(call) = &mut self.state {
@@ -116,7 +157,8 @@ impl Link {
     pub(super) async fn close(self) {
         if let State::Open(mut call) = self.state {
             call.requests.close();
-            let _ = tokio::time::timeout(CLOSE_TIMEOUT, call.responses.next()).await;
+            let end = async { while let Ok(Some(_)) = call.responses.next().await {} };
+            let _ = tokio::time::timeout(CLOSE_TIMEOUT, end).await;
         }
     }
 }
@@ -141,14 +183,18 @@ async fn open(
         })?;
         let failed = |error| failed(&client, &address, connection.number, error);
         let (sent, mut requests) = grpc::open(&connection, PATH, endpoints.authorization(), None).map_err(failed)?;
+        let max_entries = start.max_entries;
         requests.send(&request(Sent::Start(start)));
         let (metadata, mut responses) = sent.response().await.map_err(failed)?;
         client.discover(&metadata);
         let Received::Started(started) = receive(&mut responses, failed).await? else {
             return Err(protocol_error("the node did not start the call"));
         };
+        let interval = Duration::from_millis(started.heartbeat_ms).min(HEARTBEAT_INTERVAL_MAX);
+        let heartbeats = (!interval.is_zero()).then(|| (interval, Instant::now() + interval));
+        let connection = connection.number;
         let call =
-            Call { requests, responses, connection: connection.number, has_sent_drain: false, is_drained: false };
+            Call { requests, responses, connection, has_sent_drain: false, is_drained: false, max_entries, heartbeats };
         Ok((call, started))
     };
     tokio::time::timeout(client.deadline, opening).await.unwrap_or(Err(Error::Deadline))

@@ -52,9 +52,15 @@ impl Consumer {
         consumer: impl Into<String>,
     ) -> Self {
         let (stream, group, consumer) = (stream.into(), group.into(), consumer.into());
-        let start = pb::ConsumeStart { stream, group, consumer, ..Default::default() };
-        let settings =
-            Settings { client: client.clone(), start, concurrency: 1, handler_timeout: None, observer: None };
+        let start = pb::ConsumeStart { stream, group, consumer, extends_leases: true, ..Default::default() };
+        let settings = Settings {
+            client: client.clone(),
+            start,
+            concurrency: 1,
+            handler_timeout: None,
+            grace: None,
+            observer: None,
+        };
         Self { settings, prefetch: 0 }
     }
 
@@ -65,8 +71,8 @@ impl Consumer {
     }
 
     /// Takes up to this many further entries, which wait for a handler; at most 10,000 together with the concurrency.
-    /// Short handlers are then faster. But other consumers cannot take these entries, and a crash counts as a failed
-    /// delivery of each. Default: 0.
+    /// Short handlers are then faster, but a crash counts as a failed delivery of each. If no handler starts for 2 s, the
+    /// consumer releases these entries, and prefetches again after a handler has taken less time. Default: 0.
     pub fn prefetch(mut self, entries: u32) -> Self {
         self.prefetch = entries;
         self
@@ -82,6 +88,20 @@ impl Consumer {
     /// that hangs keeps its entry.
     pub fn handler_timeout(mut self, timeout: Duration) -> Self {
         self.settings.handler_timeout = Some(timeout);
+        self
+    }
+
+    /// Cancels the handlers that still run this long after the shutdown has begun, and releases their entries. Choose less than the time
+    /// after which your supervisor kills the process. Default: no limit.
+    pub fn grace(mut self, time: Duration) -> Self {
+        self.settings.grace = Some(time);
+        self
+    }
+
+    /// Deletes the consumer after a shutdown, if it has no entries. This is for a name that changes with each start, such as that of a
+    /// container. It has no effect while a member is older than 0.6.0.
+    pub fn temporary(mut self) -> Self {
+        self.settings.start.delete_consumer = true;
         self
     }
 
@@ -104,7 +124,7 @@ impl Consumer {
     }
 
     /// Consumes until `shutdown` is complete. The consumer then takes no more entries, releases those that wait, lets
-    /// the running handlers finish, and waits for the confirmation of all results, at most for the client's
+    /// the running handlers finish within the [`grace`](Self::grace), and waits for the confirmation of all results, at most for the client's
     /// [deadline](crate::ClientOptions::deadline). Dropping the future cancels the handlers instead; their entries are
     /// delivered again when the leases end.
     ///

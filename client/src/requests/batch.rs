@@ -400,7 +400,7 @@ mod tests {
 
     #[test]
     fn every_result_is_understood_and_has_the_receipt_of_the_batch() {
-        let place = Some(pb::Receipt { log_index: 7, term: 2, group_id: 0 });
+        let place = Some(pb::Receipt { log_index: 7, term: 2, ..Default::default() });
         let results = fields("BatchResult").into_iter().map(|(name, number)| {
             let received = pb::BatchResult::decode(&empty(number)[..]).expect("an empty result");
             (name, received)

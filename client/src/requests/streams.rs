@@ -72,7 +72,7 @@ pub struct Appended {
     pub id: EntryId,
     /// Number of trimmed entries.
     pub trimmed: u64,
-    /// The entry had been appended before with the same idempotency key, and may no longer be in the stream.
+    /// The entry had been appended before with the same idempotency key or request key, and may no longer be in the stream.
     pub duplicate: bool,
     /// The position of the command in the log.
     pub receipt: Receipt,

@@ -67,7 +67,8 @@ pub(crate) fn send(
     timeout: Option<Duration>,
     body: Vec<u8>,
 ) -> Result<Sent, CallError> {
-    let (sent, mut requests) = open(connection, path, authorization, timeout)?;
+    let (mut sent, mut requests) = open(connection, path, authorization, timeout)?;
+    sent.call.sent(body.len());
     requests.write(body, true);
     Ok(sent)
 }
@@ -134,8 +135,14 @@ impl Sent {
             false => CallError::Lost(call.explain(&error)),
         };
         let (head, body) = response.await.map_err(failed)?.into_parts();
+        call.answered(&head.headers);
         // A call that fails at once has no trailers.
         status(&head.headers).transpose()?;
+        if head.status == StatusCode::PAYLOAD_TOO_LARGE {
+            return Err(
+                Status::invalid_argument("HTTP status 413: the request exceeds the body limit of a proxy").into()
+            );
+        }
         if head.status != StatusCode::OK {
             return Err(Status::new(code_of(head.status), format!("HTTP status {}", head.status)).into());
         }
@@ -163,6 +170,11 @@ pub(crate) struct Messages {
 }
 
 impl Messages {
+    /// Whether a part of the next message has arrived.
+    pub(crate) fn is_within_message(&self) -> bool {
+        !self.buffer.is_empty()
+    }
+
     /// The next message, still encoded; `None`: the call has succeeded. Cancelling this loses nothing.
     pub(crate) async fn next(&mut self) -> Result<Option<Bytes>, CallError> {
         let lost = |error| CallError::Lost(self.call.explain(&error));

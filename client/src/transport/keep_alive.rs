@@ -1,11 +1,17 @@
 //! Detects a node that has disappeared without closing its connection, with HTTP/2 pings while calls wait for it.
+//!
+//! On a slow link, a ping or its answer waits behind a large message. Each part of a response shows that the node runs. During a large
+//! request nothing arrives, so the client asks the node on a second connection.
 
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::pin::pin;
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use futures_util::future::{BoxFuture, Either, select};
 use h2::{Ping, PingPong};
-use tokio::time::{Instant, sleep_until, timeout};
+use http::{HeaderMap, HeaderName, HeaderValue};
+use tokio::time::{Instant, sleep_until, timeout_at};
 
 use crate::lock::Mutex;
 
@@ -14,28 +20,44 @@ use crate::lock::Mutex;
 const INTERVAL: Duration = Duration::from_secs(1);
 /// Loaded nodes answer late.
 const TIMEOUT: Duration = Duration::from_secs(3);
+/// The rate of the slowest link that large requests may take: half of 1 Mbit/s. A connection that is silent for longer is broken.
+const SLOW_LINK_BYTES_PER_MS: u64 = 60;
+/// The id of the node, in the first response of a connection and in that of a health check. Nodes before 0.6.0 do not send it.
+pub(super) const NODE: HeaderName = HeaderName::from_static("millstream-node");
+
+/// Returns the id of the node that answers on another connection to the same address.
+pub(super) type Ask = Box<dyn Fn() -> BoxFuture<'static, Option<HeaderValue>> + Send + Sync>;
 
 /// The activity on one connection.
 #[derive(Debug)]
 pub(crate) struct KeepAlive {
     /// Number of [`InProgress`].
     calls: AtomicUsize,
+    /// The size of their requests.
+    request_bytes: AtomicU64,
     received: Mutex<Instant>,
+    node: OnceLock<HeaderValue>,
     has_timed_out: AtomicBool,
 }
 
 impl KeepAlive {
     pub(crate) fn new() -> Arc<Self> {
-        Arc::new(Self { calls: 0.into(), received: Mutex::new(Instant::now()), has_timed_out: false.into() })
+        Arc::new(Self {
+            calls: 0.into(),
+            request_bytes: 0.into(),
+            received: Mutex::new(Instant::now()),
+            node: OnceLock::new(),
+            has_timed_out: false.into(),
+        })
     }
 
     pub(crate) fn begin(self: &Arc<Self>) -> InProgress {
         self.calls.fetch_add(1, Ordering::Relaxed);
-        InProgress(self.clone())
+        InProgress(self.clone(), 0)
     }
 
     /// Returns when a ping has no answer in time.
-    pub(crate) async fn run(&self, mut pings: PingPong) {
+    pub(super) async fn run(&self, mut pings: PingPong, ask: Option<Ask>) {
         let mut silent_since = Instant::now();
         loop {
             sleep_until(silent_since + INTERVAL).await;
@@ -44,20 +66,64 @@ impl KeepAlive {
                 silent_since = received;
                 continue;
             }
-            // A ping that fails means that the connection ends by itself.
-            if 0 < self.calls.load(Ordering::Relaxed) && timeout(TIMEOUT, pings.ping(Ping::opaque())).await.is_err() {
-                return self.has_timed_out.store(true, Ordering::Relaxed);
+            if 0 < self.calls.load(Ordering::Relaxed) {
+                // A ping that fails means that the connection ends by itself.
+                let (answer, silence) = (pin!(pings.ping(Ping::opaque())), pin!(self.silence(ask.as_ref())));
+                if let Either::Right(_) = select(answer, silence).await {
+                    return self.has_timed_out.store(true, Ordering::Relaxed);
+                }
             }
             silent_since = Instant::now();
         }
     }
+
+    /// Returns when the node has given no sign of life for [`TIMEOUT`].
+    async fn silence(&self, ask: Option<&Ask>) {
+        let started = Instant::now();
+        let mut alive_at = started;
+        loop {
+            sleep_until(alive_at + INTERVAL / 2).await;
+            let received = started.max(*self.received.lock());
+            let upload = Duration::from_millis(self.request_bytes.load(Ordering::Relaxed) / SLOW_LINK_BYTES_PER_MS);
+            if let Some(ask) = ask.filter(|_| received <= alive_at && Instant::now() < received + upload)
+                && let Ok(Some(node)) = timeout_at(alive_at + TIMEOUT, ask()).await
+                // Behind a load balancer, another node may answer.
+                && self.node.get().is_none_or(|own| *own == node)
+            {
+                alive_at = Instant::now();
+                continue;
+            }
+            if received <= alive_at {
+                sleep_until(alive_at + TIMEOUT).await;
+            }
+            match *self.received.lock() {
+                received if alive_at < received => alive_at = received,
+                _ => return,
+            }
+        }
+    }
 }
 
-/// Counts a call until it is dropped.
+/// Counts a call and the bytes of its request until it is dropped.
 #[derive(Debug)]
-pub(crate) struct InProgress(Arc<KeepAlive>);
+pub(crate) struct InProgress(Arc<KeepAlive>, u64);
 
 impl InProgress {
+    /// Records the size of the request.
+    pub(crate) fn sent(&mut self, bytes: usize) {
+        self.0.request_bytes.fetch_add(bytes as u64, Ordering::Relaxed);
+        self.1 += bytes as u64;
+    }
+
+    /// Records the metadata of the response.
+    pub(crate) fn answered(&self, metadata: &HeaderMap) {
+        if self.0.node.get().is_none()
+            && let Some(node) = metadata.get(NODE)
+        {
+            let _ = self.0.node.set(node.clone());
+        }
+    }
+
     /// Records that a part of the response has arrived.
     pub(crate) fn received(&self) {
         *self.0.received.lock() = Instant::now();
@@ -75,5 +141,6 @@ impl InProgress {
 impl Drop for InProgress {
     fn drop(&mut self) {
         self.0.calls.fetch_sub(1, Ordering::Relaxed);
+        self.0.request_bytes.fetch_sub(self.1, Ordering::Relaxed);
     }
 }

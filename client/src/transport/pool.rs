@@ -18,7 +18,8 @@ use http::uri::{Authority, InvalidUriParts, Parts, PathAndQuery, Scheme};
 use millstream_proto::Yielding;
 
 use super::endpoints::Address;
-use super::keep_alive::KeepAlive;
+use super::grpc;
+use super::keep_alive::{Ask, KeepAlive, NODE};
 use crate::Connector;
 use crate::lock::Mutex;
 
@@ -29,6 +30,9 @@ const CONNECTION_WINDOW_BYTES: u32 = 8 << 20;
 const HEADER_BYTES_MAX: u32 = 16 << 10;
 /// Concurrent calls until the server has named its limit. HTTP/2 recommends that no limit is lower.
 const FIRST_STREAMS_MAX: usize = 100;
+/// The handshakes of a second connection share the slow link with the first one.
+const SECOND_CONNECTION_TIMEOUT: Duration = Duration::from_secs(3);
+const HEALTH_CHECK: &str = "/grpc.health.v1.Health/Check";
 
 /// It closes when it is dropped and its calls have ended.
 pub(crate) struct Connection {
@@ -99,7 +103,9 @@ impl Pool {
         }
         slots.last_number += 1;
         let number = slots.last_number;
-        let connecting = connect(self.connector.clone(), address.clone(), number, self.timeout).boxed().shared();
+        let ask = ask(self.connector.clone(), address.clone());
+        let connecting =
+            connect(self.connector.clone(), address.clone(), number, self.timeout, Some(ask)).boxed().shared();
         slots.by_address.insert(address.clone(), (number, connecting.clone()));
         (number, connecting)
     }
@@ -117,7 +123,24 @@ impl Pool {
     }
 }
 
-async fn connect(connector: Arc<dyn Connector>, address: Address, number: u64, timeout: Duration) -> Connected {
+/// Makes each health check on a new connection, which it needs only while a large request waits for a slow link.
+fn ask(connector: Arc<dyn Connector>, address: Address) -> Ask {
+    Box::new(move || {
+        let connecting = connect(connector.clone(), address.clone(), 0, SECOND_CONNECTION_TIMEOUT, None);
+        Box::pin(async move {
+            let sent = grpc::send(&*connecting.await.ok()?, HEALTH_CHECK, None, None, grpc::body(&())).ok()?;
+            sent.unary().await.ok()?.0.remove(NODE)
+        })
+    })
+}
+
+async fn connect(
+    connector: Arc<dyn Connector>,
+    address: Address,
+    number: u64,
+    timeout: Duration,
+    ask: Option<Ask>,
+) -> Connected {
     let authority = address.parse().map_err(|error| format!("{address} is not an address: {error}"))?;
     let connecting = async {
         let io = connector.connect(&address).await.map_err(|error| error.to_string())?;
@@ -138,7 +161,7 @@ async fn connect(connector: Arc<dyn Connector>, address: Address, number: u64, t
     let keep_alive = KeepAlive::new();
     let pinging = keep_alive.clone();
     tokio::spawn(async move {
-        if let Either::Left((Err(error), _)) = select(Yielding::new(connection), pin!(pinging.run(pings))).await {
+        if let Either::Left((Err(error), _)) = select(Yielding::new(connection), pin!(pinging.run(pings, ask))).await {
             tracing::debug!(%error, "connection ended");
         }
     });

@@ -2,6 +2,7 @@
 
 use std::fmt;
 use std::io;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use rustls::pki_types::pem::PemObject;
@@ -14,7 +15,34 @@ use crate::{BoxedIo, Connect, Connector, TcpConnector};
 #[derive(Clone)]
 pub struct TlsConnector {
     config: Arc<ClientConfig>,
+    /// With files, each connection gets a new configuration.
+    files: Option<Arc<Files>>,
     connector: Arc<dyn Connector>,
+}
+
+struct Files {
+    ca: PathBuf,
+    /// The certificate and its private key.
+    own: Option<(PathBuf, PathBuf)>,
+}
+
+impl Files {
+    fn are_regular(&self) -> bool {
+        self.ca.is_file() && self.own.as_ref().is_none_or(|(certificate, key)| certificate.is_file() && key.is_file())
+    }
+
+    fn load(&self) -> Result<TlsConnector, TlsError> {
+        let read = |path: &Path| {
+            let content = std::fs::read(path).map_err(|error| TlsError(format!("{}: {error}", path.display())))?;
+            // Editors on Windows add a byte order mark.
+            Ok(content.strip_prefix(b"\xef\xbb\xbf").unwrap_or(&content).to_vec())
+        };
+        let ca = read(&self.ca)?;
+        match &self.own {
+            Some((certificate, key)) => TlsConnector::with_certificate(&ca, &read(certificate)?, &read(key)?),
+            None => TlsConnector::new(&ca),
+        }
+    }
 }
 
 /// Why certificates cannot be used.
@@ -38,6 +66,15 @@ impl TlsConnector {
     /// Creates a connector with a client certificate and its private key, for nodes that require one.
     pub fn with_certificate(ca: &[u8], certificate: &[u8], key: &[u8]) -> Result<Self, TlsError> {
         Self::build(ca, Some((certificate, key)))
+    }
+
+    /// Reads the CAs, and optionally a client certificate and its private key, from PEM files: now, and again for each new connection.
+    /// So a worker that runs for months uses renewed certificates. While the files are invalid, it uses their first contents.
+    pub fn from_files(ca: &Path, certificate_and_key: Option<(&Path, &Path)>) -> Result<Self, TlsError> {
+        let own = certificate_and_key.map(|(certificate, key)| (certificate.to_owned(), key.to_owned()));
+        let files = Files { ca: ca.to_owned(), own };
+        let first = files.load()?;
+        Ok(Self { files: Some(Arc::new(files)), ..first })
     }
 
     /// Makes the connections with another connector than TCP.
@@ -67,7 +104,7 @@ impl TlsConnector {
             None => builder.with_no_client_auth(),
         };
         config.alpn_protocols = vec![b"h2".to_vec()];
-        Ok(Self { config: Arc::new(config), connector: Arc::new(TcpConnector) })
+        Ok(Self { config: Arc::new(config), files: None, connector: Arc::new(TcpConnector) })
     }
 }
 
@@ -84,7 +121,10 @@ impl Connector for TlsConnector {
     fn connect(&self, address: &str) -> Connect {
         let host = address.rsplit_once(':').map_or(address, |(host, _)| host).trim_matches(['[', ']']);
         let name = ServerName::try_from(host.to_owned());
-        let (connecting, config) = (self.connector.connect(address), self.config.clone());
+        // A pipe, such as that of a shell's process substitution, can be read only once.
+        let renewed = self.files.as_ref().filter(|files| files.are_regular()).and_then(|files| files.load().ok());
+        let config = renewed.map_or_else(|| self.config.clone(), |renewed| renewed.config);
+        let connecting = self.connector.connect(address);
         Box::pin(async move {
             let name = name.map_err(|error| io::Error::new(io::ErrorKind::InvalidInput, error))?;
             let stream = tokio_rustls::TlsConnector::from(config).connect(name, connecting.await?).await?;

@@ -79,6 +79,7 @@ impl Node {
                     free = start.max_entries as usize;
                     send(Sent::Started(pb::ConsumeStarted { lease_ms: LEASE_MS, ..Default::default() }));
                 }
+                Received::MaxEntries(_) | Received::Heartbeat(_) => panic!("a node before 0.6.0 refuses these"),
                 Received::Drain(_) => {
                     is_draining = true;
                     self.cluster.world().deliveries.messages.push("drain".to_owned());

@@ -403,7 +403,7 @@ impl StreamService for Node {
                 world.entries += 1;
                 world.appended.push(fields);
                 let id = Some(pb::EntryId { ms: 1, seq: world.entries });
-                let receipt = Some(pb::Receipt { log_index: world.entries + 10, term: 1, group_id: 0 });
+                let receipt = Some(pb::Receipt { log_index: world.entries + 10, term: 1, ..Default::default() });
                 pb::AppendResponse { id, receipt, ..Default::default() }
             };
             self.step("append", request, None, answer).await
@@ -573,7 +573,7 @@ impl BatchService for Node {
             };
             let results = operations.into_iter().zip(1..).map(done);
             let results = results.map(|result| pb::BatchResult { result: Some(result) }).collect();
-            let receipt = Some(pb::Receipt { log_index: 17, term: 3, group_id: 0 });
+            let receipt = Some(pb::Receipt { log_index: 17, term: 3, ..Default::default() });
             let answer = pb::BatchResponse { header: None, results, receipt };
             let answer = |world: &mut World| {
                 world.appended.extend(appended);

@@ -128,16 +128,16 @@ impl Api {
         let command = Command::Batch(batch);
         let caller = &*self.permit(caller, &command).await?;
         self.permit_session(caller, session_of(identity)).await?;
-        let committed = match self.service.execute(identity, caller, &command).await {
+        let mut committed = match self.service.execute(identity, caller, &command).await {
             Ok(committed) => committed,
             Err(Error::Refused(Refusal::OperationRefused { operation, refusal })) => {
                 let n = operation as usize;
                 let Some((name, _)) = operations.get(n) else { return Err(ApiError::mismatched().into()) };
                 return Err(ApiError::from(*refusal).of_operation(n, name).into());
             }
-            Err(error) => return Err(ApiError::from(error).into()),
+            Err(error) => return Err(self.failed(caller, error).into()),
         };
-        let receipt = Some(response::receipt(&committed));
+        let receipt = Some(response::receipt(&mut committed, identity));
         let Ok(Reply::Batched(batched)) = committed.outcome else { return Err(ApiError::mismatched().into()) };
         if operations.len() != batched.results.len() {
             return Err(ApiError::mismatched().into());

@@ -8,9 +8,9 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use millstream_node_access::Caller;
 use millstream_node_config::Limits;
-use millstream_node_service::{Answered, Freshness, Service};
+use millstream_node_service::{Answered, Error, Freshness, Service};
 use millstream_proto::v1 as pb;
-use millstream_streams::{Command, Query, Reply, RequestId, State};
+use millstream_streams::{ClusterLimit, Command, Query, Refusal, Reply, RequestId, State};
 use prost::Message;
 use tonic::metadata::AsciiMetadataValue;
 use tonic::{Response, Status};
@@ -162,12 +162,23 @@ impl Api {
             }
             let caller = &*self.permit(caller, &command).await?;
             self.permit_session(caller, session_of(identity)).await?;
-            let committed = self.service.execute(identity, caller, &command).await.map_err(ApiError::from)?;
-            let receipt = Some(response::receipt(&committed));
+            let executed = self.service.execute(identity, caller, &command).await;
+            let mut committed = executed.map_err(|error| self.failed(caller, error))?;
+            let receipt = Some(response::receipt(&mut committed, identity));
             let reply = committed.outcome.map_err(ApiError::from)?;
             let payloads = Payloads::new(committed.entries);
             self.executed(receipt, |header| respond(&command, reply, payloads, header, receipt))
         })
+    }
+
+    /// The error of a command. A refusal for lack of memory for request keys says when the next ones expire.
+    #[cold]
+    pub(super) fn failed(&self, caller: &Caller, error: Error) -> ApiError {
+        let Error::Refused(refusal @ Refusal::TooManyRequestKeys) = error else { return error.into() };
+        self.service.note_refusal(ClusterLimit::RequestKeys, caller.name(), &refusal.to_string());
+        let memory = self.service.node().with_state(State::request_key_memory);
+        let wait_ms = memory.next_expiry_ms.unwrap_or(0).saturating_sub(self.service.now_ms());
+        ApiError::too_many_request_keys(memory.bytes_max, Duration::from_millis(wait_ms))
     }
 
     /// Answers the `query` that `command` consists of.

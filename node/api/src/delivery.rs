@@ -40,8 +40,10 @@ impl Call for pb::SetPolicyRequest {
     }
 
     fn response(_: &Command, reply: Reply, _: &mut Payloads) -> Result<pb::SetPolicyResponse> {
-        let Reply::PolicySet(_) = reply else { return Err(ApiError::mismatched()) };
-        Ok(pb::SetPolicyResponse::default())
+        let Reply::PolicySet(set) = reply else { return Err(ApiError::mismatched()) };
+        let warnings =
+            Vec::from_iter(set.lacks_backoff.map(|_| millstream_streams::Policy::BACKOFF_WARNING.to_owned()));
+        Ok(pb::SetPolicyResponse { warnings, ..Default::default() })
     }
 }
 

@@ -116,6 +116,12 @@ impl ApiError {
         error
     }
 
+    /// The results of request keys have reached `bytes_max`, or the user's share of it. The next ones expire after `wait`.
+    pub(crate) fn too_many_request_keys(bytes_max: u64, wait: Duration) -> Self {
+        let message = Refusal::TooManyRequestKeys.to_string();
+        Self { message, retry_delay: Some(wait.max(OVERLOAD_DELAY)), ..Self::overloaded(bytes_max) }
+    }
+
     /// Too many voters have no free disk space.
     fn disk_full(nodes: &[u64]) -> Self {
         let nodes = nodes.iter().map(u64::to_string).collect::<Vec<_>>().join(",");
@@ -195,7 +201,7 @@ impl From<Refusal> for ApiError {
                 let message = "request.key: this key was used for another request; each request needs its own key";
                 Self::new(ErrorReason::IdempotencyConflict, message).with("field", "request.key")
             }
-            Refusal::TooManyRequestKeys => Self { message, ..Self::overloaded(REQUEST_KEYS_BYTES_MAX) },
+            Refusal::TooManyRequestKeys => Self::too_many_request_keys(REQUEST_KEYS_BYTES_MAX, Duration::ZERO),
             Refusal::SequenceOutOfWindow { sequence, floor } => {
                 Self::new(ErrorReason::SequenceOutOfWindow, message).with("sequence", sequence).with("floor", floor)
             }

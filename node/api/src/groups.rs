@@ -468,7 +468,7 @@ impl Api {
             .service
             .execute_waiting(identity, caller, &read.clone().into(), Blocking::until(deadline, cancel))
             .await;
-        let Some(committed) = delivered.map_err(ApiError::from)? else {
+        let Some(mut committed) = delivered.map_err(|error| self.failed(caller, error))? else {
             self.still_permits(caller, &command)?;
             let empty = |read: &GroupRead| pb::StreamDelivery { stream: read.stream.to_string(), entries: Vec::new() };
             let streams = read.streams.iter().map(empty).collect();
@@ -476,7 +476,7 @@ impl Api {
                 Ok(pb::ReadGroupResponse { header: Some(header), streams, ..Default::default() }.encode_to_vec())
             });
         };
-        let receipt = Some(response::receipt(&committed));
+        let receipt = Some(response::receipt(&mut committed, identity));
         let reply = committed.outcome.map_err(ApiError::from)?;
         let is_empty = matches!(&reply, Reply::Delivered(delivered) if delivered.is_empty());
         let receipt = receipt.filter(|_| !is_empty);

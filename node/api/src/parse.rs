@@ -5,6 +5,7 @@
 //! [`Command::check`](millstream_streams::Command::check) rejects is not checked here as well, unless it would name another
 //! path.
 
+use std::num::NonZeroU32;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -72,7 +73,7 @@ pub(super) fn request_id(request: Option<pb::RequestIdentity>, user: (&str, u64)
         if REQUEST_KEY_BYTES_MAX < key.len() {
             return Err(ApiError::too_large("request.key", REQUEST_KEY_BYTES_MAX as u64, "bytes"));
         }
-        return Ok(Some(RequestId::for_key(key_hash(user, &key))));
+        return Ok(Some(RequestId::for_key(key_hash(user, &key)).of_user(user_hash(user))));
     }
     if sequence == 0 {
         return Err(ApiError::invalid(
@@ -95,6 +96,13 @@ fn key_hash((user, created_at): (&str, u64), key: &str) -> u128 {
     hash.update(user.as_bytes());
     hash.update(key.as_bytes());
     hash.finish().as_ref().first_chunk().map_or(0, |bytes| u128::from_be_bytes(*bytes))
+}
+
+/// Two users with the same hash only have a common share of the memory for keys.
+fn user_hash((user, created_at): (&str, u64)) -> NonZeroU32 {
+    // FNV-1, because a second SHA-256 would slow down each call.
+    let hash = user.bytes().fold(created_at as u32, |hash, byte| hash.wrapping_mul(0x0100_0193) ^ u32::from(byte));
+    NonZeroU32::new(hash).unwrap_or(NonZeroU32::MIN)
 }
 
 pub(super) fn required<T>(field: &str, value: Option<T>) -> Result<T> {

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use millstream_node_service::{Committed, Position};
 use millstream_proto::v1 as pb;
-use millstream_streams::{Entry, EntryId, Fields, Removal};
+use millstream_streams::{Entry, EntryId, Fields, Removal, Reply, RequestId};
 
 use super::errors::{ApiError, Result};
 
@@ -35,8 +35,21 @@ pub(super) fn header(position: &Position) -> pb::ResponseHeader {
     }
 }
 
-pub(super) fn receipt(committed: &Committed) -> pb::Receipt {
-    pb::Receipt { log_index: committed.log_index, term: committed.term, group_id: 0 }
+/// The receipt of a command. If its request key was used before, this also marks the appends in its reply as duplicates. The repetition
+/// of a request in a session is no news for the client, which has chosen the sequence.
+pub(super) fn receipt(committed: &mut Committed, request: Option<RequestId>) -> pb::Receipt {
+    let repeated = committed.repeated && request.is_some_and(|request| request.is_key());
+    committed.outcome.iter_mut().filter(|_| repeated).for_each(mark_duplicates);
+    pb::Receipt { log_index: committed.log_index, term: committed.term, group_id: 0, repeated }
+}
+
+fn mark_duplicates(reply: &mut Reply) {
+    match reply {
+        Reply::Appended(appended) => appended.duplicate = true,
+        Reply::EntryScheduled(scheduled) => scheduled.duplicate = Some(true),
+        Reply::Batched(batched) => batched.results.iter_mut().flatten().for_each(mark_duplicates),
+        _ => {}
+    }
 }
 
 pub(super) fn removals(removals: &[Removal]) -> Vec<i32> {

@@ -10,6 +10,7 @@
 
 use std::convert::Infallible;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -32,6 +33,10 @@ use super::{advice, codec, credentials};
 
 /// On a call that another node has forwarded: the id of that node.
 const FORWARDED: HeaderName = HeaderName::from_static("millstream-forwarded");
+/// On the first response of a connection, and on that of each health check: the id of this node. A client whose connection is congested
+/// asks on a second one whether the node still runs, and behind a load balancer another node may answer.
+const NODE: HeaderName = HeaderName::from_static("millstream-node");
+const HEALTH_CHECK: &str = "/grpc.health.v1.Health/Check";
 const TIMEOUT: HeaderName = HeaderName::from_static("grpc-timeout");
 /// How much earlier than its deadline a call ends: more than the resolution of the timers.
 const AHEAD: Duration = Duration::from_millis(2);
@@ -88,7 +93,17 @@ impl Router {
     }
 
     pub(super) fn call(&self, request: Request<Body>, connection: &Connection) -> ResponseFuture {
-        self.try_call(request, connection).unwrap_or_else(|status| Box::pin(ready(Ok(status.into_http()))))
+        let names_node = !connection.is_used.swap(true, Ordering::Relaxed) || request.uri().path() == HEALTH_CHECK;
+        let response =
+            self.try_call(request, connection).unwrap_or_else(|status| Box::pin(ready(Ok(status.into_http()))));
+        if !names_node {
+            return response;
+        }
+        let node_id = self.api.service.node().config().node_id;
+        Box::pin(response.map_ok(move |mut response| {
+            response.headers_mut().insert(NODE, node_id.into());
+            response
+        }))
     }
 
     fn try_call(&self, request: Request<Body>, connection: &Connection) -> Result<ResponseFuture, Status> {

@@ -425,5 +425,8 @@ fn fields_keep_order_duplicates_and_bytes() {
 fn the_hash_of_a_request_key_is_permanent() {
     let identity = pb::RequestIdentity { key: "order-1".into(), ..Default::default() };
     let expected = millstream_streams::RequestId::for_key(0x661811dade6f827070368ad62fb1bd48);
-    assert_eq!(request_id(Some(identity), ("ada", 7)), Ok(Some(expected)));
+    let id = |user| request_id(Some(identity.clone()), user).unwrap().unwrap();
+    assert_eq!((id(("ada", 7)).session, id(("ada", 7)).sequence), (expected.session, expected.sequence));
+    // Each user has a share of the memory.
+    assert_ne!(id(("ada", 7)).completed_below, id(("bob", 7)).completed_below);
 }

@@ -15,6 +15,9 @@ use millstream_text::duration;
 /// Log entries by which a healthy member may lag, unless an option says otherwise.
 pub const LAG_MAX: u64 = 2_000;
 
+/// From this share of their limit on, request keys are a problem. The first user can be refused at 80 %.
+const REQUEST_KEY_PERCENT_MAX: u128 = 70;
+
 const CLOCKS: &str = "see docs/operations/clocks.md";
 
 /// What a problem is about.
@@ -40,11 +43,13 @@ pub enum Kind {
     Archive,
     /// The node is held.
     Hold,
+    /// The memory for request keys is nearly used up.
+    RequestKeys,
 }
 
 impl Kind {
     /// All kinds in the order of their problems, each with its name in the metrics.
-    pub const ALL: [(Self, &str); 10] = [
+    pub const ALL: [(Self, &str); 11] = [
         (Self::Leader, "leader"),
         (Self::Member, "member"),
         (Self::Connection, "connection"),
@@ -55,6 +60,7 @@ impl Kind {
         (Self::Flag, "flag"),
         (Self::Archive, "archive"),
         (Self::Hold, "hold"),
+        (Self::RequestKeys, "request_keys"),
     ];
 }
 
@@ -87,6 +93,7 @@ pub fn problems(facts: &[HealthFacts], lag_max: u64) -> Vec<Problem> {
             Kind::Flag => cluster.flags(),
             Kind::Archive => cluster.archive(),
             Kind::Hold => Vec::from_iter(cluster.hold()),
+            Kind::RequestKeys => Vec::from_iter(cluster.request_keys()),
         };
         problems
             .extend(texts.iter().map(|text| Problem { kind, text: millstream_text::escape::line(text).into_owned() }));
@@ -264,6 +271,17 @@ impl<'a> Cluster<'a> {
             false => {
                 format!("{HELD}; check first that --restore is not left from an earlier restore, because {reason}")
             }
+        })
+    }
+
+    fn request_keys(&self) -> Option<String> {
+        let leader = self.leader?;
+        let percent = (100 * u128::from(leader.request_key_bytes)).checked_div(leader.request_key_bytes_max.into())?;
+        (REQUEST_KEY_PERCENT_MAX <= percent).then(|| {
+            format!(
+                "request keys take {percent} % of their memory, and writes with new keys are refused from 80 to 100 % on; raise the \
+                 limit with CONFIG SET request-keys-max-bytes"
+            )
         })
     }
 

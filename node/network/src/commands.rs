@@ -52,12 +52,19 @@ pub struct Committed {
     pub outcome: Outcome,
     /// The entries that the reply names, in its order; `None`: no longer in the stream.
     pub entries: Vec<Option<Entry>>,
+    /// The outcome is the recorded one of an earlier attempt. A leader before 0.6.0 does not tell.
+    pub repeated: bool,
 }
 
 impl Committed {
     /// A command that was refused before it was proposed.
     pub fn refused(refusal: Refusal) -> Self {
-        Self { log_index: 0, term: 0, outcome: Err(refusal), entries: Vec::new() }
+        Self::without_entry(Err(refusal), Vec::new())
+    }
+
+    /// An outcome that needed no log entry.
+    pub fn without_entry(outcome: Outcome, entries: Vec<Option<Entry>>) -> Self {
+        Self { log_index: 0, term: 0, outcome, entries, repeated: false }
     }
 }
 
@@ -134,8 +141,8 @@ pub(super) fn executed_to_pb(executed: Executed) -> pb::ExecuteResult {
 
 fn result_to_pb(executed: Executed) -> Kind {
     match executed {
-        Ok(Some(Committed { log_index, term, outcome, entries })) => {
-            Kind::Executed(pb::Executed { log_index, term, applied: encode_applied(&outcome, &entries) })
+        Ok(Some(Committed { log_index, term, outcome, entries, repeated })) => {
+            Kind::Executed(pb::Executed { log_index, term, applied: encode_applied(&outcome, &entries), repeated })
         }
         Ok(None) => Kind::Nothing(pb::Nothing {}),
         Err(unavailable) => Kind::NotExecuted(unavailable_to_pb(unavailable)),
@@ -163,9 +170,9 @@ fn unreadable() -> Unavailable {
 
 fn executed_from_pb(result: Option<pb::ExecuteResult>) -> Executed {
     match result.and_then(|result| result.result) {
-        Some(Kind::Executed(pb::Executed { log_index, term, applied })) => {
+        Some(Kind::Executed(pb::Executed { log_index, term, applied, repeated })) => {
             let (outcome, entries) = decode_applied(&applied).map_err(|_| unreadable())?;
-            Ok(Some(Committed { log_index, term, outcome, entries }))
+            Ok(Some(Committed { log_index, term, outcome, entries, repeated }))
         }
         Some(Kind::Nothing(pb::Nothing {})) => Ok(None),
         Some(Kind::NotExecuted(failed)) => Err(unavailable_from_pb(failed)),
@@ -307,7 +314,7 @@ mod tests {
         let outcome = Ok(Reply::SessionOpened(SessionOpened { session: 7 }));
         let leader = |node_id| LeaderHint { node_id, client_address: String::new() };
         for result in [
-            Ok(Some(Committed { log_index: 5, term: 2, outcome, entries: vec![Some(entry), None] })),
+            Ok(Some(Committed { log_index: 5, term: 2, outcome, entries: vec![Some(entry), None], repeated: true })),
             Ok(Some(Committed::refused(Refusal::SessionNotFound { session: 3 }))),
             Ok(None),
             Err(Unavailable::NoLeader),
@@ -321,7 +328,7 @@ mod tests {
             assert_eq!(format!("{:?}", executed_from_pb(Some(executed_to_pb(result)))), shown);
         }
         assert!(matches!(executed_from_pb(None), Err(Unavailable::CommitUnknown(_))));
-        let damaged = pb::Executed { log_index: 1, term: 1, applied: Bytes::from_static(b"\xff") };
+        let damaged = pb::Executed { log_index: 1, term: 1, applied: Bytes::from_static(b"\xff"), repeated: false };
         assert!(matches!(
             executed_from_pb(Some(pb::ExecuteResult { result: Some(Kind::Executed(damaged)) })),
             Err(Unavailable::CommitUnknown(_))

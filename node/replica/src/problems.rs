@@ -83,9 +83,9 @@ impl Health<'_> {
         facts.unreachable_members =
             ids().filter(|id| reach.unreachable_for(*id).is_some_and(|time| has_run_since(*id, time))).collect();
         facts.flags = self.replica.config().common_flags(self.replica.reads().users().anonymous(false).is_ok());
-        facts
-            .node_problems
-            .extend(self.replica.config().memory_problem(self.replica.with_state(|state| state.value_memory().0)));
+        let (value_bytes, keys) = self.replica.with_state(|state| (state.value_memory().0, state.request_key_memory()));
+        facts.node_problems.extend(self.replica.config().memory_problem(value_bytes));
+        (facts.request_key_bytes, facts.request_key_bytes_max) = (keys.bytes, keys.bytes_max);
         if let Some(archiver) = &self.replica.inner.archiver {
             archiver.add_facts(self.replica, &mut facts);
         }

@@ -22,12 +22,17 @@ struct Call {
 
 fn start(max_entries: u32, max_bytes: u64) -> Sent {
     let (stream, group, consumer) = ("s".into(), "g".into(), "ada".into());
-    Sent::Start(pb::ConsumeStart { stream, group, consumer, max_entries, max_bytes, max_processing_ms: 0 })
+    Sent::Start(pb::ConsumeStart { stream, group, consumer, max_entries, max_bytes, ..Default::default() })
 }
 
 fn start_with_extensions(max_processing_ms: u64) -> Sent {
-    let Sent::Start(start) = start(1, 0) else { unreachable!() };
-    Sent::Start(pb::ConsumeStart { max_processing_ms, ..start })
+    start_with(|start| start.max_processing_ms = max_processing_ms)
+}
+
+fn start_with(change: impl FnOnce(&mut pb::ConsumeStart)) -> Sent {
+    let Sent::Start(mut start) = start(1, 0) else { unreachable!() };
+    change(&mut start);
+    Sent::Start(start)
 }
 
 fn settle(entry: &pb::LeasedEntry, action: pb::SettleAction, reason: &str) -> Sent {
@@ -66,8 +71,17 @@ impl Call {
         self.requests.send(pb::ConsumeRequest { message: Some(message) }).expect("the call is open");
     }
 
-    async fn next(&mut self) -> Result<Option<Received>, Status> {
+    async fn next_or_heartbeat(&mut self) -> Result<Option<Received>, Status> {
         Ok(self.responses.message().await?.and_then(|response| response.message))
+    }
+
+    async fn next(&mut self) -> Result<Option<Received>, Status> {
+        loop {
+            match self.next_or_heartbeat().await? {
+                Some(Received::Heartbeat(_)) => {}
+                other => return Ok(other),
+            }
+        }
     }
 
     /// Reads until this many entries and confirmations have arrived, in any order.
@@ -228,6 +242,57 @@ fn a_drained_call_confirms_its_settlements_and_ends() {
 }
 
 #[test]
+fn a_temporary_consumer_is_deleted_only_if_it_has_no_entries() {
+    let cluster = Cluster::start(1, with_resp);
+    run(async {
+        let mut redis = prepare(&cluster, 1, "LEASE 60000", 2).await;
+        redis.ask("ACL SETUSER ada on >secret ~s +xreadgroup +xack").await;
+        for (acknowledges, stays) in [(true, false), (false, true)] {
+            let start = start_with(|start| start.delete_consumer = true);
+            let mut call = Call::open(&cluster, 1, Some("YWRhOnNlY3JldA=="), start).await;
+            call.next().await.expect("started");
+            let entry = call.receive(1, 0).await.0.remove(0);
+            call.send(Sent::Drain(true));
+            assert_eq!(call.next().await.expect("drained"), Some(Received::Drained(true)));
+            if acknowledges {
+                call.send(settle(&entry, Ack, ""));
+                call.receive(0, 1).await;
+            }
+            call.requests = mpsc::unbounded_channel().0;
+            assert_eq!(call.next().await.expect("a clean end"), None);
+            assert_eq!(redis.ask("XINFO CONSUMERS s g").await.contains("ada"), stays);
+        }
+        assert!(redis.ask("XINFO POLICY s g").await.contains(r#""in-flight" :1"#));
+    });
+}
+
+#[test]
+fn a_client_changes_its_window_and_learns_of_a_new_lease() {
+    let cluster = Cluster::start(1, with_resp);
+    run(async {
+        let mut redis = prepare(&cluster, 1, "LEASE 3600000", 1).await;
+        let mut call = Call::start(&cluster, 1, 5, 0).await;
+        let entry = call.receive(1, 0).await.0.remove(0);
+        call.send(Sent::MaxEntries(0));
+        call.send(Sent::Heartbeat(true));
+        call.send(settle(&entry, Extend, ""));
+        call.receive(0, 1).await;
+        redis.ask_all(&["XGROUP POLICY s g LEASE 600000", "XADD s 2 f v", "XADD s 3 f v"]).await;
+        let shorter = Received::Heartbeat(pb::ConsumeHeartbeat { lease_ms: 600_000 });
+        for _ in 0..2 {
+            while let Some(message) = call.next_or_heartbeat().await.expect("open").filter(|it| *it != shorter) {
+                assert!(matches!(message, Received::Heartbeat(_)), "{message:?}");
+            }
+        }
+        call.send(Sent::MaxEntries(2));
+        assert_eq!(summary(&call.receive(1, 0).await.0[0]), (2, 1));
+        assert!(call.is_silent().await);
+        call.send(Sent::MaxEntries(10_001));
+        check_refused(call.next().await, "LIMIT_EXCEEDED", &[("field", "max_entries")]);
+    });
+}
+
+#[test]
 fn a_call_at_a_follower_continues_with_the_next_leader() {
     let mut cluster = Cluster::start(3, with_resp);
     let leader = cluster.leader();
@@ -296,6 +361,9 @@ fn a_call_follows_the_permissions_of_its_user() {
         admin.ask("ACL SETUSER ada ~s").await;
         let mut extended = Call::open(&cluster, 1, Some("YWRhOnNlY3JldA=="), start_with_extensions(1)).await;
         check_refused(extended.next().await, "PERMISSION_DENIED", &[("action", "xextend")]);
+        let of_library = start_with(|start| start.extends_leases = true);
+        let mut of_library = Call::open(&cluster, 1, Some("YWRhOnNlY3JldA=="), of_library).await;
+        check_refused(of_library.next().await, "PERMISSION_DENIED", &[("action", "xfail")]);
         let mut call = open().await;
         call.next().await.expect("started");
         let entry = call.receive(1, 0).await.0.remove(0);

@@ -65,6 +65,8 @@ pub struct Connection {
     pub peer: Option<SocketAddr>,
     /// What a server remembers about the connection.
     pub memory: Mutex<Option<Box<dyn Any + Send>>>,
+    /// The connection has had a call.
+    pub is_used: std::sync::atomic::AtomicBool,
 }
 
 impl AsyncRead for BoxedIo {

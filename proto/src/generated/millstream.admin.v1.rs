@@ -184,6 +184,12 @@ pub struct HealthFacts {
     /// Problems of this node alone, as sentences for people.
     #[prost(string, repeated, tag = "24")]
     pub node_problems: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The memory of the kept results of request keys, in bytes.
+    #[prost(uint64, tag = "25")]
+    pub request_key_bytes: u64,
+    /// The limit on that memory. 0 up to version 0.5.0.
+    #[prost(uint64, tag = "26")]
+    pub request_key_bytes_max: u64,
 }
 /// Request of ClusterService.AddLearner.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

@@ -739,6 +739,9 @@ pub struct Executed {
     /// The outcome and the entries that it refers to, encoded by the state machine.
     #[prost(bytes = "bytes", tag = "3")]
     pub applied: ::prost::bytes::Bytes,
+    /// The outcome is the recorded one of an earlier attempt.
+    #[prost(bool, tag = "4")]
+    pub repeated: bool,
 }
 /// No entry arrived in time.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]

@@ -284,6 +284,10 @@ pub struct Receipt {
     /// The Raft group of the log. Always 0 in this version.
     #[prost(uint32, tag = "3")]
     pub group_id: u32,
+    /// The request key was used before: this call has changed nothing, and returns the first result. The first attempt may
+    /// have been one that a channel, a library or a node made for the same call. Nodes before 0.6.0 do not set this field.
+    #[prost(bool, tag = "4")]
+    pub repeated: bool,
 }
 /// Identifies a command, so that it can be retried safely: the server applies it at most once, and answers a repeated
 /// call with the first response. Set either `key`, or the three fields of a session.
@@ -303,8 +307,9 @@ pub struct RequestIdentity {
     /// A request key: 1 to 1,024 bytes that the client chooses, such as a UUID or "order-17". It needs no session. The
     /// server keeps the first result for at least 5 minutes, also if that was a refusal such as GUARD_FAILED. Each user
     /// has separate keys, which cover all streams and calls. The same key with another request is refused with
-    /// IDEMPOTENCY_CONFLICT. While the kept results of the cluster take 256 MiB, new keys are refused with OVERLOADED.
-    /// Until all members run 0.5.0, keys are refused with INVALID_ARGUMENT. STREAM_FULL is not kept as a result.
+    /// IDEMPOTENCY_CONFLICT. While the kept results have reached `request-keys-max-bytes`, or the user's share of it, new
+    /// keys are refused with OVERLOADED. Until all members run 0.5.0, keys are refused with INVALID_ARGUMENT. STREAM_FULL
+    /// is not kept as a result, and neither is a batch that has changed nothing because of it.
     #[prost(string, tag = "4")]
     pub key: ::prost::alloc::string::String,
 }
@@ -961,7 +966,8 @@ pub struct AppendResponse {
     /// Number of entries that the trim deleted.
     #[prost(uint64, tag = "4")]
     pub trimmed: u64,
-    /// The idempotency key was used before: nothing was appended. The first entry may have been deleted since.
+    /// The idempotency key or the request key was used before: nothing was appended. The first entry may have been deleted
+    /// since.
     #[prost(bool, tag = "5")]
     pub duplicate: bool,
 }
@@ -5384,6 +5390,9 @@ pub struct SetPolicyResponse {
     /// The position of the command in the log.
     #[prost(message, optional, tag = "2")]
     pub receipt: ::core::option::Option<Receipt>,
+    /// What is probably a mistake in the new policy, as sentences for people. Empty while a member is older than 0.6.0.
+    #[prost(string, repeated, tag = "3")]
+    pub warnings: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// Request of DeliveryService.GetPolicy.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -5691,7 +5700,8 @@ pub struct ScheduleResponse {
     /// Identifies the entry until it is appended and gets its id. `ms` is the time at which it is due.
     #[prost(message, optional, tag = "3")]
     pub ticket: ::core::option::Option<EntryId>,
-    /// The idempotency key was used before: nothing was scheduled, and `ticket` is that of the first call.
+    /// The idempotency key or the request key was used before: nothing was scheduled, and `ticket` is that of the first
+    /// call.
     #[prost(bool, tag = "4")]
     pub duplicate: bool,
 }
@@ -5793,7 +5803,7 @@ pub struct RunScheduledResponse {
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ConsumeRequest {
     /// One must be set.
-    #[prost(oneof = "consume_request::Message", tags = "1, 2, 3")]
+    #[prost(oneof = "consume_request::Message", tags = "1, 2, 3, 4, 5")]
     pub message: ::core::option::Option<consume_request::Message>,
 }
 /// Nested message and enum types in `ConsumeRequest`.
@@ -5810,6 +5820,13 @@ pub mod consume_request {
         /// Asks the server to deliver no more entries. Must be true.
         #[prost(bool, tag = "3")]
         Drain(bool),
+        /// Replaces ConsumeStart.max_entries: 0 to 10,000. A client whose handlers are all busy sets 0 before it releases the
+        /// entries that wait, so that other consumers get them. Needs ConsumeStarted.heartbeat_ms.
+        #[prost(uint32, tag = "4")]
+        MaxEntries(u32),
+        /// Has no effect, but keeps a proxy from ending the call. Must be true. Needs ConsumeStarted.heartbeat_ms.
+        #[prost(bool, tag = "5")]
+        Heartbeat(bool),
     }
 }
 /// The consumer of a call, and its flow control. An entry counts against the limits from its delivery until the consumer
@@ -5833,9 +5850,19 @@ pub struct ConsumeStart {
     pub max_bytes: u64,
     /// While this call is open, the server extends the lease of each unsettled entry, so that the client has at least this
     /// many milliseconds from the delivery on: at most 30 days. The time in which an entry waits at the client counts.
+    /// The server adds the time that the unsettled entries need on a link of 1 Mbit/s: 10 ms for each kilobyte.
     /// The server ends the call of a client that answers no ping for 20 s. 0: the server extends no leases.
     #[prost(uint64, tag = "6")]
     pub max_processing_ms: u64,
+    /// The client extends leases and fails deliveries itself. The call is refused at once if the user lacks the permission
+    /// for that. While large entries may still be on their way over a link of 1 Mbit/s, the server extends the leases too.
+    /// Nodes before 0.6.0 ignore this field.
+    #[prost(bool, tag = "7")]
+    pub extends_leases: bool,
+    /// Deletes the consumer if it has no entries when the client closes its side after `drain`. This is for a generated
+    /// name, and needs no further permission. It has no effect while a member is older than 0.6.0.
+    #[prost(bool, tag = "8")]
+    pub delete_consumer: bool,
 }
 /// Settlements in a call of Consume.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -5848,7 +5875,7 @@ pub struct Settlements {
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ConsumeResponse {
     /// One is set. A client must ignore a message that it does not know.
-    #[prost(oneof = "consume_response::Message", tags = "1, 2, 3, 4")]
+    #[prost(oneof = "consume_response::Message", tags = "1, 2, 3, 4, 5")]
     pub message: ::core::option::Option<consume_response::Message>,
 }
 /// Nested message and enum types in `ConsumeResponse`.
@@ -5868,6 +5895,9 @@ pub mod consume_response {
         /// The answer to `drain`: no more entries follow. Always true.
         #[prost(bool, tag = "4")]
         Drained(bool),
+        /// Keeps a proxy from ending the call. It also follows a change of the lease within a second.
+        #[prost(message, tag = "5")]
+        Heartbeat(super::ConsumeHeartbeat),
     }
 }
 /// The server has accepted a call of Consume.
@@ -5882,6 +5912,17 @@ pub struct ConsumeStarted {
     /// ConsumeStart.max_processing_ms. A node before 0.5.0 returns 0, and extends no leases.
     #[prost(uint64, tag = "3")]
     pub max_processing_ms: u64,
+    /// The time between two heartbeats of the server, in milliseconds. A client behind a proxy should send its own as
+    /// often. 0 from a node before 0.6.0, which refuses `heartbeat` and `max_entries` in a ConsumeRequest.
+    #[prost(uint64, tag = "4")]
+    pub heartbeat_ms: u64,
+}
+/// The call of Consume is still open.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ConsumeHeartbeat {
+    /// The current lease of the group, in milliseconds.
+    #[prost(uint64, tag = "1")]
+    pub lease_ms: u64,
 }
 /// Entries that were delivered together.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -6401,8 +6442,8 @@ pub mod delivery_service_client {
         /// limits in `start` allow, and confirms each settlement in `settled`. To stop, the client sends `drain`, waits for
         /// `drained`, settles what it has, and closes its side; the server then confirms the rest and ends the call.
         ///
-        /// An entry whose lease has expired may have crashed its worker. Until the client has settled such an entry, the
-        /// server sends no others.
+        /// An entry whose lease has expired twice in a row may crash its worker. Until the client has settled such an entry,
+        /// the server sends no others. The same holds after one expiry if only one delivery is left.
         ///
         /// The call works at any node and continues after a change of the leader. If it ends with a retryable error, call
         /// again, at another node if possible. The tokens of the first call stay valid until their leases end.
@@ -6544,8 +6585,8 @@ pub mod delivery_service_server {
         /// limits in `start` allow, and confirms each settlement in `settled`. To stop, the client sends `drain`, waits for
         /// `drained`, settles what it has, and closes its side; the server then confirms the rest and ends the call.
         ///
-        /// An entry whose lease has expired may have crashed its worker. Until the client has settled such an entry, the
-        /// server sends no others.
+        /// An entry whose lease has expired twice in a row may crash its worker. Until the client has settled such an entry,
+        /// the server sends no others. The same holds after one expiry if only one delivery is left.
         ///
         /// The call works at any node and continues after a change of the leader. If it ends with a retryable error, call
         /// again, at another node if possible. The tokens of the first call stay valid until their leases end.

@@ -3,7 +3,7 @@
 //! A call runs two loops on the node that has the client. One repeats a group read while the [`Window`] has space; the other
 //! executes the client's settlements, all that have arrived as one command. Both use this node's sessions, like the commands
 //! of Redis clients, so they continue at the next leader and take effect once. The call has no state that another node needs.
-//! On request, a third loop extends the leases of the entries in the window.
+//! A third loop sends heartbeats, and on request a fourth one extends the leases of the entries in the window.
 
 mod window;
 
@@ -23,8 +23,8 @@ use millstream_proto::v1::consume_request::Message as Received;
 use millstream_proto::v1::consume_response::Message as Sent;
 use millstream_streams::limits::{IDS_MAX, POLICY_MS_MAX};
 use millstream_streams::{
-    Command, ConsumerName, EntryId, GroupName, GroupRead, GroupReadFrom, ReadGroup, Refusal, Reply, Settle,
-    SettleAction, Settlement, StreamName,
+    Command, ConsumerName, DeleteConsumer, EntryId, GroupName, GroupRead, GroupReadFrom, ReadGroup, Refusal, Reply,
+    Rules, Settle, SettleAction, Settlement, State, StreamName,
 };
 use parking_lot::Mutex;
 use prost::Message;
@@ -58,6 +58,10 @@ const SEARCH_PAUSE_PER_ENTRY: Duration = Duration::from_micros(10);
 /// The shortest and the longest pause between two searches for leases to extend. The group may get a shorter lease meanwhile.
 const EXTENSION_PAUSE_MIN: Duration = Duration::from_millis(10);
 const EXTENSION_PAUSE_MAX: Duration = Duration::from_millis(500);
+/// Well below the idle timeouts of proxies and load balancers, which begin at about 10 s.
+const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(3);
+/// The rate of the slowest link on which a lease must not expire before its entry has arrived: 1 Mbit/s, less the headers.
+const SLOW_LINK_BYTES_PER_MS: u64 = 100;
 
 type Responses = mpsc::Sender<std::result::Result<Encoded, Status>>;
 
@@ -128,28 +132,38 @@ async fn consume(
             _ => return Err(ApiError::invalid("start", "must be the first message")),
         },
     };
-    let consumer = Consumer::start(api, &caller, start, responses).await?;
+    let is_temporary = start.delete_consumer;
+    let (consumer, lease_ms) = Consumer::start(api, &caller, start, responses).await?;
     let settling = async {
         let result = tokio::select! {
             biased;
             result = &mut must_end => result,
             result = consumer.settle_all(requests) => result,
-            result = consumer.extend_all(), if !consumer.processing_time_max.is_zero() => result,
+            result = consumer.extend_all(), if consumer.may_extend() => result,
+            result = consumer.send_heartbeats(lease_ms) => result,
         };
-        consumer.phase.send_replace(Phase::Ending);
-        result
+        let before = consumer.phase.send_replace(Phase::Ending);
+        result.map(|()| before == Phase::Draining)
     };
     let mut delivering = std::pin::pin!(consumer.deliver_all());
     let mut settling = std::pin::pin!(settling);
-    tokio::select! {
+    let has_drained = tokio::select! {
         biased;
         // A read in progress is completed, so that its entries do not wait for the end of their leases.
-        settled = &mut settling => settled.and(delivering.await),
+        settled = &mut settling => {
+            let delivered = delivering.await;
+            settled.and_then(|has_drained| delivered.map(|()| has_drained))
+        }
         delivered = &mut delivering => match delivered {
             Ok(()) => settling.await,
             Err(error) => Err(error),
         },
+    }?;
+    if has_drained && is_temporary {
+        // The results are stored, so the client has no use for an error. The consumer then stays, as after a crash.
+        let _ = tokio::time::timeout(api.service.limits.call_time_max, consumer.delete_if_empty()).await;
     }
+    Ok(())
 }
 
 /// The messages of the client.
@@ -186,15 +200,24 @@ struct Consumer<'a> {
     name: ConsumerName,
     /// For how long after a delivery its lease is extended.
     processing_time_max: Duration,
+    /// The client extends leases itself.
+    extends_leases: bool,
     window: Mutex<Window>,
     window_freed: Notify,
+    /// Ends a read that waits, because its count is too large now.
+    window_shrunk: Notify,
     phase: watch::Sender<Phase>,
     responses: &'a Responses,
 }
 
 impl<'a> Consumer<'a> {
-    /// Checks the first message, and answers it.
-    async fn start(api: &'a Api, caller: &Caller, start: pb::ConsumeStart, responses: &'a Responses) -> Result<Self> {
+    /// Checks the first message, and answers it. Also returns the lease in that answer.
+    async fn start(
+        api: &'a Api,
+        caller: &Caller,
+        start: pb::ConsumeStart,
+        responses: &'a Responses,
+    ) -> Result<(Self, u64)> {
         let entries_max = parse::count("start.max_entries", start.max_entries, DELIVERY_DEFAULT)?;
         let bytes_max = if start.max_bytes == 0 { WINDOW_BYTES_DEFAULT } else { start.max_bytes };
         let max_processing_ms = start.max_processing_ms;
@@ -208,8 +231,10 @@ impl<'a> Consumer<'a> {
             group: parse::group(&start.group)?,
             name: parse::consumer(&start.consumer)?,
             processing_time_max: Duration::from_millis(max_processing_ms),
+            extends_leases: start.extends_leases,
             window: Mutex::new(Window::new(entries_max, bytes_max)),
             window_freed: Notify::new(),
+            window_shrunk: Notify::new(),
             phase: watch::Sender::new(Phase::Delivering),
             responses,
         };
@@ -219,14 +244,23 @@ impl<'a> Consumer<'a> {
             return Err(Refusal::Held.into());
         }
         consumer.permit(&consumer.read(1, 0).into()).await?;
-        if 0 < max_processing_ms {
-            consumer.permit(&consumer.settle_command(vec![extension((0, EntryId::MIN))])).await?;
+        if consumer.may_extend() {
+            let extension = extension((0, EntryId::MIN));
+            let results =
+                [SettleAction::Ack, SettleAction::Fail(String::new())].into_iter().filter(|_| start.extends_leases);
+            let settlements =
+                results.map(|action| Settlement { action, ..extension.clone() }).chain([extension.clone()]);
+            consumer.permit(&consumer.settle_command(settlements.collect())).await?;
         }
-        let lease_ms = consumer.lease_ms()?;
-        consumer
-            .send(Sent::Started(pb::ConsumeStarted { header: Some(api.header()), lease_ms, max_processing_ms }))
-            .await;
-        Ok(consumer)
+        let (lease_ms, heartbeat_ms) = (consumer.lease_ms()?, HEARTBEAT_INTERVAL.as_millis() as u64);
+        let started = pb::ConsumeStarted { header: Some(api.header()), lease_ms, max_processing_ms, heartbeat_ms };
+        consumer.send(Sent::Started(started)).await;
+        Ok((consumer, lease_ms))
+    }
+
+    /// Whether the server may extend leases on this call.
+    fn may_extend(&self) -> bool {
+        self.extends_leases || !self.processing_time_max.is_zero()
     }
 
     /// Returns false if the client is gone.
@@ -278,11 +312,19 @@ impl<'a> Consumer<'a> {
                 () = self.left(Phase::Delivering) => break,
                 free = self.free_window() => free,
             };
+            // It receives notifications from its creation on.
+            let shrunk = self.window_shrunk.notified();
             let read = self.read(count, bytes_max);
             let caller = self.permit(&read.clone().into()).await?;
             let lease_ms = self.lease_ms()?;
             let deadline = Instant::now() + READ_WAIT;
-            let cancel = self.left(Phase::Delivering);
+            let cancel = async {
+                tokio::select! {
+                    biased;
+                    () = self.left(Phase::Delivering) => {}
+                    () = shrunk => {}
+                }
+            };
             let blocking = Blocking::until(deadline, cancel);
             if let Some(committed) = self.api.service.execute_waiting(None, &caller, &read.into(), blocking).await? {
                 // The policy may have changed during the wait.
@@ -348,6 +390,34 @@ impl<'a> Consumer<'a> {
         }
     }
 
+    /// Tells the client the group's lease at intervals, and soon after a change. Returns only with an error.
+    async fn send_heartbeats(&self, mut told_ms: u64) -> Result<()> {
+        let mut due = Instant::now() + HEARTBEAT_INTERVAL;
+        loop {
+            tokio::time::sleep(EXTENSION_PAUSE_MAX).await;
+            // A change of the policy ends the call with its next read or extension.
+            let Ok(lease_ms) = self.lease_ms() else { continue };
+            if std::mem::replace(&mut told_ms, lease_ms) != lease_ms || due <= Instant::now() {
+                self.send(Sent::Heartbeat(pb::ConsumeHeartbeat { lease_ms })).await;
+                due = Instant::now() + HEARTBEAT_INTERVAL;
+            }
+        }
+    }
+
+    /// A user who may read can create consumers, and so needs no permission to delete an empty one.
+    async fn delete_if_empty(&self) -> Result<()> {
+        let (stream, group, consumer) = (self.stream.clone(), self.group.clone(), self.name.clone());
+        let service = &self.api.service;
+        // A member of an earlier version would ignore the condition.
+        if Rules::V0_6 <= service.node().with_state(State::rules) {
+            let caller = self.permit(&self.read(1, 0).into()).await?;
+            service
+                .execute(None, &caller, &DeleteConsumer { stream, group, consumer, if_empty: Some(true) }.into())
+                .await?;
+        }
+        Ok(())
+    }
+
     /// Sends the entries of a group read to the client. Releases them if it can no longer settle them.
     async fn pass_on(&self, committed: Committed, lease_ms: u64) -> Result<()> {
         let Reply::Delivered(delivered) = committed.outcome? else { return Err(ApiError::mismatched()) };
@@ -356,7 +426,15 @@ impl<'a> Consumer<'a> {
         let mut entries = Vec::with_capacity(read.ids.len());
         {
             let mut window = self.window.lock();
-            let now = Instant::now();
+            let (now, lease) = (Instant::now(), Duration::from_millis(lease_ms));
+            // The client cannot extend a lease before the whole message has arrived, which may wait behind earlier ones.
+            let bytes: usize = committed.entries.iter().flatten().map(|entry| entry.fields.packed_len()).sum();
+            let transfer = Duration::from_millis((window.bytes() + bytes as u64) / SLOW_LINK_BYTES_PER_MS);
+            let deadline = now + transfer + self.processing_time_max;
+            if self.extends_leases && lease / 4 < transfer {
+                // The confirmations of its extensions wait too, and its first extension follows after a third of the lease.
+                window.extend_all_until(now + transfer + lease / 2);
+            }
             for (i, entry) in committed.entries.iter().enumerate() {
                 // Only a repeated read can return an entry that was deleted. The end of its lease disposes of it.
                 let Some(entry) = entry else { continue };
@@ -366,9 +444,9 @@ impl<'a> Consumer<'a> {
                     id: entry.id,
                     log_index: committed.log_index,
                     bytes: entry.fields.packed_len() as u64,
-                    lease: Duration::from_millis(lease_ms),
+                    lease,
                     renewed: now,
-                    deadline: now + self.processing_time_max,
+                    deadline,
                 };
                 window.insert(token, unsettled);
                 if read.is_suspect.is_some() {
@@ -417,6 +495,13 @@ impl<'a> Consumer<'a> {
         match message {
             Received::Start(_) => return Err(ApiError::invalid("start", "must only be the first message")),
             Received::Settle(settle) => settlements.extend(delivery::settlements(settle.settlements)?),
+            Received::MaxEntries(entries) => {
+                if self.window.lock().resize(parse::count("max_entries", entries, 0)?) {
+                    self.window_shrunk.notify_waiters();
+                }
+            }
+            Received::Heartbeat(false) => return Err(must_be_true("heartbeat")),
+            Received::Heartbeat(true) => {}
             Received::Drain(false) => return Err(must_be_true("drain")),
             Received::Drain(true) => self.phase.send_modify(|phase| *phase = Phase::Draining),
         }

@@ -20,6 +20,8 @@ pub(super) struct Window {
     next_expiry: Option<Instant>,
     /// See [`Window::close_until_settled`].
     suspect: Option<u64>,
+    /// A [deadline](Unsettled::deadline) for all deliveries.
+    deadline: Option<Instant>,
 }
 
 /// A delivery that the client has not settled.
@@ -44,7 +46,15 @@ impl Unsettled {
 
 impl Window {
     pub(super) fn new(entries_max: u32, bytes_max: u64) -> Self {
-        Self { entries_max, bytes_max, unsettled: BTreeMap::new(), bytes: 0, next_expiry: None, suspect: None }
+        Self {
+            entries_max,
+            bytes_max,
+            unsettled: BTreeMap::new(),
+            bytes: 0,
+            next_expiry: None,
+            suspect: None,
+            deadline: None,
+        }
     }
 
     /// The entries and the bytes that may be delivered. Returns `None` if the window is full.
@@ -67,6 +77,16 @@ impl Window {
         self.unsettled.len()
     }
 
+    /// The size of the fields of the deliveries.
+    pub(super) fn bytes(&self) -> u64 {
+        self.bytes
+    }
+
+    /// Sets the most deliveries. Returns true if that is fewer than before.
+    pub(super) fn resize(&mut self, entries_max: u32) -> bool {
+        entries_max < std::mem::replace(&mut self.entries_max, entries_max)
+    }
+
     /// Keeps the deliveries for which `keep` returns true.
     pub(super) fn retain(&mut self, keep: impl Fn(&Unsettled) -> bool) {
         self.unsettled.retain(|_, delivery| keep(delivery));
@@ -79,11 +99,17 @@ impl Window {
         let mut due = Vec::new();
         for (token, delivery) in &mut self.unsettled {
             delivery.lease = lease;
-            if delivery.renewed + lease / 3 <= now && delivery.lease_end() < delivery.deadline {
+            let deadline = self.deadline.map_or(delivery.deadline, |of_all| of_all.max(delivery.deadline));
+            if delivery.renewed + lease / 3 <= now && delivery.lease_end() < deadline {
                 due.push((*token, delivery.id));
             }
         }
         due
+    }
+
+    /// Lets the server extend every lease that ends before `deadline`.
+    pub(super) fn extend_all_until(&mut self, deadline: Instant) {
+        self.deadline = self.deadline.max(Some(deadline));
     }
 
     pub(super) fn insert(&mut self, token: u64, delivery: Unsettled) {

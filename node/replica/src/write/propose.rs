@@ -110,7 +110,9 @@ impl<'a> Writes<'a> {
             probe.answered(index, name, arrived);
         }
         match response.response {
-            Some(Applied { outcome, entries, .. }) => Ok(Committed { log_index: index, term, outcome, entries }),
+            Some(Applied { outcome, entries, repeated, .. }) => {
+                Ok(Committed { log_index: index, term, outcome, entries, repeated })
+            }
             None => Err(Unavailable::CommitUnknown("the log entry held another payload".into())),
         }
     }

@@ -107,7 +107,7 @@ impl Service {
         }
         let Answered { answer, entries } = self.answer(query, self.limits.response_bytes_max).await?;
         let entries = entries.into_iter().map(Some).collect();
-        Ok(Committed { log_index: 0, term: 0, outcome: Ok(answer.into()), entries })
+        Ok(Committed::without_entry(Ok(answer.into()), entries))
     }
 }
 

@@ -63,7 +63,7 @@ impl Service {
             // A group read that finds nothing has no log entry.
             (None, Command::ReadGroup(read)) => {
                 let nothing = Delivered { streams: vec![Delivery::default(); read.streams.len()], more: false };
-                Ok(Committed { log_index: 0, term: 0, outcome: Ok(Reply::Delivered(nothing)), entries: Vec::new() })
+                Ok(Committed::without_entry(Ok(Reply::Delivered(nothing)), Vec::new()))
             }
             (None, _) => Err(NO_OUTCOME),
         }

@@ -169,9 +169,9 @@ impl Service {
                     Effect::Done(Some(log_index)),
                 );
             }
-            results
-                .into_iter()
-                .map(move |Tried { outcome, entries }| Ok(Committed { log_index, term, outcome, entries }))
+            results.into_iter().map(move |Tried { outcome, entries }| {
+                Ok(Committed { log_index, term, outcome, entries, repeated: false })
+            })
         };
         // An earlier attempt may still arrive, and have an effect. Only a recorded outcome prevents that.
         if callers.iter().all(|caller| caller.request.is_first_attempt)

@@ -23,7 +23,7 @@ pub(super) async fn perform(client: &Client, action: &Action) -> Result<(Option<
     Ok(match action {
         Action::Append(put) => {
             let appended = client.append(append(put)).await?;
-            (at(appended.receipt), Outcome::Appended(vec![placed(&appended)]))
+            (at(appended.receipt), Outcome::Appended(vec![placed(&appended, put)]))
         }
         Action::Batch { .. } => batch(client, action).await?,
         Action::Delete { stream, ids } => {
@@ -92,8 +92,8 @@ async fn batch(client: &Client, action: &Action) -> Result<(Option<u64>, Outcome
         };
     }
     let done = client.batch(batch).await?;
-    let results = done.results.into_iter().take(puts.len()).map(|result| match result {
-        Ok(OperationResult::Append(appended)) => placed(&appended),
+    let results = done.results.into_iter().zip(puts).map(|(result, put)| match result {
+        Ok(OperationResult::Append(appended)) => placed(&appended, put),
         Ok(other) => Placed::Refused(format!("{other:?}")),
         Err(error) => Placed::Refused(reason(&error)),
     });
@@ -231,8 +231,9 @@ fn append(put: &Put) -> Append {
     append
 }
 
-fn placed(appended: &millstream_client::Appended) -> Placed {
-    match appended.duplicate {
+/// Without an idempotency key, a duplicate is the repetition of a request key by the same call.
+fn placed(appended: &millstream_client::Appended, put: &Put) -> Placed {
+    match appended.duplicate && put.key.is_some() {
         true => Placed::Before(id(appended.id)),
         false => Placed::At { id: id(appended.id), trimmed: appended.trimmed },
     }

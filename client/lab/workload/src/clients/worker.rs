@@ -101,7 +101,13 @@ impl Worker {
             None => (None, action),
         };
         let call = self.workload.history.made(&self.name, action.clone());
-        let has_key = self.sessions && self.workload.load.has_plain_stubs;
+        // With both kinds of key, a duplicate would not tell whether this call or an earlier one has appended the entry.
+        let is_idempotent = match &action {
+            Action::Append(put) => put.key.is_some(),
+            Action::Batch { puts, .. } => puts.iter().any(|put| put.key.is_some()),
+            _ => false,
+        };
+        let has_key = self.sessions && self.workload.load.has_plain_stubs && !is_idempotent;
         let keyed = has_key.then(|| self.client.with_request_key(format!("{call:?}")));
         let response = async {
             match resp {

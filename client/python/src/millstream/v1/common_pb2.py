@@ -14,7 +14,7 @@ _sym_db = _symbol_database.Default()
 
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1amillstream/v1/common.proto\x12\rmillstream.v1\"\"\n\x07\x45ntryId\x12\n\n\x02ms\x18\x01 \x01(\x04\x12\x0b\n\x03seq\x18\x02 \x01(\x04\"$\n\x05\x46ield\x12\x0c\n\x04name\x18\x01 \x01(\x0c\x12\r\n\x05value\x18\x02 \x01(\x0c\"Q\n\x05\x45ntry\x12\"\n\x02id\x18\x01 \x01(\x0b\x32\x16.millstream.v1.EntryId\x12$\n\x06\x66ields\x18\x02 \x03(\x0b\x32\x14.millstream.v1.Field\"l\n\x07IdBound\x12+\n\tinclusive\x18\x01 \x01(\x0b\x32\x16.millstream.v1.EntryIdH\x00\x12+\n\texclusive\x18\x02 \x01(\x0b\x32\x16.millstream.v1.EntryIdH\x00\x42\x07\n\x05\x62ound\"\xd7\x01\n\nTrimPolicy\x12\x14\n\nmax_length\x18\x01 \x01(\x04H\x00\x12(\n\x06min_id\x18\x02 \x01(\x0b\x32\x16.millstream.v1.EntryIdH\x00\x12/\n\tprecision\x18\x03 \x01(\x0e\x32\x1c.millstream.v1.TrimPrecision\x12\x12\n\x05limit\x18\x04 \x01(\x04H\x01\x88\x01\x01\x12-\n\nreferences\x18\x05 \x01(\x0e\x32\x19.millstream.v1.ReferencesB\x0b\n\tthresholdB\x08\n\x06_limit\"l\n\x0eResponseHeader\x12\x12\n\ncluster_id\x18\x01 \x01(\t\x12\x0f\n\x07node_id\x18\x02 \x01(\x04\x12\x0c\n\x04term\x18\x03 \x01(\x04\x12\x15\n\rapplied_index\x18\x04 \x01(\x04\x12\x10\n\x08group_id\x18\x05 \x01(\r\"<\n\x07Receipt\x12\x11\n\tlog_index\x18\x01 \x01(\x04\x12\x0c\n\x04term\x18\x02 \x01(\x04\x12\x10\n\x08group_id\x18\x03 \x01(\r\"]\n\x0fRequestIdentity\x12\x12\n\nsession_id\x18\x01 \x01(\x04\x12\x10\n\x08sequence\x18\x02 \x01(\x04\x12\x17\n\x0f\x63ompleted_below\x18\x03 \x01(\x04\x12\x0b\n\x03key\x18\x04 \x01(\t\"Y\n\x0bReadOptions\x12/\n\x0b\x63onsistency\x18\x01 \x01(\x0e\x32\x1a.millstream.v1.Consistency\x12\x19\n\x11min_applied_index\x18\x02 \x01(\x04*j\n\nReferences\x12\x1a\n\x16REFERENCES_UNSPECIFIED\x10\x00\x12\x13\n\x0fREFERENCES_KEEP\x10\x01\x12\x15\n\x11REFERENCES_DELETE\x10\x02\x12\x14\n\x10REFERENCES_ACKED\x10\x03*f\n\x07Removal\x12\x17\n\x13REMOVAL_UNSPECIFIED\x10\x00\x12\x13\n\x0fREMOVAL_DELETED\x10\x01\x12\x15\n\x11REMOVAL_NOT_FOUND\x10\x02\x12\x16\n\x12REMOVAL_REFERENCED\x10\x03*i\n\rTrimPrecision\x12\x1e\n\x1aTRIM_PRECISION_UNSPECIFIED\x10\x00\x12\x18\n\x14TRIM_PRECISION_EXACT\x10\x01\x12\x1e\n\x1aTRIM_PRECISION_APPROXIMATE\x10\x02*_\n\x0b\x43onsistency\x12\x1b\n\x17\x43ONSISTENCY_UNSPECIFIED\x10\x00\x12\x1c\n\x18\x43ONSISTENCY_LINEARIZABLE\x10\x01\x12\x15\n\x11\x43ONSISTENCY_LOCAL\x10\x02\x42\x0fZ\rmillstream/pbb\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1amillstream/v1/common.proto\x12\rmillstream.v1\"\"\n\x07\x45ntryId\x12\n\n\x02ms\x18\x01 \x01(\x04\x12\x0b\n\x03seq\x18\x02 \x01(\x04\"$\n\x05\x46ield\x12\x0c\n\x04name\x18\x01 \x01(\x0c\x12\r\n\x05value\x18\x02 \x01(\x0c\"Q\n\x05\x45ntry\x12\"\n\x02id\x18\x01 \x01(\x0b\x32\x16.millstream.v1.EntryId\x12$\n\x06\x66ields\x18\x02 \x03(\x0b\x32\x14.millstream.v1.Field\"l\n\x07IdBound\x12+\n\tinclusive\x18\x01 \x01(\x0b\x32\x16.millstream.v1.EntryIdH\x00\x12+\n\texclusive\x18\x02 \x01(\x0b\x32\x16.millstream.v1.EntryIdH\x00\x42\x07\n\x05\x62ound\"\xd7\x01\n\nTrimPolicy\x12\x14\n\nmax_length\x18\x01 \x01(\x04H\x00\x12(\n\x06min_id\x18\x02 \x01(\x0b\x32\x16.millstream.v1.EntryIdH\x00\x12/\n\tprecision\x18\x03 \x01(\x0e\x32\x1c.millstream.v1.TrimPrecision\x12\x12\n\x05limit\x18\x04 \x01(\x04H\x01\x88\x01\x01\x12-\n\nreferences\x18\x05 \x01(\x0e\x32\x19.millstream.v1.ReferencesB\x0b\n\tthresholdB\x08\n\x06_limit\"l\n\x0eResponseHeader\x12\x12\n\ncluster_id\x18\x01 \x01(\t\x12\x0f\n\x07node_id\x18\x02 \x01(\x04\x12\x0c\n\x04term\x18\x03 \x01(\x04\x12\x15\n\rapplied_index\x18\x04 \x01(\x04\x12\x10\n\x08group_id\x18\x05 \x01(\r\"N\n\x07Receipt\x12\x11\n\tlog_index\x18\x01 \x01(\x04\x12\x0c\n\x04term\x18\x02 \x01(\x04\x12\x10\n\x08group_id\x18\x03 \x01(\r\x12\x10\n\x08repeated\x18\x04 \x01(\x08\"]\n\x0fRequestIdentity\x12\x12\n\nsession_id\x18\x01 \x01(\x04\x12\x10\n\x08sequence\x18\x02 \x01(\x04\x12\x17\n\x0f\x63ompleted_below\x18\x03 \x01(\x04\x12\x0b\n\x03key\x18\x04 \x01(\t\"Y\n\x0bReadOptions\x12/\n\x0b\x63onsistency\x18\x01 \x01(\x0e\x32\x1a.millstream.v1.Consistency\x12\x19\n\x11min_applied_index\x18\x02 \x01(\x04*j\n\nReferences\x12\x1a\n\x16REFERENCES_UNSPECIFIED\x10\x00\x12\x13\n\x0fREFERENCES_KEEP\x10\x01\x12\x15\n\x11REFERENCES_DELETE\x10\x02\x12\x14\n\x10REFERENCES_ACKED\x10\x03*f\n\x07Removal\x12\x17\n\x13REMOVAL_UNSPECIFIED\x10\x00\x12\x13\n\x0fREMOVAL_DELETED\x10\x01\x12\x15\n\x11REMOVAL_NOT_FOUND\x10\x02\x12\x16\n\x12REMOVAL_REFERENCED\x10\x03*i\n\rTrimPrecision\x12\x1e\n\x1aTRIM_PRECISION_UNSPECIFIED\x10\x00\x12\x18\n\x14TRIM_PRECISION_EXACT\x10\x01\x12\x1e\n\x1aTRIM_PRECISION_APPROXIMATE\x10\x02*_\n\x0b\x43onsistency\x12\x1b\n\x17\x43ONSISTENCY_UNSPECIFIED\x10\x00\x12\x1c\n\x18\x43ONSISTENCY_LINEARIZABLE\x10\x01\x12\x15\n\x11\x43ONSISTENCY_LOCAL\x10\x02\x42\x0fZ\rmillstream/pbb\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -22,14 +22,14 @@ _builder.BuildTopDescriptorsAndMessages(DESCRIPTOR, 'millstream.v1.common_pb2', 
 if _descriptor._USE_C_DESCRIPTORS == False:
   _globals['DESCRIPTOR']._options = None
   _globals['DESCRIPTOR']._serialized_options = b'Z\rmillstream/pb'
-  _globals['_REFERENCES']._serialized_start=888
-  _globals['_REFERENCES']._serialized_end=994
-  _globals['_REMOVAL']._serialized_start=996
-  _globals['_REMOVAL']._serialized_end=1098
-  _globals['_TRIMPRECISION']._serialized_start=1100
-  _globals['_TRIMPRECISION']._serialized_end=1205
-  _globals['_CONSISTENCY']._serialized_start=1207
-  _globals['_CONSISTENCY']._serialized_end=1302
+  _globals['_REFERENCES']._serialized_start=906
+  _globals['_REFERENCES']._serialized_end=1012
+  _globals['_REMOVAL']._serialized_start=1014
+  _globals['_REMOVAL']._serialized_end=1116
+  _globals['_TRIMPRECISION']._serialized_start=1118
+  _globals['_TRIMPRECISION']._serialized_end=1223
+  _globals['_CONSISTENCY']._serialized_start=1225
+  _globals['_CONSISTENCY']._serialized_end=1320
   _globals['_ENTRYID']._serialized_start=45
   _globals['_ENTRYID']._serialized_end=79
   _globals['_FIELD']._serialized_start=81
@@ -43,9 +43,9 @@ if _descriptor._USE_C_DESCRIPTORS == False:
   _globals['_RESPONSEHEADER']._serialized_start=530
   _globals['_RESPONSEHEADER']._serialized_end=638
   _globals['_RECEIPT']._serialized_start=640
-  _globals['_RECEIPT']._serialized_end=700
-  _globals['_REQUESTIDENTITY']._serialized_start=702
-  _globals['_REQUESTIDENTITY']._serialized_end=795
-  _globals['_READOPTIONS']._serialized_start=797
-  _globals['_READOPTIONS']._serialized_end=886
+  _globals['_RECEIPT']._serialized_end=718
+  _globals['_REQUESTIDENTITY']._serialized_start=720
+  _globals['_REQUESTIDENTITY']._serialized_end=813
+  _globals['_READOPTIONS']._serialized_start=815
+  _globals['_READOPTIONS']._serialized_end=904
 # @@protoc_insertion_point(module_scope)

@@ -108,14 +108,16 @@ class ResponseHeader(_message.Message):
     def __init__(self, cluster_id: _Optional[str] = ..., node_id: _Optional[int] = ..., term: _Optional[int] = ..., applied_index: _Optional[int] = ..., group_id: _Optional[int] = ...) -> None: ...
 
 class Receipt(_message.Message):
-    __slots__ = ("log_index", "term", "group_id")
+    __slots__ = ("log_index", "term", "group_id", "repeated")
     LOG_INDEX_FIELD_NUMBER: _ClassVar[int]
     TERM_FIELD_NUMBER: _ClassVar[int]
     GROUP_ID_FIELD_NUMBER: _ClassVar[int]
+    REPEATED_FIELD_NUMBER: _ClassVar[int]
     log_index: int
     term: int
     group_id: int
-    def __init__(self, log_index: _Optional[int] = ..., term: _Optional[int] = ..., group_id: _Optional[int] = ...) -> None: ...
+    repeated: bool
+    def __init__(self, log_index: _Optional[int] = ..., term: _Optional[int] = ..., group_id: _Optional[int] = ..., repeated: bool = ...) -> None: ...
 
 class RequestIdentity(_message.Message):
     __slots__ = ("session_id", "sequence", "completed_below", "key")

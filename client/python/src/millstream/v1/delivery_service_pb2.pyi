@@ -155,12 +155,14 @@ class SetPolicyRequest(_message.Message):
     def __init__(self, stream: _Optional[str] = ..., group: _Optional[str] = ..., policy: _Optional[_Union[Policy, _Mapping]] = ..., request: _Optional[_Union[_common_pb2.RequestIdentity, _Mapping]] = ..., update: _Optional[_Iterable[_Union[PolicyOption, str]]] = ...) -> None: ...
 
 class SetPolicyResponse(_message.Message):
-    __slots__ = ("header", "receipt")
+    __slots__ = ("header", "receipt", "warnings")
     HEADER_FIELD_NUMBER: _ClassVar[int]
     RECEIPT_FIELD_NUMBER: _ClassVar[int]
+    WARNINGS_FIELD_NUMBER: _ClassVar[int]
     header: _common_pb2.ResponseHeader
     receipt: _common_pb2.Receipt
-    def __init__(self, header: _Optional[_Union[_common_pb2.ResponseHeader, _Mapping]] = ..., receipt: _Optional[_Union[_common_pb2.Receipt, _Mapping]] = ...) -> None: ...
+    warnings: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, header: _Optional[_Union[_common_pb2.ResponseHeader, _Mapping]] = ..., receipt: _Optional[_Union[_common_pb2.Receipt, _Mapping]] = ..., warnings: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class GetPolicyRequest(_message.Message):
     __slots__ = ("stream", "group", "options")
@@ -443,30 +445,38 @@ class RunScheduledResponse(_message.Message):
     def __init__(self, header: _Optional[_Union[_common_pb2.ResponseHeader, _Mapping]] = ..., receipt: _Optional[_Union[_common_pb2.Receipt, _Mapping]] = ..., ids: _Optional[_Iterable[_Union[_common_pb2.EntryId, _Mapping]]] = ...) -> None: ...
 
 class ConsumeRequest(_message.Message):
-    __slots__ = ("start", "settle", "drain")
+    __slots__ = ("start", "settle", "drain", "max_entries", "heartbeat")
     START_FIELD_NUMBER: _ClassVar[int]
     SETTLE_FIELD_NUMBER: _ClassVar[int]
     DRAIN_FIELD_NUMBER: _ClassVar[int]
+    MAX_ENTRIES_FIELD_NUMBER: _ClassVar[int]
+    HEARTBEAT_FIELD_NUMBER: _ClassVar[int]
     start: ConsumeStart
     settle: Settlements
     drain: bool
-    def __init__(self, start: _Optional[_Union[ConsumeStart, _Mapping]] = ..., settle: _Optional[_Union[Settlements, _Mapping]] = ..., drain: bool = ...) -> None: ...
+    max_entries: int
+    heartbeat: bool
+    def __init__(self, start: _Optional[_Union[ConsumeStart, _Mapping]] = ..., settle: _Optional[_Union[Settlements, _Mapping]] = ..., drain: bool = ..., max_entries: _Optional[int] = ..., heartbeat: bool = ...) -> None: ...
 
 class ConsumeStart(_message.Message):
-    __slots__ = ("stream", "group", "consumer", "max_entries", "max_bytes", "max_processing_ms")
+    __slots__ = ("stream", "group", "consumer", "max_entries", "max_bytes", "max_processing_ms", "extends_leases", "delete_consumer")
     STREAM_FIELD_NUMBER: _ClassVar[int]
     GROUP_FIELD_NUMBER: _ClassVar[int]
     CONSUMER_FIELD_NUMBER: _ClassVar[int]
     MAX_ENTRIES_FIELD_NUMBER: _ClassVar[int]
     MAX_BYTES_FIELD_NUMBER: _ClassVar[int]
     MAX_PROCESSING_MS_FIELD_NUMBER: _ClassVar[int]
+    EXTENDS_LEASES_FIELD_NUMBER: _ClassVar[int]
+    DELETE_CONSUMER_FIELD_NUMBER: _ClassVar[int]
     stream: str
     group: str
     consumer: str
     max_entries: int
     max_bytes: int
     max_processing_ms: int
-    def __init__(self, stream: _Optional[str] = ..., group: _Optional[str] = ..., consumer: _Optional[str] = ..., max_entries: _Optional[int] = ..., max_bytes: _Optional[int] = ..., max_processing_ms: _Optional[int] = ...) -> None: ...
+    extends_leases: bool
+    delete_consumer: bool
+    def __init__(self, stream: _Optional[str] = ..., group: _Optional[str] = ..., consumer: _Optional[str] = ..., max_entries: _Optional[int] = ..., max_bytes: _Optional[int] = ..., max_processing_ms: _Optional[int] = ..., extends_leases: bool = ..., delete_consumer: bool = ...) -> None: ...
 
 class Settlements(_message.Message):
     __slots__ = ("settlements",)
@@ -475,26 +485,36 @@ class Settlements(_message.Message):
     def __init__(self, settlements: _Optional[_Iterable[_Union[Settlement, _Mapping]]] = ...) -> None: ...
 
 class ConsumeResponse(_message.Message):
-    __slots__ = ("started", "entries", "settled", "drained")
+    __slots__ = ("started", "entries", "settled", "drained", "heartbeat")
     STARTED_FIELD_NUMBER: _ClassVar[int]
     ENTRIES_FIELD_NUMBER: _ClassVar[int]
     SETTLED_FIELD_NUMBER: _ClassVar[int]
     DRAINED_FIELD_NUMBER: _ClassVar[int]
+    HEARTBEAT_FIELD_NUMBER: _ClassVar[int]
     started: ConsumeStarted
     entries: LeasedEntries
     settled: SettlementResults
     drained: bool
-    def __init__(self, started: _Optional[_Union[ConsumeStarted, _Mapping]] = ..., entries: _Optional[_Union[LeasedEntries, _Mapping]] = ..., settled: _Optional[_Union[SettlementResults, _Mapping]] = ..., drained: bool = ...) -> None: ...
+    heartbeat: ConsumeHeartbeat
+    def __init__(self, started: _Optional[_Union[ConsumeStarted, _Mapping]] = ..., entries: _Optional[_Union[LeasedEntries, _Mapping]] = ..., settled: _Optional[_Union[SettlementResults, _Mapping]] = ..., drained: bool = ..., heartbeat: _Optional[_Union[ConsumeHeartbeat, _Mapping]] = ...) -> None: ...
 
 class ConsumeStarted(_message.Message):
-    __slots__ = ("header", "lease_ms", "max_processing_ms")
+    __slots__ = ("header", "lease_ms", "max_processing_ms", "heartbeat_ms")
     HEADER_FIELD_NUMBER: _ClassVar[int]
     LEASE_MS_FIELD_NUMBER: _ClassVar[int]
     MAX_PROCESSING_MS_FIELD_NUMBER: _ClassVar[int]
+    HEARTBEAT_MS_FIELD_NUMBER: _ClassVar[int]
     header: _common_pb2.ResponseHeader
     lease_ms: int
     max_processing_ms: int
-    def __init__(self, header: _Optional[_Union[_common_pb2.ResponseHeader, _Mapping]] = ..., lease_ms: _Optional[int] = ..., max_processing_ms: _Optional[int] = ...) -> None: ...
+    heartbeat_ms: int
+    def __init__(self, header: _Optional[_Union[_common_pb2.ResponseHeader, _Mapping]] = ..., lease_ms: _Optional[int] = ..., max_processing_ms: _Optional[int] = ..., heartbeat_ms: _Optional[int] = ...) -> None: ...
+
+class ConsumeHeartbeat(_message.Message):
+    __slots__ = ("lease_ms",)
+    LEASE_MS_FIELD_NUMBER: _ClassVar[int]
+    lease_ms: int
+    def __init__(self, lease_ms: _Optional[int] = ...) -> None: ...
 
 class LeasedEntries(_message.Message):
     __slots__ = ("entries", "lease_ms")

@@ -169,8 +169,8 @@ class DeliveryServiceServicer(object):
         limits in `start` allow, and confirms each settlement in `settled`. To stop, the client sends `drain`, waits for
         `drained`, settles what it has, and closes its side; the server then confirms the rest and ends the call.
 
-        An entry whose lease has expired may have crashed its worker. Until the client has settled such an entry, the
-        server sends no others.
+        An entry whose lease has expired twice in a row may crash its worker. Until the client has settled such an entry,
+        the server sends no others. The same holds after one expiry if only one delivery is left.
 
         The call works at any node and continues after a change of the leader. If it ends with a retryable error, call
         again, at another node if possible. The tokens of the first call stay valid until their leases end.

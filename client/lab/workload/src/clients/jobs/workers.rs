@@ -42,12 +42,20 @@ impl Consumer {
         let (stream, group, consumer) = (JOBS.0.into(), JOBS.1.into(), self.name.clone());
         let (max_entries, max_bytes) = (2 + self.rng.below(6) as u32, if self.rng.one_in(4) { 60 } else { 0 });
         let max_processing_ms = if self.workload.load.has_plain_stubs { self.rng.below(3_000) } else { 0 };
-        send(Sent::Start(pb::ConsumeStart { stream, group, consumer, max_entries, max_bytes, max_processing_ms }))?;
+        send(Sent::Start(pb::ConsumeStart {
+            stream,
+            group,
+            consumer,
+            max_entries,
+            max_bytes,
+            max_processing_ms,
+            ..Default::default()
+        }))?;
         let mut client = connect(&self.workload, &mut self.rng);
         let mut responses = answer(client.consume(requests)).await?;
         loop {
             let settlements: Vec<_> = match responses.message().await.ok()??.message? {
-                Received::Started(_) => continue,
+                Received::Started(_) | Received::Heartbeat(_) => continue,
                 Received::Drained(_) => {
                     sender.close_channel();
                     continue;

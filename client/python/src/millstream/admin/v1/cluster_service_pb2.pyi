@@ -125,7 +125,7 @@ class GetStatusResponse(_message.Message):
     def __init__(self, cluster_id: _Optional[str] = ..., node_id: _Optional[int] = ..., role: _Optional[_Union[NodeRole, str]] = ..., leader_id: _Optional[int] = ..., term: _Optional[int] = ..., last_log_index: _Optional[int] = ..., committed_index: _Optional[int] = ..., applied_index: _Optional[int] = ..., checkpoint_index: _Optional[int] = ..., state_digest: _Optional[str] = ..., members: _Optional[_Iterable[_Union[Member, _Mapping]]] = ..., version: _Optional[str] = ..., feature_level: _Optional[int] = ..., durable_index: _Optional[int] = ..., first_log_index: _Optional[int] = ..., log_syncs: _Optional[int] = ..., log_entries_synced: _Optional[int] = ..., nodes_without_room: _Optional[_Iterable[int]] = ..., states_equal_index: _Optional[int] = ..., states_disputed: _Optional[str] = ..., scrub_rounds: _Optional[int] = ..., scrub_last_round_ms: _Optional[int] = ..., removed: bool = ..., members_of_other_clusters: _Optional[_Iterable[int]] = ..., redis_address: _Optional[str] = ..., engine: _Optional[str] = ..., clock_offset_ms: _Optional[int] = ..., cluster_time_offset_ms: _Optional[int] = ..., archive_lag_ms: _Optional[int] = ..., archive_problems: _Optional[_Iterable[str]] = ..., hold: _Optional[str] = ..., health_facts: _Optional[_Iterable[_Union[HealthFacts, _Mapping]]] = ..., unoptimised: bool = ...) -> None: ...
 
 class HealthFacts(_message.Message):
-    __slots__ = ("node_id", "leader_id", "term", "last_log_index", "applied_index", "state_digest", "members", "nodes_without_room", "states_disputed", "removed", "members_of_other_clusters", "clock_offset_ms", "cluster_time_offset_ms", "archive_problems", "held", "reached_members", "unreachable_members", "flags", "expected_voters", "hold_reason", "standby_nodes", "missing_standby_nodes", "former_cluster_id", "node_problems")
+    __slots__ = ("node_id", "leader_id", "term", "last_log_index", "applied_index", "state_digest", "members", "nodes_without_room", "states_disputed", "removed", "members_of_other_clusters", "clock_offset_ms", "cluster_time_offset_ms", "archive_problems", "held", "reached_members", "unreachable_members", "flags", "expected_voters", "hold_reason", "standby_nodes", "missing_standby_nodes", "former_cluster_id", "node_problems", "request_key_bytes", "request_key_bytes_max")
     class FlagsEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -164,6 +164,8 @@ class HealthFacts(_message.Message):
     MISSING_STANDBY_NODES_FIELD_NUMBER: _ClassVar[int]
     FORMER_CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
     NODE_PROBLEMS_FIELD_NUMBER: _ClassVar[int]
+    REQUEST_KEY_BYTES_FIELD_NUMBER: _ClassVar[int]
+    REQUEST_KEY_BYTES_MAX_FIELD_NUMBER: _ClassVar[int]
     node_id: int
     leader_id: int
     term: int
@@ -188,7 +190,9 @@ class HealthFacts(_message.Message):
     missing_standby_nodes: _containers.ScalarMap[str, str]
     former_cluster_id: str
     node_problems: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, node_id: _Optional[int] = ..., leader_id: _Optional[int] = ..., term: _Optional[int] = ..., last_log_index: _Optional[int] = ..., applied_index: _Optional[int] = ..., state_digest: _Optional[str] = ..., members: _Optional[_Iterable[_Union[Member, _Mapping]]] = ..., nodes_without_room: _Optional[_Iterable[int]] = ..., states_disputed: _Optional[str] = ..., removed: bool = ..., members_of_other_clusters: _Optional[_Iterable[int]] = ..., clock_offset_ms: _Optional[int] = ..., cluster_time_offset_ms: _Optional[int] = ..., archive_problems: _Optional[_Iterable[str]] = ..., held: bool = ..., reached_members: _Optional[_Iterable[int]] = ..., unreachable_members: _Optional[_Iterable[int]] = ..., flags: _Optional[_Mapping[str, str]] = ..., expected_voters: _Optional[int] = ..., hold_reason: _Optional[str] = ..., standby_nodes: _Optional[int] = ..., missing_standby_nodes: _Optional[_Mapping[str, str]] = ..., former_cluster_id: _Optional[str] = ..., node_problems: _Optional[_Iterable[str]] = ...) -> None: ...
+    request_key_bytes: int
+    request_key_bytes_max: int
+    def __init__(self, node_id: _Optional[int] = ..., leader_id: _Optional[int] = ..., term: _Optional[int] = ..., last_log_index: _Optional[int] = ..., applied_index: _Optional[int] = ..., state_digest: _Optional[str] = ..., members: _Optional[_Iterable[_Union[Member, _Mapping]]] = ..., nodes_without_room: _Optional[_Iterable[int]] = ..., states_disputed: _Optional[str] = ..., removed: bool = ..., members_of_other_clusters: _Optional[_Iterable[int]] = ..., clock_offset_ms: _Optional[int] = ..., cluster_time_offset_ms: _Optional[int] = ..., archive_problems: _Optional[_Iterable[str]] = ..., held: bool = ..., reached_members: _Optional[_Iterable[int]] = ..., unreachable_members: _Optional[_Iterable[int]] = ..., flags: _Optional[_Mapping[str, str]] = ..., expected_voters: _Optional[int] = ..., hold_reason: _Optional[str] = ..., standby_nodes: _Optional[int] = ..., missing_standby_nodes: _Optional[_Mapping[str, str]] = ..., former_cluster_id: _Optional[str] = ..., node_problems: _Optional[_Iterable[str]] = ..., request_key_bytes: _Optional[int] = ..., request_key_bytes_max: _Optional[int] = ...) -> None: ...
 
 class AddLearnerRequest(_message.Message):
     __slots__ = ("node_id", "peer_address")
