@@ -48,10 +48,13 @@ impl Login {
                 false => Err(CliError::Usage(CLEAR_TEXT.to_owned())),
             };
         };
-        let ca = read(ca)?;
+        // For better errors, as for a file in UTF-16. A pipe can be read only once.
+        for path in [ca].into_iter().chain(&self.tls_cert).chain(&self.tls_key).filter(|path| path.is_file()) {
+            read(path)?;
+        }
         let connector = match (&self.tls_cert, &self.tls_key) {
-            (Some(certificate), Some(key)) => TlsConnector::with_certificate(&ca, &read(certificate)?, &read(key)?),
-            (None, None) => TlsConnector::new(&ca),
+            (Some(certificate), Some(key)) => TlsConnector::from_files(ca, Some((certificate, key))),
+            (None, None) => TlsConnector::from_files(ca, None),
             _ => return Err(CliError::Usage("--tls-cert and --tls-key must be used together".to_owned())),
         };
         Ok(Arc::new(connector.map_err(|error| CliError::Usage(error.to_string()))?))

@@ -3,7 +3,8 @@
 use std::path::PathBuf;
 
 use clap::Args;
-use millstream_client::{Client, EntryId, Operation, OperationResult, Trim};
+use clap::builder::NonEmptyStringValueParser;
+use millstream_client::{Batch, Client, EntryId, Operation, OperationResult, Trim};
 use serde_json::json;
 
 use crate::error::CliError;
@@ -33,9 +34,15 @@ pub(crate) struct Append {
     /// same if they have equal fields in any order. A repeated --jsonl with more lines than that stores all of them again
     #[arg(long, conflicts_with = "id")]
     producer: Option<String>,
-    /// With --producer: the producer's key for this append
+    /// With --producer: the idempotency key of this append
     #[arg(long, requires = "producer", conflicts_with = "jsonl")]
     key: Option<String>,
+    /// Append once, even if this command is repeated within 5 minutes. A repetition prints the first id and "(duplicate)"
+    #[arg(long, value_name = "KEY", conflicts_with = "jsonl", value_parser = NonEmptyStringValueParser::new())]
+    request_key: Option<String>,
+    /// Append only if this is the last id of the stream; 0 if the stream has never had an entry
+    #[arg(long, value_name = "ID", conflicts_with = "jsonl", value_parser = parse::id)]
+    last_id: Option<EntryId>,
     #[command(flatten)]
     trim: TrimArgs,
     /// Append one entry for each line of FILE (- is stdin), in UTF-8 or UTF-16. A line is a JSON object whose members
@@ -111,6 +118,32 @@ impl Append {
         self.jsonl.is_some()
     }
 
+    /// Whether it has options that belong to a whole request.
+    pub(crate) fn is_conditional(&self) -> bool {
+        self.request_key.is_some() || self.last_id.is_some()
+    }
+
+    pub(crate) async fn append_conditionally(&self, client: &Client, out: &mut Output) -> Result<(), CliError> {
+        let client = self.request_key.as_ref().map_or_else(|| client.clone(), |key| client.with_request_key(key));
+        let result = match self.last_id {
+            Some(id) => {
+                let done = client.batch(Batch::new().last_id(&self.stream, id).add(self.entry())).await?;
+                done.results.into_iter().next().ok_or_else(mismatch::<CliError>)??
+            }
+            None => OperationResult::Append(client.append(self.entry()).await?),
+        };
+        self.print(result, out)
+    }
+
+    fn entry(&self) -> millstream_client::Append {
+        let append = match self.id {
+            NewId::Auto => self.template(),
+            NewId::Ms(ms) => self.template().ms(ms),
+            NewId::Explicit(id) => self.template().id(id),
+        };
+        self.fields.iter().cloned().fold(append, |append, (name, value)| append.field(name, value))
+    }
+
     pub(crate) async fn append_lines(&self, client: &Client, out: &mut Output) -> Result<(), CliError> {
         let import = Import {
             file: self.jsonl.clone().unwrap_or_default(),
@@ -131,13 +164,12 @@ impl Verb for Append {
         if self.reads_file() {
             return Err(CliError::Usage("--jsonl cannot be used in a batch".to_owned()));
         }
-        let append = match self.id {
-            NewId::Auto => self.template(),
-            NewId::Ms(ms) => self.template().ms(ms),
-            NewId::Explicit(id) => self.template().id(id),
-        };
-        let fields = self.fields.iter().cloned();
-        Ok(fields.fold(append, |append, (name, value)| append.field(name, value)).into())
+        if self.is_conditional() {
+            return Err(CliError::Usage(
+                "give --request-key and --last-id to `batch`, and not to one of its lines".to_owned(),
+            ));
+        }
+        Ok(self.entry().into())
     }
 
     fn print(&self, result: OperationResult, out: &mut Output) -> Result<(), CliError> {

@@ -5,7 +5,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use clap::{Args, Parser};
-use millstream_client::{BatchMode, Client, Error};
+use millstream_client::{BatchMode, Client, EntryId, Error};
 use millstream_proto::reasons;
 use millstream_text::escape;
 use serde_json::{Value, json};
@@ -34,6 +34,17 @@ pub(crate) struct Batch {
     /// Execute nothing if STREAM exists
     #[arg(long, value_name = "STREAM")]
     absent: Vec<String>,
+    /// Execute nothing unless ID is the last id of STREAM; 0 if the stream has never had an entry
+    #[arg(long, value_name = "STREAM=ID", value_parser = last_id)]
+    last_id: Vec<(String, EntryId)>,
+    /// Execute the batch once, even if this command is repeated within 5 minutes. A repetition prints the first results
+    #[arg(long, value_name = "KEY", value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    request_key: Option<String>,
+}
+
+fn last_id(text: &str) -> Result<(String, EntryId), String> {
+    let (stream, id) = text.rsplit_once('=').ok_or("expected STREAM=ID")?;
+    Ok((stream.to_owned(), crate::parse::id(id)?))
 }
 
 #[derive(Parser)]
@@ -45,7 +56,8 @@ struct Line {
 
 impl Batch {
     pub(crate) async fn run(self, client: &Client, out: &mut Output) -> Result<(), CliError> {
-        let Self { file, continue_on_error, unchanged, absent } = self;
+        let Self { file, continue_on_error, unchanged, absent, last_id, request_key } = self;
+        let client = request_key.map_or_else(|| client.clone(), |key| client.with_request_key(key));
         let lines = read(&file)?;
         let mut batch = millstream_client::Batch::new();
         if continue_on_error {
@@ -56,6 +68,9 @@ impl Batch {
         }
         for stream in absent {
             batch = batch.absent(stream);
+        }
+        for (stream, id) in last_id {
+            batch = batch.last_id(stream, id);
         }
         for (number, verb) in &lines {
             let operation = verb.verb().operation();

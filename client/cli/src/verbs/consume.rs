@@ -2,8 +2,9 @@
 
 use std::io;
 use std::os::unix::process::ExitStatusExt;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use clap::Args;
 use millstream_client::{Client, Consumer, ConsumerEvent, ConsumerTotals, Delivery, Failure, SettleAction};
@@ -23,6 +24,12 @@ const EXIT_REJECT: i32 = 65;
 const EXIT_RETRY_LATER: i32 = 75;
 /// The shell's exit codes for a program that is not executable, and for one that is not found.
 const EXIT_CANNOT_RUN: [i32; 2] = [126, 127];
+/// A signal that follows within this time is the same one: npm and other launchers forward what the terminal has sent to all of them.
+const SIGNAL_ECHO: Duration = Duration::from_secs(1);
+/// How long the consumer may take to release the entries of killed commands.
+const RELEASE_TIME: Duration = Duration::from_secs(2);
+/// The time between two reports of a lasting failure to connect.
+const REPORT_INTERVAL: Duration = Duration::from_secs(10);
 
 const AFTER_HELP: &str = "\
 The command reads one line of JSON from stdin:
@@ -33,7 +40,8 @@ Its exit code decides:
   75        fails the delivery; if the last line of stderr is like `Retry-After: 30`, the entry waits that many seconds
   126, 127  the shell cannot run a program: the entry is released, and the consumer stops
   others    fail the delivery, with the exit code and the end of stderr as the reason; the policy decides about a retry
-Ctrl-C or SIGTERM lets the running commands finish; a second signal kills them.";
+Ctrl-C or SIGTERM lets the running commands finish; a second signal after more than a second kills them, and releases
+their entries.";
 
 /// Runs a command for each entry of a group, until interrupted
 ///
@@ -55,7 +63,7 @@ pub(crate) struct Consume {
     /// Kill a command and fail its delivery after this time, such as 5m; a plain number is seconds [default: no limit]
     #[arg(long, value_name = "TIME", value_parser = exec_timeout)]
     exec_timeout: Option<Duration>,
-    /// The name of the consumer; created if it does not exist [default: the host name]
+    /// The name of the consumer; created if it does not exist [default: the host name, which is deleted at the end]
     #[arg(long, value_name = "NAME")]
     consumer: Option<String>,
 }
@@ -69,12 +77,22 @@ impl Consume {
         let Self { stream, group, exec, concurrency, exec_timeout, consumer } = self;
         let command = ShellCommand::new(exec).await.map_err(|problem| CliError::Usage(format!("--exec: {problem}")))?;
         let mut signals = Signals::new().map_err(|error| CliError::Usage(format!("cannot handle signals: {error}")))?;
-        let name = consumer.unwrap_or_else(host_name);
-        let mut consumer = Consumer::new(client, &stream, &group, name).concurrency(concurrency).on_event(reporter());
+        let consumer = match consumer {
+            Some(name) => Consumer::new(client, &stream, &group, name),
+            None => Consumer::new(client, &stream, &group, host_name()).temporary(),
+        };
+        let mut consumer = consumer.concurrency(concurrency).on_event(reporter());
         if let Some(timeout) = exec_timeout {
             consumer = consumer.handler_timeout(timeout);
         }
-        let worker = Arc::new(Worker { stream, group, command, stop: Notify::new(), problem: OnceLock::new() });
+        let worker = Arc::new(Worker {
+            stream,
+            group,
+            command,
+            stop: Notify::new(),
+            is_killing: false.into(),
+            problem: OnceLock::new(),
+        });
         let handler = {
             let worker = worker.clone();
             move |delivery| worker.clone().handle(delivery)
@@ -83,14 +101,26 @@ impl Consume {
             signals.next().await;
             say("millstream: stopping after the running commands; a second signal kills them");
             worker.stop.notify_one();
+            let echoes = async {
+                loop {
+                    signals.next().await;
+                }
+            };
+            let _ = tokio::time::timeout(SIGNAL_ECHO, echoes).await;
             signals.next().await;
+            worker.is_killing.store(true, Ordering::Relaxed);
             worker.command.kill_all();
+            tokio::time::sleep(RELEASE_TIME).await;
         };
         let totals = tokio::select! {
             biased;
             () = second_signal => return Err(CliError::Interrupted),
-            totals = consumer.run_until(worker.stop.notified(), handler) => totals?,
+            totals = consumer.run_until(worker.stop.notified(), handler) => totals,
         };
+        if worker.is_killing.load(Ordering::Relaxed) {
+            return Err(CliError::Interrupted);
+        }
+        let totals = totals?;
         say(format_args!("millstream: {}", summary(totals)));
         worker.problem.get().map_or(Ok(()), |problem| Err(CliError::Usage(format!("--exec: {problem}"))))
     }
@@ -114,6 +144,8 @@ struct Worker {
     group: String,
     command: ShellCommand,
     stop: Notify,
+    /// A second signal has arrived, so the end of a command says nothing about its entry.
+    is_killing: AtomicBool,
     /// Why the command cannot run.
     problem: OnceLock<String>,
 }
@@ -134,6 +166,7 @@ impl Worker {
         let reason = |cause: String| if stderr.is_empty() { cause } else { format!("{cause}: {stderr}") };
         match status.code() {
             Some(0) => Ok(()),
+            _ if self.is_killing.load(Ordering::Relaxed) => Err(Failure::release()),
             Some(EXIT_REJECT) => Err(Failure::reject(reason(format!("exit code {EXIT_REJECT}")))),
             Some(EXIT_RETRY_LATER) => {
                 let reason = reason(format!("exit code {EXIT_RETRY_LATER}"));
@@ -169,18 +202,18 @@ fn retry_after(stderr: &str) -> Option<Duration> {
 
 /// Writes failures and changes of the node to stderr.
 fn reporter() -> impl Fn(&ConsumerEvent) + Send + Sync {
-    // One line for each outage, not for each attempt to connect.
-    let is_connected = parking_lot::Mutex::new(None);
+    // When the present outage was last reported. One line for each attempt to connect would be too many.
+    let reported = parking_lot::Mutex::new(None::<Instant>);
     move |event| match event {
         ConsumerEvent::Connected { address, .. } => {
-            let was_connected = is_connected.lock().replace(true);
-            if was_connected == Some(false) {
+            if reported.lock().take().is_some() {
                 say(format_args!("millstream: consuming at {address}"));
             }
         }
         ConsumerEvent::Disconnected { address, error, .. } => {
-            let was_connected = is_connected.lock().replace(false);
-            if was_connected != Some(false) {
+            let mut reported = reported.lock();
+            if reported.is_none_or(|at| REPORT_INTERVAL <= at.elapsed()) {
+                *reported = Some(Instant::now());
                 say(format_args!("millstream: {address}: {error}; retrying"));
             }
         }
@@ -222,7 +255,7 @@ impl Signals {
     }
 }
 
-/// The name stays the same after a restart, so the group does not collect unused consumers. Processes can share a name,
+/// The name stays the same after a crash, so the group does not collect unused consumers. Processes can share a name,
 /// because settlements carry the token of their delivery.
 fn host_name() -> String {
     let mut name = [0_u8; 256];

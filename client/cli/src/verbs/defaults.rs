@@ -120,6 +120,7 @@ impl Set {
         if defaults == Defaults::new() {
             return Err(CliError::Usage("at least one setting is needed, such as --max-unfinished 10000".to_owned()));
         }
+        defaults.policy.iter().for_each(super::policy::check_backoff);
         let (text, mut json) = describe(self.pattern.as_bytes(), &defaults);
         let done = client.set_defaults(self.pattern, defaults).await?;
         json["replaced"] = done.existed.into();

@@ -19,7 +19,8 @@ Exit codes:
      or it has fewer voters than before, or a standby lacks a node,
      or a node's clock or the cluster's time is more than 2 s off,
      or members cannot connect to each other, or differ in a flag that must agree,
-     or the archive needs attention, or the node is held;
+     or the archive needs attention, or the node is held,
+     or request keys have nearly used up their memory;
      or unknown: the nodes refuse to return their status to this user
   2  wrong usage
   3  unavailable: no node answers, or none knows a leader;

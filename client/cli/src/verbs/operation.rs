@@ -59,6 +59,7 @@ impl OperationVerb {
     pub(crate) async fn run(self, client: &Client, out: &mut Output) -> Result<(), CliError> {
         match &self {
             Self::Append(append) if append.reads_file() => return append.append_lines(client, out).await,
+            Self::Append(append) if append.is_conditional() => return append.append_conditionally(client, out).await,
             Self::Range(range) => return range.run(client, out).await,
             Self::Info(info) => return info.run(client, out).await,
             Self::Group(group) => {

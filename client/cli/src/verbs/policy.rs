@@ -128,6 +128,7 @@ async fn set(client: &Client, stream: &str, group: &str, settings: Settings) -> 
     if let Some(dropped) = dropped(previous.as_ref(), &policy, |_| true) {
         warn(format_args!("the new policy drops {dropped}. `policy update` keeps the options that are not given"));
     }
+    check_backoff(&policy);
     filter_warnings::check_recent_entries(client, stream, &policy.filter).await;
     Ok(changed("set", Some(&policy), receipt))
 }
@@ -165,7 +166,18 @@ async fn update(
     filter_warnings::check_recent_entries(client, stream, &changes.filter).await;
     // The update is done, so a failure of this read must not make the command fail.
     let current = client.get_policy(stream, group).await.ok().and_then(|info| info.policy);
+    current.iter().for_each(check_backoff);
     Ok(changed("updated", current.as_ref(), receipt))
+}
+
+/// Warns if an entry can use up all its retries at once.
+pub(super) fn check_backoff(policy: &GroupPolicy) {
+    if policy.backoff.is_none() && Some(1) < policy.max_deliveries {
+        warn(
+            "without a backoff, an outage of a few milliseconds can turn entries into dead letters; add --min-backoff 1s \
+             --max-backoff 1m",
+        );
+    }
 }
 
 /// A user may be allowed to change a policy without being allowed to read it.
