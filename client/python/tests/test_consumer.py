@@ -1,8 +1,11 @@
 import asyncio
 import signal
+import subprocess
 import sys
 import threading
+from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
 
 import millstream as m
 from cluster import PATIENCE, Case, eventually, until
@@ -10,6 +13,20 @@ from millstream.v1 import consumer_group_service_pb2 as groups
 
 
 class Consumer(Case):
+    @contextmanager
+    def running(self, consumer: m.Consumer) -> Iterator[None]:
+        with ThreadPoolExecutor() as threads:
+            run = threads.submit(consumer.run)
+            try:
+                yield
+            finally:
+                consumer.stop()
+            run.result()
+
+    def letters(self) -> list[tuple[str, str]]:
+        letters = sorted(self.client.range(self.dead), key=lambda letter: letter.text("n"))
+        return [(letter.text("dead-letter-reason"), letter.text("dead-letter-deliveries")) for letter in letters]
+
     def test_a_group_without_a_policy_is_refused_with_a_hint(self):
         self.client.create_group(self.stream, "plain")
         consumer = m.Consumer(self.client, self.stream, "plain", print)
@@ -123,37 +140,68 @@ class Consumer(Case):
             await consumer.run()
         self.assertEqual((processed, self.info().in_flight, self.info().failed), (["0", "2"], 0, 0))
 
-    async def test_stop_finishes_running_entries_and_releases_waiting_ones(self):
-        self.set_policy()
-        self.fill(9)
-        started, proceed = [], asyncio.Event()
+    def test_a_returned_exception_is_like_a_raised_one(self) -> None:
+        self.set_policy(max_deliveries=2, dead_letter_stream=self.dead)
+        values = [m.Reject("malformed"), m.Reject, m.Retry(0, "busy"), KeyError("k")]
+        self.fill(len(values))
+        consumer = m.Consumer(self.client, self.stream, "g", lambda delivery: values[int(delivery.text("n"))])
+        with self.running(consumer):
+            until(lambda: self.info().dead_lettered == len(values))
+        self.assertEqual(self.letters(), [("malformed", "1"), ("Reject", "1"), ("busy", "2"), ("KeyError: 'k'", "2")])
 
-        async def handle(delivery):
-            started.append(delivery.text("n"))
-            await proceed.wait()
+    def test_threads_beyond_the_time_limit_are_told_counted_and_ignored(self) -> None:
+        self.set_policy(max_deliveries=1, dead_letter_stream=self.dead)
+        self.fill(3)
+        output, proceed, told = f"{self.stream}:output", threading.Event(), []
 
-        consumer = m.AsyncConsumer(self.connect_async(), self.stream, "g", handle, concurrency=2, max_entries=5)
-        running = asyncio.create_task(consumer.run())
-        await eventually(lambda: len(started) == 2 and self.info().in_flight == 5)
-        consumer.stop()
-        await eventually(lambda: self.info().ready == 3)
-        self.assertFalse(running.done())
-        proceed.set()
-        await running
-        self.assertEqual((started, self.info().in_flight, self.info().ready), (["0", "1"], 0, 3))
+        def handle(delivery: m.Delivery) -> m.Result:
+            if delivery.text("n") != "2":
+                proceed.wait(PATIENCE)
+            told.append(delivery.cancelled)
+            return m.Result().append(output, delivery.fields)
 
-    async def test_a_handler_is_cancelled_after_the_grace_period(self):
+        consumer = m.Consumer(self.client, self.stream, "g", handle, handler_timeout=0.5)
+        with self.assertLogs("millstream", "WARNING") as logs, self.running(consumer):
+            until(lambda: self.client.range(output) and self.info().dead_lettered == 2)
+            proceed.set()
+            until(lambda: len(told) == 3)
+        self.assertEqual((told, [entry.text("n") for entry in self.client.range(output)]), ([False, True, True], ["2"]))
+        self.assertEqual(self.letters(), [("the handler exceeded its time limit of 0.5 s", "1")] * 2)
+        self.assertIn("1 earlier handlers still run", "".join(logs.output))
+
+    async def test_a_coroutine_beyond_the_time_limit_is_cancelled_and_ignored(self) -> None:
         self.set_policy()
         self.fill(1)
-        never = asyncio.Future()
+        output = f"{self.stream}:output"
 
-        async def handle(delivery):
-            consumer.stop()
+        async def handle(delivery: m.Delivery) -> m.Result:
+            if delivery.delivery_count == 1:
+                with self.assertRaises(asyncio.CancelledError):
+                    await asyncio.Future()
+            else:
+                consumer.stop()
+            return m.Result().append(output, {"n": delivery.delivery_count})
+
+        consumer = m.AsyncConsumer(self.connect_async(), self.stream, "g", handle, handler_timeout=0.1)
+        await consumer.run()
+        self.assertEqual(([entry.text("n") for entry in self.client.range(output)], self.info().failed), (["2"], 1))
+
+    async def test_cancelling_the_run_cancels_handlers_and_releases_their_entries(self) -> None:
+        self.set_policy()
+        self.fill(2)
+        never, started = asyncio.Future(), []
+
+        async def handle(delivery: m.Delivery) -> None:
+            started.append(delivery)
             await never
 
-        consumer = m.AsyncConsumer(self.connect_async(), self.stream, "g", handle, grace=0.05)
-        await consumer.run()
-        self.assertEqual((never.cancelled(), self.info().in_flight, self.info().failed), (True, 1, 0))
+        running = asyncio.create_task(m.AsyncConsumer(self.connect_async(), self.stream, "g", handle).run())
+        await eventually(lambda: started)
+        running.cancel()
+        with self.assertRaises(asyncio.CancelledError):
+            await running
+        await eventually(lambda: not self.client.info(self.stream).groups["g"].consumers)
+        self.assertEqual((never.cancelled(), self.info().ready, self.info().failed), (True, 2, 0))
 
     def test_a_signal_stops_a_blocking_consumer(self):
         self.set_policy()
@@ -172,6 +220,19 @@ class Consumer(Case):
             "m.Consumer(m.Client(), sys.argv[1], 'g', lambda _: signal.raise_signal(signal.SIGTERM)).run()"
         )
         self.assertEqual(self.start(sys.executable, "-c", program, self.stream).wait(PATIENCE), 0)
+
+    def test_only_a_later_signal_ends_a_stopping_worker(self) -> None:
+        self.set_policy()
+        self.fill(1)
+        program = (
+            "import millstream as m, os, sys, time\n"
+            "def handle(_):\n"
+            "    for pause in (0.3, 1.5, 20):\n"
+            "        print(pause, flush=True), os.kill(os.getpid(), 15), time.sleep(pause)\n"
+            "m.Consumer(m.Client(), sys.argv[1], 'g', handle).run()"
+        )
+        process = self.start(sys.executable, "-c", program, self.stream, stdout=subprocess.PIPE)
+        self.assertEqual((process.wait(PATIENCE), process.stdout.read().split()), (-signal.SIGTERM, ["0.3", "1.5", "20"]))
 
     def test_a_stuck_handler_does_not_prevent_the_exit(self):
         self.set_policy()

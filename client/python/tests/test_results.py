@@ -38,7 +38,7 @@ class Results(Case):
 
     def test_a_blocking_handler_returns_a_result_or_any_other_value(self):
         result = m.Result().append(self.output, {"n": 1}).append(self.output, {"n": 2}, max_length=1)
-        values = [False, {"n": 0}, ValueError(), m.Result(), result.schedule(self.output, {"n": 3}, delay=3600)]
+        values = [False, {"n": 0}, dict, m.Result(), result.schedule(self.output, {"n": 3}, delay=3600)]
         self.fill(len(values))
 
         def handle(delivery):

@@ -6,7 +6,7 @@ methods for asyncio. All durations are seconds. `millstream.v1` and `millstream.
 
 from ._blocking import Client, Consumer, Producer
 from ._client import AsyncClient
-from ._consumer import AsyncConsumer, Reject, Retry
+from ._consumer import AsyncConsumer
 from ._errors import (
     AccessDeniedError,
     AlreadyExistsError,
@@ -21,6 +21,7 @@ from ._errors import (
     StreamFullError,
     UnavailableError,
 )
+from ._handler import Reject, Retry
 from ._options import Options, Tls
 from ._producer import AsyncProducer
 from ._result import Result

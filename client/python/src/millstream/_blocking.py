@@ -5,6 +5,7 @@ import inspect
 import os
 import signal
 import threading
+import time
 from collections.abc import Callable, Coroutine, Iterator, Sequence
 from concurrent.futures import Future
 from contextlib import contextmanager
@@ -23,6 +24,9 @@ from ._types import Delivery, Entry, EntryId, Fields
 
 P = ParamSpec("P")
 T = TypeVar("T")
+
+# A launcher such as npm forwards a signal that the whole process group has received.
+REPEATED_SIGNAL_SECONDS = 1.0
 
 
 def _blocking(method: Callable[Concatenate[AsyncClient, P], Coroutine[Any, Any, T]]) -> Callable[Concatenate["Client", P], T]:
@@ -121,7 +125,8 @@ class Producer:
 class Consumer:
     """The blocking form of `AsyncConsumer`. Handlers run in up to `concurrency` threads, and may use the client.
 
-    A thread cannot be cancelled: a handler that exceeds `grace` continues until the process exits, and its result is ignored.
+    A thread cannot be cancelled: a handler that exceeds `handler_timeout` or `grace` continues until it ends or the process
+    exits, and its result is ignored. It can look at `Delivery.cancelled` to end early.
     """
 
     def __init__(
@@ -136,6 +141,7 @@ class Consumer:
         max_entries: int | None = None,
         max_bytes: int = 16 << 20,
         grace: float = 30.0,
+        handler_timeout: float | None = None,
     ) -> None:
         if not callable(handler) or inspect.iscoroutinefunction(handler):
             raise invalid("handler", "must be a blocking function; AsyncConsumer takes a coroutine function")
@@ -160,13 +166,14 @@ class Consumer:
             max_entries=max_entries,
             max_bytes=max_bytes,
             grace=grace,
+            handler_timeout=handler_timeout,
         )
         self.name = self._inner.name
 
     def run(self) -> None:
         """Consumes until `stop`, with the errors of `AsyncConsumer.run`.
 
-        In the main thread, the first SIGINT or SIGTERM calls `stop`. A second signal has its previous effect.
+        In the main thread, the first SIGINT or SIGTERM calls `stop`. After a second, another signal has its previous effect.
         """
         with _on_first_signal(self.stop):
             wait(self._run())
@@ -191,6 +198,7 @@ class Consumer:
 @contextmanager
 def _on_first_signal(action: Callable[[], None]) -> Iterator[None]:
     process_id = os.getpid()
+    first_at: float | None = None
     is_main = threading.current_thread() is threading.main_thread()
     previous = {number: signal.getsignal(number) for number in (signal.SIGINT, signal.SIGTERM) if is_main}
 
@@ -199,12 +207,14 @@ def _on_first_signal(action: Callable[[], None]) -> Iterator[None]:
             signal.signal(number, signal.SIG_DFL if handler is None else handler)
 
     def handle(number: int, _: object) -> None:
-        restore()
-        if os.getpid() == process_id:
-            action()
-        else:
-            # The child of a fork has inherited this handler, but the consumer does not run there.
+        nonlocal first_at
+        # The child of a fork has inherited this handler, but the consumer does not run there.
+        if os.getpid() != process_id or (first_at is not None and time.monotonic() - first_at >= REPEATED_SIGNAL_SECONDS):
+            restore()
             signal.raise_signal(number)
+        elif first_at is None:
+            first_at = time.monotonic()
+            action()
 
     for number in previous:
         signal.signal(number, handle)

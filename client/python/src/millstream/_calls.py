@@ -83,7 +83,8 @@ async def _exchange(transport: Transport, request: Message, deadline: float, *, 
     if time.monotonic() >= deadline:
         raise UnavailableError("the time limit passed before the call was sent")
     maybe_applied, delays = False, pauses()
-    wait_end = time.monotonic() + wait_of(request)
+    began = time.monotonic()
+    wait_end = began + wait_of(request)
     while True:
         address = transport.address
         try:
@@ -93,6 +94,7 @@ async def _exchange(transport: Transport, request: Message, deadline: float, *, 
                 raise OutcomeUnknownError("the client was closed during the call") from None
             raise
         except Failure as failure:
+            transport.add_cause(failure, began)
             maybe_applied |= writes and not failure.no_side_effects
             # A session records this refusal for all attempts. A key does not, so a lost attempt may still be applied.
             if failure.reason is Reason.STREAM_FULL and not (has_key and maybe_applied):
@@ -196,10 +198,12 @@ class Calls:
         self._forget_inherited_session()
         # An exhausted session is not closed, because calls still use it. It expires on the server.
         if self._session is None or self._session.is_exhausted():
+            began = time.monotonic()
             try:
-                await asyncio.wait_for(self._opening.acquire(), deadline - time.monotonic())
+                await asyncio.wait_for(self._opening.acquire(), deadline - began)
             except asyncio.TimeoutError:
-                raise UnavailableError("the time limit passed while another call opened the session") from None
+                message = "the time limit passed while another call opened the session"
+                raise UnavailableError(self._transport.with_cause(message, began)) from None
             try:
                 if self._session is None or self._session.is_exhausted():
                     body = await _exchange(self._transport, session_service_pb2.OpenSessionRequest(), deadline, writes=False)

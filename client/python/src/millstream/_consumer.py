@@ -1,11 +1,8 @@
 """The consumer for asyncio. The blocking consumer wraps it."""
 
 import asyncio
-import dis
 import inspect
-import itertools
 import logging
-import math
 import os
 import secrets
 import socket
@@ -13,11 +10,13 @@ import time
 from collections import deque
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
+from functools import partial
 
 from . import _convert as convert
 from ._client import AsyncClient
-from ._errors import AccessDeniedError, ClosedError, InvalidArgumentError, OutcomeUnknownError, StreamFullError, encoding, invalid
+from ._errors import AccessDeniedError, ClosedError, OutcomeUnknownError, UnavailableError, encoding, invalid
 from ._failure import Failure, needs_newer_nodes, pauses
+from ._handler import Reject, Retry, blocking_handler, is_error, reason_of, returns_only_constants
 from ._result import Result, problem_of, store
 from ._transport import Stream
 from ._types import Action, Delivery, Settlement
@@ -26,65 +25,19 @@ from .v1 import delivery_service_pb2 as pb
 log = logging.getLogger("millstream")
 
 PATH = "/millstream.v1.DeliveryService/Consume"
-REASON_BYTES_MAX = 1024
-DELAY_SECONDS_MAX = 30 * 86400
 WINDOW_ENTRIES_MAX = 10_000
 # With the longest reasons, a message stays below the 4 MiB that a node accepts.
 MESSAGE_SETTLEMENTS_MAX = 1_000
+# If no handler has started for this time, the entries that wait go to other consumers.
+STALL_SECONDS = 2.0
+# The pause between two reports of a consumer that cannot connect, and the longest one between two attempts.
+REPORT_SECONDS = 8.0
+CLOSE_SECONDS = 1.0
 
 
-class Reject(Exception):
-    """A handler raises this for an entry that must not be delivered again. The text becomes the reason of the dead letter."""
-
-
-class Retry(Exception):
-    """A handler raises this to fail a delivery, and to have the entry wait `after` seconds instead of its backoff.
-
-    The delay is limited to the range from 0 to 30 days. Nodes before 0.4.0 use the backoff.
-    """
-
-    def __init__(self, after: float, reason: str = "") -> None:
-        if not isinstance(after, int | float) or (isinstance(after, float) and math.isnan(after)):
-            raise invalid("after", "must be a number of seconds")
-        # Both arguments are passed on, so that the exception can be pickled.
-        super().__init__(after, reason)
-        # The delay often comes from another service, and a refused settlement would end the consumer.
-        self.after = min(max(after, 0), DELAY_SECONDS_MAX)
-        self.reason = reason
-
-    def __str__(self) -> str:
-        return str(self.reason)
-
-
-def _reason(error: BaseException) -> str:
-    text = ""
-    with suppress(Exception):
-        text = str(error)
-    if not text:
-        text = type(error).__name__
-    elif not isinstance(error, Reject | Retry):
-        text = f"{type(error).__name__}: {text}"
-    # The cut can split a character.
-    return text.encode(errors="replace")[:REASON_BYTES_MAX].decode(errors="ignore")
-
-
-def _blocking_handler() -> InvalidArgumentError:
-    return invalid("handler", "must be a coroutine function or return an awaitable; Consumer takes a blocking function")
-
-
-def _returns_only_constants(handler: object) -> bool:
-    """Returns True for a plain function that cannot return an awaitable, such as one without a return statement.
-
-    Other plain functions can be right: lambdas and decorators often return the coroutine of another function.
-    """
-    function = handler.__func__ if inspect.ismethod(handler) else handler
-    if not inspect.isfunction(function) or function.__code__.co_flags & (inspect.CO_COROUTINE | inspect.CO_GENERATOR):
-        return False
-    return all(
-        before.opname == "LOAD_CONST" and not instruction.is_jump_target
-        for before, instruction in itertools.pairwise(dis.get_instructions(function))
-        if instruction.opname == "RETURN_VALUE"
-    )
+def _mark_cancelled(delivery: Delivery) -> None:
+    # A delivery is frozen for handlers, but this is the only way to reach one that runs in a thread.
+    object.__setattr__(delivery, "cancelled", True)
 
 
 def _default_name() -> str:
@@ -98,7 +51,8 @@ class AsyncConsumer:
     of the exception, and the group's policy decides about a retry. An entry can be processed again if its lease expires, for
     example during a long outage. A handler must not block the event loop, which extends the leases.
 
-    If the handler returns a `Result`, its entries are stored atomically with the acknowledgement. Other values are ignored.
+    If the handler returns a `Result`, its entries are stored atomically with the acknowledgement. Returning an exception
+    is like raising it. Other values are ignored.
     """
 
     def __init__(
@@ -113,16 +67,20 @@ class AsyncConsumer:
         max_entries: int | None = None,
         max_bytes: int = 16 << 20,
         grace: float = 30.0,
+        handler_timeout: float | None = None,
     ) -> None:
         """The group needs a policy with a lease. The default `name` is unique and contains the host name and process id.
+        A consumer with such a name is deleted when it stops.
 
         `concurrency` handlers run at a time. `max_entries` (by default twice that number) and `max_bytes` limit the entries that
         the consumer holds, including those that wait for a handler. Handlers get `grace` seconds after `stop`.
+
+        After `handler_timeout` seconds, the delivery fails, its handler is cancelled, and another one takes its place.
         """
         if not callable(handler):
             raise invalid("handler", "must be callable")
-        if _returns_only_constants(handler):
-            raise _blocking_handler()
+        if returns_only_constants(handler):
+            raise blocking_handler()
         self.name = _default_name() if name is None else name
         # The process for which the default name was made.
         self._named_in = os.getpid() if name is None else None
@@ -130,6 +88,7 @@ class AsyncConsumer:
         self._transport, self._timeout, self._handler = client._transport, client.options.timeout, handler
         self._concurrency = convert.check_count("concurrency", concurrency, WINDOW_ENTRIES_MAX)
         self._grace = convert.check_seconds("grace", grace, allow_zero=True)
+        self._handler_timeout = None if handler_timeout is None else convert.check_seconds("handler_timeout", handler_timeout)
         window = min(2 * concurrency, WINDOW_ENTRIES_MAX) if max_entries is None else max_entries
         with encoding():
             self._start = pb.ConsumeStart(
@@ -138,14 +97,27 @@ class AsyncConsumer:
                 consumer=self.name,
                 max_entries=convert.check_count("max_entries", window, WINDOW_ENTRIES_MAX),
                 max_bytes=convert.check_count("max_bytes", max_bytes, 2**63),
+                extends_leases=True,
+                delete_consumer=name is None,
             )
-        self._has_run = self._abandoning = False
+        self._has_run = self._closing = False
         self._fatal: Exception | None = None
         self._stopping = asyncio.Event()
         # Set when the state that a shutdown waits for may have changed.
         self._changed = asyncio.Event()
         self._waiting: deque[Delivery] = deque()
-        self._running: set[asyncio.Task[None]] = set()
+        self._running: dict[asyncio.Task[None], Delivery] = {}
+        # Handlers that were cancelled and have not ended. They take no place, and their results are ignored.
+        self._abandoned: set[asyncio.Task[None]] = set()
+        # Running handlers that only wait until their result is stored.
+        self._returned: set[asyncio.Task[None]] = set()
+        # The most unsettled entries. It is lower than in `_start` while the handlers are slow.
+        self._window = window
+        # When a handler has last started, or entries have begun to wait.
+        self._progress_at = 0.0
+        self._stall_check: asyncio.TimerHandle | None = None
+        self._next_report: asyncio.TimerHandle | None = None
+        self._connection_problem = ""
         # The next three are indexed by token. The consumer extends the leases of the deliveries in `_held`.
         self._held: dict[int, Delivery] = {}
         self._unconfirmed: dict[int, Settlement] = {}
@@ -157,6 +129,8 @@ class AsyncConsumer:
         self._unsent: list[Settlement] = []
         self._extending: set[int] = set()
         self._drained = False
+        # None at a node before 0.6.0, which refuses heartbeats and changes of the window.
+        self._heartbeat: asyncio.TimerHandle | None = None
 
     def _name_in_this_process(self) -> str:
         """Returns the name. Each child of a fork gets a default name of its own."""
@@ -183,6 +157,7 @@ class AsyncConsumer:
         try:
             await asyncio.wait([connection, stopping], return_when=asyncio.FIRST_COMPLETED)
             self.stop()
+            stopped_at = time.monotonic()
             if self._running:
                 await asyncio.wait(self._running, timeout=self._grace)
             self._abandon_handlers()
@@ -194,19 +169,31 @@ class AsyncConsumer:
                 connection.result()
             settlements = sum(settlement.action is not Action.RELEASE for settlement in self._unconfirmed.values())
             if unconfirmed := settlements + len(self._storing):
-                raise OutcomeUnknownError(f"no node confirmed the results of {unconfirmed} deliveries")
+                message = f"no node confirmed the results of {unconfirmed} deliveries"
+                raise OutcomeUnknownError(self._transport.with_cause(message, stopped_at))
         finally:
-            self._stopping.set()
-            self._abandon_handlers()
-            tasks = [connection, stopping, *self._storing.values()]
-            for task in tasks:
-                task.cancel()
-            await asyncio.gather(*tasks, return_exceptions=True)
+            try:
+                await self._close(connection)
+            finally:
+                tasks = [connection, stopping, *self._storing.values()]
+                for task in tasks:
+                    task.cancel()
+                await asyncio.gather(*tasks, return_exceptions=True)
+
+    async def _close(self, connection: asyncio.Task[None]) -> None:
+        """Lets the node end the call. After a cancelled call, it would keep the consumer, and could miss the last releases."""
+        self.stop()
+        self._abandon_handlers()
+        self._closing = True
+        if self._call is not None:
+            self._send_settlements()
+            self._call.finish()
+            await asyncio.wait([connection], timeout=CLOSE_SECONDS)
 
     def stop(self) -> None:
         """Starts a shutdown: waiting entries are released, running handlers finish, and `run` returns.
 
-        Handlers that exceed `grace` are cancelled, and their leases expire. Call this in the thread of the event loop.
+        Handlers that exceed `grace` are cancelled, and their entries released. Call this in the thread of the event loop.
         """
         if not self._stopping.is_set():
             self._stopping.set()
@@ -225,36 +212,65 @@ class AsyncConsumer:
             await self._changed.wait()
 
     def _abandon_handlers(self) -> None:
-        if self._running and not self._abandoning:
-            if unfinished := len(self._running) - len(self._storing):
-                log.warning("%d handlers did not finish; their entries are delivered again after the lease", unfinished)
-            for task in self._running:
-                task.cancel()
-        self._abandoning = True
-        self._held.clear()
+        unfinished = [task for task in self._running if task not in self._returned and not task.done()]
+        if unfinished:
+            log.warning("%d handlers did not finish; their entries are released", len(unfinished))
+        for task in unfinished:
+            self._settle(self._abandon(task), Action.RELEASE)
+
+    def _abandon(self, task: asyncio.Task[None]) -> Delivery:
+        delivery = self._running.pop(task)
+        self._abandoned.add(task)
+        _mark_cancelled(delivery)
+        task.cancel()
+        return delivery
 
     async def _stay_connected(self) -> None:
-        first_deadline: float | None = time.monotonic() + self._timeout
+        began = time.monotonic()
+        first_deadline: float | None = began + self._timeout
         delays = pauses()
-        while True:
-            address = self._transport.address
-            call = self._transport.stream(address, PATH)
-            try:
-                await self._serve(call, self._timeout if first_deadline is None else first_deadline - time.monotonic())
-            except Failure as failure:
-                if "needs a policy with a lease" in str(failure):
-                    failure.add_hint(f"call set_policy({self._start.stream!r}, {self._start.group!r}, Policy(lease=30)) first")
-                if self._call is not None:
-                    first_deadline, delays = None, pauses()
-                pause = max(next(delays), failure.retry_delay)
-                if not failure.retryable or (first_deadline is not None and time.monotonic() + pause >= first_deadline):
-                    raise failure.error(maybe_applied=False) from None
-                log.log(logging.DEBUG if self._call is None else logging.WARNING, "reconnecting after: %s", failure)
-                self._transport.move_on(address, failure.metadata.get("leader_address"))
-            finally:
-                call.cancel()
-                self._forget_call()
-            await asyncio.sleep(pause)
+        try:
+            while True:
+                address = self._transport.address
+                call = self._transport.stream(address, PATH)
+                try:
+                    await self._serve(call, self._timeout if first_deadline is None else first_deadline - time.monotonic())
+                except Failure as failure:
+                    if self._closing:
+                        return
+                    if "needs a policy with a lease" in str(failure):
+                        failure.add_hint(f"call set_policy({self._start.stream!r}, {self._start.group!r}, Policy(lease=30)) first")
+                    if self._call is not None:
+                        first_deadline, delays, began = None, pauses(), time.monotonic()
+                    self._transport.add_cause(failure, began)
+                    pause = max(next(delays), min(failure.retry_delay, REPORT_SECONDS))
+                    if not failure.retryable or (first_deadline is not None and time.monotonic() + pause >= first_deadline):
+                        raise failure.error(maybe_applied=False) from None
+                    self._report(failure)
+                    self._transport.move_on(address, failure.metadata.get("leader_address"))
+                finally:
+                    call.cancel()
+                    self._forget_call()
+                await asyncio.sleep(pause)
+        finally:
+            self._end_reports()
+
+    def _report(self, failure: Failure) -> None:
+        if self._call is not None:
+            log.warning("reconnecting after: %s", failure)
+            return
+        self._connection_problem = str(failure)
+        if self._next_report is None:
+            self._report_at_intervals()
+
+    def _report_at_intervals(self) -> None:
+        log.warning("the consumer cannot connect, and keeps trying: %s", self._connection_problem)
+        self._next_report = asyncio.get_running_loop().call_later(REPORT_SECONDS, self._report_at_intervals)
+
+    def _end_reports(self) -> None:
+        if self._next_report is not None:
+            self._next_report.cancel()
+            self._next_report = None
 
     async def _serve(self, call: Stream, timeout: float) -> None:
         """Processes the responses of one call until it fails. The first one must arrive within `timeout`."""
@@ -269,19 +285,26 @@ class AsyncConsumer:
             response = pb.ConsumeResponse.FromString(message)
             match response.WhichOneof("message"):
                 case "started":
-                    self._resume(call, response.started.lease_ms / 1000)
+                    self._resume(call, response.started)
                 case "entries":
                     self._accept(response.entries)
                 case "settled":
                     for result in response.settled.results:
                         self._confirm(result)
+                case "heartbeat":
+                    self._set_lease(response.heartbeat.lease_ms / 1000)
                 case "drained":
                     self._drained = True
             self._changed.set()
             message = await call.receive()
 
-    def _resume(self, call: Stream, lease: float) -> None:
-        self._call, self._lease = call, lease
+    def _resume(self, call: Stream, started: pb.ConsumeStarted) -> None:
+        self._call, self._lease = call, started.lease_ms / 1000
+        self._end_reports()
+        if started.heartbeat_ms:
+            self._send_heartbeats(started.heartbeat_ms / 1000)
+            if self._window != self._start.max_entries:
+                self._send(pb.ConsumeRequest(max_entries=self._window))
         if self._stopping.is_set():
             self._send(pb.ConsumeRequest(drain=True))
         # The token makes a repeated settlement harmless.
@@ -289,26 +312,37 @@ class AsyncConsumer:
             self._queue(settlement)
         self._extend_leases()
 
+    def _send_heartbeats(self, interval: float) -> None:
+        self._send(pb.ConsumeRequest(heartbeat=True))
+        self._heartbeat = asyncio.get_running_loop().call_later(interval, self._send_heartbeats, interval)
+
     def _forget_call(self) -> None:
         self._call, self._drained = None, False
         self._unsent.clear()
         self._extending.clear()
-        if self._extension is not None:
-            self._extension.cancel()
+        for timer in (self._extension, self._heartbeat, self._stall_check):
+            if timer is not None:
+                timer.cancel()
+        self._heartbeat = self._stall_check = None
         # The next call has an empty window, so waiting entries would accumulate. Their leases may also expire meanwhile.
         self._release_waiting()
         self._changed.set()
 
     def _accept(self, message: pb.LeasedEntries) -> None:
+        if not self._waiting:
+            self._progress_at = time.monotonic()
         for leased in message.entries:
             delivery = self._held[leased.token] = convert.from_delivery(leased)
             self._waiting.append(delivery)
         if self._stopping.is_set():
             self._release_waiting()
-        if message.lease_ms / 1000 != self._lease:
-            self._lease = message.lease_ms / 1000
-            self._extend_leases()
+        self._set_lease(message.lease_ms / 1000)
         self._start_handlers()
+
+    def _set_lease(self, lease: float) -> None:
+        if lease != self._lease:
+            self._lease = lease
+            self._extend_leases()
 
     def _confirm(self, result: pb.SettlementResult) -> None:
         if result.action != pb.SETTLE_ACTION_EXTEND:
@@ -318,56 +352,113 @@ class AsyncConsumer:
             return
         self._extending.discard(result.token)
         # An extension is also refused if the batch of a Result has overtaken it.
-        if not result.accepted and self._held.pop(result.token, None) is not None and result.token not in self._storing:
-            log.warning("the lease of entry %s is lost; it may be processed again", convert.from_id(result.id))
+        if not result.accepted and (delivery := self._held.pop(result.token, None)) and result.token not in self._storing:
+            _mark_cancelled(delivery)
+            log.warning("the lease of entry %s is lost; it may be processed again", delivery.id)
 
     def _start_handlers(self) -> None:
         while self._waiting and len(self._running) < self._concurrency and not self._stopping.is_set():
             delivery = self._waiting.popleft()
             if delivery.token in self._held:
+                self._progress_at = time.monotonic()
                 task = asyncio.create_task(self._handle(delivery))
-                self._running.add(task)
-                task.add_done_callback(self._handler_ended)
+                self._running[task] = delivery
+                task.add_done_callback(partial(self._handler_ended, self._progress_at))
             else:
                 # The lease is lost. This only frees the entry's place in the window.
                 self._settle(delivery, Action.RELEASE)
+        if self._stall_check is None:
+            self._check_stall()
 
-    def _handler_ended(self, task: asyncio.Task[None]) -> None:
-        self._running.discard(task)
+    def _check_stall(self) -> None:
+        """Gives the entries that wait behind slow handlers to other consumers."""
+        self._stall_check = None
+        if not self._waiting or self._heartbeat is None:
+            return
+        rest = self._progress_at + STALL_SECONDS - time.monotonic()
+        if rest > 0:
+            self._stall_check = asyncio.get_running_loop().call_later(rest, self._check_stall)
+        else:
+            # Before the releases, or the node would deliver those entries to this consumer again.
+            self._resize(0)
+            self._release_waiting()
+
+    def _resize(self, window: int) -> None:
+        if window != self._window:
+            self._window = window
+            if self._heartbeat is not None:
+                self._send(pb.ConsumeRequest(max_entries=window))
+
+    def _handler_ended(self, started_at: float, task: asyncio.Task[None]) -> None:
+        if self._running.pop(task, None) is None:
+            self._abandoned.discard(task)
+        else:
+            self._use_free_place(time.monotonic() - started_at)
+
+    def _use_free_place(self, handler_seconds: float) -> None:
+        full = self._start.max_entries
+        self._resize(full if handler_seconds < STALL_SECONDS else min(full, self._concurrency))
         self._start_handlers()
 
+    def _time_out(self, task: asyncio.Task[None], limit: float) -> None:
+        if task not in self._running:
+            return
+        # Python cannot end these, so their number must not grow unnoticed.
+        hung = f"; {len(self._abandoned)} earlier handlers still run after their cancellation" if self._abandoned else ""
+        delivery = self._abandon(task)
+        reason = f"the handler exceeded its time limit of {limit:g} s"
+        log.warning("delivery %d of entry %s failed: %s%s", delivery.delivery_count, delivery.id, reason, hung)
+        self._settle(delivery, Action.FAIL, reason)
+        self._use_free_place(limit)
+
     async def _handle(self, delivery: Delivery) -> None:
+        task, timer = asyncio.current_task(), None
+        assert task is not None
+        if self._handler_timeout is not None:
+            timer = task.get_loop().call_later(self._handler_timeout, self._time_out, task, self._handler_timeout)
         try:
             result: object = self._handler(delivery)
             if not inspect.isawaitable(result):
-                self._stop_with(_blocking_handler(), delivery)
+                self._stop_with(blocking_handler(), delivery)
                 return
             result = await result
-        except Reject as error:
-            self._settle(delivery, Action.REJECT, _reason(error))
-        except Retry as error:
-            log.info("delivery %d of entry %s asks for a delay of %g s", delivery.delivery_count, delivery.id, error.after)
-            self._settle(delivery, Action.FAIL, _reason(error), error.after)
+            if is_error(result):
+                raise result
         # A handler also raises CancelledError if it awaits a task that was cancelled.
         except (Exception, asyncio.CancelledError) as error:
-            if self._abandoning:
-                return
-            log.warning("delivery %d of entry %s failed", delivery.delivery_count, delivery.id, exc_info=error)
-            self._settle(delivery, Action.FAIL, _reason(error))
+            if task in self._running:
+                self._fail(delivery, error)
+            return
+        finally:
+            if timer is not None:
+                timer.cancel()
+        if task not in self._running:
+            return
+        if problem := problem_of(result):
+            self._stop_with(invalid("handler", problem), delivery)
+        elif isinstance(result, Result):
+            storing = self._storing[delivery.token] = asyncio.create_task(self._store(delivery, result))
+            # Waiting limits the results in memory to `concurrency`. Like a settlement, the batch outlasts `grace`.
+            self._returned.add(task)
+            task.add_done_callback(self._returned.discard)
+            await asyncio.shield(storing)
         else:
-            if problem := problem_of(result):
-                self._stop_with(invalid("handler", problem), delivery)
-            elif not isinstance(result, Result):
-                self._settle(delivery, Action.ACK)
-            elif not self._abandoning:
-                storing = self._storing[delivery.token] = asyncio.create_task(self._store(delivery, result))
-                # Waiting limits the results in memory to `concurrency`. Like a settlement, the batch outlasts `grace`.
-                await asyncio.shield(storing)
+            self._settle(delivery, Action.ACK)
+
+    def _fail(self, delivery: Delivery, error: BaseException) -> None:
+        if isinstance(error, Reject):
+            self._settle(delivery, Action.REJECT, reason_of(error))
+        elif isinstance(error, Retry):
+            log.info("delivery %d of entry %s asks for a delay of %g s", delivery.delivery_count, delivery.id, error.after)
+            self._settle(delivery, Action.FAIL, reason_of(error), error.after)
+        else:
+            log.warning("delivery %d of entry %s failed", delivery.delivery_count, delivery.id, exc_info=error)
+            self._settle(delivery, Action.FAIL, reason_of(error))
 
     async def _store(self, delivery: Delivery, result: Result) -> None:
         try:
             await store(self._client, self._start, delivery, result, self._stopping)
-        except StreamFullError:
+        except UnavailableError:
             # Unlike a failure or an expired lease, this uses up no delivery.
             self._settle(delivery, Action.RELEASE)
         except Exception as error:
@@ -375,7 +466,7 @@ class AsyncConsumer:
                 self._stop_with(error, delivery)
             else:
                 log.warning("the result of entry %s was refused: %s", delivery.id, error)
-                self._settle(delivery, Action.FAIL, _reason(error))
+                self._settle(delivery, Action.FAIL, reason_of(error))
         finally:
             self._held.pop(delivery.token, None)
             del self._storing[delivery.token]

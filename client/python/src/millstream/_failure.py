@@ -1,6 +1,7 @@
 """Classifies the failure of one attempt by the annotations in errors.proto."""
 
 import random
+import re
 from collections.abc import Iterator
 from typing import Any
 
@@ -34,6 +35,8 @@ _INCONCLUSIVE = {
 }
 # How nodes refuse a feature of a later version. A node ignores unknown fields, so the request looks incomplete to it.
 _TOO_OLD = ("runs a version without", "one of its choices must be set", "sequences start at 1")
+# gRPC reports the HTTP status of a proxy only in its text.
+_TOO_LARGE = re.compile(r"header with status: 413\b")
 
 
 def needs_newer_nodes(error: Exception) -> bool:
@@ -44,15 +47,27 @@ def needs_newer_nodes(error: Exception) -> bool:
 class Failure(Exception):
     """A failed attempt. It does not leave the library: `error` converts it."""
 
-    def __init__(self, address: str, call: grpc.Call) -> None:
+    timed_out = False
+    """The failure only says that the time is up."""
+
+    def __init__(self, address: str, call: grpc.Call, closed_because: str | None = None) -> None:
         code, details = call.code(), call.details() or ""
+        if code is grpc.StatusCode.CANCELLED and closed_because is not None:
+            code, details = grpc.StatusCode.UNAVAILABLE, closed_because
+        elif code is grpc.StatusCode.CANCELLED and details.startswith("Locally cancelled"):
+            code, details = grpc.StatusCode.DEADLINE_EXCEEDED, "the node did not answer in time"
+        # A node cancels a call whose deadline has passed.
+        self.timed_out = code in (grpc.StatusCode.DEADLINE_EXCEEDED, grpc.StatusCode.CANCELLED)
         info, retry = _details(call)
         self.reason = Reason.__members__.get(info.reason, Reason.UNSPECIFIED)
         self.metadata: dict[str, str] = dict(info.metadata)
         self.retry_delay: float = retry.retry_delay.ToMilliseconds() / 1000
         # Only this text tells that gRPC had no connection. If it changes, more outcomes count as unknown.
         self.not_connected = not info.reason and details.startswith("failed to connect to all addresses")
-        if self.reason is Reason.UNSPECIFIED:
+        if self.reason is Reason.UNSPECIFIED and _TOO_LARGE.search(details):
+            super().__init__(f"{address}: a proxy refused the request as too large (HTTP 413); raise its limit for request bodies")
+            self.reason, self.retryable, self.no_side_effects = Reason.LIMIT_EXCEEDED, False, True
+        elif self.reason is Reason.UNSPECIFIED:
             super().__init__(f"{address}: {code.name}: {details}")
             self.retryable = code not in _NOT_EXECUTED
             self.no_side_effects = not self.retryable or self.not_connected

@@ -33,8 +33,8 @@ from .v1 import stream_service_pb2 as streams
 log = logging.getLogger("millstream")
 
 BATCH_ENTRIES_MAX = 1_000
-# Well below the 4 MiB that a node accepts in a request. A larger entry is sent alone.
-BATCH_BYTES_MAX = 1 << 20
+# Well below the 1 MiB that nginx accepts by default. A larger entry is sent alone.
+BATCH_BYTES_MAX = 512 << 10
 
 
 class _Result(Future[EntryId]):

@@ -7,7 +7,7 @@ from datetime import datetime
 
 from . import _convert as convert
 from ._client import AsyncClient
-from ._errors import ConflictError, OutcomeUnknownError, StreamFullError, UnavailableError, encoding
+from ._errors import ConflictError, OutcomeUnknownError, Reason, UnavailableError, encoding
 from ._failure import pauses
 from ._types import Action, Delivery, Fields, Settlement
 from .v1.batch_service_pb2 import BatchOperation, BatchRequest, BatchResponse
@@ -61,7 +61,7 @@ def problem_of(value: object) -> str | None:
 async def store(client: AsyncClient, start: ConsumeStart, delivery: Delivery, result: Result, stopping: asyncio.Event) -> None:
     """Retries until the result is stored or the consumer has lost the delivery.
 
-    Raises RefusedError or ClosedError, and StreamFullError only if `stopping` is set.
+    Raises RefusedError or ClosedError, and UnavailableError only if there is no room and `stopping` is set.
     """
     ack = convert.to_settlement(Settlement(delivery.id, Action.ACK, delivery.token))
     settle = SettleRequest(stream=start.stream, group=start.group, consumer=start.consumer, settlements=[ack])
@@ -75,13 +75,13 @@ async def store(client: AsyncClient, start: ConsumeStart, delivery: Delivery, re
         except ConflictError:
             log.warning("entry %s was settled before, or its lease is lost; this attempt stored no result", delivery.id)
             return
-        except StreamFullError as error:
-            if stopping.is_set():
+        except (UnavailableError, OutcomeUnknownError) as error:
+            if error.reason not in (Reason.STREAM_FULL, Reason.OVERLOADED) or isinstance(error, OutcomeUnknownError):
+                # Only one batch with the token can succeed.
+                log.warning("repeating the result of entry %s after: %s", delivery.id, error)
+            elif stopping.is_set():
                 raise
-            if not has_warned:
+            elif not has_warned:
                 log.warning("the result of entry %s waits: %s", delivery.id, error)
                 has_warned = True
-        except (UnavailableError, OutcomeUnknownError) as error:
-            # Only one batch with the token can succeed.
-            log.warning("repeating the result of entry %s after: %s", delivery.id, error)
         await asyncio.sleep(pause)

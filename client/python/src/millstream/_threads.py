@@ -111,6 +111,10 @@ class Workers:
         self._busy += 1
         try:
             value, error = await asyncio.wrap_future(outcome)
+        except asyncio.CancelledError:
+            # The thread cannot be cancelled, and stays busy until the function ends.
+            await asyncio.wrap_future(outcome)
+            raise
         finally:
             self._busy -= 1
         if isinstance(error, Exception):

@@ -8,6 +8,7 @@ import asyncio
 import base64
 import queue
 import threading
+import time
 from collections.abc import Callable, Iterator
 from contextlib import suppress
 from functools import partial
@@ -15,16 +16,16 @@ from typing import Any
 
 import grpc
 
-from ._errors import ClosedError, invalid
+from ._errors import ClosedError, InvalidArgumentError, Reason, invalid
 from ._failure import Failure
 from ._options import Options, Tls, read_file
 from ._process import current_process, keep
+from ._proxy import is_loopback, proxy_for
+from ._watch import Watch
 
 _CHANNEL_OPTIONS = [
-    # Pings detect a node that is frozen or cut off within about three seconds, also during a call that waits for entries.
-    ("grpc.keepalive_time_ms", 1000),
-    ("grpc.keepalive_timeout_ms", 2000),
-    ("grpc.http2.ping_timeout_ms", 2000),
+    # Watch notices a silent node. The pings with which gRPC measures a link wait behind all data on a slow one.
+    ("grpc.http2.ping_timeout_ms", 600_000),
     ("grpc.http2.max_pings_without_data", 0),
     # Despite its name, this is the time limit of a connection attempt.
     ("grpc.min_reconnect_backoff_ms", 2000),
@@ -56,19 +57,43 @@ def _credentials(tls: Tls) -> grpc.ChannelCredentials:
     return grpc.ssl_channel_credentials(pem("ca"), pem("key"), pem("cert"))
 
 
+class _Connection:
+    """The channel to one address."""
+
+    def __init__(self, address: str, open_channel: Callable[[], grpc.Channel]) -> None:
+        self.address = address
+        self.channel = open_channel()
+        self.watch = Watch(self.channel, open_channel, self.close)
+        # Why it was closed. gRPC reports only that its calls were cancelled.
+        self.problem: str | None = None
+
+    def close(self, problem: str) -> None:
+        if self.problem is None:
+            self.problem = problem
+            self.watch.close()
+            self.channel.close()
+
+
 class Stream:
     """A bidirectional call. The flow control of the call limits the responses that wait in memory."""
 
-    def __init__(self, start: Callable[[Iterator[bytes]], Any], failure: Callable[[grpc.Call], Failure]) -> None:
-        self._failure = failure
+    def __init__(self, start: Callable[[Iterator[bytes]], Any], watch: Watch, failure: Callable[[Any], Failure]) -> None:
+        self._watch, self._failure = watch, failure
         self._requests: queue.SimpleQueue[bytes | None] = queue.SimpleQueue()
         self._responses: asyncio.Queue[bytes | None] = asyncio.Queue()
+        loop = asyncio.get_running_loop()
+        watch.begin(loop)
+        self._is_watched = True
         self._call = start(iter(self._requests.get, None))
-        threading.Thread(target=self._read, args=[asyncio.get_running_loop()], name="millstream-stream", daemon=True).start()
+        threading.Thread(target=self._read, args=[loop], name="millstream-stream", daemon=True).start()
 
     def _read(self, loop: asyncio.AbstractEventLoop) -> None:
         with current_process().calling(), suppress(grpc.RpcError):
-            for response in self._call:
+            for number, response in enumerate(self._call):
+                if number == 0:
+                    self._watch.heard(self._call)
+                else:
+                    self._watch.heard_more()
                 _notify(loop, self._responses.put_nowait, response)
         _notify(loop, self._responses.put_nowait, None)
 
@@ -79,12 +104,20 @@ class Stream:
         """Returns the next response. Raises Failure when the call has ended."""
         response = await self._responses.get()
         if response is None:
+            self.cancel()
             raise self._failure(self._call)
         return response
 
+    def finish(self) -> None:
+        """Closes the client's side. The responses continue until the node ends the call."""
+        self._requests.put(None)
+
     def cancel(self) -> None:
         self._call.cancel()
-        self._requests.put(None)
+        self.finish()
+        if self._is_watched:
+            self._is_watched = False
+            self._watch.end()
 
 
 class Transport:
@@ -92,12 +125,16 @@ class Transport:
 
     def __init__(self, options: Options) -> None:
         self._addresses = options.addresses()
+        self._tls = options.tls
         self._credentials = None if options.tls is None else _credentials(options.tls)
+        self._tls_problem: str | None = None
+        # When the last attempt failed for a known cause, and that cause.
+        self._cause = (-1.0, "")
         self._metadata: tuple[tuple[str, str], ...] = ()
         if options.user is not None:
             login = f"{options.user}:{options.password}".encode(errors="surrogateescape")
             self._metadata = (("authorization", f"Basic {base64.b64encode(login).decode()}"),)
-        self._channels: dict[str, grpc.Channel] = {}
+        self._connections: dict[str, _Connection] = {}
         self._process = current_process()
         self._closed = False
         self.address = self._addresses[0]
@@ -112,63 +149,105 @@ class Transport:
         if self._closed:
             raise ClosedError("the client is closed")
 
+    def with_cause(self, message: str, since: float) -> str:
+        """Completes the message about a time limit with the last cause of a failure after `since` (of `time.monotonic`)."""
+        failed_at, cause = self._cause
+        return f"{message}; the last failure was: {cause}" if since <= failed_at else message
+
+    def add_cause(self, failure: Failure, since: float) -> None:
+        """Does that for a failure that only says that the time is up."""
+        if failure.timed_out:
+            failure.args = (self.with_cause(str(failure), since),)
+
     def _forget_inherited_channels(self) -> None:
         if self._process is not current_process():
-            keep(self._channels)
-            self._process, self._channels = current_process(), {}
+            keep(self._connections)
+            self._process, self._connections = current_process(), {}
 
-    def _channel(self, address: str) -> grpc.Channel:
+    def _connection(self, address: str) -> _Connection:
         self.check_open()
         self._forget_inherited_channels()
-        if address not in self._channels:
-            self._process.prepare_channel()
-            target = f"dns:///{address}"
-            if self._credentials is None:
-                self._channels[address] = grpc.insecure_channel(target, _CHANNEL_OPTIONS)
-            else:
-                self._channels[address] = grpc.secure_channel(target, self._credentials, _CHANNEL_OPTIONS)
-            self._process.add_channel(self._channels[address])
-        return self._channels[address]
+        connection = self._connections.get(address)
+        if connection is not None and connection.watch.is_stale():
+            connection.close("the connection was silent")
+        if connection is None or connection.problem is not None:
+            connection = self._connections[address] = _Connection(address, partial(self._open_channel, address))
+        return connection
 
-    def _failure(self, address: str, channel: grpc.Channel, call: grpc.Call) -> Failure:
-        failure = Failure(address, call)
-        # A port with TLS accepts the connection, and then closes it.
-        if self._credentials is None and failure.not_connected and "Connection refused" not in str(failure):
-            failure.add_hint("if the cluster uses TLS, set Options(tls=Tls(ca=...))")
-        # Older versions of grpcio advance a reconnection only while a call waits, and calls on a failed channel do not wait.
-        if failure.not_connected and self._channels.get(address) is channel:
-            self._channels.pop(address).close()
+    def _open_channel(self, address: str) -> grpc.Channel:
+        self._process.prepare_channel()
+        target, options = f"dns:///{address}", [*_CHANNEL_OPTIONS, ("grpc.enable_http_proxy", int(not is_loopback(address)))]
+        self._renew_credentials()
+        if self._credentials is None:
+            channel = grpc.insecure_channel(target, options)
+        else:
+            channel = grpc.secure_channel(target, self._credentials, options)
+        self._process.add_channel(channel)
+        return channel
+
+    def _renew_credentials(self) -> None:
+        if self._tls is not None:
+            try:
+                self._credentials, self._tls_problem = _credentials(self._tls), None
+            except InvalidArgumentError as error:
+                # A file can be missing or empty while it is replaced.
+                self._tls_problem = f"the earlier certificates were used, because of {error}"
+
+    def _failure(self, connection: _Connection, call: Any) -> Failure:
+        failure = Failure(connection.address, call, connection.problem)
+        if failure.reason is Reason.UNSPECIFIED and failure.retryable:
+            if proxy := proxy_for(connection.address):
+                failure.add_hint(f"the connection uses the proxy {proxy}, unless no_proxy names the host")
+            # A port with TLS accepts the connection, and then closes it.
+            elif self._tls is None and failure.not_connected and "Connection refused" not in str(failure):
+                failure.add_hint("if the cluster uses TLS, set Options(tls=Tls(ca=...))")
+            if self._tls_problem is not None:
+                failure.add_hint(self._tls_problem)
+            # Only a new channel uses renewed certificates. Older versions of grpcio also advance a reconnection only while a
+            # call waits, and calls on a failed channel do not wait.
+            is_broken = failure.not_connected or not (failure.timed_out or connection.watch.calls)
+            if is_broken and self._connections.get(connection.address) is connection:
+                connection.close(f"the connection was closed after another call had failed: {call.details()}")
+        if failure.retryable and not failure.timed_out and failure.reason is not Reason.STREAM_FULL:
+            self._cause = time.monotonic(), str(failure)
         return failure
 
     async def unary(self, address: str, path: str, request: bytes, timeout: float) -> bytes:
         """Makes one attempt. Raises Failure."""
         loop, done = asyncio.get_running_loop(), asyncio.Event()
-        channel = self._channel(address)
-        method: Any = channel.unary_unary(path)
+        connection = self._connection(address)
+        method: Any = connection.channel.unary_unary(path)
+
+        def on_end(call: Any) -> None:
+            connection.watch.ended(call)
+            _notify(loop, done.set)
+
         with self._process.calling():
+            connection.watch.begin(loop)
             call = method.future(request, timeout=timeout, metadata=self._metadata)
-            call.add_done_callback(lambda _: _notify(loop, done.set))
+            call.add_done_callback(on_end)
             overdue = loop.call_later(timeout + _OVERDUE_SECONDS, done.set)
             try:
                 await done.wait()
                 # Closing a channel waits for its calls, so one whose call did not end is left open.
-                if not call.done() and self._channels.get(address) is channel:
-                    keep(self._channels.pop(address))
+                if not call.done() and self._connections.get(address) is connection:
+                    keep(self._connections.pop(address))
             finally:
                 overdue.cancel()
                 call.cancel()
+                connection.watch.end()
         if call.code() is not grpc.StatusCode.OK:
-            raise self._failure(address, channel, call)
+            raise self._failure(connection, call)
         response: bytes = call.result()
         return response
 
     def stream(self, address: str, path: str) -> Stream:
-        channel = self._channel(address)
-        method: Any = channel.stream_stream(path)
-        return Stream(partial(method, metadata=self._metadata), partial(self._failure, address, channel))
+        connection = self._connection(address)
+        method: Any = connection.channel.stream_stream(path)
+        return Stream(partial(method, metadata=self._metadata), connection.watch, partial(self._failure, connection))
 
     def close(self) -> None:
         self._closed = True
         self._forget_inherited_channels()
-        while self._channels:
-            self._channels.popitem()[1].close()
+        while self._connections:
+            self._connections.popitem()[1].close("the client was closed")

@@ -2,7 +2,7 @@
 
 import re
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import KW_ONLY, dataclass
+from dataclasses import KW_ONLY, dataclass, field
 from enum import Enum
 from typing import Any
 
@@ -53,7 +53,7 @@ class Entry:
     def get(self, name: str | bytes) -> bytes | None:
         """Returns the value of the first field with this name, or None."""
         wanted = name.encode() if isinstance(name, str) else name
-        return next((value for field, value in self.fields if field == wanted), None)
+        return next((value for key, value in self.fields if key == wanted), None)
 
     def text(self, name: str | bytes) -> str:
         """Returns the value of the first field with this name. Raises KeyError or UnicodeDecodeError."""
@@ -69,6 +69,8 @@ class Delivery(Entry):
 
     delivery_count: int
     token: int
+    cancelled: bool = field(default=False, compare=False, repr=False, kw_only=True)
+    """Becomes true when the handler should stop: after `handler_timeout` or `grace`, or when the lease is lost."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -1,0 +1,72 @@
+"""What a handler may be, and how it reports a failure."""
+
+import dis
+import inspect
+import itertools
+import math
+from contextlib import suppress
+from typing import TypeGuard
+
+from ._errors import InvalidArgumentError, invalid
+
+REASON_BYTES_MAX = 1024
+DELAY_SECONDS_MAX = 30 * 86400
+
+
+class Reject(Exception):
+    """A handler raises or returns this for an entry that must not be delivered again. The text is the dead letter's reason."""
+
+
+class Retry(Exception):
+    """A handler raises or returns this to fail a delivery, and to have the entry wait `after` seconds instead of its backoff.
+
+    The delay is limited to the range from 0 to 30 days. Nodes before 0.4.0 use the backoff.
+    """
+
+    def __init__(self, after: float, reason: str = "") -> None:
+        if not isinstance(after, int | float) or (isinstance(after, float) and math.isnan(after)):
+            raise invalid("after", "must be a number of seconds")
+        # Both arguments are passed on, so that the exception can be pickled.
+        super().__init__(after, reason)
+        # The delay often comes from another service, and a refused settlement would end the consumer.
+        self.after = min(max(after, 0), DELAY_SECONDS_MAX)
+        self.reason = reason
+
+    def __str__(self) -> str:
+        return str(self.reason)
+
+
+def reason_of(error: BaseException) -> str:
+    text = ""
+    with suppress(Exception):
+        text = str(error)
+    if not text:
+        text = type(error).__name__
+    elif not isinstance(error, Reject | Retry):
+        text = f"{type(error).__name__}: {text}"
+    # The cut can split a character.
+    return text.encode(errors="replace")[:REASON_BYTES_MAX].decode(errors="ignore")
+
+
+def blocking_handler() -> InvalidArgumentError:
+    return invalid("handler", "must be a coroutine function or return an awaitable; Consumer takes a blocking function")
+
+
+def returns_only_constants(handler: object) -> bool:
+    """Returns True for a plain function that cannot return an awaitable, such as one without a return statement.
+
+    Other plain functions can be right: lambdas and decorators often return the coroutine of another function.
+    """
+    function = handler.__func__ if inspect.ismethod(handler) else handler
+    if not inspect.isfunction(function) or function.__code__.co_flags & (inspect.CO_COROUTINE | inspect.CO_GENERATOR):
+        return False
+    return all(
+        before.opname == "LOAD_CONST" and not instruction.is_jump_target
+        for before, instruction in itertools.pairwise(dis.get_instructions(function))
+        if instruction.opname == "RETURN_VALUE"
+    )
+
+
+def is_error(value: object) -> TypeGuard[Exception | type[Exception]]:
+    """Tells whether a value that a handler has returned could have been raised."""
+    return issubclass(value if isinstance(value, type) else type(value), Exception)
