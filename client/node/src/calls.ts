@@ -6,7 +6,7 @@ import { ClosedError, invalid, MillstreamError, OutcomeUnknownError, RefusedErro
 import { BACKOFF_MS_MAX, Failure, fullPauseMs } from './failure.js';
 import { SessionService } from './gen/millstream/v1/session_service_pb.js';
 import { abortable } from './signals.js';
-import type { Transport } from './transport.js';
+import type { Overtime, Transport } from './transport.js';
 import type { CallOptions, WriteOptions } from './types.js';
 
 /** The server refuses a sequence that is this far ahead of the lowest unfinished one. */
@@ -18,6 +18,12 @@ const CLOSE_MS = 1000;
 const KEY_RETRY_MS_MAX = 240_000;
 /** The wait for a full stream ends this long before the deadline. An attempt without time for its answer has an unknown outcome. */
 const ANSWER_MS = 500;
+const DEFAULT_TIMEOUT_MS = 10_000;
+/** 1 Mbit/s, less the headers. */
+const SLOW_LINK_BYTES_PER_MS = 100;
+/** The calls that return entries, and the size of their largest responses with the default limits of a node. */
+const PAGES = new Set(['Range', 'Read', 'ListScheduled']);
+const PAGE_BYTES_MAX = 5 << 20;
 
 type Request<M extends DescMethodUnary> = MessageInitShape<M['input']>;
 type Response<M extends DescMethodUnary> = MessageShape<M['output']>;
@@ -41,10 +47,16 @@ class Session {
 
 /** Executes calls. Its writes share a session, which is opened with the first one. */
 export class Calls {
+  readonly timeoutMs: number;
+  /** The default time limit would be too short for a large message on a slow link. A chosen one is kept exactly. */
+  readonly #allowsOvertime: boolean;
   #session?: Session;
   #opening?: Promise<void>;
 
-  constructor(readonly transport: Transport, readonly timeoutMs: number) {}
+  constructor(readonly transport: Transport, timeoutMs: number | undefined) {
+    this.timeoutMs = timeoutMs ?? DEFAULT_TIMEOUT_MS;
+    this.#allowsOvertime = timeoutMs === undefined;
+  }
 
   /** Makes a call that changes nothing. `waitMs` is the time that the request asks the server to wait. */
   read<M extends DescMethodUnary>(method: M, request: Request<M>, options: CallOptions, waitMs = 0): Promise<Response<M>> {
@@ -111,6 +123,11 @@ export class Calls {
     this.#session = new Session((await this.#exchange(SessionService.method.openSession, {}, deadline)).sessionId);
   }
 
+  #overtime({ name }: DescMethodUnary, requestBytes: number): Overtime {
+    if (!this.#allowsOvertime) return { requestMs: 0, responseMs: 0 };
+    return { requestMs: requestBytes / SLOW_LINK_BYTES_PER_MS, responseMs: PAGES.has(name) ? PAGE_BYTES_MAX / SLOW_LINK_BYTES_PER_MS : 0 };
+  }
+
   /** Repeats a request until it succeeds, is refused, or the deadline passes. */
   async #exchange<M extends DescMethodUnary>(
     method: M, request: Request<M>, deadline: number, signal?: AbortSignal, hasKey = false,
@@ -118,13 +135,14 @@ export class Calls {
     const { transport } = this;
     const body = toBinary(method.input, create<M['input']>(method.input, request));
     const writes = 'request' in method.input.field;
+    const overtime = this.#overtime(method, body.length);
     let maybeApplied = false;
     let previous: Failure | undefined;
     try {
       for (let failures = 0; ; failures++) {
         const node = transport.current;
         try {
-          return fromBinary<M['output']>(method.output, await transport.unary(node, method, body, deadline, signal));
+          return fromBinary<M['output']>(method.output, await transport.unary(node, method, body, deadline, overtime, signal));
         } catch (failure) {
           if (!(failure instanceof Failure)) throw failure;
           previous = failure.after(previous);

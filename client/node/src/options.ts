@@ -25,7 +25,10 @@ export interface ClientOptions {
   password?: string;
   /** Default: no encryption. */
   tls?: TlsOptions;
-  /** The time limit of a call with all its retries, or of each page. It should exceed a failover. Default: 10,000. */
+  /**
+   * The time limit of a call with all its retries, or of each page. It should exceed a failover.
+   * Default: 10,000, plus the time that a large request or page needs on a link of 1 Mbit/s.
+   */
   timeoutMs?: number;
 }
 
@@ -34,7 +37,7 @@ export interface Settings {
   addresses: string[];
   authorization?: string;
   tls?: Certificates;
-  timeoutMs: number;
+  timeoutMs?: number;
 }
 
 const DEFAULT_PORT = 7420;
@@ -65,14 +68,14 @@ export function optionsFromEnv(): ClientOptions {
 
 export function toSettings(options: ClientOptions): Settings {
   check.object('options', options, ['endpoints', 'user', 'password', 'tls', 'timeoutMs']);
-  const { endpoints = '127.0.0.1', tls, timeoutMs = 10_000 } = options;
+  const { endpoints = '127.0.0.1', tls, timeoutMs } = options;
   const listed = typeof endpoints === 'string' ? endpoints.split(',') : check.list('endpoints', endpoints);
   if (listed.length === 0) throw invalid('endpoints', 'at least one is needed');
   return {
     addresses: [...new Set(listed.map(toAddress))],
     authorization: toAuthorization(options),
     tls: tls === undefined ? undefined : new Certificates(tls),
-    timeoutMs: check.integer('timeoutMs', timeoutMs, 1, check.TIMER_MS_MAX),
+    timeoutMs: timeoutMs === undefined ? undefined : check.integer('timeoutMs', timeoutMs, 1, check.TIMER_MS_MAX),
   };
 }
 

@@ -1,7 +1,7 @@
 // The choice of a node, and single attempts of calls.
 
 import type { DescMethod } from '@bufbuild/protobuf';
-import { Metadata, type ClientDuplexStream } from '@grpc/grpc-js';
+import { Metadata, status, type ClientDuplexStream } from '@grpc/grpc-js';
 import { Connection } from './connection.js';
 import { asBuffer } from './convert.js';
 import { ClosedError } from './errors.js';
@@ -11,6 +11,15 @@ import { onAbort, throwIfAborted } from './signals.js';
 
 /** How long a node that failed is not preferred as the leader. The client may reach it only through the others. */
 const AVOID_MS = 30_000;
+/** The time between two checks whether a late response still arrives. */
+const OVERTIME_CHECK_MS = 1000;
+
+/** How much longer than its deadline an attempt may take, because of a slow link. */
+export interface Overtime {
+  requestMs: number;
+  /** It applies only while data arrives. */
+  responseMs: number;
+}
 
 export type Duplex = ClientDuplexStream<Uint8Array, Buffer>;
 
@@ -37,22 +46,31 @@ export class Transport {
   }
 
   /** Makes one attempt until `deadline`, a time of `performance.now`. Throws Failure; before sending, also as `checkActive`. */
-  async unary(node: Connection, method: DescMethod, request: Uint8Array, deadline: number, signal?: AbortSignal): Promise<Buffer> {
+  async unary(
+    node: Connection, method: DescMethod, request: Uint8Array, deadline: number, overtime: Overtime, signal?: AbortSignal,
+  ): Promise<Buffer> {
     this.checkActive(signal);
     const client = await node.ready(deadline, signal);
     this.checkActive(signal);
     const leftMs = deadline - performance.now();
     if (leftMs <= 0) throw Failure.timeout('the time limit passed before the call was sent');
     return new Promise((resolve, reject) => {
-      const options = { deadline: Date.now() + Math.ceil(leftMs) };
+      const options = { deadline: Date.now() + Math.ceil(leftMs + overtime.requestMs + overtime.responseMs) };
       node.watch.begin(client, request.length);
       const call = client.makeUnaryRequest(pathOf(method), asBuffer, asBuffer, request, this.#metadata, options, (error, response) => {
         unsubscribe();
+        clearTimeout(timer);
         node.watch.end(request.length);
         if (error) reject(node.failureOf(error));
         else resolve(response!);
       });
       const unsubscribe = this.#onEnd(signal, () => call.cancel());
+      const checkArrival = (): void => {
+        if (node.watch.isReceiving) return void (timer = setTimeout(checkArrival, OVERTIME_CHECK_MS));
+        reject(node.failureOf({ code: status.DEADLINE_EXCEEDED, details: 'no response arrived in time', metadata: new Metadata() }));
+        call.cancel();
+      };
+      let timer = overtime.responseMs > 0 ? setTimeout(checkArrival, leftMs) : undefined;
       // A follower that has forwarded the call names the leader, where calls are faster.
       call.on('metadata', (headers: Metadata) => this.#prefer(headers.get('millstream-leader')[0]));
     });

@@ -17,6 +17,8 @@ const ASK_MS = 1000;
 const MUTE_MS = 4000;
 /** Half of 1 Mbit/s. If requests take longer than at this rate, the connection is broken. */
 const SLOW_LINK_BYTES_PER_MS = 60;
+/** More than this in a tick is not just pings and heartbeats. */
+const RECEIVING_BYTES = 1024;
 const HEALTH_CHECK = '/grpc.health.v1.Health/Check';
 /** Limits the number of unanswered health checks. */
 const CHECK_MS = 60_000;
@@ -41,9 +43,15 @@ export class Watch {
   #silentMs = 0;
   #missingMs = 0;
   #muteMs = 0;
+  #receivedAt = -Infinity;
 
   /** `openSecond` returns a client with its own connection to the same address. */
   constructor(private readonly openSecond: () => Client) {}
+
+  /** Whether a response may be on its way over a slow link. */
+  get isReceiving(): boolean {
+    return performance.now() - this.#receivedAt < SILENCE_MS;
+  }
 
   /** Adds a new connection of the channel. */
   add(socket: Socket): void {
@@ -87,6 +95,7 @@ export class Watch {
     this.#silentMs = hasRead ? 0 : this.#silentMs + TICK_MS;
     this.#missingMs = hasRead ? 0 : this.#missingMs + TICK_MS;
     this.#muteMs = bytes.written === this.#bytes.written ? this.#muteMs + TICK_MS : 0;
+    if (bytes.read - this.#bytes.read > RECEIVING_BYTES) this.#receivedAt = performance.now();
     this.#bytes = bytes;
     if (this.#missingMs >= SILENCE_MS) return this.#giveUp();
     if (this.#missingMs >= ASK_MS && this.#silentMs <= this.#uploadMs) this.#askOnSecond();
