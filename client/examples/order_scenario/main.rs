@@ -3,7 +3,10 @@
 //! ```text
 //! order_scenario produce HOST:PORT[,HOST:PORT...] STREAM    appends each line of the input, and prints its id
 //! order_scenario work HOST:PORT[,HOST:PORT...] STREAM       prints each order that the group `billing` has billed
+//! order_scenario contract ROLE STREAM [NUMBER...]           the program for the contract of workers
 //! ```
+
+mod contract;
 
 use std::error::Error;
 use std::time::Duration;
@@ -15,6 +18,11 @@ const USAGE: &str = "usage: order_scenario produce|work HOST:PORT[,HOST:PORT...]
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn Error>> {
     let arguments: Vec<String> = std::env::args().collect();
+    if let [_, first, rest @ ..] = arguments.as_slice()
+        && first == "contract"
+    {
+        return contract::run(rest).await.map_err(|error| error.to_string().into());
+    }
     let [_, role, endpoints, stream] = arguments.as_slice() else { return Err(USAGE.into()) };
     let client = Client::connect(ClientOptions::new(endpoints.split(',')))?.with_deadline(Duration::from_secs(60));
     match role.as_str() {

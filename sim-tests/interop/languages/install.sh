@@ -56,3 +56,12 @@ install_java() {
   export JAVA_TOOL_OPTIONS='-XX:TieredStopAtLevel=1 -XX:+UseSerialGC'
   export JARS=$folder/usr/share/java
 }
+
+# HAProxy 2.6 and nginx 1.22. Their packages are unpacked, not installed: they would start services.
+install_proxies() {
+  local folder
+  unpack_debian bookworm haproxy liblua5.3-0 libopentracing-c-wrapper0 libopentracing1 nginx
+  PATH=$folder/usr/sbin:$PATH
+  LD_LIBRARY_PATH=$folder/usr/lib/$(uname -m)-linux-gnu${LD_LIBRARY_PATH:+:$LD_LIBRARY_PATH}
+  export LD_LIBRARY_PATH
+}

@@ -3,30 +3,40 @@
 # replaced by a transfer, and stopped. Prints the longest append during each fault. The languages run at the same time, so select
 # one to measure it. Further tests put the programs behind one address, and switch them to another site.
 #
-# Usage: sim-tests/interop/languages/run.sh [PART...]     default: all parts
+# Usage: sim-tests/interop/languages/run.sh [PART...] [--clients=LIST] [--rows=LIST]     default: all parts
 #   rust, python, typescript    the libraries
 #   go, java, node              the examples with generated stubs and proto/service_config.json
 #   c-core                      the same with grpcio
 #   proto                       code generation with protoc and buf; the methods of the service config
 #   protocol                    gzip, the reason trailer, and the requests in docs/grpc.md
 #   secure                      grpcio and grpc-js with TLS and a user; sessions and error details with plain stubs
+#   contract                    docs/reference/workers.md and docs/networks.md with five clients; prints a table
+#     --clients=LIST            some of rust,python,node,cli,stubs
+#     --rows=LIST               some rows of that table, such as killed,nginx
 #
-# go, java and proto need micromamba and Debian 12 or newer. Elsewhere they are skipped, and the exit code is 77.
+# go, java, proto and contract need micromamba and Debian 12 or newer. Elsewhere they are skipped, and the exit code is 77.
 set -euo pipefail
 
 suite=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
-parts=(rust python typescript go java node c-core proto protocol secure)
+parts=(rust python typescript go java node c-core proto protocol secure contract)
+selected=() clients=rust,python,node,cli,stubs rows=
 usage() { sed -n '2,/^set /s/^# \?//p' "${BASH_SOURCE[0]}"; }
 for part; do
   if [[ $part == -h || $part == --help ]]; then
     usage
     exit
+  elif [[ $part =~ ^--clients=((rust|python|node|cli|stubs)(,|$))+$ ]]; then
+    clients=${part#*=}
+  elif [[ $part == --rows=* ]]; then
+    rows=${part#*=}
   elif ! grep --quiet --line-regexp --fixed-strings -- "$part" <(printf '%s\n' "${parts[@]}"); then
     printf 'error: unknown part %s; there are %s\n' "$part" "${parts[*]}" >&2
     exit 2
+  else
+    selected+=("$part")
   fi
 done
-(($# == 0)) || mapfile -t parts < <(printf '%s\n' "$@" | sort -u)
+((${#selected[@]} == 0)) || mapfile -t parts < <(printf '%s\n' "${selected[@]}" | sort -u)
 
 # find_node reads requirements-node.txt in this folder.
 here=$suite/../redis
@@ -66,7 +76,7 @@ prepare() {
     python) command=("$python" "$suite/programs/with_library.py") ;;
     c-core) command=("$python" "$suite/programs/with_c_core.py") ;;
     typescript)
-      install_node_package "$work/typescript"
+      [[ -d $work/typescript ]] || install_node_package "$work/typescript"
       cp "$suite/programs/with_library.mjs" "$work/typescript"
       command=(node "$work/typescript/with_library.mjs")
       ;;
@@ -100,7 +110,38 @@ prepare() {
       install_java
       install_node_tools
       ;;
+    contract) prepare_contract ;;
   esac
+}
+
+# Installs the proxies and the workers of 0.5.0, and writes the command of each client to $work/contract-CLIENT.words.
+prepare_contract() {
+  local programs=$suite/contract/programs old=$work/0.5.0
+  install_proxies
+  mkdir "$old"
+  git -C "$CLUSTER_ROOT" archive d0dfd138 proto client/{python/src,examples/consume-node} client/interop/languages/programs |
+    tar --extract --directory="$old"
+  node_copy "$old/client/examples/consume-node" "$old/client/examples/node"
+  if [[ $clients == *node* ]]; then
+    [[ -d $work/typescript ]] || install_node_package "$work/typescript"
+    cp "$programs/with_node.mjs" "$work/typescript"
+  fi
+  printf '%s\n' "$(cluster_binary examples/order_scenario)" contract >"$work/contract-rust.words"
+  printf '%s\n' "$python" "$programs/with_python.py" >"$work/contract-python.words"
+  printf '%s\n' node "$work/typescript/with_node.mjs" >"$work/contract-node.words"
+  printf '%s\n' sh "$programs/with_cli.sh" >"$work/contract-cli.words"
+  printf '%s\n' "$python" "$programs/with_stubs.py" >"$work/contract-stubs.words"
+}
+
+# Runs Python with these arguments. After a failure, the script goes on, and ends with 1.
+run_tests() {
+  LANGUAGES_WORK=$work MILLSTREAM_NODE=$(cluster_binary millstream-node) PYTHONDONTWRITEBYTECODE=1 PATH=$(cluster_binary ''):$PATH \
+    PYTHONPATH=$suite:$suite/../common:$suite/../failover:$CLUSTER_ROOT/client/python/src \
+    timeout 900 "$python" -W ignore::ResourceWarning "$@" </dev/null &
+  tests_pid=$!
+  wait "$tests_pid" || result=1
+  kill -KILL -- "-$tests_pid" 2>/dev/null || true
+  tests_pid=
 }
 
 cluster_build --example order_scenario
@@ -114,7 +155,7 @@ ln -s "$CLUSTER_ROOT/proto" "$work/proto"
 tests=(test_checker)
 result=0
 for part in "${parts[@]}"; do
-  if [[ $part =~ ^(go|java|proto)$ ]] && ! can_install_compilers; then
+  if [[ $part =~ ^(go|java|proto|contract)$ ]] && ! can_install_compilers; then
     cluster_say "skipped: $part, which needs micromamba and Debian 12 or newer"
     result=77
     continue
@@ -125,9 +166,6 @@ for part in "${parts[@]}"; do
 done
 if compgen -G "$work/*.command" >/dev/null; then tests+=(test_examples test_moves test_scenario); fi
 
-LANGUAGES_WORK=$work MILLSTREAM_NODE=$(cluster_binary millstream-node) PYTHONDONTWRITEBYTECODE=1 \
-  PYTHONPATH=$suite:$suite/../common:$suite/../failover:$CLUSTER_ROOT/client/python/src \
-  timeout 900 "$python" -W ignore::ResourceWarning -m unittest --verbose "${tests[@]}" </dev/null &
-tests_pid=$!
-wait "$tests_pid"
+run_tests -m unittest --verbose "${tests[@]}"
+if [[ ${tests[*]} == *test_contract* ]]; then run_tests "$suite/contract/suite.py" --clients="$clients" --rows="$rows"; fi
 exit "$result"
