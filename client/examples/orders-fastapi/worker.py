@@ -19,4 +19,4 @@ if __name__ == "__main__":
     with Client() as client:
         client.create_group(ORDERS, GROUP, exist_ok=True)
         client.set_policy(ORDERS, GROUP, POLICY)
-        Consumer(client, ORDERS, GROUP, bill, concurrency=8).run()
+        Consumer(client, ORDERS, GROUP, bill, concurrency=8, handler_timeout=60).run()

@@ -35,6 +35,22 @@ class Keys(Case):
         self.assertRaises(m.AlreadyExistsError, self.client.append, self.dead, {"n": 0}, key=self.stream)
         self.assertEqual(self.numbers(), [0])
 
+    def test_a_repeated_request_key_is_reported_also_after_a_deletion(self) -> None:
+        for key, guard in [(self.stream, None), (self.dead, "0-0")]:
+            results = []
+            for _ in range(2):
+                self.client.delete_stream(self.stream)
+                results.append(self.client.append_once(self.stream, {"n": 0}, request_key=key, if_last_id=guard))
+            self.assertEqual((results, self.numbers()), ([m.Appended(results[0].id, False), m.Appended(results[0].id, True)], []))
+
+    def test_idempotency_keys_are_remembered_within_the_window(self) -> None:
+        self.client.set_idempotency_window(self.stream, duration=3600, max_keys=2)
+        keys = ["a", "a", "b", "c", "a", None, None]
+        results = [self.client.append_once(self.stream, {"n": 0}, producer="p", idempotency_key=key) for key in keys]
+        self.assertEqual([result.duplicate for result in results], [False, True, False, False, False, False, True])
+        for wrong in [{}, {"request_key": "k", "producer": "p"}, {"request_key": "k", "idempotency_key": "k"}, {"producer": 7}]:
+            self.assertRaises(m.InvalidArgumentError, self.client.append_once, self.stream, {"n": 0}, **wrong)
+
     def test_a_restarted_producer_repeats_more_keys_than_a_stream_keeps(self):
         for count in (120, 130):
             with m.Producer(self.connect(), self.stream) as producer:

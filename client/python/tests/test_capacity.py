@@ -77,28 +77,22 @@ class FullStreams(Case):
         self.assertIsInstance(results[2].exception(0), m.StreamFullError)
         self.assertEqual(self.numbers(), [0])
 
-    async def test_a_result_uses_up_no_delivery(self) -> None:
+    async def test_the_wait_of_a_result_is_beyond_the_time_limit_and_ends_with_a_release(self) -> None:
         output = f"{self.stream}:output"
         self.client.append(output, {"n": -1})
         self.client.set_capacity(output, m.Capacity(max_length=1))
-        self.set_policy(lease=2, max_deliveries=1, dead_letter_stream=self.dead)
+        self.set_policy()
         self.fill(1)
-        counts: list[int] = []
+        seen: list[m.Delivery] = []
 
         async def copy(delivery: m.Delivery) -> m.Result:
-            counts.append(delivery.delivery_count)
+            seen.append(delivery)
             return m.Result().append(output, delivery.fields)
 
-        first, second = (m.AsyncConsumer(self.connect_async(timeout=2), self.stream, "g", copy) for _ in range(2))
-        running = asyncio.create_task(first.run())
-        await eventually(lambda: counts)
-        first.stop()
+        consumer = m.AsyncConsumer(self.connect_async(), self.stream, "g", copy, handler_timeout=0.1)
+        running = asyncio.create_task(consumer.run())
+        await eventually(lambda: seen)
+        await asyncio.sleep(0.5)
+        consumer.stop()
         await running
-        running = asyncio.create_task(second.run())
-        # Longer than the lease and the time limit.
-        await asyncio.sleep(3)
-        self.client.set_capacity(output, None)
-        await eventually(lambda: not self.client.pending(self.stream, "g"))
-        second.stop()
-        await running
-        self.assertEqual((counts, self.info().failed, self.client.info(output).length), ([1, 1], 0, 2))
+        self.assertEqual((len(seen), self.info().failed, self.info().ready), (1, 0, 1))

@@ -86,6 +86,11 @@ class Calls(Case):
         self.client.set_policy(self.stream, "g", None)
         self.assertEqual((self.info().policy, self.info().paused), (None, False))
 
+    def test_the_warnings_about_a_policy_are_logged(self) -> None:
+        with self.assertLogs("millstream", "WARNING") as logs:
+            self.set_policy(max_deliveries=3, dead_letter_stream=self.dead)
+        self.assertIn("backoff", logs.output[0])
+
     def test_settle_accepts_only_the_deliveries_of_the_consumer(self):
         self.set_policy()
         first, second = self.fill(2)

@@ -27,6 +27,7 @@ from ._producer import AsyncProducer
 from ._result import Result
 from ._types import (
     Action,
+    Appended,
     Backoff,
     Capacity,
     CapacityInfo,
@@ -51,6 +52,7 @@ __all__ = [
     "AccessDeniedError",
     "Action",
     "AlreadyExistsError",
+    "Appended",
     "AsyncClient",
     "AsyncConsumer",
     "AsyncProducer",

@@ -66,6 +66,8 @@ class Client:
 
     close = _blocking(AsyncClient.close)
     append = _blocking(AsyncClient.append)
+    append_once = _blocking(AsyncClient.append_once)
+    set_idempotency_window = _blocking(AsyncClient.set_idempotency_window)
     range = _blocking(AsyncClient.range)
     read = _blocking(AsyncClient.read)
     trim = _blocking(AsyncClient.trim)

@@ -2,6 +2,7 @@
 
 import asyncio
 import logging
+import math
 import time
 from collections.abc import AsyncIterator, Iterable, Iterator, Sequence
 from datetime import datetime
@@ -15,6 +16,7 @@ from ._failure import pauses
 from ._options import Options
 from ._transport import Transport
 from ._types import (
+    Appended,
     Capacity,
     CapacityInfo,
     Delivery,
@@ -104,23 +106,77 @@ class AsyncClient:
     ) -> EntryId:
         """Appends an entry, and creates a missing stream. With `max_length`, it then trims the stream to that length.
 
-        For at least 5 minutes, a call with the same `key` (1 to 1,024 bytes) has the first call's result, or raises
-        AlreadyExistsError if its arguments differ. A user's keys cover all streams.
+        `key` is a request key of 1 to 1,024 bytes. For at least 5 minutes, a call with the same key has the first call's result,
+        or raises AlreadyExistsError if its arguments differ. A user's keys cover all streams. `append_once` reports repetitions.
 
         With `if_last_id`, it raises ConflictError unless that is the stream's last id; "0-0" means that it never had an entry.
         The user then also needs the permissions `multi` and `watch`. Both options need version 0.5.0 on all nodes.
         """
         with encoding():
-            request: streams.AppendRequest | batches.BatchRequest
-            request = append = convert.to_append(stream, fields, max_length)
-            if if_last_id is not None:
-                guard = batches.Guard(stream=stream, last_id=convert.to_id(if_last_id))
-                request = batches.BatchRequest(operations=[batches.BatchOperation(append=append)], guards=[guard])
-            if key is not None:
-                request.request.key = convert.check_key(key)
+            append = convert.to_append(stream, fields, max_length)
+            request_key = None if key is None else convert.check_key(key)
+        return convert.from_id((await self._append(append, request_key, if_last_id)).id)
+
+    async def append_once(
+        self,
+        stream: str,
+        fields: Fields,
+        *,
+        request_key: str | None = None,
+        producer: str | bytes | None = None,
+        idempotency_key: str | bytes | None = None,
+        max_length: int | None = None,
+        if_last_id: EntryId | str | None = None,
+    ) -> Appended:
+        """Like `append`, but needs either `request_key` or `producer`, and tells whether the entry was appended before.
+
+        `request_key` is the `key` of `append`. Nodes before 0.6.0 do not report its repetition.
+
+        With `producer`, nothing is appended if that producer has used `idempotency_key` within the stream's window, or without a
+        key has appended the same fields. See `set_idempotency_window`.
+        """
+        if (request_key is None) == (producer is None):
+            raise invalid("key", "exactly one of request_key and producer is needed")
+        if producer is None and idempotency_key is not None:
+            raise invalid("idempotency_key", "needs a producer")
+        with encoding():
+            append = convert.to_append(stream, fields, max_length)
+            if producer is not None:
+                convert.set_idempotency(append.idempotency, producer, idempotency_key)
+            if request_key is not None:
+                convert.check_key(request_key, "request_key")
+        response = await self._append(append, request_key, if_last_id)
+        return Appended(convert.from_id(response.id), response.duplicate)
+
+    async def _append(
+        self, append: streams.AppendRequest, request_key: str | None, if_last_id: EntryId | str | None
+    ) -> streams.AppendResponse:
+        request: streams.AppendRequest | batches.BatchRequest = append
+        if if_last_id is not None:
+            with encoding():
+                guard = batches.Guard(stream=append.stream, last_id=convert.to_id(if_last_id))
+            request = batches.BatchRequest(operations=[batches.BatchOperation(append=append)], guards=[guard])
+        if request_key is not None:
+            request.request.key = request_key
         if request is append:
-            return convert.from_id((await self.call(request, streams.AppendResponse)).id)
-        return convert.from_id((await self.call(request, batches.BatchResponse)).results[0].append.id)
+            return await self.call(request, streams.AppendResponse)
+        batch = await self.call(request, batches.BatchResponse)
+        batch.results[0].append.duplicate |= batch.receipt.repeated
+        return batch.results[0].append
+
+    async def set_idempotency_window(self, stream: str, *, duration: float, max_keys: int) -> None:
+        """Lets a stream remember idempotency keys for `duration` (up to a day), and `max_keys` (up to 10,000) of each producer.
+
+        The defaults are 100 s and 100 keys. A change discards the remembered keys. It creates a missing stream.
+        """
+        with encoding():
+            request = streams.ConfigureStreamRequest(
+                stream=stream,
+                create_stream=True,
+                idempotency_duration_s=math.ceil(convert.check_seconds("duration", duration)),
+                idempotency_keys_max=max_keys,
+            )
+        await self.call(request, streams.ConfigureStreamResponse)
 
     async def range(
         self,
@@ -333,7 +389,7 @@ class AsyncClient:
             await self._require("policy", "0.5.0")
         elif policy is not None and any(option >= delivery.POLICY_OPTION_JITTER for option in convert.options_of(policy)):
             await self._require("policy", "0.4.0")
-        await self.call(request, delivery.SetPolicyResponse)
+        await self._set_policy(request)
 
     async def update_policy(self, stream: str, group: str, changes: Policy | None = None, *, remove: Iterable[str] = ()) -> None:
         """Sets the options that `changes` has, removes those named in `remove`, such as "filter", and keeps the others.
@@ -345,7 +401,11 @@ class AsyncClient:
             update = convert.to_update(changes, remove)
             request = delivery.SetPolicyRequest(stream=stream, group=group, policy=convert.to_policy(changes), update=update)
         await self._require("update", "0.5.0" if delivery.POLICY_OPTION_MAX_IN_FLIGHT_PER_TENANT in update else "0.4.0")
-        await self.call(request, delivery.SetPolicyResponse)
+        await self._set_policy(request)
+
+    async def _set_policy(self, request: delivery.SetPolicyRequest) -> None:
+        for warning in (await self.call(request, delivery.SetPolicyResponse)).warnings:
+            log.warning("the policy of the group %r of %r: %s", request.group, request.stream, warning)
 
     async def _require(self, field: str, version: str) -> None:
         """Refuses `field` if the node is older than `version`: it would ignore what it does not know, and store another policy.
@@ -438,15 +498,11 @@ class AsyncClient:
     ) -> Scheduled:
         """Like `schedule`, unless `producer` has scheduled an entry with this key, or without a key one with these fields.
 
-        The key is remembered until the stream's idempotency duration after the entry is due. Nodes before 0.4.0 ignore it.
+        This idempotency key is remembered for the stream's window after the entry is due. Nodes before 0.4.0 ignore it.
         """
         with encoding():
             request = convert.to_schedule(stream, fields, delay, at)
-            request.idempotency.producer_id = convert.to_bytes(producer)
-            if key is None:
-                request.idempotency.from_fields = True
-            else:
-                request.idempotency.key = convert.to_bytes(key)
+            convert.set_idempotency(request.idempotency, producer, key)
         response = await self.call(request, delivery.ScheduleResponse)
         return Scheduled(convert.from_id(response.ticket), response.duplicate)
 

@@ -239,7 +239,8 @@ class AsyncConsumer:
                     if self._closing:
                         return
                     if "needs a policy with a lease" in str(failure):
-                        failure.add_hint(f"call set_policy({self._start.stream!r}, {self._start.group!r}, Policy(lease=30)) first")
+                        start = self._start
+                        failure.add_hint(f"call set_policy({start.stream!r}, {start.group!r}, Policy(lease=30)) first")
                     if self._call is not None:
                         first_deadline, delays, began = None, pauses(), time.monotonic()
                     self._transport.add_cause(failure, began)

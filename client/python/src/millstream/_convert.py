@@ -117,11 +117,21 @@ def to_append(stream: str, fields: Fields, max_length: int | None = None) -> str
     return streams.AppendRequest(stream=stream, fields=to_fields(fields), trim=trim)
 
 
-def check_key(key: str) -> str:
+def check_key(key: str, field: str = "key") -> str:
     # In a request, an empty key cannot be distinguished from none.
     if not isinstance(key, str) or not 1 <= len(key.encode()) <= KEY_BYTES_MAX:
-        raise invalid("key", f"must be text of 1 to {KEY_BYTES_MAX} bytes")
+        raise invalid(field, f"must be text of 1 to {KEY_BYTES_MAX} bytes")
     return key
+
+
+def set_idempotency(
+    message: streams.Idempotency | delivery.ScheduleIdempotency, producer: str | bytes, key: str | bytes | None
+) -> None:
+    message.producer_id = to_bytes(producer)
+    if key is None:
+        message.from_fields = True
+    else:
+        message.key = to_bytes(key)
 
 
 def to_id(entry_id: EntryId | str) -> common.EntryId:

@@ -63,7 +63,7 @@ class NotFoundError(RefusedError):
 
 
 class AlreadyExistsError(RefusedError):
-    """The group exists, or the idempotency key belongs to another entry or request."""
+    """The group exists, or the request key belongs to another request, or the idempotency key to another entry."""
 
 
 class ConflictError(RefusedError):

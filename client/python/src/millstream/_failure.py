@@ -65,7 +65,7 @@ class Failure(Exception):
         # Only this text tells that gRPC had no connection. If it changes, more outcomes count as unknown.
         self.not_connected = not info.reason and details.startswith("failed to connect to all addresses")
         if self.reason is Reason.UNSPECIFIED and _TOO_LARGE.search(details):
-            super().__init__(f"{address}: a proxy refused the request as too large (HTTP 413); raise its limit for request bodies")
+            super().__init__(f"{address}: a proxy refused the request as too large (HTTP 413); raise its limit for bodies")
             self.reason, self.retryable, self.no_side_effects = Reason.LIMIT_EXCEEDED, False, True
         elif self.reason is Reason.UNSPECIFIED:
             super().__init__(f"{address}: {code.name}: {details}")

@@ -273,6 +273,17 @@ class Settlement:
 
 
 @dataclass(frozen=True)
+class Appended:
+    """The result of `append_once`. If `duplicate` is true, the key was used before, and `id` is that of the first attempt.
+
+    That attempt may be one of the library's own, whose answer was lost. Its entry may have been deleted since.
+    """
+
+    id: EntryId
+    duplicate: bool
+
+
+@dataclass(frozen=True)
 class Scheduled:
     """The result of `schedule_once`. If `duplicate` is true, nothing was scheduled, and the ticket is that of the first call."""
 
