@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/backoff"
 	"google.golang.org/grpc/credentials/insecure"
 	_ "google.golang.org/grpc/health" // Enables the health checks of the service config.
 	"google.golang.org/grpc/keepalive"
@@ -23,7 +24,10 @@ func connect(addresses []string) (*grpc.ClientConn, error) {
 	}
 	nodes := manual.NewBuilderWithScheme("nodes")
 	nodes.InitialState(state)
-	return grpc.NewClient("nodes:///localhost", grpc.WithResolvers(nodes),
+	// By default, the channel waits up to two minutes before it connects again.
+	reconnect := grpc.ConnectParams{Backoff: backoff.DefaultConfig, MinConnectTimeout: 20 * time.Second}
+	reconnect.Backoff.MaxDelay = time.Second
+	return grpc.NewClient("nodes:///localhost", grpc.WithResolvers(nodes), grpc.WithConnectParams(reconnect),
 		grpc.WithTransportCredentials(insecure.NewCredentials()),
 		grpc.WithDefaultServiceConfig(serviceConfig),
 		// By default, a request of more than 256 KiB is not retried.

@@ -15,7 +15,7 @@ import (
 )
 
 // bill simulates a payment: an order that ends with "declined" always fails, and one that ends with "busy" fails once.
-func bill(leased *pb.LeasedEntry) error {
+func bill(_ context.Context, leased *pb.LeasedEntry) error {
 	for _, field := range leased.Entry.Fields {
 		if string(field.Name) != "order" {
 			continue

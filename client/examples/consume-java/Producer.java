@@ -1,6 +1,6 @@
 import static com.google.protobuf.ByteString.copyFromUtf8;
 
-import io.grpc.Channel;
+import io.grpc.ManagedChannel;
 import io.grpc.Status;
 import io.grpc.StatusRuntimeException;
 import millstream.v1.Common.EntryId;
@@ -11,7 +11,7 @@ import millstream.v1.StreamServiceOuterClass.AppendRequest;
 
 final class Producer {
   /** Appends an order and returns its id. A repetition within 5 minutes returns the same id and appends nothing. */
-  static EntryId produce(Channel channel, String stream, String order) {
+  static EntryId produce(ManagedChannel channel, String stream, String order) {
     var request = AppendRequest.newBuilder()
         .setStream(stream)
         .addFields(Field.newBuilder().setName(copyFromUtf8("order")).setValue(copyFromUtf8(order)))
@@ -22,6 +22,8 @@ final class Producer {
       try {
         return StreamServiceGrpc.newBlockingStub(channel).append(request.build()).getId();
       } catch (StatusRuntimeException error) {
+        // Otherwise, the channel waits up to two minutes before it connects again.
+        channel.resetConnectBackoff();
         if (call == 3 || error.getStatus().getCode() != Status.Code.UNAVAILABLE) {
           throw error;
         }

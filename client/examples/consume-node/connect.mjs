@@ -21,6 +21,8 @@ export function connect(service, endpoints) {
     'grpc.max_receive_message_length': 64 << 20,
     // By default, a request of more than 1 MiB is not retried.
     'grpc.per_rpc_retry_buffer_size': 16 << 20,
+    // By default, the channel waits up to two minutes before it connects again.
+    'grpc.max_reconnect_backoff_ms': 1000,
     // Pings detect a frozen node.
     'grpc.keepalive_time_ms': 2000,
     'grpc.keepalive_timeout_ms': 2000,
