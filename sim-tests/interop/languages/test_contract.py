@@ -11,5 +11,4 @@ class Manual(unittest.TestCase):
         pages = [ROOT / "README.md", *ROOT.glob("docs/**/*.md"), *ROOT.glob("client/README.md"), *ROOT.glob("client/*/README.md")]
         examples = [(page, code) for page in pages for code in re.findall(r"(?ms)^```\w*\n(.*?)^```", page.read_text())]
         limit = r"(--max-deliveries[ =]|MAXDELIVERIES |max_deliveries ?= ?(Some\()?|maxDeliveries: )(?!1\b)\d"
-        found = [str(page.relative_to(ROOT)) for page, code in examples if re.search(limit, code) and "backoff" not in code.lower()]
-        self.assertEqual(found, [])
+        self.assertEqual([page for page, code in examples if re.search(limit, code) and "backoff" not in code.lower()], [])

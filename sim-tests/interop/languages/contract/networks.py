@@ -23,7 +23,7 @@ def slow_link(trial):
     variables = {"MILLSTREAM_ENDPOINTS": link.endpoint, "SLOW_LINK": "1"}
     trial.run("send", 1, LARGEST, 30, **variables).succeed()
     equal([len(fields["body"]) for _, fields in trial.redis.xrange(trial.stream)], [LARGEST], "the stored bodies")
-    equal([line.text for line in trial.run("read", 30, **variables).succeed().output], [str(LARGEST)], "the bodies that were read")
+    equal([line.text for line in trial.run("read", 30, **variables).succeed().output], [str(LARGEST)], "the read bodies")
     check(all(LARGEST < count < 1.1 * LARGEST for count in link.passed.values()), f"the entry has not passed once: {link.passed}")
 
 
@@ -138,7 +138,8 @@ def old_worker(trial):
     if trial.client not in commands:
         raise NotApplicable("only the Python library and the example for plain Node.js are tested; they need no build")
     trial.create_group(lease=30)
-    worker = trial.start([*commands[trial.client], "work", trial.nodes.endpoints, trial.stream], PYTHONPATH=f"{old}/client/python/src")
+    command = [*commands[trial.client], "work", trial.nodes.endpoints, trial.stream]
+    worker = trial.start(command, PYTHONPATH=f"{old}/client/python/src")
     trial.add("first", order="1 tea")
     trial.expect_success(worker)
     # The time of two heartbeats.

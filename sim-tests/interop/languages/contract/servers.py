@@ -21,11 +21,12 @@ PROXY_TIMEOUT = 8
 
 
 class Nodes:
-    """A cluster, by default of one node: on a loaded machine, an election would distort the times. `redis` is a client of node 1."""
+    """A cluster, by default of one node: an election would distort the times. `redis` is a client of node 1."""
 
     def __init__(self, stack, folder, count=1, flags=(), **redis_options):
         self._cluster, self._flags = launcher.Cluster(stack, folder, count), flags
-        self.port, self.endpoints = self._cluster.grpc_ports[1], ",".join(f"{HOST}:{p}" for p in self._cluster.grpc_ports.values())
+        self.port = self._cluster.grpc_ports[1]
+        self.endpoints = ",".join(f"{HOST}:{port}" for port in self._cluster.grpc_ports.values())
         self.http_ports = {node: free_port() for node in self._cluster.ids}
         self.processes = {}
         options = {"protocol": 2, "decode_responses": True, "socket_timeout": 60, "retry": Retry(NoBackoff(), 0)}

@@ -1,17 +1,22 @@
 """A trial is one row of the contract with one client. It has a stream of its own, with the group `billing`.
 
-Each client has a program in `programs`. It connects as the variables MILLSTREAM_* say, and writes what its library reports to stderr.
-Times are seconds.
+Each client has a program in `programs`. It connects as the variables MILLSTREAM_* say, and writes what its library reports to
+stderr. Times are seconds.
 
-  work STREAM CONCURRENCY PREFETCH LIMIT GRACE   consumes until SIGTERM, under a generated name. LIMIT 0: handlers have no time limit
+  work STREAM CONCURRENCY PREFETCH LIMIT GRACE   consumes until SIGTERM, under a generated name. LIMIT 0: no time limit
   send STREAM COUNT BYTES TIMEOUT                appends the job `sent` with a field `body`; more than one with a producer
   read STREAM TIMEOUT                            prints the size of the body of each entry
   policy STREAM                                  sets a policy with a limit of deliveries and no backoff
 
-The field `job` has a name and steps, separated by spaces. A handler prints `start NAME DELIVERY_COUNT BODY_BYTES`, performs the steps,
-and prints `done NAME`.
+The field `job` has a name and steps, separated by spaces. A handler prints `start NAME DELIVERY_COUNT BODY_BYTES`, performs the
+steps, and prints `done NAME`.
 
-  sleep=SECONDS   block=SECONDS (only Node.js)   wait=FILE (until it exists)   need=FILE (fails unless it exists)   crash   store=STREAM
+  sleep=SECONDS
+  block=SECONDS   blocks the event loop of Node.js
+  wait=FILE       waits until the file exists
+  need=FILE       fails unless the file exists
+  crash           ends the worker's process
+  store=STREAM    appends a result together with the acknowledgement
 """
 
 import os
@@ -176,7 +181,8 @@ class Trial:
         return [consumer["name"] for consumer in self.redis.xinfo_consumers(self.stream, "billing")]
 
     def dead_letters(self):
-        return [(fields["job"].split()[0], fields["dead-letter-reason"]) for _, fields in self.redis.xrange(f"{self.stream}:dead")]
+        letters = self.redis.xrange(f"{self.stream}:dead")
+        return [(fields["job"].split()[0], fields["dead-letter-reason"]) for _, fields in letters]
 
     def is_settled(self):
         [group] = self.redis.xinfo_groups(self.stream)

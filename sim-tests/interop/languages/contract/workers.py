@@ -19,11 +19,8 @@ def names(prefix, count):
 def rate(worker, begin, end):
     """Jobs per second. A job that overlaps the period counts in part, so a short period is not rounded to whole jobs."""
     spans = [(start.time, worker.ends[start.name]) for start in list(worker.starts) if start.time < end]
-    return sum(max(0, min(last, end) - max(first, begin)) / (last - first) for first, last in spans if first < last) / (end - begin)
-
-
-def wait_for_running_jobs(worker):
-    worker.wait_for_ends(*[start.name for start in list(worker.starts)])
+    jobs = sum(max(0, min(last, end) - max(first, begin)) / (last - first) for first, last in spans if first < last)
+    return jobs / (end - begin)
 
 
 def killed(trial):
@@ -46,7 +43,7 @@ def killed(trial):
     gate.touch()
     killed_at = time.monotonic()
     survivor.wait_for_ends(*held, seconds=40)
-    wait_for_running_jobs(survivor)
+    survivor.wait_for_ends(*[start.name for start in list(survivor.starts)])
     equal([pair for pair in survivor.deliveries if pair[0] in held], sorted((name, 2) for name in held), "the deliveries")
     returned_at = min(start.time for start in survivor.starts if start.name in held)
     ratio = rate(survivor, returned_at, max(survivor.ends[name] for name in held)) / rate(survivor, killed_at, returned_at)
@@ -155,7 +152,8 @@ def hang(trial):
 
     def age():
         with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(metrics, timeout=30) as page:
-            found = re.search(rf'(?m)^millstream_group_oldest_pending_seconds{{.*"{trial.stream}".*}} (\S+)', page.read().decode())
+            text = page.read().decode()
+        found = re.search(rf'(?m)^millstream_group_oldest_pending_seconds{{.*"{trial.stream}".*}} (\S+)', text)
         return float(found[1]) if found else 0
 
     metrics = f"http://{HOST}:{trial.nodes.http_ports[1]}/metrics"

@@ -1,6 +1,7 @@
 """Generated stubs on grpcio in the suite for the contract of workers; see ../trial.py.
 
-The worker follows the last section of docs/reference/workers.md, and does no more than that. SLOW_LINK selects its rule for slow links.
+The worker follows the last section of docs/reference/workers.md, and does no more than that. The variable SLOW_LINK selects
+its rule for slow links.
 """
 
 import base64
@@ -124,7 +125,8 @@ class Worker:
         ack = {"id": leased.entry.id, "token": leased.token, "action": "SETTLE_ACTION_ACK"}
         result = {"stream": stream, "fields": [{"name": b"job", "value": name.encode()}]}
         key = f"{self._names['stream']}/billing/{leased.entry.id.ms}-{leased.entry.id.seq}/{leased.token}"
-        batch = BatchRequest(operations=[{"settle": self._names | {"settlements": [ack]}}, {"append": result}], request={"key": key})
+        operations = [{"settle": self._names | {"settlements": [ack]}}, {"append": result}]
+        batch = BatchRequest(operations=operations, request={"key": key})
         while leased.token in self._unsettled:
             try:
                 BatchServiceStub(self._channel).Batch(batch, metadata=LOGIN)
@@ -159,7 +161,8 @@ def read(stream, timeout):
 
 
 def policy(stream):
-    request = SetPolicyRequest(stream=stream, group="billing", policy={"max_deliveries": 5, "dead_letter_stream": f"{stream}:dead"})
+    options = {"max_deliveries": 5, "dead_letter_stream": f"{stream}:dead"}
+    request = SetPolicyRequest(stream=stream, group="billing", policy=options)
     with connect() as channel:
         print(*DeliveryServiceStub(channel).SetPolicy(request).warnings, file=sys.stderr)
 
