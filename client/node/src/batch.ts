@@ -30,8 +30,8 @@ export class Batch {
   }
 
   /** Its result is the id. */
-  append(stream: string, fields: Fields, options: Pick<AppendOptions, 'maxLength' | 'idempotency'> = {}): this {
-    const { maxLength, idempotency } = check.object('options', options, ['maxLength', 'idempotency']);
+  append(stream: string, fields: Fields, options: Pick<AppendOptions, 'maxLength'> | Pick<AppendOptions, 'idempotency'> = {}): this {
+    const { maxLength, idempotency } = check.object<AppendOptions>('options', options, ['maxLength', 'idempotency']);
     return this.#add({ operation: { case: 'append', value: toAppend(stream, fields, maxLength, idempotency) } });
   }
 
