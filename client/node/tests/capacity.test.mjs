@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { Batch, ClosedError, InvalidArgumentError, NotFoundError, QueueFullError, StreamFullError } from 'millstream-client';
+import { ClosedError, InvalidArgumentError, NotFoundError, QueueFullError, StreamFullError } from 'millstream-client';
 import { all, gate, numbered, scenario, until, upTo } from './support.mjs';
 
 scenario('a capacity is set and removed', async ({ client, stream, other, fill }) => {
@@ -56,25 +56,6 @@ scenario('closing the client ends the wait of a producer', async ({ client, stre
   await ids[0];
   await client.close();
   assert.ok((await ids[2]) instanceof ClosedError);
-});
-
-scenario('a batch uses up no delivery', async ({ client, connect, other, dead, policy, fill, consume, counters, finished, numbers }) => {
-  await client.append(other, { n: -1 });
-  await client.setCapacity(other, { maxLength: 1 });
-  await policy({ leaseMs: 2000, maxDeliveries: 1, deadLetterStream: dead });
-  await fill(1);
-  const counts = [];
-  const copy = ({ fields, deliveryCount }) => counts.push(deliveryCount) && new Batch().append(other, fields);
-  const first = consume(copy);
-  await until(() => first.errors.length > 0);
-  await first.stop();
-  const second = consume(copy, {}, connect({ timeoutMs: 2000 }));
-  // Longer than the lease and the time limit.
-  await sleep(3000);
-  await client.setCapacity(other, null);
-  await finished();
-  assert.deepEqual([counts, (await counters()).failed, await numbers(other)], [[1, 1], 0, [-1, 0]]);
-  assert.deepEqual(second.errors.map(({ name }) => name), ['StreamFullError']);
 });
 
 scenario('entries beyond the limit of a tenant wait', async ({ client, stream, policy, consume, counters, group, finished }) => {

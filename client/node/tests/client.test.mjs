@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict';
+import { once } from 'node:events';
 import { Batch, ClosedError, ConflictError, NotFoundError } from 'millstream-client';
 import { all, cli, numbered, scenario, until, upTo } from './support.mjs';
 
@@ -76,6 +77,27 @@ scenario('a request key applies a write once, also from another client', async (
   const guarded = { key: `${stream}-2`, ifLastId: (await client.info(stream)).lastId };
   assert.equal(await client.append(stream, { n: 2 }, guarded), await client.append(stream, { n: 2 }, guarded));
   assert.deepEqual(await numbers(), [0, 2]);
+});
+
+scenario('appendOnce tells a repetition with either key', async ({ client, connect, stream, other, numbers }) => {
+  const idempotency = { producer: 'p', key: 'k' };
+  for (const options of [{ key: stream, ifLastId: '0-0' }, { key: other }, { idempotency }]) {
+    const { id, duplicate } = await client.appendOnce(stream, { n: 0 }, options);
+    assert.deepEqual([duplicate, await connect().appendOnce(stream, { n: 0 }, options)], [false, { id, duplicate: true }]);
+  }
+  await client.commit(new Batch().append(stream, { n: 1 }, { idempotency }));
+  assert.deepEqual(await numbers(), [0, 0, 0]);
+});
+
+scenario('the window of a stream limits its idempotency keys', async ({ client, other, numbers }) => {
+  await client.setIdempotencyWindow(other, { durationMs: 3_600_000, maxKeys: 2 });
+  for (const n of [0, 1, 0, 2, 0]) await client.append(other, { n }, { idempotency: { producer: 'p', key: `${n}` } });
+  assert.deepEqual(await numbers(other), [0, 1, 2, 0]);
+});
+
+scenario('a policy with a limit of deliveries and no backoff causes a warning', async ({ policy, dead }) => {
+  const [[warning]] = await Promise.all([once(process, 'warning'), policy({ maxDeliveries: 5, deadLetterStream: dead })]);
+  assert.match(String(warning), /^MillstreamWarning: .*backoff/);
 });
 
 scenario('one of several appends with the same ifLastId wins', async ({ client, other }) => {

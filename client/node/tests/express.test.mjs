@@ -37,7 +37,9 @@ scenario('orders-express', async ({ t, client }) => {
     const node = await leader();
     const first = ids.map((id) => a.post(order(id)));
     await first[0];
-    await killed(node, async () => assert.deepEqual(await Promise.all(ids.map((id) => b.post(order(id)))), await Promise.all(first)));
+    const stored = async (posts) => (await Promise.all(posts)).map(({ status, messageId }) => [status, messageId]);
+    await killed(node, async () => assert.deepEqual(await stored(ids.map((id) => b.post(order(id)))), await stored(first)));
+    assert.equal((await b.post(order(ids[0]))).duplicate, true);
     assert.equal((await b.post(order(ids[0], 'another'))).status, 409);
     await finished();
     const confirmed = await all(client.range('{shop}:confirmed'));

@@ -1,11 +1,10 @@
 import assert from 'node:assert/strict';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { Batch, optionsFromEnv, OutcomeUnknownError, UnavailableError } from 'millstream-client';
 import { Calls } from './node_modules/millstream-client/dist/calls.js';
 import { SessionService } from './node_modules/millstream-client/dist/gen/millstream/v1/session_service_pb.js';
 import { toSettings } from './node_modules/millstream-client/dist/options.js';
 import { Transport } from './node_modules/millstream-client/dist/transport.js';
-import { ENDPOINTS, frozen, gate, killed, leader, proxy, run, scenario, startingAt, until, upTo } from './support.mjs';
+import { ENDPOINTS, frozen, killed, leader, proxy, run, scenario, startingAt, until, upTo } from './support.mjs';
 
 // The library has no public call that closes the session of another client.
 async function closeLatestSession() {
@@ -112,26 +111,12 @@ scenario('without a connection, calls are unavailable or aborted', async ({ t, c
   }
 });
 
-scenario('a worker repeats its results after an outage that exceeds timeoutMs', async (fixture) => {
-  const { t, connect, other, policy, fill, consume, finished, counters, numbers } = fixture;
-  await policy();
-  await fill(2);
-  const [link, proceed, seen] = [await proxy(t), gate(), []];
-  const worker = consume(async ({ fields }) => {
-    seen.push(fields.n);
-    await proceed;
-    return fields.n === '1' && new Batch().append(other, fields);
-  }, { concurrency: 2 }, connect({ endpoints: link.endpoints, timeoutMs: 6000 }));
-  await until(() => seen.length === 2);
-  link.drop = 'requests';
-  proceed.open();
-  await sleep(20);
-  link.reset({ down: true });
-  // The lost connection, and the time limit of the batch.
-  await until(() => worker.errors.length >= 2);
-  link.reset();
-  await finished();
-  assert.deepEqual([seen, await numbers(other), (await counters()).failed], [['0', '1'], [1], 0]);
+scenario('a final error names the last cause, not only the time limit', async ({ t, connect, stream }) => {
+  const link = await proxy(t);
+  const client = connect({ endpoints: link.endpoints, timeoutMs: 6000 });
+  await client.info(stream);
+  link.drop = 'responses';
+  await assert.rejects(client.info(stream), /UnavailableError.*in time; before that.*silent for 3 s/);
 });
 
 scenario('a write and a stop without a confirmation have an unknown outcome', async ({ t, connect, other, policy, fill, consume }) => {

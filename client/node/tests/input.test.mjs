@@ -19,6 +19,7 @@ test('invalid settings are refused without showing a password', async () => {
   await refused((timeoutMs) => new Client({ timeoutMs }), 0, NaN, Infinity, '5', 2 ** 31);
   const pem = '-----BEGIN X';
   await refused((tls) => new Client({ tls }), true, { ca: 'ca.pem' }, { cert: pem }, { cert: pem, key: pem });
+  await refused((tls) => new Client({ tls }), { caFile: 'missing' }, { caFile: 0 }, { ca: pem, caFile: 'package.json' });
   assert.throws(() => new Client({ endpoints: 'shop:secret@a' }), (error) => !inspect(error).includes('secret'));
   assert.equal(inspect(new Client({ user: 'shop', password: 'secret' })), 'Client {}');
 });
@@ -34,6 +35,10 @@ scenario('invalid arguments are refused and change nothing', async ({ client, st
   await refused((bytes) => client.append(stream, { value: Buffer.alloc(bytes) }), 2 << 20, 9 << 20);
   await refused((ifLastId) => client.append(stream, n, { ifLastId }), null, 5, '', '5', '-1-0', '1-1\n', '18446744073709551616-0');
   await refused((key) => client.append(stream, n, { key }), '', null, 17, 'k'.repeat(1025));
+  await refused((idempotency) => client.append(stream, n, { idempotency }), 'k', null, { key: 'k' }, { producer: 'p', key: '' });
+  await refused((options) => client.appendOnce(stream, n, options), undefined, {});
+  await refused((window) => client.setIdempotencyWindow(stream, window), undefined, { maxKeys: 1 }, { durationMs: 60, maxKeys: 1 });
+  await refused((handlerTimeoutMs) => client.consume(stream, 'g', () => {}, { handlerTimeoutMs }), 0, null, Infinity);
   await refused((options) => client.append(stream, n, options), null, AbortSignal.abort(), { ifLastID: '0-0' }, { signal: {} });
   await refused((maxLength) => client.append(stream, n, { maxLength }), null, -1, 1.5, '1');
   await refused((threshold) => client.trim(stream, threshold), undefined, {}, { maxLength: null }, { maxLength: 0, minId: '1-1' });

@@ -36,7 +36,8 @@ test('the types resolve in both module systems, and refuse mistakes', async () =
 scenario('the examples of the README run and end', async ({ t, client }) => {
   const examples = [...readFileSync('node_modules/millstream-client/README.md', 'utf8').matchAll(/```js\n(.*?)```/gs)];
   const outputs = [
-    /^\d+-0\n$/, /^billed c-17\n$/, /^invoicing \d+-0\n$/, /^5002\n$/, /^.*4999.*\n.*4998.*\n$/, /^true\nthe last id is now \d+-\d\n$/,
+    /^\d+-0\n$/, /^billed c-17\n$/, /^invoicing \d+-0\n$/, /^5002\n$/, /^.*4999.*\n.*4998.*\n$/,
+    /^false true\nthe last id is now \d+-\d\n$/,
   ];
   assert.equal(examples.length, outputs.length);
   for (const [index, [, source]] of examples.entries()) {

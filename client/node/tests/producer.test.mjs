@@ -1,4 +1,6 @@
 import assert from 'node:assert/strict';
+import { once } from 'node:events';
+import { createServer } from 'node:http2';
 import { ClosedError, InvalidArgumentError, QueueFullError } from 'millstream-client';
 import { all, cli, numbered, scenario, upTo } from './support.mjs';
 
@@ -26,6 +28,14 @@ scenario('a refused entry fails alone', async ({ client, stream, numbers }) => {
   assert.deepEqual(await numbers(), [0, 1, 2]);
   await cli('append', stream, '--id', '18446744073709551615-18446744073709551615', 'n=0');
   await assert.rejects(producer.append({ n: 3 }), { name: 'RefusedError', reason: 'ID_EXHAUSTED' });
+});
+
+scenario('the status 413 of a proxy is a final error', async ({ t, connect, stream }) => {
+  const mock = createServer((_, response) => response.writeHead(413).end('<html>Request Entity Too Large</html>'));
+  await once(mock.listen(0, '127.0.0.1'), 'listening');
+  t.after(() => mock.close());
+  const producer = connect({ endpoints: `127.0.0.1:${mock.address().port}`, tls: undefined }).producer(stream);
+  await assert.rejects(producer.append({ n: 0 }), /InvalidArgumentError.*proxy.*413/);
 });
 
 for (const limit of ['maxEntries', 'maxBytes']) {

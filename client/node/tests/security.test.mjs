@@ -1,8 +1,10 @@
 // All tests use TLS, a client certificate and a user. These ones vary them.
 import assert from 'node:assert/strict';
+import { once } from 'node:events';
 import { writeFileSync } from 'node:fs';
+import { createServer } from 'node:http';
 import { Batch, optionsFromEnv, UnavailableError } from 'millstream-client';
-import { cli, ENDPOINTS, proxy, run, scenario, start } from './support.mjs';
+import { cli, ENDPOINTS, proxy, run, scenario, start, until } from './support.mjs';
 
 scenario('a user needs its password and permissions', async ({ connect, stream, other, policy, consume, numbers }) => {
   await policy();
@@ -57,6 +59,35 @@ scenario('both sides check the certificate of the other', async ({ t, connect, s
     assert.rejects(info({ tls: { ca } }), UnavailableError),
     assert.rejects(info({ tls: undefined }), UnavailableError),
   ]);
+});
+
+scenario('certificate files are read again for a new connection', async ({ connect, policy, fill, consume, finished }) => {
+  await policy();
+  await fill(1);
+  const { ca, cert, key } = optionsFromEnv().tls;
+  writeFileSync('ca.pem', cert);
+  const worker = consume(() => {}, {}, connect({ tls: { caFile: 'ca.pem', cert, key } }));
+  await until(() => worker.errors.length > 0);
+  writeFileSync('ca.pem', ca);
+  await finished();
+});
+
+scenario('http_proxy is not used for loopback, and an error names it without its password', async ({ t, stream, numbers }) => {
+  const asked = new Set();
+  const mock = createServer().on('connect', ({ url }, socket) => asked.add(url) && socket.end('HTTP/1.1 403 Forbidden\r\n\r\n'));
+  await once(mock.listen(0, '127.0.0.1'), 'listening');
+  t.after(() => mock.close());
+  const address = `127.0.0.1:${mock.address().port}`;
+  const env = Object.fromEntries(Object.entries(process.env).filter(([name]) => !/proxy/i.test(name)));
+  const append = (options) => run('node', ['-e', `
+    const { Client, optionsFromEnv } = require('millstream-client');
+    new Client({ ...optionsFromEnv(), ...${JSON.stringify(options)} }).append('${stream}', { n: 0 }).catch((e) => console.log(e.message))`,
+  ], { env: { ...env, http_proxy: `http://user:secret@${address}` } });
+  await append({});
+  const { stdout } = await append({ endpoints: 'node.invalid', timeoutMs: 2000 });
+  assert.deepEqual([await numbers(), [...asked]], [[0], ['node.invalid:7420']]);
+  assert.match(stdout, new RegExp(`through the proxy ${address}.*refused`));
+  assert.doesNotMatch(stdout, /secret|undefined/);
 });
 
 scenario('a client waits for a starting node without TLS and users', async ({ t, connect }) => {

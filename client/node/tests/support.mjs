@@ -14,8 +14,8 @@ export const ENDPOINTS = process.env.MILLSTREAM_ENDPOINTS.split(',');
 // Only a failing test waits this long.
 const PATIENCE_MS = 40_000;
 
-// Warnings of Node.js, such as those of leaked listeners, fail the tests.
-process.on('warning', assert.ifError);
+// Warnings of Node.js, such as those of leaked listeners, fail the tests. Many tests use policies without a backoff.
+process.removeAllListeners('warning').on('warning', (warning) => warning.name === 'MillstreamWarning' || assert.ifError(warning));
 
 export const run = promisify(execFile);
 export const cli = async (...words) => (await run(`${process.env.PROGRAMS}/millstream`, words)).stdout;

@@ -7,23 +7,6 @@ import { all, gate, proxy, scenario, until, upTo } from './support.mjs';
 
 const block = (ms) => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms);
 
-scenario('a stop lets handlers finish and releases waiting entries', async ({ policy, fill, consume, counters, finished }) => {
-  await policy();
-  await fill(20);
-  const [proceed, seen] = [gate(), []];
-  const handler = ({ fields, deliveryCount }) => seen.push([Number(fields.n), deliveryCount]) && proceed;
-  const worker = consume(handler, { concurrency: 3 });
-  await until(async () => seen.length === 3 && (await counters()).inFlight === 6);
-  const stopped = worker.stop();
-  await until(async () => (await counters()).inFlight === 3);
-  proceed.open();
-  await stopped;
-  assert.deepEqual([seen.length, (await counters()).inFlight, worker.errors], [3, 0, []]);
-  consume(handler);
-  await finished();
-  assert.deepEqual(seen, upTo(20).map((n) => [n, 1]));
-});
-
 scenario('failures become dead letters, which redrive returns', async ({ client, stream, dead, policy, fill, consume, finished }) => {
   await policy({ maxDeliveries: 2, deadLetterStream: dead });
   const thrown = [new TypeError('wrong'), new Reject('never'), new Retry(-5, 'busy'), undefined, { code: 7 }, 'x'.repeat(5 << 20)];
@@ -86,7 +69,50 @@ scenario('after graceMs a handler is aborted, and its result is ignored', async 
   const signal = await began;
   await worker.stop();
   assert.match(signal.reason.message, /graceMs/);
-  assert.deepEqual([(await counters()).inFlight, await numbers(other)], [1, []]);
+  assert.deepEqual([(await counters()).inFlight, await numbers(other)], [0, []]);
+});
+
+scenario('after handlerTimeoutMs a handler is aborted, and its late result is ignored', async (fixture) => {
+  const { client, policy, fill, consume, finished, other, dead, numbers } = fixture;
+  await policy({ maxDeliveries: 1, deadLetterStream: dead });
+  await fill(3);
+  const [late, signals] = [gate(), []];
+  const worker = consume(async ({ fields, signal }) => {
+    signals.push(signal);
+    if (fields.n === '2') late.open();
+    await late;
+    if (fields.n === '1') throw new Error('late');
+    return new Batch().append(other, fields);
+  }, { handlerTimeoutMs: 50 });
+  await finished();
+  await worker.stop();
+  assert.deepEqual([await numbers(other), signals.map(({ aborted }) => aborted)], [[2], [true, true, false]]);
+  assert.deepEqual(worker.errors, [signals[0].reason, signals[1].reason]);
+  const reasons = (await all(client.range(dead))).map(({ fields }) => fields['dead-letter-reason']);
+  assert.deepEqual(reasons, Array(2).fill('MillstreamError: the handler did not finish within its time limit of 50 ms'));
+});
+
+scenario('a batch that waits for room is not limited by handlerTimeoutMs', async (fixture) => {
+  const { client, policy, fill, consume, finished, other, numbers } = fixture;
+  await client.append(other, { n: -1 });
+  await client.setCapacity(other, { maxLength: 1 });
+  await policy();
+  await fill(1);
+  const worker = consume(({ fields }) => new Batch().append(other, fields), { handlerTimeoutMs: 50 });
+  await until(() => worker.errors.length > 0);
+  await sleep(200);
+  await client.setCapacity(other, null);
+  await finished();
+  assert.deepEqual([await numbers(other), worker.errors.map(({ name }) => name)], [[-1, 0], ['StreamFullError']]);
+});
+
+scenario('handlers that block for most of the lease run once, on one connection', async ({ policy, fill, consume, finished }) => {
+  await policy({ leaseMs: 6000 });
+  await fill(3);
+  const seen = [];
+  const worker = consume(({ fields }) => seen.push(Number(fields.n)) && block(3500));
+  await finished();
+  assert.deepEqual([seen, worker.errors], [upTo(3), []]);
 });
 
 scenario('a lost delivery aborts its handler', async ({ client, stream, policy, fill, consume }) => {

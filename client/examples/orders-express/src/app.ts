@@ -14,8 +14,9 @@ export function createApp(client: Client): Express {
 
   app.post('/orders', async (request, response) => {
     const order = parseOrder(request.body);
-    const messageId = await client.append(stream, { data: JSON.stringify(order) }, { key: `order:${order.orderId}`, maxLength });
-    response.status(201).json({ orderId: order.orderId, messageId });
+    const key = `order:${order.orderId}`;
+    const { id, duplicate } = await client.appendOnce(stream, { data: JSON.stringify(order) }, { key, maxLength });
+    response.status(201).json({ orderId: order.orderId, messageId: id, duplicate });
   });
 
   app.get('/orders/history', async (request, response) => {

@@ -20,6 +20,7 @@ export const config = {
   concurrency: number('CONCURRENCY', 8),
   // After this time, the orders of an instance that has crashed go to the others.
   leaseMs: number('LEASE_MS', 30_000),
+  handlerTimeoutMs: number('HANDLER_TIMEOUT_MS', 60_000),
   backoffMs: number('BACKOFF_MS', 1000),
   maxDeliveries: number('MAX_DELIVERIES', 5),
   // The proportion of attempts that fail, as with a payment service.

@@ -7,7 +7,7 @@ import { createApp } from './app.js';
 import { config } from './config.js';
 import { confirm } from './orders.js';
 
-const { host, port, stream, group, dead, leaseMs, backoffMs, maxDeliveries, concurrency } = config;
+const { host, port, stream, group, dead, leaseMs, backoffMs, maxDeliveries, concurrency, handlerTimeoutMs } = config;
 const client = new Client();
 await client.createGroup(stream, group);
 await client.setPolicy(stream, group, {
@@ -19,5 +19,5 @@ const server = createServer(createApp(client)).listen({ host, port, signal });
 await once(server, 'listening');
 console.log(`orders-express listens at http://${host}:${(server.address() as AddressInfo).port}`);
 
-await Promise.all([client.consume(stream, group, confirm, { concurrency, signal }), once(server, 'close')]);
+await Promise.all([client.consume(stream, group, confirm, { concurrency, handlerTimeoutMs, signal }), once(server, 'close')]);
 await client.close();
