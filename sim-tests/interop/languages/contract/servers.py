@@ -38,7 +38,8 @@ class Nodes:
         for node in nodes:
             self.processes[node] = self._cluster.start(node, f"--http-listen={HOST}:{self.http_ports[node]}", *self._flags)
         self.redis.connection_pool.disconnect()
-        wait_for("the nodes", self._accepts_writes)
+        # An unoptimised node on a loaded machine can need more than a minute to recover from a kill.
+        wait_for("the nodes", self._accepts_writes, 240)
 
     def kill(self, *nodes):
         for node in nodes:

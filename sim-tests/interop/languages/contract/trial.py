@@ -24,6 +24,7 @@ import subprocess
 import threading
 import time
 from collections import namedtuple
+from concurrent.futures import Future
 from contextlib import ExitStack
 from pathlib import Path
 
@@ -122,11 +123,15 @@ class Team:
         self._results = {}
 
     def once(self, name, action):
-        """Returns the result of the first action with this name."""
+        """Returns the result of the first action with this name, or raises its error."""
         with self._changed:
             if name not in self._results:
-                self._results[name] = action()
-            return self._results[name]
+                self._results[name] = result = Future()
+                try:
+                    result.set_result(action())
+                except Exception as error:
+                    result.set_exception(error)
+            return self._results[name].result()
 
     def together(self, name, action):
         """Like `once`, when all trials that have not failed have come this far."""
@@ -134,10 +139,9 @@ class Team:
             self._waiting += 1
             self._changed.wait_for(lambda: name in self._results or self._waiting == self._running)
             if name not in self._results:
-                self._waiting, self._results[name] = 0, None
+                self._waiting = 0
                 self._changed.notify_all()
-                self._results[name] = action()
-            return self._results[name]
+            return self.once(name, action)
 
     def leave(self):
         with self._changed:

@@ -279,13 +279,14 @@ def shortened_lease(trial):
 
 def permission(trial):
     """the user lacks a permission"""
-    trial.create_group(lease=30)
-    trial.add("job")
+    trial.create_group(lease=600)
     for command in ("xack", "xfail", "xextend"):
         user, password = f"{trial.client}-without-{command}", secrets.token_hex(16)
         trial.redis.execute_command("ACL", "SETUSER", user, "on", f">{password}", "~*", "+@all", f"-{command}")
-        worker = trial.work(MILLSTREAM_USER=user, MILLSTREAM_PASSWORD=password)
-        wait_for(f"the end of a worker without {command}", lambda w=worker: w.starts or w.process.poll() is not None)
-        equal(worker.deliveries, [], f"the deliveries without {command}")
+        trial.add("succeeds", f"fails need={trial.file('never')}")
+        worker = trial.work(concurrency=2, MILLSTREAM_USER=user, MILLSTREAM_PASSWORD=password)
         check(worker.finish() != 0 and command in worker.stderr.lower(), f"the error without {command} is: {worker.stderr}")
-    equal(trial.redis.xinfo_groups(trial.stream)[0]["lag"], 1, "the lag")
+    # Without `extends_leases`, the server does not know in advance which permissions a worker needs.
+    if trial.client == "stubs":
+        return "at first use"
+    equal(trial.redis.xinfo_groups(trial.stream)[0]["lag"], 6, "the entries that were not delivered")
