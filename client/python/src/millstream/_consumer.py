@@ -101,6 +101,7 @@ class AsyncConsumer:
                 delete_consumer=name is None,
             )
         self._has_run = self._closing = False
+        self._loop: asyncio.AbstractEventLoop
         self._fatal: Exception | None = None
         self._stopping = asyncio.Event()
         # Set when the state that a shutdown waits for may have changed.
@@ -111,8 +112,8 @@ class AsyncConsumer:
         self._abandoned: set[asyncio.Task[None]] = set()
         # Running handlers that only wait until their result is stored.
         self._returned: set[asyncio.Task[None]] = set()
-        # The most unsettled entries. It is lower than in `_start` while the handlers are slow.
-        self._window = window
+        # The most unsettled entries. It is lower than the full window while the handlers are slow.
+        self._window = self._full_window = window
         # When a handler has last started, or entries have begun to wait.
         self._progress_at = 0.0
         self._stall_check: asyncio.TimerHandle | None = None
@@ -150,7 +151,7 @@ class AsyncConsumer:
         """
         if self._has_run:
             raise ClosedError("a consumer runs only once")
-        self._has_run = True
+        self._has_run, self._loop = True, asyncio.get_running_loop()
         self._name_in_this_process()
         connection, stopping = asyncio.create_task(self._stay_connected()), asyncio.create_task(self._stopping.wait())
         connection.add_done_callback(lambda _: self._changed.set())
@@ -266,7 +267,7 @@ class AsyncConsumer:
 
     def _report_at_intervals(self) -> None:
         log.warning("the consumer cannot connect, and keeps trying: %s", self._connection_problem)
-        self._next_report = asyncio.get_running_loop().call_later(REPORT_SECONDS, self._report_at_intervals)
+        self._next_report = self._loop.call_later(REPORT_SECONDS, self._report_at_intervals)
 
     def _end_reports(self) -> None:
         if self._next_report is not None:
@@ -277,7 +278,7 @@ class AsyncConsumer:
         """Processes the responses of one call until it fails. The first one must arrive within `timeout`."""
         call.send(pb.ConsumeRequest(start=self._start).SerializeToString())
         # A node can answer pings without serving calls. The cancelled call raises a retryable failure.
-        time_limit = asyncio.get_running_loop().call_later(timeout, call.cancel)
+        time_limit = self._loop.call_later(timeout, call.cancel)
         try:
             message = await call.receive()
         finally:
@@ -304,7 +305,7 @@ class AsyncConsumer:
         self._end_reports()
         if started.heartbeat_ms:
             self._send_heartbeats(started.heartbeat_ms / 1000)
-            if self._window != self._start.max_entries:
+            if self._window != self._full_window:
                 self._send(pb.ConsumeRequest(max_entries=self._window))
         if self._stopping.is_set():
             self._send(pb.ConsumeRequest(drain=True))
@@ -315,7 +316,7 @@ class AsyncConsumer:
 
     def _send_heartbeats(self, interval: float) -> None:
         self._send(pb.ConsumeRequest(heartbeat=True))
-        self._heartbeat = asyncio.get_running_loop().call_later(interval, self._send_heartbeats, interval)
+        self._heartbeat = self._loop.call_later(interval, self._send_heartbeats, interval)
 
     def _forget_call(self) -> None:
         self._call, self._drained = None, False
@@ -362,13 +363,13 @@ class AsyncConsumer:
             delivery = self._waiting.popleft()
             if delivery.token in self._held:
                 self._progress_at = time.monotonic()
-                task = asyncio.create_task(self._handle(delivery))
+                task = self._loop.create_task(self._handle(delivery))
                 self._running[task] = delivery
                 task.add_done_callback(partial(self._handler_ended, self._progress_at))
             else:
                 # The lease is lost. This only frees the entry's place in the window.
                 self._settle(delivery, Action.RELEASE)
-        if self._stall_check is None:
+        if self._stall_check is None and self._waiting:
             self._check_stall()
 
     def _check_stall(self) -> None:
@@ -378,7 +379,7 @@ class AsyncConsumer:
             return
         rest = self._progress_at + STALL_SECONDS - time.monotonic()
         if rest > 0:
-            self._stall_check = asyncio.get_running_loop().call_later(rest, self._check_stall)
+            self._stall_check = self._loop.call_later(rest, self._check_stall)
         else:
             # Before the releases, or the node would deliver those entries to this consumer again.
             self._resize(0)
@@ -397,7 +398,7 @@ class AsyncConsumer:
             self._use_free_place(time.monotonic() - started_at)
 
     def _use_free_place(self, handler_seconds: float) -> None:
-        full = self._start.max_entries
+        full = self._full_window
         self._resize(full if handler_seconds < STALL_SECONDS else min(full, self._concurrency))
         self._start_handlers()
 
@@ -413,17 +414,17 @@ class AsyncConsumer:
         self._use_free_place(limit)
 
     async def _handle(self, delivery: Delivery) -> None:
-        task, timer = asyncio.current_task(), None
+        task, timer = asyncio.current_task(self._loop), None
         assert task is not None
         if self._handler_timeout is not None:
-            timer = task.get_loop().call_later(self._handler_timeout, self._time_out, task, self._handler_timeout)
+            timer = self._loop.call_later(self._handler_timeout, self._time_out, task, self._handler_timeout)
         try:
             result: object = self._handler(delivery)
             if not inspect.isawaitable(result):
                 self._stop_with(blocking_handler(), delivery)
                 return
             result = await result
-            if is_error(result):
+            if result is not None and is_error(result):
                 raise result
         # A handler also raises CancelledError if it awaits a task that was cancelled.
         except (Exception, asyncio.CancelledError) as error:
@@ -435,7 +436,7 @@ class AsyncConsumer:
                 timer.cancel()
         if task not in self._running:
             return
-        if problem := problem_of(result):
+        if result is not None and (problem := problem_of(result)):
             self._stop_with(invalid("handler", problem), delivery)
         elif isinstance(result, Result):
             storing = self._storing[delivery.token] = asyncio.create_task(self._store(delivery, result))
@@ -484,7 +485,7 @@ class AsyncConsumer:
             self._queue(Settlement(self._held[token].id, Action.EXTEND, token))
         if self._extension is not None:
             self._extension.cancel()
-        self._extension = asyncio.get_running_loop().call_later(self._lease / 3, self._extend_leases)
+        self._extension = self._loop.call_later(self._lease / 3, self._extend_leases)
 
     def _settle(self, delivery: Delivery, action: Action, reason: str = "", delay: float | None = None) -> None:
         self._held.pop(delivery.token, None)
@@ -495,13 +496,15 @@ class AsyncConsumer:
         """Sends a settlement together with the others of this iteration of the event loop, if there is a call."""
         if self._call is not None:
             if not self._unsent:
-                asyncio.get_running_loop().call_soon(self._send_settlements)
+                self._loop.call_soon(self._send_settlements)
             self._unsent.append(settlement)
 
     def _send_settlements(self) -> None:
         unsent, self._unsent = [convert.to_settlement(settlement) for settlement in self._unsent], []
         for start in range(0, len(unsent), MESSAGE_SETTLEMENTS_MAX):
-            self._send(pb.ConsumeRequest(settle=pb.Settlements(settlements=unsent[start : start + MESSAGE_SETTLEMENTS_MAX])))
+            request = pb.ConsumeRequest()
+            request.settle.settlements.extend(unsent[start : start + MESSAGE_SETTLEMENTS_MAX])
+            self._send(request)
 
     def _send(self, request: pb.ConsumeRequest) -> None:
         if self._call is not None:

@@ -254,7 +254,7 @@ def from_id(message: common.EntryId) -> EntryId:
 
 
 def from_fields(fields: Iterable[common.Field]) -> tuple[tuple[bytes, bytes], ...]:
-    return tuple((field.name, field.value) for field in fields)
+    return tuple([(field.name, field.value) for field in fields])
 
 
 def from_entry(message: common.Entry) -> Entry:
@@ -262,7 +262,8 @@ def from_entry(message: common.Entry) -> Entry:
 
 
 def from_delivery(message: groups.DeliveredEntry | delivery.LeasedEntry) -> Delivery:
-    return Delivery(from_id(message.entry.id), from_fields(message.entry.fields), message.delivery_count, message.token)
+    entry = message.entry
+    return Delivery(from_id(entry.id), from_fields(entry.fields), message.delivery_count, message.token)
 
 
 def from_pending(message: groups.PendingEntry) -> PendingEntry:

@@ -11,7 +11,7 @@ import threading
 import time
 from collections.abc import Callable, Iterator
 from contextlib import suppress
-from functools import partial
+from functools import cache, partial
 from typing import Any
 
 import grpc
@@ -63,6 +63,7 @@ class _Connection:
     def __init__(self, address: str, open_channel: Callable[[], grpc.Channel]) -> None:
         self.address = address
         self.channel = open_channel()
+        self.unary_method: Callable[[str], Any] = cache(self.channel.unary_unary)
         self.watch = Watch(self.channel, open_channel, self.close)
         # Why it was closed. gRPC reports only that its calls were cancelled.
         self.problem: str | None = None
@@ -216,7 +217,6 @@ class Transport:
         """Makes one attempt. Raises Failure."""
         loop, done = asyncio.get_running_loop(), asyncio.Event()
         connection = self._connection(address)
-        method: Any = connection.channel.unary_unary(path)
 
         def on_end(call: Any) -> None:
             connection.watch.ended(call)
@@ -224,7 +224,7 @@ class Transport:
 
         with self._process.calling():
             connection.watch.begin(loop)
-            call = method.future(request, timeout=timeout, metadata=self._metadata)
+            call = connection.unary_method(path).future(request, timeout=timeout, metadata=self._metadata)
             call.add_done_callback(on_end)
             overdue = loop.call_later(timeout + _OVERDUE_SECONDS, done.set)
             try:
