@@ -78,6 +78,10 @@ class Protocol(ClusterCase):
         self.assertEqual(self.redis.xlen("account-7"), 2)
 
     def assert_applied_once(self, request):
-        self.assertEqual(self.batch(request).results, self.batch(request).results)
+        first, second = self.batch(request), self.batch(request)
+        self.assertEqual((first.receipt.repeated, second.receipt.repeated), (False, True))
+        self.assertFalse(first.results[-1].append.duplicate)
+        first.results[-1].append.duplicate = True
+        self.assertEqual(first.results, second.results)
         request.request.key += "-again"
         self.assert_refused("GUARD_FAILED", self.batch, request)
