@@ -2,7 +2,8 @@
 #![allow(clippy::unwrap_used, reason = "in a test a panic is a failure")]
 
 use millstream_streams::limits::{REQUEST_KEY_MS, REQUEST_KEYS_BYTES_MAX};
-use millstream_streams::{Applied, Command, FireTimers, Proposal, Refusal, RequestId, Rules, State, WriteValues};
+use millstream_streams::values::KeyWrite;
+use millstream_streams::*;
 
 use crate::support::{Store, redis_command};
 
@@ -21,7 +22,8 @@ impl Replica {
     }
 
     fn apply(&mut self, request: Option<RequestId>, command: Command) -> Applied {
-        let proposal = Proposal { at_ms: self.now_ms, request, command, bytes_max: 0, users_at: 0 };
+        let users_at = self.state.users_changed_at();
+        let proposal = Proposal { at_ms: self.now_ms, request, command, bytes_max: 0, users_at };
         self.state.apply(self.state.applied_index() + 1, &proposal.encode(), &self.store, false).unwrap()
     }
 
@@ -92,4 +94,53 @@ fn at_the_limit_only_new_keys_are_refused_until_others_expire() {
     assert!(replica.apply(None, redis_command(0, "XADD other 1 f v")).outcome.is_ok());
     replica.now_ms = REQUEST_KEY_MS + 5_000;
     assert!(replica.send(keys + 1, "XADD s 1 f v").outcome.is_ok());
+}
+
+#[test]
+fn one_user_leaves_memory_for_the_others() {
+    let mut replica = Replica::default();
+    replica.apply(None, WriteValues::switch_to(Rules::V0_6).into());
+    let limit = WriteValues::internal(Vec::new(), KeyWrite::SetLimits(vec![(ClusterLimit::RequestKeys, 10_000_000)]));
+    assert_eq!(Command::from(limit.clone()).feature_level(), levels::VERSION_0_6);
+    replica.apply(None, limit.into());
+    replica.apply(None, redis_command(0, "SETRANGE large 99999 x"));
+    let (passwords, commands, patterns) = Default::default();
+    let user =
+        User { name: "ada".into(), enabled: true, no_password: true, passwords, commands, patterns, channels: None };
+    replica.apply(None, ChangeUsers { set: vec![user], delete: Vec::new() }.into()).outcome.unwrap();
+    let mut key = 0;
+    let mut fill = |replica: &mut Replica, user: u32| {
+        let mut send = || {
+            key += 1;
+            let request = RequestId::for_key(key).of_user(user.try_into().unwrap());
+            replica.apply(Some(request), redis_command(0, "GETEX large PERSIST")).outcome
+        };
+        (0..).take_while(|_| send() != Err(Refusal::TooManyRequestKeys)).count()
+    };
+    assert_eq!(fill(&mut replica, 1), 80);
+    replica.restart();
+    assert_eq!([1, 2, 3].map(|user| fill(&mut replica, user)), [0, 16, 4]);
+    assert_eq!(replica.state.request_key_memory().next_expiry_ms, Some(REQUEST_KEY_MS + 5_000));
+    replica.now_ms = REQUEST_KEY_MS + 5_000;
+    replica.apply(None, FireTimers { timers: vec![Timer::Sessions] }.into());
+    assert_eq!(fill(&mut replica, 1), 80);
+}
+
+#[test]
+fn a_batch_that_a_full_stream_has_refused_completely_is_not_kept() {
+    for (rules, other, is_kept) in
+        [(Rules::V0_6, "XLEN s", false), (Rules::V0_6, "XADD other * f v", true), (Rules::V0_5, "XLEN s", true)]
+    {
+        let mut replica = Replica::default();
+        replica.apply(None, WriteValues::switch_to(rules).into());
+        for request in ["XADD s 1 f v", "XCAPACITY s MAXLEN 1"] {
+            replica.apply(None, redis_command(0, request)).outcome.unwrap();
+        }
+        let operations = ["XADD s 2 f v", other].map(|request| redis_command(0, request)).into();
+        let batch = Command::from(Batch { operations, guards: Vec::new(), mode: BatchMode::ContinueOnError });
+        replica.apply(Some(RequestId::for_key(1)), batch.clone());
+        replica.apply(None, redis_command(0, "XDEL s 1"));
+        assert_eq!(replica.apply(Some(RequestId::for_key(1)), batch).repeated, is_kept);
+        assert_eq!(replica.state.stream_info(&"s".parse().unwrap()).unwrap().length, u64::from(!is_kept));
+    }
 }

@@ -7,12 +7,16 @@ use millstream_client::{
     Append, Batch, BatchMode, Client, EntryId, ErrorReason, ListScheduled, ReadGroup, Schedule, Settle, SettleAction,
 };
 use millstream_proto::v1 as pb;
+use millstream_proto::v1::batch_operation::Operation;
+use millstream_proto::v1::batch_service_client::BatchServiceClient;
+use millstream_proto::v1::stream_service_client::StreamServiceClient;
 use millstream_streams::levels::FEATURE_LEVEL;
 use tonic::codec::CompressionEncoding;
+use tonic_types::StatusExt;
 
 use super::support::{Node, append_to, check_refused, field};
 use crate::resp::support::{Redis, with_resp};
-use crate::support::{Cluster, run};
+use crate::support::{Cluster, channel, run};
 
 fn order(customer: &'static str) -> Append {
     Append::to("s").field("customer", customer)
@@ -26,6 +30,10 @@ fn a_key_outlasts_a_failover_and_a_restart() {
     let append =
         |cluster: &Cluster, customer| run(cluster.client(1..=3).with_request_key("order-1").append(order(customer)));
     let first = append(&cluster, "Ada").unwrap().id;
+    for node in 1..=3 {
+        let repeated = run(cluster.client([node]).with_request_key("order-1").append(order("Ada"))).unwrap();
+        assert_eq!((repeated.id, repeated.duplicate), (first, true));
+    }
     cluster.kill(cluster.leader());
     assert_eq!(append(&cluster, "Ada").unwrap().id, first);
 
@@ -36,6 +44,51 @@ fn a_key_outlasts_a_failover_and_a_restart() {
     assert_eq!(append(&cluster, "Ada").unwrap().id, first);
     assert_eq!(append(&cluster, "Grace").unwrap_err().reason(), Some(ErrorReason::IdempotencyConflict));
     assert_eq!(run(cluster.client(1..=3).get_stream("s")).unwrap().length, 1);
+}
+
+#[test]
+fn a_repetition_after_a_flush_says_so_and_a_refusal_says_when_keys_expire() {
+    let cluster = Cluster::start(1, with_resp);
+    run(async {
+        let channel = channel(cluster.network.clone(), 1);
+        let (streams, mut batches) = (StreamServiceClient::new(channel.clone()), BatchServiceClient::new(channel));
+        let key = |key: &str| Some(pb::RequestIdentity { key: key.into(), ..Default::default() });
+        let append = async |name| {
+            let request = pb::AppendRequest { fields: vec![field("f", "v")], request: key(name), ..append_to("s") };
+            streams.clone().append(request).await
+        };
+        for is_repeated in [false, true] {
+            let response = append("order-17").await.unwrap().into_inner();
+            assert_eq!((response.duplicate, response.receipt.unwrap().repeated), (is_repeated, is_repeated));
+            streams.clone().delete_all(pb::DeleteAllRequest::default()).await.unwrap();
+        }
+
+        let mut redis = Redis::connect(&cluster, 1);
+        assert_eq!(redis.ask("CONFIG SET request-keys-max-bytes 1mb").await, "OK");
+        redis.ask("XGROUP CREATE wide g 0 MKSTREAM").await;
+        let operation = |operation| pb::BatchOperation { operation: Some(operation) };
+        let (stream, group) = (|| "wide".to_owned(), || "g".to_owned());
+        let mut operations = Vec::from_iter((0..600).map(|n| {
+            let (stream, group, consumer) = (stream(), group(), format!("{n:1000}"));
+            operation(Operation::CreateConsumer(pb::CreateConsumerRequest { stream, group, consumer, request: None }))
+        }));
+        let list = pb::ListConsumersRequest { stream: stream(), group: group(), ..Default::default() };
+        operations.push(operation(Operation::ListConsumers(list)));
+        for name in ["first", "second"] {
+            let request = pb::BatchRequest { operations: operations.clone(), request: key(name), ..Default::default() };
+            batches.batch(request).await.unwrap();
+        }
+        let refusal = append("order-18").await.unwrap_err();
+        let delay = refusal.get_details_retry_info().unwrap().retry_delay.unwrap();
+        assert!((200..=305).contains(&delay.as_secs()), "{delay:?}");
+        check_refused(Err::<(), _>(refusal), "OVERLOADED", &[("limit", "1048576")]);
+        let problems = cluster.server(1).replica().health().problems();
+        assert!(problems.iter().any(|problem| problem.text.starts_with("request keys take 11")), "{problems:?}");
+
+        assert_eq!(redis.ask("CONFIG SET request-keys-max-bytes 2mb").await, "OK");
+        append("order-18").await.unwrap();
+        assert_eq!(cluster.server(1).replica().health().problems(), []);
+    });
 }
 
 #[test]

@@ -207,7 +207,7 @@ fn the_last_failure_is_known_during_the_next_delivery() {
     run(async {
         let redis = &mut Redis::connect(&cluster, 1);
         assert_eq!(redis.ask("XLEN s").await, ":1");
-        let parts = ["\"grace\" has had entry 1-0 for at least", "2 deliveries", "at consumer \"ada\" was \"timeout\""];
+        let parts = ["\"grace\" has had entry 1-0 for ", "2 deliveries", "at consumer \"ada\" was \"timeout\""];
         assert_eq!(check(&cluster, Some(1), Finding::InFlight, &parts).await.consumer.as_deref(), Some("grace"));
         // The record of the failure does not keep the policy alive, and goes with it.
         prepare(redis, &["XGROUP POLICY s g NONE", "XGROUP POLICY s g LEASE 600000"]).await;

@@ -39,7 +39,7 @@ impl Model {
             _ => None,
         };
         let is_transaction = matches!(mode, BatchMode::Transaction { .. });
-        let before = self.streams.clone();
+        let before = (self.streams.clone(), self.tokens);
         let mut results = Vec::new();
         // The first approximate trim whose extent is unknown: the outcome of a refused batch does not contain it.
         let mut unsure_after = None;
@@ -138,8 +138,8 @@ impl Model {
         if self.shared.full || wants_more && has_more { vec![invalid()] } else { Vec::new() }
     }
 
-    fn undo(&mut self, before: BTreeMap<StreamName, Stream>) {
-        self.streams = before;
+    fn undo(&mut self, before: (BTreeMap<StreamName, Stream>, u64)) {
+        (self.streams, self.tokens) = before;
         self.changes.clear();
         self.payloads.clear();
     }

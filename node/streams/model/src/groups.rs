@@ -299,6 +299,7 @@ impl Model {
 
         let mut budget = Budget::new(0, 0, &mut self.shared);
         let mut claimed = Vec::new();
+        let mut suspects = Vec::new();
         for id in ids {
             let Some(fields) = group.fields(stream, *id) else {
                 self.corners.reach_if(group.find(*id).is_some(), "4.16 dropped a dangling one");
@@ -324,7 +325,7 @@ impl Model {
                 }
                 None => continue,
             };
-            if !ids_only && group.keeps_apart(*id, &claimed) {
+            if !ids_only && group.keeps_apart(*id, &suspects) {
                 continue;
             }
             if !group.may_claim(*id, consumer, !ids_only, &mut self.corners) {
@@ -335,6 +336,7 @@ impl Model {
                 self.corners.reach("4.16 stopped by size");
                 break;
             }
+            suspects.push(group.is_suspect(*id));
             let by_claim = if *ids_only { before } else { one_more(before) };
             group.put(*id, Some(consumer), delivered_ms, delivery_count.unwrap_or(by_claim));
             group.activate(consumer, now_ms);
@@ -389,8 +391,9 @@ impl Model {
         for id in &reply.deleted {
             group.discard(*id, &mut self.corners);
         }
+        let mut suspects = Vec::new();
         for pending in found {
-            if !ids_only && group.keeps_apart(pending.id, &reply.ids) {
+            if !ids_only && group.keeps_apart(pending.id, &suspects) {
                 if Rules::V0_5 <= self.rules {
                     reply.cursor = pending.id;
                     break;
@@ -398,6 +401,7 @@ impl Model {
                 continue;
             }
             if group.may_claim(pending.id, consumer, !ids_only, &mut self.corners) {
+                suspects.push(group.is_suspect(pending.id));
                 let delivery_count = if *ids_only { pending.delivery_count } else { one_more(pending.delivery_count) };
                 group.put(pending.id, Some(consumer), now_ms, delivery_count);
                 group.activate(consumer, now_ms);

@@ -66,9 +66,9 @@ impl Group {
         self.silent_consumer(id).is_some() && (self.rules < Rules::V0_6 || self.find(id).is_some_and(is_risky))
     }
 
-    /// Returns true if a claim must not add an entry to those that it has taken.
-    pub(crate) fn keeps_apart(&self, id: EntryId, taken: &[EntryId]) -> bool {
-        let suspects = |other: &EntryId| [id, *other].iter().filter(|id| self.is_suspect(**id)).count();
+    /// Returns true if a claim must not add an entry to those that it has taken. `taken`: whether each was a suspect before the claim.
+    pub(crate) fn keeps_apart(&self, id: EntryId, taken: &[bool]) -> bool {
+        let suspects = |other: &bool| usize::from(self.is_suspect(id)) + usize::from(*other);
         taken.iter().any(|other| suspects(other) >= if self.rules < Rules::V0_5 { 2 } else { 1 })
     }
 
@@ -153,8 +153,13 @@ impl Group {
             (NackMode::Fail, Some(pause_ms)) if delay_ms != Some(0) => Wait::Backoff(self.now_ms + pause_ms),
             _ => Wait::Reader,
         };
+        let keeps_loss = mode == NackMode::Silent && Rules::V0_6 <= self.rules && self.silent_consumer(id).is_some();
         let pending = self.find_mut(id).unwrap();
-        (pending.wait, pending.is_repeated_loss) = (Some(wait), is_repeated_loss);
+        pending.wait = Some(wait);
+        if keeps_loss && wait == Wait::Reader {
+            return;
+        }
+        pending.is_repeated_loss = is_repeated_loss;
         let consumer = before.consumer.as_ref().map(ToString::to_string);
         let consumer = consumer.or(before.failure.map(|[consumer, ..]| consumer)).unwrap_or_default();
         pending.failure = Some([consumer, before.delivery_count.to_string(), reason.to_owned()]);

@@ -169,8 +169,9 @@ impl Import {
             Step::Stream(part) => {
                 keyspace.check_stream(&self.key)?;
                 let incarnation = if let StreamPart::Group(..) = part { keyspace.next_incarnation() } else { 0 };
+                let first_token = keyspace.tokens;
                 let mut stream = keyspace.stream_or_create(&self.key, None);
-                part.add_to(&mut stream, incarnation).ok_or_else(changed)?;
+                part.add_to(&mut stream, incarnation, first_token).ok_or_else(changed)?;
                 stream.touch(context.index);
             }
             Step::Value(write) => {
@@ -212,8 +213,9 @@ impl Import {
 }
 
 impl StreamPart {
-    /// Returns `None` if the part does not fit the stream. `incarnation` is for a new group.
-    fn add_to(self, stream: &mut Stream, incarnation: u64) -> Option<()> {
+    /// Returns `None` if the part does not fit the stream. The numbers are for a new group, which must not repeat the
+    /// tokens that it has issued after its export.
+    fn add_to(self, stream: &mut Stream, incarnation: u64, first_token: u64) -> Option<()> {
         let require = |condition: bool| condition.then_some(());
         match self {
             StreamPart::Entries(entries) => {
@@ -235,7 +237,7 @@ impl StreamPart {
             }
             StreamPart::Group(name, group) => {
                 require(!stream.groups.contains_key(&name))?;
-                stream.add_group(name, Group::import(incarnation, *group));
+                stream.add_group(name, Group::import(incarnation, *group).with_tokens_from(first_token));
             }
             StreamPart::Members(name, members) => {
                 let (_, group) = stream.with_group(&name)?;

@@ -111,7 +111,7 @@ impl Apply for Nack {
                 None => continue,
             };
             let count = self.delivery_count.unwrap_or_else(|| self.mode.count(count_before));
-            group.fail(id, count, RELEASED, self.mode.retry(), context.now_ms);
+            group.fail_by_report(id, count, RELEASED, self.mode.retry(), context.now_ms, rules);
             if crate::mutant!(NackForgets) {
                 group.remove_pending(id);
             }

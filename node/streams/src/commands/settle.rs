@@ -148,7 +148,7 @@ impl Apply for Settle {
                 SettleAction::Reject(_) => NackMode::Fatal,
             };
             let retry = delay_ms.map_or(mode.retry(), Retry::After);
-            group.fail(*id, mode.count(pending.delivery_count), action.reason(), retry, now_ms);
+            group.fail_by_report(*id, mode.count(pending.delivery_count), action.reason(), retry, now_ms, rules);
             released += 1;
             true
         };

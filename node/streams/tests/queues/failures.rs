@@ -46,11 +46,13 @@ fn an_entry_that_matches_no_filter_gives_a_reader_nothing_to_do() {
 
 #[test]
 fn a_claim_returns_a_suspect_alone() {
-    let mut jobs = Jobs::newest("LEASE 9000");
+    let mut jobs = Jobs::newest("LEASE 9000 MAXDELIVERIES 9 DEADLETTER dead");
     jobs.add(4, "n 1");
     for consumer in ["ada", "gone", "ada", "ada"] {
         jobs.read(consumer, 1);
     }
+    jobs.run("XGROUP DELCONSUMER s g gone");
+    assert_eq!(jobs.read("gone", 1), [2]);
     jobs.run("XGROUP DELCONSUMER s g gone");
     let ms = |ids: Vec<EntryId>| ids.iter().map(|id| id.ms).collect::<Vec<_>>();
     for (start, expected, cursor) in [(0, &[1][..], 2), (2, &[2], 3), (3, &[3, 4], 0)] {

@@ -1,4 +1,4 @@
-//! Groups with large backlogs, full streams and defaults, under the rules of 0.5.0.
+//! Groups with large backlogs, full streams and defaults, and with workers that fail.
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "in a test a panic is a failure")]
 
 mod backlogs;
@@ -7,3 +7,4 @@ mod defaults;
 mod failures;
 mod pairs;
 mod trims;
+mod workers;

@@ -325,6 +325,26 @@ impl Group {
         queue.set_note(id, Some(Note { stage, failure, began_ms: None, ..note }));
     }
 
+    /// As [`Group::fail`] for a consumer's report. An entry that the consumer has not tried stays what it was: a suspect that waits behind
+    /// a slow handler is still delivered alone.
+    pub(crate) fn fail_by_report(
+        &mut self,
+        id: EntryId,
+        delivery_count: u64,
+        reason: &str,
+        retry: Retry,
+        now_ms: u64,
+        rules: Rules,
+    ) {
+        let loss = self.silent_failure(id).filter(|_| retry == Retry::Now && Rules::V0_6 <= rules).cloned();
+        self.fail(id, delivery_count, reason, retry, now_ms);
+        if let Some((loss, queue)) = loss.zip(self.queue_mut())
+            && let Some(note) = queue.note(id).filter(|note| note.stage == Stage::Ready).cloned()
+        {
+            queue.set_note(id, Some(Note { failure: Some(Box::new(loss)), ..note }));
+        }
+    }
+
     /// Returns true if a pending entry has this ordering key.
     pub(crate) fn has_key(&self, key: u64) -> bool {
         let first = self.queue().and_then(|queue| queue.index.first_with_key(key));
