@@ -28,8 +28,8 @@ use crate::verb::mismatch;
 /// Bytes of lines that the reading thread passes on together.
 const GROUP_BYTES: usize = 256 << 10;
 const GROUPS_AHEAD: usize = 4;
-/// A server accepts requests of 4 MiB, and an entry is hardly larger in a request than as JSON.
-const BATCH_BYTES_MAX: usize = 1 << 20;
+/// nginx accepts requests of 1 MiB by default, and an entry can be larger in a request than as JSON.
+const BATCH_BYTES_MAX: usize = 512 << 10;
 /// Bytes of all concurrent batches. A server accepts 64 MiB from all its clients together.
 const BYTES_UNDER_WAY_MAX: usize = 16 << 20;
 /// Upper bound for the bytes of an append without its stream, producer and fields.

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use futures_util::future::BoxFuture;
+use futures_util::future::{BoxFuture, OptionFuture, select};
 use millstream_proto::v1 as pb;
 use millstream_proto::v1::consume_response::Message as Received;
 use tokio::task::JoinSet;
@@ -58,6 +58,8 @@ struct Driver<'a> {
     /// The most unsettled entries. It is lower than in the settings while the handlers are slow.
     max_entries: u32,
     reporter: Reporter,
+    /// Why the last call has failed, unless another one has started since.
+    last_error: Option<Error>,
     timer: Pin<Box<Sleep>>,
     /// When the call counts as failed, unless a confirmation arrives. A node may answer pings and still commit nothing.
     confirmation_deadline: Option<Instant>,
@@ -80,6 +82,7 @@ pub(super) fn run(
         max_entries: settings.start.max_entries,
         started: Instant::now(),
         grace_deadline: None,
+        last_error: None,
         settings,
         handler,
         shutdown: Some(shutdown),
@@ -170,6 +173,7 @@ impl Driver<'_> {
         match message {
             Received::Started(started) => {
                 self.leases.set_duration(started.lease_ms);
+                self.last_error = None;
                 self.reporter.report(&ConsumerEvent::Connected { address: self.link.address() });
             }
             Received::Entries(entries) => {
@@ -193,6 +197,9 @@ impl Driver<'_> {
     }
 
     fn reconnect(&mut self, error: Error) {
+        if self.last_error.is_none() || error != Error::Deadline {
+            self.last_error = Some(error.clone());
+        }
         self.reporter.report(&ConsumerEvent::Disconnected { address: self.link.address(), error });
         self.confirmation_deadline = None;
         self.leases.call_failed();
@@ -262,16 +269,24 @@ impl Driver<'_> {
     async fn finish(self) -> Result<ConsumerTotals, ConsumerError> {
         let results = self.leases.unconfirmed_results();
         if 0 < results {
-            return Err(ConsumerError::Unconfirmed { results });
+            return Err(ConsumerError::Unconfirmed { results, cause: self.last_error });
         }
         self.link.close().await;
         Ok(self.reporter.totals)
     }
 
-    /// Ends after a refusal. Handlers are not cancelled in the middle of their work, but their results are not sent.
+    /// Ends after a refusal. Handlers run on until the end of the grace, but their results are not sent.
     async fn abandon(mut self, error: Error) -> ConsumerError {
         self.leases.abandon();
-        while self.running.join_next().await.is_some() {}
+        let (shutdown, grace_deadline, grace) = (self.shutdown.take(), self.grace_deadline, self.settings.grace);
+        let end_of_grace = async {
+            OptionFuture::from(shutdown).await;
+            match grace_deadline.or_else(|| Instant::now().checked_add(grace?)) {
+                Some(deadline) => tokio::time::sleep_until(deadline).await,
+                None => std::future::pending().await,
+            }
+        };
+        select(pin!(async { while self.running.join_next().await.is_some() {} }), pin!(end_of_grace)).await;
         match (error.reason(), error.metadata("field")) {
             (Some(ErrorReason::InvalidArgument), Some("group")) => ConsumerError::NoLease,
             _ => ConsumerError::Refused(error),

@@ -86,6 +86,8 @@ pub enum ConsumerError {
     Unconfirmed {
         /// Number of results without a confirmation.
         results: usize,
+        /// Why the last call has failed; `None` if a call was open.
+        cause: Option<Error>,
     },
 }
 
@@ -99,7 +101,10 @@ impl fmt::Display for ConsumerError {
             }
             Self::NoLease => f.write_str("the group needs a policy with a lease"),
             Self::Refused(error) => error.fmt(f),
-            Self::Unconfirmed { results } => write!(f, "no node confirmed the last {results} results in time"),
+            Self::Unconfirmed { results, cause } => {
+                write!(f, "no node confirmed the last {results} results in time")?;
+                cause.iter().try_for_each(|cause| write!(f, ": {cause}"))
+            }
         }
     }
 }

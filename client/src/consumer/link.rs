@@ -44,6 +44,8 @@ struct Call {
     connection: u64,
     has_sent_drain: bool,
     is_drained: bool,
+    /// See [`Link::is_receiving`].
+    partial_bytes: usize,
     /// The window that the node knows.
     max_entries: u32,
     /// The time between heartbeats, and when the next one is due. `None` at a node before 0.6.0, which also cannot change the window.
@@ -141,9 +143,11 @@ impl Link {
         }
     }
 
-    /// Whether a message is arriving, behind which confirmations wait.
-    pub(super) fn is_receiving(&self) -> bool {
-        matches!(&self.state, State::Open(call) if call.responses.is_within_message())
+    /// Whether more of a message has arrived since this was last called. Confirmations wait behind that message.
+    pub(super) fn is_receiving(&mut self) -> bool {
+        let State::Open(call) = &mut self.state else { return false };
+        let bytes = call.responses.partial_bytes();
+        std::mem::replace(&mut call.partial_bytes, bytes) != bytes && 0 < bytes
     }
 
     /// Sends settlements if the call is open.
@@ -193,8 +197,16 @@ async fn open(
         let interval = Duration::from_millis(started.heartbeat_ms).min(HEARTBEAT_INTERVAL_MAX);
         let heartbeats = (!interval.is_zero()).then(|| (interval, Instant::now() + interval));
         let connection = connection.number;
-        let call =
-            Call { requests, responses, connection, has_sent_drain: false, is_drained: false, max_entries, heartbeats };
+        let call = Call {
+            requests,
+            responses,
+            connection,
+            has_sent_drain: false,
+            is_drained: false,
+            partial_bytes: 0,
+            max_entries,
+            heartbeats,
+        };
         Ok((call, started))
     };
     tokio::time::timeout(client.deadline, opening).await.unwrap_or(Err(Error::Deadline))

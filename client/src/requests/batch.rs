@@ -324,6 +324,14 @@ impl Client {
     pub async fn batch(&self, batch: Batch) -> Result<BatchDone, Error> {
         self.send(batch.0).await
     }
+
+    /// [`Client::batch`] with a [request key](Client::with_request_key). Also returns true if the key was used before, so that this
+    /// call has changed nothing, and has the first results. A node before 0.6.0 does not tell.
+    pub async fn batch_with_key(&self, key: impl Into<String>, batch: Batch) -> Result<(BatchDone, bool), Error> {
+        let response = self.with_request_key(key).call(batch.0).await?;
+        let is_repeated = response.receipt.is_some_and(|receipt| receipt.repeated);
+        Ok((response.value(), is_repeated))
+    }
 }
 
 #[cfg(test)]

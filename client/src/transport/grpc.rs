@@ -11,8 +11,8 @@ use http::header::{AUTHORIZATION, CONTENT_TYPE, TE, USER_AGENT};
 use http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode};
 use tonic::{Code, Status};
 
+use super::connection::Connection;
 use super::keep_alive::InProgress;
-use super::pool::Connection;
 
 /// Bytes before each message: whether it is compressed, and its length as a big-endian `u32`.
 const PREFIX_BYTES: usize = 5;
@@ -67,9 +67,19 @@ pub(crate) fn send(
     timeout: Option<Duration>,
     body: Vec<u8>,
 ) -> Result<Sent, CallError> {
+    if connection.keep_alive.must_identify_before(body.len()) {
+        tokio::spawn(check_health(connection)?.unary());
+    }
     let (mut sent, mut requests) = open(connection, path, authorization, timeout)?;
     sent.call.sent(body.len());
     requests.write(body, true);
+    Ok(sent)
+}
+
+/// Sends a health check, which needs no user, and whose response names the node.
+pub(super) fn check_health(connection: &Connection) -> Result<Sent, CallError> {
+    let (sent, mut requests) = open(connection, "/grpc.health.v1.Health/Check", None, None)?;
+    requests.write(body(&()), true);
     Ok(sent)
 }
 
@@ -170,9 +180,9 @@ pub(crate) struct Messages {
 }
 
 impl Messages {
-    /// Whether a part of the next message has arrived.
-    pub(crate) fn is_within_message(&self) -> bool {
-        !self.buffer.is_empty()
+    /// How much of the next message has arrived.
+    pub(crate) fn partial_bytes(&self) -> usize {
+        self.buffer.len()
     }
 
     /// The next message, still encoded; `None`: the call has succeeded. Cancelling this loses nothing.

@@ -22,6 +22,10 @@ const INTERVAL: Duration = Duration::from_secs(1);
 const TIMEOUT: Duration = Duration::from_secs(3);
 /// The rate of the slowest link that large requests may take: half of 1 Mbit/s. A connection that is silent for longer is broken.
 const SLOW_LINK_BYTES_PER_MS: u64 = 60;
+/// A smaller request delays a ping by less than a second on such a link.
+const LARGE_REQUEST_BYTES: usize = 32 << 10;
+/// The pause before each health check on a second connection.
+const ASK_PAUSE: Duration = Duration::from_millis(250);
 /// The id of the node, in the first response of a connection and in that of a health check. Nodes before 0.6.0 do not send it.
 pub(super) const NODE: HeaderName = HeaderName::from_static("millstream-node");
 
@@ -37,6 +41,8 @@ pub(crate) struct KeepAlive {
     request_bytes: AtomicU64,
     received: Mutex<Instant>,
     node: OnceLock<HeaderValue>,
+    /// A health check has been sent to learn `node`.
+    was_asked: AtomicBool,
     has_timed_out: AtomicBool,
 }
 
@@ -47,6 +53,7 @@ impl KeepAlive {
             request_bytes: 0.into(),
             received: Mutex::new(Instant::now()),
             node: OnceLock::new(),
+            was_asked: false.into(),
             has_timed_out: false.into(),
         })
     }
@@ -77,28 +84,31 @@ impl KeepAlive {
         }
     }
 
+    /// Whether a request of this size needs a health check before it, by which the client learns the id of the node.
+    pub(super) fn must_identify_before(&self, request_bytes: usize) -> bool {
+        LARGE_REQUEST_BYTES < request_bytes
+            && !self.was_asked.swap(true, Ordering::Relaxed)
+            && self.node.get().is_none()
+    }
+
     /// Returns when the node has given no sign of life for [`TIMEOUT`].
     async fn silence(&self, ask: Option<&Ask>) {
         let started = Instant::now();
         let mut alive_at = started;
         loop {
-            sleep_until(alive_at + INTERVAL / 2).await;
-            let received = started.max(*self.received.lock());
+            let end = alive_at + TIMEOUT;
+            sleep_until(end.min(Instant::now() + ASK_PAUSE)).await;
+            let (now, received) = (Instant::now(), started.max(*self.received.lock()));
             let upload = Duration::from_millis(self.request_bytes.load(Ordering::Relaxed) / SLOW_LINK_BYTES_PER_MS);
-            if let Some(ask) = ask.filter(|_| received <= alive_at && Instant::now() < received + upload)
-                && let Ok(Some(node)) = timeout_at(alive_at + TIMEOUT, ask()).await
-                // Behind a load balancer, another node may answer.
-                && self.node.get().is_none_or(|own| *own == node)
+            if alive_at < received {
+                alive_at = received;
+            } else if end <= now {
+                return;
+            } else if let Some((ask, own)) = ask.zip(self.node.get()).filter(|_| now < received + upload)
+                // Behind a load balancer, other nodes answer too.
+                && timeout_at(end, ask()).await.is_ok_and(|node| node.as_ref() == Some(own))
             {
                 alive_at = Instant::now();
-                continue;
-            }
-            if received <= alive_at {
-                sleep_until(alive_at + TIMEOUT).await;
-            }
-            match *self.received.lock() {
-                received if alive_at < received => alive_at = received,
-                _ => return,
             }
         }
     }

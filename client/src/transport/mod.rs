@@ -1,6 +1,7 @@
 //! Connections to nodes, the choice of a node, and single gRPC calls.
 
 pub(crate) mod connect;
+mod connection;
 pub(crate) mod endpoints;
 pub(crate) mod grpc;
 mod keep_alive;

@@ -7,16 +7,13 @@
 use std::collections::BTreeMap;
 use std::pin::pin;
 use std::sync::{Arc, MutexGuard};
-use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
-use bytes::Bytes;
 use futures_util::future::{BoxFuture, Either, FutureExt, Shared, select};
-use h2::client::SendRequest;
-use http::Uri;
-use http::uri::{Authority, InvalidUriParts, Parts, PathAndQuery, Scheme};
+use http::uri::Scheme;
 use millstream_proto::Yielding;
 
+use super::connection::Connection;
 use super::endpoints::Address;
 use super::grpc;
 use super::keep_alive::{Ask, KeepAlive, NODE};
@@ -32,31 +29,6 @@ const HEADER_BYTES_MAX: u32 = 16 << 10;
 const FIRST_STREAMS_MAX: usize = 100;
 /// The handshakes of a second connection share the slow link with the first one.
 const SECOND_CONNECTION_TIMEOUT: Duration = Duration::from_secs(3);
-const HEALTH_CHECK: &str = "/grpc.health.v1.Health/Check";
-
-/// It closes when it is dropped and its calls have ended.
-pub(crate) struct Connection {
-    pub(crate) send: SendRequest<Bytes>,
-    pub(crate) keep_alive: Arc<KeepAlive>,
-    /// Identifies this connection in its pool.
-    pub(crate) number: u64,
-    scheme: Scheme,
-    authority: Authority,
-}
-
-impl Connection {
-    pub(crate) fn uri(&self, path: &'static str) -> Result<Uri, InvalidUriParts> {
-        let mut parts = Parts::default();
-        (parts.scheme, parts.authority) = (Some(self.scheme.clone()), Some(self.authority.clone()));
-        parts.path_and_query = Some(PathAndQuery::from_static(path));
-        Uri::from_parts(parts)
-    }
-
-    /// Whether it accepts no more calls.
-    fn is_closed(&self) -> bool {
-        matches!(self.send.clone().poll_ready(&mut Context::from_waker(Waker::noop())), Poll::Ready(Err(_)))
-    }
-}
 
 /// A connection, or why there is none.
 type Connected = Result<Arc<Connection>, String>;
@@ -128,7 +100,7 @@ fn ask(connector: Arc<dyn Connector>, address: Address) -> Ask {
     Box::new(move || {
         let connecting = connect(connector.clone(), address.clone(), 0, SECOND_CONNECTION_TIMEOUT, None);
         Box::pin(async move {
-            let sent = grpc::send(&*connecting.await.ok()?, HEALTH_CHECK, None, None, grpc::body(&())).ok()?;
+            let sent = grpc::check_health(&*connecting.await.ok()?).ok()?;
             sent.unary().await.ok()?.0.remove(NODE)
         })
     })

@@ -57,7 +57,6 @@ struct Line {
 impl Batch {
     pub(crate) async fn run(self, client: &Client, out: &mut Output) -> Result<(), CliError> {
         let Self { file, continue_on_error, unchanged, absent, last_id, request_key } = self;
-        let client = request_key.map_or_else(|| client.clone(), |key| client.with_request_key(key));
         let lines = read(&file)?;
         let mut batch = millstream_client::Batch::new();
         if continue_on_error {
@@ -76,7 +75,11 @@ impl Batch {
             let operation = verb.verb().operation();
             batch = batch.add(operation.map_err(|problem| CliError::Usage(format!("line {number}: {problem}")))?);
         }
-        let done = client.batch(batch).await.map_err(|error| at_line(error, &lines))?;
+        let done = match request_key {
+            Some(key) => client.batch_with_key(key, batch).await,
+            None => client.batch(batch).await.map(|done| (done, false)),
+        };
+        let (done, is_repeated) = done.map_err(|error| at_line(error, &lines))?;
         let mut refused = 0;
         for ((operation, (number, verb)), result) in lines.iter().enumerate().zip(done.results) {
             let json = json!({ "operation": operation, "line": number });
@@ -88,8 +91,13 @@ impl Batch {
                 }
             }
         }
-        let json = json!({ "log_index": done.receipt.log_index, "term": done.receipt.term });
-        out.result(format!("done, at log index {}", done.receipt.log_index), json)?;
+        let mut json = json!({ "log_index": done.receipt.log_index, "term": done.receipt.term });
+        let mut text = format!("done, at log index {}", done.receipt.log_index);
+        if is_repeated {
+            json["repeated"] = true.into();
+            text = "repeated: nothing was executed, and these are the first results".to_owned();
+        }
+        out.result(text, json)?;
         out.flush()?;
         if 0 < refused { Err(CliError::SomeRefused(refused)) } else { Ok(()) }
     }

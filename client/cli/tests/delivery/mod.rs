@@ -328,12 +328,14 @@ async fn a_second_signal_and_a_timeout_kill_the_command_with_its_children() {
     assert_eq!(job.line(), "started\n");
     job.signal(libc::SIGTERM);
     assert_eq!(messages(&cluster, 1), ["drain"]);
+    // Only a signal after more than a second counts as another one.
+    tokio::time::sleep(std::time::Duration::from_secs(2)).await;
     job.signal(libc::SIGINT);
     assert_eq!((job.exit_code(), job.line().as_str()), (Some(130), ""));
 
     cluster.provide(&["a"]);
     let mut job = Job::start(&node, "(sleep 60; echo survived) & wait", &["--exec-timeout", "100ms"]);
-    assert_eq!(messages(&cluster, 2), ["drain", "Fail 1 timed out after 100ms"]);
+    assert_eq!(messages(&cluster, 3), ["drain", "Release 1", "Fail 1 timed out after 100ms"]);
     job.signal(libc::SIGTERM);
     assert_eq!((job.exit_code(), job.line().as_str()), (Some(0), ""));
 }

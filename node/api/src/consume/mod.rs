@@ -431,6 +431,10 @@ impl<'a> Consumer<'a> {
             let bytes: usize = committed.entries.iter().flatten().map(|entry| entry.fields.packed_len()).sum();
             let transfer = Duration::from_millis((window.bytes() + bytes as u64) / SLOW_LINK_BYTES_PER_MS);
             let deadline = now + transfer + self.processing_time_max;
+            if self.extends_leases {
+                // Such a client settles or extends well before that.
+                window.expect_message_by(now + lease * 3 / 4);
+            }
             if self.extends_leases && lease / 4 < transfer {
                 // The confirmations of its extensions wait too, and its first extension follows after a third of the lease.
                 window.extend_all_until(now + transfer + lease / 2);
@@ -512,6 +516,7 @@ impl<'a> Consumer<'a> {
     fn note_in_window(&self, settlements: &[Settlement]) {
         let mut window = self.window.lock();
         let now = Instant::now();
+        window.note_message();
         for Settlement { token, action, .. } in settlements {
             match action {
                 SettleAction::Extend => window.extend_lease(delivery::public_token(*token), now),

@@ -22,6 +22,8 @@ pub(super) struct Window {
     suspect: Option<u64>,
     /// A [deadline](Unsettled::deadline) for all deliveries.
     deadline: Option<Instant>,
+    /// See [`Window::expect_message_by`].
+    message_due: Option<Instant>,
 }
 
 /// A delivery that the client has not settled.
@@ -54,6 +56,7 @@ impl Window {
             next_expiry: None,
             suspect: None,
             deadline: None,
+            message_due: None,
         }
     }
 
@@ -65,7 +68,9 @@ impl Window {
             let first_end = self.unsettled.values().map(Unsettled::lease_end).min();
             self.next_expiry = first_end.map(|end| end.max(now + EXPIRY_INTERVAL));
         }
-        if self.suspect.is_some_and(|token| self.unsettled.contains_key(&token)) {
+        if self.suspect.is_some_and(|token| self.unsettled.contains_key(&token))
+            || self.message_due.is_some_and(|due| due <= now)
+        {
             return None;
         }
         let entries = self.entries_max.saturating_sub(self.unsettled.len() as u32);
@@ -125,6 +130,16 @@ impl Window {
         self.suspect = Some(token);
     }
 
+    /// Allows no deliveries from this time on until the client sends a message. A client whose machine has lost its power would
+    /// otherwise get entries again after each lease, until its connection times out.
+    pub(super) fn expect_message_by(&mut self, due: Instant) {
+        self.message_due.get_or_insert(due);
+    }
+
+    pub(super) fn note_message(&mut self) {
+        self.message_due = None;
+    }
+
     pub(super) fn extend_lease(&mut self, token: u64, now: Instant) {
         if let Some(delivery) = self.unsettled.get_mut(&token) {
             delivery.renewed = now;
@@ -159,6 +174,17 @@ mod tests {
             is_due
         });
         assert_eq!(extended.collect::<Vec<_>>(), [3, 4, 7, 10]);
+    }
+
+    #[test]
+    fn a_silent_client_gets_nothing_after_its_leases() {
+        let (start, lease) = (Instant::now(), Duration::from_secs(10));
+        let mut window = Window::new(1, 100);
+        window.insert(1, delivery(10, lease, start));
+        window.expect_message_by(start + lease / 2);
+        assert_eq!(window.free(start + lease), None);
+        window.note_message();
+        assert_eq!(window.free(start + lease), Some((1, 100)));
     }
 
     #[test]
