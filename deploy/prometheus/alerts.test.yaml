@@ -17,6 +17,8 @@ tests:
       - { series: 'millstream_value_memory_limit_bytes{job="millstream", instance="b"}', values: "1000x40" }
       - { series: 'millstream_value_memory_bytes{job="millstream", instance="c"}', values: "950x40" }
       - { series: 'millstream_value_memory_limit_bytes{job="millstream", instance="c"}', values: "0x40" }
+      - { series: 'millstream_request_key_memory_bytes{job="millstream", instance="b"}', values: "700x40" }
+      - { series: 'millstream_request_key_memory_limit_bytes{job="millstream", instance="b"}', values: "1000x40" }
       - { series: 'millstream_group_lag_entries{job="millstream", instance="b", stream="s", group="g"}', values: "200000x60" }
       - { series: 'millstream_group_oldest_pending_seconds{job="millstream", instance="b", stream="s", group="g"}', values: "4000x40" }
       - { series: 'millstream_events_total{job="millstream", instance="b", event="state_suspect"}', values: "0x4 1x40" }
@@ -29,6 +31,7 @@ tests:
           - { labels: '{alertname="MillstreamMemberBehind"}', value: 1 }
           - { labels: '{alertname="MillstreamDiskSpace"}', value: 1 }
           - { labels: '{alertname="MillstreamValueMemory"}', value: 1 }
+          - { labels: '{alertname="MillstreamRequestKeyMemory"}', value: 1 }
           - { labels: '{alertname="MillstreamOldPendingEntry"}', value: 1 }
           - { labels: '{alertname="MillstreamCorruption"}', value: 1 }
       - expr: 'count by (alertname) (ALERTS{alertstate="firing", alertname=~".*Leader|.*Stalled|.*GroupBehind"})'

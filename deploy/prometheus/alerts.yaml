@@ -119,6 +119,14 @@ groups:
           summary: "Values on {{ $labels.instance }} take {{ $value | humanizePercentage }} of their limit on memory"
           description: "At the limit, commands that add values are refused. Delete keys, or raise the limit with CONFIG SET maxmemory."
           runbook: "docs/operations/alerts.md#millstreamvaluememory"
+      - alert: MillstreamRequestKeyMemory
+        expr: max by (job, namespace, app_kubernetes_io_instance) (millstream_request_key_memory_bytes / millstream_request_key_memory_limit_bytes) >= 0.7
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "Request keys take {{ $value | humanizePercentage }} of their limit on memory"
+          description: "From 80 to 100 % on, writes with new keys are refused. Raise the limit with CONFIG SET request-keys-max-bytes."
+          runbook: "docs/operations/alerts.md#millstreamrequestkeymemory"
       - alert: MillstreamGroupBehind
         expr: max by (job, namespace, app_kubernetes_io_instance, stream, group) (millstream_group_lag_entries) > 100000
         for: 10m
@@ -161,7 +169,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "Group {{ $labels.group }} received an entry of {{ $labels.stream }} {{ $value | humanizeDuration }} ago and has not acknowledged it"
-          description: "A consumer may have died. XAUTOCLAIM gives its entries to others; XPENDING shows them."
+          description: "A consumer may have died, or its handler hangs. `millstream explain` names it."
           runbook: "docs/operations/alerts.md#millstreamoldpendingentry"
       - alert: MillstreamEntryRedelivered
         expr: max by (job, namespace, app_kubernetes_io_instance, stream, group) (millstream_group_pending_deliveries_max) > 10
