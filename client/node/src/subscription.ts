@@ -50,6 +50,8 @@ export class Subscription {
   /** A node has been asked for entries, so some can be on their way even before `started`. */
   #isCalling = false;
   #ticks?: NodeJS.Timeout;
+  /** That of the last call of `prepare`. */
+  #preparedToken?: bigint;
   /** The current call, from the server's `started` on. */
   #call?: Call;
   /** Exists while attempts to connect fail. */
@@ -138,7 +140,9 @@ export class Subscription {
   prepare({ token }: pb.LeasedEntry, now: number): boolean {
     if (!this.#call) return false;
     const { freshMs } = this.#leases;
-    this.#leases.renew(freshMs, now, this.#extend);
+    // Other code may block each turn of the loop for longer than `freshMs`, so one extension for this entry must suffice.
+    this.#leases.renew(token === this.#preparedToken ? this.#leases.durationMs / 3 : freshMs, now, this.#extend);
+    this.#preparedToken = token;
     return now - this.#call.outbox.oldestLease < freshMs && !this.#leases.get(token)?.doubtful;
   }
 
@@ -250,7 +254,8 @@ export class Subscription {
     const [call, now] = [this.#call, performance.now()];
     this.#leases.noteAwake(now);
     this.#leases.renew(this.#leases.durationMs / 3, now, this.#extend);
-    if (!call?.heartbeatMs || now - call.heartbeatAt < call.heartbeatMs) return;
+    // The node delivers nothing to a worker that has been silent for most of a lease, and batches are not sent on this call.
+    if (!call?.heartbeatMs || now - call.heartbeatAt < Math.min(call.heartbeatMs, this.#leases.durationMs / 3)) return;
     call.heartbeatAt = now;
     call.outbox.send({ case: 'heartbeat', value: true });
   }

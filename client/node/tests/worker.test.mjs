@@ -107,12 +107,12 @@ scenario('a batch that waits for room is not limited by handlerTimeoutMs', async
 });
 
 scenario('handlers that block for most of the lease run once, on one connection', async ({ policy, fill, consume, finished }) => {
-  await policy({ leaseMs: 6000 });
-  await fill(3);
+  await policy({ leaseMs: 14_000 });
+  await fill(2);
   const seen = [];
-  const worker = consume(({ fields }) => seen.push(Number(fields.n)) && block(3500));
+  const worker = consume(({ fields }) => seen.push(Number(fields.n)) && block(7500));
   await finished();
-  assert.deepEqual([seen, worker.errors], [upTo(3), []]);
+  assert.deepEqual([seen, worker.errors], [upTo(2), []]);
 });
 
 scenario('a lost delivery aborts its handler', async ({ client, stream, policy, fill, consume }) => {

@@ -206,7 +206,8 @@ fn reporter() -> impl Fn(&ConsumerEvent) + Send + Sync {
     let reported = parking_lot::Mutex::new(None::<Instant>);
     move |event| match event {
         ConsumerEvent::Connected { address, .. } => {
-            if reported.lock().take().is_some() {
+            let had_outage = reported.lock().take().is_some();
+            if had_outage {
                 say(format_args!("millstream: consuming at {address}"));
             }
         }

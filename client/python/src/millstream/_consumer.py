@@ -159,8 +159,8 @@ class AsyncConsumer:
             await asyncio.wait([connection, stopping], return_when=asyncio.FIRST_COMPLETED)
             self.stop()
             stopped_at = time.monotonic()
-            if self._running:
-                await asyncio.wait(self._running, timeout=self._grace)
+            with suppress(asyncio.TimeoutError):
+                await asyncio.wait_for(self._wait_for_handlers(), self._grace)
             self._abandon_handlers()
             with suppress(asyncio.TimeoutError):
                 await asyncio.wait_for(self._wait_until_settled(connection), self._timeout)
@@ -206,6 +206,12 @@ class AsyncConsumer:
         self._fatal = self._fatal or error
         self.stop()
         self._settle(delivery, Action.RELEASE)
+
+    async def _wait_for_handlers(self) -> None:
+        """Does not wait for a handler that has exceeded its time limit, because its thread may never end."""
+        while self._running:
+            self._changed.clear()
+            await self._changed.wait()
 
     async def _wait_until_settled(self, connection: asyncio.Task[None]) -> None:
         while not connection.done() and (self._unconfirmed or self._storing or (self._call is not None and not self._drained)):
@@ -316,7 +322,8 @@ class AsyncConsumer:
 
     def _send_heartbeats(self, interval: float) -> None:
         self._send(pb.ConsumeRequest(heartbeat=True))
-        self._heartbeat = self._loop.call_later(interval, self._send_heartbeats, interval)
+        # The node delivers nothing to a worker that has been silent for most of a lease, and results are not sent on this call.
+        self._heartbeat = self._loop.call_later(min(interval, self._lease / 3), self._send_heartbeats, interval)
 
     def _forget_call(self) -> None:
         self._call, self._drained = None, False
@@ -398,6 +405,7 @@ class AsyncConsumer:
             self._use_free_place(time.monotonic() - started_at)
 
     def _use_free_place(self, handler_seconds: float) -> None:
+        self._changed.set()
         full = self._full_window
         self._resize(full if handler_seconds < STALL_SECONDS else min(full, self._concurrency))
         self._start_handlers()

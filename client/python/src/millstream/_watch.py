@@ -6,7 +6,9 @@ connection gets health checks. If those are late too, the same node must answer 
 
 import asyncio
 import time
+from collections import deque
 from collections.abc import Callable
+from itertools import pairwise
 from typing import Any
 
 import grpc
@@ -23,6 +25,7 @@ DEAD_TICKS = 5
 SLOW_TICKS = 120
 # After this time without calls, a firewall may have dropped the connection.
 IDLE_SECONDS = 1.0
+NODES_KEPT = 8
 
 
 def _node_of(call: Any) -> str | None:
@@ -44,7 +47,8 @@ class Watch:
     def __init__(self, channel: grpc.Channel, open_channel: Callable[[], grpc.Channel], give_up: Callable[[str], None]) -> None:
         self.calls = 0
         self._channel, self._open_channel, self._give_up = channel, open_channel, give_up
-        self._node: str | None = None
+        # The nodes that have last answered on this connection.
+        self._nodes: deque[str] = deque(maxlen=NODES_KEPT)
         # When something has last arrived, and what the last tick has seen of that. 0 means never.
         self._heard_at = self._noticed_at = 0.0
         # When a health check was sent ahead of the first call after an idle time. No large message can delay its answer.
@@ -82,7 +86,8 @@ class Watch:
 
     def heard(self, call: Any) -> None:
         """Records that a response has arrived."""
-        self._node = _node_of(call) or self._node
+        if (node := _node_of(call)) is not None:
+            self._nodes.append(node)
         self._heard_at = time.monotonic()
 
     def heard_more(self) -> None:
@@ -129,7 +134,10 @@ class Watch:
         if self._second is None or not self._second[1].done():
             return False
         node = _node_of(self._second[1])
-        if node is not None and self._node in (None, node):
+        nodes = list(self._nodes)
+        # One change is a new connection. More of them mean a proxy that chooses a node for each call, so any node counts.
+        is_any_node = not nodes or sum(first != second for first, second in pairwise(nodes)) > 1
+        if node is not None and (is_any_node or node == nodes[-1]):
             return True
         # A load balancer may choose the right node for the next connection.
         self._close_second()
