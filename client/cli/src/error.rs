@@ -49,7 +49,7 @@ pub(crate) enum CliError {
     )]
     NoLease,
     /// `consume` got a second signal.
-    #[error("killed the running commands; their entries are delivered again when their leases end")]
+    #[error("killed the running commands; their entries are delivered again")]
     Interrupted,
     /// Why `migrate` has ended without the verdict "equal".
     #[error("{message}")]

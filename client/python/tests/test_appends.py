@@ -45,10 +45,10 @@ class Keys(Case):
 
     def test_idempotency_keys_are_remembered_within_the_window(self) -> None:
         self.client.set_idempotency_window(self.stream, duration=3600, max_keys=2)
-        keys = ["a", "a", "b", "c", "a", None, None]
+        keys = ["a", "a", "b", "c", "a"]
         results = [self.client.append_once(self.stream, {"n": 0}, producer="p", idempotency_key=key) for key in keys]
-        self.assertEqual([result.duplicate for result in results], [False, True, False, False, False, False, True])
-        for wrong in [{}, {"request_key": "k", "producer": "p"}, {"request_key": "k", "idempotency_key": "k"}, {"producer": 7}]:
+        self.assertEqual([result.duplicate for result in results], [False, True, False, False, False])
+        for wrong in [{}, {"request_key": "k", "producer": "p"}, {"request_key": "k", "idempotency_key": "k"}, {"producer": "p"}]:
             self.assertRaises(m.InvalidArgumentError, self.client.append_once, self.stream, {"n": 0}, **wrong)
 
     def test_a_restarted_producer_repeats_more_keys_than_a_stream_keeps(self):

@@ -242,6 +242,43 @@ fn a_drained_call_confirms_its_settlements_and_ends() {
 }
 
 #[test]
+fn a_suspect_waits_for_the_other_entries_of_its_worker() {
+    let cluster = Cluster::start(1, with_resp);
+    run(async {
+        let mut redis = prepare(&cluster, 1, "LEASE 3600000 MAXDELIVERIES 2 DEADLETTER dead", 2).await;
+        redis.ask("XREADGROUP GROUP g gone COUNT 1 STREAMS s >").await;
+        let mut call = Call::start(&cluster, 1, 5, 0).await;
+        let other = call.receive(1, 0).await.0.remove(0);
+        redis.ask("XGROUP DELCONSUMER s g gone").await;
+        let has = async |redis: &mut Redis, part: &str| {
+            while !redis.ask("XINFO POLICY s g").await.contains(part) {
+                tokio::time::sleep(Duration::from_millis(20)).await;
+            }
+        };
+        has(&mut redis, r#" "in-flight" :2"#).await;
+        assert!(call.is_silent().await);
+
+        // If the other entry crashes the worker, the suspect keeps its last delivery.
+        drop(call);
+        has(&mut redis, r#" "in-flight" :1"#).await;
+        redis.ask("XFAIL s g ada busy 2").await;
+        let mut call = Call::start(&cluster, 1, 5, 0).await;
+        let suspect = call.receive(1, 0).await.0.remove(0);
+        assert_eq!((summary(&other), summary(&suspect)), ((2, 1), (1, 2)));
+
+        // It follows as soon as the worker has nothing else.
+        call.send(settle(&suspect, Ack, ""));
+        let other = call.receive(1, 1).await.0.remove(0);
+        redis.ask_all(&["MULTI", "XADD s 3 f v", "XREADGROUP GROUP g gone STREAMS s >", "EXEC"]).await;
+        redis.ask("XGROUP DELCONSUMER s g gone").await;
+        has(&mut redis, r#" "in-flight" :2"#).await;
+        assert!(call.is_silent().await);
+        call.send(settle(&other, Ack, ""));
+        assert_eq!(summary(&call.receive(1, 1).await.0[0]), (3, 2));
+    });
+}
+
+#[test]
 fn a_temporary_consumer_is_deleted_only_if_it_has_no_entries() {
     let cluster = Cluster::start(1, with_resp);
     run(async {

@@ -132,13 +132,13 @@ class AsyncClient:
 
         `request_key` is the `key` of `append`. Nodes before 0.6.0 do not report its repetition.
 
-        With `producer`, nothing is appended if that producer has used `idempotency_key` within the stream's window, or without a
-        key has appended the same fields. See `set_idempotency_window`.
+        With `producer`, nothing is appended if that producer has used `idempotency_key` within the stream's window. See
+        `set_idempotency_window`.
         """
         if (request_key is None) == (producer is None):
             raise invalid("key", "exactly one of request_key and producer is needed")
-        if producer is None and idempotency_key is not None:
-            raise invalid("idempotency_key", "needs a producer")
+        if (producer is None) != (idempotency_key is None):
+            raise invalid("idempotency_key", "must be given together with a producer")
         with encoding():
             append = convert.to_append(stream, fields, max_length)
             if producer is not None:

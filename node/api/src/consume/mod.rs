@@ -62,6 +62,8 @@ const EXTENSION_PAUSE_MAX: Duration = Duration::from_millis(500);
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(3);
 /// The rate of the slowest link on which a lease must not expire before its entry has arrived: 1 Mbit/s, less the headers.
 const SLOW_LINK_BYTES_PER_MS: u64 = 100;
+/// How long a suspect waits for the other entries of its client, if its lease can be extended. One of those may hang.
+const SUSPECT_WAIT_MAX: Duration = Duration::from_secs(60);
 
 type Responses = mpsc::Sender<std::result::Result<Encoded, Status>>;
 
@@ -310,7 +312,7 @@ impl<'a> Consumer<'a> {
             let (count, bytes_max) = tokio::select! {
                 biased;
                 () = self.left(Phase::Delivering) => break,
-                free = self.free_window() => free,
+                free = self.wait_for_window(|window| window.free(Instant::now())) => free,
             };
             // It receives notifications from its creation on.
             let shrunk = self.window_shrunk.notified();
@@ -337,16 +339,16 @@ impl<'a> Consumer<'a> {
         Ok(())
     }
 
-    /// Waits until the window has space. Many commands can take an entry from a consumer, at any node, so this looks at the state
-    /// instead of waiting for events. It looks less often the longer the client takes.
-    async fn free_window(&self) -> (u32, u64) {
+    /// Waits until `check` has a result for the window. Many commands can take an entry from a consumer, at any node, so this looks at
+    /// the state instead of waiting for events. It looks less often the longer the client takes.
+    async fn wait_for_window<T>(&self, check: impl Fn(&mut Window) -> Option<T>) -> T {
         let full_since = Instant::now();
         let mut searched_at = 0;
         loop {
             let entries = {
                 let mut window = self.window.lock();
-                match window.free(Instant::now()) {
-                    Some(free) => return free,
+                match check(&mut window) {
+                    Some(result) => return result,
                     None => window.len() as u32,
                 }
             };
@@ -459,12 +461,17 @@ impl<'a> Consumer<'a> {
                 entries.push(pb::LeasedEntry { entry: Some(response::entry(entry)), token, delivery_count });
             }
         }
+        let may_send = match entries.first().filter(|_| read.is_suspect.is_some()) {
+            Some(suspect) => self.hold_back(suspect.token, Duration::from_millis(lease_ms)).await,
+            None => true,
+        };
         let is_sent = entries.is_empty()
-            || tokio::select! {
-                biased;
-                () = async { drop(self.phase.subscribe().wait_for(|phase| *phase == Phase::Ending).await) } => false,
-                is_sent = self.send(Sent::Entries(pb::LeasedEntries { entries, lease_ms })) => is_sent,
-            };
+            || may_send
+                && tokio::select! {
+                    biased;
+                    () = async { drop(self.phase.subscribe().wait_for(|phase| *phase == Phase::Ending).await) } => false,
+                    is_sent = self.send(Sent::Entries(pb::LeasedEntries { entries, lease_ms })) => is_sent,
+                };
         if !is_sent {
             let release = |(i, id): (usize, &_)| Settlement {
                 id: *id,
@@ -476,6 +483,30 @@ impl<'a> Consumer<'a> {
             let _ = self.settle(read.ids.iter().enumerate().map(release).collect()).await;
         }
         Ok(())
+    }
+
+    /// Waits until the client has settled its other entries, because one of those could crash it during the last delivery of a suspect,
+    /// and the suspect could crash it during theirs. Returns false if the client must not get the suspect any more.
+    async fn hold_back(&self, token: u64, lease: Duration) -> bool {
+        let (started, time_max) = (Instant::now(), if self.may_extend() { SUSPECT_WAIT_MAX } else { lease / 3 });
+        let Some(deadline) = self.window.lock().deadline_of(token) else { return false };
+        if self.window.lock().len() == 1 {
+            return true;
+        }
+        // A client that extends leases begins with that after a third of the lease.
+        let deadline = deadline.max(started + lease / 2);
+        self.window.lock().set_deadline(token, deadline + time_max);
+        let is_alone = |window: &mut Window| {
+            window.forget_expired(Instant::now());
+            (window.len() <= 1).then_some(())
+        };
+        tokio::select! {
+            biased;
+            () = self.left(Phase::Delivering) => false,
+            _ = tokio::time::timeout(time_max, self.wait_for_window(is_alone)) => {
+                self.window.lock().set_deadline(token, deadline + started.elapsed())
+            }
+        }
     }
 
     /// Executes the client's messages until it closes its side. The messages before an invalid one take effect.

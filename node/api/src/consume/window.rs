@@ -60,14 +60,18 @@ impl Window {
         }
     }
 
-    /// The entries and the bytes that may be delivered. Returns `None` if the window is full.
-    pub(super) fn free(&mut self, now: Instant) -> Option<(u32, u64)> {
-        // A client may ignore an entry to get it again later. It would otherwise lose a part of its window each time.
+    /// A client may ignore an entry to get it again later. It would otherwise lose a part of its window each time.
+    pub(super) fn forget_expired(&mut self, now: Instant) {
         if self.next_expiry.is_some_and(|expiry| expiry <= now) {
             self.retain(|delivery| now < delivery.lease_end());
             let first_end = self.unsettled.values().map(Unsettled::lease_end).min();
             self.next_expiry = first_end.map(|end| end.max(now + EXPIRY_INTERVAL));
         }
+    }
+
+    /// The entries and the bytes that may be delivered. Returns `None` if the window is full.
+    pub(super) fn free(&mut self, now: Instant) -> Option<(u32, u64)> {
+        self.forget_expired(now);
         if self.suspect.is_some_and(|token| self.unsettled.contains_key(&token))
             || self.message_due.is_some_and(|due| due <= now)
         {
@@ -110,6 +114,16 @@ impl Window {
             }
         }
         due
+    }
+
+    /// See [`Unsettled::deadline`].
+    pub(super) fn deadline_of(&self, token: u64) -> Option<Instant> {
+        self.unsettled.get(&token).map(|delivery| delivery.deadline)
+    }
+
+    /// Returns false if the delivery has ended.
+    pub(super) fn set_deadline(&mut self, token: u64, deadline: Instant) -> bool {
+        self.unsettled.get_mut(&token).map(|delivery| delivery.deadline = deadline).is_some()
     }
 
     /// Lets the server extend every lease that ends before `deadline`.

@@ -40,8 +40,8 @@ fn is_long(delivery: &InFlight) -> bool {
 fn with_long_delivery(explanation: Explanation, InFlight { id, consumer, held_ms, .. }: &InFlight) -> Explanation {
     let sentence =
         format!("Consumer {consumer:?} has had entry {id} for {}, and keeps extending its lease.", duration(*held_ms));
-    let next_step =
-        "If no job takes that long, the handler hangs: fail the entry (XFAIL), and give the handler a time limit.";
+    let next_step = "If no job takes that long, read the worker's log, and check whether the stream for its results is full. If the handler \
+        hangs, fail the entry (XFAIL), and give the handler a time limit.";
     let explanation = with_warning(explanation, Explanation::new(Finding::Behind, sentence, next_step));
     Explanation { consumer: Some(consumer.clone()), related_id: Some(*id), ..explanation }
 }
