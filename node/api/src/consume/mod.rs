@@ -392,7 +392,7 @@ impl<'a> Consumer<'a> {
         }
     }
 
-    /// Tells the client the group's lease at intervals, and soon after a change. Returns only with an error.
+    /// Tells the client the group's lease at intervals, and soon after a change. Never returns.
     async fn send_heartbeats(&self, mut told_ms: u64) -> Result<()> {
         let mut due = Instant::now() + HEARTBEAT_INTERVAL;
         loop {
