@@ -196,7 +196,7 @@ pub fn keys_of<'r>(spec: &CommandSpec, request: &'r [Bytes]) -> Parsed<Vec<&'r B
         },
         KeyPositions::Streams { .. } => {
             let rest = first_stream(request).and_then(|at| request.get(at..)).unwrap_or_default();
-            if rest.is_empty() || !rest.len().is_multiple_of(2) {
+            if rest.len() < 2 {
                 return Err(ErrorReply::err("Invalid arguments specified for command"));
             }
             rest.iter().take(rest.len() / 2).collect()
@@ -259,6 +259,7 @@ mod tests {
             ("xreadgroup group STREAMS streams count 1 noack STREAMS a b > >", r#"["a", "b"]"#),
             ("xreadgroup group g c block 5 claim 9 maxcount 1 maxsize 1 streams a >", r#"["a"]"#),
             ("xread streams streams 0", r#"["streams"]"#),
+            ("xread streams a b 0", r#"["a"]"#),
             ("zunionstore d 2 a b weights 1 2", r#"["d", "a", "b"]"#),
             ("eval script 5 a", "[]"),
         ] {
@@ -267,7 +268,7 @@ mod tests {
         for line in ["ping", "keys", "spublish channel message"] {
             assert_eq!(get_keys(line), Err("ERR The command has no key arguments".into()), "{line}");
         }
-        for line in ["zunion 0 a", "xread streams a b 0", "xread what streams a 0", "xread count 1 streams"] {
+        for line in ["zunion 0 a", "xread count 1 streams a", "xread what streams a 0", "xread count 1 streams"] {
             assert_eq!(get_keys(line), Err("ERR Invalid arguments specified for command".into()), "{line}");
         }
         assert_eq!(get_keys("nope"), Err("ERR Invalid command specified".into()));
