@@ -77,8 +77,18 @@ pub const RETENTION_DOUBLINGS_MAX: u8 = 5;
 pub const TRIM_SCAN_MAX: u64 = 10_000;
 /// From the rules of 0.5.0 on, a trim or a retention skips this many entries for each work unit of [`TRIM_SCAN_MAX`].
 pub const SKIPS_PER_WORK: u64 = 10;
+/// From the rules of 0.6.0 on, a retention with ACKED counts this many bytes that it reads as a skipped entry. So one run reads 6.4 MB.
+pub const RETENTION_BYTES_PER_SKIP: u64 = 64;
+/// Such a run costs this many times its work units, so that one command reads that much for at most two streams.
+pub const RETENTION_WORK_FACTOR: u64 = 5;
+/// Replaces [`RETENTION_INTERVAL_MS`] while a stream is nearly full, or its retention is behind.
+pub const URGENT_RETENTION_INTERVAL_MS: u64 = 10;
+/// A retention is behind with this many ranges of finished entries. The blocks of their deliveries are then still in the cache.
+pub const URGENT_FINISHED_RANGES: usize = 256;
 /// Bytes of deleted entries that a trim reads to count those that its groups have lost: 8 MiB. It estimates the others.
 pub const COUNTED_LOSS_BYTES_MAX: u64 = 8 << 20;
+/// The groups that an append may visit without an index.
+pub const FEW_GROUPS: usize = 16;
 /// Entries that the trim of an append skips. The limit is smaller, because such a trim runs with every entry.
 pub const APPEND_SCAN_MAX: u64 = 1_000;
 /// Expired idempotency keys that one append removes. More than one, so that removal keeps up with new keys.
@@ -104,6 +114,10 @@ pub const LOOKAHEAD_MAX: u64 = 1_000;
 pub const WAITING_ENTRIES_MAX: u64 = 500_000;
 /// The waiting entries that the partitions of a group share, and the partitions that its tenants share.
 pub const SHARED_WAITING: u64 = 20_000;
+/// The encoded ids in one page of deferred ids. That is room for about 400.
+pub const DEFERRED_PAGE_BYTES: usize = 1_024;
+/// A group that has not caught up with this many rewinds does not look ahead again after another change of its policy.
+pub const REWINDS_MAX: usize = 16;
 /// After a group has got another field for tenants, this many entries of its backlog may wait, whatever their partitions are.
 pub const RECLASSIFIED_ENTRIES_MAX: u64 = 400_000;
 /// From this number of waiting entries on, each partition and each tenant gets only its least share.

@@ -7,6 +7,7 @@
 #![allow(clippy::disallowed_methods, reason = "a test may look for its own files")]
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "in a test a panic is a failure")]
 
+mod backlogs;
 mod expectations;
 
 use std::collections::BTreeSet;
@@ -957,6 +958,7 @@ fn the_stories_are_complete() {
         story_of_imports(),
         story_of_queues(),
         expectations::story(),
+        backlogs::story(),
         story_of_holds(),
     ]
     .concat();

@@ -1,7 +1,9 @@
 //! A state with one group, a simulated clock and an object store, for tests with Redis requests.
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "in a test a panic is a failure")]
 
+use std::cell::Cell;
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use millstream_streams::*;
 use millstream_streams_model::Model;
@@ -17,8 +19,18 @@ pub(crate) struct Jobs {
     pub(crate) added: u64,
     objects: BTreeMap<SegmentId, Vec<Block>>,
     pub(crate) is_store_down: bool,
+    /// The bytes of the stored blocks that commands have read.
+    pub(crate) bytes_read: Cell<u64>,
     /// It checks each outcome.
     model: Option<Model>,
+}
+
+struct CountedStore<'a>(&'a Store, &'a Cell<u64>);
+
+impl Blocks for CountedStore<'_> {
+    fn get(&self, key: BlockKey, entries: u32) -> Result<Arc<Block>, BlockError> {
+        self.0.get(key, entries).inspect(|block| self.1.update(|bytes| bytes + block.packed_len() as u64))
+    }
 }
 
 impl Jobs {
@@ -47,8 +59,8 @@ impl Jobs {
     pub(crate) fn apply(&mut self, command: Command) -> Applied {
         let proposal = Proposal { at_ms: self.now_ms, request: None, command, bytes_max: 0, users_at: 0 };
         loop {
-            let applied =
-                self.state.apply(self.state.applied_index() + 1, &proposal.encode(), &self.store, true).unwrap();
+            let store = CountedStore(&self.store, &self.bytes_read);
+            let applied = self.state.apply(self.state.applied_index() + 1, &proposal.encode(), &store, true).unwrap();
             self.model.iter_mut().for_each(|model| model.step(applied.index, &proposal, &applied.outcome).unwrap());
             match applied.outcome {
                 Err(Refusal::Offloaded(segment)) if !self.is_store_down => self.load(segment),
@@ -75,6 +87,9 @@ impl Jobs {
                 }
                 OffloadTask::Evict(segment) => drop(self.apply(Offload::Evict(segment).into()).outcome.unwrap()),
                 OffloadTask::Load(segment) => self.load(segment),
+                OffloadTask::LookAhead(stream, group) => {
+                    self.apply(Offload::LookAhead(stream, group).into()).outcome.unwrap();
+                }
             }
         }
         self.state.offload_info(&names().0).unwrap().local_bytes

@@ -83,8 +83,29 @@ impl Recorded {
             let comparable = |reply: &str| {
                 without_seen_times(&reply.replace(POLICY_FIELDS_OF_0_4, "").replace(POLICY_FIELDS_OF_0_5, ""))
             };
-            assert_eq!(comparable(&run(client.ask(query))), comparable(&expected), "{query}");
+            assert_eq!(comparable(&with_earlier_positions(client, query)), comparable(&expected), "{query}");
         }
+    }
+}
+
+/// Sends a query. Before 0.6.0, `last-delivered-id` was the id that is now `last-passed-id`.
+fn with_earlier_positions(client: &mut Redis, query: &str) -> String {
+    const PASSED: &str = r#" "last-passed-id" "#;
+    let reply = run(client.ask(query));
+    if let Some((earlier_fields, _)) = reply.split_once(PASSED) {
+        return format!("{earlier_fields}]");
+    }
+    let is_described = |(stream, _): &(&str, &str)| query.starts_with(&format!("XINFO STREAM {stream} "));
+    let Some((stream, group)) = [("jobs", "workers"), ("tasks", "fair")].into_iter().find(is_described) else {
+        return reply;
+    };
+    let (policy, field) =
+        (run(client.ask(&format!("XINFO POLICY {stream} {group}"))), format!(r#""{group}" "last-delivered-id" "#));
+    match (policy.split_once(PASSED), reply.split_once(&field)) {
+        (Some((_, id)), Some((before, rest))) => {
+            format!("{before}{field}{} {}", id.trim_end_matches(']'), rest.split_once(' ').expect("more fields").1)
+        }
+        _ => reply,
     }
 }
 

@@ -253,10 +253,15 @@ impl Ledger {
             return Ok(());
         };
         let options = OffloadOptions { segment_bytes: OFFLOAD_SEGMENT_BYTES, loaded_ms: 0 };
-        let plans = state.plan_offloads(state.clock_ms(), options).into_iter().filter_map(|task| match task {
+        let tasks = state.plan_offloads(state.clock_ms(), options);
+        // The uploads follow it.
+        if tasks.iter().any(|task| matches!(task, OffloadTask::LookAhead(..))) {
+            return Ok(());
+        }
+        let plans = tasks.into_iter().filter_map(|task| match task {
             OffloadTask::Upload(plan) => Some(plan),
             OffloadTask::Evict(segment) => state.loaded_segment(segment),
-            OffloadTask::Load(_) => None,
+            OffloadTask::Load(_) | OffloadTask::LookAhead(..) => None,
         });
         let plans: Vec<_> = plans.filter(|plan| plan.stream == own.stream).collect();
         let mut pinned = info.local_entries;

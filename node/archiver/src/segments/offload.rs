@@ -64,6 +64,7 @@ async fn round(archiver: &Archiver) -> (bool, Result<(), ArchiveError>) {
         OffloadTask::Upload(plan) => upload(archiver, plan).boxed(),
         OffloadTask::Evict(segment) => evict(archiver, segment).boxed(),
         OffloadTask::Load(segment) => load(archiver, segment).boxed(),
+        OffloadTask::LookAhead(stream, group) => propose(archiver, Offload::LookAhead(stream, group)).boxed(),
     };
     let mut results = futures::stream::iter(tasks).map(run).buffered(CONCURRENT_TASKS);
     let mut has_progressed = false;

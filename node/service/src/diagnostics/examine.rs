@@ -4,7 +4,6 @@ use std::ops::ControlFlow;
 use std::time::Duration;
 
 use millstream_node_access::Caller;
-use millstream_streams::limits::COUNT_MAX;
 use millstream_streams::redis::table;
 use millstream_streams::{COUNTED_MAX, Entry, EntryId, RangeQuery, StreamName};
 use tokio::time::Instant;
@@ -105,8 +104,7 @@ impl Service {
 
     /// Returns true if all groups have passed entries after `id`, which one that reads ahead may or may not have delivered.
     pub fn have_all_passed(&self, stream: &StreamName, id: EntryId) -> bool {
-        let groups = self.replica.with_state(|state| state.groups(stream, None, COUNT_MAX));
-        groups.is_ok_and(|groups| groups.iter().all(|group| id < group.last_delivered_id))
+        self.replica.with_state(|state| state.have_all_passed(stream, id))
     }
 
     /// The id up to which all groups of a stream have read; `None` if it has no group.

@@ -150,8 +150,7 @@ impl Audit {
         let letters = policy.dead_letter_stream.iter().flat_map(|stream| entries(state, stream));
         let dead: Vec<_> =
             letters.filter_map(|it| Some(open_letter(&it.fields, &self.stream, &self.group)?.0)).collect();
-        let groups = state.groups(&self.stream, None, 1_000).unwrap();
-        let position = groups.iter().find(|info| info.group == self.group).unwrap().last_delivered_id;
+        let position = state.group_report(&self.stream, &self.group, 0).unwrap().position;
         for entry @ Entry { id, fields } in all {
             if !passes(policy, fields) {
                 self.finished.insert(*id);

@@ -131,7 +131,9 @@ impl Cluster {
             return Some(Err(Refusal::SequenceOutOfWindow { sequence, floor }));
         }
         let (asked, answer) = session.answered.get(&sequence)?;
-        Some(if asked == command { Ok(answer.clone()) } else { Err(Refusal::SequenceReused { sequence }) })
+        let is_same = asked == command
+            || matches!(asked, Command::RecordRefusal(record) if record.fingerprint == command.fingerprint());
+        Some(if is_same { Ok(answer.clone()) } else { Err(Refusal::SequenceReused { sequence }) })
     }
 
     /// Records an outcome, if the session is still open. An empty delivery and a blocking pop without an element are not
@@ -172,6 +174,14 @@ impl Cluster {
                     self.expectations = Expectations::clone(to);
                 }
                 Ok(ExpectationsSet { is_set }.into())
+            }
+            Command::RecordRefusal(RecordRefusal { request, outcome, .. }) => {
+                let is_new = self.admit(*request, &proposal.command).is_none();
+                if is_new {
+                    let outcome = decode_outcome(outcome).map_err(|error| error.to_string())?;
+                    self.record(&Proposal { request: Some(*request), ..proposal.clone() }, &outcome);
+                }
+                Ok(RefusalRecorded { is_new }.into())
             }
             Command::ChangeUsers(command) => self.change_users(index, command).map(Reply::from),
             Command::FireTimers(FireTimers { timers }) if timers.contains(&Timer::Sessions) => {

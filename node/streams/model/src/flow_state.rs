@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use millstream_streams::EntryId;
+use millstream_streams::{EntryId, Policy};
 
 #[derive(Debug, Clone, Default)]
 pub struct Flow {
@@ -64,4 +64,16 @@ pub struct Range {
     pub(crate) entries: u64,
     /// The number of waiting entries at which the range is read.
     pub(crate) refill_at: usize,
+}
+
+/// What a group had read when it started its look-ahead again.
+#[derive(Debug, Clone)]
+pub struct Rewind {
+    pub(crate) after: EntryId,
+    pub(crate) last: EntryId,
+    /// The entries that were waiting then, or at a later rewind.
+    pub(crate) unread: Vec<EntryId>,
+    /// The policy by which the ranges were made.
+    pub(crate) policy: Policy,
+    pub(crate) ranges: BTreeMap<TenantPart, Range>,
 }

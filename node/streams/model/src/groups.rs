@@ -34,13 +34,13 @@ impl Model {
             self.corners.reach("4.9 MKSTREAM made the stream");
             self.streams.insert(name.clone(), Stream::new(*defaults));
         }
-        let next_token = self.tokens;
+        let (next_token, rules) = (self.tokens, self.rules);
         let stream = self.named_stream(name)?;
         if stream.groups.contains_key(group) {
             return Err(Refusal::GroupExists { stream: name.clone(), group: group.clone() }.into());
         }
         let (last_id, entries_read) = stream.place(*position, *entries_read);
-        stream.groups.insert(group.clone(), Group { last_id, entries_read, next_token, ..Group::default() });
+        stream.groups.insert(group.clone(), Group { last_id, entries_read, next_token, rules, ..Group::default() });
         stream.last_change_index = index;
         Ok(GroupCreated {})
     }
@@ -51,9 +51,16 @@ impl Model {
         let stream = self.named_stream(name)?;
         let (last_id, entries_read) = stream.place(*position, *entries_read);
         let group = stream.groups.get_mut(group_name).ok_or_else(|| group_not_found(name, group_name))?;
+        let is_unchanged = *position == GroupPosition::After(group.last_delivered_id());
+        if is_unchanged && group.has_unread() && Rules::V0_6 <= group.rules {
+            group.entries_read = entries_read;
+            stream.last_change_index = index;
+            return Ok(GroupPositionSet {});
+        }
         let backwards = last_id < group.last_id;
-        if (last_id, entries_read) != (group.last_id, group.entries_read) || group.has_unread() {
-            if *position != GroupPosition::After(group.last_id) {
+        let had_rewinds = !std::mem::take(&mut group.rewinds).is_empty();
+        if (last_id, entries_read) != (group.last_id, group.entries_read) || group.has_unread() || had_rewinds {
+            if !is_unchanged {
                 group.forget_unread();
             }
             (group.last_id, group.entries_read) = (last_id, entries_read);
@@ -69,9 +76,12 @@ impl Model {
 
     /// XGROUP DESTROY.
     pub(crate) fn delete_group(&mut self, index: u64, command: &DeleteGroup) -> Step<GroupDeleted> {
+        let rules = self.rules;
         let stream = self.named_stream(&command.stream)?;
         let existed = stream.groups.remove(&command.group).is_some();
         if existed {
+            let is_acked = stream.config.retention.references == References::Acked;
+            stream.waits_for_group |= Rules::V0_6 <= rules && is_acked && stream.groups.is_empty();
             stream.last_change_index = index;
             self.changes.push(Change::GroupDeleted { stream: command.stream.clone(), group: command.group.clone() });
         }
@@ -288,6 +298,7 @@ impl Model {
         stream.last_change_index = index;
 
         self.corners.reach_if(last_id.is_some_and(|id| id > group.last_id), "4.16 LASTID moved the group");
+        group.lists.take_if(|_| Some(group.last_id) < *last_id);
         group.last_id = group.last_id.max(last_id.unwrap_or_default());
         // As in XCLAIM, a delivery time in the future or before 1970 is replaced by the current time.
         let delivered_ms = match *delivery_time {

@@ -31,6 +31,7 @@ mod flow_state;
 mod groups;
 mod idempotency;
 mod lag;
+mod lists;
 mod outcome;
 mod pipeline;
 mod policy;

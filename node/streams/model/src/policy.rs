@@ -326,6 +326,9 @@ impl Model {
             self.corners.reach("policy: took over a released entry");
             pending.wait = Some(Wait::Reader);
         }
+        if group.policy.as_ref().and_then(|it| it.filter.as_ref()) != new.filter.as_ref() {
+            group.lists = None;
+        }
         group.policy.clone_from(policy);
         if group.count_max() == usize::MAX {
             group.ranges.values_mut().for_each(|range| range.refill_at = usize::MAX);
@@ -366,6 +369,7 @@ impl Model {
             counters: group.counters,
             deferred: Some(group.deferred_entries()).filter(|entries| *entries != 0),
             waiting: Some(group.waiting.len() as u64).filter(|entries| *entries != 0),
+            last_passed_id: Some(group.last_id).filter(|id| *id != group.last_delivered_id()),
             is_circuit_open: group.is_circuit_open().then_some(true),
             is_rate_limited: group.flow.is_rate_limited().then_some(true),
         })

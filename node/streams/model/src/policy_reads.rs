@@ -39,6 +39,9 @@ impl Reader<'_, '_> {
         let is_probe = self.group.is_circuit_open();
         let mut new = Vec::new();
         if 0 < count {
+            if Rules::V0_6 <= self.group.rules && keeps_unread && looks_ahead {
+                self.group.restart_look_ahead(self.stream, self.corners);
+            }
             self.group.reclassify(self.stream);
             self.group.refill(self.stream, self.corners);
             self.group.read_ranges(self.stream, self.corners);
@@ -164,7 +167,10 @@ impl Reader<'_, '_> {
             keeps_unread && (self.group.is_ordered() || looks_ahead(self.group.policy.as_ref().unwrap()));
         let mut selected = Vec::<Pending>::new();
         let after = self.group.last_id;
-        for &Entry { id, ref fields } in self.stream.entries.iter().filter(|entry| entry.id > after) {
+        if keeps_unread {
+            self.group.begin_lists();
+        }
+        for whole @ &Entry { id, ref fields } in self.stream.entries.iter().filter(|entry| entry.id > after) {
             if selected.len() == count || self.group.deferred_by.is_some() {
                 break;
             }
@@ -172,9 +178,14 @@ impl Reader<'_, '_> {
             let key = entry.key.as_ref();
             let is_ended = self.budget.cut && entry.place.is_none() && !keeps_unread;
             let is_held = self.group.has_key(key) || (key.is_some() && selected.iter().any(|it| it.key == entry.key));
-            if self.group.find(id).is_some() {
+            if self.group.was_read(whole) {
+                self.corners.reach("unread: an entry was read before the new start");
+            } else if self.group.find(id).is_some() {
                 if is_ended {
                     break;
+                }
+                if keeps_unread && passes(self.group.policy.as_ref().unwrap(), fields) {
+                    self.group.include(&entry);
                 }
                 self.corners.reach("policy: a read skipped a new entry that is pending");
             } else if !passes(self.group.policy.as_ref().unwrap(), fields) {

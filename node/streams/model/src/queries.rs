@@ -287,7 +287,7 @@ impl Stream {
             group: name.clone(),
             consumers: group.consumers.len() as u64,
             pending: group.pending.len() as u64,
-            last_delivered_id: group.last_id,
+            last_delivered_id: group.last_delivered_id(),
             entries_read: group.entries_read,
             lag: lag(self, group).map(|lag| lag + group.unread_entries()),
             released: group.pending.iter().filter(|pending| pending.consumer.is_none()).count() as u64,

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use millstream_streams::*;
 
 use crate::budget::ByteLimit;
-use crate::flow_state::{Flow, Place, Range, TenantPart};
+use crate::flow_state::{Flow, Place, Range, Rewind, TenantPart};
 
 #[derive(Debug, Clone, Default)]
 pub struct Model {
@@ -74,6 +74,8 @@ pub struct Stream {
     pub groups: BTreeMap<GroupName, Group>,
     pub config: StreamConfig,
     pub capacity: Capacity,
+    /// The last group was deleted while the retention kept what groups had not finished.
+    pub waits_for_group: bool,
     pub producers: Producers,
     /// The log index of the last command that changed the stream or one of its groups.
     pub last_change_index: u64,
@@ -134,6 +136,9 @@ pub struct Group {
     pub ranges: BTreeMap<TenantPart, Range>,
     /// The policy by which `ranges` were made, if the present one has other fields.
     pub deferred_by: Option<Policy>,
+    /// The ids that were deferred in `ranges`, if the group has all of them.
+    pub lists: Option<BTreeMap<TenantPart, Vec<EntryId>>>,
+    pub rewinds: Vec<Rewind>,
     /// Entries that were trimmed before a consumer received them.
     pub trimmed_unread: u64,
     /// A copy of [`Model::rules`], made before each command.

@@ -58,6 +58,7 @@ impl Model {
             && let Some(rules) = rules_set_by(write)
         {
             self.rules = self.rules.max(rules);
+            self.streams.values_mut().flat_map(|it| it.groups.values_mut()).for_each(|it| it.rules = self.rules);
             return Ok(reply.clone());
         }
         for group in self.streams.values_mut().flat_map(|stream| stream.groups.values_mut()) {
@@ -129,6 +130,7 @@ impl Model {
             | Command::RegisterRedisAddress(_)
             | Command::SetHold(_)
             | Command::SetExpectations(_)
+            | Command::RecordRefusal(_)
             | Command::SetDefaults(_)
             | Command::ApplyDefaults(_)
             | Command::Import(_)

@@ -191,6 +191,7 @@ impl Model {
             stream.max_deleted_id = given;
         }
         if before != (stream.last_id, stream.entries_added, stream.max_deleted_id) {
+            stream.groups.values_mut().for_each(|group| group.lists = None);
             stream.last_change_index = index;
         }
         Ok(LastIdSet {})

@@ -106,6 +106,9 @@ pub(crate) fn trim_entries(
 /// Trims by the stream's settings, until all limits hold.
 pub fn retain(stream: &mut Stream, now_ms: u64, corners: &mut Corners) -> u64 {
     let Retention { max_length, min_id, max_age_ms, max_bytes, references } = stream.config.retention;
+    if stream.waits_for_group && stream.groups.is_empty() && references == References::Acked {
+        return 0;
+    }
     let mut trimmed = 0;
     if let Some(max_length) = max_length {
         trimmed += trim_entries(stream, &|stream, _| stream.length() > max_length, references, None, corners);

@@ -10,7 +10,7 @@ use crate::flow_state::{Range, TenantPart};
 use crate::state::{Corners, Group, Pending, Stream, Wait};
 
 /// Ranges with the same start are read in the order of these numbers.
-fn part_of(entry: &Pending) -> TenantPart {
+pub(crate) fn part_of(entry: &Pending) -> TenantPart {
     let rank =
         |priority: f64| (1u64 << 63).wrapping_sub_signed(priority.abs().to_bits() as i64 * priority.signum() as i64);
     let part = entry.key.as_deref().map(xxh3_64).or(entry.place.map(|place| rank(place.priority)));
@@ -27,7 +27,7 @@ impl Group {
     }
 
     /// An entry as it would wait; `None` if it does not pass the filter.
-    fn to_waiting(&self, Entry { id, fields }: &Entry) -> Option<Pending> {
+    pub(crate) fn to_waiting(&self, Entry { id, fields }: &Entry) -> Option<Pending> {
         let earlier = Group { policy: self.deferred_by.clone().or(self.policy.clone()), ..Group::default() };
         let waiting = Pending { part: part_of(&earlier.classify(*id, fields)), ..self.classify(*id, fields) };
         self.policy.iter().chain(&self.deferred_by).all(|policy| passes(policy, fields)).then_some(waiting)
@@ -35,7 +35,7 @@ impl Group {
 
     /// The partition in whose range an entry is deferred.
     fn deferred_in(&self, entry: &Entry) -> Option<TenantPart> {
-        let part = self.to_waiting(entry).filter(|_| self.find(entry.id).is_none())?.part;
+        let part = self.to_waiting(entry).filter(|_| self.find(entry.id).is_none() && !self.was_read(entry))?.part;
         self.ranges.get(&part).filter(|range| range.after < entry.id && entry.id <= range.last).and(Some(part))
     }
 
@@ -60,7 +60,7 @@ impl Group {
         }
     }
 
-    fn count_in(&self, part: TenantPart) -> usize {
+    pub(crate) fn count_in(&self, part: TenantPart) -> usize {
         self.waiting.values().filter(|it| it.part == part).count()
     }
 
@@ -73,13 +73,14 @@ impl Group {
         self.ranges.contains_key(&part_of(entry))
     }
 
-    fn store(&mut self, part: TenantPart, range: Range) {
+    pub(crate) fn store(&mut self, part: TenantPart, range: Range) {
         self.ranges.insert(part, Range { refill_at: self.count_max() / 2, ..range });
         self.ranges.retain(|_, range| range.after < range.last);
         self.deferred_by.take_if(|_| self.ranges.is_empty());
+        self.lists.iter_mut().for_each(|lists| lists.retain(|part, _| self.ranges.contains_key(part)));
     }
 
-    fn wait(&mut self, entry: Pending, is_held: bool) {
+    pub(crate) fn wait(&mut self, entry: Pending, is_held: bool) {
         let wait = Some(if is_held || self.has_key(entry.key.as_ref()) { Wait::Key } else { Wait::Reader });
         self.waiting.insert(entry.id, Pending { wait, ..entry });
     }
@@ -92,6 +93,7 @@ impl Group {
             Some(range) => {
                 corners.reach("unread: an entry was deferred");
                 self.store(part, Range { last: id, entries: range.entries + 1, ..range });
+                self.add_to_list(part, id);
             }
             None => self.wait(Pending { part, ..entry }, is_held),
         }
@@ -113,6 +115,7 @@ impl Group {
             self.pass_on_key(&waiting);
         }
         self.ranges.clear();
+        self.lists = None;
         self.deferred_by = None;
     }
 
@@ -126,6 +129,9 @@ impl Group {
 
     /// Reads the oldest of those ranges until its partition is full, and the later ones on the way. Repeats that while there are any.
     pub(crate) fn read_ranges(&mut self, stream: &Stream, corners: &mut Corners) {
+        if self.lists.is_some() {
+            return self.read_lists(stream, corners);
+        }
         while let Some((start, wanted)) = self.to_refill().min() {
             let (end, mut reached) = (self.ranges[&wanted].last, start);
             let mut changed = BTreeMap::from([(wanted, self.ranges[&wanted])]);
@@ -138,7 +144,7 @@ impl Group {
                     && reached <= range.last
                     && self.count_in(waiting.part) < self.count_max()
                 {
-                    let is_new = self.known().all(|it| it.id != reached);
+                    let is_new = self.known().all(|it| it.id != reached) && !self.was_read(entry);
                     let has_more = reached.max(stream.max_deleted_id) < range.last && Some(0) < self.counters.filtered;
                     changed.insert(
                         waiting.part,
@@ -192,6 +198,7 @@ impl Group {
             self.pass_on_key(&waiting);
         }
         self.flow.deferred.clear();
+        self.lists.take_if(|_| !ranges.is_empty());
         ranges.into_iter().for_each(|(part, range)| self.store(part, range));
         true
     }

@@ -118,6 +118,7 @@ impl Apply for Append {
                 (id, keyspace.stream_or_create_with_defaults(&self.stream, self.defaults, None))
             }
         };
+        stream.index_unfinished();
         let full = stream.full(blocks)?;
         // A refusal forgets where a trim has stopped, so the trim of a full stream looks further.
         let given = context.budget.available_work(if full.is_some() { TRIM_SCAN_MAX } else { APPEND_SCAN_MAX });

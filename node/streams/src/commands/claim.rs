@@ -100,6 +100,9 @@ impl Apply for Claim {
         if let Some(last_id) = self.last_id
             && group.last_id() < last_id
         {
+            group.note_finished(group.last_id(), last_id);
+            // The next deferred entry extends its range over the skipped ones.
+            group.forget_deferred_ids();
             group.set_position(last_id, group.entries_read());
         }
         // Even if nothing is claimed.

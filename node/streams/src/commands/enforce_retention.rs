@@ -3,7 +3,8 @@ use minicbor::{Decode, Encode};
 use super::common::apply::{Apply, Context, Stop};
 use crate::encoding::block::BlockError;
 use crate::encoding::digest::Summary;
-use crate::limits::{RETENTION_ENTRIES_MAX, RETENTION_STREAMS_MAX};
+use crate::keyspace::deadlines::Progress;
+use crate::limits::{RETENTION_ENTRIES_MAX, RETENTION_STREAMS_MAX, RETENTION_WORK_FACTOR};
 use crate::state::State;
 use crate::stream::Stream;
 use crate::stream::removal::Trimming;
@@ -79,13 +80,21 @@ pub(super) fn enforce(
     }
     let State { keyspace, timers, .. } = &mut *context.state;
     let limit = RETENTION_ENTRIES_MAX.saturating_sub(total.trimmed + total.expired);
-    let mut removed = 0;
+    let (mut removed, mut is_unfinished) = (0, false);
     let trimmed_before = total.trimmed;
     if keyspace.stream(name).and_then(Stream::deadline_ms).is_some_and(|deadline_ms| deadline_ms <= unix_ms)
         && let Some(mut stream) = keyspace.stream_mut(name)
     {
-        let (trimmed, expired) =
-            context.budget.skipping(rules, |passes| stream.enforce_retention(limit, passes, trimming))?;
+        let work_left = context.budget.available_work(u64::MAX);
+        let (trimmed, expired) = context.budget.skipping(rules, |passes| {
+            let enforced = stream.enforce_retention(limit, passes, trimming);
+            is_unfinished = Rules::V0_6 <= rules && *passes == 0;
+            enforced
+        })?;
+        if Rules::V0_6 <= rules {
+            let work = work_left - context.budget.available_work(u64::MAX);
+            context.budget.spend_work(work * (RETENTION_WORK_FACTOR - 1));
+        }
         total.trimmed += trimmed;
         total.expired += expired;
         removed = trimmed + expired;
@@ -95,7 +104,12 @@ pub(super) fn enforce(
     }
     // If the command has reached its limit, the timer stays due, and the next command continues at once.
     if removed < limit {
-        keyspace.restart_timer(name, timers, now_ms, offset, removed > 0);
+        let progress = match removed {
+            _ if is_unfinished => Progress::Unfinished,
+            0 => Progress::None,
+            _ => Progress::Finished,
+        };
+        keyspace.restart_timer(name, timers, now_ms, offset, progress);
     }
     if trimmed_before < total.trimmed {
         context.notify(EventFlag::Stream, "xtrim", name);

@@ -228,6 +228,7 @@ impl StreamPart {
                 let present = stream.entries.counters();
                 require(present.length == length && present.last_id <= last_id && stream.schedule.is_none())?;
                 stream.entries.set_last_id(last_id, entries_added, max_deleted_id);
+                stream.forget_unfinished();
                 stream.set_config(config);
                 stream.schedule = (0 < last_ticket).then(|| Box::new(Schedule::new(last_ticket)));
             }

@@ -187,6 +187,11 @@ impl StreamMerge {
             merged.entries.set_local_limits(limits);
         }
         merged.note_policies();
+        if self.copied.is_some() {
+            merged.note_new_ids();
+        } else {
+            merged.add_all_passed();
+        }
         merged.touch(context.index);
         if self.limits.is_some() {
             keyspace.offloading.insert(incarnation);

@@ -47,6 +47,7 @@ mod publish;
 mod query;
 mod read_group;
 mod record_idempotency;
+mod record_refusal;
 mod redrive;
 mod register_node;
 mod schedule;
@@ -397,6 +398,8 @@ macro_rules! command_table {
             ]
             /// Replaces what the health of the cluster expects.
             49 "set_expectations" set_expectations::SetExpectations => ExpectationsSet, Node, None, VERSION_0_6 []
+            /// Records that a full stream has refused a request.
+            50 "record_refusal" record_refusal::RecordRefusal => RefusalRecorded, Node, None, VERSION_0_6 []
         }
         queries {
             /// The entries between two ids. Answered with [`Answer::Entries`].

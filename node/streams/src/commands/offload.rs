@@ -3,14 +3,16 @@
 use minicbor::{Decode, Encode};
 
 use super::common::apply::{Apply, Context, Stop};
+use super::read_group::look_ahead;
 use crate::encoding::block::Block;
 use crate::levels;
 use crate::stream::Stream;
 use crate::stream::entries::segments::BlockRange;
 use crate::types::blob::Blob;
 use crate::types::key_info::KeyInfo;
-use crate::types::names::StreamName;
+use crate::types::names::{GroupName, StreamName};
 use crate::types::refusal::Refusal;
+use crate::types::rules::Rules;
 use crate::types::segment::{LocalLimits, SegmentId, SegmentRef};
 
 /// Only nodes make this command. It is refused as [`Refusal::Outdated`] if it no longer fits the stream, so it can be repeated.
@@ -27,6 +29,9 @@ pub enum Offload {
     /// Removes the blocks of a loaded segment again.
     #[n(3)]
     Evict(#[n(0)] SegmentRef),
+    /// Lets a group with tenants or priorities pass entries before they are offloaded. It then needs no segment to find newer ones.
+    #[n(4)]
+    LookAhead(#[n(0)] StreamName, #[n(1)] GroupName),
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
@@ -54,6 +59,8 @@ impl Offload {
                 if record.loaded_ms.is_none() {
                     let blocks = blocks.iter().map(|bytes| Block::decode(bytes.into()).ok()).collect::<Option<_>>()?;
                     stream.entries.load(segment.first, record, blocks, now_ms)?;
+                    // Trims have passed over its finished entries.
+                    stream.add_finished(segment.first, record.last);
                 }
                 if !is_on {
                     stream.entries.forget_segment(segment.first);
@@ -64,7 +71,11 @@ impl Offload {
                 (!stream.has_pending(segment.first, record.last)).then_some(())?;
                 stream.entries.evict(segment.first, record);
             }
+            Offload::LookAhead(_, ref name) => {
+                stream.groups.get(name).filter(|group| group.may_look_ahead_alone())?;
+            }
         }
+        stream.forget_unfinished();
         Some(())
     }
 }
@@ -81,8 +92,10 @@ impl Apply for Offload {
     }
 
     fn apply(&self, context: &mut Context<'_>) -> Result<Offloaded, Stop> {
+        let rules = context.state.rules();
         let keyspace = &mut context.state.keyspace;
         let object = match self {
+            Offload::LookAhead(name, _) => keyspace.get(name).filter(|_| Rules::V0_6 <= rules).ok_or(Refusal::Outdated),
             Offload::Configure(name, _) => {
                 keyspace.get(name).ok_or_else(|| Refusal::StreamNotFound { stream: name.clone() })
             }
@@ -93,6 +106,11 @@ impl Apply for Offload {
         let KeyInfo { key, incarnation, last_change_index, .. } = object?.info.clone();
         let mut stream = keyspace.find_stream_mut(&key)?;
         self.apply_to(&mut stream, context.now_ms).ok_or(Refusal::Outdated)?;
+        if let Offload::LookAhead(_, name) = self {
+            stream.prepare_acked_retention();
+            let (entries, group) = stream.with_group(name).ok_or(Refusal::Outdated)?;
+            look_ahead(entries, group, context.blocks, rules, &mut context.budget)?;
+        }
         // WATCH and guards must not take this for a change.
         stream.touch(last_change_index);
         keyspace.offloading.insert(incarnation);

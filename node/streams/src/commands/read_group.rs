@@ -1,11 +1,13 @@
 mod by_policy;
 mod look_ahead;
+mod refill;
 mod scan;
 
 use std::ops::Bound::{Excluded, Unbounded};
 
 use minicbor::{Decode, Encode};
 
+pub(super) use self::look_ahead::look_ahead;
 use super::common::apply::{Apply, Context, Stop};
 use crate::encoding::block::{BlockError, Blocks};
 use crate::encoding::digest::Summary;
@@ -172,7 +174,7 @@ impl Apply for ReadGroup {
         let mut has_suspect = false;
         let mut obstacles = Obstacles::default();
         for GroupRead { stream, from } in &self.streams {
-            let (entries, group) = context.state.keyspace.find_group_mut(stream, &self.group)?;
+            let (entries, group) = context.state.keyspace.group_to_read(stream, &self.group, rules)?;
             // Even if nothing is delivered.
             let consumer = group.seen(&self.consumer, context.now_ms);
             let reader = Reader { entries, group, consumer, now_ms: context.now_ms, blocks: context.blocks, rules };
@@ -316,6 +318,8 @@ impl Reader<'_> {
                 // An entry can already be pending if the group was moved backwards. It gets a new consumer, and its
                 // delivery count starts again.
                 group.give(id, consumer, now_ms, 1);
+            } else {
+                group.note_finished(id, id);
             }
         }
         group.move_past_skipped(skipped.max(last_read));

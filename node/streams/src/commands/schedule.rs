@@ -94,6 +94,7 @@ impl Apply for ScheduleEntry {
         let counters_start = context.state.counters_start();
         // The schedule of a new stream has space for any entry, so a refusal leaves no empty stream.
         let mut stream = context.state.keyspace.stream_or_create_with_defaults(&self.stream, None, None);
+        stream.index_unfinished();
         if let Some((limit, value)) = stream.full(context.blocks)?.filter(|_| context.full_streams.is_none()) {
             return Err(Refusal::StreamFull { stream: self.stream.clone(), limit, value }.into());
         }

@@ -65,6 +65,7 @@ impl Apply for SetLastId {
         // A given value can be smaller than the current one, as in Redis.
         let max_deleted_id = given_max_deleted_id.unwrap_or(max_deleted_id);
         if stream.entries.set_last_id(self.last_id, entries_added, max_deleted_id) {
+            stream.note_new_ids();
             stream.touch(context.index);
         }
         Ok(LastIdSet {})

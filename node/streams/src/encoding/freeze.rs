@@ -14,6 +14,7 @@ use minicbor::Encode;
 use super::block::{Block, BlockKey};
 use super::codec;
 use super::row::{RowKey, RowKind};
+use crate::types::names::GroupName;
 
 /// The size of an allocation that small values share.
 const VALUES_BYTES: usize = 16 << 10;
@@ -126,6 +127,8 @@ pub struct FrozenBody {
     pub held_from: u32,
     /// Entries of the body up to the last one to write.
     pub entries: Arc<Block>,
+    /// For a block with deferred ids: the incarnation of the stream, and the group.
+    pub(crate) group: Option<Box<(u64, GroupName)>>,
 }
 
 impl FrozenBody {
@@ -149,7 +152,7 @@ impl Frozen {
         lists.sort_by_key(|list| list.order());
         let mut rows = Rows::with_capacity(lists.iter().map(|list| list.len()).sum::<usize>() + bodies.len());
         lists.into_iter().for_each(|list| list.write(&mut rows));
-        for FrozenBody { key, written_from, held_from, entries } in &bodies {
+        for FrozenBody { key, written_from, held_from, entries, .. } in &bodies {
             rows.rows.push((key.part(*written_from), Some(entries.row_from((written_from - held_from) as usize))));
         }
         FrozenRows { rows: rows.into_sorted(), bodies }

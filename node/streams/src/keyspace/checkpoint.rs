@@ -60,7 +60,11 @@ impl Keyspace {
     /// See [`crate::State::thaw`].
     pub(crate) fn thaw(&mut self, body: &FrozenBody) -> Option<Arc<Block>> {
         // This is not a change: the stream does not have to be written again.
-        object_mut(&mut self.objects, body.key.stream)?.stream.entries.thaw(body)
+        let Some((stream, group)) = body.group.as_deref() else {
+            return object_mut(&mut self.objects, body.key.stream)?.stream.entries.thaw(body);
+        };
+        let group = object_mut(&mut self.objects, *stream)?.stream.groups.get_mut(group)?;
+        Arc::make_mut(group).deferred_ids_mut(body.key.stream)?.stored.thaw(body)
     }
 
     /// The rows of the streams and of the defaults.

@@ -2,11 +2,20 @@
 
 use super::object::Object;
 use super::{Keyspace, object_mut};
-use crate::limits::{RETENTION_DOUBLINGS_MAX, RETENTION_INTERVAL_MS};
+use crate::limits::{RETENTION_DOUBLINGS_MAX, RETENTION_INTERVAL_MS, URGENT_RETENTION_INTERVAL_MS};
 use crate::timers::{Timer, Timers, next_tick, updated_tick};
 use crate::types::change::Change;
 use crate::types::names::{Key, StreamName};
 use crate::types::time_offset::TimeOffset;
+
+/// What a run of a retention has achieved.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Progress {
+    None,
+    Finished,
+    /// It has read as much as one command may.
+    Unfinished,
+}
 
 impl Object {
     /// Sets the timer to the key's expiry, or to the tick for the deadline of its value if that is earlier.
@@ -19,7 +28,8 @@ impl Object {
     pub(super) fn schedule(&mut self, timers: &mut Timers, now_ms: u64, offset: TimeOffset, changes: &mut Vec<Change>) {
         self.idle_firings = 0;
         let deadline_ms = self.stream.deadline_ms().map(|unix_ms| offset.to_clock(unix_ms));
-        let tick_ms = deadline_ms.map(|ms| updated_tick(self.timer_ms, ms, now_ms, RETENTION_INTERVAL_MS));
+        let tick_ms =
+            deadline_ms.map(|ms| updated_tick(self.timer_ms, ms, now_ms, self.stream.retention_interval_ms()));
         self.set_timer(timers, tick_ms);
         if self.stream.has_timers() {
             self.stream.update_timers(&self.info.key, timers, now_ms, offset, changes);
@@ -107,19 +117,24 @@ impl Keyspace {
         timers: &mut Timers,
         now_ms: u64,
         offset: TimeOffset,
-        had_effect: bool,
+        progress: Progress,
     ) {
         let incarnation = self.incarnation(key);
         let Some(object) = incarnation.and_then(|incarnation| object_mut(&mut self.objects, incarnation)) else {
             return;
         };
         let mut deadline_ms = object.stream.deadline_ms().map(|unix_ms| offset.to_clock(unix_ms));
-        if !had_effect && deadline_ms.is_some_and(|deadline_ms| deadline_ms <= now_ms) {
+        let mut interval_ms = match progress {
+            Progress::Unfinished => URGENT_RETENTION_INTERVAL_MS,
+            Progress::None | Progress::Finished => object.stream.retention_interval_ms(),
+        };
+        if progress == Progress::None && deadline_ms.is_some_and(|deadline_ms| deadline_ms <= now_ms) {
             // Rounding up to the next tick adds the last interval.
             deadline_ms =
                 Some(now_ms.saturating_add((RETENTION_INTERVAL_MS << object.idle_firings) - RETENTION_INTERVAL_MS + 1));
             object.idle_firings = (object.idle_firings + 1).min(RETENTION_DOUBLINGS_MAX);
+            interval_ms = RETENTION_INTERVAL_MS;
         }
-        object.set_timer(timers, deadline_ms.map(|deadline_ms| next_tick(deadline_ms, now_ms, RETENTION_INTERVAL_MS)));
+        object.set_timer(timers, deadline_ms.map(|deadline_ms| next_tick(deadline_ms, now_ms, interval_ms)));
     }
 }

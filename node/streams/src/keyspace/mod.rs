@@ -10,7 +10,7 @@
 
 mod changes;
 mod checkpoint;
-mod deadlines;
+pub(crate) mod deadlines;
 pub(crate) mod defaults;
 mod keys;
 pub(crate) mod object;

@@ -11,8 +11,10 @@ use super::{Keyspace, object_mut};
 use crate::encoding::codec::DecodeError;
 use crate::encoding::row::{DeletedKey, RowError, RowKind};
 use crate::stream::Stream;
-use crate::stream::entries::BlockIndexKey;
 use crate::stream::entries::segment_records::SegmentKey;
+use crate::stream::entries::{BlockIndexKey, IndexRow};
+use crate::stream::finished_ranges::FinishedKey;
+use crate::stream::group::deferred_ids::DeferredIdsKey;
 use crate::stream::group::pending::PendingKey;
 use crate::stream::group::queue::{NoteKey, PolicyKey};
 use crate::stream::group::turns::BucketKey;
@@ -22,6 +24,7 @@ use crate::stream::producers::{Producers, ProducersKey};
 use crate::stream::rows::StreamKey;
 use crate::stream::schedule::ScheduledKey;
 use crate::timers::Timers;
+use crate::types::entry_id::EntryId;
 use crate::types::names::GroupName;
 use crate::types::time_offset::TimeOffset;
 use crate::value::restore::ValuesBuilder;
@@ -37,6 +40,8 @@ pub(crate) struct KeyspaceBuilder {
     producers: Option<(u64, BTreeMap<u64, Bytes>)>,
     /// Incarnations of streams and groups that have rows but no head. These rows are garbage if a row says so.
     orphans: BTreeMap<u64, &'static str>,
+    /// Blocks without a stream, by incarnation. They are garbage, or have the deferred ids of a group that comes later.
+    blocks_of_groups: BTreeMap<u64, Vec<(EntryId, IndexRow)>>,
     /// Incarnations that are marked as deleted, for the kinds of rows that come after those marks.
     deleted: BTreeSet<u64>,
     pub(crate) values: ValuesBuilder,
@@ -74,7 +79,12 @@ impl KeyspaceBuilder {
         BlockIndexKey { stream, first }: BlockIndexKey,
         row: &[u8],
     ) -> Result<(), RowError> {
-        let Some(object) = self.owner(stream, "blocks of stream") else { return Ok(()) };
+        let Some(object) = self.owner(stream, "blocks of stream") else {
+            if first.ms == 0 {
+                self.blocks_of_groups.entry(stream).or_default().push((first, BlockIndexKey::decode_value(row)?));
+            }
+            return Ok(());
+        };
         let restored = object.stream.entries.restore_block(first, BlockIndexKey::decode_value(row)?);
         Ok(restored.map_err(|error| in_stream(object, &error))?)
     }
@@ -86,10 +96,20 @@ impl KeyspaceBuilder {
     }
 
     pub(crate) fn add_group(&mut self, GroupKey { stream, name }: GroupKey, row: &[u8]) -> Result<(), RowError> {
-        let Some(object) = self.owner(stream, "a group of stream") else { return Ok(()) };
-        let group = Group::restore(row)?;
+        if self.owner(stream, "a group of stream").is_none() {
+            return Ok(());
+        }
+        let mut group = Group::restore(row)?;
         let incarnation = group.incarnation();
-        object.stream.groups.insert(name.clone(), Arc::new(group));
+        if let Some(ids) = group.deferred_ids_mut(incarnation) {
+            let mut blocks = self.blocks_of_groups.remove(&incarnation).into_iter().flatten();
+            let restored = blocks.try_for_each(|(first, row)| ids.stored.restore_block(first, row));
+            restored.and_then(|()| ids.stored.finish_restore()).map_err(|error| format!("group {name:?}: {error}"))?;
+            self.orphans.remove(&incarnation);
+        }
+        if let Some(object) = object_mut(&mut self.keyspace.objects, stream) {
+            object.stream.groups.insert(name.clone(), Arc::new(group));
+        }
         match self.groups.insert(incarnation, (stream, name)) {
             Some((_, other)) => Err(format!("another group has the same incarnation as {other:?}").into()),
             None => Ok(()),
@@ -121,12 +141,13 @@ impl KeyspaceBuilder {
     }
 
     pub(crate) fn add_policy(&mut self, PolicyKey { group }: PolicyKey, row: &[u8]) -> Result<(), RowError> {
+        self.add_to_group(group, "the policy of group", |group| group.restore_policy(row))?;
         if let Some((stream, name)) = self.groups.get(&group)
             && let Some(object) = object_mut(&mut self.keyspace.objects, *stream)
         {
             object.stream.note_policy(name);
         }
-        self.add_to_group(group, "the policy of group", |group| group.restore_policy(row))
+        Ok(())
     }
 
     pub(crate) fn add_note(&mut self, NoteKey { group, id }: NoteKey, row: &[u8]) -> Result<(), RowError> {
@@ -143,6 +164,26 @@ impl KeyspaceBuilder {
 
     pub(crate) fn add_deferred(&mut self, key: DeferredKey, row: &[u8]) -> Result<(), RowError> {
         self.add_to_group(key.group, "deferred entries of group", |group| group.restore_deferred(key, row))
+    }
+
+    pub(crate) fn add_deferred_ids(&mut self, key: DeferredIdsKey, row: &[u8]) -> Result<(), RowError> {
+        self.add_to_group(key.group, "deferred ids of group", |group| {
+            let ids =
+                group.deferred_ids_mut(key.group).ok_or_else(|| DecodeError::malformed("it has no deferred ids"))?;
+            ids.restore_page(key, DeferredIdsKey::decode_value(row)?)
+        })
+    }
+
+    pub(crate) fn add_finished(
+        &mut self,
+        FinishedKey { stream, first }: FinishedKey,
+        row: &[u8],
+    ) -> Result<(), RowError> {
+        let Some(object) = self.owner(stream, "finished entries of stream") else { return Ok(()) };
+        match object.stream.restore_finished(first, FinishedKey::decode_value(row)?) {
+            true => Ok(()),
+            false => Err(format!("stream {:?} does not track finished entries", object.info.key).into()),
+        }
     }
 
     pub(crate) fn add_defaults(&mut self, DefaultsKey { pattern }: DefaultsKey, row: &[u8]) -> Result<(), RowError> {

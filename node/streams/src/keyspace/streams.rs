@@ -13,6 +13,7 @@ use crate::stream::group::Group;
 use crate::types::key_info::KeyInfo;
 use crate::types::names::{GroupName, StreamName};
 use crate::types::refusal::Refusal;
+use crate::types::rules::Rules;
 use crate::types::segment::LocalLimits;
 
 /// A stream that a command may change.
@@ -142,6 +143,22 @@ impl Keyspace {
         self.stream_mut(stream)
             .and_then(|StreamMut { object, .. }| object.stream.with_group(group))
             .ok_or_else(|| Refusal::group_not_found(stream, group))
+    }
+
+    /// The same for a group read.
+    pub(crate) fn group_to_read(
+        &mut self,
+        stream: &StreamName,
+        group: &GroupName,
+        rules: Rules,
+    ) -> Result<(&Entries, &mut Group), Refusal> {
+        let found = self.stream_mut(stream).and_then(|StreamMut { object, .. }| {
+            if Rules::V0_6 <= rules {
+                object.stream.prepare_acked_retention();
+            }
+            object.stream.with_group(group)
+        });
+        found.ok_or_else(|| Refusal::group_not_found(stream, group))
     }
 
     /// Must be called after the command at log index `index` has changed a group from [`Keyspace::find_group_mut`].

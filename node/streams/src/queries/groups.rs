@@ -12,6 +12,7 @@ use crate::stream::group::{Consumer, Group};
 use crate::types::entry_id::EntryId;
 use crate::types::names::{ConsumerName, GroupName, StreamName};
 use crate::types::refusal::Refusal;
+use crate::types::rules::Rules;
 
 /// An estimate of a lag counts at most this many entries.
 pub const COUNTED_MAX: u64 = 1_000_000;
@@ -24,7 +25,7 @@ pub struct GroupInfo {
     pub consumers: u64,
     #[n(2)]
     pub pending: u64,
-    /// The id of the last entry delivered as new.
+    /// The id of the last entry delivered as new. From the rules of 0.6.0 on, it is before all entries that wait or are deferred.
     #[n(3)]
     pub last_delivered_id: EntryId,
     /// Number of entries that the group has read. `None`: unknown.
@@ -54,12 +55,12 @@ pub struct ConsumerInfo {
 }
 
 impl GroupInfo {
-    pub(super) fn of(stream: &Stream, name: &GroupName, group: &Group) -> GroupInfo {
+    pub(super) fn of(stream: &Stream, name: &GroupName, group: &Group, rules: Rules) -> GroupInfo {
         GroupInfo {
             group: name.clone(),
             consumers: group.consumer_count() as u64,
             pending: group.pending().len(),
-            last_delivered_id: group.last_id(),
+            last_delivered_id: group.last_delivered_id(rules),
             entries_read: group.entries_read(),
             lag: stream
                 .entries
@@ -179,7 +180,7 @@ impl State {
         let stream = self.keyspace.find_stream(stream)?;
         let from = after.map_or(Unbounded, Excluded);
         let those = stream.groups.range((from, Unbounded)).take(count as usize);
-        Ok(those.map(|(name, group)| GroupInfo::of(stream, name, group)).collect())
+        Ok(those.map(|(name, group)| GroupInfo::of(stream, name, group, self.rules())).collect())
     }
 
     /// At most `count` consumers after `after`, in byte order of their names (XINFO CONSUMERS). Refuses with

@@ -12,7 +12,8 @@ use crate::stream::entries::segments::BlockRange;
 use crate::stream::group::Group;
 use crate::stream::references::References;
 use crate::types::entry_id::EntryId;
-use crate::types::names::StreamName;
+use crate::types::names::{GroupName, StreamName};
+use crate::types::rules::Rules;
 use crate::types::segment::{LocalLimits, SegmentId, SegmentRef};
 
 /// The tasks for one stream in one plan, so that the other streams get their turn.
@@ -53,6 +54,8 @@ pub enum OffloadTask {
     Upload(SegmentPlan),
     Evict(SegmentRef),
     Load(SegmentRef),
+    /// Precedes the uploads of entries that a group has not passed. See [`Offload::LookAhead`](crate::Offload::LookAhead).
+    LookAhead(StreamName, GroupName),
 }
 
 /// The blocks for a segment. It needs no lock.
@@ -168,7 +171,15 @@ impl State {
                 unix_ms,
             };
             tasks.extend(planner.tasks_for_records());
-            tasks.extend(planner.uploads());
+            let mut uploads = planner.uploads();
+            for (name, group) in object.stream.groups.iter().filter(|_| Rules::V0_6 <= self.rules()) {
+                let count = uploads.len();
+                uploads.retain(|plan| !planner.must_look_ahead(group, plan.range));
+                tasks.extend(
+                    (uploads.len() < count).then(|| OffloadTask::LookAhead(object.info.key.clone(), name.clone())),
+                );
+            }
+            tasks.extend(uploads.into_iter().map(OffloadTask::Upload));
         }
         tasks
     }
@@ -254,8 +265,15 @@ impl Planner<'_> {
             || first == self.stream.entries.counters().first_id && self.wanted_for_room().is_some()
     }
 
+    /// Returns true if a group has not passed a range, and can do so without a segment.
+    fn must_look_ahead(&self, group: &Group, range: BlockRange) -> bool {
+        let Some(next) = group.last_id().next().filter(|next| *next <= range.last) else { return false };
+        let mut blocks = self.stream.entries.spans_from(next).take_while(|block| block.first <= range.last);
+        group.may_look_ahead_alone() && blocks.all(|block| block.segment.is_none())
+    }
+
     /// Divides the old blocks into segments. The rest stays until it fills one, unless it lies before another segment.
-    fn uploads(&self) -> Vec<OffloadTask> {
+    fn uploads(&self) -> Vec<SegmentPlan> {
         let LocalLimits { max_age_ms, max_bytes } = self.segments.limits;
         let mut newer_bytes = self.stream.entries.local_bytes();
         let mut tasks = Vec::new();
@@ -267,7 +285,7 @@ impl Planner<'_> {
             if let Some((range, _)) = collected.take_if(is_complete)
                 && !self.is_needed(range.first, range.last)
             {
-                tasks.push(OffloadTask::Upload(SegmentPlan::new(self.incarnation, self.stream, range)));
+                tasks.push(SegmentPlan::new(self.incarnation, self.stream, range));
             }
             newer_bytes -= extent.local_bytes;
             let is_old = max_bytes.is_some_and(|max| max <= newer_bytes)

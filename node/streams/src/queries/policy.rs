@@ -45,6 +45,9 @@ pub struct PolicyInfo {
     /// The ready and held entries that no consumer has received yet. They count in the lag, and are not pending. `None`: none.
     #[n(11)]
     pub waiting: Option<u64>,
+    /// The position of the group, if [`GroupInfo::last_delivered_id`](crate::GroupInfo::last_delivered_id) is before it.
+    #[n(12)]
+    pub last_passed_id: Option<EntryId>,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode)]
@@ -82,6 +85,7 @@ impl State {
             in_flight: group.in_flight(),
             deferred: Some(group.deferred_entries()).filter(|entries| 0 < *entries),
             waiting: Some(group.waiting_count()).filter(|entries| 0 < *entries),
+            last_passed_id: Some(group.last_id()).filter(|id| *id != group.last_delivered_id(self.rules())),
             ..PolicyInfo::default()
         };
         let Some((index, row)) = group.queue().and_then(|queue| Some((&queue.index, queue.row()?))) else {

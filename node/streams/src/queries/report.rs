@@ -221,6 +221,11 @@ impl State {
         self.keyspace.stream(stream)?.smallest_position()
     }
 
+    /// Returns true if the positions of all groups are after `id`. A group that looks ahead need not have delivered what it has passed.
+    pub fn have_all_passed(&self, stream: &StreamName, id: EntryId) -> bool {
+        self.keyspace.stream(stream).is_some_and(|stream| stream.groups.values().all(|group| id < group.last_id()))
+    }
+
     fn describe_group(
         &self,
         (stream_name, stream): (&StreamName, &Stream),
@@ -329,8 +334,8 @@ fn look_ahead_stop(stream: &Stream, group: &Group) -> Option<LookAheadStop> {
         });
     }
     group.policy().filter(|policy| policy.reorders())?;
-    let mut next =
-        group.refill_after().into_iter().chain([group.last_id()]).filter_map(|id| stream.entries.early_id_after(id));
+    let starts = group.refill_after().into_iter().chain([group.last_id(), group.unread_after()]);
+    let mut next = starts.filter_map(|id| stream.entries.early_id_after(id));
     next.find_map(|id| stream.entries.offloaded_at(id)).map(|_| LookAheadStop::Offloaded)
 }
 

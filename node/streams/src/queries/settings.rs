@@ -12,6 +12,7 @@ use crate::types::budget::Budget;
 use crate::types::capacity::{Capacity, CapacityLimit};
 use crate::types::names::StreamName;
 use crate::types::refusal::Refusal;
+use crate::types::rules::Rules;
 
 /// The approximate size of the numbers in [`Defaults`].
 const DEFAULTS_BYTES: usize = 256;
@@ -28,10 +29,13 @@ pub struct CapacityInfo {
     /// merge some more.
     #[n(3)]
     pub unfinished: u64,
+    /// `Some(true)`: the retention deletes nothing until the stream has a group. Only from the rules of 0.6.0 on.
+    #[n(4)]
+    pub waits_for_group: Option<bool>,
 }
 
 impl CapacityInfo {
-    pub(super) fn of(stream: &Stream) -> CapacityInfo {
+    pub(super) fn of(stream: &Stream, rules: Rules) -> CapacityInfo {
         let counters = stream.entries.counters();
         let unfinished = stream.groups.values().map(|group| {
             let Ok(count) =
@@ -39,7 +43,8 @@ impl CapacityInfo {
             count
         });
         let (capacity, unfinished) = (stream.extensions().capacity, unfinished.max().unwrap_or(0));
-        CapacityInfo { capacity, length: counters.length, bytes: counters.bytes, unfinished }
+        let waits_for_group = (Rules::V0_6 <= rules && stream.waits_for_group()).then_some(true);
+        CapacityInfo { capacity, length: counters.length, bytes: counters.bytes, unfinished, waits_for_group }
     }
 
     /// The limit that the stream has reached, with its value; `None` if it is not full.
@@ -61,7 +66,7 @@ pub struct DefaultsPage {
 impl State {
     /// Visits each group. Refuses with `StreamNotFound`.
     pub fn capacity_info(&self, stream: &StreamName) -> Result<CapacityInfo, Refusal> {
-        self.keyspace.find_stream(stream).map(CapacityInfo::of)
+        self.keyspace.find_stream(stream).map(|stream| CapacityInfo::of(stream, self.rules()))
     }
 
     /// `None` if the stream does not exist or has no capacity.

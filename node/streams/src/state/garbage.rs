@@ -12,6 +12,8 @@ use crate::encoding::codec::{self, DecodeError};
 use crate::encoding::row::{DeletedKey, RowKey, RowKind, encode_key, row_kind};
 use crate::stream::entries::BlockIndexKey;
 use crate::stream::entries::segment_records::SegmentKey;
+use crate::stream::finished_ranges::FinishedKey;
+use crate::stream::group::deferred_ids::DeferredIdsKey;
 use crate::stream::group::pending::PendingKey;
 use crate::stream::group::queue::{NoteKey, PolicyKey};
 use crate::stream::group::turns::BucketKey;
@@ -22,7 +24,7 @@ use crate::stream::schedule::ScheduledKey;
 use crate::value::rows::{FIRST_INCARNATION, HeadKey, PartKey, ValueKey};
 
 /// The kinds whose keys start with the incarnation of a stream or of a group.
-const OWNED_KINDS: [u8; 13] = [
+const OWNED_KINDS: [u8; 15] = [
     BlockIndexKey::NUMBER,
     GroupKey::NUMBER,
     ProducersKey::NUMBER,
@@ -36,6 +38,8 @@ const OWNED_KINDS: [u8; 13] = [
     SegmentKey::NUMBER,
     WaitingKey::NUMBER,
     DeferredKey::NUMBER,
+    FinishedKey::NUMBER,
+    DeferredIdsKey::NUMBER,
 ];
 
 row_kind! {

@@ -22,6 +22,8 @@ use crate::keyspace::defaults::DefaultsKey;
 use crate::keyspace::restore::KeyspaceBuilder;
 use crate::stream::entries::BlockIndexKey;
 use crate::stream::entries::segment_records::SegmentKey;
+use crate::stream::finished_ranges::FinishedKey;
+use crate::stream::group::deferred_ids::DeferredIdsKey;
 use crate::stream::group::pending::PendingKey;
 use crate::stream::group::queue::{NoteKey, PolicyKey};
 use crate::stream::group::turns::BucketKey;
@@ -115,6 +117,8 @@ kinds! {
         builder.state.expectations = Some(ExpectationsKey::decode_value(&row)?.into());
         Ok(())
     };
+    FinishedKey => |builder, key, row| builder.keyspace.add_finished(key, &row);
+    DeferredIdsKey => |builder, key, row| builder.keyspace.add_deferred_ids(key, &row);
     BodyKey => |_, _, _| Ok(());
 }
 

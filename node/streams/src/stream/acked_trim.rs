@@ -1,4 +1,4 @@
-//! Trims that delete only what all groups have acknowledged (ACKED).
+//! Trims with ACKED before the rules of 0.6.0, which [replace them](super::finished_trim).
 //!
 //! One trim skips a limited number of entries that groups refer to. The stream remembers where it has stopped, and the next one
 //! continues there.
@@ -61,7 +61,7 @@ impl Stream {
             let left =
                 |stream: &Stream| limit.map(|limit| limit.saturating_sub(length - stream.entries.counters().length));
             let (groups, limit) = (&self.groups, left(self));
-            let trimmed = self.entries.trim_where(after, bound, limit, blocks, |entry| {
+            let trimmed = self.entries.trim_where((after, EntryId::MAX), bound, limit, blocks, |entry| {
                 let id = entry.id();
                 if end < id {
                     return Verdict::Stop;

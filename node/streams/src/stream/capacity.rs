@@ -3,7 +3,9 @@
 use super::Stream;
 use super::counters::Counters;
 use super::group::Group;
+use super::unfinished_index::UnfinishedIndex;
 use crate::encoding::block::{BlockError, Blocks};
+use crate::limits::{ENTRIES_ADDED_MAX, FEW_GROUPS};
 use crate::types::capacity::CapacityLimit;
 use crate::types::entry_id::EntryId;
 
@@ -46,12 +48,51 @@ impl Stream {
 
     fn compare_with_capacity(&self, blocks: &dyn Blocks) -> Result<Option<(CapacityLimit, u64)>, BlockError> {
         let (capacity, &Counters { length, bytes, .. }) = (self.extensions().capacity, self.entries.counters());
-        let mut most = 0;
-        if let Some(max) = capacity.max_unfinished {
-            for group in self.groups.values().filter(|group| max <= length + group.pending().len()) {
-                most = most.max(self.unfinished_of(group, false, |id| self.entries.count_after(id, blocks))?);
-            }
+        let Some(max) = capacity.max_unfinished else { return Ok(capacity.reached(length, bytes, 0)) };
+        let is_full = self.has_full_group(max, |group| {
+            Ok(max <= length + group.pending().len()
+                && max <= self.unfinished_of(group, false, |id| self.entries.count_after(id, blocks))?)
+        })?;
+        Ok(capacity.reached(length, bytes, if is_full { max } else { 0 }))
+    }
+
+    /// Updates the [index](super::unfinished_index) before an append.
+    #[inline]
+    pub(crate) fn index_unfinished(&mut self) {
+        if self.has_extensions() && FEW_GROUPS < self.groups.len() {
+            self.update_unfinished();
         }
-        Ok(capacity.reached(length, bytes, most))
+    }
+
+    fn update_unfinished(&mut self) {
+        let Some(max) = self.extensions().capacity.max_unfinished else { return self.forget_unfinished() };
+        let index = self.tracking.get_or_insert_default().unfinished.get_or_insert_with(|| {
+            let mut index = UnfinishedIndex::default();
+            self.groups.keys().for_each(|name| index.note_change(name));
+            index
+        });
+        while let Some(name) = index.changed.pop_first() {
+            index.update(&name, self.groups.get(&name).map(|group| &**group), &self.entries, max);
+        }
+    }
+
+    /// Must be called after any change but an append that can raise a lag: of the stream's counters, or of its segments.
+    pub(crate) fn forget_unfinished(&mut self) {
+        self.tracking.iter_mut().for_each(|tracking| tracking.unfinished = None);
+    }
+
+    /// Returns true if `is_full` does so for a group. It omits those that certainly have fewer than `max` unfinished entries.
+    fn has_full_group<E>(&self, max: u64, mut is_full: impl FnMut(&Group) -> Result<bool, E>) -> Result<bool, E> {
+        let index = self.tracking.as_ref().and_then(|tracking| tracking.unfinished.as_ref());
+        let ends = |group: &std::sync::Arc<Group>| Some(is_full(group)).filter(|it| !matches!(it, Ok(false)));
+        // At its maximum, the counter no longer counts the appends.
+        let found = match index.filter(|_| self.entries.counters().entries_added < ENTRIES_ADDED_MAX) {
+            Some(index) => {
+                let names = index.reaching(&self.entries, max).chain(index.changed.iter());
+                names.filter_map(|name| self.groups.get(name)).find_map(ends)
+            }
+            None => self.groups.values().find_map(ends),
+        };
+        found.unwrap_or(Ok(false))
     }
 }

@@ -69,9 +69,8 @@ impl Stream {
 
     /// Makes the next update set the timers of all groups.
     pub(crate) fn note_policies(&mut self) {
-        for (name, _) in self.groups.iter().filter(|(_, group)| group.policy().is_some()) {
-            self.timers.get_or_insert_default().note_change(name);
-        }
+        let with_policy = self.groups.iter().filter(|(_, group)| group.policy().is_some());
+        with_policy.map(|(name, _)| name.clone()).collect::<Vec<_>>().iter().for_each(|name| self.note_policy(name));
     }
 
     /// Removes the timers of a stream that was deleted or renamed.

@@ -11,8 +11,9 @@ impl Stream {
     /// Appends an entry for a producer. `is_copy`: see [`Entries::append_copy`](super::entries::Entries::append_copy).
     #[inline]
     pub(crate) fn append(&mut self, id: EntryId, fields: &Fields, is_copy: bool, rules: Rules) {
-        let previous =
-            (self.has_timers() && Rules::V0_5 <= rules).then(|| self.entries.last_live().unwrap_or_default());
+        let has_filters = self.tracking.as_ref().is_some_and(|tracking| !tracking.filtering.is_empty());
+        let previous = (has_filters && self.has_timers() && Rules::V0_5 <= rules)
+            .then(|| self.entries.last_live().unwrap_or_default());
         if is_copy {
             self.entries.append_copy(id, fields)
         } else {
@@ -31,12 +32,12 @@ impl Stream {
                 && 0 < group.consumer_count()
                 && !group.is_paused()
         };
-        let names: Vec<_> =
-            self.groups.iter().filter(|(_, group)| skips(group)).map(|(name, _)| name.clone()).collect();
+        let names = self.tracking.iter().flat_map(|tracking| tracking.filtering.iter());
+        let names: Vec<_> = names.filter(|name| self.groups.get(name).is_some_and(|it| skips(it))).cloned().collect();
         for name in &names {
             let Some((entries, group)) = self.with_group(name) else { continue };
             group.set_position(id, entries.counters().entries_read_after(group.entries_read(), group.last_id(), id));
-            group.count_filtered();
+            group.count_filtered(id);
         }
     }
 }

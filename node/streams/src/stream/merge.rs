@@ -13,6 +13,7 @@ impl Stream {
         let mut group = Arc::unwrap_or_clone(self.groups.remove(name)?);
         self.group_bytes -= std::mem::take(&mut group.counted_bytes);
         group.mark_head();
+        group.newly_finished = None;
         Some(group)
     }
 

@@ -8,6 +8,9 @@ pub(crate) mod dead_letter;
 mod deadlines;
 pub(crate) mod entries;
 mod filtered;
+mod finished;
+pub(crate) mod finished_ranges;
+mod finished_trim;
 pub(crate) mod group;
 pub(crate) mod idempotency;
 mod kept_fields;
@@ -22,14 +25,17 @@ pub(crate) mod schedule;
 pub(crate) mod settings;
 pub(crate) mod trim;
 mod trimmed_unread;
+mod unfinished_index;
 
 use std::sync::Arc;
 
 use self::config::{Extensions, StreamConfig};
 use self::entries::Entries;
+use self::finished_ranges::Finished;
 use self::group::Group;
 use self::producers::{NO_PRODUCERS, Producers};
 use self::schedule::Schedule;
+use self::unfinished_index::UnfinishedIndex;
 use crate::types::cow_map::{CowMap, CowSet};
 use crate::types::names::GroupName;
 
@@ -48,14 +54,13 @@ pub(crate) struct Stream {
     /// Exists once an entry has been scheduled.
     pub(crate) schedule: Option<Box<Schedule>>,
     timers: Option<Box<StreamTimers>>,
+    tracking: Option<Box<Tracking>>,
     config: StreamConfig,
     /// `None` while they have their default values.
     extensions: Option<Box<Extensions>>,
     dirty_head: bool,
     /// Groups that may have changed since the last freeze.
     dirty_groups: CowSet<GroupName>,
-    /// Groups that were deleted since the last freeze.
-    gone_groups: Option<Box<GoneGroupList>>,
     /// Rows of the stream were passed on for writing.
     stored: bool,
     /// The sum of [`Group::counted_bytes`].
@@ -64,7 +69,16 @@ pub(crate) struct Stream {
     open_group: Option<GroupName>,
 }
 
-type GoneGroupList = CowMap<usize, (GroupName, Arc<Group>)>;
+/// What only some streams track about their groups. A million others must take little memory.
+#[derive(Debug, Clone, Default)]
+struct Tracking {
+    finished: Option<Finished>,
+    unfinished: Option<UnfinishedIndex>,
+    /// The groups that may have a filter.
+    filtering: CowSet<GroupName>,
+    /// Groups that were deleted since the last freeze.
+    gone_groups: CowMap<usize, (GroupName, Arc<Group>)>,
+}
 
 /// The deadlines that the stream has in the index of timers.
 #[derive(Debug, Clone, Default)]
@@ -94,7 +108,7 @@ impl Stream {
     }
 
     fn gone_group_count(&self) -> usize {
-        self.gone_groups.as_ref().map_or(0, |groups| groups.len())
+        self.tracking.as_ref().map_or(0, |tracking| tracking.gone_groups.len())
     }
 
     pub(crate) fn producers_mut(&mut self) -> &mut Producers {
@@ -108,11 +122,11 @@ impl Stream {
             producers: None,
             schedule: None,
             timers: None,
+            tracking: None,
             config,
             extensions: None,
             dirty_head: true,
             dirty_groups: CowSet::default(),
-            gone_groups: None,
             stored: false,
             group_bytes: 0,
             open_group: None,
@@ -165,14 +179,25 @@ impl Stream {
         if group.policy().is_some() {
             self.timers.get_or_insert_default().note_change(name);
         }
+        if let Some(tracking) = &mut self.tracking {
+            if tracking.finished.is_some() {
+                group.newly_finished.get_or_insert_default();
+            }
+            tracking.unfinished.iter_mut().for_each(|index| index.note_change(name));
+        }
         Some((&self.entries, group))
     }
 
+    /// Takes over what a command has changed in the group from [`Stream::with_group`].
     fn count_open_group(&mut self) {
         if let Some(name) = &self.open_group
             && let Some(group) = self.groups.get_mut(name)
         {
-            count_group(&mut self.group_bytes, name, Arc::make_mut(group));
+            let group = Arc::make_mut(group);
+            count_group(&mut self.group_bytes, name, group);
+            if let Some(ranges) = group.newly_finished.take() {
+                self.add_noted(ranges);
+            }
         }
     }
 
@@ -182,7 +207,8 @@ impl Stream {
         self.count_open_group();
         let groups = self.group_bytes + DELETION_BYTES * self.gone_group_count() as u64;
         let schedule = self.schedule.as_ref().map_or(0, |schedule| schedule.dirty_bytes());
-        self.entries.dirty_bytes() + self.producers().dirty_bytes() + groups + schedule
+        let finished = self.finished().map_or(0, Finished::dirty_bytes);
+        self.entries.dirty_bytes() + self.producers().dirty_bytes() + groups + schedule + finished
     }
 
     /// The approximate size of the rows that delete the stream, besides its name.
@@ -193,6 +219,27 @@ impl Stream {
     /// Must be called after a group has got its policy, so that it gets its timers.
     pub(crate) fn note_policy(&mut self, group: &GroupName) {
         self.timers.get_or_insert_default().note_change(group);
+        self.index_group(group);
+    }
+
+    /// Updates the indexes of [`Tracking`] after a group was added or deleted, or has got another policy.
+    fn index_group(&mut self, name: &GroupName) {
+        if self.groups.get(name).and_then(|group| group.policy()).is_some_and(|policy| policy.filter.is_some()) {
+            self.tracking.get_or_insert_default().filtering.insert(name.clone());
+        } else if let Some(tracking) = &mut self.tracking {
+            tracking.filtering.remove(name);
+        }
+        self.tracking.iter_mut().flat_map(|it| &mut it.unfinished).for_each(|index| index.note_change(name));
+    }
+
+    /// Must be called after XSETID or a merge. The stream may then have new entries with ids that its groups have passed.
+    pub(crate) fn note_new_ids(&mut self) {
+        self.forget_unfinished();
+        self.add_all_passed();
+        let listing = self.groups.iter().filter(|(_, group)| group.lists_deferred());
+        for name in listing.map(|(name, _)| name.clone()).collect::<Vec<_>>() {
+            self.with_group(&name).into_iter().for_each(|(_, group)| group.forget_deferred_ids());
+        }
     }
 
     /// The scheduled entries, to change them.
@@ -205,17 +252,21 @@ impl Stream {
         debug_assert!(!self.groups.contains_key(&name), "the group {name:?} exists already");
         self.dirty_groups.insert(name.clone());
         count_group(&mut self.group_bytes, &name, &mut group);
-        self.groups.insert(name, Arc::new(group));
+        self.note_new_group(&group);
+        self.groups.insert(name.clone(), Arc::new(group));
+        self.index_group(&name);
     }
 
     /// Deletes a group; false if it does not exist.
     pub(crate) fn delete_group(&mut self, name: &GroupName) -> bool {
         let Some(group) = self.groups.remove(name) else { return false };
         self.group_bytes -= group.counted_bytes;
+        self.note_deleted_group(&group);
+        self.index_group(name);
         if let Some(timers) = &mut self.timers {
             timers.note_change(name);
         }
-        self.gone_groups.get_or_insert_default().push((name.clone(), group));
+        self.tracking.get_or_insert_default().gone_groups.push((name.clone(), group));
         true
     }
 }

@@ -1,6 +1,7 @@
 //! Deletion of entries that groups refer to (KEEPREF, DELREF, ACKED).
 
 use super::Stream;
+use super::finished_trim::Charge;
 use super::group::Group;
 use super::node_size::{NodeSize, Nodes};
 use super::references::{References, Removal};
@@ -100,6 +101,7 @@ impl Stream {
             if references == References::Acked { Some(1) } else { limit.map(|limit| limit.saturating_add(1)) };
         match bounds.iter().filter_map(|bound| self.entries.last_trimmable(*bound, examined)).max() {
             None => Ok(0),
+            Some(_) if references == References::Acked && Rules::V0_6 <= rules => trim(self, limit, passes),
             Some(_) if references == References::Acked => self.continue_acked_trim(limit, passes, trim),
             Some(last) => self.count_trimmed_unread(last, unix_ms, blocks, |stream| trim(stream, limit, passes)),
         }
@@ -129,6 +131,11 @@ impl Stream {
 
     /// The stored blocks that trims will probably read while `appended` entries are added.
     pub(crate) fn blocks_for_trim(&self, policy: &TrimPolicy, appended: u64) -> Vec<(BlockKey, u32)> {
+        if policy.references == References::Acked
+            && let Some(blocks) = self.blocks_of_finished([policy.threshold.into()].into_iter())
+        {
+            return blocks;
+        }
         let counters = self.entries.counters();
         let limit = policy.limit().unwrap_or(u64::MAX);
         let excess = match policy.threshold {
@@ -186,6 +193,9 @@ impl Stream {
                     self.trim_and_keep((bound, limit), rules, blocks, |entries| entries.trim(bound, limit, blocks))
                 }
                 References::Delete => self.trim_and_forget(bound, limit, blocks),
+                References::Acked if Rules::V0_6 <= rules => {
+                    self.trim_finished((bound, limit), passes, Charge::Kept, blocks)
+                }
                 References::Acked => self.trim_acked(bound, limit, passes, rules, blocks),
             };
             match trimmed {
@@ -240,7 +250,7 @@ impl Stream {
             return self.entries.trim(bound, limit, blocks);
         }
         let mut deleted = Vec::new();
-        let removed = self.entries.trim_where(EntryId::MIN, bound, limit, blocks, |entry| {
+        let removed = self.entries.trim_where((EntryId::MIN, EntryId::MAX), bound, limit, blocks, |entry| {
             deleted.push(entry.id());
             Verdict::Remove
         });

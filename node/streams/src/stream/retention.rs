@@ -3,13 +3,16 @@
 
 use super::config::{Retention, StreamConfig};
 use super::counters::Counters;
+use super::finished_trim::Charge;
 use super::idempotency::{IdempotencyKey, ProducerId};
 use super::references::References;
 use super::removal::Trimming;
 use super::trim::Bound;
-use crate::encoding::block::BlockError;
+use crate::encoding::block::{BlockError, BlockKey};
+use crate::limits::{FEW_GROUPS, RETENTION_INTERVAL_MS, URGENT_FINISHED_RANGES, URGENT_RETENTION_INTERVAL_MS};
 use crate::stream::Stream;
 use crate::types::entry_id::EntryId;
+use crate::types::rules::Rules;
 
 impl StreamConfig {
     /// Idempotency keys of entries up to this millisecond have expired at `now_ms`; `None`: none has.
@@ -57,15 +60,63 @@ impl Stream {
     fn trim_deadline_ms(&self) -> Option<u64> {
         let &Counters { length, bytes, first_id, .. } = self.entries.counters();
         let retention = &self.config.retention;
+        let finished = self.finished().filter(|_| retention.references == References::Acked && !self.groups.is_empty());
+        let first_id = match finished {
+            Some(finished) => {
+                finished.first().filter(|(first, _)| Some(*first) <= self.entries.last_live())?.0.max(first_id)
+            }
+            None => first_id,
+        };
         // At time 0 no entry is too old, so this checks the other limits.
         let deadline_ms = match retention.bounds(0).all(|bound| bound.holds(length, bytes, first_id)) {
             true => first_id.ms.checked_add(retention.max_age_ms?)?.checked_add(1)?,
             false => 0,
         };
         // A group that has not read the first entry refers to all of them.
-        let is_held = retention.references == References::Acked
-            && self.referenced_after().map_or(self.extensions().waits_for_group, |position| position < first_id);
+        let is_held = match finished {
+            // This runs with each change of the stream, and a run in vain costs little.
+            Some(_) => self.groups.values().take(FEW_GROUPS).any(|group| group.refers_after() < first_id),
+            None if retention.references != References::Acked => false,
+            None => self.referenced_after().map_or(self.extensions().waits_for_group, |position| position < first_id),
+        };
         (length > 0 && !is_held).then_some(deadline_ms)
+    }
+
+    /// The retention runs at multiples of this time, in milliseconds. Producers must not wait for a second until it makes room.
+    pub(crate) fn retention_interval_ms(&self) -> u64 {
+        if !self.has_extensions() && self.finished().is_none() {
+            return RETENTION_INTERVAL_MS;
+        }
+        let (retention, capacity) = (&self.config.retention, self.extensions().capacity);
+        let &Counters { length, bytes, .. } = self.entries.counters();
+        let is_half_used = |value: u64, kept: Option<u64>, max: Option<u64>| {
+            max.is_some_and(|max| kept.unwrap_or(0).midpoint(max) <= value)
+        };
+        let is_behind =
+            retention.max_age_ms.is_none() && self.finished().is_some_and(|it| URGENT_FINISHED_RANGES <= it.len());
+        let is_urgent = is_behind
+            || is_half_used(length, retention.max_length, capacity.max_length)
+            || is_half_used(bytes, retention.max_bytes, capacity.max_bytes);
+        // Under earlier rules, each run with ACKED reads the backlog.
+        let is_cheap = retention.references != References::Acked || self.finished().is_some();
+        match is_urgent && is_cheap && retention.has_limit() {
+            true if retention.max_age_ms.is_none() && capacity.reached(length, bytes, 0).is_some() => 1,
+            true => URGENT_RETENTION_INTERVAL_MS,
+            false => RETENTION_INTERVAL_MS,
+        }
+    }
+
+    /// The stored blocks that the retention reads at `now_ms`. `None`: only enforcing it on a clone shows that.
+    pub(crate) fn blocks_for_retention(&self, now_ms: u64) -> Option<Vec<(BlockKey, u32)>> {
+        let retention = Some(&self.config.retention).filter(|it| it.references == References::Acked)?;
+        self.blocks_of_finished(retention.bounds(now_ms))
+    }
+
+    /// Returns true if the retention deletes nothing until the stream has a group.
+    pub(crate) fn waits_for_group(&self) -> bool {
+        self.config.retention.references == References::Acked
+            && self.groups.is_empty()
+            && self.extensions().waits_for_group
     }
 
     /// About how many entries are beyond the limits of a retention at `now_ms`. It reads no block.
@@ -89,14 +140,16 @@ impl Stream {
     ) -> Result<(u64, u64), BlockError> {
         let Trimming { rules, unix_ms: now_ms, blocks } = trimming;
         let references = self.config.retention.references;
-        let is_held = references == References::Acked && self.groups.is_empty() && self.extensions().waits_for_group;
-        let bounds: Vec<_> = self.config.retention.bounds(now_ms).filter(|_| !is_held).collect();
+        let bounds: Vec<_> = self.config.retention.bounds(now_ms).filter(|_| !self.waits_for_group()).collect();
         let trimmed =
             self.trim_for_groups((&bounds, Some(limit)), references, passes, trimming, |stream, limit, passes| {
                 let mut trimmed = 0;
                 for &bound in &bounds {
                     let left = limit.map(|limit| limit.saturating_sub(trimmed));
-                    let trim = |stream: &mut Stream| stream.trim_to(bound, left, references, passes, rules, blocks);
+                    let trim = |stream: &mut Stream| match references == References::Acked && Rules::V0_6 <= rules {
+                        true => stream.trim_finished((bound, left), passes, Charge::Read, blocks),
+                        false => stream.trim_to(bound, left, references, passes, rules, blocks),
+                    };
                     trimmed += stream.trim_locally(bound, references, trim)?;
                 }
                 Ok(trimmed)

@@ -4,13 +4,14 @@ use std::sync::Arc;
 
 use minicbor::{Decode, Encode};
 
-use super::Stream;
 use super::config::{Extensions, StreamConfig};
 use super::counters::Counters;
 use super::entries::Entries;
+use super::finished_ranges::Finished;
 use super::group::{Group, GroupKey};
 use super::producers::{ProducerCounters, Producers};
 use super::schedule::Schedule;
+use super::{Stream, Tracking};
 use crate::encoding::block::{BlockError, Blocks};
 use crate::encoding::freeze::{Deleted, Piece, Rows};
 use crate::encoding::row::{DeletedKey, DeletedRow, RowKind, row_kind};
@@ -27,7 +28,7 @@ row_kind! {
         "counters.bodies",
         "config", "config.idempotency_duration_s", "config.idempotency_keys_max", "config.retention",
         "last_change_index", "producers", "expires_at_ms", "scheduled", "local_limits",
-        "extensions", "extensions.capacity", "extensions.waits_for_group", "extensions.trim_after",
+        "extensions", "extensions.capacity", "extensions.waits_for_group", "extensions.trim_after", "tracks_finished",
     ]
 }
 
@@ -53,6 +54,9 @@ pub(crate) struct StreamHead {
     local_limits: Option<LocalLimits>,
     #[n(8)]
     extensions: Option<Box<Extensions>>,
+    /// `Some(true)`: see [`Stream::finished`].
+    #[n(9)]
+    tracks_finished: Option<bool>,
 }
 
 /// The deleted groups of the stream with this incarnation.
@@ -85,6 +89,7 @@ impl Stream {
             scheduled,
             local_limits,
             extensions,
+            tracks_finished,
         } = head;
         let mut stream = Stream {
             entries: Entries::restore(incarnation, counters),
@@ -92,6 +97,8 @@ impl Stream {
                 .then(|| Box::new(Producers::with_counters(producers))),
             schedule: scheduled.map(|added| Box::new(Schedule::new(added))),
             extensions,
+            tracking: tracks_finished
+                .map(|_| Box::new(Tracking { finished: Some(Finished::default()), ..Tracking::default() })),
             dirty_head: false,
             stored: true,
             ..Stream::new(incarnation, config)
@@ -113,6 +120,7 @@ impl Stream {
             scheduled: self.schedule.as_ref().map(|schedule| schedule.added()).filter(|added| 0 < *added),
             local_limits: self.entries.segments().map(|segments| segments.limits),
             extensions: self.extensions.clone(),
+            tracks_finished: self.finished().map(|_| true),
         };
         frozen.put(StreamKey { name: info.key.clone() }, head);
     }
@@ -122,14 +130,17 @@ impl Stream {
         self.stored = true;
         self.group_bytes = 0;
         self.open_group = None;
-        if let Some(groups) = self.gone_groups.take() {
-            frozen.delete(GoneGroups(info.incarnation, *groups));
+        if let Some(tracking) = self.tracking.as_mut().filter(|tracking| !tracking.gone_groups.is_empty()) {
+            frozen.delete(GoneGroups(info.incarnation, std::mem::take(&mut tracking.gone_groups)));
         }
         let dirty_counters = self.entries.take_dirty_head();
         if std::mem::take(&mut self.dirty_head) || dirty_counters {
             self.put_head(info, frozen);
         }
         self.entries.freeze(frozen);
+        if let Some(finished) = self.finished_mut() {
+            finished.freeze(info.incarnation, frozen);
+        }
         if let Some(producers) = &mut self.producers {
             producers.freeze(info.incarnation, frozen);
         }
@@ -150,15 +161,17 @@ impl Stream {
         if let Some(schedule) = &self.schedule {
             schedule.all_rows(info.incarnation, frozen);
         }
-        self.groups.iter().for_each(|(name, group)| group.all_rows(info.incarnation, name, frozen));
-        Ok(())
+        if let Some(finished) = self.finished() {
+            finished.all_rows(info.incarnation, frozen);
+        }
+        self.groups.iter().try_for_each(|(name, group)| group.all_rows(info.incarnation, name, blocks, frozen))
     }
 
     /// Deletes the head of a deleted stream, which is stored under `key`, and marks its other rows as garbage. These include
     /// the heads of its groups.
     pub(crate) fn delete_rows(&self, key: &Key, info: &KeyInfo, rows: &mut Rows) {
         self.groups.values().for_each(|group| group.mark_as_garbage(rows));
-        self.gone_groups.iter().flat_map(|groups| groups.values()).for_each(|(_, group)| group.mark_as_garbage(rows));
+        self.tracking.iter().flat_map(|it| it.gone_groups.values()).for_each(|(_, group)| group.mark_as_garbage(rows));
         if self.stored {
             rows.delete(StreamKey { name: key.clone() }.encode());
             rows.put(&DeletedKey { incarnation: info.incarnation }, &DeletedRow {});

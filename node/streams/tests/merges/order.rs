@@ -96,3 +96,14 @@ fn each_key_gets_its_entries_once_and_in_order() {
         node.restart();
     }
 }
+
+#[test]
+fn a_group_that_is_newer_than_the_mistake_gets_the_entries_that_return_among_its_deferred_ones() {
+    let mut node = Node::new();
+    (1..=20).for_each(|id| drop(node.run(&format!("XADD s {id} k 1"))));
+    let mistake = node.run("XDEL s 10").index;
+    node.run("XGROUP CREATE s g 0; XGROUP POLICY s g FAIRBY k LOOKAHEAD 2");
+    assert_eq!(work(&mut node, 1), [1]);
+    assert_eq!(node.undo(mistake), Ok(true));
+    assert_eq!(drain(&mut node, 10), Vec::from_iter(2..=20));
+}

@@ -67,6 +67,8 @@ impl Offloading {
                 }
                 OffloadTask::Evict(segment) => drop(self.execute(Offload::Evict(segment)).unwrap()),
                 OffloadTask::Load(segment) => self.load(segment),
+                // It changes what the group reports. See `queues`.
+                OffloadTask::LookAhead(..) => {}
             }
         }
     }

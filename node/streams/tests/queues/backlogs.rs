@@ -166,7 +166,8 @@ fn a_group_that_was_moved_back_before_the_upgrade_delivers_each_entry_once() {
 fn a_copy_and_an_unchanged_position_keep_the_backlog() {
     for (requests, left) in [
         (&["COPY s t", "RENAME t s"][..], &[2, 3, 4, 5, 6][..]),
-        (&["XGROUP SETID s g 7"], &[2, 3, 4, 5, 6]),
+        (&["XGROUP SETID s g 1"], &[2, 3, 4, 5, 6]),
+        (&["XGROUP SETID s g 7"], &[]),
         (&["XGROUP SETID s g $"], &[]),
     ] {
         let mut jobs = Jobs::newest("ORDERBY key LOOKAHEAD 2");

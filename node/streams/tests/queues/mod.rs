@@ -7,4 +7,5 @@ mod defaults;
 mod failures;
 mod pairs;
 mod trims;
+mod work;
 mod workers;

@@ -15,8 +15,9 @@ fn acknowledged_entries_are_trimmed_behind_pending_ones() {
 }
 
 #[test]
-fn a_retention_continues_where_it_has_stopped_behind_deferred_entries() {
-    let mut jobs = Jobs::newest("ORDERBY key");
+fn a_retention_of_0_5_continues_where_it_has_stopped_behind_deferred_entries() {
+    let mut jobs = Jobs::new("ORDERBY key");
+    jobs.apply(WriteValues::switch_to(Rules::V0_5).into());
     jobs.add_each(105_000, |_| (0, 0));
     jobs.add_each(500, |n| (0, n + 1));
     assert_eq!((jobs.read("stuck", 1), jobs.drain(500).len()), (vec![1], 500));

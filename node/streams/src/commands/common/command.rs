@@ -374,6 +374,7 @@ impl Command {
             Command::SetPolicy(set) if set.has_newer_fields() => levels::VERSION_0_4,
             Command::Settle(settle) if settle.has_delay() => levels::VERSION_0_4,
             Command::ScheduleEntry(schedule) if schedule.idempotency.is_some() => levels::VERSION_0_4,
+            Command::Offload(Offload::LookAhead(..)) => levels::VERSION_0_6,
             Command::Import(import) if import.step.is_of_0_5() => levels::VERSION_0_5,
             operation => operation.level_in_table(),
         };

@@ -4,7 +4,9 @@
 use std::collections::BTreeMap;
 use std::ops::Bound::{Excluded, Unbounded};
 
-use crate::commands::{AckAndDelete, AutoClaim, Claim, Command, DeleteEntries, GroupReadFrom, Nack, ReadGroup};
+use crate::commands::{
+    AckAndDelete, AutoClaim, Claim, Command, DeleteEntries, GroupReadFrom, Nack, Offload, ReadGroup,
+};
 use crate::encoding::block::{BlockError, BlockKey, Blocks};
 use crate::limits::{
     AUTOCLAIM_SCAN_FACTOR, FIRED_ENTRIES_MAX, HOLD_WORK, RETENTION_ENTRIES_MAX, SKIPS_PER_WORK, TRIM_SCAN_MAX, WORK_MAX,
@@ -112,6 +114,7 @@ impl State {
                     }
                     self.add_pending(&mut ahead, read, now_ms, &mut work_left);
                 }
+                Command::Offload(Offload::LookAhead(stream, group)) => _ = new.entry((stream, group)).or_default(),
                 Command::Claim(Claim { stream, ids, .. })
                 | Command::Nack(Nack { stream, ids, force: true, .. })
                 | Command::DeleteEntries(DeleteEntries { stream, ids, .. })
@@ -134,7 +137,8 @@ impl State {
             // A filter skips entries, and a group with priorities or fairness reads all that it can.
             let reads_more = group.policy().is_some_and(|policy| policy.filter.is_some() || policy.looks_ahead());
             let new = (group.last_id(), if reads_more { count.max(SKIPPED_ENTRIES) } else { count });
-            let deferred = group.refill_after().map(|after| (after, SKIPPED_ENTRIES));
+            let deferred =
+                group.refill_after().filter(|_| !group.lists_deferred()).map(|after| (after, SKIPPED_ENTRIES));
             for (after, count) in deferred.into_iter().chain([new]) {
                 let plan = self.read(&ReadQuery { stream: stream.clone(), after, count });
                 ahead.add(plan.parts.iter().filter_map(|part| part.stored));
@@ -154,7 +158,10 @@ impl State {
                 let Some(stream) = self.keyspace.stream(key) else { return };
                 let unix_ms = self.time_offset().to_unix(now_ms);
                 if stream.deadline_ms().is_some_and(|deadline_ms| deadline_ms <= unix_ms) {
-                    ahead.retained.push((stream.clone(), unix_ms));
+                    match stream.blocks_for_retention(unix_ms) {
+                        Some(blocks) => ahead.add(blocks.into_iter()),
+                        None => ahead.retained.push((stream.clone(), unix_ms)),
+                    }
                 }
             }
             Timer::DeadLetters { stream, group } => {

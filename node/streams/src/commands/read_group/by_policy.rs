@@ -42,7 +42,9 @@ impl Reader<'_> {
             }
             group.forget_waiting(id);
         }
-        ids.iter().filter(|_| !no_ack).for_each(|id| group.give(*id, consumer, now_ms, 1));
+        for &id in &ids {
+            if no_ack { group.note_finished(id, id) } else { group.give(id, consumer, now_ms, 1) }
+        }
         let missing = scan.missing;
         obstacles.add(scan.finish(budget) && ids.is_empty(), missing);
         Ok(ids)
@@ -73,6 +75,9 @@ impl Reader<'_> {
         };
         let mut new = Vec::new();
         if 0 < count {
+            if Rules::V0_6 <= rules && keeps_unread && looks_ahead {
+                group.restart_look_ahead(entries);
+            }
             scan.reclassify_waiting(group)?;
             if keeps_unread {
                 scan.refill_partitions(group)?

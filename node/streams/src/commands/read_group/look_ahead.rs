@@ -3,45 +3,82 @@
 use std::collections::BTreeMap;
 
 use super::scan::Scan;
-use crate::encoding::block::{BlockError, EntryRef};
+use crate::encoding::block::{BlockError, Blocks, EntryRef};
 use crate::limits::{HOLD_WORK, WAITING_WORK};
+use crate::stream::entries::Entries;
 use crate::stream::group::Group;
 use crate::stream::group::policy::{Class, Policy};
 use crate::stream::group::unread::{DeferredRange, Partition};
 use crate::types::budget::Budget;
 use crate::types::entry_id::EntryId;
+use crate::types::rules::Rules;
 
-/// The ranges that a scan changes. It stores each of them once, at its end.
-#[derive(Default)]
-struct Ranges(BTreeMap<Partition, DeferredRange>);
+/// The ranges that a scan changes, each with the ids that it has added. It stores each of them once, at its end.
+pub(super) struct Ranges {
+    changed: BTreeMap<Partition, (DeferredRange, Vec<EntryId>)>,
+    /// The group [lists](Group::lists_deferred) the ids.
+    is_listed: bool,
+}
 
 impl Ranges {
+    pub(super) fn new(is_listed: bool) -> Ranges {
+        Ranges { changed: BTreeMap::new(), is_listed }
+    }
+
     fn get(&self, group: &Group, partition: Partition) -> Option<DeferredRange> {
-        self.0.get(&partition).copied().or_else(|| group.deferred_range(partition)).filter(|it| it.after < it.last)
+        let changed = self.changed.get(&partition).map(|(range, _)| *range);
+        changed.or_else(|| group.deferred_range(partition)).filter(|it| it.after < it.last)
+    }
+
+    pub(super) fn set(&mut self, partition: Partition, range: DeferredRange) {
+        self.changed.insert(partition, (range, Vec::new()));
     }
 
     /// Defers an entry if its partition has deferred entries or no room, and returns true then.
-    fn defer(&mut self, group: &Group, id: EntryId, partition: Partition) -> bool {
-        let changed = self.0.get_mut(&partition);
-        let range = changed.as_deref().copied().or_else(|| group.deferred_range(partition));
-        let range = match range.filter(|it| it.after < it.last) {
+    pub(super) fn defer(&mut self, group: &Group, id: EntryId, partition: Partition) -> bool {
+        let range = match self.get(group, partition) {
             Some(range) if !crate::mutant!(DeferredEntriesOvertaken) || !group.has_room(partition) => range,
             _ if group.has_room(partition) => return false,
             _ => DeferredRange { after: id.prev().unwrap_or_default(), last: id, entries: 0, refill_at: 0 },
         };
-        let range = DeferredRange { last: id, entries: range.entries + 1, ..range };
-        match changed {
-            Some(changed) => *changed = range,
-            None => _ = self.0.insert(partition, range),
-        }
+        self.extend(partition, DeferredRange { last: id, entries: range.entries + 1, ..range });
         true
     }
 
-    fn store(self, group: &mut Group) {
-        // The empty ones last: with its last range, the group forgets by which policy it has deferred entries.
-        let (others, empty): (Vec<_>, Vec<_>) = self.0.into_iter().partition(|(_, range)| range.after < range.last);
-        others.into_iter().chain(empty).for_each(|(partition, range)| group.set_deferred_range(partition, range));
+    /// Adds a pending entry to the range of its partition, and returns false if there is none. The next deferred entry would extend
+    /// that range over it, and a list must have all entries of its range.
+    pub(super) fn include(&mut self, group: &Group, id: EntryId, partition: Partition) -> bool {
+        let range = self.get(group, partition).filter(|_| self.is_listed);
+        range.map(|range| self.extend(partition, DeferredRange { last: id, ..range })).is_some()
     }
+
+    fn extend(&mut self, partition: Partition, range: DeferredRange) {
+        let (changed, ids) = self.changed.entry(partition).or_insert_with(|| (range, Vec::new()));
+        *changed = range;
+        ids.extend(self.is_listed.then_some(range.last));
+    }
+
+    pub(super) fn store(self, group: &mut Group) {
+        // The empty ones last: with its last range, the group forgets by which policy it has deferred entries.
+        let (others, empty): (Vec<_>, Vec<_>) = self.changed.into_iter().partition(|(_, (it, _))| it.after < it.last);
+        for (partition, (range, ids)) in others.into_iter().chain(empty) {
+            if !ids.is_empty() {
+                group.list_deferred(partition, &ids);
+            }
+            group.set_deferred_range(partition, range);
+        }
+    }
+}
+
+/// Lets a group with tenants or priorities pass new entries without a reader, as far as the budget allows.
+pub(in crate::commands) fn look_ahead(
+    entries: &Entries,
+    group: &mut Group,
+    blocks: &dyn Blocks,
+    rules: Rules,
+    budget: &mut Budget,
+) -> Result<(), BlockError> {
+    Scan::new(entries, blocks, rules, budget).read_new(group, usize::MAX, budget).map(drop)
 }
 
 impl Scan<'_> {
@@ -52,7 +89,7 @@ impl Scan<'_> {
         Ok(None)
     }
 
-    fn add_waiting(&mut self, group: &mut Group, id: EntryId, class: Class, partition: Partition) {
+    pub(super) fn add_waiting(&mut self, group: &mut Group, id: EntryId, class: Class, partition: Partition) {
         self.work += WAITING_WORK;
         group.add_waiting(id, class, partition);
     }
@@ -65,7 +102,8 @@ impl Scan<'_> {
         count: usize,
         budget: &mut Budget,
     ) -> Result<Vec<EntryId>, BlockError> {
-        let (mut ids, mut ranges) = (Vec::new(), Ranges::default());
+        let is_listed = Rules::V0_6 <= self.rules && (group.lists_deferred() || !group.has_deferred());
+        let (mut ids, mut ranges) = (Vec::new(), Ranges::new(is_listed));
         let last_pending = group.pending().last().map(|pending| pending.id);
         let has_tenants = group.policy().and_then(Policy::turn_field).is_some();
         let scanned = group.scan_unread(self.entries, group.last_id(), self.blocks, |group, entry| {
@@ -74,8 +112,8 @@ impl Scan<'_> {
                 return false;
             }
             // The group was moved back.
-            let is_known = Some(id) <= last_pending && group.pending().get(id).is_some()
-                || group.has_read_before_rewind(id, entry.packed());
+            let was_read = group.has_read_before_rewind(id, entry.packed());
+            let is_known = was_read || Some(id) <= last_pending && group.pending().get(id).is_some();
             match group.classify(entry.packed()) {
                 Some((Class { key, place: None }, partition))
                     if !is_known
@@ -88,8 +126,11 @@ impl Scan<'_> {
                     ids.push(id);
                 }
                 _ if !self.examine(entry) => return false,
+                Some((_, partition)) if is_known && !was_read => {
+                    _ = ranges.include(group, id, partition.whole_tenant()) || ranges.include(group, id, partition);
+                }
                 _ if is_known => {}
-                None => group.count_filtered(),
+                None => group.count_filtered(id),
                 Some((_, partition)) if has_tenants && ranges.defer(group, id, partition.whole_tenant()) => {}
                 Some((_, partition)) if ranges.defer(group, id, partition) => {}
                 Some((class, partition)) => {
@@ -130,7 +171,10 @@ impl Scan<'_> {
             && let Some((start, partition)) = group.unread().and_then(|unread| unread.to_refill(from).next())
         {
             self.work += 1;
-            let refilled = self.refill_partition(group, start, partition);
+            let refilled = match group.lists_deferred() {
+                true => self.refill_from_list(group, partition),
+                false => self.refill_partition(group, start, partition),
+            };
             if let Err(BlockError::Offloaded(segment)) = refilled {
                 from = self.entries.record_of(segment).map_or(EntryId::MAX, |record| record.last);
             }
@@ -139,11 +183,12 @@ impl Scan<'_> {
         Ok(())
     }
 
-    /// Reads the range of the `wanted` partition until that is full. The ranges that begin later are read on the way, so that
+    /// Reads the range of the `wanted` partition until that is full, for a group without lists. Later ranges are read on the way, so that
     /// interleaved backlogs do not read the same blocks once each.
     fn refill_partition(&mut self, group: &mut Group, start: EntryId, wanted: Partition) -> Result<(), BlockError> {
         let Some(range) = group.deferred_range(wanted) else { return Ok(()) };
-        let mut ranges = Ranges([(wanted, range)].into());
+        let mut ranges = Ranges::new(false);
+        ranges.set(wanted, range);
         let count_in = |group: &Group| group.unread().map_or(0, |unread| unread.count(wanted));
         let (mut reached, mut count, mut is_complete) = (start, count_in(group), true);
         let scanned = group.scan_unread(self.entries, start, self.blocks, |group, entry| {
@@ -168,8 +213,9 @@ impl Scan<'_> {
             _ => reached,
         };
         // A partition that still has room has got all its entries up to there, unless this scan has deferred further ones.
-        let is_extended =
-            |it| ranges.0.get(&it).zip(group.deferred_range(it)).is_some_and(|(new, old)| old.last < new.last);
+        let is_extended = |it| {
+            ranges.changed.get(&it).zip(group.deferred_range(it)).is_some_and(|((new, _), old)| old.last < new.last)
+        };
         let passed = group.unread().into_iter().flat_map(|unread| unread.to_refill(start));
         let passed = passed.take_while(|(after, _)| *after < reached).map(|(_, partition)| partition);
         let passed: Vec<_> = passed.chain([wanted]).filter(|partition| !is_extended(*partition)).collect();
@@ -210,7 +256,7 @@ impl Scan<'_> {
             entries =
                 group.queue().and_then(|queue| queue.row()).map_or(0, |row| row.counters.filtered.unwrap_or(0).min(1));
         }
-        ranges.0.insert(owner, DeferredRange { after: id, entries, ..range });
+        ranges.set(owner, DeferredRange { after: id, entries, ..range });
         if !(is_known || owner.is_whole_tenant() && ranges.defer(group, id, partition)) {
             self.add_waiting(group, id, class, partition);
         }

@@ -17,7 +17,7 @@ use crate::types::segment::SegmentRef;
 pub(super) struct Scan<'a> {
     pub(super) entries: &'a Entries,
     pub(super) blocks: &'a dyn Blocks,
-    rules: Rules,
+    pub(super) rules: Rules,
     /// The work for entries that are not delivered. It is half of the budget, so that the deliveries and the later commands of a
     /// transaction have the rest.
     work_max: u64,
@@ -99,7 +99,7 @@ impl<'a> Scan<'a> {
             }
             match self.judge(group, entry, last_pending) {
                 Verdict::Known if budget.examine() => {}
-                Verdict::Filtered if self.examine(entry) => group.count_filtered(),
+                Verdict::Filtered if self.examine(entry) => group.count_filtered(id),
                 Verdict::Deferred(partition) if self.examine(entry) => group.defer(partition),
                 Verdict::New(class) if class.key.is_some_and(|key| group.has_key(key)) => {
                     if !budget.examine() {
@@ -132,7 +132,7 @@ impl<'a> Scan<'a> {
             }
             match self.judge(group, entry, last_pending) {
                 Verdict::Known => {}
-                Verdict::Filtered => group.count_filtered(),
+                Verdict::Filtered => group.count_filtered(entry.id()),
                 Verdict::Deferred(partition) => group.defer(partition),
                 Verdict::New(class) => {
                     self.work += LOOKAHEAD_WORK;

@@ -65,6 +65,7 @@ pub(crate) fn info_reply(_: &Command, outcome: &Outcome, _: &mut Payloads) -> Re
     ]);
     fields.extend(newest);
     fields.push(("waiting", integer(info.waiting.unwrap_or(0))));
+    fields.extend(info.last_passed_id.map(|id| ("last-passed-id", encode::id(id))));
     encode::map(fields)
 }
 

@@ -15,6 +15,7 @@ mod index;
 mod rows;
 pub(crate) mod segment_records;
 pub(crate) mod segments;
+mod spans;
 
 use std::ops::Bound::{Excluded, Unbounded};
 use std::sync::Arc;
@@ -31,6 +32,7 @@ use crate::types::segment::{SegmentId, SegmentRef};
 use block_map::BlockMap;
 pub(crate) use index::{BlockIndexKey, IndexRow, is_dead, size};
 use index::{GoneBlock, IndexedBlock, Open, View};
+pub(crate) use spans::BlockSpan;
 
 #[derive(Debug, Clone)]
 pub(crate) struct Entries {
@@ -213,16 +215,21 @@ impl Entries {
         first.map_or(Ok(()), |(first, block)| self.require_local(first, block))
     }
 
-    /// Deletes the offloaded segment that a trim has reached, if it deletes all of it and at most `limit` entries.
+    /// Deletes the block or the offloaded segment that a trim has reached, if it deletes all of it and at most `limit` entries.
     pub(crate) fn trim_segment(&mut self, first: EntryId, bound: Bound, limit: Option<u64>) -> bool {
         let is_excess =
             |block: &IndexedBlock| self.is_excess(bound, block) && block.meta.live() <= limit.unwrap_or(u64::MAX);
         let is_deleted = self.blocks.get(first).is_some_and(is_excess);
         if is_deleted {
-            self.drop_block(first);
-            self.refresh_first_id();
+            self.delete_block(first);
         }
         is_deleted
+    }
+
+    /// Deletes the block with this [key](BlockSpan::key) without reading it.
+    pub(crate) fn delete_block(&mut self, key: EntryId) {
+        self.drop_block(key);
+        self.refresh_first_id();
     }
 
     /// An id after which a trim deletes no entry; `None` if it deletes none. Reads no block.
@@ -344,13 +351,14 @@ impl Entries {
     pub(crate) fn trim(&mut self, bound: Bound, limit: Option<u64>, blocks: &dyn Blocks) -> Result<u64, BlockError> {
         let whole = self.trim_blocks(bound, limit);
         let limit = limit.map(|limit| limit - whole);
-        Ok(whole + self.trim_where(EntryId::MIN, bound, limit, blocks, |_| Verdict::Remove)?)
+        Ok(whole + self.trim_where((EntryId::MIN, EntryId::MAX), bound, limit, blocks, |_| Verdict::Remove)?)
     }
 
-    /// As [`Entries::trim`], but `judge` decides about each entry that would be deleted. It begins after the id `after`.
+    /// As [`Entries::trim`], but `judge` decides about each entry that would be deleted. It begins after the id `after`, and
+    /// reads no block that begins after `last`.
     pub(crate) fn trim_where(
         &mut self,
-        after: EntryId,
+        (after, last): (EntryId, EntryId),
         bound: Bound,
         limit: Option<u64>,
         blocks: &dyn Blocks,
@@ -360,7 +368,7 @@ impl Entries {
         let later = || self.blocks_from(after).find(|(_, block)| after < block.meta.last_live);
         let mut next = if after.is_zero() { self.blocks.first() } else { later() }.map(|(first, _)| first);
         while let Some(first) = next {
-            let Some(block) = self.blocks.get(first) else { break };
+            let Some(block) = self.blocks.get(first).filter(|block| block.meta.first_live <= last) else { break };
             let Counters { mut length, mut bytes, .. } = self.counters;
             let is_done = |length: u64, bytes: u64, oldest: EntryId, removed: u64| {
                 bound.holds(length, bytes, oldest) || limit.is_some_and(|limit| limit <= removed)

@@ -49,7 +49,7 @@ impl Entries {
                 let key = BlockKey { stream: self.stream, first, version: block.meta.version };
                 let written_from = block.written.into();
                 let held_from = block.held_from.into();
-                frozen.bodies.push(FrozenBody { key, written_from, held_from, entries: held.clone() });
+                frozen.bodies.push(FrozenBody { key, written_from, held_from, entries: held.clone(), group: None });
                 block.parts |= 1u128 << block.written;
                 block.written = block.meta.entries as u8;
             }
@@ -88,7 +88,7 @@ impl Entries {
             let body = Block::from_entries(self.view(first, block, blocks)?.iter().map(|(_, entry)| entry));
             let key = self.key(first, block);
             let entries = Arc::new(body);
-            frozen.bodies.push(FrozenBody { key, written_from: 0, held_from: 0, entries });
+            frozen.bodies.push(FrozenBody { key, written_from: 0, held_from: 0, entries, group: None });
         }
         Ok(())
     }

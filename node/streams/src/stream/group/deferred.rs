@@ -13,6 +13,7 @@ use super::queue::{Queue, Stage};
 use super::unread::{DeferredRange, Partition, Unread, Waiting};
 use crate::limits::DEFERRED_PARTITIONS_MAX;
 use crate::types::entry_id::EntryId;
+use crate::types::rules::Rules;
 
 impl Group {
     /// By partition.
@@ -42,6 +43,16 @@ impl Group {
             return unread.after().min(self.last_id());
         }
         self.deferred().map(|(_, deferred)| deferred.after).fold(self.last_id(), EntryId::min)
+    }
+
+    /// The id that clients get as the last delivered one. No entry up to it is unread, so they may trim up to it.
+    pub(crate) fn last_delivered_id(&self, rules: Rules) -> EntryId {
+        match self.unread_after() {
+            id if rules < Rules::V0_6 || id == self.last_id() => self.last_id(),
+            // The id before `5-0`, which many client libraries could not parse.
+            EntryId { ms, seq: u64::MAX } => EntryId::new(ms, 0),
+            id => id,
+        }
     }
 
     /// The number of a partition's pending entries that are held or wait for their turn.

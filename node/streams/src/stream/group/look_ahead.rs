@@ -1,9 +1,10 @@
 //! How a group uses its [`Unread`] entries.
 
 use super::Group;
+use super::deferred_ids::DeferredIds;
 use super::policy::{Class, Policy};
 use super::unread::{DeferredKey, DeferredRange, Partition, Unread, Waiting, WaitingKey};
-use crate::encoding::block::EntryRef;
+use crate::encoding::block::{BlockError, Blocks, EntryRef};
 use crate::encoding::codec::DecodeError;
 use crate::encoding::row::RowKind;
 use crate::limits::{LOOKAHEAD_MAX, RECLASSIFIED_ENTRIES_MAX};
@@ -34,13 +35,66 @@ impl Group {
     }
 
     /// Returns true if entries are deferred, also by the rules of 0.4.0.
-    pub(super) fn has_deferred(&self) -> bool {
+    pub(crate) fn has_deferred(&self) -> bool {
         self.deferred().next().is_some() || self.unread().is_some_and(|unread| !unread.deferred().is_empty())
     }
 
     /// Returns true if the deferred entries were divided by other fields than the policy now has. New entries then wait for them.
     pub(crate) fn has_earlier_partitions(&self) -> bool {
         self.head.deferred_by.is_some()
+    }
+
+    /// Returns true if the group has the ids of its deferred entries. It lacks those that it has deferred under earlier rules, with another
+    /// filter, or before it was copied. It then reads their ranges of the stream.
+    pub(crate) fn lists_deferred(&self) -> bool {
+        self.deferred_ids.as_ref().is_some_and(|ids| ids.is_complete)
+    }
+
+    /// Adds ascending ids to the list of a partition. All other deferred entries must be in lists.
+    pub(crate) fn list_deferred(&mut self, partition: Partition, ids: &[EntryId]) {
+        let group = self.head.incarnation;
+        let lists = self.deferred_ids.get_or_insert_with(|| Box::new(DeferredIds::new(group)));
+        self.dirty_head |= !std::mem::replace(&mut lists.is_complete, true);
+        lists.extend(partition, ids);
+    }
+
+    /// See [`DeferredIds::next_ids`].
+    pub(crate) fn next_deferred_ids(
+        &mut self,
+        partition: Partition,
+        after: EntryId,
+        blocks: &dyn Blocks,
+    ) -> Result<Vec<EntryId>, BlockError> {
+        self.deferred_ids.as_mut().map_or(Ok(Vec::new()), |ids| ids.next_ids(partition, after, blocks))
+    }
+
+    /// Must be called if the ranges may have got other entries than those in the lists.
+    pub(crate) fn forget_deferred_ids(&mut self) {
+        if let Some(ids) = &mut self.deferred_ids {
+            ids.clear();
+            self.dirty_head = true;
+        }
+    }
+
+    /// The lists, for a checkpoint or a restart. `None` if the group has another incarnation.
+    pub(crate) fn deferred_ids_mut(&mut self, incarnation: u64) -> Option<&mut DeferredIds> {
+        self.deferred_ids.as_deref_mut().filter(|_| self.head.incarnation == incarnation)
+    }
+
+    /// The class of all entries of a partition; `None` if it depends on their fields.
+    pub(crate) fn class_of(&self, partition: Partition) -> Option<Class> {
+        self.policy()
+            .filter(|_| !self.has_earlier_partitions() && 1 < partition.part)?
+            .class_in(partition.tenant, partition.part)
+    }
+
+    /// Returns true if the group can look ahead without a reader. It must not filter entries while a wrong filter could still be corrected.
+    pub(crate) fn may_look_ahead_alone(&self) -> bool {
+        let may_filter = 0 < self.consumer_count() && !self.is_paused();
+        self.policy().is_some_and(|policy| policy.looks_ahead() && (policy.filter.is_none() || may_filter))
+            && self.queue().is_some_and(|queue| queue.index.undelivered == 0)
+            && self.deferred().next().is_none()
+            && !self.is_stalled()
     }
 
     /// The class of an entry, and the partition in which it is deferred; `None` if it does not pass the filter.
@@ -96,6 +150,9 @@ impl Group {
         let count = self.unread().filter(|_| self.reads_whole_backlog()).map_or(0, |unread| unread.count(partition));
         let refill_at = (self.count_max(partition) / 2).max(count.saturating_sub(LOOKAHEAD_MAX));
         let range = (range.after < range.last).then_some(DeferredRange { refill_at, ..range });
+        if let Some(ids) = self.deferred_ids.as_mut().filter(|_| range.is_none()) {
+            ids.remove_up_to(partition, EntryId::MAX);
+        }
         let unread = &mut self.queue.get_or_insert_default().unread;
         unread.set_deferred(partition, range);
         if unread.deferred().is_empty() && self.head.deferred_by.take().is_some() {

@@ -5,6 +5,7 @@
 
 mod consumer;
 mod deferred;
+pub(crate) mod deferred_ids;
 mod deleted_consumers;
 pub(crate) mod filter;
 mod flow;
@@ -30,10 +31,12 @@ use std::ops::Bound::{Excluded, Unbounded};
 
 use minicbor::{Decode, Encode};
 
+use self::deferred_ids::{DeferredIds, DeferredIdsHead};
 use self::pending::{Pending, PendingList};
 use self::policy::Policy;
 use self::queue::{Note, Queue, Stage};
 use self::rewind_state::Rewinds;
+use crate::encoding::block::{BlockError, Blocks};
 use crate::encoding::codec::DecodeError;
 use crate::encoding::freeze::{Piece, Rows};
 use crate::encoding::row::{DeletedKey, DeletedRow, RowKind, row_kind};
@@ -51,7 +54,7 @@ row_kind! {
     5 "Group" GroupKey { stream: u64, name: GroupName } => GroupHead,
     [
         "incarnation", "last_id", "entries_read", "next_consumer", "next_put", "paused", "read_ranges", "deferred_by", "trimmed_unread",
-        "rewinds",
+        "rewinds", "deferred_ids", "deferred_ids.is_complete", "deferred_ids.counters",
     ]
 }
 
@@ -65,6 +68,10 @@ pub(crate) struct Group {
     pending: PendingList,
     /// Exists once the group has had a policy.
     queue: Option<Box<Queue>>,
+    /// Exists once the group has deferred an entry under the rules of 0.6.0.
+    deferred_ids: Option<Box<DeferredIds>>,
+    /// The ranges in which the current command has ended references. `None` unless the stream [tracks](super::finished) those.
+    pub(super) newly_finished: Option<Vec<(EntryId, EntryId)>>,
     dirty_head: bool,
     /// Rows of the group were passed on for writing.
     stored: bool,
@@ -108,6 +115,9 @@ pub(crate) struct GroupHead {
     /// See [`rewind`].
     #[n(9)]
     rewinds: Option<Rewinds>,
+    /// Only set in the row.
+    #[n(10)]
+    deferred_ids: Option<Box<DeferredIdsHead>>,
 }
 
 impl GroupHead {
@@ -131,11 +141,14 @@ impl Group {
                 deferred_by: None,
                 trimmed_unread: None,
                 rewinds: None,
+                deferred_ids: None,
             },
             numbers: CowMap::default(),
             consumers: CowMap::default(),
             pending: PendingList::default(),
             queue: None,
+            deferred_ids: None,
+            newly_finished: None,
             dirty_head: true,
             stored: false,
             dirty_consumers: CowSet::default(),
@@ -194,6 +207,14 @@ impl Group {
         self.dirty_head = true;
         if self.head.read_ranges.is_some() {
             self.skip_read_range();
+        }
+    }
+
+    /// Notes that the group may no longer refer to the entries from `first` to `last`. The command must touch the stream afterwards.
+    #[inline]
+    pub(crate) fn note_finished(&mut self, first: EntryId, last: EntryId) {
+        if let Some(ranges) = &mut self.newly_finished {
+            ranges.push((first, last));
         }
     }
 
@@ -296,6 +317,7 @@ impl Group {
         self.numbers.remove(name);
         let consumer = self.consumers.remove(&number)?;
         for id in consumer.pending.iter() {
+            self.note_finished(*id, *id);
             let removed = self.pending.remove(*id);
             debug_assert!(
                 removed.is_some_and(|pending| pending.consumer == Some(number)) || crate::mutant!(ClaimKeepsOwner),
@@ -356,6 +378,7 @@ impl Group {
     pub(crate) fn remove_pending(&mut self, id: EntryId) -> bool {
         let Some(old) = self.pending.remove(id) else { return false };
         self.disown(&old);
+        self.note_finished(id, id);
         if let Some(queue) = &mut self.queue {
             queue.remove(id);
         }
@@ -389,8 +412,15 @@ impl Group {
         self.stored = true;
         self.dirty_name_bytes = 0;
         self.counted_bytes = 0;
+        debug_assert!(self.newly_finished.iter().all(Vec::is_empty), "a command has not touched the stream");
+        if let Some(ids) = &mut self.deferred_ids {
+            self.dirty_head |= ids.stored.take_dirty_head();
+            let earlier = frozen.bodies.len();
+            ids.freeze(frozen);
+            frozen.bodies.iter_mut().skip(earlier).for_each(|it| it.group = Some(Box::new((stream, name.clone()))));
+        }
         if std::mem::take(&mut self.dirty_head) {
-            let mut head = self.head.clone();
+            let mut head = self.head_row();
             if crate::mutant!(GroupPositionNotStored) {
                 head.last_id = EntryId::MIN;
             }
@@ -406,9 +436,19 @@ impl Group {
         }
     }
 
-    pub(crate) fn all_rows(&self, stream: u64, name: &GroupName, frozen: &mut Piece) {
+    fn head_row(&self) -> GroupHead {
+        GroupHead { deferred_ids: self.deferred_ids.as_ref().map(|ids| Box::new(ids.head())), ..self.head.clone() }
+    }
+
+    pub(crate) fn all_rows(
+        &self,
+        stream: u64,
+        name: &GroupName,
+        blocks: &dyn Blocks,
+        frozen: &mut Piece,
+    ) -> Result<(), BlockError> {
         let group = self.head.incarnation;
-        frozen.put(GroupKey { stream, name: name.clone() }, self.head.clone());
+        frozen.put(GroupKey { stream, name: name.clone() }, self.head_row());
         for (&consumer, Consumer { row, .. }) in &self.consumers {
             frozen.put(ConsumerKey { group, consumer }, row.clone());
         }
@@ -416,6 +456,7 @@ impl Group {
         if let Some(queue) = &self.queue {
             queue.all_rows(group, frozen);
         }
+        self.deferred_ids.iter().try_for_each(|ids| ids.all_rows(blocks, frozen))
     }
 
     /// Deletes the head of a deleted group, and marks its other rows as garbage.
@@ -436,13 +477,15 @@ impl Group {
     /// The approximate size of the rows that the next freeze takes, without the head.
     pub(crate) fn dirty_bytes(&self) -> u64 {
         let consumers = CONSUMER_BYTES * self.dirty_consumers.len() as u64 + self.dirty_name_bytes;
-        consumers + self.pending.dirty_bytes() + self.queue.as_ref().map_or(0, |queue| queue.dirty_bytes())
+        let ids = self.deferred_ids.as_ref().map_or(0, |ids| ids.dirty_bytes());
+        consumers + ids + self.pending.dirty_bytes() + self.queue.as_ref().map_or(0, |queue| queue.dirty_bytes())
     }
 
     /// Starts to restore with the head row; consumers and then pages are added later.
     pub(crate) fn restore(head: &[u8]) -> Result<Group, DecodeError> {
-        let head = GroupKey::decode_value(head)?;
+        let mut head = GroupKey::decode_value(head)?;
         let mut group = Group::new(head.incarnation, head.last_id, head.entries_read);
+        group.deferred_ids = head.deferred_ids.take().map(|ids| Box::new(DeferredIds::restore(head.incarnation, *ids)));
         group.head = head;
         group.dirty_head = false;
         group.stored = true;

@@ -338,6 +338,18 @@ impl Policy {
         self.filter.iter().flatten().all(|condition| condition.is_met_by(packed)).then(|| self.classify(packed))
     }
 
+    /// The class of the entries of a tenant whose ordering key, or else rank, is `part`. `None` if they can have different ones.
+    pub(super) fn class_in(&self, tenant: u64, part: u64) -> Option<Class> {
+        let place = |rank| self.looks_ahead().then_some(Place { value: tenant, rank });
+        match (&self.ordering_key, &self.priority_field) {
+            (None, _) => Some(Class { key: None, place: place(part) }),
+            (Some(_), None) => {
+                Some(Class { key: Some(part).filter(|key| *key != rank(None)), place: place(rank(None)) })
+            }
+            (Some(_), Some(_)) => None,
+        }
+    }
+
     /// The class of an entry with these packed fields. Of several fields with the same name, the first counts.
     pub(crate) fn classify(&self, packed: &[u8]) -> Class {
         let value_of = |name: Option<&[u8]>| Fields::find_packed(packed, name?);

@@ -13,7 +13,21 @@ use crate::types::rules::Rules;
 impl Group {
     /// Refuses a change that would lose the order of entries, or the entries themselves. `now_ms` is the state's clock.
     pub(crate) fn set_policy(&mut self, policy: Option<&Policy>, rules: Rules, now_ms: u64) -> Result<(), Refusal> {
-        let Some(policy) = policy else { return self.remove_policy(rules) };
+        let has_new_filter =
+            self.policy().and_then(|it| it.filter.as_ref()) != policy.and_then(|it| it.filter.as_ref());
+        match policy {
+            Some(policy) => self.replace_policy(policy, rules, now_ms)?,
+            None => self.remove_policy(rules)?,
+        }
+        // The filter decides which entries of a range are deferred.
+        if has_new_filter && self.has_deferred() {
+            self.forget_deferred_ids();
+            self.note_finished(self.unread_after(), self.last_id());
+        }
+        Ok(())
+    }
+
+    fn replace_policy(&mut self, policy: &Policy, rules: Rules, now_ms: u64) -> Result<(), Refusal> {
         let old = self.policy().cloned().unwrap_or_default();
         let has_entries = 0 < self.pending.len() || self.has_deferred() || self.unread().is_some();
         if old.ordering_key != policy.ordering_key && has_entries {

@@ -16,7 +16,7 @@ impl Group {
         id <= self.last_id() || self.skips(id) || self.passed_before_rewinds().any(|passed| passed.contains(id))
     }
 
-    pub(super) fn skips(&self, id: EntryId) -> bool {
+    pub(crate) fn skips(&self, id: EntryId) -> bool {
         self.head.read_ranges.as_ref().is_some_and(|ranges| ranges.contains(id))
     }
 

@@ -377,7 +377,8 @@ impl Group {
     }
 
     /// Counts an entry that the filter has skipped.
-    pub(crate) fn count_filtered(&mut self) {
+    pub(crate) fn count_filtered(&mut self, id: EntryId) {
+        self.note_finished(id, id);
         if let Some(queue) = self.queue_mut() {
             queue.count(|counters| counters.filtered.get_or_insert(0));
         }

@@ -1,6 +1,6 @@
 //! Lets a group with waiting and deferred entries start again before them.
 //!
-//! A merge puts lost entries before those that wait, and they must be delivered first. So the group forgets its
+//! A merge puts lost entries before those that wait, and a new field for tenants divides the backlog in another way. So the group forgets its
 //! [`Unread`](super::unread::Unread) entries, moves back, and looks ahead again. It must then skip the entries that it has delivered
 //! out of order. Behind the backlog of one tenant, those can be millions, each in a range of its own. So the group keeps the deferred
 //! ranges instead, which tell from the fields of an entry whether it was read.
@@ -9,6 +9,8 @@ use std::sync::Arc;
 
 use super::Group;
 use super::rewind_state::{Rewind, Rewinds};
+use crate::limits::REWINDS_MAX;
+use crate::stream::entries::Entries;
 use crate::types::entry_id::EntryId;
 use crate::types::id_ranges::IdRanges;
 
@@ -36,9 +38,33 @@ impl Group {
     /// Makes the waiting and the deferred entries new again. That takes time in proportion to the waiting entries and the ranges.
     pub(crate) fn rewind(&mut self) {
         let Some(unread) = self.unread() else { return };
+        let ends = unread.deferred().values().map(|range| range.last);
+        let last = ends.chain(unread.waiting().last_key_value().map(|(id, _)| *id)).max();
+        self.rewind_from(last.unwrap_or_default());
+    }
+
+    /// Rewinds a group with tenants or priorities if its deferred entries are divided by other fields than its policy has, or if it lacks
+    /// their ids. It then looks ahead as a new group does.
+    pub(crate) fn restart_look_ahead(&mut self, entries: &Entries) {
+        if self.has_deferred()
+            && (self.has_earlier_partitions() || !self.lists_deferred())
+            && self.rewinds().len() < REWINDS_MAX
+            // The group could deliver nothing while the object store is down, and would know its lag only after loading all segments.
+            && entries.segments().is_none_or(|segments| segments.entries == 0)
+        {
+            // The group returns to this position when it has looked ahead.
+            let last = entries.last_live().unwrap_or_default().clamp(self.unread_after(), self.last_id());
+            self.set_position(last, None);
+            self.set_reclassify_after(None);
+            self.rewind_from(last);
+        }
+    }
+
+    /// The group reads the stream again from its first unread entry up to the id `last`.
+    fn rewind_from(&mut self, last: EntryId) {
+        let Some(unread) = self.unread() else { return };
         let waiting: IdRanges = unread.waiting().keys().map(|id| (id.prev().unwrap_or_default(), *id)).collect();
         let deferred: Vec<_> = unread.deferred().iter().map(|(key, range)| (*key, range.after, range.last)).collect();
-        let last = waiting.last().into_iter().chain(deferred.iter().map(|(.., last)| *last)).max().unwrap_or_default();
         let span = IdRanges::from_iter([(unread.after(), last.min(self.last_id()))]);
         let deferred_by = self.head.deferred_by.as_deref().or(self.policy()).cloned().unwrap_or_default();
 

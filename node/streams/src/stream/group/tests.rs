@@ -75,7 +75,7 @@ fn name() -> GroupName {
 
 fn all_rows(group: &Group) -> Vec<(RowKey, Bytes)> {
     let mut rows = Piece::default();
-    group.all_rows(STREAM, &name(), &mut rows);
+    group.all_rows(STREAM, &name(), &crate::NoBlocks, &mut rows).unwrap();
     Frozen::from(rows).into_rows().rows.into_iter().filter_map(|(key, value)| Some((key, value?))).collect()
 }
 

@@ -1,8 +1,8 @@
 //! The entries that a group has passed, and that no consumer has received.
 //!
 //! A group with ordering keys, priorities or turns delivers entries in another order than that of the stream. It remembers the ids
-//! of the next few entries of each [`Partition`], which *wait*. The further ones are *deferred*: the group stores only their range
-//! and their number, and reads that range again when there is room. Neither kind is pending, so both count in the lag, and neither
+//! of the next few entries of each [`Partition`], which *wait*. The further ones are *deferred*: the group keeps only their range
+//! and their number in memory, and takes their [ids](super::deferred_ids) from the store when there is room. Neither kind is pending, so both count in the lag, and neither
 //! keeps a segment on the nodes.
 
 use minicbor::{Decode, Encode};

@@ -1,0 +1,90 @@
+//! Deferred entries under the rules of 0.6.0: the lists of their ids, and the new start of a look-ahead.
+
+use millstream_streams::*;
+
+use crate::flow_state::{Range, Rewind, TenantPart};
+use crate::state::{Corners, Group, Pending, Stream};
+use crate::unread::part_of;
+
+impl Group {
+    /// Makes the next deferred entries get lists, unless there are others without.
+    pub(crate) fn begin_lists(&mut self) {
+        if Rules::V0_6 <= self.rules && self.ranges.is_empty() {
+            self.lists = Some(Default::default());
+        }
+    }
+
+    pub(crate) fn add_to_list(&mut self, part: TenantPart, id: EntryId) {
+        self.lists.iter_mut().for_each(|lists| lists.entry(part).or_default().push(id));
+    }
+
+    /// Extends the range of its partition to a new entry that is pending.
+    pub(crate) fn include(&mut self, entry: &Pending) {
+        let part = part_of(entry);
+        if let Some(&range) = self.ranges.get(&part).filter(|_| self.lists.is_some()) {
+            self.store(part, Range { last: entry.id, ..range });
+            self.add_to_list(part, entry.id);
+        }
+    }
+
+    /// Fills the partitions that are half empty.
+    pub(crate) fn read_lists(&mut self, stream: &Stream, corners: &mut Corners) {
+        while let Some((_, part)) = self.to_refill().min() {
+            let mut range = self.ranges[&part];
+            let listed = self.lists.as_ref().unwrap()[&part].clone();
+            let first = stream.entries.first().map_or(EntryId::MAX, |entry| entry.id);
+            let mut ids =
+                listed.into_iter().filter(|id| range.after < *id && first <= *id).collect::<Vec<_>>().into_iter();
+            while self.count_in(part) < self.count_max()
+                && let Some(id) = ids.next()
+            {
+                if let Some(waiting) = stream.entry(id).and_then(|entry| self.to_waiting(entry))
+                    && self.known().all(|it| it.id != id)
+                {
+                    corners.reach("unread: a listed entry was read");
+                    range.entries = range.entries.saturating_sub(1);
+                    self.wait(waiting, false);
+                }
+            }
+            self.store(part, Range { after: ids.next().map_or(range.last, |id| id.prev().unwrap()), ..range });
+        }
+    }
+
+    /// No entry up to this id is unread.
+    pub(crate) fn read_up_to(&self) -> EntryId {
+        let waiting = self.waiting.keys().map(|id| id.prev().unwrap());
+        waiting.chain(self.ranges.values().map(|range| range.after)).fold(self.unread_after(), EntryId::min)
+    }
+
+    /// The `last-delivered-id` of XINFO GROUPS.
+    pub(crate) fn last_delivered_id(&self) -> EntryId {
+        match self.read_up_to() {
+            id if self.rules < Rules::V0_6 || id == self.last_id => self.last_id,
+            id if id.seq == u64::MAX => EntryId::new(id.ms, 0),
+            id => id,
+        }
+    }
+
+    /// Moves the group before its unread entries if it has deferred some by other fields, or without lists.
+    pub(crate) fn restart_look_ahead(&mut self, stream: &Stream, corners: &mut Corners) {
+        if self.ranges.is_empty() || self.deferred_by.is_none() && self.lists.is_some() {
+            return;
+        }
+        corners.reach("unread: the look-ahead started again");
+        let after = self.read_up_to();
+        let last = stream.entries.last().map_or(EntryId::MIN, |entry| entry.id).clamp(after, self.last_id);
+        let policy = self.deferred_by.clone().or(self.policy.clone()).unwrap();
+        self.rewinds.push(Rewind { after, last, unread: Vec::new(), policy, ranges: self.ranges.clone() });
+        self.rewinds.iter_mut().for_each(|rewind| rewind.unread.extend(self.waiting.keys()));
+        self.forget_unread();
+        (self.last_id, self.entries_read, self.flow.must_reclassify) = (after, None, false);
+    }
+
+    /// Returns true if the group had read an entry before it started again.
+    pub(crate) fn was_read(&self, entry: &Entry) -> bool {
+        self.rewinds.iter().any(|Rewind { after, last, unread, policy, ranges }| {
+            let earlier = Group { policy: Some(policy.clone()), ranges: ranges.clone(), ..Group::default() };
+            *after < entry.id && entry.id <= *last && !unread.contains(&entry.id) && !earlier.is_unread(entry)
+        })
+    }
+}
