@@ -73,14 +73,22 @@ impl StreamInfo {
             *end = Some((id.parse()?, xxh3_128(entry.encoded())));
             info.entry_bytes = info.entry_bytes.max(entry.encoded().len());
         }
+        let limits = if std::ptr::eq(link, &*key.source) { &key.context.source_limits } else { &key.context.limits };
         for group in groups.element().items()? {
+            let group_name = group.field("name")?.bytes()?;
+            let mut last_id = group.field("last-delivered-id")?.parse()?;
+            // Millstream reports an id before the entries that wait for their turns. Later entries may have overtaken those.
+            if limits.is_millstream() && number(group, "lag")? != Some(0) {
+                let [policy] = link.call(command!["XINFO", "POLICY", name, group_name]).await?;
+                last_id = policy.element().optional_field("last-passed-id")?.map_or(Ok(last_id), Element::parse)?;
+            }
             let read = Group {
-                last_id: group.field("last-delivered-id")?.parse()?,
+                last_id,
                 entries_read: number(group, "entries-read")?.filter(|_| !key.has_redis_6()),
                 consumers: group.field("consumers")?.parse()?,
                 pending: group.field("pending")?.parse()?,
             };
-            info.groups.insert(group.field("name")?.bytes()?.to_vec(), read);
+            info.groups.insert(group_name.to_vec(), read);
         }
         Ok(info)
     }
