@@ -61,6 +61,8 @@ pub struct CapacityInfo {
     pub unfinished: u64,
     /// One of these numbers has reached its limit.
     pub full: bool,
+    /// The stream has no group, and its retention of acknowledged entries deletes nothing until it has one.
+    pub waits_for_group: bool,
 }
 
 impl Client {
@@ -75,7 +77,7 @@ impl Client {
 
     /// Returns the capacity of a stream, and how full it is. Errors: STREAM_NOT_FOUND.
     pub async fn get_capacity(&self, stream: impl Into<String>) -> Result<CapacityInfo, Error> {
-        let pb::GetCapacityResponse { header: _, capacity, length, bytes, unfinished, full } =
+        let pb::GetCapacityResponse { header: _, capacity, length, bytes, unfinished, full, waits_for_group } =
             self.call(pb::GetCapacityRequest { stream: stream.into(), options: None }).await?;
         Ok(CapacityInfo {
             capacity: Capacity::from_message(capacity.unwrap_or_default()),
@@ -83,6 +85,7 @@ impl Client {
             bytes,
             unfinished,
             full,
+            waits_for_group,
         })
     }
 }

@@ -1303,7 +1303,7 @@ pub struct GroupDetails {
     /// The group's name.
     #[prost(string, tag = "1")]
     pub group: ::prost::alloc::string::String,
-    /// The id of the last entry delivered as new.
+    /// The id of the last entry delivered as new. If earlier entries wait for their keys or turns, it is an id before all of those.
     #[prost(message, optional, tag = "2")]
     pub last_delivered_id: ::core::option::Option<EntryId>,
     /// Number of entries that the group has read. Absent: unknown.
@@ -1475,6 +1475,9 @@ pub struct GetCapacityResponse {
     /// One of these numbers has reached its limit.
     #[prost(bool, tag = "6")]
     pub full: bool,
+    /// The stream has no group, and its retention of acknowledged entries deletes nothing until it has one.
+    #[prost(bool, tag = "7")]
+    pub waits_for_group: bool,
 }
 /// Request of StreamService.RecordIdempotency.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -3640,7 +3643,7 @@ pub struct GroupInfo {
     /// Number of pending entries.
     #[prost(uint64, tag = "3")]
     pub pending: u64,
-    /// The id of the last entry delivered as new.
+    /// The id of the last entry delivered as new. If earlier entries wait for their keys or turns, it is an id before all of those.
     #[prost(message, optional, tag = "4")]
     pub last_delivered_id: ::core::option::Option<EntryId>,
     /// Number of entries that the group has read. Absent: unknown.

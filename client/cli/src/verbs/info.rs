@@ -42,18 +42,24 @@ impl Verb for Info {
 }
 
 impl Info {
-    /// Also shows the capacity, which a batch cannot read.
+    /// Also shows the capacity and whether the retention waits, which a batch cannot read.
     pub(crate) async fn run(&self, client: &Client, out: &mut Output) -> Result<(), CliError> {
         let (mut text, mut json) = describe(client.perform(self.operation()?).await?)?;
         match client.get_capacity(&self.stream).await {
-            Ok(info) if info.capacity != Capacity::new() => {
-                let full = if info.full { "; the stream is full" } else { "" };
-                text.push_str(&format!("\ncapacity        {}{full}", capacity_as_text(&info.capacity)));
-                json["capacity"] = capacity_as_json(&info.capacity);
-                json["capacity"]["full"] = info.full.into();
+            Ok(info) => {
+                if info.capacity != Capacity::new() {
+                    let full = if info.full { "; the stream is full" } else { "" };
+                    text.push_str(&format!("\ncapacity        {}{full}", capacity_as_text(&info.capacity)));
+                    json["capacity"] = capacity_as_json(&info.capacity);
+                    json["capacity"]["full"] = info.full.into();
+                }
+                if info.waits_for_group {
+                    text.push_str("\nwaits for group yes: the retention deletes nothing until the stream has a group");
+                }
+                json["waits_for_group"] = info.waits_for_group.into();
             }
             // The node may be older than 0.5.0, or the user may lack the permission.
-            Ok(_) | Err(Error::Refused { .. }) => {}
+            Err(Error::Refused { .. }) => {}
             Err(error) => return Err(error.into()),
         }
         Ok(out.result(text, json)?)
