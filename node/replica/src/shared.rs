@@ -56,6 +56,7 @@ pub(crate) struct Shared {
     limits: RwLock<Option<ClusterLimits>>,
     rules: RwLock<Rules>,
     streams_depend_on_rules: AtomicBool,
+    may_have_capacities: AtomicBool,
     pub(crate) failure: Arc<NodeFailure>,
 }
 
@@ -124,6 +125,7 @@ impl Shared {
         let limits = RwLock::new(limits_of(&machine.state));
         let rules = RwLock::new(machine.state.rules());
         let streams_depend_on_rules = AtomicBool::new(machine.state.streams_depend_on_rules());
+        let may_have_capacities = AtomicBool::new(machine.state.may_have_capacities());
         let state_dir = Arc::new(state_dir);
         let failure = Arc::new(NodeFailure::new(world.clone(), state_dir.clone()));
         let blocks = StoredBlocks::new(store).reporting_to(Arc::downgrade(&failure));
@@ -150,6 +152,7 @@ impl Shared {
             limits,
             rules,
             streams_depend_on_rules,
+            may_have_capacities,
             failure,
         });
         shared.clock.set_stopped(shared.hold.stops_clock());
@@ -244,6 +247,11 @@ impl Shared {
         *self.rules.read()
     }
 
+    /// See [`State::may_have_capacities`].
+    pub(crate) fn may_have_capacities(&self) -> bool {
+        self.may_have_capacities.load(Ordering::Acquire)
+    }
+
     /// See [`State::streams_depend_on_rules`].
     pub(crate) fn streams_depend_on_rules(&self) -> bool {
         self.streams_depend_on_rules.load(Ordering::Acquire)
@@ -255,6 +263,7 @@ impl Shared {
         *self.limits.write() = limits_of(state);
         *self.rules.write() = state.rules();
         self.streams_depend_on_rules.store(state.streams_depend_on_rules(), Ordering::Release);
+        self.may_have_capacities.store(state.may_have_capacities(), Ordering::Release);
         if self.hold.refresh(state) {
             self.clock.set_stopped(self.hold.stops_clock());
         }

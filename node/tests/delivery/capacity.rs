@@ -67,6 +67,39 @@ fn an_append_waits_for_room_in_a_session_and_with_a_key() {
 }
 
 #[test]
+fn the_entries_that_a_full_stream_refuses_stay_out_of_the_log() {
+    let cluster = Cluster::start(3, with_resp);
+    run(async {
+        let (client, waits) = full_stream(&cluster).await;
+        let log_bytes = || cluster.status(cluster.leader()).log_counts.bytes;
+        let (before, large) = (log_bytes(), "x".repeat(50_000));
+        for id in 1..=3 {
+            let mut redis = Redis::connect(&cluster, id);
+            let append = format!("XADD s * n {large}");
+            assert!(redis.ask(&append).await.starts_with("-FULL "));
+            assert!(redis.ask_all(&["MULTI", "SET k v", &append, "EXEC"]).await[3].starts_with("-EXECABORT "));
+        }
+        let (keyed, producer) = (client.with_request_key("key"), Producer::new(&client));
+        let entry = || Append::to("s").field("n", large.clone());
+        let make_room = async {
+            waits.notified().await;
+            // Each further attempt is a short log entry.
+            let last_index = || cluster.status(cluster.leader()).last_log_index;
+            let later = last_index() + 4;
+            while last_index() < later {
+                tokio::time::sleep(std::time::Duration::from_millis(10)).await;
+            }
+            assert!(log_bytes() < before + 50_000, "{} bytes", log_bytes() - before);
+            client.trim("s", Trim::max_length(0)).await
+        };
+        producer.send(entry()).await;
+        tokio::try_join!(client.append(entry()), keyed.append(entry()), make_room).expect("appended");
+        producer.close().await.expect("appended");
+        assert_eq!(client.get_capacity("s").await.expect("read").length, 3);
+    });
+}
+
+#[test]
 fn a_producer_waits_and_appends_each_entry_once_and_in_order() {
     let cluster = Cluster::start(1, |_| ());
     run(async {

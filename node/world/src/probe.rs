@@ -43,7 +43,7 @@ pub struct NoProbe;
 impl Probe for NoProbe {}
 
 /// The names of all marks, with their meaning.
-pub const MARKS: [(&str, &str); 59] = [
+pub const MARKS: [(&str, &str); 60] = [
     ("archive_base_deleted", "a base has left the window of the archive"),
     ("archive_base_uploaded", "a base was uploaded to the archive"),
     ("archive_gap", "the archive was found to lack log entries"),
@@ -63,6 +63,7 @@ pub const MARKS: [(&str, &str); 59] = [
     ("entries_refused_full", "this node refused entries because its disk was full"),
     ("existing_cluster_found", "this node formed no cluster, as an initial member belongs to one"),
     ("forwarded", "a call was forwarded to the leader"),
+    ("full_stream_refused", "entries for a full stream were refused before the log"),
     ("heavy_command_applied", "a large or slow command was applied on another thread"),
     (
         "late_delivery_ruled_out",

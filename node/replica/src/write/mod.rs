@@ -5,6 +5,7 @@
 
 pub(super) mod admission;
 pub(super) mod clone;
+mod full_streams;
 pub(super) mod order;
 mod propose;
 pub(super) mod proposed;

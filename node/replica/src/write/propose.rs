@@ -36,6 +36,20 @@ impl<'a> Writes<'a> {
         submitted: Submitted,
         on_queued: Option<oneshot::Sender<()>>,
     ) -> Result<Committed, Unavailable> {
+        if self.may_lack_room(&submitted.command)
+            && let Some(refused) = Box::pin(self.refuse_if_full(&submitted)).await?
+        {
+            return Ok(refused);
+        }
+        self.propose_whole(submitted, on_queued).await
+    }
+
+    /// The same, even if full streams will refuse the command.
+    pub(super) async fn propose_whole(
+        self,
+        submitted: Submitted,
+        on_queued: Option<oneshot::Sender<()>>,
+    ) -> Result<Committed, Unavailable> {
         let Submitted { request, command, users_at, queue_timeout, keeps_clock } = submitted;
         let inner = &*self.replica.inner;
         if !*inner.ready.borrow() {
