@@ -266,12 +266,14 @@ tests:
       - { series: 'millstream_group_trimmed_unread_entries_total{instance="a", group="old"}', values: "7x50" }
       - { series: 'millstream_group_trimmed_unread_entries_total{instance="b", group="old"}', values: "_x20 7x30" }
       - { series: 'millstream_group_trimmed_unread_entries_total{instance="a", group="never"}', values: "_x20 0x30" }
+      - { series: 'millstream_group_last_trimmed_unread_seconds{instance="a", group="unlisted"}', values: "_x20 0+60x30" }
     promql_expr_test:
       - expr: 'count by (alertname, group) (ALERTS{alertstate="firing"})'
         eval_time: 22m
         exp_samples:
           - { labels: '{alertname="MillstreamUnreadEntriesTrimmed", group="recent"}', value: 1 }
           - { labels: '{alertname="MillstreamUnreadEntriesTrimmed", group="new"}', value: 1 }
+          - { labels: '{alertname="MillstreamUnreadEntriesTrimmed", group="unlisted"}', value: 1 }
       - { expr: 'count(ALERTS) or vector(0)', eval_time: 40m, exp_samples: [{ value: 0 }] }
   # A stream that stays full or keeps refusing appends, but not one that absorbs a burst.
   - interval: 15s

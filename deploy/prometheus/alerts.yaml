@@ -145,6 +145,7 @@ groups:
                   unless on (job, namespace, app_kubernetes_io_instance, stream, group)
                   last_over_time(millstream_group_trimmed_unread_entries_total[1h] offset 15m)
               )
+              or millstream_group_last_trimmed_unread_seconds < 900
           )
         labels: { severity: critical }
         annotations:

@@ -8,9 +8,9 @@ use millstream_node_metrics::Metrics;
 use millstream_node_service::{Answered, Leadership, Role, Service, Status};
 use millstream_node_watch::Channels;
 use millstream_node_world::MARKS;
-use millstream_streams::ClusterLimit;
 use millstream_streams::limits::DATABASES;
 use millstream_streams::{Answer, EntryId, OffloadInfo, PendingQuery, PolicyCounters, PolicyInfo, Query, StreamName};
+use millstream_streams::{ClusterLimit, GroupReport};
 
 use super::text::{Family, Value};
 
@@ -241,6 +241,21 @@ async fn data(service: &Service) -> Vec<Family> {
             tokio::task::yield_now().await;
         }
     }
+    // The worst groups get the metrics of the alerts, even if they are not among the first.
+    let report = service.report_for_metrics().await;
+    for group in report.extremes.groups() {
+        let labels = [("stream", group.stream.to_string()), ("group", group.group.to_string())];
+        if pending.iter().all(|(known, _)| *known != labels) {
+            oldest.extend(group.longest_delivery.as_ref().map(|it| (labels.clone(), it.held_ms as f64 / 1_000.0)));
+            lag.push((labels.clone(), group.lag as f64));
+            pending.push((labels, group.pending as f64));
+        }
+    }
+    let losses = report.extremes.latest_losses().map(|(group, ago_ms)| {
+        let labels = [("stream", group.stream.to_string()), ("group", group.group.to_string())];
+        (labels, (ago_ms + service.now_ms().saturating_sub(report.time_ms)) as f64 / 1_000.0)
+    });
+    let worst = |value: fn(&GroupReport) -> u64| report.extremes.groups().map(value).max().unwrap_or(0) as f64;
     let entries = streams.iter().map(|(info, stream)| (of_stream(stream), info.length as f64));
     let added = streams.iter().map(|(info, stream)| (of_stream(stream), Value::Count(info.entries_added)));
     let bytes = streams.iter().map(|(info, stream)| (of_stream(stream), info.bytes as f64));
@@ -254,7 +269,8 @@ async fn data(service: &Service) -> Vec<Family> {
         .node()
         .with_state(|state| ((0..DATABASES).map(|db| state.key_count(db)).sum::<usize>(), state.value_memory()));
     let request_keys = service.node().with_state(|state| state.request_key_memory());
-    let mut families = vec![
+    let mut families =
+        vec![
         Family::gauge("request_key_memory_bytes", "Approximate memory of the kept results of request keys")
             .value(request_keys.bytes as f64),
         Family::gauge("request_key_memory_limit_bytes", "The limit on that memory, request-keys-max-bytes")
@@ -265,6 +281,23 @@ async fn data(service: &Service) -> Vec<Family> {
         Family::gauge("value_memory_limit_bytes", "The limit on that memory; 0 means none")
             .value(value_bytes_max as f64),
         Family::gauge("streams", "Number of streams").value(count as f64),
+        Family::gauge("groups", "Number of groups").value(report.totals.groups as f64),
+        Family::gauge("all_groups_lag_entries", "The sum of the lags of all groups").value(report.totals.lag as f64),
+        Family::gauge("all_groups_max_lag_entries", "The greatest lag of any group").value(worst(|it| it.lag)),
+        Family::gauge("all_groups_pending_entries", "The pending entries of all groups")
+            .value(report.totals.pending as f64),
+        Family::gauge(
+            "all_groups_trimmed_unread_entries",
+            "Entries that were trimmed before an existing group read them",
+        )
+        .value(report.extremes.trimmed_unread as f64),
+        Family::gauge(
+            "all_groups_oldest_pending_seconds",
+            "Time since the oldest delivery that any consumer still has",
+        )
+        .value(worst(|it| it.longest_delivery.as_ref().map_or(0, |delivery| delivery.held_ms)) / 1_000.0),
+        Family::gauge("all_groups_oldest_unfinished_seconds", "Age of the oldest unread or pending entry of any group")
+            .value(worst(|it| it.waiting_ms) / 1_000.0),
         Family::gauge("stream_entries", "Entries of a stream").rows(entries),
         Family::gauge("stream_bytes", "Bytes of the entries of a stream").rows(bytes),
         Family::counter("stream_appended", "Entries ever appended to a stream").rows(added),
@@ -272,6 +305,8 @@ async fn data(service: &Service) -> Vec<Family> {
         Family::gauge("stream_next_scheduled_seconds", "Time until the next scheduled entry is due").rows(next_due),
         Family::counter("group_trimmed_unread_entries", "Entries that were trimmed before a group read them")
             .rows(trimmed),
+        Family::gauge("group_last_trimmed_unread_seconds", "Time since a group has lost an unread entry, up to an hour")
+            .rows(losses),
         Family::gauge("group_lag_entries", "Entries that a group has not read yet").rows(lag),
         Family::gauge("group_pending_entries", "Entries that a group has received and not acknowledged").rows(pending),
         Family::gauge(

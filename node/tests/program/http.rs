@@ -186,6 +186,31 @@ fn metrics_count_refused_appends_and_trimmed_unread_entries() {
 }
 
 #[test]
+fn the_worst_groups_have_metrics_behind_a_thousand_other_streams() {
+    let cluster = Cluster::start(1, |config| {
+        with_resp(config);
+        config.http_listen = Some(ADDRESS.into());
+    });
+    run(async {
+        let mut redis = Redis::connect(&cluster, 1);
+        let others: Vec<_> = (0..1_000).map(|n| format!("XADD a{n} * a b")).collect();
+        redis.ask_all(&others.iter().map(String::as_str).collect::<Vec<_>>()).await;
+        redis.ask_all(&["XADD s * a b"; 5]).await;
+        let requests = ["XGROUP CREATE s g 0", "XGROUP CREATE s idle $", "XTRIM s MAXLEN 3"];
+        assert_eq!(redis.ask_all(&requests).await, ["OK", "OK", ":2"]);
+        let expected = [
+            "millstream_groups 2.0",
+            "millstream_all_groups_trimmed_unread_entries 2.0",
+            "millstream_all_groups_max_lag_entries 3.0",
+            "millstream_group_lag_entries{stream=\"s\",group=\"g\"} 3.0",
+        ];
+        assert_metrics(&cluster, &expected).await;
+        let (_, text) = ask(&cluster, "GET /metrics").await;
+        assert!(text.contains("millstream_group_last_trimmed_unread_seconds{stream=\"s\",group=\"g\"} "), "{text}");
+    });
+}
+
+#[test]
 fn a_group_has_a_lag_after_an_entry_was_deleted() {
     let cluster = Cluster::start(1, |config| {
         with_resp(config);

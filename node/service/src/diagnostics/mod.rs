@@ -14,6 +14,7 @@ mod entry;
 mod examine;
 mod explain;
 mod explanation;
+mod extremes;
 mod filter;
 mod group;
 mod letter_counts;

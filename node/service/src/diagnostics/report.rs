@@ -22,16 +22,24 @@ impl Service {
         caller.check(const { table::named("xinfo|groups") }, [].into_iter())?;
         let user = (!caller.is_unrestricted()).then(|| (caller.name().to_owned(), caller.users_at));
         let request = Request { user, prefix: prefix.cloned(), count };
-        Ok(self.reports.get(request, self.compute_report(caller, prefix, count)).await)
+        Ok(self.reports.get(request, self.compute_report(Some(caller), prefix, count)).await)
     }
 
-    async fn compute_report(&self, caller: &Caller, prefix: Option<&StreamName>, count: usize) -> Report {
+    /// Returns the totals and the extremes of all groups, without their dead letters. It may be as old as a [report](Self::report).
+    pub async fn report_for_metrics(&self) -> Arc<Report> {
+        self.reports.get(Request { user: None, prefix: None, count: 0 }, self.compute_report(None, None, 0)).await
+    }
+
+    /// Without a caller, it is for the metrics.
+    async fn compute_report(&self, caller: Option<&Caller>, prefix: Option<&StreamName>, count: usize) -> Report {
         let mut report = Report { time_ms: self.now_ms(), ..Report::default() };
         let mut after = None;
         let deadline = count_letters::deadline();
         loop {
             let mut page = self.report_step(caller, prefix, after.as_ref(), usize::MAX);
-            self.count_dead_letters(&mut page.groups, deadline).await;
+            if caller.is_some() {
+                self.count_dead_letters(&mut page.groups, deadline).await;
+            }
             let totals = &mut report.totals;
             totals.streams += page.streams;
             totals.entries_added = totals.entries_added.saturating_add(page.entries_added);
@@ -41,6 +49,7 @@ impl Service {
                 totals.lag = totals.lag.saturating_add(group.lag);
                 totals.pending += group.pending;
                 totals.dead_letters += group.dead_letters;
+                report.extremes.add(group);
             }
             let room = FULL_STREAMS_MAX - report.full_streams.len();
             report.full_streams.extend(self.full_streams(page.with_capacity.iter()).into_iter().take(room).cloned());
@@ -71,7 +80,7 @@ impl Service {
         let mut work = 0;
         let deadline = count_letters::deadline();
         loop {
-            let mut page = self.report_step(caller, prefix, after.as_ref(), count - groups.len());
+            let mut page = self.report_step(Some(caller), prefix, after.as_ref(), count - groups.len());
             self.count_dead_letters(&mut page.groups, deadline).await;
             groups.extend(page.groups);
             work += page.work;
@@ -87,12 +96,12 @@ impl Service {
 
     fn report_step(
         &self,
-        caller: &Caller,
+        caller: Option<&Caller>,
         prefix: Option<&StreamName>,
         after: Option<&ReportCursor>,
         groups_max: usize,
     ) -> ReportPage {
-        let is_wanted = &|stream: &StreamName| caller.may_read(stream.as_bytes());
+        let is_wanted = &|stream: &StreamName| caller.is_none_or(|caller| caller.may_read(stream.as_bytes()));
         let query = ReportQuery { prefix, is_wanted, after, groups_max, work_max: STEP_WORK };
         let now_ms = self.now_ms();
         self.replica.with_state(|state| state.report(query, now_ms))

@@ -9,6 +9,8 @@ use millstream_streams::{GroupReport, StreamName};
 use tokio::sync::Mutex;
 use tokio::time::Instant;
 
+use super::extremes::Extremes;
+
 /// A report that examined fewer streams and groups is not kept.
 const WORK_MIN: u64 = 1_000;
 /// How long a report is kept for each stream and group that it examined. It is about 200 times the time of that work.
@@ -23,6 +25,7 @@ pub struct Report {
     pub totals: ReportTotals,
     /// The first few streams by name that have a group and are full.
     pub full_streams: BTreeSet<StreamName>,
+    pub extremes: Extremes,
     /// When the report began, in milliseconds since the Unix epoch.
     pub time_ms: u64,
     /// The number of streams, groups, consumers and blocks that it examined.
