@@ -47,6 +47,11 @@ impl Piece {
         self.header.map_or_else(|| self.data.clone(), |header| [&header[..], &self.data].concat().into())
     }
 
+    /// The length of that value.
+    pub(super) fn bytes(&self) -> usize {
+        self.header.map_or(0, |header| header.len()) + self.data.len()
+    }
+
     pub(super) fn into_raw(self) -> RawPiece {
         let value = self.value();
         (self.key, Some(value))

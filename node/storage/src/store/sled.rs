@@ -5,12 +5,6 @@
 //! stores a leaf that is larger than a quarter of a segment in a separate file. With segments of 8 MiB and values of 24
 //! KiB this does not happen; if it does, the commit fails. sled panics on some damage; a panic becomes an error here.
 //! Its background flush is off, so that only commits decide what is durable.
-//!
-//! sled logs up to nine changes of a leaf by themselves. It writes the whole leaf again with the tenth, and when it splits or merges
-//! leaves. To write a pack only once, this module first creates the leaves with empty values, among them *spacers*: keys that never
-//! get a value. A leaf then has four packs, which take four changes to write and four to empty before their keys are removed. None of
-//! this uses batches, because a batch keeps all pages that it touches in memory. Only the amount that is written depends on these
-//! details of sled.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -28,6 +22,7 @@ use sled::IVec;
 use super::error::StoreError;
 use super::rows::{KeyRange, Obsolete, Piece, RawBatch, RawStore};
 use super::sled_database::{Database, LOG, guarded};
+use super::sled_leaves::Leaves;
 use super::state_store::Rows;
 
 /// Size of sled's segments: 8 MiB. With our size of pieces, leaves stay inside them.
@@ -35,9 +30,6 @@ const SEGMENT_BYTES: usize = 8 << 20;
 
 /// A value counts as one more access to its leaf for each of this many bytes: see [`hasten_eviction`].
 const BYTES_PER_ACCESS: usize = 1 << 10;
-
-/// The number of spacers after each of four new values. Together they are the nine keys that a leaf has after a split.
-const SPACERS: [u8; 4] = [1, 1, 1, 2];
 
 /// Unit of [`MetadataExt::blocks`].
 const BLOCK_BYTES: u64 = 512;
@@ -47,6 +39,7 @@ const BLOBS: &str = "blobs";
 pub(super) struct SledStore {
     database: Database,
     directory: PathBuf,
+    leaves: Mutex<Leaves>,
     /// sled's log. Opened once, because a later handle might not report an earlier write error.
     log: File,
     /// Length and modification time of the other files at their last sync.
@@ -77,6 +70,7 @@ impl SledStore {
         let store = Self {
             database: Database::open(directory, segment_bytes)?,
             directory: directory.to_owned(),
+            leaves: Mutex::default(),
             log: File::open(directory.join(LOG))?,
             synced: Mutex::default(),
             log_syncs: AtomicU64::new(0),
@@ -174,6 +168,7 @@ impl RawStore for SledStore {
 
     fn apply(&self, batch: RawBatch, obsolete: Obsolete) -> Result<(), StoreError> {
         let tree = &self.database.tree;
+        guarded(|| self.leaves.lock().before_commit(tree))?;
         let mut changes = sled::Batch::default();
         for (key, value) in batch {
             let before = guarded(|| tree.get(&key))?;
@@ -191,32 +186,11 @@ impl RawStore for SledStore {
     }
 
     fn add(&self, pieces: Vec<Piece>) -> Result<(), StoreError> {
-        let tree = &self.database.tree;
-        guarded(|| {
-            for (piece, spacers) in pieces.iter().zip(SPACERS.into_iter().cycle()) {
-                tree.insert(&piece.key, &[])?;
-                for spacer in 0..spacers {
-                    tree.insert([&piece.key[..], &[spacer]].concat(), &[])?;
-                }
-            }
-            pieces.iter().try_for_each(|piece| tree.insert(&piece.key, &*piece.value()).map(drop))
-        })
+        guarded(|| self.leaves.lock().add(&self.database.tree, &pieces))
     }
 
     fn remove(&self, ranges: Vec<KeyRange>) -> Result<(), StoreError> {
-        let tree = &self.database.tree;
-        guarded(|| {
-            let mut keys = Vec::new();
-            for row in ranges.into_iter().flat_map(|(start, end)| tree.range(start..end)) {
-                let (key, value) = row?;
-                if !value.is_empty() {
-                    tree.insert(&key, &[])?;
-                }
-                keys.push(key);
-            }
-            // Backwards, because sled merges a small leaf into the one before it, and then writes that one again.
-            keys.into_iter().rev().try_for_each(|key| tree.remove(key).map(drop))
-        })
+        guarded(|| self.leaves.lock().remove(&self.database.tree, ranges))
     }
 
     fn sync(&self) -> Result<(), StoreError> {
@@ -281,6 +255,33 @@ mod tests {
         drop(store);
         std::fs::write(directory.path().join("snap.00000000FFFFFFFF.generating"), b"").expect("writes");
         assert_eq!(open().scan(Vec::new(), vec![0xff]).flatten().count(), 1);
+    }
+
+    #[test]
+    fn removed_keys_stay_until_the_next_packs_or_the_next_commit() {
+        let directory = tempfile::tempdir().expect("a temporary directory");
+        let store = SledStore::open(directory.path()).expect("opens");
+        let tree = store.database.tree.clone();
+        let rows = super::super::rows::RowStore::open(Box::new(store)).expect("opens");
+        let add = |keys: std::ops::Range<u8>| {
+            rows.add(keys.map(|key| (vec![key], Bytes::from(vec![key; 1_000]))).collect()).expect("adds");
+        };
+        // The first byte of the oldest key that sled still has.
+        let oldest = || tree.range([1]..).keys().flatten().next().map(|key| key[0]);
+        add(1..41);
+        rows.commit(Vec::new()).expect("commits");
+        add(41..61);
+        rows.commit(Vec::new()).expect("commits");
+        rows.remove(vec![(vec![1], vec![41])]).expect("removes");
+        assert_eq!(rows.scan(&[1], &[0xff]).count(), 20);
+        assert_eq!(oldest(), Some(21), "as many as the last commit has added");
+        add(61..71);
+        assert_eq!(oldest(), Some(31));
+        // A key that got a value again stays.
+        add(40..41);
+        rows.commit(Vec::new()).expect("commits");
+        assert_eq!(oldest(), Some(40));
+        assert_eq!(rows.scan(&[1], &[0xff]).flatten().count(), 31);
     }
 
     #[test]
