@@ -34,7 +34,7 @@ pub fn open(path: &Path, engine: Engine) -> Result<(StateDir, Arc<dyn StateStore
 /// Opens a store, and migrates it to the format with packs.
 pub fn open_packed(path: &Path, engine: Engine) -> Result<(StateDir, Arc<dyn StateStore>), StoreError> {
     let (dir, store) = open(path, engine)?;
-    while store.migrate()? == Migration::Incomplete {}
+    while store.migrate()? != Migration::Complete {}
     Ok((dir, store))
 }
 

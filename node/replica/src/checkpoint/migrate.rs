@@ -28,7 +28,7 @@ pub(crate) fn migrate_store(replica: &Replica) {
             let is_supported = WITH_PACKS <= replica.members().update_cluster_level();
             let pause = match step(&shared.checkpoints, is_supported).await {
                 Ok(None) => INTERVAL,
-                Ok(Some(Migration::Incomplete)) => {
+                Ok(Some(Migration::Behind | Migration::Incomplete)) => {
                     if steps == 0 {
                         tracing::info!("migrating the state store to the format with packs");
                     }
@@ -72,10 +72,16 @@ async fn step(checkpoints: &Checkpoints, is_supported: bool) -> Result<Option<Mi
         Err(error) => return Err(error),
     }
     let _writer = checkpoints.writer.lock().await;
-    // A commit that fails for lack of space ends the node.
-    if shared.failure.is_corrupt() || shared.blocks.store().needs_migration() && !checkpoints.has_space_to_migrate() {
-        return Ok(None);
+    loop {
+        let store = shared.blocks.store();
+        // A commit that fails for lack of space ends the node.
+        let has_no_space = store.needs_migration() && !checkpoints.has_space_to_migrate();
+        if shared.failure.is_corrupt() || has_no_space {
+            return Ok(None);
+        }
+        match shared.world.blocking(move || Ok(store.migrate())).await?? {
+            Migration::Behind => {}
+            migration => return Ok(Some(migration)),
+        }
     }
-    let store = shared.blocks.store();
-    shared.world.blocking(move || Ok(store.migrate())).await?.map(Some)
 }

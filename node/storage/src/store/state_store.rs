@@ -66,6 +66,9 @@ impl Verified {
 /// The result of [`StateStore::migrate`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Migration {
+    /// The steps have not made up for the rows that commits have added. The next step should precede the next commit, or steady
+    /// writes would never let the migration end.
+    Behind,
     /// Another step is needed.
     Incomplete,
     Complete,

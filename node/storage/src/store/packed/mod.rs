@@ -26,6 +26,7 @@ mod write;
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 use bytes::Bytes;
 use parking_lot::{Mutex, RwLock};
@@ -38,6 +39,9 @@ use super::error::StoreError;
 use super::rows::{RowStore, ScanError, last_values};
 use super::state_store::{Batch, Migration, Rows, StateStore, Verified};
 
+/// A migration makes up for commits with this many steps in a row at most.
+const LAG_STEPS_MAX: usize = 32;
+
 pub(super) struct PackedStore {
     packs: Packs,
     sizes: Sizes,
@@ -45,6 +49,8 @@ pub(super) struct PackedStore {
     version: RwLock<Arc<Version>>,
     /// Held during a commit.
     commits: Mutex<Commits>,
+    /// The steps of the migration that the rows of commits have made necessary since it began. Changed only during a commit.
+    lag_steps: AtomicUsize,
 }
 
 /// The content of the store after one commit.
@@ -85,7 +91,8 @@ impl PackedStore {
     pub(super) fn open(rows: RowStore) -> Result<Self, StoreError> {
         let (manifest, index) = Manifest::read(&rows)?;
         let version = RwLock::new(Arc::new(Version { manifest, index }));
-        Ok(Self { packs: Packs::new(rows), sizes: Sizes::DEFAULT, version, commits: Mutex::new(Commits::None) })
+        let (commits, lag_steps) = (Mutex::new(Commits::None), AtomicUsize::new(0));
+        Ok(Self { packs: Packs::new(rows), sizes: Sizes::DEFAULT, version, commits, lag_steps })
     }
 
     /// The number of the last commit.
@@ -168,6 +175,17 @@ impl PackedStore {
             }
         }
         step
+    }
+
+    /// Notes the rows of a commit that the migration has not reached yet.
+    fn note_lag(&self, unpacked: &Batch) {
+        let values =
+            || unpacked.iter().filter(|(key, _)| *keys::FIRST_PACKED <= **key).filter_map(|(_, it)| it.as_ref());
+        let bytes: usize = values().map(Bytes::len).sum();
+        let steps = bytes.div_ceil(self.sizes.write_bytes) + values().count() / self.sizes.step_rows;
+        // Twice, so that the migration gains as much as the commit has added.
+        let lag = self.lag_steps.load(Ordering::Relaxed) + 2 * steps;
+        self.lag_steps.store(lag.min(LAG_STEPS_MAX), Ordering::Relaxed);
     }
 
     /// Runs one commit at a time, and none after one has failed.
@@ -254,6 +272,7 @@ impl StateStore for PackedStore {
             }
             let mut packed = last_values(batch);
             let unpacked = packed.extract_if(.., |(key, _)| !old.manifest.is_packed(key)).collect();
+            self.note_lag(&unpacked);
             self.write((old, commits), packed, unpacked, old.manifest.packed_end.clone())
         })
     }
@@ -277,7 +296,13 @@ impl StateStore for PackedStore {
                 bytes += step.bytes;
                 end = step.next;
             }
-            let migration = if end == keys::END { Migration::Complete } else { Migration::Incomplete };
+            let lag = self.lag_steps.load(Ordering::Relaxed);
+            self.lag_steps.store(lag.saturating_sub(1), Ordering::Relaxed);
+            let migration = match lag {
+                _ if end == keys::END => Migration::Complete,
+                0 => Migration::Incomplete,
+                _ => Migration::Behind,
+            };
             // The commits before the first step have not removed the packs of an earlier attempt.
             let commits = if old.manifest.packed_end == keys::FIRST_PACKED { Commits::None } else { commits };
             self.write((old, commits), rows, Batch::new(), end)?;

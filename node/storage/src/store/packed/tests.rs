@@ -69,7 +69,7 @@ impl Engine {
 
     fn open_packed(&self, sizes: Sizes) -> PackedStore {
         let store = self.open(sizes);
-        while store.migrate().unwrap() == Migration::Incomplete {}
+        while store.migrate().unwrap() != Migration::Complete {}
         store
     }
 }
@@ -207,7 +207,7 @@ proptest! {
             let scanned: Model = store.scan(&start, &end).map(Result::unwrap).collect();
             prop_assert!(scanned.iter().eq(model.iter().filter(|(key, _)| (&start..&end).contains(key))));
         }
-        while store.migrate().unwrap() == Migration::Incomplete {}
+        while store.migrate().unwrap() != Migration::Complete {}
         store.commit(Batch::new()).unwrap();
         check_nothing_is_left_over(&store);
         let verified = verify_all(&store, |_| {}).unwrap();
@@ -252,6 +252,18 @@ fn large_values_are_written_once_and_their_space_is_freed() {
     store.commit((900..1_000).map(|n| (body(n), None)).collect()).unwrap();
     assert_eq!(store.version().index.runs().count(), 0);
     check_nothing_is_left_over(&store);
+}
+
+#[test]
+fn a_migration_ends_although_each_commit_appends_more_than_a_step() {
+    let store = Engine::default().open(SMALL);
+    let body = |n: u32| [&[1, 240][..], &n.to_be_bytes()].concat();
+    let is_complete = (0..10).any(|commit| {
+        store.commit((0..20).map(|n| (body(20 * commit + n), Some(value(50, 1)))).collect()).unwrap();
+        let mut steps = std::iter::repeat_with(|| store.migrate().unwrap());
+        steps.find(|migration| *migration != Migration::Behind) == Some(Migration::Complete)
+    });
+    assert!(is_complete);
 }
 
 #[test]
