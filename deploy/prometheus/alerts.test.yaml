@@ -40,6 +40,16 @@ tests:
           - { labels: '{alertname="MillstreamNoLeader"}', value: 1 }
           - { labels: '{alertname="MillstreamCommitsStalled"}', value: 1 }
           - { labels: '{alertname="MillstreamGroupBehind"}', value: 1 }
+  # One of two nodes has no space for a snapshot.
+  - interval: 1m
+    input_series:
+      - { series: 'millstream_snapshot_missing_bytes{job="millstream", instance="a"}', values: "0x20" }
+      - { series: 'millstream_snapshot_missing_bytes{job="millstream", instance="b"}', values: "1000000x20" }
+    promql_expr_test:
+      - { expr: 'count(ALERTS{alertstate="firing", alertname="MillstreamSnapshotSpace"})', eval_time: 14m, exp_samples: [] }
+      - expr: 'count by (instance) (ALERTS{alertstate="firing", alertname="MillstreamSnapshotSpace"})'
+        eval_time: 16m
+        exp_samples: [{ labels: '{instance="b"}', value: 1 }]
   # Two clusters, of which only one has a leader.
   - interval: 15s
     input_series:

@@ -111,6 +111,14 @@ groups:
           summary: "{{ $labels.instance }} has {{ $value | humanize1024 }}B of free disk space"
           description: "Appends are refused below the reserve, which is 256 MiB by default. Trim streams, or enlarge the disk."
           runbook: "docs/operations/alerts.md#millstreamdiskspace"
+      - alert: MillstreamSnapshotSpace
+        expr: millstream_snapshot_missing_bytes > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} lacks {{ $value | humanize1024 }}B of disk space to catch up from a snapshot"
+          description: "After a long absence, the node would stay behind. Enlarge the disk, or trim streams."
+          runbook: "docs/operations/alerts.md#millstreamsnapshotspace"
       - alert: MillstreamValueMemory
         expr: millstream_value_memory_bytes / (millstream_value_memory_limit_bytes > 0) > 0.9
         for: 5m

@@ -230,6 +230,7 @@ fn status(node: LocalNode<'_>) -> (pb::GetStatusResponse, pb::StatusExtension) {
         removed,
         feature_level,
         store_format: _,
+        snapshot_missing_bytes: _,
         redis_address,
         members_of_other_clusters,
         engine,

@@ -28,7 +28,7 @@ use super::probe::StateAccess;
 use super::probes;
 use super::read::barrier::ReadIndex;
 use super::shared::{Parts, Shared};
-use super::snapshot::send;
+use super::snapshot::{room, send};
 use super::start_error::StartError;
 use super::state_machine::{Raft, StateMachine};
 use super::subsystems::Subsystems;
@@ -149,7 +149,8 @@ impl Replica {
         schedule::schedule_checkpoints(self);
         watchdog::watch_disk(self);
         pressure::watch_space(shared, raft, ready.subscribe());
-        compact::compact_when_short(shared, ready.subscribe());
+        compact::compact_when_unused(shared, ready.subscribe());
+        room::watch_room(shared, ready.subscribe());
         bootstrap::stop_serving_on_failure(self);
         scrub::start_scrub(&shared.data, &shared.scrub, ready.subscribe());
         gc::collect_garbage(&shared.checkpoints, ready.subscribe());

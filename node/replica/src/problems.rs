@@ -7,6 +7,7 @@ use millstream_proto::admin::v1::{HealthFacts, Member};
 
 use super::handle::Health;
 use super::hold::HoldKind;
+use super::snapshot::room;
 use super::status::{MemberStatus, Status};
 
 /// The leader's report that a member is silent reaches the other members and their next probes within this time.
@@ -85,6 +86,10 @@ impl Health<'_> {
         facts.flags = self.replica.config().common_flags(self.replica.reads().users().anonymous(false).is_ok());
         let (value_bytes, keys) = self.replica.with_state(|state| (state.value_memory().0, state.request_key_memory()));
         facts.node_problems.extend(self.replica.config().memory_problem(value_bytes));
+        // A nearly full disk is a problem by itself.
+        facts
+            .node_problems
+            .extend(room::problem(status.snapshot_missing_bytes).filter(|_| !shared.free_space.is_short()));
         (facts.request_key_bytes, facts.request_key_bytes_max) = (keys.bytes, keys.bytes_max);
         if let Some(archiver) = &self.replica.inner.archiver {
             archiver.add_facts(self.replica, &mut facts);

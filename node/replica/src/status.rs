@@ -105,6 +105,8 @@ pub struct Status {
     pub feature_level: Option<u32>,
     /// The format of this node's state store: 1 until its migration is complete, then 2.
     pub store_format: u32,
+    /// The free disk space that this node lacks to catch up from a snapshot, in bytes.
+    pub snapshot_missing_bytes: u64,
     /// The address at which Redis clients reach this node.
     pub redis_address: Option<String>,
     /// The storage engine of this node.
@@ -211,6 +213,7 @@ impl Replica {
             },
             feature_level: matches!(leadership, Leadership::Leader { .. }).then(|| self.members().feature_level()),
             store_format: if shared.blocks.store().needs_migration() { 1 } else { 2 },
+            snapshot_missing_bytes: shared.free_space.missing_for_snapshot(),
             redis_address: shared.config.resp.advertise.clone(),
             engine: shared.config.engine,
             clock_offset_ms: self.time().clock_offset_ms(),

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use millstream_node_config::{CheckpointOptions, Config, Engine};
-use millstream_node_storage::{DataDir, StateDir, StateStore, Wal, WalOptions};
+use millstream_node_storage::{Batch, DataDir, StateDir, StateStore, Wal, WalOptions};
 use millstream_node_types::{CommittedLeaderId, LogId, SnapshotMeta};
 use millstream_node_watch::Watch;
 use millstream_node_world::{Abort, File, Fs, OpenMode, RealFs, World};
@@ -75,12 +75,18 @@ impl StoredState {
 
     /// Writes a checkpoint, with `held` as if the bodies were held.
     pub(super) fn write(&mut self, held: bool) -> Vec<FrozenBody> {
+        self.write_batch(held).1
+    }
+
+    /// The same, and also returns what it has committed.
+    pub(super) fn write_batch(&mut self, held: bool) -> (Batch, Vec<FrozenBody>) {
         let FrozenRows { rows, bodies } = self.state.freeze().into_rows();
         let last_log_id = Some(LogId::new(CommittedLeaderId::new(1, 1), self.index));
         let covers = SnapshotMeta { last_log_id, ..SnapshotMeta::default() };
-        self.store().commit(batch(rows, &covers, CheckpointOptions::default().deletions_max, held)).unwrap();
+        let batch = batch(rows, &covers, CheckpointOptions::default().deletions_max, held);
+        self.store().commit(batch.clone()).unwrap();
         drop(self.state.thaw(&bodies));
-        bodies
+        (batch, bodies)
     }
 
     /// The core's rows in the store.
@@ -162,6 +168,10 @@ pub(super) struct SingleNode {
 impl SingleNode {
     /// Starts the node, and waits until it leads and has registered.
     pub(super) async fn start() -> Self {
+        Self::start_with(|_| {}).await
+    }
+
+    pub(super) async fn start_with(adjust: impl FnOnce(&mut Config)) -> Self {
         let directory = tempfile::tempdir().unwrap();
         let (aborts, disk) = (Arc::<Aborts>::default(), Arc::new(Disk { free: AtomicU64::new(1 << 40) }));
         let world = World { fs: disk.clone(), abort: aborts.clone(), ..World::real() };
@@ -169,6 +179,7 @@ impl SingleNode {
         config.data_dir = directory.path().join("data");
         config.engine = Engine::Memory;
         (config.raft.heartbeat_ms, config.raft.election_ms_min, config.raft.election_ms_max) = (20, 60, 100);
+        adjust(&mut config);
         let data_dir = DataDir::open(&world, &config.data_dir, config.node_id).unwrap();
         let wal = Wal::open(&world, &data_dir.wal_path(), WalOptions::default()).unwrap();
         let parts = ReplicaParts { world, config, data_dir, log: wal.group(0), watch: Watch::new(10), probe: None };
@@ -193,7 +204,16 @@ impl SingleNode {
     }
 
     pub(super) async fn append(&self, name: &str, entries: usize) {
-        let fields = Fields::from_pairs([("n", "1")]).unwrap();
+        self.append_fields(name, entries, Fields::from_pairs([("n", "1")]).unwrap()).await;
+    }
+
+    /// Appends this many MiB that cannot be compressed.
+    pub(super) async fn append_large(&self, name: &str, mib: usize) {
+        let value: Vec<u8> = (0..1 << 15).flat_map(|_| self.shared().world.random.next_u64().to_le_bytes()).collect();
+        self.append_fields(name, 4 * mib, Fields::from_pairs([("n", value)]).unwrap()).await;
+    }
+
+    async fn append_fields(&self, name: &str, entries: usize, fields: Fields) {
         for _ in 0..entries {
             let (stream, fields) = (stream(name), fields.clone());
             let append = Append {

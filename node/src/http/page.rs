@@ -114,6 +114,8 @@ fn replica(service: &Service, status: &Status) -> Vec<Family> {
         Family::counter("log_bytes", "Bytes written to the log").count(log.bytes),
         Family::histogram("log_sync_seconds", "Duration of the syncs of the log").record(service.node().sync_times()),
         Family::gauge("disk_free_bytes", "Free space for data").value(service.node().free_bytes() as f64),
+        Family::gauge("snapshot_missing_bytes", "Free space that the node lacks to catch up from a snapshot")
+            .value(status.snapshot_missing_bytes as f64),
         Family::gauge("memory_bytes", "Resident memory of the process")
             .value(millstream_node_metrics::resident_bytes() as f64),
         Family::counter("scrubs", "Complete checks of all stored data for damage").count(status.scrub.rounds),

@@ -18,5 +18,7 @@ pub mod wal;
 pub use data_dir::{DataDir, DataDirError, Identity, Inspected, Restoring, check_engine, engine_of};
 pub use scratch::Scratch;
 pub use snapshot_file::{SnapshotFile, SnapshotWriter};
-pub use store::{Batch, Migration, NextGeneration, Rebuild, StateDir, StateStore, StoreError, Verified, verify_all};
+pub use store::{
+    Batch, Migration, NextGeneration, Rebuild, Rows, StateDir, StateStore, StoreError, Verified, verify_all,
+};
 pub use wal::{LogCounts, LogStore, ScrubCursor, Scrubbed, Wal, WalError, WalOptions};

@@ -116,7 +116,11 @@ pub struct SnapshotFile {
 impl SnapshotFile {
     /// The content is verified while it is read, not here.
     pub fn open(world: &World, path: &Path) -> io::Result<Self> {
-        let file = world.fs.open(path, OpenMode::Read)?;
+        Self::new(world.fs.open(path, OpenMode::Read)?, path)
+    }
+
+    /// Reads an open file once, from its start to its end. Errors name it by `path`.
+    pub fn new(file: Arc<dyn File>, path: &Path) -> io::Result<Self> {
         let len = file.len()?;
         let offset = MAGIC.len() as u64;
         let path = path.to_owned();

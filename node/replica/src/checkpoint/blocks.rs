@@ -107,6 +107,11 @@ impl StoredBlocks {
         Replaced { _store: before, _cache: cache }
     }
 
+    /// Replaces the store by one with the same blocks.
+    pub(crate) fn replace_by_copy(&self, store: Arc<dyn StateStore>) {
+        let _before = std::mem::replace(&mut *self.store.write(), store);
+    }
+
     /// Caches entries that a checkpoint has just stored, so that the newest stay in memory. Skips a block whose first
     /// entries are not cached. Of many bodies, it skips the small ones that have no readers: they would displace all
     /// other blocks.
@@ -189,6 +194,10 @@ pub(crate) fn walk_body(
         Err(_) if store.get(&first_key)?.is_none() => Ok(None),
         Err(error) => Err(error),
     }
+}
+
+pub(crate) fn missing_body(body: BlockKey) -> StoreError {
+    StoreError::Corrupt { what: format!("block {body:?} is named, but it is not there") }
 }
 
 /// Joins the first entries of a block and those that follow from a position on.

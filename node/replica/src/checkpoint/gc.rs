@@ -4,7 +4,8 @@
 //! Here the rows in those ranges are deleted, a few at a time, and at the end the row itself. The store alone knows
 //! what is left to do, so garbage collection continues after a restart and after the installation of a snapshot.
 //!
-//! Nothing is deleted while block bodies are held ([`Pins::hold_bodies`](super::pins::Pins::hold_bodies)).
+//! Nothing is deleted while block bodies are held ([`Pins::hold_bodies`](super::pins::Pins::hold_bodies)), or while a compaction
+//! copies the store without its garbage.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -76,7 +77,8 @@ async fn round(checkpoints: &Checkpoints) -> Result<Collected, StoreError> {
     let _turn = checkpoints.pins.write().await;
     // A deletion needs disk space before it frees any, and a commit that fails for lack of space ends the node. A batch is small,
     // and does not wait for the space that the next checkpoint needs.
-    if checkpoints.pins.bodies_held() || shared.failure.is_corrupt() || !checkpoints.has_space(0) {
+    let must_stay = checkpoints.pins.bodies_held() || checkpoints.is_compacting();
+    if must_stay || shared.failure.is_corrupt() || !checkpoints.has_space(0) {
         return Ok(Collected::Nothing);
     }
     let store = shared.blocks.store();

@@ -76,7 +76,8 @@ async fn step(checkpoints: &Checkpoints, is_supported: bool) -> Result<Option<Mi
         let store = shared.blocks.store();
         // A commit that fails for lack of space ends the node.
         let has_no_space = store.needs_migration() && !checkpoints.has_space_to_migrate();
-        if shared.failure.is_corrupt() || has_no_space {
+        // The copy of a compaction may have the earlier format.
+        if shared.failure.is_corrupt() || has_no_space || checkpoints.is_compacting() {
             return Ok(None);
         }
         match shared.world.blocking(move || Ok(store.migrate())).await?? {

@@ -3,10 +3,12 @@
 
 pub(crate) mod backpressure;
 pub(crate) mod blocks;
+pub(crate) mod garbage;
 pub(crate) mod gc;
 pub(crate) mod migrate;
 pub(crate) mod pins;
 pub(crate) mod rows;
 pub(crate) mod schedule;
+pub(crate) mod successor;
 mod unwritten;
 pub(crate) mod write;

@@ -24,6 +24,7 @@ use super::backpressure::Backpressure;
 use super::blocks::Uncached;
 use super::pins::Pins;
 use super::rows;
+use super::successor::Successor;
 use super::unwritten::Unwritten;
 use crate::disk::space::{self, FreeSpace};
 use crate::shared::{Machine, Shared};
@@ -45,7 +46,7 @@ const MIGRATION_BYTES: u64 = 32 << 20;
 
 /// Writes checkpoints, and coordinates the tasks that write to the state store.
 pub(crate) struct Checkpoints {
-    pub(super) shared: Arc<Shared>,
+    pub(crate) shared: Arc<Shared>,
     free_space: Arc<FreeSpace>,
     pub(crate) backpressure: Backpressure,
     /// Wakes the schedule when a checkpoint is due by the bytes of changed state.
@@ -60,6 +61,8 @@ pub(crate) struct Checkpoints {
     pub(crate) writer: Arc<tokio::sync::Mutex<()>>,
     /// The rows for which the disk had no space. Used only while `writer` is held.
     unwritten: parking_lot::Mutex<Option<Unwritten>>,
+    /// The copy that a compaction is making. Changed only while `writer` is held.
+    pub(crate) successor: Arc<parking_lot::Mutex<Option<Successor>>>,
 }
 
 impl Checkpoints {
@@ -69,14 +72,23 @@ impl Checkpoints {
             bytes_max = bytes_max.min(UNPACKED_SLED_LIMITS.0);
             deletions_max = deletions_max.min(UNPACKED_SLED_LIMITS.1);
         }
-        let backpressure = Backpressure::new(bytes_max);
-        let deletions_max = AtomicUsize::new(deletions_max);
-        let due = Notify::new();
-        let large_index = AtomicU64::new(0);
-        let pins = Arc::default();
-        let writer = Arc::default();
-        let unwritten = parking_lot::Mutex::default();
-        Arc::new(Self { shared, free_space, backpressure, due, deletions_max, large_index, pins, writer, unwritten })
+        Arc::new(Self {
+            shared,
+            free_space,
+            backpressure: Backpressure::new(bytes_max),
+            due: Notify::new(),
+            deletions_max: AtomicUsize::new(deletions_max),
+            large_index: AtomicU64::new(0),
+            pins: Arc::default(),
+            writer: Arc::default(),
+            unwritten: parking_lot::Mutex::default(),
+            successor: Arc::default(),
+        })
+    }
+
+    /// Whether a compaction is copying the store. Never waits.
+    pub(crate) fn is_compacting(&self) -> bool {
+        self.successor.try_lock().is_none_or(|successor| successor.is_some())
     }
 
     /// Lifts the lower limits of a store without packs.
@@ -296,7 +308,17 @@ impl Checkpoints {
             }
             let covers = meta.clone();
             let deletions_max = self.deletions_max();
-            shared.world.blocking(move || Ok(store.commit(batch(rows, &covers, deletions_max, held)))).await??;
+            let successor = self.successor.clone();
+            let commit = move || {
+                let batch = batch(rows, &covers, deletions_max, held);
+                if let Some(successor) = successor.lock().as_mut().filter(|successor| successor.is_of(&store)) {
+                    store.commit(batch.clone())?;
+                    successor.follow(batch);
+                    return Ok(());
+                }
+                store.commit(batch)
+            };
+            shared.world.blocking(move || Ok(commit())).await??;
         }
 
         shared.set_checkpoint(meta.clone());

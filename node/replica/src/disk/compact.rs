@@ -1,160 +1,313 @@
 //! Compaction: returns unused space of the state store to the file system.
 //!
-//! An engine keeps the space of deleted rows in its files, and uses it again. While the disk is nearly full, the log
-//! and snapshots need that space more. So once most of the store is unused, its rows are copied to a new generation of
-//! the store, which replaces the old one as an installed snapshot does; then the old files are removed. Reads continue
-//! meanwhile; checkpoints wait. After a crash one of the two generations is there.
+//! An engine keeps the space of deleted rows in its files, and uses it again. But the log, snapshots and backups cannot use it,
+//! and sled reads it at each start. So once most of the store is unused, its rows are [copied](Successor) to a new generation,
+//! which replaces the old one as an installed snapshot does; then the old files are removed. Reads and checkpoints continue
+//! meanwhile. After a crash one of the two generations is there.
 
 use std::io;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use millstream_node_config::Engine;
-use millstream_node_storage::{Batch, NextGeneration, StateStore, StoreError};
-use millstream_node_world::{is_disk_full, spawn};
-use millstream_streams::rows::garbage_range;
+use millstream_node_storage::{NextGeneration, StateStore, StoreError};
+use millstream_node_world::{File, is_disk_full, spawn};
 use tokio::sync::watch;
+use tokio::time::Instant;
 
-use super::space;
-use crate::checkpoint::rows;
+use super::data_size::{data_bytes, store_bytes_for};
+use crate::checkpoint::successor::{Progress, STEP_BYTES, Successor};
 use crate::shared::Shared;
 use crate::subsystems::Subsystems;
 
 /// Time between two checks.
-const INTERVAL: Duration = Duration::from_secs(1);
+const INTERVAL: Duration = Duration::from_secs(5);
+/// The same while the node is short of disk space.
+const SHORT_INTERVAL: Duration = Duration::from_secs(1);
 /// Time before another attempt after the copy did not fit.
-const PAUSE: Duration = Duration::from_secs(30);
-/// The store is compacted only if that frees at least 1/16 of the reserve.
-const GAIN_SHARE: u64 = 16;
-/// Bytes of rows copied in one commit: 4 MiB. Each commit syncs.
-const BATCH_BYTES: usize = 4 << 20;
-/// Greater than all stored keys.
-const END: &[u8] = &[0xff];
+const NO_SPACE_PAUSE: Duration = Duration::from_secs(30);
+/// Pause between two steps, which leaves the disk to others.
+const STEP_PAUSE: Duration = Duration::from_millis(20);
+/// The store is compacted only if that frees this many bytes. Under load, sled soon takes some 150 MB again.
+const GAIN_BYTES_MIN: u64 = 256 << 20;
+/// While the node is short of disk space, 1/16 of the reserve is enough.
+const SHORT_GAIN_SHARE: u64 = 16;
 
-/// Compacts the store while the replica runs, whenever the node is short of disk space and this frees much.
-pub(crate) fn compact_when_short(shared: &Arc<Subsystems>, mut ready: watch::Receiver<bool>) {
+/// An old file is shortened by this many bytes at a time. To free gigabytes at once delays the syncs of the log by half a second.
+const SHORTEN_BYTES: u64 = 16 << 20;
+
+/// Compacts the store while the replica runs, whenever this frees much.
+pub(crate) fn compact_when_unused(shared: &Arc<Subsystems>, mut ready: watch::Receiver<bool>) {
     let shared = shared.clone();
     spawn(async move {
-        let mut pause = INTERVAL;
-        let mut compacted_bytes = 0;
+        let mut compactor = Compactor { shared: shared.clone(), ready: ready.clone(), excess_bytes: 0 };
+        let mut last = Instant::now();
+        let mut pause = Duration::ZERO;
         loop {
             tokio::select! {
                 biased;
                 stopping = ready.wait_for(|ready| !ready) => { drop(stopping); return }
-                () = tokio::time::sleep(pause) => {}
+                () = tokio::time::sleep(SHORT_INTERVAL.max(std::mem::take(&mut pause))) => {}
             }
-            pause = INTERVAL;
-            // The estimate may count as unused what a copy still contains: without this check it would be copied again
-            // and again.
-            if !shared.free_space.is_short_of_disk() || store_bytes(&shared) / 2 <= compacted_bytes {
+            if last.elapsed() < INTERVAL && !shared.free_space.is_short_of_disk() {
                 continue;
             }
-            match compact(&shared).await {
-                Ok(Compacted::Nothing) => {}
-                Ok(Compacted::Done) => compacted_bytes = store_bytes(&shared),
-                Ok(Compacted::NoSpace) => pause = PAUSE,
+            last = Instant::now();
+            match compactor.compact_if_due().await {
+                Ok(_) => {}
+                // Nothing refers to the copy yet.
+                Err(StoreError::Io(error)) if is_disk_full(&error) => {
+                    tracing::warn!(%error, "the state store is not compacted: there is no disk space for a copy");
+                    pause = NO_SPACE_PAUSE;
+                }
                 // The next start rebuilds the state.
                 Err(error @ StoreError::Corrupt { .. }) => return shared.failure.store_failed(&error),
                 Err(error) => {
-                    shared.world.abort.abort(&format!("the state store could not be compacted: {error}"));
-                    return;
+                    return shared.world.abort.abort(&format!("the state store could not be compacted: {error}"));
                 }
             }
         }
     });
 }
 
-/// The result of an attempt.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Compacted {
-    /// The gain is too small, or it is too early.
-    Nothing,
-    Done,
-    /// The copy did not fit.
-    NoSpace,
+struct Compactor {
+    shared: Arc<Subsystems>,
+    ready: watch::Receiver<bool>,
+    /// Bytes by which the last copy was larger than expected. Without them, such a store would be copied again and again.
+    excess_bytes: u64,
 }
 
-fn store_bytes(shared: &Shared) -> u64 {
-    shared.blocks.store().disk_bytes().unwrap_or(0)
+/// The store before a compaction, and its large files.
+struct Replaced {
+    store: Weak<dyn StateStore>,
+    files: Vec<Arc<dyn File>>,
 }
 
-/// Compacts the store if most of it is unused and the rest fits into half of the free disk space. An error ends the
-/// node.
-async fn compact(shared: &Subsystems) -> Result<Compacted, StoreError> {
-    let free = || shared.world.fs.free_bytes(&shared.data_dir.state_path()).unwrap_or(0);
-    let used = space::live_bytes(shared);
-    let held = store_bytes(shared);
-    let least = shared.config.log.reserve_bytes / GAIN_SHARE;
-    if shared.config.engine == Engine::Memory || held / 2 < used || held < used + least || free() / 2 < used {
-        return Ok(Compacted::Nothing);
+/// Bytes on the disk.
+#[derive(Debug, Clone, Copy)]
+struct Sizes {
+    store: u64,
+    /// What a copy of the store is expected to take.
+    copy: u64,
+    free: u64,
+}
+
+impl Sizes {
+    /// Blocks.
+    fn read(shared: &Shared) -> Result<Self, StoreError> {
+        let store = shared.blocks.store();
+        let copy = store_bytes_for(shared.config.engine, data_bytes(shared, &*store)?);
+        Ok(Self { store: store.disk_bytes().unwrap_or(0), copy, free: free_bytes(shared) })
     }
-    // What was deleted since the last checkpoint is still in the store.
-    let applied = shared.machine().last_complete;
-    let written = shared.checkpoints.write().await;
-    if written.is_err() || shared.checkpoint().and_then(|meta| meta.last_log_id) < applied {
-        return Ok(Compacted::Nothing);
+
+    /// Whether most of the store is unused, and the copy leaves half of the free space or twice the reserve.
+    fn is_due(self, reserve_bytes: u64, is_short: bool) -> bool {
+        let gain_min = if is_short { reserve_bytes / SHORT_GAIN_SHARE } else { GAIN_BYTES_MIN };
+        let left = (self.free / 2).min(reserve_bytes.saturating_mul(2).max(GAIN_BYTES_MIN));
+        self.copy <= self.store / 2 && gain_min <= self.store - self.copy && self.copy <= self.free - left
     }
-    // Held to the end: the store must not change while it is copied.
-    let _writer = shared.checkpoints.writer.lock().await;
-    if shared.failure.is_corrupt() {
-        return Ok(Compacted::Nothing);
-    }
-    let started = tokio::time::Instant::now();
-    let job = shared.data.clone();
-    let bytes_max = free() / 2;
-    let copied = shared.world.blocking(move || Ok(copy(&job, bytes_max))).await?;
-    let next = match copied {
-        Ok(Some(next)) => next,
-        Ok(None) => return Ok(Compacted::Nothing),
-        // Nothing refers to the copy yet.
-        Err(StoreError::Io(error)) if is_disk_full(&error) => {
-            tracing::warn!(%error, "the state store is not compacted: there is no disk space for a copy");
-            return Ok(Compacted::NoSpace);
+}
+
+impl Compactor {
+    /// Returns whether it has compacted the store.
+    async fn compact_if_due(&mut self) -> Result<bool, StoreError> {
+        let shared = self.shared.clone();
+        if shared.config.engine == Engine::Memory || !self.may_continue() || shared.checkpoints.pins.bodies_held() {
+            return Ok(false);
         }
-        Err(error) => return Err(error),
-    };
-    // Waits for those who read the store as a whole.
-    let _turn = shared.checkpoints.pins.write().await;
-    let state_dir = shared.state_dir.clone();
-    let store = shared.world.blocking(move || Ok(state_dir.switch_to(next))).await??;
-    let replaced = shared.blocks.replace(store);
-    // The last reader of the old files removes them.
-    shared.world.spawn.blocking(Box::new(move || drop(replaced))).await;
-    let bytes = store_bytes(shared);
-    let took_ms = started.elapsed().as_millis();
-    tracing::info!(bytes_before = held, bytes, took_ms, "compacted the state store, as the disk is nearly full");
-    Ok(Compacted::Done)
-}
-
-/// Copies all rows to a new generation and prepares the switch to it. `None`: there is garbage that is not collected
-/// yet. Fails with `StorageFull` if the rows take more than `bytes_max` bytes. Blocks.
-fn copy(shared: &Shared, bytes_max: u64) -> Result<Option<NextGeneration>, StoreError> {
-    let store = shared.blocks.store();
-    let (start, end) = garbage_range();
-    if let Some(garbage) = store.scan(&rows::core_key(&start), &rows::core_key(&end)).next() {
-        return garbage.map(|_| None);
+        let before = self.blocking(|shared| Sizes::read(shared)).await?;
+        let expected = Sizes { copy: before.copy + self.excess_bytes, ..before };
+        if !expected.is_due(shared.config.log.reserve_bytes, shared.free_space.is_short_of_disk()) {
+            return Ok(false);
+        }
+        let started = Instant::now();
+        let mut next = Some(self.blocking(|shared| shared.state_dir.create_next()).await?);
+        let switched = self.copy_and_switch(&mut next, (before.free - before.copy) / 2).await;
+        let successor = {
+            let _writer = shared.checkpoints.writer.lock().await;
+            shared.checkpoints.successor.lock().take()
+        };
+        // The last reader of the generation that is not current removes its files.
+        shared.world.spawn.blocking(Box::new(move || drop((successor, next)))).await;
+        let Some(replaced) = switched? else { return Ok(false) };
+        self.shorten(replaced).await?;
+        let after = self.blocking(|shared| Sizes::read(shared)).await?;
+        self.excess_bytes = after.store.saturating_sub(after.copy);
+        let took_ms = started.elapsed().as_millis();
+        tracing::info!(bytes_before = before.store, bytes = after.store, took_ms, "compacted the state store");
+        Ok(true)
     }
-    let next = shared.state_dir.create_next()?;
-    copy_rows(&*store, &*next.store, bytes_max)?;
-    shared.state_dir.prepare(&next)?;
-    Ok(Some(next))
-}
 
-fn copy_rows(from: &dyn StateStore, to: &dyn StateStore, bytes_max: u64) -> Result<(), StoreError> {
-    let mut batch = Batch::new();
-    let mut batch_bytes = 0;
-    let mut bytes = 0;
-    for row in from.scan(&[], END) {
-        let (key, value) = row?;
-        batch_bytes += key.len() + value.len();
-        batch.push((key, Some(value)));
-        if BATCH_BYTES <= batch_bytes {
-            bytes += std::mem::take(&mut batch_bytes) as u64;
-            if bytes_max < bytes {
-                return Err(io::Error::from(io::ErrorKind::StorageFull).into());
+    /// Returns the space of the old files in steps, or at once if that is urgent.
+    async fn shorten(&self, Replaced { store, mut files }: Replaced) -> Result<(), StoreError> {
+        while !files.is_empty() && self.may_continue() && !self.shared.free_space.is_short_of_disk() {
+            tokio::time::sleep(STEP_PAUSE).await;
+            // A read may have begun before the switch.
+            if store.strong_count() == 0
+                && let Some(file) = files.pop()
+            {
+                // After an error, closing the file frees the rest.
+                files.extend(self.blocking(move |_| Ok(shorten(&*file).unwrap_or(false).then_some(file))).await?);
             }
-            to.commit(std::mem::take(&mut batch))?;
+        }
+        self.shared.world.spawn.blocking(Box::new(move || drop(files))).await;
+        Ok(())
+    }
+
+    /// A snapshot that is being received will replace the store, and needs the free space.
+    fn may_continue(&self) -> bool {
+        *self.ready.borrow() && !self.shared.failure.is_corrupt() && !self.shared.incoming.is_active()
+    }
+
+    /// Fills `next`, and takes it to make it the current generation. `None`: it has given up. Fails with `StorageFull`
+    /// if less than `free_min` bytes are free.
+    async fn copy_and_switch(
+        &self,
+        next: &mut Option<NextGeneration>,
+        free_min: u64,
+    ) -> Result<Option<Replaced>, StoreError> {
+        let Subsystems { checkpoints, .. } = &*self.shared;
+        let Some(target) = next.as_ref().map(|next| next.store.clone()) else { return Ok(None) };
+        {
+            let _writer = checkpoints.writer.lock().await;
+            let successor = self.blocking(|shared| Successor::new(shared.blocks.store(), target)).await?;
+            *checkpoints.successor.lock() = successor;
+        }
+        loop {
+            let writer = checkpoints.writer.lock().await;
+            let mut progress = Progress::Behind;
+            while progress == Progress::Behind && self.may_continue() {
+                progress = self.blocking(move |shared| step(shared, free_min)).await?;
+            }
+            match progress {
+                Progress::Behind | Progress::GivenUp => return Ok(None),
+                Progress::Incomplete => {}
+                Progress::Complete => {
+                    // Waits for those who read the store as a whole.
+                    let _turn = checkpoints.pins.write().await;
+                    // The copy lacks the obsolete bodies that are held.
+                    if let Some(next) = next.take_if(|_| !checkpoints.pins.bodies_held()) {
+                        return self.blocking(move |shared| switch(shared, next)).await.map(Some);
+                    }
+                }
+            }
+            drop(writer);
+            tokio::time::sleep(STEP_PAUSE).await;
         }
     }
-    to.commit(batch)
+
+    async fn blocking<R: Send + 'static>(
+        &self,
+        job: impl FnOnce(&Subsystems) -> Result<R, StoreError> + Send + 'static,
+    ) -> Result<R, StoreError> {
+        let shared = self.shared.clone();
+        self.shared.world.blocking(move || Ok(job(&shared))).await?
+    }
+}
+
+fn free_bytes(shared: &Shared) -> u64 {
+    shared.world.fs.free_bytes(&shared.data_dir.state_path()).unwrap_or(0)
+}
+
+/// Copies the next rows, unless a snapshot has replaced the store. Blocks.
+fn step(shared: &Subsystems, free_min: u64) -> Result<Progress, StoreError> {
+    let store = shared.blocks.store();
+    match shared.checkpoints.successor.lock().as_mut().filter(|successor| successor.is_of(&store)) {
+        None => Ok(Progress::GivenUp),
+        Some(_) if free_bytes(shared) < free_min => Err(io::Error::from(io::ErrorKind::StorageFull).into()),
+        Some(successor) => successor.step(STEP_BYTES),
+    }
+}
+
+/// Makes the complete copy the current generation. The successor keeps the old one open. Blocks.
+fn switch(shared: &Shared, next: NextGeneration) -> Result<Replaced, StoreError> {
+    let files = shared.state_dir.open_large_files(2 * SHORTEN_BYTES);
+    let replaced = Replaced { store: Arc::downgrade(&shared.blocks.store()), files };
+    shared.state_dir.prepare(&next)?;
+    // Either generation may be current after an error, so not even a full disk allows the node to continue.
+    let store = shared.state_dir.switch_to(next).map_err(|error| io::Error::other(error.to_string()))?;
+    shared.blocks.replace_by_copy(store);
+    Ok(replaced)
+}
+
+/// Frees the end of a file. Returns whether something is left. Blocks.
+fn shorten(file: &dyn File) -> io::Result<bool> {
+    let len = file.len()?.saturating_sub(SHORTEN_BYTES);
+    file.set_len(len)?;
+    file.sync()?;
+    Ok(0 < len)
+}
+
+#[cfg(test)]
+#[allow(clippy::unwrap_used, reason = "in a test a panic is a failure")]
+mod tests {
+    use std::sync::atomic::Ordering;
+
+    use millstream_streams::DeleteStream;
+
+    use super::*;
+    use crate::checkpoint::blocks::StoredBlocks;
+    use crate::snapshot::install::restore_state;
+    use crate::testing::{SingleNode, stream};
+
+    const MIB: u64 = 1 << 20;
+
+    #[test]
+    fn a_store_is_compacted_when_most_is_unused_and_the_copy_fits() {
+        // In MiB, with a reserve of 256.
+        for (store, copy, free, is_due) in [
+            (3_600, 10, 50_000, true),
+            (3_600, 1_800, 50_000, true),
+            (3_600, 1_801, 50_000, false),
+            (200, 10, 50_000, false),
+            (200, 10, 400, true),
+            (20, 10, 400, false),
+            (3_600, 201, 400, false),
+            (3_600, 1_500, 2_012, true),
+            (3_600, 1_500, 2_011, false),
+        ] {
+            let sizes = Sizes { store: store * MIB, copy: copy * MIB, free: free * MIB };
+            assert_eq!(sizes.is_due(256 * MIB, free < 512), is_due, "{sizes:?}");
+        }
+    }
+
+    /// Whether a restart would find the state that the node has.
+    async fn assert_stored(node: &SingleNode) {
+        let shared = node.shared();
+        shared.checkpoints.write().await.unwrap();
+        let store = shared.blocks.store();
+        let stored = restore_state(&*store).unwrap().all_rows(&StoredBlocks::new(store)).unwrap();
+        assert_eq!(stored, shared.machine().state.all_rows(&*shared.blocks).unwrap());
+    }
+
+    #[tokio::test]
+    async fn the_space_of_a_backlog_returns_and_held_bodies_delay_that() {
+        let node = SingleNode::start_with(|config| {
+            (config.engine, config.log.reserve_bytes) = (Engine::Redb, 16 * MIB);
+        })
+        .await;
+        let shared = node.shared();
+        node.until(|_| !shared.blocks.store().needs_migration()).await;
+        node.append("orders", 10).await;
+        node.append_large("backlog", 6).await;
+        assert_stored(&node).await;
+        let store_bytes = || shared.blocks.store().disk_bytes().unwrap();
+        let before = store_bytes();
+
+        let held = shared.checkpoints.pins.hold_bodies();
+        let delete = DeleteStream { stream: stream("backlog") };
+        node.replica.writes().propose(None, delete.into()).await.unwrap().outcome.unwrap();
+        assert_stored(&node).await;
+        node.disk.free.store(31 * MIB, Ordering::SeqCst);
+        node.until(|_| shared.free_space.is_short_of_disk()).await;
+        let mut compactor =
+            Compactor { shared: shared.clone(), ready: node.replica.inner.ready.subscribe(), excess_bytes: 0 };
+        assert!(!compactor.compact_if_due().await.unwrap());
+        drop(held);
+        node.until(|_| store_bytes() < before / 3).await;
+        node.append("orders", 10).await;
+        assert_stored(&node).await;
+        assert_eq!(node.aborts.reasons(), [""; 0]);
+        node.stop().await;
+    }
 }

@@ -1,6 +1,7 @@
 //! What a replica does when its disk is nearly full, or hangs.
 
 pub(crate) mod compact;
+pub(crate) mod data_size;
 pub(crate) mod pressure;
 pub(crate) mod space;
 pub(crate) mod watchdog;

@@ -1,7 +1,8 @@
 //! How much disk space this node and the others have.
 //!
 //! There are three marks. Below twice the *reserve*, a node frees disk space: it writes checkpoints and purges the log
-//! behind them ([`schedule`](crate::checkpoint::schedule)), and compacts its state store ([`super::compact`]).
+//! behind them ([`schedule`](crate::checkpoint::schedule)), and compacts its state store for a smaller gain
+//! ([`super::compact`]).
 //! Below the reserve it has no space left for new data; below a quarter of the reserve it is *full*. What follows from
 //! that is in [`super::pressure`].
 //!
@@ -21,6 +22,7 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
+use super::data_size::state_bytes;
 use crate::shared::Shared;
 
 /// From this many times the reserve on, a node is not near any mark.
@@ -64,6 +66,8 @@ pub(crate) struct FreeSpace {
     frozen_bytes: AtomicU64,
     /// The sum of all [`Reservation`]s.
     reserved_bytes: AtomicU64,
+    /// The free bytes that this node lacks to install a snapshot of its data.
+    missing_for_snapshot: AtomicU64,
     /// Less than twice the reserve is free in the file system, not counting unused space of the store.
     short_of_disk: AtomicBool,
     /// The last attempt to write a checkpoint found too little free space.
@@ -98,6 +102,7 @@ impl FreeSpace {
             dirty_bytes: AtomicU64::new(0),
             frozen_bytes: AtomicU64::new(0),
             reserved_bytes: AtomicU64::new(0),
+            missing_for_snapshot: AtomicU64::new(0),
             short_of_disk: AtomicBool::new(false),
             store_waits: AtomicBool::new(false),
             without: Mutex::default(),
@@ -175,6 +180,15 @@ impl FreeSpace {
     /// Free bytes when last checked, less those that the next checkpoint will take.
     pub(crate) fn free_bytes(&self) -> u64 {
         self.free_bytes.load(Ordering::Relaxed)
+    }
+
+    /// The free bytes that this node lacked to install a snapshot of its data, when that was last checked.
+    pub(crate) fn missing_for_snapshot(&self) -> u64 {
+        self.missing_for_snapshot.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn set_missing_for_snapshot(&self, bytes: u64) {
+        self.missing_for_snapshot.store(bytes, Ordering::Relaxed);
     }
 
     /// Whether so little is free that it should be checked often: a fast disk writes much in a second.
@@ -303,12 +317,9 @@ fn purgeable_bytes(shared: &Shared) -> u64 {
 
 /// Approximate bytes that the store needs for the current state, rather too many than too few (docs/performance.md has
 /// figures). Visits each stream.
-pub(crate) fn live_bytes(shared: &Shared) -> u64 {
-    let bytes = {
-        let state = &shared.machine().state;
-        state.local_entry_bytes() + state.value_memory().0
-    };
-    on_disk(shared, bytes)
+fn live_bytes(shared: &Shared) -> u64 {
+    let (entries, values) = state_bytes(shared);
+    on_disk(shared, entries + values)
 }
 
 /// The approximate bytes that the engine uses for rows of this size.
@@ -347,7 +358,7 @@ fn reusable_bytes(shared: &Shared) -> u64 {
 /// The part of [`reusable_bytes`] that the next commit can use: without the rows that are deleted from the state and still stored.
 pub(crate) fn reusable_bytes_now(shared: &Shared) -> u64 {
     let store = shared.blocks.store();
-    let stored = store.packed_bytes().map_or(u64::MAX, |bytes| on_disk(shared, bytes));
+    let stored = store.packed_bytes(&[0xff]).map_or(u64::MAX, |bytes| on_disk(shared, bytes));
     reusable_bytes(shared).min(store.disk_bytes().unwrap_or(0).saturating_sub(stored))
 }
 

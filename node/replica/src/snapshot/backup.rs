@@ -214,7 +214,7 @@ pub async fn restore(world: &World, file: &Path, restore: &Restore) -> Result<Re
         state_dir.allow_packs()?;
         store.migrate()?;
         let meta = SnapshotMeta { last_log_id: Some(backup_log_id), last_membership };
-        fill(world, &*store, &meta, file).map_err(StoreError::Io)?;
+        SnapshotFile::open(world, file).and_then(|rows| fill(&*store, &meta, rows)).map_err(StoreError::Io)?;
         begin_cluster(world, &data_dir, &*store, restore, None, backup_log_id.index).await?
     };
     restoring.finish()?;

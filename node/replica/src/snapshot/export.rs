@@ -15,6 +15,7 @@ use millstream_streams::{BlockKey, RowKey, State};
 use super::send::{self, Spool};
 use crate::checkpoint::pins::HeldBodies;
 use crate::checkpoint::{blocks, rows};
+use crate::disk::data_size::data_bytes;
 use crate::shared::Shared;
 use crate::subsystems::Subsystems;
 
@@ -41,7 +42,7 @@ impl Export {
         let data = shared.data.clone();
         let open = move || {
             let (world, store) = (&data.world, data.blocks.store());
-            let bytes = value_bytes + store.disk_bytes()? / INDEX_SHARE;
+            let bytes = value_bytes + data_bytes(&data, &*store)? / INDEX_SHARE;
             send::check_free_space(world, &data.data_dir.spool_path(), bytes, data.config.log.reserve_bytes)?;
             let spool = Spool::new(world, &data.data_dir, "base");
             let point = point_of(&*store)?;
@@ -81,7 +82,7 @@ impl Export {
                 push(&key, &value)?;
             } else if let Some((body, entries)) = self.bodies.next() {
                 let block = blocks::walk_body(&*self.store, body, entries, |key, value| push(key, value))?;
-                block.ok_or_else(|| send::missing_body(body))?;
+                block.ok_or_else(|| blocks::missing_body(body))?;
             } else {
                 return Ok((content, true));
             }

@@ -46,7 +46,7 @@ pub(crate) async fn fetch(
     }
     let context = Arc::new(Stateless { node_id: config.node_id, identity: data_dir.identity() });
     let peers = Peers::new(world.clone(), context.clone(), NetworkOptions::default());
-    let place = Place { world, data_dir, reserve_bytes: config.log.reserve_bytes };
+    let place = Place { world, data_dir, engine: config.engine, reserve_bytes: config.log.reserve_bytes };
     let incoming = Incoming::default();
     let mut deadline = Instant::now() + IDLE_MAX;
     // Members that reject this node. Others may not: perhaps only the address of these is wrong.
@@ -123,9 +123,8 @@ async fn build(
     let sink = sink.into_any().downcast::<Sink>();
     let sink = sink.map_err(|_| io::Error::other("not a snapshot that was received here"))?;
     let next = state_dir.create_next().map_err(io::Error::other)?;
-    let job = world.clone();
     let store = next.store.clone();
-    world.blocking(move || fill(&job, &*store, &meta, &sink.path())).await?;
+    world.blocking(move || fill(&*store, &meta, sink.into_rows()?)).await?;
     state_dir.switch_to(next).map_err(io::Error::other)
 }
 

@@ -98,7 +98,7 @@ async fn build_and_install(
     let started = tokio::time::Instant::now();
     let job = shared.clone();
     let expected = meta.clone();
-    let built = shared.world.blocking(move || build_generation(&job, &expected, &sink.path())).await;
+    let built = shared.world.blocking(move || build_generation(&job, &expected, sink.into_rows()?)).await;
     let built = built.map_err(|error| error.to_string())?;
     tracing::info!(
         index = meta.last_log_id.map_or(0, |id| id.index),

@@ -5,12 +5,11 @@
 
 use std::any::Any;
 use std::io;
-use std::path::Path;
 
 use millstream_node_network::{SnapshotBytes, SnapshotSource};
 use millstream_node_storage::{Batch, NextGeneration, SnapshotFile, StateStore, StoreError};
 use millstream_node_types::{CommittedLeaderId, Membership, SnapshotMeta};
-use millstream_node_world::{World, is_disk_full, spawn};
+use millstream_node_world::{is_disk_full, spawn};
 use millstream_streams::{RestoreError, RowKey, State};
 use openraft::storage::Snapshot;
 use tokio::sync::OwnedMutexGuard;
@@ -113,10 +112,10 @@ pub(crate) async fn install(
 pub(crate) fn build_generation(
     shared: &Shared,
     meta: &SnapshotMeta,
-    path: &Path,
+    snapshot: SnapshotFile,
 ) -> io::Result<(NextGeneration, State)> {
     let next = shared.state_dir.create_next().map_err(io::Error::other)?;
-    fill(&shared.world, &*next.store, meta, path)?;
+    fill(&*next.store, meta, snapshot)?;
     let state = restore_state(&*next.store).map_err(|error| io::Error::other(why_not_restored(error)))?;
     if let Some(cluster_id) = state.cluster_id() {
         shared.keep_cluster_id(cluster_id);
@@ -131,11 +130,11 @@ pub(crate) fn build_generation(
 }
 
 /// Writes a snapshot's rows to an empty store, and checks that the snapshot is complete and has the announced coverage.
-pub(crate) fn fill(world: &World, store: &dyn StateStore, meta: &SnapshotMeta, path: &Path) -> io::Result<()> {
+pub(crate) fn fill(store: &dyn StateStore, meta: &SnapshotMeta, snapshot: SnapshotFile) -> io::Result<()> {
     let mut batch = Batch::new();
     let mut bytes = 0;
     let mut coverage = None;
-    for row in SnapshotFile::open(world, path)? {
+    for row in snapshot {
         let (key, value) = row?;
         bytes += key.len() + value.len();
         if key == rows::COVERAGE {

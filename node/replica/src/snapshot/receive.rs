@@ -1,37 +1,46 @@
-//! Receiving the bytes of a snapshot in a file. If the transfer is interrupted, the file is kept for an attempt to
+//! Receiving the bytes of a snapshot in [files](Pieces). If the transfer is interrupted, they are kept for an attempt to
 //! continue it.
 
 use std::any::Any;
 use std::io;
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use millstream_node_config::Engine;
 use millstream_node_network::SnapshotSink;
-use millstream_node_storage::DataDir;
+use millstream_node_storage::{DataDir, SnapshotFile};
 use millstream_node_types::Vote;
-use millstream_node_world::{File, OpenMode, World};
+use millstream_node_world::{File, World};
 use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
+use super::pieces::{Pieces, piece_bytes};
 use super::send::{Spool, check_free_space};
+use crate::disk::data_size::store_bytes_for;
 use crate::shared::Shared;
 
 /// How long a part of a snapshot is kept for another attempt: 10 minutes. By then the sender no longer has the same
 /// snapshot.
 const ABANDONED: Duration = Duration::from_secs(600);
 
+/// The disk space for receiving and installing a snapshot of this length. The new store takes the place of its files.
+pub(super) fn needed_bytes(engine: Engine, length: u64) -> u64 {
+    store_bytes_for(engine, length).saturating_add(piece_bytes(length).min(length))
+}
+
 /// Where to store a snapshot, and how many bytes must stay free there.
 pub(crate) struct Place<'a> {
     pub(crate) world: &'a World,
     pub(crate) data_dir: &'a DataDir,
+    pub(crate) engine: Engine,
     pub(crate) reserve_bytes: u64,
 }
 
 impl<'a> Place<'a> {
     pub(crate) fn of(shared: &'a Shared) -> Self {
-        Self { world: &shared.world, data_dir: &shared.data_dir, reserve_bytes: shared.config.log.reserve_bytes }
+        let Shared { world, data_dir, config, .. } = shared;
+        Self { world, data_dir, engine: config.engine, reserve_bytes: config.log.reserve_bytes }
     }
 }
 
@@ -64,6 +73,11 @@ impl Incoming {
         lock(&self.current)
     }
 
+    /// Whether a snapshot is being received or installed.
+    pub(crate) fn is_active(&self) -> bool {
+        self.current().is_some()
+    }
+
     /// Removes a part of a snapshot whose transfer was not continued.
     pub(crate) fn expire(&self) {
         let mut current = self.current();
@@ -75,7 +89,7 @@ impl Incoming {
     }
 
     /// Begins to receive a snapshot, or continues an earlier attempt with the same bytes. Fails if there is no free
-    /// space for the file and for the store that is built from it.
+    /// space for the store that is built from it.
     pub(crate) fn sink(&self, place: &Place<'_>, id: u64, length: u64) -> io::Result<Box<dyn SnapshotSink>> {
         let mut current = self.current();
         if let Some(Current { id: known, phase: Phase::Receiving(partial) }) = &*current
@@ -85,9 +99,9 @@ impl Incoming {
             partial.check_free_space(place)?;
             return Ok(partial.take_over(&self.current));
         }
-        // Removes the file of another snapshot, which is obsolete.
+        // Removes the files of another snapshot, which is obsolete.
         *current = None;
-        let partial = Partial::create(place, length)?;
+        let partial = Partial::new(place, length);
         partial.check_free_space(place)?;
         let sink = partial.take_over(&self.current);
         *current = Some(Current { id, phase: Phase::Receiving(partial) });
@@ -110,8 +124,7 @@ impl Incoming {
 
 /// The first bytes of a snapshot.
 pub(super) struct Partial {
-    spool: Spool,
-    file: Arc<dyn File>,
+    file: Arc<Pieces>,
     length: u64,
     /// Held while a chunk is written, so that two attempts do not mix.
     state: Mutex<PartialState>,
@@ -126,22 +139,21 @@ struct PartialState {
 }
 
 impl Partial {
-    fn create(place: &Place<'_>, length: u64) -> io::Result<Arc<Self>> {
-        let spool = Spool::new(place.world, place.data_dir, "incoming");
-        let file = place.world.fs.open(&spool.path, OpenMode::CreateNew)?;
+    fn new(place: &Place<'_>, length: u64) -> Arc<Self> {
+        let file = Arc::new(Pieces::new(place.world, Spool::new(place.world, place.data_dir, "incoming"), length));
         let state = PartialState { used: Instant::now(), len: 0, attempt: 0 };
-        Ok(Arc::new(Self { spool, file, length, state: Mutex::new(state) }))
+        Arc::new(Self { file, length, state: Mutex::new(state) })
     }
 
     fn state(&self) -> parking_lot::MutexGuard<'_, PartialState> {
         self.state.lock()
     }
 
-    /// Fails if there is no free space for the rest of the file and for the store that is built from it.
+    /// Fails if there is no free space for the store that is built from the snapshot.
     fn check_free_space(&self, place: &Place<'_>) -> io::Result<()> {
-        let bytes = self.length.saturating_mul(2).saturating_sub(self.state().len);
+        let bytes = needed_bytes(place.engine, self.length).saturating_sub(self.state().len);
         check_free_space(place.world, &place.data_dir.spool_path(), bytes, place.reserve_bytes)?;
-        check_free_space(place.world, &place.data_dir.state_path(), self.length, place.reserve_bytes)
+        check_free_space(place.world, &place.data_dir.state_path(), bytes, place.reserve_bytes)
     }
 
     fn take_over(self: &Arc<Self>, slot: &Slot) -> Box<dyn SnapshotSink> {
@@ -160,9 +172,9 @@ pub(crate) struct Sink {
 }
 
 impl Sink {
-    /// The file with the bytes. It exists while this lives.
-    pub(crate) fn path(&self) -> PathBuf {
-        self.partial.spool.path.clone()
+    /// The rows of the complete snapshot. Reading them removes its files.
+    pub(crate) fn into_rows(self) -> io::Result<SnapshotFile> {
+        SnapshotFile::new(self.partial.file.clone(), &self.partial.file.name().path)
     }
 }
 
@@ -178,7 +190,7 @@ impl SnapshotSink for Sink {
         }
         if let Err(error) = self.partial.file.write_all_at(chunk, state.len) {
             drop(state);
-            // The disk may be full: the file must not take up space any longer.
+            // The disk may be full: the files must not take up space any longer.
             let mut current = lock(&self.slot);
             if matches!(&*current, Some(Current { phase: Phase::Receiving(partial), .. }) if Arc::ptr_eq(partial, &self.partial))
             {

@@ -5,7 +5,6 @@
 //! file, and it is kept for a while so that an interrupted transfer can continue.
 
 use std::any::Any;
-use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -18,15 +17,17 @@ use millstream_node_storage::{DataDir, SnapshotWriter, StateStore, StoreError};
 use millstream_node_types::SnapshotMeta;
 use millstream_node_world::{File, OpenMode, World};
 use millstream_streams::BlockKey;
-use millstream_streams::rows::{Garbage, body_of, garbage_range};
+use millstream_streams::rows::body_of;
 use openraft::storage::Snapshot;
 use parking_lot::Mutex;
 use tokio::sync::OwnedMutexGuard;
 use tokio::time::Instant;
 
 use super::install::{CheckpointSnapshot, SnapshotData};
+use crate::checkpoint::garbage::{GarbageRanges, malformed};
 use crate::checkpoint::write::Checkpoints;
 use crate::checkpoint::{blocks, rows};
+use crate::disk::data_size::data_bytes;
 use crate::shared::Shared;
 
 /// How long a file is kept that is not being sent: 60 s. This is well above the longest pause between two attempts to
@@ -37,11 +38,16 @@ const KEPT: Duration = Duration::from_secs(60);
 /// little free space could not send or receive even a state from which nearly everything was deleted.
 const SMALL_SHARE: u64 = 16;
 
+/// The free space that is missing for `bytes` beside the reserve. None is if they are few.
+pub(super) fn missing_bytes(free_bytes: u64, bytes: u64, reserve_bytes: u64) -> u64 {
+    if bytes <= free_bytes / SMALL_SHARE { 0 } else { bytes.saturating_add(reserve_bytes).saturating_sub(free_bytes) }
+}
+
 /// Fails if `bytes` do not fit beside the reserve into the file system of `path`, unless they are few. Where the system
 /// does not report the free space, the writes will fail.
 pub(crate) fn check_free_space(world: &World, path: &Path, bytes: u64, reserve_bytes: u64) -> io::Result<()> {
     let Ok(free_bytes) = world.fs.free_bytes(path) else { return Ok(()) };
-    if free_bytes < bytes.saturating_add(reserve_bytes) && free_bytes / SMALL_SHARE < bytes {
+    if 0 < missing_bytes(free_bytes, bytes, reserve_bytes) {
         let problem = format!(
             "not enough free space in {}: {free_bytes} bytes are free, and a snapshot takes {bytes} beside the \
              reserve of {reserve_bytes}; free some space or enlarge the disk",
@@ -70,6 +76,11 @@ impl Spool {
     pub(crate) fn new(world: &World, data_dir: &DataDir, kind: &str) -> Self {
         let number = world.random.next_u64();
         Self { world: world.clone(), path: data_dir.spool_path().join(format!("{kind}-{number:016x}")) }
+    }
+
+    /// Another file, whose name is this one with a number.
+    pub(super) fn numbered(&self, number: usize) -> Self {
+        Self { world: self.world.clone(), path: self.path.with_extension(number.to_string()) }
     }
 }
 
@@ -242,13 +253,10 @@ impl Outgoing {
         {
             return Ok(copy);
         }
-        let disk = world.clone();
-        let source = store.clone();
-        let place = shared.data_dir.spool_path();
-        let reserve_bytes = shared.config.log.reserve_bytes;
+        let (data, source) = (self.checkpoints.shared.clone(), store.clone());
         let check = move || {
-            let bytes = source.disk_bytes().map_err(io::Error::other)?;
-            check_free_space(&disk, &place, bytes, reserve_bytes)
+            let bytes = data_bytes(&data, &*source).map_err(|error| not_copied(&data, error))?;
+            check_free_space(&data.world, &data.data_dir.spool_path(), bytes, data.config.log.reserve_bytes)
         };
         world.blocking(check).await?;
         self.state().copying = Some(meta.last_log_id.map_or(0, |id| id.index));
@@ -377,24 +385,6 @@ pub(crate) fn coverage(store: &dyn StateStore) -> io::Result<SnapshotMeta> {
     Ok(SnapshotMeta { last_log_id, last_membership })
 }
 
-/// Ranges of garbage that is not collected yet: the end of each by its start.
-fn garbage(store: &dyn StateStore) -> Result<BTreeMap<Vec<u8>, Vec<u8>>, StoreError> {
-    let (start, end) = garbage_range();
-    let mut garbage = BTreeMap::from([(rows::core_key(&start), rows::core_key(&end))]);
-    for row in store.scan(&rows::core_key(&start), &rows::core_key(&end)) {
-        let (key, value) = row?;
-        let Some(key) = rows::from_core_key(&key) else { continue };
-        if let Some(Garbage::Ranges(ranges)) = Garbage::read(&key, &value).map_err(malformed)? {
-            garbage.extend(ranges.iter().map(|(start, end)| (rows::core_key(start), rows::core_key(end))));
-        }
-    }
-    Ok(garbage)
-}
-
-fn malformed(error: millstream_streams::DecodeError) -> StoreError {
-    StoreError::Corrupt { what: error.to_string() }
-}
-
 /// Copies a store that does not change meanwhile to a snapshot file, and returns its length in bytes. Blocks.
 pub(super) fn copy_all(world: &World, store: &dyn StateStore, engine: Engine, path: &Path) -> Result<u64, StoreError> {
     let copied = AtomicU64::new(0);
@@ -412,12 +402,12 @@ pub(crate) fn copy_index(
 ) -> Result<(SnapshotWriter, Vec<(BlockKey, u32)>), StoreError> {
     let mut writer = SnapshotWriter::create(world, path)?;
     let mut bodies = Vec::new();
-    let garbage = garbage(store)?;
+    let garbage = GarbageRanges::read(store)?;
     let (_, end) = rows::index_range();
     for row in store.scan(&[], &end) {
         let (key, value) = row?;
         copied.fetch_add((key.len() + value.len()) as u64, Ordering::Relaxed);
-        if garbage.range(..=key.clone()).next_back().is_some_and(|(_, end)| key < *end) {
+        if garbage.end_of(&key).is_some() {
             continue;
         }
         if key == rows::COVERAGE {
@@ -446,14 +436,10 @@ fn copy_bodies(
             writer.row(key, value)
         })?;
         if block.is_none() {
-            return Err(missing_body(body));
+            return Err(blocks::missing_body(body));
         }
     }
     Ok(writer.finish()?)
-}
-
-pub(crate) fn missing_body(body: BlockKey) -> StoreError {
-    StoreError::Corrupt { what: format!("block {body:?} is named, but it is not there") }
 }
 
 #[cfg(test)]
@@ -534,6 +520,26 @@ mod tests {
     }
 
     #[tokio::test]
+    async fn a_copy_needs_the_space_of_the_data_and_not_of_the_store() {
+        let node = SingleNode::start_with(|config| config.log.reserve_bytes = 1 << 20).await;
+        let shared = node.shared();
+        node.until(|_| !shared.blocks.store().needs_migration()).await;
+        node.append("orders", 10).await;
+        node.append_large("backlog", 3).await;
+        assert!(shared.checkpoints.write().await.unwrap());
+        // The backlog stays in the store as garbage.
+        let _held = shared.checkpoints.pins.hold_bodies();
+        let delete = millstream_streams::DeleteStream { stream: crate::testing::stream("backlog") };
+        node.replica.writes().propose(None, delete.into()).await.unwrap().outcome.unwrap();
+        assert!(shared.checkpoints.write().await.unwrap());
+        assert!(3 << 20 < shared.blocks.store().disk_bytes().unwrap());
+        node.disk.free.store(2 << 20, Ordering::SeqCst);
+        shared.outgoing.copy_newest(shared).await.unwrap();
+        node.disk.free.store(1 << 40, Ordering::SeqCst);
+        node.stop().await;
+    }
+
+    #[tokio::test]
     async fn no_copy_is_begun_without_free_space_for_it() {
         let node = SingleNode::start().await;
         let shared = node.shared();
@@ -548,19 +554,19 @@ mod tests {
         assert!(shared.world.fs.list(&spool).unwrap().is_empty());
         assert!(shared.outgoing.needs_log_from().is_none() && !shared.checkpoints.pins.bodies_held());
 
-        // A received snapshot needs space twice: for the file, and for the store.
-        let (place, length) = (Place::of(shared), 64_000_000);
-        let too_little = [reserve + length, reserve + 2 * length - 1];
-        for free in too_little {
+        // A received snapshot needs the space of the new store, and of one of its 32 files.
+        let (place, length) = (Place { engine: Engine::Sled, ..Place::of(shared) }, 64_000_000);
+        let needed = reserve + 76_800_000 + 2_000_000;
+        for free in [reserve + length, needed - 1] {
             node.disk.free.store(free, Ordering::SeqCst);
             let problem = shared.incoming.sink(&place, 7, length).map(drop).unwrap_err().to_string();
             assert!(problem.contains("not enough free space in") && problem.contains("free some space"), "{problem}");
             assert!(shared.world.fs.list(&spool).unwrap().is_empty());
         }
-        node.disk.free.store(reserve + 2 * length, Ordering::SeqCst);
+        node.disk.free.store(needed, Ordering::SeqCst);
         shared.incoming.sink(&place, 7, length).unwrap().write(&[0; 1_000]).unwrap();
         // The received part needs no further space.
-        node.disk.free.store(reserve + 2 * length - 1_000, Ordering::SeqCst);
+        node.disk.free.store(needed - 1_000, Ordering::SeqCst);
         assert_eq!(shared.incoming.sink(&place, 7, length).unwrap().received(), 1_000);
         // A small snapshot may use the reserve.
         node.disk.free.store(reserve / 2, Ordering::SeqCst);

@@ -24,7 +24,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use millstream_node_config::Engine;
-use millstream_node_world::{OpenMode, World, is_disk_full};
+use millstream_node_world::{File, OpenMode, World, is_disk_full};
 use parking_lot::{Mutex, MutexGuard};
 
 use super::error::StoreError;
@@ -245,6 +245,15 @@ impl StateDir {
         self.state.lock()
     }
 
+    /// Opens the files of the current engine that have more than `bytes_min` bytes, as far as it can. After the generation is removed,
+    /// their space returns only as the caller shortens or closes them. Blocks on files.
+    pub fn open_large_files(&self, bytes_min: u64) -> Vec<Arc<dyn File>> {
+        let directory = self.state().current.directory.join(self.engine.name());
+        let names = self.world.fs.list(&directory).unwrap_or_default();
+        let files = names.iter().filter_map(|name| self.world.fs.open(&directory.join(name), OpenMode::Write).ok());
+        files.filter(|file| file.len().is_ok_and(|len| bytes_min < len)).collect()
+    }
+
     /// Creates an empty generation beside the current one. It is removed when it is dropped. Blocks on files.
     pub fn create_next(&self) -> Result<NextGeneration, StoreError> {
         let number = {
@@ -404,8 +413,8 @@ impl StateStore for Generation {
         self.store()?.disk_bytes()
     }
 
-    fn packed_bytes(&self) -> Result<u64, StoreError> {
-        self.store()?.packed_bytes()
+    fn packed_bytes(&self, end: &[u8]) -> Result<u64, StoreError> {
+        self.store()?.packed_bytes(end)
     }
 
     fn verify(&self, start: &[u8], bytes_max: u64) -> Result<Verified, StoreError> {

@@ -34,8 +34,9 @@ pub trait StateStore: Send + Sync + 'static {
     /// Bytes that the files of the store take on disk.
     fn disk_bytes(&self) -> Result<u64, StoreError>;
 
-    /// The length of all packs in bytes, including the rows that no merge has removed yet. Visits the description of each pack.
-    fn packed_bytes(&self) -> Result<u64, StoreError>;
+    /// The length in bytes of the packs that begin before the key `end`, including the rows that no merge has removed yet. Visits
+    /// the description of each pack.
+    fn packed_bytes(&self, end: &[u8]) -> Result<u64, StoreError>;
 
     /// One step of a scan that verifies all rows. Reads
     /// about `bytes_max` bytes from `start` on; [`Verified::next`] is the start of the next step. Fails only if the

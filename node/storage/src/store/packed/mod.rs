@@ -314,8 +314,10 @@ impl StateStore for PackedStore {
         self.packs.rows.disk_bytes()
     }
 
-    fn packed_bytes(&self) -> Result<u64, StoreError> {
-        Ok(self.version().index.runs().flat_map(|run| &run.packs).map(|pack| u64::from(pack.bytes)).sum())
+    fn packed_bytes(&self, end: &[u8]) -> Result<u64, StoreError> {
+        let version = self.version();
+        let packs = version.index.runs().flat_map(|run| &run.packs);
+        Ok(packs.filter(|pack| *pack.first < *end).map(|pack| u64::from(pack.bytes)).sum())
     }
 
     fn verify(&self, start: &[u8], bytes_max: u64) -> Result<Verified, StoreError> {
