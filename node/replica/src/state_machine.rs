@@ -143,7 +143,8 @@ impl StateMachine {
 
     /// Applies the first entries under one hold of the state's lock, wakes waiting readers, and answers the clients.
     fn apply_and_answer(&self, entries: &mut Entries) -> io::Result<()> {
-        let end = Instant::now() + APPLY_TIME;
+        let started = Instant::now();
+        let end = started + APPLY_TIME;
         let mut answers = Vec::with_capacity(entries.len());
         let mut changes: Vec<Change> = Vec::new();
         let mut identities_changed = false;
@@ -167,6 +168,7 @@ impl StateMachine {
             }
             self.shared.refresh_settings(&machine.state);
             self.shared.checkpoints.set_dirty(&machine.state);
+            self.shared.checkpoints.note_applying(started.elapsed());
             let first_ms = machine.state.timers().next().map(|(deadline_ms, _)| deadline_ms);
             self.shared.first_deadline_ms.send_if_modified(|known| std::mem::replace(known, first_ms) != first_ms);
             machine.applied_index()
@@ -233,7 +235,9 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
             for (entry, _) in &chunk {
                 prepared.push(Prepared::new(&self.shared, &mut self.parts, entry).await?);
             }
+            let started = Instant::now();
             self.read_ahead(&prepared).await;
+            self.shared.checkpoints.note_applying(started.elapsed());
             let mut light = Vec::with_capacity(chunk.len());
             let heavy = self.heavy_positions(&prepared);
             for (at, ((entry, responder), prepared)) in chunk.into_iter().zip(prepared).enumerate() {
@@ -244,7 +248,9 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
                 self.apply_here(std::mem::take(&mut light)).await?;
                 let _changes = self.shared.state_changes.lock().await;
                 let applying = prepared.applied_to_clone(&self.shared, entry.log_id.index, responder.is_some());
+                let started = Instant::now();
                 let applied = Box::pin(applying).await?;
+                self.shared.checkpoints.note_applying(started.elapsed());
                 self.apply_here(vec![((entry, responder), applied)]).await?;
             }
             self.apply_here(light).await?;

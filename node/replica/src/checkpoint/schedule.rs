@@ -1,9 +1,10 @@
 //! When checkpoints are written, and how much of the log is kept behind them.
 //!
-//! A checkpoint is due by the bytes of log since the last one, by the bytes of changed state, or by the number of
-//! entries. The first bounds the replay after a restart, the second the memory, the third the replay of many small
-//! commands. Each node scales these limits by a factor of its own, so that nodes with the same log do not all write at
-//! once.
+//! A checkpoint is due by the bytes of log since the last one, by the number of entries, by the time that applying them has taken,
+//! or by the bytes of changed state. The first three bound the replay after a restart, the last the memory. Each node scales
+//! these limits by a factor of its own, so that nodes with the same log do not all write at once.
+//!
+//! A large deletion reaches none of these limits, but frees its space only with a checkpoint. So one follows after a few seconds.
 //!
 //! The log behind a checkpoint is kept up to a number of bytes for followers that fall behind, and up to a larger
 //! number while a node is being sent a snapshot or catches up after one: it would need another snapshot otherwise.
@@ -36,6 +37,16 @@ const SHORT_INTERVAL: Duration = Duration::from_secs(1);
 /// A node with little free space writes a checkpoint as soon as its changed state reaches 1/16 of the reserve.
 const SHORT_SHARE: u64 = 16;
 
+/// A checkpoint is due when applying has taken this many milliseconds. Unlike a count of entries or bytes, the time includes all
+/// work that a replay repeats.
+const APPLYING_MS_MAX: u64 = 3_000;
+
+/// Time without a checkpoint after which the node looks for large deletions.
+const FREED_INTERVAL: Duration = Duration::from_secs(5);
+
+/// Deletions are large if the streams have shrunk by this many bytes. A checkpoint for less would only divide blocks into parts.
+const FREED_BYTES_MIN: u64 = 8 << 20;
+
 /// Writes checkpoints and purges the log behind them while the replica runs.
 pub(crate) fn schedule_checkpoints(replica: &Replica) {
     let shared = replica.inner.shared.clone();
@@ -45,6 +56,8 @@ pub(crate) fn schedule_checkpoints(replica: &Replica) {
         let mut followers = Followers::default();
         let mut last_written = Instant::now();
         let mut was_refused = false;
+        // When the node last looked for deletions, and the index that it had applied.
+        let mut looked = (Instant::now(), 0);
         loop {
             tokio::select! {
                 biased;
@@ -59,10 +72,15 @@ pub(crate) fn schedule_checkpoints(replica: &Replica) {
             let is_urgent =
                 shared.free_space.is_short_of_disk() && (is_much || SHORT_INTERVAL <= last_written.elapsed());
             // Each attempt takes time in proportion to the rows that wait.
-            let is_due = match shared.checkpoints.has_unwritten_rows() {
+            let mut is_due = match shared.checkpoints.has_unwritten_rows() {
                 true => SHORT_INTERVAL <= last_written.elapsed(),
                 false => is_due(&shared, is_urgent),
             };
+            let applied = *shared.applied.borrow();
+            if !is_due && FREED_INTERVAL <= last_written.max(looked.0).elapsed() && applied != looked.1 {
+                looked = (Instant::now(), applied);
+                is_due = frees_much(&shared).await;
+            }
             if is_due {
                 last_written = Instant::now();
                 // An error has ended this node.
@@ -116,8 +134,18 @@ fn is_due(shared: &Subsystems, is_urgent: bool) -> bool {
     }
     is_urgent
         || staggered(limits.entries) <= applied - covered
+        || Duration::from_millis(staggered(APPLYING_MS_MAX)) <= shared.checkpoints.applying_time()
         || shared.checkpoints.dirty_bytes_due() <= dirty
         || staggered(limits.log_bytes) <= shared.log.bytes_from(covered + 1)
+}
+
+/// Whether the next checkpoint deletes much more than it adds.
+async fn frees_much(shared: &Shared) -> bool {
+    if shared.machine().state.freed_bytes_max() < FREED_BYTES_MIN {
+        return false;
+    }
+    let state = shared.machine().state.clone_keys();
+    shared.world.blocking(move || Ok(FREED_BYTES_MIN <= state.freed_bytes())).await.unwrap_or(false)
 }
 
 /// The last entry that may be purged from the log, if any. Followers still need the entries after `floor`.
@@ -216,8 +244,46 @@ impl Followers {
 }
 
 #[cfg(test)]
+#[allow(clippy::unwrap_used, reason = "in a test a panic is a failure")]
 mod tests {
+    use millstream_streams::{DeleteStream, References, Trim, TrimPolicy, TrimThreshold};
+
     use super::*;
+    use crate::testing::{SingleNode, stream};
+
+    #[tokio::test]
+    async fn a_checkpoint_follows_a_few_entries_that_took_long_to_apply() {
+        let node = SingleNode::start().await;
+        let shared = node.shared();
+        node.append("orders", 1).await;
+        assert!(Duration::ZERO < shared.checkpoints.applying_time());
+        let applied = shared.machine().applied_index();
+        shared.checkpoints.note_applying(Duration::from_millis(2 * APPLYING_MS_MAX));
+        node.until(|_| applied <= shared.checkpoint_index()).await;
+        assert!(shared.checkpoints.applying_time() < Duration::from_millis(2 * APPLYING_MS_MAX));
+        node.stop().await;
+    }
+
+    #[tokio::test]
+    async fn only_streams_that_have_shrunk_much_need_a_checkpoint() {
+        let node = SingleNode::start().await;
+        let shared = node.shared();
+        let run = async |command| drop(node.replica.writes().propose(None, command).await.unwrap().outcome.unwrap());
+        node.append_large("trimmed", 6).await;
+        node.append_large("deleted", 4).await;
+        shared.checkpoints.write().await.unwrap();
+        node.append("trimmed", 1).await;
+        run(DeleteStream { stream: stream("deleted") }.into()).await;
+        assert!(!frees_much(shared).await);
+        let (threshold, references) = (TrimThreshold::MaxLength(1), References::Keep);
+        let policy = TrimPolicy { threshold, approximate: false, limit: None, references, node_size: None };
+        run(Trim { stream: stream("trimmed"), policy }.into()).await;
+        let applied = shared.machine().applied_index();
+        assert!(frees_much(shared).await || applied <= shared.checkpoint_index());
+        node.until(|_| applied <= shared.checkpoint_index()).await;
+        assert!(!frees_much(shared).await);
+        node.stop().await;
+    }
 
     #[test]
     fn nodes_have_different_checkpoint_intervals() {

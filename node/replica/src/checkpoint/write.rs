@@ -10,6 +10,7 @@
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::time::Duration;
 
 use bytes::Bytes;
 use millstream_node_config::Engine;
@@ -63,6 +64,8 @@ pub(crate) struct Checkpoints {
     unwritten: parking_lot::Mutex<Option<Unwritten>>,
     /// The copy that a compaction is making. Changed only while `writer` is held.
     pub(crate) successor: Arc<parking_lot::Mutex<Option<Successor>>>,
+    /// The time that applying has taken since the last checkpoint began, in microseconds.
+    applying_us: AtomicU64,
 }
 
 impl Checkpoints {
@@ -83,12 +86,23 @@ impl Checkpoints {
             writer: Arc::default(),
             unwritten: parking_lot::Mutex::default(),
             successor: Arc::default(),
+            applying_us: AtomicU64::new(0),
         })
     }
 
     /// Whether a compaction is copying the store. Never waits.
     pub(crate) fn is_compacting(&self) -> bool {
         self.successor.try_lock().is_none_or(|successor| successor.is_some())
+    }
+
+    /// Notes time that was spent on applying entries, and that a replay would spend again.
+    pub(crate) fn note_applying(&self, time: Duration) {
+        self.applying_us.fetch_add(time.as_micros() as u64, Ordering::Relaxed);
+    }
+
+    /// The sum of those times since the last checkpoint began.
+    pub(super) fn applying_time(&self) -> Duration {
+        Duration::from_micros(self.applying_us.load(Ordering::Relaxed))
     }
 
     /// Lifts the lower limits of a store without packs.
@@ -259,6 +273,7 @@ impl Checkpoints {
         if let Some(probe) = &shared.probe {
             probe.checkpoint(machine.complete_index(), &machine.state, &Uncached(&shared.blocks));
         }
+        self.applying_us.store(0, Ordering::Relaxed);
         machine.state.begin_freeze();
         Some(SnapshotMeta { last_log_id: machine.last_complete, last_membership: machine.membership.clone() })
     }

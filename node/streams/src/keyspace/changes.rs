@@ -8,6 +8,9 @@ use crate::types::cow_map::CowSet;
 /// a freeze needs for it.
 const OBJECT_DIRTY_BYTES: u64 = 280;
 
+/// What the deletion of a stream frees besides its entries, in memory and in the store.
+const OBJECT_FREED_BYTES: u64 = 1 << 10;
+
 #[derive(Debug, Clone, Default)]
 pub(super) struct Changes {
     /// The number of the next freeze.
@@ -22,6 +25,8 @@ pub(super) struct Changes {
     pub(super) dirty_bytes: u64,
     /// The dirty bytes that the objects had which were deleted since the last freeze. They take memory until the next one.
     pub(super) deleted_bytes: u64,
+    /// The size at the last freeze of the streams that were changed or deleted since.
+    pub(super) earlier_bytes: u64,
     /// Grows with each change or deletion of a stream.
     pub(super) count: u64,
     /// The size of the scheduled entries of all streams.
@@ -70,6 +75,7 @@ impl Changes {
         if object.dirty_for.is_none() {
             object.dirty_for = Some(self.freeze);
             self.dirty.insert(object.info.incarnation);
+            self.earlier_bytes += object.stream.entries.local_bytes();
         }
     }
 
@@ -109,6 +115,10 @@ impl Changes {
         self.dirty_bytes = self.dirty_bytes + deletion - counted;
         self.count += 1;
         self.deleted_bytes += counted;
+        self.earlier_bytes += OBJECT_FREED_BYTES;
+        if object.dirty_for != Some(self.freeze) {
+            self.earlier_bytes += object.stream.entries.local_bytes();
+        }
         self.scheduled_bytes -= u64::from(object.scheduled_bytes);
     }
 

@@ -24,6 +24,17 @@ impl Keyspace {
         self.changes.deleted_bytes + self.values.obsolete_bytes()
     }
 
+    /// See [`crate::State::freed_bytes_max`].
+    pub(crate) fn freed_bytes_max(&self) -> u64 {
+        self.changes.earlier_bytes
+    }
+
+    /// See [`crate::State::freed_bytes`].
+    pub(crate) fn freed_bytes(&self) -> u64 {
+        let changed = self.changes.dirty.iter().filter_map(|incarnation| self.objects.get(incarnation));
+        self.changes.earlier_bytes.saturating_sub(changed.map(|object| object.stream.entries.local_bytes()).sum())
+    }
+
     /// See [`crate::State::begin_freeze`].
     pub(crate) fn begin_freeze(&mut self, mut piece: Piece) {
         self.continue_freeze(usize::MAX);
@@ -36,6 +47,7 @@ impl Keyspace {
         self.changes.awaiting = std::mem::take(&mut self.changes.dirty);
         self.changes.dirty_bytes = 0;
         self.changes.deleted_bytes = 0;
+        self.changes.earlier_bytes = 0;
     }
 
     /// See [`crate::State::continue_freeze`].

@@ -268,6 +268,16 @@ impl State {
         self.keyspace.values.flushed_memory_bytes()
     }
 
+    /// The approximate bytes by which the streams have shrunk since the last freeze. Visits each changed stream.
+    pub fn freed_bytes(&self) -> u64 {
+        self.keyspace.freed_bytes()
+    }
+
+    /// An upper bound of [`State::freed_bytes`], in constant time.
+    pub fn freed_bytes_max(&self) -> u64 {
+        self.keyspace.freed_bytes_max()
+    }
+
     /// Size of the entries of all streams in bytes, as in [`StreamInfo::bytes`](crate::StreamInfo::bytes), without those that are only in
     /// the object store. Visits each stream.
     pub fn local_entry_bytes(&self) -> u64 {
