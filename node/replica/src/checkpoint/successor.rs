@@ -48,12 +48,22 @@ pub(crate) enum Progress {
 impl Successor {
     /// Begins a copy to an empty store. `None`: there is too much garbage. Blocks.
     pub(crate) fn new(source: Arc<dyn StateStore>, target: Arc<dyn StateStore>) -> Result<Option<Self>, StoreError> {
-        let garbage_rows = garbage_rows(&*source).take(GARBAGE_ROWS_MAX + 1).count();
+        let garbage_rows = count_garbage_rows(&*source);
         if GARBAGE_ROWS_MAX < garbage_rows {
             return Ok(None);
         }
         let garbage = GarbageRanges::read(&*source)?;
         Ok(Some(Self { source, target, position: Vec::new(), garbage, garbage_rows, lag_bytes: 0, failure: None }))
+    }
+
+    /// Whether garbage collection must delete some before a copy can begin. Blocks.
+    pub(crate) fn has_too_much_garbage(source: &dyn StateStore) -> bool {
+        GARBAGE_ROWS_MAX < count_garbage_rows(source)
+    }
+
+    /// Whether too much garbage has accumulated since the copy began.
+    pub(crate) fn is_overrun(&self) -> bool {
+        GARBAGE_ROWS_MAX < self.garbage_rows
     }
 
     /// Whether this is a copy of that store.
@@ -74,7 +84,7 @@ impl Successor {
         for (key, value) in batch {
             let names_garbage = start <= key && key < end;
             self.garbage_rows += usize::from(names_garbage);
-            if GARBAGE_ROWS_MAX < self.garbage_rows {
+            if self.is_overrun() {
                 return Ok(());
             }
             if names_garbage && let Some(value) = &value {
@@ -95,7 +105,7 @@ impl Successor {
     /// Copies the next rows, about `bytes_max` of them. After an error the copy is useless. Blocks.
     pub(crate) fn step(&mut self, bytes_max: u64) -> Result<Progress, StoreError> {
         self.failure.take().map_or(Ok(()), Err)?;
-        if GARBAGE_ROWS_MAX < self.garbage_rows {
+        if self.is_overrun() {
             return Ok(Progress::GivenUp);
         }
         let (_, end) = rows::index_range();
@@ -141,6 +151,10 @@ impl Successor {
         }
         Ok(end.to_vec())
     }
+}
+
+fn count_garbage_rows(store: &dyn StateStore) -> usize {
+    garbage_rows(store).take(GARBAGE_ROWS_MAX + 1).count()
 }
 
 fn work(key: &[u8], value: &[u8]) -> u64 {

@@ -9,7 +9,7 @@
 
 use std::io;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -64,6 +64,8 @@ pub(crate) struct Checkpoints {
     unwritten: parking_lot::Mutex<Option<Unwritten>>,
     /// The copy that a compaction is making. Changed only while `writer` is held.
     pub(crate) successor: Arc<parking_lot::Mutex<Option<Successor>>>,
+    /// Set from the creation of that copy until the space of one of the two stores is free again.
+    pub(crate) has_second_store: AtomicBool,
     /// The time that applying has taken since the last checkpoint began, in microseconds.
     applying_us: AtomicU64,
 }
@@ -86,6 +88,7 @@ impl Checkpoints {
             writer: Arc::default(),
             unwritten: parking_lot::Mutex::default(),
             successor: Arc::default(),
+            has_second_store: AtomicBool::new(false),
             applying_us: AtomicU64::new(0),
         })
     }

@@ -6,7 +6,9 @@
 //! meanwhile. After a crash one of the two generations is there.
 
 use std::io;
-use std::sync::{Arc, Weak};
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use millstream_node_config::Engine;
@@ -24,8 +26,10 @@ use crate::subsystems::Subsystems;
 const INTERVAL: Duration = Duration::from_secs(5);
 /// The same while the node is short of disk space.
 const SHORT_INTERVAL: Duration = Duration::from_secs(1);
-/// Time before another attempt after the copy did not fit.
-const NO_SPACE_PAUSE: Duration = Duration::from_secs(30);
+/// Time before another attempt after a copy was given up.
+const RETRY_PAUSE: Duration = Duration::from_secs(30);
+/// The pause doubles up to this time while deletions keep ending the copies, each of which has written much.
+const RETRY_PAUSE_MAX: Duration = Duration::from_secs(3600);
 /// Pause between two steps, which leaves the disk to others.
 const STEP_PAUSE: Duration = Duration::from_millis(20);
 /// The store is compacted only if that frees this many bytes. Under load, sled soon takes some 150 MB again.
@@ -35,6 +39,8 @@ const SHORT_GAIN_SHARE: u64 = 16;
 
 /// An old file is shortened by this many bytes at a time. To free gigabytes at once delays the syncs of the log by half a second.
 const SHORTEN_BYTES: u64 = 16 << 20;
+/// How long to wait for the removal of the old generation. After that, its last reader frees the space at once.
+const REMOVAL_WAIT: Duration = Duration::from_secs(60);
 
 /// Compacts the store while the replica runs, whenever this frees much.
 pub(crate) fn compact_when_unused(shared: &Arc<Subsystems>, mut ready: watch::Receiver<bool>) {
@@ -42,7 +48,7 @@ pub(crate) fn compact_when_unused(shared: &Arc<Subsystems>, mut ready: watch::Re
     spawn(async move {
         let mut compactor = Compactor { shared: shared.clone(), ready: ready.clone(), excess_bytes: 0 };
         let mut last = Instant::now();
-        let mut pause = Duration::ZERO;
+        let (mut pause, mut retry_pause) = (Duration::ZERO, RETRY_PAUSE);
         loop {
             tokio::select! {
                 biased;
@@ -54,11 +60,17 @@ pub(crate) fn compact_when_unused(shared: &Arc<Subsystems>, mut ready: watch::Re
             }
             last = Instant::now();
             match compactor.compact_if_due().await {
-                Ok(_) => {}
+                Ok(Outcome::NotDue) => {}
+                Ok(Outcome::Compacted) => retry_pause = RETRY_PAUSE,
+                Ok(Outcome::GivenUp) => {
+                    let retry_in_s = retry_pause.as_secs();
+                    tracing::warn!(retry_in_s, "the compaction of the state store was interrupted by many deletions");
+                    (pause, retry_pause) = (retry_pause, RETRY_PAUSE_MAX.min(retry_pause * 2));
+                }
                 // Nothing refers to the copy yet.
                 Err(StoreError::Io(error)) if is_disk_full(&error) => {
                     tracing::warn!(%error, "the state store is not compacted: there is no disk space for a copy");
-                    pause = NO_SPACE_PAUSE;
+                    pause = RETRY_PAUSE;
                 }
                 // The next start rebuilds the state.
                 Err(error @ StoreError::Corrupt { .. }) => return shared.failure.store_failed(&error),
@@ -77,10 +89,22 @@ struct Compactor {
     excess_bytes: u64,
 }
 
-/// The store before a compaction, and its large files.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Outcome {
+    /// Also: the node stops, or receives a snapshot.
+    NotDue,
+    Compacted,
+    /// Too much garbage has accumulated during the copy.
+    GivenUp,
+}
+
+/// What a switch leaves of the store before it.
 struct Replaced {
-    store: Weak<dyn StateStore>,
+    directory: PathBuf,
+    /// Its large files.
     files: Vec<Arc<dyn File>>,
+    /// See [`Compactor::excess_bytes`].
+    excess_bytes: u64,
 }
 
 /// Bytes on the disk.
@@ -100,52 +124,69 @@ impl Sizes {
         Ok(Self { store: store.disk_bytes().unwrap_or(0), copy, free: free_bytes(shared) })
     }
 
-    /// Whether most of the store is unused, and the copy leaves half of the free space or twice the reserve.
+    /// Whether most of the store is unused, and the copy leaves half of the free space or twice the reserve. A fifth is enough if
+    /// a copy would soon not fit any more, because a snapshot would then not fit either.
     fn is_due(self, reserve_bytes: u64, is_short: bool) -> bool {
         let gain_min = if is_short { reserve_bytes / SHORT_GAIN_SHARE } else { GAIN_BYTES_MIN };
         let left = (self.free / 2).min(reserve_bytes.saturating_mul(2).max(GAIN_BYTES_MIN));
-        self.copy <= self.store / 2 && gain_min <= self.store - self.copy && self.copy <= self.free - left
+        let room = self.free - left;
+        let copy_max = if room < self.copy + self.copy / 2 { self.store / 5 * 4 } else { self.store / 2 };
+        self.copy <= copy_max && gain_min <= self.store - self.copy && self.copy <= room
     }
 }
 
 impl Compactor {
-    /// Returns whether it has compacted the store.
-    async fn compact_if_due(&mut self) -> Result<bool, StoreError> {
+    async fn compact_if_due(&mut self) -> Result<Outcome, StoreError> {
         let shared = self.shared.clone();
         if shared.config.engine == Engine::Memory || !self.may_continue() || shared.checkpoints.pins.bodies_held() {
-            return Ok(false);
+            return Ok(Outcome::NotDue);
         }
         let before = self.blocking(|shared| Sizes::read(shared)).await?;
         let expected = Sizes { copy: before.copy + self.excess_bytes, ..before };
-        if !expected.is_due(shared.config.log.reserve_bytes, shared.free_space.is_short_of_disk()) {
-            return Ok(false);
+        if !expected.is_due(shared.config.log.reserve_bytes, shared.free_space.is_short_of_disk())
+            || self.blocking(|shared| Ok(Successor::has_too_much_garbage(&*shared.blocks.store()))).await?
+        {
+            return Ok(Outcome::NotDue);
         }
+        shared.checkpoints.has_second_store.store(true, Ordering::Release);
+        let outcome = self.compact(before).await;
+        shared.checkpoints.has_second_store.store(false, Ordering::Release);
+        outcome
+    }
+
+    async fn compact(&mut self, before: Sizes) -> Result<Outcome, StoreError> {
+        let shared = self.shared.clone();
         let started = Instant::now();
         let mut next = Some(self.blocking(|shared| shared.state_dir.create_next()).await?);
-        let switched = self.copy_and_switch(&mut next, (before.free - before.copy) / 2).await;
+        let switched = self.copy_and_switch(&mut next, before).await;
         let successor = {
             let _writer = shared.checkpoints.writer.lock().await;
             shared.checkpoints.successor.lock().take()
         };
+        let is_overrun = successor.as_ref().is_some_and(Successor::is_overrun);
         // The last reader of the generation that is not current removes its files.
         shared.world.spawn.blocking(Box::new(move || drop((successor, next)))).await;
-        let Some(replaced) = switched? else { return Ok(false) };
+        let Some(replaced) = switched? else { return Ok(if is_overrun { Outcome::GivenUp } else { Outcome::NotDue }) };
+        self.excess_bytes = replaced.excess_bytes;
         self.shorten(replaced).await?;
-        let after = self.blocking(|shared| Sizes::read(shared)).await?;
-        self.excess_bytes = after.store.saturating_sub(after.copy);
+        let bytes = self.blocking(|shared| shared.blocks.store().disk_bytes()).await.unwrap_or(0);
         let took_ms = started.elapsed().as_millis();
-        tracing::info!(bytes_before = before.store, bytes = after.store, took_ms, "compacted the state store");
-        Ok(true)
+        tracing::info!(bytes_before = before.store, bytes, took_ms, "compacted the state store");
+        Ok(Outcome::Compacted)
     }
 
     /// Returns the space of the old files in steps, or at once if that is urgent.
-    async fn shorten(&self, Replaced { store, mut files }: Replaced) -> Result<(), StoreError> {
+    async fn shorten(&self, Replaced { directory, mut files, .. }: Replaced) -> Result<(), StoreError> {
+        let started = Instant::now();
         while !files.is_empty() && self.may_continue() && !self.shared.free_space.is_short_of_disk() {
             tokio::time::sleep(STEP_PAUSE).await;
-            // A read may have begun before the switch.
-            if store.strong_count() == 0
-                && let Some(file) = files.pop()
-            {
+            // A read may have begun before the switch. The directory is removed when the engine has closed its files.
+            let directory = directory.clone();
+            if self.blocking(move |shared| Ok(shared.world.fs.exists(&directory).unwrap_or(true))).await? {
+                if REMOVAL_WAIT < started.elapsed() {
+                    break;
+                }
+            } else if let Some(file) = files.pop() {
                 // After an error, closing the file frees the rest.
                 files.extend(self.blocking(move |_| Ok(shorten(&*file).unwrap_or(false).then_some(file))).await?);
             }
@@ -160,12 +201,13 @@ impl Compactor {
     }
 
     /// Fills `next`, and takes it to make it the current generation. `None`: it has given up. Fails with `StorageFull`
-    /// if less than `free_min` bytes are free.
+    /// if half of the free space that the copy was to leave is used.
     async fn copy_and_switch(
         &self,
         next: &mut Option<NextGeneration>,
-        free_min: u64,
+        before: Sizes,
     ) -> Result<Option<Replaced>, StoreError> {
+        let free_min = (before.free - before.copy) / 2;
         let Subsystems { checkpoints, .. } = &*self.shared;
         let Some(target) = next.as_ref().map(|next| next.store.clone()) else { return Ok(None) };
         {
@@ -187,7 +229,7 @@ impl Compactor {
                     let _turn = checkpoints.pins.write().await;
                     // The copy lacks the obsolete bodies that are held.
                     if let Some(next) = next.take_if(|_| !checkpoints.pins.bodies_held()) {
-                        return self.blocking(move |shared| switch(shared, next)).await.map(Some);
+                        return self.blocking(move |shared| switch(shared, next, before.copy)).await.map(Some);
                     }
                 }
             }
@@ -220,14 +262,22 @@ fn step(shared: &Subsystems, free_min: u64) -> Result<Progress, StoreError> {
 }
 
 /// Makes the complete copy the current generation. The successor keeps the old one open. Blocks.
-fn switch(shared: &Shared, next: NextGeneration) -> Result<Replaced, StoreError> {
-    let files = shared.state_dir.open_large_files(2 * SHORTEN_BYTES);
-    let replaced = Replaced { store: Arc::downgrade(&shared.blocks.store()), files };
+fn switch(shared: &Shared, next: NextGeneration, expected_bytes: u64) -> Result<Replaced, StoreError> {
+    let (directory, files) = shared.state_dir.open_large_files(2 * SHORTEN_BYTES);
+    let excess_bytes = excess_bytes(shared.config.engine, &*next.store, expected_bytes)?;
+    let replaced = Replaced { directory, files, excess_bytes };
     shared.state_dir.prepare(&next)?;
     // Either generation may be current after an error, so not even a full disk allows the node to continue.
     let store = shared.state_dir.switch_to(next).map_err(|error| io::Error::other(error.to_string()))?;
     shared.blocks.replace_by_copy(store);
     Ok(replaced)
+}
+
+/// The bytes by which a new copy is larger than its rows explain. What was deleted during the copy does not count, because
+/// another compaction can free that. Blocks.
+fn excess_bytes(engine: Engine, copy: &dyn StateStore, expected_bytes: u64) -> Result<u64, StoreError> {
+    let explained = store_bytes_for(engine, copy.packed_bytes(&[0xff])?).max(expected_bytes);
+    Ok(copy.disk_bytes().unwrap_or(0).saturating_sub(explained))
 }
 
 /// Frees the end of a file. Returns whether something is left. Blocks.
@@ -241,8 +291,6 @@ fn shorten(file: &dyn File) -> io::Result<bool> {
 #[cfg(test)]
 #[allow(clippy::unwrap_used, reason = "in a test a panic is a failure")]
 mod tests {
-    use std::sync::atomic::Ordering;
-
     use millstream_streams::DeleteStream;
 
     use super::*;
@@ -265,6 +313,9 @@ mod tests {
             (3_600, 201, 400, false),
             (3_600, 1_500, 2_012, true),
             (3_600, 1_500, 2_011, false),
+            (3_600, 2_800, 4_000, true),
+            (3_600, 2_900, 4_000, false),
+            (3_600, 2_800, 5_000, false),
         ] {
             let sizes = Sizes { store: store * MIB, copy: copy * MIB, free: free * MIB };
             assert_eq!(sizes.is_due(256 * MIB, free < 512), is_due, "{sizes:?}");
@@ -298,11 +349,13 @@ mod tests {
         let delete = DeleteStream { stream: stream("backlog") };
         node.replica.writes().propose(None, delete.into()).await.unwrap().outcome.unwrap();
         assert_stored(&node).await;
+        // Had the backlog been deleted during a copy, it would not keep the next compaction from freeing it.
+        assert!(excess_bytes(Engine::Redb, &*shared.blocks.store(), 0).unwrap() < before - 6 * MIB);
         node.disk.free.store(31 * MIB, Ordering::SeqCst);
         node.until(|_| shared.free_space.is_short_of_disk()).await;
         let mut compactor =
             Compactor { shared: shared.clone(), ready: node.replica.inner.ready.subscribe(), excess_bytes: 0 };
-        assert!(!compactor.compact_if_due().await.unwrap());
+        assert_eq!(compactor.compact_if_due().await.unwrap(), Outcome::NotDue);
         drop(held);
         node.until(|_| store_bytes() < before / 3).await;
         node.append("orders", 10).await;

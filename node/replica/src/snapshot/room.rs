@@ -1,6 +1,7 @@
 //! Warns while this node could not catch up from a snapshot, because a second store would not fit on its disk.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use millstream_node_world::spawn;
@@ -35,7 +36,9 @@ pub(crate) fn watch_room(shared: &Arc<Subsystems>, ready: watch::Receiver<bool>)
 /// Keeps the last result while a copy of the data takes space that will return. Blocks.
 fn check(shared: &Subsystems) {
     let has_copy = || {
-        shared.incoming.is_active() || shared.outgoing.needs_log_from().is_some() || shared.checkpoints.is_compacting()
+        shared.incoming.is_active()
+            || shared.outgoing.needs_log_from().is_some()
+            || shared.checkpoints.has_second_store.load(Ordering::Acquire)
     };
     if has_copy() {
         return;
@@ -63,8 +66,6 @@ pub(crate) fn problem(missing_bytes: u64) -> Option<String> {
 #[cfg(test)]
 #[allow(clippy::unwrap_used, reason = "in a test a panic is a failure")]
 mod tests {
-    use std::sync::atomic::Ordering;
-
     use super::super::receive::Place;
     use super::*;
     use crate::testing::SingleNode;

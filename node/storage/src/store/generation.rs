@@ -245,13 +245,14 @@ impl StateDir {
         self.state.lock()
     }
 
-    /// Opens the files of the current engine that have more than `bytes_min` bytes, as far as it can. After the generation is removed,
-    /// their space returns only as the caller shortens or closes them. Blocks on files.
-    pub fn open_large_files(&self, bytes_min: u64) -> Vec<Arc<dyn File>> {
+    /// Returns the directory of the current engine, and opens its files of more than `bytes_min` bytes, as far as it can. After the
+    /// generation is removed, their space returns only as the caller shortens or closes them. Blocks on files.
+    pub fn open_large_files(&self, bytes_min: u64) -> (PathBuf, Vec<Arc<dyn File>>) {
         let directory = self.state().current.directory.join(self.engine.name());
         let names = self.world.fs.list(&directory).unwrap_or_default();
         let files = names.iter().filter_map(|name| self.world.fs.open(&directory.join(name), OpenMode::Write).ok());
-        files.filter(|file| file.len().is_ok_and(|len| bytes_min < len)).collect()
+        let files = files.filter(|file| file.len().is_ok_and(|len| bytes_min < len)).collect();
+        (directory, files)
     }
 
     /// Creates an empty generation beside the current one. It is removed when it is dropped. Blocks on files.

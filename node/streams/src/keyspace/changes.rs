@@ -67,6 +67,13 @@ impl Taken {
     }
 }
 
+impl Object {
+    /// The size of the entries on this node's disk, scheduled ones too.
+    pub(super) fn freeable_bytes(&self) -> u64 {
+        self.stream.entries.local_bytes() + u64::from(self.scheduled_bytes)
+    }
+}
+
 impl Changes {
     /// Must be called before an object changes.
     pub(super) fn open(&mut self, object: &mut Object) {
@@ -75,7 +82,7 @@ impl Changes {
         if object.dirty_for.is_none() {
             object.dirty_for = Some(self.freeze);
             self.dirty.insert(object.info.incarnation);
-            self.earlier_bytes += object.stream.entries.local_bytes();
+            self.earlier_bytes += object.freeable_bytes();
         }
     }
 
@@ -117,7 +124,7 @@ impl Changes {
         self.deleted_bytes += counted;
         self.earlier_bytes += OBJECT_FREED_BYTES;
         if object.dirty_for != Some(self.freeze) {
-            self.earlier_bytes += object.stream.entries.local_bytes();
+            self.earlier_bytes += object.freeable_bytes();
         }
         self.scheduled_bytes -= u64::from(object.scheduled_bytes);
     }

@@ -32,7 +32,7 @@ impl Keyspace {
     /// See [`crate::State::freed_bytes`].
     pub(crate) fn freed_bytes(&self) -> u64 {
         let changed = self.changes.dirty.iter().filter_map(|incarnation| self.objects.get(incarnation));
-        self.changes.earlier_bytes.saturating_sub(changed.map(|object| object.stream.entries.local_bytes()).sum())
+        self.changes.earlier_bytes.saturating_sub(changed.map(|object| object.freeable_bytes()).sum())
     }
 
     /// See [`crate::State::begin_freeze`].
