@@ -96,6 +96,8 @@ impl Connection {
             match self.write(&command).await {
                 // Another consumer was faster.
                 Ok((outcome, _)) if wait.is_some() && command.found_nothing(&outcome) => {}
+                // A policy has only filtered or deferred entries. Others may follow them.
+                Ok((Ok(Reply::Delivered(delivered)), _)) if delivered.is_empty() && delivered.more => {}
                 Ok((Err(Refusal::Held), _)) if wait.is_some() => return self.close_without_reply(),
                 Ok(executed) => {
                     return Some(

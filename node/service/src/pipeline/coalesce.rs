@@ -33,9 +33,8 @@ impl Service {
         if may_wait && (!is_leader() || self.replica.watch().awaits_entries(stream, &read.group)) {
             return false;
         }
-        // With a policy, a read can need several commands.
         let availability = self.replica.with_state(|state| state.availability(stream, &read.group, &read.consumer));
-        availability == Ok(Availability::Entries { has_policy: false })
+        matches!(availability, Ok(Availability::Entries { .. }))
     }
 
     /// [`execute`](Self::execute) without a request id, perhaps in one log entry with the commands of other callers.
