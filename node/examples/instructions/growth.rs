@@ -4,13 +4,14 @@
 //! the next checkpoint.
 
 use std::fmt::Write as _;
-use std::path::Path;
 use std::process;
 
 use bytes::Bytes;
 use millstream_streams::commands::values::KeyWrite;
-use millstream_streams::redis::{Execution, dispatch, table};
+use millstream_streams::redis::{Execution, table};
 use millstream_streams::{Command, NoBlocks, Proposal, Query, State, WriteValues};
+
+use crate::support::redis_command;
 
 const SIZES: [u64; 2] = [300, 30_000];
 /// The most that a constant or logarithmic cost may grow, and a linear one or one of n log n.
@@ -30,10 +31,7 @@ fn cases() -> impl Iterator<Item = (bool, Vec<&'static str>, &'static str)> {
 }
 
 fn parse(db: u8, request: &str) -> Command {
-    let words: Vec<_> = request.split(' ').map(|word| Bytes::copy_from_slice(word.as_bytes())).collect();
-    let call =
-        dispatch::find(&words).and_then(|it| Ok(dispatch::without_waiting(it, dispatch::parse(it, &words, db)?)));
-    let mut command = call.ok().and_then(|call| call.to_command()).unwrap_or_else(|| panic!("no command: {request}"));
+    let mut command = redis_command(db, request);
     command.complete(millstream_streams::StreamSettings::INITIAL, || 1);
     command
 }
@@ -100,7 +98,7 @@ fn filled(size: u64) -> State {
 /// Callgrind writes a file after each call.
 #[inline(never)]
 #[unsafe(no_mangle)]
-fn measured_for_growth(work: &mut dyn FnMut()) {
+pub(crate) fn measured_for_growth(work: &mut dyn FnMut()) {
     work();
     std::hint::black_box(());
 }
@@ -130,32 +128,34 @@ pub(crate) fn run(size: u64) {
     }
 }
 
-/// The three costs of each case.
-fn costs(size: u64, directory: &Path) -> Vec<[u64; 3]> {
-    let file = directory.join(size.to_string());
+/// Runs this program under callgrind with `flag` and `size`. Each case makes `CALLS` calls of [`measured_for_growth`], and prints a number.
+/// Returns the instructions of those calls, and that number.
+pub(crate) fn profile<const CALLS: usize>(flag: &str, size: u64) -> Vec<([u64; CALLS], u64)> {
+    let directory = tempfile::tempdir().expect("a temporary directory");
+    let file = directory.path().join("callgrind");
     let output = process::Command::new("valgrind")
         .args(["--tool=callgrind", "--toggle-collect=measured_for_growth", "--dump-after=measured_for_growth"])
         .arg(format!("--callgrind-out-file={}", file.display()))
         .arg(std::env::current_exe().expect("this program has a path"))
-        .args(["--size", &size.to_string()])
+        .args([flag, &size.to_string()])
         .output()
         .unwrap_or_else(|error| panic!("valgrind cannot be run: {error}"));
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
-    let instructions = |call: usize| {
+    let instructions = |call: usize| -> u64 {
         let dump =
             std::fs::read_to_string(file.with_extension(call.to_string())).expect("callgrind has written a file");
         dump.lines().find_map(|line| line.strip_prefix("totals: ")?.parse().ok()).expect("a total")
     };
-    let costs = |(case, bytes): (usize, &str)| {
-        [instructions(2 * case + 1), instructions(2 * case + 2), bytes.parse().expect("a number")]
+    let costs = |(case, bytes): (usize, &str)| -> ([u64; CALLS], u64) {
+        (std::array::from_fn(|call| instructions(CALLS * case + call + 1)), bytes.parse().expect("a number"))
     };
     String::from_utf8_lossy(&output.stdout).lines().enumerate().map(costs).collect()
 }
 
 /// Prints the costs of all cases. Returns false if one grows too much, or if a command has no case.
 pub(crate) fn check() -> bool {
-    let directory = tempfile::tempdir().expect("a temporary directory");
-    let [small, large] = SIZES.map(|size| costs(size, directory.path()));
+    let costs = |size: u64| profile::<2>("--size", size).into_iter().map(|([script, log], bytes)| [script, log, bytes]);
+    let [small, large] = SIZES.map(costs);
     let mut passed = true;
     println!(
         "{:<44}{:>20}{:>20}{:>20}",

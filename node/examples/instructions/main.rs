@@ -5,7 +5,8 @@
 //! cargo build --release --workspace --example instructions
 //! target/release/examples/instructions            # fails if an operation needs many more
 //! target/release/examples/instructions --update   # writes the present counts to expected.txt
-//! target/release/examples/instructions --growth   # checks the complexity of all commands
+//! target/release/examples/instructions --growth   # checks the complexity of all commands, and then as --pairs
+//! target/release/examples/instructions --pairs    # checks that a job costs the same behind any backlog
 //! ```
 //!
 //! To see where the instructions of a workload are spent, run its name under callgrind:
@@ -24,9 +25,13 @@ mod codec;
 mod compare;
 mod growth;
 mod log;
+mod pairs;
 mod permissions;
 mod resp;
 mod state;
+#[allow(dead_code, reason = "the tests of the state machine use the rest")]
+#[path = "../../streams/tests/support/mod.rs"]
+mod support;
 
 use std::process::{Command, ExitCode};
 
@@ -101,17 +106,20 @@ fn update() {
 
 fn main() -> ExitCode {
     let argument = std::env::args().nth(1);
+    let size = || -> u64 { std::env::args().nth(2).and_then(|size| size.parse().ok()).expect("a size") };
     match argument.as_deref() {
         None if !check() => return ExitCode::FAILURE,
         None => {}
         Some("--update") => update(),
-        Some("--growth") if !growth::check() => return ExitCode::FAILURE,
-        Some("--growth") => {}
-        Some("--size") => growth::run(std::env::args().nth(2).and_then(|size| size.parse().ok()).expect("a size")),
+        Some("--growth") if [growth::check(), pairs::check()].contains(&false) => return ExitCode::FAILURE,
+        Some("--pairs") if !pairs::check() => return ExitCode::FAILURE,
+        Some("--growth" | "--pairs") => {}
+        Some("--size") => growth::run(size()),
+        Some("--backlog") => pairs::run(size()),
         Some(name) => match WORKLOADS.iter().find(|(workload, _)| *workload == name) {
             Some((_, run)) => run(),
             None => {
-                eprintln!("usage: instructions [--update | --growth | WORKLOAD]");
+                eprintln!("usage: instructions [--update | --growth | --pairs | WORKLOAD]");
                 return ExitCode::from(2);
             }
         },
