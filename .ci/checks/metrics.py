@@ -12,6 +12,8 @@ from nodes import Node, programs_in, wait_until
 VARIABLE_LABELS = {"stream", "group", "member", "version"}
 # These metrics have samples only after an answer of another member or of the archive.
 LATE_ON_LEADER = {"member_lag_entries", "member_answers", "feature_level", "failures_tolerated", "archive_lag_seconds"}
+# This one needs a survey of all streams.
+LATE_ON_LEADER.add("group_last_trimmed_unread_seconds")
 LATE_ON_STANDBY = {"standby_source_stale"}
 TYPE = re.compile(r"^# TYPE (\w+) (\w+)$", re.MULTILINE)
 SAMPLE = re.compile(r"^(\w+)(?:\{(.*)\})? ", re.MULTILINE)
@@ -64,6 +66,9 @@ def pages(build: Path) -> str:
             "policy set orders billing --lease=1h",
             "read-group billing ada orders=>",
             "schedule add orders --delay=1h item=pen",
+            "append events item=book",
+            "group create events audit 0",
+            "trim events --maxlen=0",
             f"cluster add 2 {learner.peer}",
         ]:
             programs.run(f"millstream {line}")

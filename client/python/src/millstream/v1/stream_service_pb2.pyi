@@ -403,20 +403,22 @@ class GetCapacityRequest(_message.Message):
     def __init__(self, stream: _Optional[str] = ..., options: _Optional[_Union[_common_pb2.ReadOptions, _Mapping]] = ...) -> None: ...
 
 class GetCapacityResponse(_message.Message):
-    __slots__ = ("header", "capacity", "length", "bytes", "unfinished", "full")
+    __slots__ = ("header", "capacity", "length", "bytes", "unfinished", "full", "waits_for_group")
     HEADER_FIELD_NUMBER: _ClassVar[int]
     CAPACITY_FIELD_NUMBER: _ClassVar[int]
     LENGTH_FIELD_NUMBER: _ClassVar[int]
     BYTES_FIELD_NUMBER: _ClassVar[int]
     UNFINISHED_FIELD_NUMBER: _ClassVar[int]
     FULL_FIELD_NUMBER: _ClassVar[int]
+    WAITS_FOR_GROUP_FIELD_NUMBER: _ClassVar[int]
     header: _common_pb2.ResponseHeader
     capacity: Capacity
     length: int
     bytes: int
     unfinished: int
     full: bool
-    def __init__(self, header: _Optional[_Union[_common_pb2.ResponseHeader, _Mapping]] = ..., capacity: _Optional[_Union[Capacity, _Mapping]] = ..., length: _Optional[int] = ..., bytes: _Optional[int] = ..., unfinished: _Optional[int] = ..., full: bool = ...) -> None: ...
+    waits_for_group: bool
+    def __init__(self, header: _Optional[_Union[_common_pb2.ResponseHeader, _Mapping]] = ..., capacity: _Optional[_Union[Capacity, _Mapping]] = ..., length: _Optional[int] = ..., bytes: _Optional[int] = ..., unfinished: _Optional[int] = ..., full: bool = ..., waits_for_group: bool = ...) -> None: ...
 
 class RecordIdempotencyRequest(_message.Message):
     __slots__ = ("stream", "producer_id", "key", "id", "request")
