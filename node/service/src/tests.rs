@@ -99,6 +99,23 @@ async fn commands_share_an_entry_and_keep_their_outcomes() {
 }
 
 #[tokio::test]
+async fn an_append_to_a_full_stream_shares_no_entry() {
+    use millstream_streams::{Capacity, SetCapacity};
+
+    let (node, service, caller) = start().await;
+    let capacity = Capacity { max_length: Some(1), ..Capacity::default() };
+    for command in [append("full", 1, 1), SetCapacity { stream: stream("full"), capacity }.into()] {
+        service.execute(None, &caller, &command).await.unwrap();
+    }
+    let log_bytes = || node.replica.status().log_counts.bytes;
+    let before = log_bytes();
+    let results = together(&service, &[(&caller, append("full", 2, 5_000)), (&caller, append("s", 1, 1))]).await;
+    assert!(matches!(results[0], Err(Error::Refused(Refusal::StreamFull { .. }))) && results[1].is_ok());
+    assert!(log_bytes() < before + 2_000);
+    node.stop().await;
+}
+
+#[tokio::test]
 async fn reads_under_a_policy_share_an_entry() {
     use millstream_streams::{CreateGroup, GroupPosition, GroupRead, GroupReadFrom, Policy, ReadGroup, SetPolicy};
 

@@ -10,13 +10,14 @@ use crate::outcome::{Committed, Freshness, Unavailable};
 const BYTES_MIN: usize = 256;
 
 impl Writes<'_> {
-    /// Returns false if a command is certainly not worth [trying](Self::refuse_if_full).
-    pub(super) fn may_lack_room(self, command: &Command) -> bool {
+    /// Returns false if a command is certainly not worth trying on a clone. A heavy one is not: it would delay all other writes.
+    pub fn may_lack_room(self, command: &Command) -> bool {
         self.replica.inner.shared.may_have_capacities()
             && BYTES_MIN <= command.byte_len()
-            && self
-                .replica
-                .with_state(|state| state.appends_to_full_stream(command, &self.replica.reads().cached_blocks()))
+            && self.replica.with_state(|state| {
+                state.appends_to_full_stream(command, &self.replica.reads().cached_blocks())
+                    && !state.is_heavy(command, state.clock_ms())
+            })
     }
 
     /// Returns the refusal of a request by full streams. `None`: it must be proposed.

@@ -33,8 +33,13 @@ impl Service {
         if may_wait && (!is_leader() || self.replica.watch().awaits_entries(stream, &read.group)) {
             return false;
         }
-        let availability = self.replica.with_state(|state| state.availability(stream, &read.group, &read.consumer));
-        matches!(availability, Ok(Availability::Entries { .. }))
+        self.replica.with_state(|state| match state.availability(stream, &read.group, &read.consumer) {
+            // A filter may pass more segments than a write can wait for.
+            Ok(Availability::Entries { has_policy: true }) => {
+                state.offload_info(stream).is_some_and(|info| info.offloaded_entries == 0)
+            }
+            availability => matches!(availability, Ok(Availability::Entries { .. })),
+        })
     }
 
     /// [`execute`](Self::execute) without a request id, perhaps in one log entry with the commands of other callers.
@@ -51,6 +56,10 @@ impl Service {
         let alone = || self.execute_alone(caller, command).boxed();
         let Some(bytes) = bytes_in_shared_entry(command) else { return alone().await };
         if matches!(command, Command::ReadGroup(read) if !self.coalesces_read(read, false)) {
+            return alone().await;
+        }
+        // Beside a command that succeeds, its refused fields would enter the log.
+        if self.replica.writes().may_lack_room(command) {
             return alone().await;
         }
         let in_progress = self.coalesce_queue.begin();

@@ -89,7 +89,8 @@ impl State {
         self.keyspace.may_have_capacities()
     }
 
-    /// Returns true if a command appends to a full stream. It reads at most a few blocks, and is false if one is missing.
+    /// Returns true if a command appends to a full stream. It reads at most a few blocks, and is false if one is missing. It is also
+    /// false if the append would visit many groups: a clone would do that again at each attempt, and the log only once.
     pub fn appends_to_full_stream(&self, command: &Command, blocks: &dyn Blocks) -> bool {
         if self.rules() < Rules::V0_6 {
             return false;
@@ -101,7 +102,10 @@ impl State {
             _ => None,
         });
         let mut streams = streams.filter(|name| previous.replace(*name) != Some(*name));
-        streams.any(|name| self.keyspace.stream(name).is_some_and(|it| matches!(it.full(blocks), Ok(Some(_)))))
+        streams.any(|name| {
+            let stream = self.keyspace.stream(name);
+            stream.is_some_and(|it| !it.has_stale_unfinished() && matches!(it.full(blocks), Ok(Some(_))))
+        })
     }
 
     /// The outcome of a new request at `now_ms` of the state's clock, if full streams refuse all of it. It consumes a

@@ -64,6 +64,14 @@ impl Stream {
         }
     }
 
+    /// Returns true if the next append must update that index for many groups.
+    pub(crate) fn has_stale_unfinished(&self) -> bool {
+        let index = self.tracking.as_ref().and_then(|tracking| tracking.unfinished.as_ref());
+        FEW_GROUPS < self.groups.len()
+            && self.extensions().capacity.max_unfinished.is_some()
+            && index.is_none_or(|index| index.changed.iter().nth(FEW_GROUPS).is_some())
+    }
+
     fn update_unfinished(&mut self) {
         let Some(max) = self.extensions().capacity.max_unfinished else { return self.forget_unfinished() };
         let index = self.tracking.get_or_insert_default().unfinished.get_or_insert_with(|| {

@@ -224,6 +224,19 @@ fn one_of_many_groups_makes_a_stream_full() {
 }
 
 #[test]
+fn an_append_that_must_visit_many_groups_is_not_tried_on_a_clone() {
+    let mut jobs = Jobs::newest("NONE");
+    (0..20).for_each(|n| drop(jobs.run(&format!("XGROUP CREATE s other-{n} 0"))));
+    jobs.run("XCAPACITY s MAXUNFINISHED 2");
+    jobs.add(2, "n 1");
+    let append = redis_command(0, "XADD s * n 1");
+    (0..20).for_each(|n| drop(jobs.run(&format!("XGROUP SETID s other-{n} $"))));
+    assert!(!jobs.state.appends_to_full_stream(&append, &NoBlocks));
+    assert!(jobs.refusal("XADD s * n 1").contains("2 unfinished"));
+    assert!(jobs.state.appends_to_full_stream(&append, &NoBlocks));
+}
+
+#[test]
 fn a_recorded_refusal_answers_a_late_copy_of_its_request() {
     let mut jobs = Jobs::newest("NONE");
     jobs.run("XCAPACITY s MAXLEN 1");
