@@ -28,7 +28,8 @@ const INTERVAL: Duration = Duration::from_secs(5);
 const SHORT_INTERVAL: Duration = Duration::from_secs(1);
 /// Time before another attempt after a copy was given up.
 const RETRY_PAUSE: Duration = Duration::from_secs(30);
-/// The pause doubles up to this time while deletions keep ending the copies, each of which has written much.
+/// The pause doubles up to this time while deletions keep ending the copies, each of which has written much. A node that is short
+/// of disk space does not wait that long.
 const RETRY_PAUSE_MAX: Duration = Duration::from_secs(3600);
 /// Pause between two steps, which leaves the disk to others.
 const STEP_PAUSE: Duration = Duration::from_millis(20);
@@ -53,13 +54,15 @@ pub(crate) fn compact_when_unused(shared: &Arc<Subsystems>, mut ready: watch::Re
             tokio::select! {
                 biased;
                 stopping = ready.wait_for(|ready| !ready) => { drop(stopping); return }
-                () = tokio::time::sleep(SHORT_INTERVAL.max(std::mem::take(&mut pause))) => {}
+                () = tokio::time::sleep(SHORT_INTERVAL) => {}
             }
-            if last.elapsed() < INTERVAL && !shared.free_space.is_short_of_disk() {
+            let is_short = shared.free_space.is_short_of_disk();
+            if last.elapsed() < if is_short { pause.min(RETRY_PAUSE) } else { pause.max(INTERVAL) } {
                 continue;
             }
-            last = Instant::now();
-            match compactor.compact_if_due().await {
+            let outcome = compactor.compact_if_due().await;
+            (last, pause) = (Instant::now(), Duration::ZERO);
+            match outcome {
                 Ok(Outcome::NotDue) => {}
                 Ok(Outcome::Compacted) => retry_pause = RETRY_PAUSE,
                 Ok(Outcome::GivenUp) => {
