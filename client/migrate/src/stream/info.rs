@@ -78,7 +78,7 @@ impl StreamInfo {
             let group_name = group.field("name")?.bytes()?;
             let mut last_id = group.field("last-delivered-id")?.parse()?;
             // Millstream reports an id before the entries that wait for their turns. Later entries may have overtaken those.
-            if limits.is_millstream() && number(group, "lag")? != Some(0) {
+            if limits.is_millstream() {
                 let [policy] = link.call(command!["XINFO", "POLICY", name, group_name]).await?;
                 last_id = policy.element().optional_field("last-passed-id")?.map_or(Ok(last_id), Element::parse)?;
             }
