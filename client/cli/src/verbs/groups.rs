@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use clap::{Args, Subcommand};
 use millstream_client::{
-    Client, ConsumerPage, CreateGroup, EntryId, GroupPage, GroupPosition, Operation, OperationResult,
+    Client, ConsumerPage, CreateGroup, EntryId, Error, GroupPage, GroupPosition, Operation, OperationResult,
 };
 use serde_json::json;
 
@@ -22,9 +22,9 @@ pub(crate) enum Group {
         stream: String,
         /// The name of the new group
         group: String,
-        /// Start after this id, or at this time; 0 is before the first entry, $ after the last
-        #[arg(default_value = "$", value_parser = parse::group_position)]
-        position: GroupPosition,
+        /// Start after this id, or at this time; 0 is before the first entry, $ after the last [default: $]
+        #[arg(value_parser = parse::group_position)]
+        position: Option<GroupPosition>,
         /// Deliver the entries from this time on: 10m is ten minutes ago; 2026-12-26T09:15 is local time
         #[arg(long, value_name = "TIME", value_parser = parse::since, conflicts_with = "position")]
         since: Option<EntryId>,
@@ -91,6 +91,20 @@ pub(crate) enum Group {
 }
 
 impl Group {
+    /// Refuses to create a group at the default position if the retention would then delete the entries that wait for one.
+    pub(crate) async fn check_position(&self, client: &Client) -> Result<(), CliError> {
+        let Group::Create { stream, position: None, since: None, .. } = self else { return Ok(()) };
+        match client.get_capacity(stream).await {
+            Ok(info) if info.waits_for_group && 0 < info.length => Err(CliError::Usage(format!(
+                "entries wait for a group ({}); add the position 0 to deliver them, or '$' to let the retention delete them",
+                info.length
+            ))),
+            // The stream may not exist, the node may be older than 0.5.0, or the user may lack the permission.
+            Ok(_) | Err(Error::Refused { .. }) => Ok(()),
+            Err(error) => Err(error.into()),
+        }
+    }
+
     /// All pages of a list; `None` for the other verbs.
     pub(crate) async fn all_pages(&self, client: &Client) -> Result<Option<OperationResult>, CliError> {
         Ok(match self {
@@ -136,7 +150,8 @@ impl Verb for Group {
     fn operation(&self) -> Result<Operation, CliError> {
         Ok(match self {
             Group::Create { stream, group, position, since, create_stream, entries_read } => {
-                let mut create = CreateGroup::new(stream, group, since.map_or(*position, starting_at));
+                let mut create =
+                    CreateGroup::new(stream, group, since.map(starting_at).or(*position).unwrap_or(GroupPosition::End));
                 if *create_stream {
                     create = create.create_stream();
                 }
@@ -163,7 +178,7 @@ impl Verb for Group {
         match result {
             OperationResult::CreateGroup(receipt) => {
                 let Group::Create { position, since, .. } = self else { return Err(mismatch()) };
-                let (starts_after, text) = describe_start(*position, *since);
+                let (starts_after, text) = describe_start(position.unwrap_or(GroupPosition::End), *since);
                 let json = json!({ "log_index": receipt.log_index, "starts_after": starts_after });
                 out.result(format!("created; the group starts {text}"), json)?;
             }

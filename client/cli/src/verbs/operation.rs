@@ -63,6 +63,7 @@ impl OperationVerb {
             Self::Range(range) => return range.run(client, out).await,
             Self::Info(info) => return info.run(client, out).await,
             Self::Group(group) => {
+                group.check_position(client).await?;
                 if let Some(list) = group.all_pages(client).await? {
                     return group.print(list, out);
                 }
