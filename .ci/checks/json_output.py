@@ -238,7 +238,7 @@ def local_cluster(cli: Recorder) -> None:
     cli.run_all("dev restart 2", "dev slow 2", "dev partition 2", "dev isolate 2", "dev freeze 2", "dev kill 2")
     cli.repeat("dev status", ".faults[]", ".nodes[].term")
     cli.run("dev heal 2")
-    cluster.terminate()
+    cli.run("dev stop")
     cluster.wait()
 
 

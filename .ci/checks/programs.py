@@ -1,6 +1,7 @@
 """Compares verbs, flags, arguments and environment variables with a baseline: `programs.py BASELINE PROGRAM...`.
 
-The source is the output of --help, so a flag or verb that is kept under its old name needs a visible alias.
+The source is the output of --help, so a flag or verb that is kept under its old name needs a visible alias. Only the connection
+options may be hidden, by verbs that do not use them. Such a verb must still accept them.
 """
 
 import re
@@ -13,6 +14,9 @@ import baseline
 
 # Verbs that --help does not list.
 HIDDEN = ["man-pages"]
+CONNECTION_OPTIONS = {
+    "millstream": ["--endpoints", "--profile", "--timeout", "--user", "--password-file", "--tls-ca", "--tls-cert", "--tls-key"]
+}
 # The first line of a flag or of a positional argument.
 PARAMETER = re.compile(r"^(?:  (?:(-\w), |    )(--[\w-]+)(\S*(?: [<\[]\S+)*)|  ([<\[]\S+))", re.MULTILINE)
 
@@ -62,14 +66,23 @@ def required(text: str) -> list[str]:
     return flags + [f"argument {position + 1}" for position in range(len(arguments))]
 
 
-def facts(program: Path, verbs: list[str]) -> Iterator[str]:
-    """The facts about a verb and the verbs below it."""
+def hidden_options(program: Path, verbs: list[str], shown: list[str], of_program: list[str]) -> Iterator[str]:
+    """The facts about the connection options that a verb accepts without showing them."""
+    for flag in CONNECTION_OPTIONS.get(program.name, []):
+        # An unknown flag is an error even before --help.
+        if f"{flag} VALUE" not in shown and help_of(program, [*verbs, f"{flag}=1"]) is not None:
+            yield from (fact for fact in of_program if fact.startswith(f"{flag} "))
+
+
+def facts(program: Path, verbs: list[str], of_program: list[str]) -> Iterator[str]:
+    """The facts about a verb and the verbs below it. `of_program` has those about the flags of the whole program."""
     text = help_of(program, verbs)
     if text is None:
         return
     name = " ".join([program.name, *verbs])
     yield name
-    yield from (f"{name}: {fact}" for fact in parameters(text))
+    shown = list(parameters(text))
+    yield from (f"{name}: {fact}" for fact in [*shown, *hidden_options(program, verbs, shown, of_program)])
     yield from (f"{name}{baseline.REQUIRES}{parameter}" for parameter in required(text))
     # Some variables have no flag.
     yield from (f"{program.name}: variable {found}" for found in re.findall(r"\b(?:MILLSTREAM_\w+|NO_COLOR)\b", text))
@@ -79,12 +92,12 @@ def facts(program: Path, verbs: list[str]) -> Iterator[str]:
     below = re.findall(r"^  ([\w-]+)", commands, re.MULTILINE) + listed("alias(?:es)?", commands)
     for verb in below + ([] if verbs else HIDDEN):
         if verb != "help":
-            yield from facts(program, [*verbs, verb])
+            yield from facts(program, [*verbs, verb], of_program if verbs else shown)
 
 
 def describe(programs: list[Path]) -> set[str]:
     """The facts about these programs."""
-    return {fact for path in programs for fact in facts(path.absolute(), [])}
+    return {fact for path in programs for fact in facts(path.absolute(), [], [])}
 
 
 if __name__ == "__main__":

@@ -101,7 +101,8 @@ class Checks(unittest.TestCase):
         for name, edits in changes.items():
             program = self.folder / name
             real, script = shlex.quote(str(PROGRAMS / name)), shlex.quote(";".join(edits))
-            program.write_text(f'#!/bin/sh\n{real} "$@" | {shutil.which("sed")} {script}\n')
+            refusal = '[ "$1 $2" != "certs --timeout=1" ] || exit 2'
+            program.write_text(f'#!/bin/sh\n{refusal}\n{real} "$@" | {shutil.which("sed")} {script}\n')
             program.chmod(0o755)
         self.expect(
             [ROOT / ".ci/compatibility", "programs", self.folder],
@@ -109,6 +110,7 @@ class Checks(unittest.TestCase):
             "removed or changed: millstream append: --no-create\n",
             "removed or changed: millstream: variable MILLSTREAM_PASSWORD\n",
             "removed or changed: millstream: --output = json\n",
+            "removed or changed: millstream certs: --timeout VALUE\n",
             "new: millstream info: requires argument 2\n",
             "removed or changed: millstream-node: --listen from MILLSTREAM_LISTEN\n",
             "removed or changed: millstream-node: --join\n",

@@ -6,16 +6,38 @@ use millstream_client::{Error, ErrorReason};
 
 use crate::error::CliError;
 
+pub(crate) const READ_GROUP_ORDER: &str =
+    "as in XREADGROUP, the streams come last: `millstream read-group GROUP CONSUMER 'STREAM=>'`";
+const UNDO: &str = "`millstream history` lists deletions, each with the `recover` command that undoes it";
+
 /// The hint for arguments that clap has refused.
 pub(crate) fn for_usage(error: &clap::Error) -> Option<&'static str> {
-    let is_about_undo = match error.kind() {
-        ErrorKind::InvalidSubcommand => error.get(ContextKind::InvalidSubcommand)?.to_string().contains("undo"),
+    // Only the usage line, such as "Usage: millstream policy [OPTIONS] <COMMAND>", names the verbs that clap has accepted.
+    let usage = error.get(ContextKind::Usage)?.to_string();
+    let verbs: Vec<&str> =
+        usage.split_whitespace().skip(2).take_while(|word| word.starts_with(char::is_alphabetic)).collect();
+    match error.kind() {
+        ErrorKind::InvalidSubcommand => for_guess(&verbs, &error.get(ContextKind::InvalidSubcommand)?.to_string()),
+        ErrorKind::MissingRequiredArgument if verbs == ["read-group"] => Some(READ_GROUP_ORDER),
         ErrorKind::MissingRequiredArgument => {
-            error.get(ContextKind::InvalidArg)?.to_string().contains("--before-index")
+            error.get(ContextKind::InvalidArg)?.to_string().contains("--before-index").then_some(UNDO)
         }
-        _ => false,
-    };
-    is_about_undo.then_some("`millstream history` lists deletions, each with the `recover` command that undoes it")
+        _ => None,
+    }
+}
+
+/// The verb that a user probably means by `guess`, which does not exist below `verbs`.
+fn for_guess(verbs: &[&str], guess: &str) -> Option<&'static str> {
+    match (verbs, guess) {
+        ([], "status") => {
+            Some("`millstream cluster status` shows the nodes, and `millstream report` the streams and groups")
+        }
+        (["policy"], "get") => Some("`millstream policy show STREAM GROUP` prints the policy of a group"),
+        (["group"], "delete" | "remove") => {
+            Some("`millstream group destroy STREAM GROUP` removes a group with its pending entries")
+        }
+        _ => guess.contains("undo").then_some(UNDO),
+    }
 }
 
 /// The hint for a call that a node has refused.

@@ -35,6 +35,7 @@ use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::Duration;
 
+use clap::error::ContextKind;
 use clap::parser::ValueSource;
 use clap::{ArgMatches, Args, CommandFactory, FromArgMatches, Parser, Subcommand};
 use millstream_client::{Client, ClientOptions};
@@ -150,8 +151,10 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 fn main() -> ExitCode {
     let matches = match help::with_headings(Cli::command()).try_get_matches() {
         Ok(matches) => matches,
-        Err(error) => {
+        Err(mut error) => {
             let Some(hint) = hint::for_usage(&error) else { error.exit() };
+            // clap suggests verbs by their spelling, such as `pause` for `status`.
+            error.remove(ContextKind::SuggestedSubcommand);
             let _ = error.print();
             say(format_args!("hint: {hint}"));
             return ExitCode::from(2);
@@ -197,7 +200,7 @@ async fn run(cli: Cli, matches: &ArgMatches) -> Result<(), CliError> {
         return Ok(out.flush()?);
     }
     if let Verb::Manual(verb) = cli.verb {
-        return Ok(verb.run(Cli::command())?);
+        return Ok(verb.run(help::with_headings(Cli::command()))?);
     }
     if let Verb::Profile(verb) = cli.verb {
         verb.run(target, &mut out)?;
@@ -287,6 +290,6 @@ mod tests {
 
     #[test]
     fn the_command_line_is_consistent() {
-        super::Cli::command().debug_assert();
+        super::help::with_headings(super::Cli::command()).debug_assert();
     }
 }

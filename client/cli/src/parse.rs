@@ -10,6 +10,7 @@ use millstream_text::time::{self, Direction, Time, Zone};
 use millstream_text::{Error, size};
 
 use crate::clock;
+use crate::hint::READ_GROUP_ORDER;
 use crate::output::warn;
 
 /// The default client port of a node.
@@ -250,7 +251,7 @@ pub(crate) fn read_from(text: &str) -> Result<ReadFrom, String> {
 
 /// `STREAM=ID`, where ID may be a time or `>` (entries never delivered).
 pub(crate) fn group_read_from(text: &str) -> Result<ReadFrom, String> {
-    let (stream, from) = text.rsplit_once('=').ok_or("expected STREAM=ID")?;
+    let (stream, from) = text.rsplit_once('=').ok_or_else(|| format!("expected STREAM=ID; {READ_GROUP_ORDER}"))?;
     let from = if from == ">" { From::New } else { From::After(position_or(from, ">, ")?) };
     Ok(ReadFrom { stream: stream.to_owned(), from })
 }

@@ -9,7 +9,9 @@ use support::{Cluster, Step};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 mod delivery;
+mod dev;
 mod diagnostics;
+mod help;
 mod migrate;
 mod profiles;
 mod selection;

@@ -5,6 +5,7 @@ use std::fs::{self, File};
 use std::io;
 use std::os::fd::AsRawFd;
 use std::path::{Path, PathBuf};
+use std::sync::Once;
 use std::time::Duration;
 
 use futures::StreamExt;
@@ -17,11 +18,12 @@ use crate::cluster::status::Status;
 use crate::cluster::{Cluster, POLL_INTERVAL};
 use crate::error::Error;
 use crate::fault::Fault;
+use crate::guard;
 
 const SOCKET: &str = "dev.sock";
 const REQUEST_BYTES_MAX: u64 = 64 << 10;
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
-/// Longer than the slowest restart.
+/// Longer than the slowest restart or stop.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(90);
 const CONNECTIONS_MAX: usize = 64;
 
@@ -30,6 +32,8 @@ const CONNECTIONS_MAX: usize = 64;
 pub enum Request {
     Status,
     Fault(Fault),
+    /// Interrupts the process of the cluster, as Ctrl-C does. [`send`] returns when that process has ended.
+    Stop,
 }
 
 /// The response to a [`Request`].
@@ -41,6 +45,10 @@ pub enum Response {
     Fault {
         done: String,
         nodes: Vec<usize>,
+    },
+    /// `stopped` is the absolute path of the data directory.
+    Stopped {
+        stopped: String,
     },
 }
 
@@ -75,7 +83,8 @@ fn socket_path(data_dir: &Path, directory: &File) -> PathBuf {
 }
 
 impl Cluster {
-    /// Runs `work`, and meanwhile watches the nodes and serves requests.
+    /// Runs `work`, and meanwhile watches the nodes and serves requests. [`Request::Stop`] raises SIGINT, so the caller must
+    /// listen for [`Signals`](crate::Signals).
     pub async fn serve_during<T>(&self, work: impl Future<Output = T>) -> T {
         let path = self.data_dir().join(SOCKET);
         let _ = fs::remove_file(&path);
@@ -117,11 +126,24 @@ impl Cluster {
         let response = match serde_json::from_slice(&request) {
             _ if !is_same_user => Err(Error::Refused("another user has started this cluster".to_owned())),
             Ok(Request::Status) => Ok(Response::Status(self.status().await)),
+            Ok(Request::Stop) => return self.answer_stop(stream).await,
             Ok(Request::Fault(fault)) => {
                 self.inject(&fault).await.map(|it| Response::Fault { done: it.description, nodes: it.nodes })
             }
             Err(error) => Err(Error::Usage(format!("the cluster does not understand the request: {error}"))),
         };
         stream.write_all(&serde_json::to_vec(&response)?).await
+    }
+
+    async fn answer_stop(&self, mut stream: UnixStream) -> io::Result<()> {
+        // A second signal would kill the nodes instead of stopping them.
+        static INTERRUPT: Once = Once::new();
+        let response = Ok::<_, Error>(Response::Stopped { stopped: self.data_dir().display().to_string() });
+        let written = stream.write_all(&serde_json::to_vec(&response)?).await;
+        // The system closes the connection when this process ends. The requester then knows that the ports and the directory
+        // are free.
+        std::mem::forget(stream);
+        INTERRUPT.call_once(|| guard::signal(std::process::id() as i32, libc::SIGINT));
+        written
     }
 }

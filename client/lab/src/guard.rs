@@ -50,7 +50,7 @@ impl Drop for Guard {
     }
 }
 
-/// Sends a signal to a child that was not waited for, or to a guarded group by its negative id.
+/// Sends a signal to this process, to a child that was not waited for, or to a guarded group by its negative id.
 pub(crate) fn signal(id: i32, signal: libc::c_int) {
     // SAFETY: the call takes no pointer. It fails only if the process has ended, which its owner notices.
     unsafe { libc::kill(id, signal) };

@@ -228,6 +228,8 @@ impl Verb for Group {
 }
 
 /// Delivers entries to a consumer of a group (XREADGROUP)
+///
+/// The streams come last, because there can be several: `millstream read-group billing worker-1 'orders=>'`
 #[derive(Args)]
 pub(crate) struct ReadGroup {
     /// The group, which must exist on every stream

@@ -84,9 +84,13 @@ impl Cluster {
 
     /// Asks all nodes, for at most two seconds.
     pub async fn status(&self) -> Status {
-        let nodes = self.ask_all().await.into_iter().map(|(node, status)| {
+        self.summarise(self.ask_all().await.into_iter().map(|(node, status)| (node, status.ok())))
+    }
+
+    fn summarise<'a>(&self, answers: impl Iterator<Item = (&'a Node, Option<NodeStatus>)>) -> Status {
+        let nodes = answers.map(|(node, status)| {
             let Ports { grpc, redis, sentinel, console, metrics, .. } = node.ports;
-            let status = status.as_ref().ok();
+            let status = status.as_ref();
             NodeSummary {
                 node: node.number,
                 id: status.map(|status| status.node_id),
@@ -137,10 +141,12 @@ impl Cluster {
 
     /// Waits until all nodes serve. Stops those that were removed from the cluster.
     ///
+    /// Returns the status that has shown them to serve. On a busy machine, a later one may find them between two leaders.
+    ///
     /// # Errors
     ///
     /// [`Error::Unavailable`] if a node ends, or after a minute.
-    pub async fn until_ready(&self) -> Result<(), Error> {
+    pub async fn until_ready(&self) -> Result<Status, Error> {
         let (start, mut has_explained) = (Instant::now(), false);
         loop {
             for node in self.members() {
@@ -160,7 +166,7 @@ impl Cluster {
                 Ok(_) if join_all(self.members().map(Node::listens)).await.contains(&false) => {
                     "a port is closed".to_owned()
                 }
-                Ok(_) => return Ok(()),
+                Ok(agreed) => return Ok(self.summarise(self.members().zip(agreed.into_iter().map(Some)))),
                 Err(problem) => problem,
             };
             if START_TIMEOUT < start.elapsed() {

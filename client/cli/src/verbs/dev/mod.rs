@@ -39,9 +39,11 @@ struct Target {
 
 #[derive(Subcommand)]
 enum Verb {
-    Chaos(chaos::Chaos),
+    Chaos(Box<chaos::Chaos>),
     /// Shows the nodes, their addresses and the active faults
     Status,
+    /// Stops the cluster as Ctrl-C does, and waits until it has ended
+    Stop,
     /// Kills nodes with SIGKILL
     Kill(Target),
     /// Stops nodes with SIGTERM if they run, and starts them
@@ -85,24 +87,27 @@ impl Dev {
                 "options such as --nodes belong after `chaos`, or to `millstream dev` without a command".to_owned(),
             ));
         }
-        let fault = match verb {
+        let request = match verb {
             Verb::Chaos(chaos) => return chaos.run(self.data_dir, out).await,
-            Verb::Status => None,
-            Verb::Kill(it) => Some(Fault::Kill(it.target)),
-            Verb::Restart(it) => Some(Fault::Restart(it.target)),
-            Verb::Freeze(it) => Some(Fault::Freeze(it.target)),
-            Verb::Wipe(it) => Some(Fault::Wipe(it.target)),
-            Verb::Isolate(it) => Some(Fault::Isolate(it.target)),
+            Verb::Status => Request::Status,
+            Verb::Stop => Request::Stop,
+            Verb::Kill(it) => Request::Fault(Fault::Kill(it.target)),
+            Verb::Restart(it) => Request::Fault(Fault::Restart(it.target)),
+            Verb::Freeze(it) => Request::Fault(Fault::Freeze(it.target)),
+            Verb::Wipe(it) => Request::Fault(Fault::Wipe(it.target)),
+            Verb::Isolate(it) => Request::Fault(Fault::Isolate(it.target)),
             Verb::Partition { side, other, one_way } => {
-                Some(Fault::Partition { side: side.target, other, is_one_way: one_way })
+                Request::Fault(Fault::Partition { side: side.target, other, is_one_way: one_way })
             }
-            Verb::Slow { side, delay } => Some(Fault::Slow(side.target, delay)),
-            Verb::Heal { target } => Some(Fault::Heal(target)),
+            Verb::Slow { side, delay } => Request::Fault(Fault::Slow(side.target, delay)),
+            Verb::Heal { target } => Request::Fault(Fault::Heal(target)),
         };
-        match &control::send(&options::directory(self.data_dir), &fault.map_or(Request::Status, Request::Fault)).await?
-        {
+        match &control::send(&options::directory(self.data_dir), &request).await? {
             Response::Status(status) => start::print(status, out)?,
             response @ Response::Fault { done, .. } => out.result(done, json!(response))?,
+            response @ Response::Stopped { stopped } => {
+                out.result(format!("stopped the cluster in {stopped}"), json!(response))?;
+            }
         }
         Ok(out.flush()?)
     }

@@ -57,16 +57,15 @@ impl Start {
             has_proxies: !self.no_proxies,
             ..options
         })?;
-        signals.or_interrupted(cluster.until_ready()).await??;
+        let status = signals.or_interrupted(cluster.until_ready()).await??;
         let work = async {
-            let status = cluster.status().await;
             print(&status, out)?;
             if out.format() == Format::Text {
                 out.text(&first_steps(&status, self.temporary, !self.no_proxies))?;
             }
             out.flush()?;
             let Some(mut program) = Program::start(&cluster, &self.program, Stdio::inherit())? else {
-                // Ctrl-C is the ordinary end.
+                // Ctrl-C or `dev stop` is the ordinary end.
                 let _ = signals.or_interrupted(std::future::pending::<()>()).await;
                 return Ok(());
             };
