@@ -32,7 +32,7 @@ mdbook_version=0.5.2
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 (cd "$here/../.." && python3 -B "$here/stage.py" "$work/src")
-cp "$here"/{book.toml,site.css,diagrams.js} "$work"
+cp "$here"/{book.toml,site.css,copy.js,diagrams.js} "$work"
 cp "$mermaid/dist/mermaid.tiny.js" "$work/src"
 cp "$mermaid/LICENSE" "$work/src/mermaid-LICENSE.txt"
 touch "$work/src/$marker"
