@@ -1,5 +1,6 @@
 //! `sim`: runs simulations and checks that they are deterministic.
 
+#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
 mod shim;
 mod sim;
 
@@ -170,6 +171,11 @@ enum Verb {
 }
 
 fn main() -> ExitCode {
+    // Without `shim`, a seed would not determine a run.
+    if !cfg!(all(target_os = "linux", target_arch = "x86_64")) {
+        println!("skipped: the simulation needs Linux on x86-64");
+        return ExitCode::from(77);
+    }
     run().unwrap_or_else(|error| {
         eprintln!("error: {error}");
         ExitCode::FAILURE
@@ -254,6 +260,7 @@ mod tests {
     }
 
     #[test]
+    #[cfg_attr(not(all(target_os = "linux", target_arch = "x86_64")), ignore = "the simulation needs Linux on x86-64")]
     fn the_shim_is_active_only_inside_a_simulation() {
         let draw = || {
             std::thread::spawn(|| {

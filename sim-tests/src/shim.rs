@@ -13,9 +13,6 @@ use std::time::Duration;
 
 use millstream_sim_tests::entropy;
 
-#[cfg(not(all(target_os = "linux", target_arch = "x86_64")))]
-compile_error!("the interposed functions support only Linux on x86-64; extend `kernel` for other platforms");
-
 /// A system call, as the kernel answers it: a result, or a negated errno.
 ///
 /// # Safety

@@ -39,16 +39,17 @@ pub(crate) async fn reader_gone() {
     let (sender, receiver) = oneshot::channel::<()>();
     // The thread ends with the process.
     std::thread::spawn(move || {
-        // Without events, poll reports only errors and hang-ups.
-        let mut stdout = libc::pollfd { fd: libc::STDOUT_FILENO, events: 0, revents: 0 };
+        // Linux reports errors and hang-ups anyway, but macOS watches nothing without an event.
+        let mut stdout = libc::pollfd { fd: libc::STDOUT_FILENO, events: libc::POLLHUP, revents: 0 };
         loop {
             // SAFETY: the pointer is to one pollfd, which outlives the call.
             let ready = unsafe { libc::poll(&raw mut stdout, 1, -1) };
-            if 0 < ready {
+            if 0 < ready && stdout.revents & (libc::POLLHUP | libc::POLLERR) != 0 {
                 let _ = sender.send(());
                 return;
             }
-            if io::Error::last_os_error().kind() != io::ErrorKind::Interrupted {
+            // macOS cannot watch a terminal or /dev/null, and reports that as an event.
+            if 0 < ready || io::Error::last_os_error().kind() != io::ErrorKind::Interrupted {
                 return std::mem::forget(sender);
             }
         }

@@ -551,6 +551,7 @@ async fn tail_ends_with_its_reader_although_nothing_is_appended() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[cfg_attr(not(target_os = "linux"), ignore = "it needs Linux")]
 async fn the_benchmark_reports_the_available_measurements() {
     let cluster = Cluster::default();
     let node = cluster.start_tcp().await;

@@ -34,6 +34,7 @@ fn metrics(address: &str) -> String {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "it needs Linux")]
 fn leaked_connections_on_all_ports_leave_files_for_the_node_its_peers_and_probes() {
     rlimit::increase_nofile_limit(u64::MAX).expect("raised");
     let (directory, other_directory) = (tempfile::tempdir().expect("a directory"), tempfile::tempdir().expect("one"));

@@ -18,6 +18,7 @@ fn mount(directory: &Path) {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "it needs Linux")]
 fn the_node_ends_and_starts_again_on_the_disk() {
     let directory = tempfile::tempdir().expect("a directory");
     let directory = directory.path();
@@ -41,6 +42,7 @@ fn the_node_ends_and_starts_again_on_the_disk() {
 
 /// Here nothing ends the node, so every kind of file is created, replaced and removed after the mount.
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "it needs Linux")]
 fn no_file_of_the_log_or_of_an_engine_reaches_the_disk() {
     for engine in [Engine::Sled, Engine::Redb, Engine::Memory] {
         let directory = tempfile::tempdir().expect("a directory");

@@ -3,7 +3,6 @@
 mod connections;
 mod help_and_log;
 mod http;
-#[cfg(target_os = "linux")]
 mod late_disk;
 mod object_stores;
 mod offline;

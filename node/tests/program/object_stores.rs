@@ -191,8 +191,8 @@ fn the_check_of_a_backup_finds_missing_and_damaged_segments() {
     check("", 0, "not checked");
 }
 
-#[cfg(target_os = "linux")]
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "it needs Linux")]
 fn a_node_starts_and_ends_while_a_file_of_the_archive_hangs() {
     let directory = tempfile::tempdir().expect("a directory");
     // Opening a named pipe hangs while it has no writer.

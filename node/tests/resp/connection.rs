@@ -163,7 +163,6 @@ fn a_request_that_is_too_large_is_answered_and_the_next_ones_are_done() {
 }
 
 /// Seconds until Linux probes the peer of a connection to `port`.
-#[cfg(target_os = "linux")]
 fn probed_in(port: u16, peer: u16) -> Option<u64> {
     let sockets = std::fs::read_to_string("/proc/net/tcp").expect("Linux");
     let (local, remote) = (format!(":{port:04X}"), format!(":{peer:04X}"));
@@ -177,8 +176,8 @@ fn probed_in(port: u16, peer: u16) -> Option<u64> {
     (kind == "02").then(|| u64::from_str_radix(left, 16).expect("hexadecimal").div_ceil(100))
 }
 
-#[cfg(target_os = "linux")]
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "it needs Linux")]
 fn silent_clients_are_probed() {
     for (keepalive, expected) in [(Some(Duration::from_secs(300)), "300"), (None, "0")] {
         let [listen, peer_listen, resp] = [(); 3].map(|()| free_port());

@@ -13,6 +13,7 @@ const OPENED: &str = "the store has opened";
 
 /// The child process is this test again, with the variable [`STATE`].
 #[test]
+#[cfg_attr(not(all(target_os = "linux", target_env = "gnu")), ignore = "it needs Linux with glibc")]
 fn no_failed_read_during_the_recovery_of_sled_loses_a_commit() {
     if let Some(state) = std::env::var_os(STATE) {
         match open(Path::new(&state), Engine::Sled) {

@@ -6,7 +6,6 @@
 mod child;
 mod damage;
 mod data_dir;
-#[cfg(all(target_os = "linux", target_env = "gnu"))]
 mod failing_read;
 mod fixture;
 mod generations;

@@ -460,6 +460,8 @@ pub(crate) fn free_port() -> u16 {
 
 /// Runs a future with a time limit.
 pub(crate) fn run<T>(work: impl Future<Output = T>) -> T {
+    // macOS allows 256 files by default, and the clusters of several tests share this process.
+    let _ = rlimit::increase_nofile_limit(10_000);
     tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()

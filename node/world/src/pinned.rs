@@ -101,7 +101,7 @@ mod tests {
     use super::*;
 
     #[test]
-    #[cfg(target_os = "linux")]
+    #[cfg_attr(not(target_os = "linux"), ignore = "it needs Linux")]
     fn no_operation_reaches_a_directory_that_takes_the_place_of_the_pinned_one() {
         let folder = tempfile::tempdir().unwrap();
         let path = |name: &str| folder.path().join(name);

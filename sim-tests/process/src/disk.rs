@@ -151,9 +151,7 @@ fn shut_down(file: &File) -> io::Result<()> {
 
 /// Syncs a whole file system.
 fn sync(directory: &Path) -> io::Result<()> {
-    let file = File::open(directory)?;
-    // SAFETY: a plain system call on an open file.
-    if unsafe { libc::syncfs(file.as_raw_fd()) } == 0 { Ok(()) } else { Err(io::Error::last_os_error()) }
+    crate::linux::sync_file_system(&File::open(directory)?)
 }
 
 fn unmount(directory: &Path) -> Outcome<()> {

@@ -18,6 +18,7 @@ use std::time::{Duration, Instant};
 use tokio::signal::unix::{SignalKind, signal};
 
 pub mod disk;
+pub mod linux;
 pub mod node;
 
 /// Any error ends the run and is printed.

@@ -77,12 +77,7 @@ impl NodeSpec {
         }
         command.args(&self.arguments).stdin(Stdio::null()).stdout(Stdio::null()).stderr(log).env("NO_COLOR", "1");
         // SAFETY: prctl is async-signal-safe and changes only attributes of this process.
-        unsafe {
-            command.pre_exec(|| match libc::prctl(libc::PR_SET_PDEATHSIG, libc::SIGKILL) {
-                0 => Ok(()),
-                _ => Err(io::Error::last_os_error()),
-            });
-        }
+        unsafe { command.pre_exec(crate::linux::die_with_parent) };
         Ok(NodeProcess { child: command.spawn()?, spec: self.clone(), started: Instant::now() })
     }
 }

@@ -154,7 +154,7 @@ mod tests {
         assert_eq!(problems("{\"seed\":1,\"problems\":[]}\n"), Some(Vec::new()));
         assert_eq!(problems("{\"seed\":1"), None);
         assert_eq!(problems(""), None);
-        assert!(cpu_ms(std::process::id()).is_some());
+        assert_eq!(cpu_ms(std::process::id()).is_some(), cfg!(target_os = "linux"));
     }
 
     #[test]

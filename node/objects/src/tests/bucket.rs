@@ -68,6 +68,7 @@ async fn wrong_settings_and_missing_objects_are_not_repeated() {
 }
 
 #[tokio::test]
+#[cfg_attr(not(target_os = "linux"), ignore = "it needs Linux")]
 async fn a_store_that_is_down_counts_as_a_wrong_address_until_it_has_answered() {
     let (server, store) = Server::start(S3Options::default()).await;
     let _port = server.stop();

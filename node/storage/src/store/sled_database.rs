@@ -35,7 +35,15 @@ impl Database {
         #[cfg(all(target_os = "linux", target_env = "gnu"))]
         return super::sled_reads::stop_at_failed_read(&directory.join(LOG), move || recover(&config));
         #[cfg(not(all(target_os = "linux", target_env = "gnu")))]
-        recover(&config)
+        {
+            static WARNING: std::sync::Once = std::sync::Once::new();
+            WARNING.call_once(|| {
+                tracing::warn!(
+                    "on this system, sled can lose data if a read of the disk fails during a start; use --engine redb for data that matter"
+                );
+            });
+            recover(&config)
+        }
     }
 }
 

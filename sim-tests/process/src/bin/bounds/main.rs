@@ -28,7 +28,7 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::Parser;
-use millstream_process_tests::{Outcome, Scratch, node, until_interrupted};
+use millstream_process_tests::{Outcome, Scratch, linux, node, skipped, until_interrupted};
 
 use crate::scaling::Dimension;
 use crate::table::Table;
@@ -101,6 +101,9 @@ impl Cli {
 #[tokio::main]
 async fn main() -> ExitCode {
     let cli = Cli::parse();
+    if let Some(reason) = linux::missing() {
+        return skipped(&reason);
+    }
     match until_interrupted(run(&cli)).await {
         Ok(table) if table.broken().is_empty() => ExitCode::SUCCESS,
         Ok(table) => {

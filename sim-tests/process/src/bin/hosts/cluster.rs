@@ -3,13 +3,12 @@
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::io;
-use std::os::fd::AsRawFd;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use millstream_process_tests::disk::{PowerSwitch, Volume};
 use millstream_process_tests::node::{NodeProcess, NodeSpec, client, leader};
-use millstream_process_tests::{Outcome, wait_for};
+use millstream_process_tests::{Outcome, linux, wait_for};
 
 use crate::clock::Clock;
 use crate::network::{Network, address, launcher};
@@ -182,9 +181,7 @@ impl Cluster {
         let free = free_bytes(&path.with_file_name(""))?;
         let bytes = free.saturating_sub(left).max(1);
         let file = File::create(&path)?;
-        // SAFETY: a plain system call on an open file. It allocates blocks without writing them.
-        if unsafe { libc::fallocate(file.as_raw_fd(), 0, 0, bytes as libc::off_t) } != 0 {
-            let error = io::Error::last_os_error();
+        if let Err(error) = linux::allocate(&file, bytes) {
             // The node writes meanwhile, so the disk may be full before.
             if error.kind() != io::ErrorKind::StorageFull {
                 return Err(error.into());
@@ -299,7 +296,7 @@ fn free_bytes(path: &Path) -> Outcome<u64> {
     let mut found: libc::statvfs = unsafe { std::mem::zeroed() };
     // SAFETY: both pointers are valid during the call.
     match unsafe { libc::statvfs(path.as_ptr(), &raw mut found) } {
-        0 => Ok(found.f_bfree * found.f_frsize),
+        0 => Ok(found.f_bfree as u64 * found.f_frsize),
         _ => Err(io::Error::last_os_error().into()),
     }
 }

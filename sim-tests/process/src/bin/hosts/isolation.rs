@@ -3,10 +3,9 @@
 //! Everything that the program creates, such as interfaces, packet filters and mounted disks, belongs to these
 //! namespaces. The kernel removes it when the last process in them has exited, and the machine is never affected.
 
-use std::io;
 use std::process::Command;
 
-use millstream_process_tests::{Outcome, disk, until_interrupted};
+use millstream_process_tests::{Outcome, disk, linux, until_interrupted};
 
 /// Programs that this one starts, and the Debian package of each.
 const TOOLS: [(&str, &str); 3] = [("ip", "iproute2"), ("nft", "nftables"), ("nsenter", "util-linux")];
@@ -22,7 +21,7 @@ pub(crate) fn missing() -> Option<String> {
         let allowed = run(Command::new("unshare").args(["--net", "--mount", "true"]));
         allowed.err().map(|error| format!("this machine allows no namespaces: {error}"))
     };
-    disk::missing().or_else(tool).or_else(forbidden)
+    linux::missing().or_else(disk::missing).or_else(tool).or_else(forbidden)
 }
 
 fn is_installed(tool: &str) -> bool {
@@ -38,10 +37,7 @@ pub(crate) fn isolated<T>(work: impl Future<Output = Outcome<T>>) -> Outcome<T> 
 /// Moves this process into new namespaces. Must be called before other threads start, since it affects only threads
 /// that the calling one starts later.
 fn enter() -> Outcome<()> {
-    // SAFETY: a plain system call.
-    if unsafe { libc::unshare(libc::CLONE_NEWNET | libc::CLONE_NEWNS) } != 0 {
-        return Err(io::Error::last_os_error().into());
-    }
+    linux::unshare()?;
     run(Command::new("mount").args(["--make-rprivate", "/"]))?;
     // `ip netns` keeps its namespaces in this directory.
     run(Command::new("mount").args(["-t", "tmpfs", "millstream-hosts", "/run"]))
