@@ -58,19 +58,22 @@ impl Node {
 
     /// The servers that can have a proxy, by the prefix of their flags.
     fn servers(&self) -> impl Iterator<Item = (&'static str, Port)> {
-        let Ports { grpc, peer, redis, sentinel, .. } = self.ports;
-        [("", grpc), ("peer-", peer), ("resp-", redis)].into_iter().chain(sentinel.map(|port| ("sentinel-", port)))
+        let Ports { grpc, peer, redis, sentinel, console, .. } = self.ports;
+        let optional = [sentinel.map(|port| ("sentinel-", port)), console.map(|port| ("console-", port))];
+        [("", grpc), ("peer-", peer), ("resp-", redis)].into_iter().chain(optional.into_iter().flatten())
     }
 
-    /// Adds the node's directory and addresses to `command`, and starts it.
-    pub(crate) fn start(&self, mut command: Command) -> io::Result<()> {
+    /// Adds the node's directory and addresses to `command`, and starts it. Clients learn the addresses with `host`, if it is given.
+    pub(crate) fn start(&self, mut command: Command, host: Option<&str>) -> io::Result<()> {
         let mut proxies = JoinSet::new();
         command.arg("--data-dir").arg(&self.data_dir).arg(format!("--http-listen={}", self.ports.metrics));
-        command.args(self.ports.console.map(|address| format!("--console-listen={address}")));
         for (prefix, port) in self.servers() {
-            command
-                .arg(format!("--{prefix}listen={}", port.direct))
-                .arg(format!("--{prefix}advertise={}", port.advertised));
+            command.arg(format!("--{prefix}listen={}", port.direct));
+            match (prefix, host) {
+                ("console-", _) => command.args(host.map(|host| format!("--console-host={host}"))),
+                ("peer-", _) | (_, None) => command.arg(format!("--{prefix}advertise={}", port.advertised)),
+                (_, Some(host)) => command.arg(format!("--{prefix}advertise={host}:{}", port.advertised.port())),
+            };
             if port.direct != port.advertised {
                 proxies.spawn(proxy::serve(self.network.clone(), self.number, port, prefix == "peer-"));
             }
@@ -114,7 +117,7 @@ impl Node {
     /// Whether all ports for clients accept connections.
     pub(crate) async fn listens(&self) -> bool {
         let proxied = self.servers().filter(|(prefix, _)| *prefix != "peer-").map(|(_, port)| port.advertised);
-        let addresses: Vec<SocketAddr> = proxied.chain(self.ports.console).chain([self.ports.metrics]).collect();
+        let addresses: Vec<SocketAddr> = proxied.chain([self.ports.metrics]).collect();
         futures::future::try_join_all(addresses.into_iter().map(TcpStream::connect)).await.is_ok()
     }
 

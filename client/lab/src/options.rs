@@ -18,6 +18,10 @@ pub struct Options {
     pub has_console: bool,
     pub has_archive: bool,
     pub has_proxies: bool,
+    /// The ports for clients are open at all IPv4 addresses of the machine. It needs the proxies.
+    pub listens_on_all: bool,
+    /// The host that the nodes name to clients; `None`: 127.0.0.1.
+    pub advertised_host: Option<String>,
     /// `None`: `millstream-node` beside this program, or in `PATH`.
     pub node_program: Option<PathBuf>,
     /// The connector and the user with which the lab asks the nodes for their status.

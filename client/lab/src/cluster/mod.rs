@@ -86,6 +86,9 @@ impl Cluster {
             directory,
             _reservations: reservations,
         };
+        if cluster.options.listens_on_all {
+            (cluster.options.say)("the ports for clients are open to everyone who reaches this machine or container");
+        }
         // Node 1 forms the cluster as soon as the others answer.
         for node in cluster.nodes.iter().rev() {
             cluster.start_node(node, cluster.directory.is_new)?;
@@ -145,7 +148,7 @@ impl Cluster {
             if self.options.has_archive {
                 command.arg("--archive").arg(archive::location(self.data_dir()));
             }
-            node.start(command).map_err(|error| {
+            node.start(command, self.options.advertised_host.as_deref()).map_err(|error| {
                 Error::Unavailable(format!("cannot start {} as node {number}: {error}", program.display()))
             })?;
         }

@@ -100,7 +100,7 @@ impl Cluster {
                 grpc: grpc.advertised,
                 redis: redis.advertised,
                 sentinel: sentinel.map(|port| port.advertised),
-                console,
+                console: console.map(|port| port.advertised),
                 metrics,
             }
         });

@@ -33,6 +33,8 @@ impl fmt::Display for Host {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum LinkFault {
     Slow(Duration),
+    /// The connection is closed instead of passing data.
+    Reset,
     Cut,
 }
 

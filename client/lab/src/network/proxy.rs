@@ -1,4 +1,5 @@
-//! Passes connections to a node, and delays or holds their data as the links say. It never drops a part of a connection's data.
+//! Passes connections to a node, and delays or holds their data as the links say. It drops data only together with the rest of the
+//! connection.
 
 use std::collections::VecDeque;
 use std::io;
@@ -41,7 +42,7 @@ pub(crate) async fn serve(network: Arc<Network>, number: usize, port: Port, is_f
     loop {
         let listening = async {
             TcpStream::connect(port.direct).await?;
-            TcpListener::bind(port.advertised).await
+            TcpListener::bind(port.listen).await
         };
         let Ok(listener) = listening.await else {
             sleep(RETRY_PAUSE).await;
@@ -141,7 +142,11 @@ impl Direction {
             buffer.clear();
             if let Some((arrival, _)) = delayed.front() {
                 self.until_open().await;
-                let delay = if let Some(LinkFault::Slow(delay)) = self.fault().await { delay } else { Duration::ZERO };
+                let delay = match self.fault().await {
+                    Some(LinkFault::Reset) => return Err(io::ErrorKind::ConnectionReset.into()),
+                    Some(LinkFault::Slow(delay)) => delay,
+                    Some(LinkFault::Cut) | None => Duration::ZERO,
+                };
                 let due = *arrival + delay;
                 if let Some((_, part)) = delayed.pop_front_if(|_| due <= Instant::now()) {
                     if part.is_empty() {

@@ -24,6 +24,10 @@ pub(super) struct Nodes {
     /// Leave the ports of the console free
     #[arg(long)]
     no_console: bool,
+    /// Listen for clients at all IPv4 addresses, as the published ports of a container need. Whoever reaches them can read and delete
+    /// everything [default: only at 127.0.0.1]
+    #[arg(long)]
+    listen_all: bool,
     /// Program of the nodes [default: millstream-node beside this program, or in PATH]
     #[arg(long, value_name = "FILE")]
     node_program: Option<PathBuf>,
@@ -31,7 +35,17 @@ pub(super) struct Nodes {
 
 impl Nodes {
     pub(super) fn is_default(&self) -> bool {
-        matches!(self, Self { nodes: None, base_port: None, redis: false, no_console: false, node_program: None })
+        matches!(
+            self,
+            Self {
+                nodes: None,
+                base_port: None,
+                redis: false,
+                no_console: false,
+                listen_all: false,
+                node_program: None
+            }
+        )
     }
 
     /// A cluster with proxies and an archive, and without a login.
@@ -44,6 +58,8 @@ impl Nodes {
             has_console: !self.no_console,
             has_archive: true,
             has_proxies: true,
+            listens_on_all: self.listen_all,
+            advertised_host: None,
             node_program: self.node_program,
             // The lab names the node in each call, so this endpoint is never used.
             client: ClientOptions::new(["127.0.0.1:1"]),

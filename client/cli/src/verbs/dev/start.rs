@@ -32,8 +32,12 @@ pub(super) struct Start {
     #[arg(long)]
     archive: bool,
     /// Connect directly, for benchmarks. Faults of the network are then refused
-    #[arg(long)]
+    #[arg(long, conflicts_with = "listen_all")]
     no_proxies: bool,
+    /// Name or IPv4 address under which clients reach this machine or container, such as that of a CI service. They learn it for a
+    /// failover [default: 127.0.0.1]
+    #[arg(long, value_name = "HOST", requires = "listen_all", value_parser = host)]
+    advertise: Option<String>,
     /// Run this program with the addresses in its environment, stop the cluster after it, and return its exit code
     #[arg(last = true, value_name = "PROGRAM")]
     program: Vec<OsString>,
@@ -55,6 +59,7 @@ impl Start {
             client,
             has_archive: self.archive,
             has_proxies: !self.no_proxies,
+            advertised_host: self.advertise,
             ..options
         })?;
         let status = signals.or_interrupted(cluster.until_ready()).await??;
@@ -85,6 +90,11 @@ impl Start {
         }
         outcome.and(stopped.map_err(CliError::from))
     }
+}
+
+fn host(text: &str) -> Result<String, String> {
+    let is_host = !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b".-_".contains(&byte));
+    is_host.then(|| text.to_owned()).ok_or_else(|| "expected a name or an IPv4 address, without a port".to_owned())
 }
 
 pub(super) fn print(status: &Status, out: &mut Output) -> std::io::Result<()> {
