@@ -17,14 +17,15 @@ checksum() { { "$program" range orders && "$program" group list orders; } | cksu
 # Appends an entry through the Redis port of node $1, prints the reply, and succeeds if it is an id. Returns 1 for an error of the
 # node, and 2 without a reply.
 append_at() {
-  local addresses connection reply status=2
+  local addresses reply status=2
   IFS=, read -r -a addresses <<<"$MILLSTREAM_REDIS_ADDRESSES"
-  exec {connection}<>"/dev/tcp/${addresses[$1 - 1]/://}" || return 2
-  printf 'XADD greetings * through node-%d\r\n' "$1" >&"$connection"
-  read -r -t 30 -u "$connection" reply || reply="no reply"
-  if [[ $reply == \$* ]]; then read -r -u "$connection" reply && status=0; fi
+  local address=${addresses[$1 - 1]}
+  exec 3<>"/dev/tcp/${address%:*}/${address##*:}" || return 2
+  printf 'XADD greetings * through node-%d\r\n' "$1" >&3
+  read -r -t 30 -u 3 reply || reply="no reply"
+  if [[ $reply == \$* ]]; then read -r -u 3 reply && status=0; fi
   if [[ $reply == -* ]]; then status=1; fi
-  exec {connection}>&-
+  exec 3>&-
   echo "XADD at node $1: ${reply%$'\r'}"
   return "$status"
 }

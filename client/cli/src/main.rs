@@ -149,6 +149,7 @@ enum Verb {
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 fn main() -> ExitCode {
+    millstream_lab::run_if_guard();
     let matches = match help::with_headings(Cli::command()).try_get_matches() {
         Ok(matches) => matches,
         Err(mut error) => {

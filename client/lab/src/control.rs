@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use futures::StreamExt;
 use serde::{Deserialize, Serialize};
+use tempfile::TempDir;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{UnixListener, UnixStream};
 use tokio::time::timeout;
@@ -60,8 +61,8 @@ pub enum Response {
 pub async fn send(data_dir: &Path, request: &Request) -> Result<Response, Error> {
     let shown = data_dir.display();
     let connected = async {
-        let directory = File::open(data_dir)?;
-        UnixStream::connect(socket_path(data_dir, &directory)).await
+        let socket = SocketPath::new(data_dir)?;
+        UnixStream::connect(&socket.path).await
     };
     let mut stream = connected.await.map_err(|error| {
         Error::Unavailable(format!("no cluster of yours is running in {shown}: {error}. Start `millstream dev`, or name its directory with --data-dir or MILLSTREAM_LOCAL_DIR"))
@@ -76,10 +77,26 @@ pub async fn send(data_dir: &Path, request: &Request) -> Result<Response, Error>
     exchange.await.map_err(|error| Error::Unavailable(format!("the cluster in {shown} has not answered: {error}")))?
 }
 
-/// The path of a socket has at most 108 bytes. On Linux, an open directory also has a short name.
-fn socket_path(data_dir: &Path, directory: &File) -> PathBuf {
-    let short = PathBuf::from(format!("/proc/self/fd/{}", directory.as_raw_fd()));
-    if short.exists() { short.join(SOCKET) } else { data_dir.join(SOCKET) }
+/// A path of the socket that is short enough for the system. It is valid while this value lives.
+struct SocketPath {
+    path: PathBuf,
+    _directory: File,
+    _link: Option<TempDir>,
+}
+
+impl SocketPath {
+    fn new(data_dir: &Path) -> io::Result<Self> {
+        let directory = File::open(data_dir)?;
+        // On Linux, an open directory has a short name.
+        let mut short = PathBuf::from(format!("/proc/self/fd/{}", directory.as_raw_fd()));
+        let mut link = None;
+        if !short.exists() {
+            // TMPDIR is long on macOS.
+            short = link.insert(tempfile::tempdir_in("/tmp")?).path().join("data");
+            std::os::unix::fs::symlink(std::path::absolute(data_dir)?, &short)?;
+        }
+        Ok(Self { path: short.join(SOCKET), _directory: directory, _link: link })
+    }
 }
 
 impl Cluster {
@@ -88,8 +105,7 @@ impl Cluster {
     pub async fn serve_during<T>(&self, work: impl Future<Output = T>) -> T {
         let path = self.data_dir().join(SOCKET);
         let _ = fs::remove_file(&path);
-        let listener = File::open(self.data_dir())
-            .and_then(|directory| UnixListener::bind(socket_path(self.data_dir(), &directory)));
+        let listener = SocketPath::new(self.data_dir()).and_then(|socket| UnixListener::bind(&socket.path));
         let result = tokio::select! {
             result = work => result,
             never = self.supervise() => match never {},

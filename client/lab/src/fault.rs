@@ -8,6 +8,9 @@ use serde::{Deserialize, Serialize};
 /// The delay of [`Fault::Slow`] if the user names none.
 pub const DELAY_DEFAULT: &str = "200ms";
 
+/// The description of [`Fault::LoseReplies`].
+pub(crate) const LOST_REPLIES: &str = "lose replies";
+
 /// A fault, or the end of faults. `docs/chaos.md` describes the effects.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Fault {
@@ -23,6 +26,8 @@ pub enum Fault {
         is_one_way: bool,
     },
     Slow(Targets, Duration),
+    /// Requests of clients are applied, and their connections are closed instead of passing the replies.
+    LoseReplies,
     /// `None`: all faults.
     Heal(Option<Targets>),
 }
@@ -81,6 +86,7 @@ impl Fault {
             | Self::Slow(it, _) => [Some(it), None],
             Self::Partition { side, other, .. } => [Some(side), other.as_ref()],
             Self::Heal(it) => [it.as_ref(), None],
+            Self::LoseReplies => [None, None],
         };
         sides.map(|side| side.map_or(&[][..], |targets| &targets.0))
     }

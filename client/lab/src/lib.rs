@@ -21,5 +21,6 @@ pub use cluster::Cluster;
 pub use cluster::status::{NodeSummary, Status};
 pub use error::Error;
 pub use fault::{DELAY_DEFAULT, Fault, Targets, parse_delay};
+pub use guard::run_if_guard;
 pub use options::Options;
 pub use program::{Program, Signals};

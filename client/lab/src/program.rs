@@ -3,6 +3,7 @@
 use std::ffi::OsString;
 use std::io;
 use std::os::unix::process::{CommandExt, ExitStatusExt};
+use std::path::Path;
 use std::process::{ExitStatus, Stdio};
 use std::time::Duration;
 
@@ -20,7 +21,7 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(10);
 pub struct Program {
     child: Child,
     group: u32,
-    _guard: Guard,
+    guard: Guard,
 }
 
 impl Program {
@@ -46,11 +47,22 @@ impl Program {
         let child = Command::from(command).kill_on_drop(true).spawn();
         let child = child.map_err(|error| Error::Usage(format!("cannot start {}: {error}", name.display())))?;
         let group = child.id().ok_or_else(|| io::Error::other("the program has no process id"))?;
-        Ok(Some(Self { child, group, _guard: Guard::of_group(group)? }))
+        Ok(Some(Self { child, group, guard: Guard::of_group(group)? }))
     }
 
     /// Waits for the exit.
     pub async fn wait(&mut self) -> io::Result<ExitStatus> {
+        self.child.wait().await
+    }
+
+    /// Its processes, whose ids stay valid while this value lives.
+    pub(crate) fn group(&self) -> Group {
+        Group { id: self.group as i32, guard: self.guard.id() as i32 }
+    }
+
+    /// Sends SIGKILL to the process group, and waits for the exit.
+    pub(crate) async fn kill(&mut self) -> io::Result<ExitStatus> {
+        guard::signal(-(self.group as i32), libc::SIGKILL);
         self.child.wait().await
     }
 
@@ -74,8 +86,43 @@ impl Program {
     }
 }
 
-/// The number of running processes in a group, including its guard; 0 without Linux's `/proc`.
+/// The process group of a [`Program`].
+#[derive(Clone, Copy)]
+pub(crate) struct Group {
+    id: i32,
+    guard: i32,
+}
+
+/// A process group that is stopped while this value lives.
+pub(crate) struct Stopped(Group);
+
+impl Group {
+    pub(crate) fn stop(self) -> Stopped {
+        guard::signal(-self.id, libc::SIGSTOP);
+        // It must still act if this process is killed.
+        guard::signal(self.guard, libc::SIGCONT);
+        Stopped(self)
+    }
+}
+
+impl Drop for Stopped {
+    fn drop(&mut self) {
+        guard::signal(-self.0.id, libc::SIGCONT);
+    }
+}
+
+/// The number of running processes in a group, including its guard.
 fn members(group: u32) -> usize {
+    // A minimal Linux has no `ps`, and other systems have no `/proc`.
+    if !Path::new("/proc/self/stat").exists() {
+        let listing = std::process::Command::new("ps").args(["-A", "-o", "pgid=", "-o", "stat="]).output();
+        let listing = listing.map(|output| output.stdout).unwrap_or_default();
+        let is_member = |line: &&str| {
+            let mut fields = line.split_whitespace();
+            fields.next() == Some(&group.to_string()) && fields.next().is_some_and(|state| !state.starts_with('Z'))
+        };
+        return String::from_utf8_lossy(&listing).lines().filter(is_member).count();
+    }
     let is_member = |process: &std::fs::DirEntry| {
         let stat = std::fs::read_to_string(process.path().join("stat")).unwrap_or_default();
         // The state, the parent and the group follow the name, which may contain anything.

@@ -68,10 +68,7 @@ impl Faults {
                 }
                 // New connections wait in the proxy. With a full backlog, the system would deliver abandoned requests minutes after the repair.
                 Effect::Frozen(number) => {
-                    let senders = (1..=nodes)
-                        .filter(|other| other != number && cfg!(target_os = "linux"))
-                        .map(Host::Node)
-                        .chain([Host::Clients]);
+                    let senders = (1..=nodes).filter(|other| other != number).map(Host::Node).chain([Host::Clients]);
                     senders.for_each(|sender| links.add((sender, Host::Node(*number)), LinkFault::Cut));
                 }
                 Effect::Down(_) | Effect::ArchiveOutage => {}

@@ -12,8 +12,9 @@ use super::active::{Active, Effect};
 use super::{Cluster, POLL_INTERVAL, is_clean};
 use crate::archive;
 use crate::error::Error;
-use crate::fault::{Fault, Target};
+use crate::fault::{Fault, LOST_REPLIES, Target};
 use crate::network::links::{Host, LinkFault};
+use crate::network::owner;
 
 /// How long a fault that names a role waits for an election.
 const ELECTION_TIMEOUT: Duration = Duration::from_secs(5);
@@ -99,6 +100,11 @@ impl Cluster {
                 begin(&description, hosts.clone(), self.links(&hosts, &all, false, LinkFault::Slow(*delay))?);
                 description
             }
+            Fault::LoseReplies => {
+                let clients: Hosts = [Host::Clients].into();
+                begin(LOST_REPLIES, clients.clone(), self.links(&all, &clients, true, LinkFault::Reset)?);
+                LOST_REPLIES.to_owned()
+            }
             Fault::Heal(_) => {
                 let is_all = hosts.is_empty() || fault.targets()[0] == [Target::All];
                 let active = self.faults.lock().descriptions().join("; ");
@@ -158,8 +164,10 @@ impl Cluster {
             "faults of the network need proxies, and this cluster was started with --no-proxies or by run.sh --release"
         } else if directions.is_empty() {
             "the fault would affect no link, because nothing is on the other side"
-        } else if !cfg!(target_os = "linux") && directions.iter().any(|(a, b)| a.node().and(b.node()).is_some()) {
-            "faults between nodes need Linux"
+        } else if directions.iter().any(|(a, b)| a.node().and(b.node()).is_some())
+            && let Some(missing) = owner::missing()
+        {
+            missing
         } else {
             return Ok(Effect::Links(directions, fault));
         };

@@ -4,6 +4,8 @@
 
 use std::collections::HashMap;
 use std::fs;
+use std::io;
+use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -11,6 +13,8 @@ use tokio::time::{Instant, sleep_until};
 
 /// The shortest time between the end of one search and the next.
 const PAUSE: Duration = Duration::from_millis(10);
+/// Linux lists all connections here. Elsewhere the program `lsof` does, which is a part of macOS.
+const CONNECTIONS: &str = "/proc/net/tcp";
 
 /// The local and the remote port of a connection within 127.0.0.1.
 type Ports = (u16, u16);
@@ -30,7 +34,7 @@ impl Owners {
         Self { pids: Mutex::new(vec![None; nodes]), last: (Instant::now(), Instant::now(), Table::new()).into() }
     }
 
-    /// The position in `pids` of the process with a connection that has existed `since`. `None` without Linux's `/proc`.
+    /// The position in `pids` of the process with a connection that has existed `since`.
     pub(super) async fn find(&self, ports: Ports, mut since: Instant) -> Option<usize> {
         // A search can miss a connection while others end.
         for _ in 0..3 {
@@ -51,7 +55,46 @@ impl Owners {
     }
 }
 
+/// Why this system cannot tell where a connection comes from; `None` if it can.
+pub(crate) fn missing() -> Option<&'static str> {
+    let is_possible = fs::exists(CONNECTIONS).unwrap_or(false) || lsof(&std::process::id().to_string()).is_ok();
+    (!is_possible).then_some("faults between nodes need the program lsof on this system")
+}
+
 fn search(pids: &[Option<u32>]) -> Table {
+    match fs::read_to_string(CONNECTIONS) {
+        Ok(connections) => from_proc(&connections, pids),
+        Err(_) => {
+            let listed: Vec<_> = pids.iter().flatten().map(u32::to_string).collect();
+            from_lsof(&lsof(&listed.join(",")).unwrap_or_default(), pids)
+        }
+    }
+}
+
+/// Lists the TCP sockets of these processes: a line `pPID` for each process, then a line `nLOCAL->REMOTE` for each connection.
+fn lsof(pids: &str) -> io::Result<String> {
+    let arguments = ["-nPw", "-a", "-iTCP", "-Fpn", "-p", pids];
+    // The exit code is 1 if one of the processes has ended, or has no socket.
+    let run = |program| Command::new(program).args(arguments).stdin(Stdio::null()).output();
+    // macOS has it in a directory that a short PATH lacks.
+    let output = run("lsof").or_else(|_| run("/usr/sbin/lsof"))?;
+    Ok(String::from_utf8_lossy(&output.stdout).into_owned())
+}
+
+fn from_lsof(listing: &str, pids: &[Option<u32>]) -> Table {
+    let port = |address: &str| address.strip_prefix("127.0.0.1:")?.parse().ok();
+    let (mut table, mut owner) = (Table::new(), None);
+    for line in listing.lines() {
+        if let Some(pid) = line.strip_prefix('p').and_then(|pid| pid.parse().ok()) {
+            owner = pids.iter().position(|known| *known == Some(pid));
+        } else if let Some((local, remote)) = line.strip_prefix('n').and_then(|name| name.split_once("->")) {
+            table.extend(port(local).zip(port(remote)).map(|ports| (ports, owner)));
+        }
+    }
+    table
+}
+
+fn from_proc(connections: &str, pids: &[Option<u32>]) -> Table {
     let mut by_inode = HashMap::new();
     for (position, pid) in pids.iter().enumerate().filter_map(|(position, pid)| Some((position, (*pid)?))) {
         let files = fs::read_dir(format!("/proc/{pid}/fd")).into_iter().flatten().flatten();
@@ -66,5 +109,18 @@ fn search(pids: &[Option<u32>]) -> Table {
         let mut columns = line.split_ascii_whitespace().skip(1);
         Some(((port(columns.next()?)?, port(columns.next()?)?), by_inode.get(columns.nth(6)?).copied()))
     };
-    fs::read_to_string("/proc/net/tcp").unwrap_or_default().lines().filter_map(connection).collect()
+    connections.lines().filter_map(connection).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn lsof_names_the_owner_of_each_connection() {
+        let listing = "p41\nf9\nn127.0.0.1:7421\nf12\nn127.0.0.1:50001->127.0.0.1:7431\n\
+                       p43\nf9\nn*:7441\nf10\nn10.0.0.2:50002->10.0.0.3:443\nf11\nn127.0.0.1:50003->127.0.0.1:7421\n";
+        let expected = Table::from([((50001, 7431), Some(0)), ((50003, 7421), Some(2))]);
+        assert_eq!(from_lsof(listing, &[Some(41), None, Some(43)]), expected);
+    }
 }
