@@ -236,6 +236,7 @@ impl Driver<'_> {
             None => "was still running, and was stopped".to_owned(),
         };
         Ok(Some(timeline::Program {
+            checks: Vec::new(),
             command: quoted(&run.program),
             ending: format!("{how} after {:.1} s", (end_ms - start_ms) as f64 / 1e3),
             has_failed: exit.is_some_and(|status| !status.success()),

@@ -2,6 +2,7 @@
 //! or as text. All times are milliseconds since the start of the run.
 
 mod chart;
+mod findings;
 mod model;
 mod operations;
 mod page;
@@ -13,6 +14,7 @@ mod traffic;
 mod verdict;
 mod words;
 
+pub use findings::{Case, Finding, Judgement, ProgramCheck};
 pub use model::{
     CheckResult, Failure, Fault, FaultKind, GroupActivity, Lane, NodeState, Period, Program, StreamActivity, Timeline,
 };

@@ -6,6 +6,8 @@ use millstream_workload::checks::{Check, Evidence, Violation, counted};
 use millstream_workload::history::Call;
 use serde::Serialize;
 
+use crate::ProgramCheck;
+
 /// What happened in a run.
 #[derive(Debug, Clone, Default)]
 pub struct Timeline {
@@ -93,6 +95,7 @@ pub enum FaultKind {
 /// A check that has run.
 #[derive(Debug, Clone, Serialize)]
 pub struct CheckResult {
+    /// It never changes, because programs read it. People get the [title](Self::title).
     pub name: String,
     /// What the check has examined, for example "1,204 acknowledged entries".
     pub counted: String,
@@ -100,7 +103,25 @@ pub struct CheckResult {
     pub failure: Option<Failure>,
 }
 
+/// The names that make sense only to those who know the checks, each with its title.
+const TITLES: [(Check, &str); 9] = [
+    (Check::AcknowledgedAppendsStay, "no acknowledged append is lost"),
+    (Check::NothingIsInvented, "no entry is duplicated or made up"),
+    (Check::ErrorsTellTheTruth, "a refused append is not stored"),
+    (Check::ReadsFollowTheOrder, "reads see all earlier writes"),
+    (Check::BatchesAreWhole, "a batch is stored whole or not at all"),
+    (Check::ClaimsWait, "claims respect the idle time"),
+    (Check::AcknowledgedEntriesRest, "no delivery after an acknowledgement"),
+    (Check::DeliveriesAreComplete, "every entry is delivered"),
+    (Check::EndingsAgree, "all data survives a kill of all nodes"),
+];
+
 impl CheckResult {
+    /// What the check demands, in the words of a user.
+    pub fn title(&self) -> &str {
+        TITLES.iter().find(|(check, _)| check.name() == self.name).map_or(&self.name, |(_, title)| title)
+    }
+
     /// The result of a check of the clients' history. `violations` are those of all checks.
     pub fn of(check: Check, evidence: &Evidence, violations: &[Violation]) -> Self {
         let failure = violations.iter().find(|violation| violation.property == check).cloned();
@@ -130,7 +151,10 @@ pub struct Program {
     pub command: String,
     /// For example "exited with code 3 after 4.2 s".
     pub ending: String,
+    /// Whether it has ended with an error.
     pub has_failed: bool,
+    /// The checks that the user has asked for.
+    pub checks: Vec<ProgramCheck>,
     pub streams: Vec<StreamActivity>,
     pub groups: Vec<GroupActivity>,
 }
@@ -140,7 +164,8 @@ pub struct Program {
 pub struct StreamActivity {
     pub stream: String,
     pub appended: u64,
-    /// Periods of at least a second without an append, after the first one and while the program ran.
+    /// Periods of at least a second without an append, after the first one and while the program ran. Empty if the stream was mostly quiet
+    /// even without faults.
     pub pauses: Vec<Period>,
 }
 

@@ -18,7 +18,7 @@ const OPEN_ROWS: usize = 10;
 #[template(path = "page.html")]
 struct Page<'a> {
     run: &'a Timeline,
-    verdict: Verdict,
+    verdicts: Vec<(&'static str, Verdict)>,
     /// Values with their names.
     figures: [(String, &'static str); 7],
     chart: Chart,
@@ -51,7 +51,7 @@ pub(crate) fn render(run: &Timeline) -> String {
         (traffic.latency(50), "median latency"),
         (traffic.latency(99), "99th percentile"),
     ];
-    Page { run, verdict: run.verdict(), figures, chart: Chart::of(run), tables: tables(run) }.to_string()
+    Page { run, verdicts: run.verdicts(), figures, chart: Chart::of(run), tables: tables(run) }.to_string()
 }
 
 fn tables(run: &Timeline) -> Vec<Table> {

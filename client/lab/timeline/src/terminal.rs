@@ -14,9 +14,10 @@ const COLUMNS: u64 = 68;
 /// Of more checks than these, only the failed ones are listed.
 const CHECKS_MAX: usize = 16;
 const OPERATIONS_MAX: usize = 3;
+const CASES_MAX: usize = 3;
 
 pub(crate) fn render(timeline: &Timeline) -> String {
-    let (traffic, verdict) = (Traffic::total(&timeline.calls), timeline.verdict());
+    let traffic = Traffic::total(&timeline.calls);
     let mut lines = vec![format!("{} ({})", clip(&timeline.title, 100), length(timeline.duration_ms))];
     lines.extend(lanes(timeline));
     lines.push(format!(
@@ -27,7 +28,6 @@ pub(crate) fn render(timeline: &Timeline) -> String {
         traffic.latency(50),
         traffic.latency(100),
     ));
-    lines.extend(timeline.program.iter().flat_map(program));
     lines.extend(checks(timeline));
     if let Some((_, failure)) = timeline.failures().first() {
         lines.push(format!("First violation: {}", clip(&failure.problem, 400)));
@@ -41,7 +41,8 @@ pub(crate) fn render(timeline: &Timeline) -> String {
             )
         }));
     }
-    lines.push(format!("{}: {}", verdict.word, verdict.reason));
+    lines.extend(timeline.program.iter().flat_map(program));
+    lines.extend(timeline.verdicts().iter().map(|(subject, it)| format!("{subject}: {}: {}", it.word, it.reason)));
     lines.iter().flat_map(|line| [line.trim_end(), "\n"]).collect()
 }
 
@@ -89,7 +90,18 @@ fn program(program: &Program) -> Vec<String> {
             pauses(&group_pauses),
         ));
     }
+    for check in &program.checks {
+        lines.push(check_line(check.result.look().0, &check.name, &check.counted));
+        let Some(finding) = &check.finding else { continue };
+        let cases = finding.cases.iter().take(CASES_MAX).map(|case| format!("  {}", case.line()));
+        let texts = [clip(&finding.problem, 400)].into_iter().chain(cases).chain([clip(&finding.advice, 400)]);
+        lines.extend(texts.map(|text| format!("{:6} {text}", "")));
+    }
     lines
+}
+
+fn check_line(word: &str, name: &str, counted: &str) -> String {
+    format!("{word:6} {:38} {}", clip(name, 80), clip(counted, 200))
 }
 
 fn checks(timeline: &Timeline) -> Vec<String> {
@@ -97,7 +109,7 @@ fn checks(timeline: &Timeline) -> Vec<String> {
     let mut lines = Vec::new();
     for check in listed {
         let word = if check.failure.is_some() { "FAILED" } else { "ok" };
-        lines.push(format!("{word:6} {:34} {}", clip(&check.name, 80), clip(&check.counted, 80)));
+        lines.push(check_line(word, check.title(), &check.counted));
     }
     if lines.len() < timeline.checks.len() {
         lines.push(format!("{:6} {}", "ok", plural(timeline.checks.len() - lines.len(), "check")));

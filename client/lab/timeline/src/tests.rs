@@ -54,6 +54,7 @@ fn run(name: &str, duration_ms: u64, streams: usize) -> Timeline {
             command: name(),
             ending: name(),
             has_failed: false,
+            checks: Vec::new(),
             streams: vec![stream; streams],
             groups: vec![group; streams],
         }),
@@ -61,22 +62,48 @@ fn run(name: &str, duration_ms: u64, streams: usize) -> Timeline {
     }
 }
 
+/// A failed check of the program, in which everything has this name.
+fn mistake(name: &str) -> ProgramCheck {
+    let name = || name.to_owned();
+    let period = Period { start_ms: 2_000, end_ms: 3_000 };
+    let case = Case { subject: name(), entries: vec![name()], period, fault: Some(name()) };
+    ProgramCheck::judged(name(), name(), Some(Finding { problem: name(), advice: name(), cases: vec![case] }))
+}
+
 #[test]
-fn the_verdict_depends_on_the_checks_and_the_program() {
+fn the_cluster_and_the_program_have_their_own_verdicts() {
+    use Judgement::{Failed, NotJudged, Passed};
+
     let mut run = run("exited", 10_000, 1);
-    assert!(run.text().ends_with("PASSED: 1 check found no violation under 2 faults\n"));
-    for part in ["<strong>PASSED", "leader, term 2", "1 pause of 2.4 s"] {
+    assert!(
+        run.text().contains("The cluster: PASSED: 1 check found no violation under 2 faults\nYour program: NOT JUDGED")
+    );
+    for part in ["<strong>PASSED", "<strong>NOT JUDGED", "leader, term 2", "1 pause of 2.4 s"] {
         assert!(run.html().contains(part), "{part}");
     }
+    for (check, expected) in [
+        (ProgramCheck::judged("--must-exit".into(), String::new(), None), Passed),
+        (ProgramCheck::not_judged("--unique s".into(), "no entries".into()), NotJudged),
+        (mistake("twice"), Failed),
+    ] {
+        run.program.as_mut().expect("a program").checks.push(check);
+        assert_eq!(run.judgements(), (Passed, Some(expected)));
+    }
+    assert!(run.text().contains("twice (twice) at 2.000 s; fault: twice"));
+    let chart = Chart::of(&run);
+    let marks = &chart.rows.iter().find(|row| row.name == "twice").expect("the row of the finding").bars;
+    assert_eq!((marks[0].x, marks[0].width), (200, 100));
     run.refused_step = Some("the step at 2.0 s".into());
-    assert!(run.text().ends_with("INCOMPLETE: 1 check found no violation, but the run skipped the step at 2.0 s\n"));
+    assert!(run.text().contains("INCOMPLETE: 1 check found no violation, but the run skipped the step at 2.0 s\n"));
+    run.checks[0].failure = Some(Failure { problem: "lost".into(), at_ms: None, calls: vec![] });
+    assert_eq!(run.judgements(), (Failed, Some(NotJudged)));
     run.program.as_mut().expect("a program").has_failed = true;
-    assert!(run.text().ends_with("FAILED: the cluster passed 1 check, but the program exited\n"));
+    assert!(run.text().ends_with("Your program: FAILED: it exited\n"));
 }
 
 #[test]
 fn an_empty_run_has_not_passed() {
-    assert!(Timeline::default().html().contains("<strong>NOT CHECKED"));
+    assert!(Timeline::default().html().contains("<strong>NOT JUDGED"));
     assert!(Timeline::default().text().ends_with("no check has run\n"));
 }
 
@@ -116,6 +143,7 @@ fn names_stay_text() {
     let action = Action::Describe { stream: name.into() };
     run.calls[0] = Call { client: name.into(), ..call(0, 1, action, Outcome::Unknown(name.into())) };
     run.checks[0].failure = Some(Failure { problem: name.into(), at_ms: None, calls: vec![0] });
+    run.program.as_mut().expect("a program").checks.push(mistake(name));
     assert!(!run.html().contains("<i>"));
     for report in [run.html(), run.text()] {
         assert!(
@@ -131,7 +159,7 @@ fn a_large_run_has_a_small_report() {
     (group.stream, group.pending) = ("stuck".into(), 1);
     run.checks = vec![run.checks[0].clone(); 60];
     assert!(run.html().len() < 500_000);
-    assert!(run.text().lines().count() <= 25);
+    assert!(run.text().lines().count() <= 26);
     let chart = Chart::of(&run);
     assert!(chart.height < 900);
     assert!(chart.rows.iter().any(|row| row.name.starts_with("stuck")));

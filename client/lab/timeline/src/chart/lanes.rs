@@ -83,11 +83,19 @@ impl Chart {
         let groups =
             program.ranked_groups().into_iter().take(ROWS_MAX).map(|it| (it.name(), "no-progress", &it.pauses));
         let rows: Vec<_> = streams.chain(groups).collect();
-        if !rows.is_empty() {
-            self.add_heading(
-                "Your program",
-                [("no-appends", "pause in appends"), ("no-progress", "pause of a group that had work")],
-            );
+        let findings: Vec<_> =
+            program.checks.iter().filter_map(|check| Some((&check.name, check.finding.as_ref()?))).collect();
+        if !rows.is_empty() || !findings.is_empty() {
+            let pauses = [("no-appends", "pause in appends"), ("no-progress", "pause of a group that had work")];
+            let mistake = (!findings.is_empty()).then_some(("involved", "mistake"));
+            self.add_heading("Your program", mistake.into_iter().chain(pauses));
+        }
+        for (name, finding) in findings {
+            let bars = finding.cases.iter().map(|case| {
+                let bar = self.bar("involved", case.period.start_ms, case.period.end_ms, &case.subject);
+                Bar { width: bar.width.max(6), ..bar }
+            });
+            self.add(name, track(bars.collect()));
         }
         for (name, class, pauses) in rows {
             let bars = pauses
