@@ -247,7 +247,8 @@ def chaos(cli: Recorder) -> None:
     millstream = shlex.quote(str(cli.programs.build / "millstream"))
     (cli.programs.folder / "scenario.toml").write_text('step = [{at = "30m", do = "heal"}]')
     (cli.programs.folder / "program.sh").write_text(
-        f"{millstream} append orders item=book; {millstream} group create orders billing 0\n"
+        f"for n in 1 2 3 4 5 6 7 8; do {millstream} append orders item=$n; sleep 0.3; done\n"
+        f"{millstream} group create orders billing 0\n"
         'kill -ALRM "$(cat "$MILLSTREAM_LOCAL_DIR/3.pid")"; sleep 2\n'
     )
     paths = (".checks[].failure", ".program.streams[].pauses[]", ".program.groups[].pauses[]")

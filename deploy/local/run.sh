@@ -92,8 +92,8 @@ if $demo; then
     ! "$millstream" dev status "--data-dir=$CLUSTER_DIR" &>/dev/null; then rm -rf "$default_dir"; fi
   mkdir -p -- "$CLUSTER_DIR"
   # The scenario is empty, because the demo injects its own faults.
-  exec "$millstream" dev chaos "${options[@]}" --seed 1 --scenario /dev/null --for 10m "--report=$CLUSTER_DIR/timeline.html" \
-    -- timeout --kill-after=5 480 "$CLUSTER_ROOT/deploy/local/demo.sh" "$millstream" "$pipeline"
+  exec "$millstream" dev chaos "${options[@]}" --seed 1 --scenario /dev/null --for 8m --must-exit "--report=$CLUSTER_DIR/timeline.html" \
+    -- "$CLUSTER_ROOT/deploy/local/demo.sh" "$millstream" "$pipeline"
 fi
 if [[ $CLUSTER_PROFILE == release ]]; then options+=(--no-proxies); fi
 if $traffic; then

@@ -27,7 +27,8 @@ class Chaos(Case):
         report = self.report(done, 0)
         self.assertGreater(len(report["faults"]), 0)
         self.assertIn("was stopped", report["program"]["ending"])
-        self.assertIn("acknowledged appends stay", (self.folder / "timeline.html").read_text())
+        self.assertEqual(report["verdicts"], {"cluster": "passed", "program": "not_judged"})
+        self.assertIn("no acknowledged append is lost", (self.folder / "timeline.html").read_text())
 
     def test_a_wrapped_program_gets_time_to_stop_and_its_verdict_counts(self):
         worker = "(trap 'sleep 1; touch stopped; exit' TERM; while true; do sleep 1; done) &"

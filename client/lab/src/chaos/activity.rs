@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use millstream_timeline::{GroupActivity, Period, StreamActivity};
+use millstream_timeline::{Fault, GroupActivity, Period, StreamActivity};
 use millstream_workload::history::GroupName;
 
 use super::metrics::Sample;
@@ -10,10 +10,16 @@ use super::metrics::Sample;
 /// The names of the lab's own streams begin with this.
 pub(super) const PREFIX: &str = "millstream-chaos:";
 const PAUSE_MIN_MS: u64 = 1_000;
+/// The cluster serves while the lab's own clients append at least this often.
+const SERVING_GAP_MS: u64 = 1_500;
+/// A stream that has grown in fewer samples has no usual rate.
+const GROWTHS_MIN: u32 = 5;
+/// A pause up to this long after a fault still belongs to that fault.
+const RECOVERY_MS: u64 = 1_000;
 /// A node has metrics for this number of groups.
 const GROUPS_MAX: usize = 1_000;
 
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(super) struct Activity {
     /// The sample with the greatest applied index.
     newest: Sample,
@@ -21,12 +27,17 @@ pub(super) struct Activity {
     groups: BTreeMap<GroupName, Progress>,
     /// By group, and by the process id of the node.
     redeliveries: BTreeMap<GroupName, BTreeMap<u32, Counter>>,
+    /// The deliveries of each group, which are expected while it has a lag.
+    deliveries: BTreeMap<GroupName, Progress>,
+    /// The progress of any stream or group of the program.
+    program: Progress,
+    serving: Vec<Period>,
     has_deletions: bool,
     had_own_groups: bool,
 }
 
 /// The sum of a counter that starts again when its stream is deleted.
-#[derive(Default)]
+#[derive(Clone, Default)]
 struct Counter {
     last: u64,
     sum: u64,
@@ -41,9 +52,13 @@ impl Counter {
     }
 }
 
-#[derive(Default)]
+#[derive(Clone, Default)]
 struct Progress {
     counter: Counter,
+    /// The time of a stream's first append.
+    first_ms: Option<u64>,
+    /// The samples in which a stream has grown.
+    growths: u32,
     /// Since when progress is expected.
     since_ms: Option<u64>,
     pauses: Vec<Period>,
@@ -55,13 +70,84 @@ impl Progress {
         self.pauses.extend(start.map(|start_ms| Period { start_ms, end_ms }));
     }
 
-    fn pauses_until(mut self, end_ms: u64) -> Vec<Period> {
-        self.end_pause(end_ms);
-        self.pauses
+    fn advance(&mut self, now_ms: u64) {
+        self.end_pause(now_ms);
+        self.since_ms = Some(now_ms);
+    }
+
+    /// Notes a count that must grow while there is work. Returns whether it has grown.
+    fn work(&mut self, now_ms: u64, count: u64, has_work: bool) -> bool {
+        let has_grown = self.counter.update(self.counter.last.max(count));
+        if has_grown || !has_work {
+            self.end_pause(now_ms);
+        }
+        self.since_ms = self.since_ms.or(has_work.then_some(now_ms));
+        has_grown
+    }
+
+    /// Whether a stream is quiet by nature, like one of dead letters: between its first and its last append, it paused for most of the
+    /// time without faults.
+    fn is_quiet(&self, faults: &[Fault]) -> bool {
+        let used =
+            Period { start_ms: self.first_ms.unwrap_or(0), end_ms: self.since_ms.or(self.first_ms).unwrap_or(0) };
+        let paused_ms: u64 = self.pauses.iter().map(|pause| calm_ms(*pause, faults)).sum();
+        self.growths < GROWTHS_MIN || calm_ms(used, faults) * 3 / 4 < paused_ms
+    }
+
+    fn pauses_until(&self, end_ms: u64) -> Vec<Period> {
+        let last = self.since_ms.filter(|start_ms| start_ms + PAUSE_MIN_MS <= end_ms);
+        self.pauses.iter().copied().chain(last.map(|start_ms| Period { start_ms, end_ms })).collect()
     }
 }
 
+fn overlap(a: Period, b: Period) -> Option<Period> {
+    let (start_ms, end_ms) = (a.start_ms.max(b.start_ms), a.end_ms.min(b.end_ms));
+    (start_ms < end_ms).then_some(Period { start_ms, end_ms })
+}
+
+/// The length of the parts of a period without faults. `faults` are sorted by their starts.
+fn calm_ms(period: Period, faults: &[Fault]) -> u64 {
+    let (mut calm_ms, mut from_ms) = (0, period.start_ms);
+    for fault in faults.iter().take_while(|fault| fault.start_ms < period.end_ms) {
+        calm_ms += fault.start_ms.saturating_sub(from_ms);
+        from_ms = from_ms.max(fault.end_ms.saturating_add(RECOVERY_MS));
+    }
+    calm_ms + period.end_ms.saturating_sub(from_ms)
+}
+
 impl Activity {
+    /// Notes the start of the program.
+    pub(super) fn begin(&mut self, now_ms: u64) {
+        self.program.since_ms = Some(now_ms);
+    }
+
+    /// Whether the program has appended or finished an entry after this time.
+    pub(super) fn has_progress_after(&self, ms: u64) -> bool {
+        self.program.since_ms.is_some_and(|since_ms| ms < since_ms)
+    }
+
+    /// The groups of the program that exist.
+    pub(super) fn groups(&self) -> impl Iterator<Item = &GroupName> {
+        self.newest.groups.keys().filter(|(stream, _)| !stream.starts_with(PREFIX))
+    }
+
+    /// The periods up to `end_ms` in which the cluster served, and in which the program did nothing (`None`), or one of its groups
+    /// did not read its new entries. The time that it needs after one of its `starts` does not count.
+    pub(super) fn standstills(&self, starts: &[u64], end_ms: u64) -> Vec<(Option<GroupName>, Period)> {
+        let groups = self.deliveries.iter().filter(|(name, _)| !name.0.starts_with(PREFIX));
+        let all = [(None, &self.program)].into_iter().chain(groups.map(|(name, it)| (Some(name), it)));
+        let mut standstills = Vec::new();
+        for (name, progress) in all {
+            let is_start =
+                |it: &Period| it.end_ms < end_ms && starts.iter().any(|ms| (it.start_ms..it.end_ms).contains(ms));
+            for pause in progress.pauses_until(end_ms).into_iter().filter(|pause| !is_start(pause)) {
+                let served = self.serving.iter().filter_map(|serving| overlap(*serving, pause));
+                standstills.extend(served.map(|period| (name.cloned(), period)));
+            }
+        }
+        standstills
+    }
+
     pub(super) fn add(&mut self, now_ms: u64, pid: u32, sample: Sample) {
         self.has_deletions |= sample.has_deletions;
         for (name, group) in &sample.groups {
@@ -76,26 +162,35 @@ impl Activity {
             let is_new_stream = *appended < stream.counter.last / 2 || !self.newest.appended.contains_key(name);
             if is_new_stream {
                 stream.counter.last = 0;
-                self.groups.iter_mut().filter(|(it, _)| it.0 == *name).for_each(|(_, group)| group.counter.last = 0);
+                let groups = self.groups.iter_mut().chain(&mut self.deliveries);
+                groups.filter(|(it, _)| it.0 == *name).for_each(|(_, group)| group.counter.last = 0);
             }
             if stream.counter.update(stream.counter.last.max(*appended)) {
-                stream.end_pause(now_ms);
-                stream.since_ms = Some(now_ms);
+                stream.advance(now_ms);
+                stream.first_ms.get_or_insert(now_ms);
+                stream.growths += 1;
+                match self.serving.last_mut() {
+                    _ if !name.starts_with(PREFIX) => self.program.advance(now_ms),
+                    Some(last) if now_ms <= last.end_ms + SERVING_GAP_MS => last.end_ms = now_ms,
+                    _ => self.serving.push(Period { start_ms: now_ms, end_ms: now_ms }),
+                }
             }
         }
         for (name, figures) in &sample.groups {
-            let (group, work) =
-                (self.groups.entry(name.clone()).or_default(), figures.lag.saturating_add(figures.pending));
-            let finished = sample.appended.get(&name.0).map_or(0, |appended| appended.saturating_sub(work));
-            if group.counter.update(group.counter.last.max(finished)) || work == 0 {
-                group.end_pause(now_ms);
+            let delivered = sample.appended.get(&name.0).map_or(0, |appended| appended.saturating_sub(figures.lag));
+            self.deliveries.entry(name.clone()).or_default().work(now_ms, delivered, 0 < figures.lag);
+            let (finished, has_work) =
+                (delivered.saturating_sub(figures.pending), 0 < figures.lag || 0 < figures.pending);
+            if self.groups.entry(name.clone()).or_default().work(now_ms, finished, has_work)
+                && !name.0.starts_with(PREFIX)
+            {
+                self.program.advance(now_ms);
             }
-            group.since_ms = group.since_ms.or((0 < work).then_some(now_ms));
         }
         let deleted_streams =
             self.streams.iter_mut().filter(|(name, _)| !sample.appended.contains_key(*name)).map(|(_, it)| it);
-        let deleted_groups =
-            self.groups.iter_mut().filter(|(name, _)| !sample.groups.contains_key(*name)).map(|(_, it)| it);
+        let groups = self.groups.iter_mut().chain(&mut self.deliveries);
+        let deleted_groups = groups.filter(|(name, _)| !sample.groups.contains_key(*name)).map(|(_, it)| it);
         deleted_streams.chain(deleted_groups).for_each(|progress| progress.since_ms = None);
         self.newest = sample;
         self.had_own_groups |= self.has_own_groups();
@@ -122,13 +217,12 @@ impl Activity {
         }
     }
 
-    /// The streams and groups of a program that has ended at `end_ms`.
-    pub(super) fn summary(self, end_ms: u64) -> (Vec<StreamActivity>, Vec<GroupActivity>) {
+    /// The streams and groups of a program that has ended at `end_ms`. `faults` are sorted by their starts.
+    pub(super) fn summary(self, end_ms: u64, faults: &[Fault]) -> (Vec<StreamActivity>, Vec<GroupActivity>) {
         let streams = self.streams.into_iter().filter(|(name, _)| !name.starts_with(PREFIX));
-        let streams = streams.map(|(stream, it)| StreamActivity {
-            stream,
-            appended: it.counter.sum,
-            pauses: it.pauses_until(end_ms),
+        let streams = streams.map(|(stream, it)| {
+            let pauses = if it.is_quiet(faults) { Vec::new() } else { it.pauses_until(end_ms) };
+            StreamActivity { stream, appended: it.counter.sum, pauses }
         });
         let groups = self.groups.into_iter().filter(|(name, _)| !name.0.starts_with(PREFIX)).map(|(name, progress)| {
             let figures = self.newest.groups.get(&name).copied().unwrap_or_default();
@@ -154,6 +248,52 @@ mod tests {
     use super::*;
     use crate::chaos::metrics::GroupSample;
 
+    fn fault(start_ms: u64, end_ms: u64) -> Fault {
+        let kind = millstream_timeline::FaultKind::Process;
+        Fault { start_ms, end_ms, kind, description: String::new(), nodes: Vec::new() }
+    }
+
+    type Appends = (&'static str, fn(u64) -> bool);
+
+    /// A run of 20 s, in which each stream gets an entry every 500 ms at which its function is true.
+    fn run(streams: &[Appends]) -> Activity {
+        let (mut activity, mut sample) = (Activity::default(), Sample::default());
+        activity.begin(0);
+        for now_ms in (0..=20_000).step_by(500) {
+            for (name, _) in streams.iter().filter(|(_, appends)| appends(now_ms)) {
+                *sample.appended.entry((*name).to_owned()).or_default() += 1;
+            }
+            activity.add(now_ms, 1, sample.clone());
+        }
+        activity
+    }
+
+    #[test]
+    fn a_stream_that_is_quiet_without_faults_has_no_pauses() {
+        let activity = run(&[("dead", |ms| ms % 3_000 == 0), ("orders", |ms| !(5_001..9_000).contains(&ms))]);
+        let (streams, _) = activity.summary(20_000, &[fault(5_000, 8_500)]);
+        assert_eq!(
+            (&streams[0].pauses[..], &streams[1].pauses[..]),
+            (&[][..], &[Period { start_ms: 5_000, end_ms: 9_000 }][..])
+        );
+    }
+
+    #[test]
+    fn a_producer_that_stops_for_good_has_paused() {
+        let (streams, _) = run(&[("orders", |ms| ms <= 2_000)]).summary(20_000, &[fault(2_000, 3_000)]);
+        assert_eq!(streams[0].pauses, [Period { start_ms: 2_000, end_ms: 20_000 }]);
+    }
+
+    #[test]
+    fn a_program_stands_still_only_while_the_cluster_serves() {
+        let activity = run(&[
+            ("millstream-chaos:0", |ms| !(5_001..9_000).contains(&ms)),
+            ("orders", |ms| !(5_001..15_000).contains(&ms)),
+        ]);
+        assert_eq!(activity.standstills(&[0], 20_000), [(None, Period { start_ms: 9_000, end_ms: 15_000 })]);
+        assert_eq!(activity.standstills(&[0, 5_100], 20_000), []);
+    }
+
     #[test]
     fn an_idle_group_has_no_pause_and_a_node_that_is_behind_only_adds_its_redeliveries() {
         let mut activity = Activity::default();
@@ -168,9 +308,9 @@ mod tests {
                 Sample { applied_index, appended: [("s".into(), appended)].into(), groups, ..Sample::default() },
             );
         }
-        let (streams, groups) = activity.summary(5_000);
+        let (streams, groups) = activity.summary(5_000, &[]);
         let period = |start_ms, end_ms| Period { start_ms, end_ms };
-        assert_eq!((streams[0].appended, &streams[0].pauses[..]), (9, &[period(0, 3_000), period(3_000, 5_000)][..]));
+        assert_eq!((streams[0].appended, &streams[0].pauses[..]), (9, &[][..]));
         assert_eq!(
             (groups[0].pending, groups[0].repeated_deliveries, &groups[0].pauses[..]),
             (1, 7, &[period(3_000, 4_500)][..])

@@ -1,12 +1,15 @@
 //! Runs the user's program and a checked workload under faults.
 
 mod activity;
+mod expectations;
+mod judge;
+mod killer;
 mod metrics;
 mod observer;
 mod scenario;
 mod verify;
 
-use std::cell::{OnceCell, RefCell};
+use std::cell::{Cell, OnceCell, RefCell};
 use std::ffi::OsString;
 use std::os::unix::process::ExitStatusExt;
 use std::path::PathBuf;
@@ -14,12 +17,18 @@ use std::process::{ExitStatus, Stdio};
 use std::time::Duration;
 
 use futures::future::join_all;
+use millstream_client::{Client, ClientOptions};
+pub use millstream_timeline::Judgement;
 use millstream_timeline::{self as timeline, Timeline};
 use millstream_workload::clients::Workload;
+use millstream_workload::entropy::Rng;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until, timeout};
 
 use self::activity::PREFIX;
+pub use self::expectations::{Expectations, Results, Values};
+use self::judge::{Judge, Ledger};
+use self::killer::Killer;
 use self::observer::Observer;
 use self::scenario::Step;
 pub use self::scenario::parse_time;
@@ -33,6 +42,10 @@ use crate::program::Program;
 const DURATION_DEFAULT: Duration = Duration::from_secs(60);
 /// The time after the last step of a scenario.
 const SCENARIO_TAIL: Duration = Duration::from_secs(2);
+/// The program is not killed during the last third of the faults, up to this time, so that the leases of its entries can end.
+const KILL_FREE_MAX: Duration = Duration::from_secs(20);
+/// The time without kills before the long outage, and the least time before it.
+const OUTAGE_LEAD: Duration = Duration::from_secs(2);
 /// Variables with these beginnings after `MILLSTREAM_` belong to a real cluster, or would lock the lab's clients out.
 const REMOVED_VARIABLES: [&str; 12] = [
     "TLS_",
@@ -61,6 +74,7 @@ pub struct Run {
     pub program: Vec<OsString>,
     /// For how long the program may still run after the repair.
     pub grace: Duration,
+    pub expectations: Expectations,
     /// The standard output of the program goes to standard error.
     pub redirects_output: bool,
 }
@@ -101,13 +115,15 @@ pub async fn run(mut options: Options, run: &Run) -> Result<Report, Error> {
         duration,
         skipped: RefCell::default(),
         first_refusal: OnceCell::new(),
+        kills: RefCell::default(),
+        repaired_ms: Cell::new(0),
     };
     let ended = tokio::select! {
         result = cluster.serve_during(async {
             let program = driver.work(run, &workload).await?;
             driver.observer.begin_phase("checks", "everything is read, all nodes are killed, and everything is read again");
             // The final kill is a part of the checks, so a run without faults says so.
-            let faults = cluster.faults.lock().record.clone();
+            let faults = driver.faults();
             Ok::<_, Error>((program, faults, verify::collect(&cluster, &workload).await))
         }) => result,
         Err(error) = workload.clone().run() => return Err(error.into()),
@@ -152,9 +168,20 @@ impl Run {
         if nodes < 3 {
             return Err(Error::Usage("a chaos run needs 3 or 5 nodes".to_owned()));
         }
+        if self.program.is_empty() && self.expectations != Expectations::default() {
+            return Err(Error::Usage("the checks of a program need that program, after --".to_owned()));
+        }
         let Some(path) = &self.scenario else {
             let duration = self.duration.unwrap_or(DURATION_DEFAULT);
-            return Ok((scenario::generate(self.seed, nodes, duration), duration));
+            let mut steps = scenario::generate(self.seed, nodes, duration, self.expectations.loses_replies());
+            if let Some(outage) = self.expectations.outage() {
+                if duration < outage + OUTAGE_LEAD {
+                    let least_s = (outage + OUTAGE_LEAD).as_secs_f64().ceil();
+                    return Err(Error::Usage(format!("this --max-pause needs --for {least_s}s or more")));
+                }
+                scenario::end_with_outage(&mut steps, duration - outage);
+            }
+            return Ok((steps, duration));
         };
         let steps = scenario::read(path, nodes)?;
         let end = steps.iter().map(|step| step.at + step.lasts.unwrap_or_default() + SCENARIO_TAIL).max();
@@ -175,9 +202,26 @@ struct Driver<'a> {
     duration: Duration,
     skipped: RefCell<Vec<String>>,
     first_refusal: OnceCell<String>,
+    kills: RefCell<Vec<timeline::Fault>>,
+    /// The time at which the last fault has ended.
+    repaired_ms: Cell<u64>,
 }
 
 impl Driver<'_> {
+    /// Those of the cluster and of the program, sorted by their starts.
+    fn faults(&self) -> Vec<timeline::Fault> {
+        let mut faults = [self.cluster.faults.lock().record.clone(), self.kills.borrow().clone()].concat();
+        faults.sort_by_key(|fault| fault.start_ms);
+        faults
+    }
+
+    /// For how long the program is killed again and again. A restart during the long outage would hide that it stands still.
+    fn kill_time(&self, run: &Run) -> Duration {
+        let outage = run.expectations.outage().filter(|_| run.scenario.is_none()).map(|it| it + OUTAGE_LEAD);
+        let free = KILL_FREE_MAX.min(self.duration / 3).max(outage.unwrap_or_default());
+        if run.expectations.kills_program() { self.duration.saturating_sub(free) } else { Duration::ZERO }
+    }
+
     /// Runs the program and the faults, and repairs the cluster.
     async fn work(&self, run: &Run, workload: &Workload) -> Result<Option<timeline::Program>, Error> {
         let Self { cluster, observer, .. } = self;
@@ -186,21 +230,37 @@ impl Driver<'_> {
         }
         observer.sample_all().await;
         observer.begin_phase("faults", &format!("seed {}, nodes at {}", run.seed, cluster.endpoints().join(",")));
-        let stdout = if run.redirects_output { Stdio::from(std::io::stderr()) } else { Stdio::inherit() };
+        let stdout = || if run.redirects_output { Stdio::from(std::io::stderr()) } else { Stdio::inherit() };
+        let start = || Program::start(cluster, &run.program, stdout());
         let (has_exited, start_ms) = (watch::Sender::new(false), cluster.now_ms());
-        let Some(mut program) = Program::start(cluster, &run.program, stdout)? else {
+        let Some(mut program) = start()? else {
             self.faults_and_repair(&has_exited).await;
             return Ok(None);
         };
+        observer.activity.lock().begin(start_ms);
+        let direct = cluster.nodes.iter().map(|node| node.ports.grpc.direct.to_string());
+        let client = Client::connect(ClientOptions::new(direct))?;
+        let (ledger, watched) = (Ledger::default(), Vec::from_iter(run.expectations.watched()));
+        let rng = Rng::stream(run.seed, "kills");
+        let mut killer = Killer { cluster, client: &client, activity: &observer.activity, rng, kills: Vec::new() };
         let is_repaired = tokio::sync::Notify::new();
         let faults = async {
             self.faults_and_repair(&has_exited).await;
             is_repaired.notify_one();
+            let groups =
+                observer.activity.lock().groups().filter(|_| run.expectations.nothing_pending).cloned().collect();
+            judge::last_ids(&client, groups).await
         };
         let ending = async {
-            let exit = tokio::select! {
-                exit = program.wait() => Some(exit),
-                () = is_repaired.notified() => timeout(run.grace, program.wait()).await.ok(),
+            let restart = || start()?.ok_or_else(|| Error::Usage("there is no program".to_owned()));
+            let exit = match killer.run(&mut program, restart, Instant::now() + self.kill_time(run)).await {
+                Ok(None) => tokio::select! {
+                    exit = program.wait() => Some(exit),
+                    () = is_repaired.notified() => timeout(run.grace, program.wait()).await.ok(),
+                }
+                .transpose()
+                .map_err(Error::from),
+                ended => ended,
             };
             has_exited.send_replace(true);
             (exit, cluster.now_ms())
@@ -208,15 +268,17 @@ impl Driver<'_> {
         let deleted = Error::Usage(format!(
             "the program has deleted the streams {PREFIX}*, which the checks need; it must not call FLUSHALL"
         ));
-        let ((), (exit, end_ms)) = tokio::select! {
+        let (due_ids, (exit, end_ms)) = tokio::select! {
             ended = async { tokio::join!(faults, ending) } => ended,
             () = observer.watch_activity() => return Err(deleted),
+            error = ledger.watch(cluster, &watched) => return Err(error.into()),
         };
-        let exit = exit.transpose()?;
+        let own_exit = exit?;
+        self.kills.replace(killer.kills);
         // A program may verify its work when it is told to stop.
         let stopped = program.stop().await?;
-        let is_killed = exit.is_none() && stopped.signal() == Some(libc::SIGKILL);
-        let exit = exit.or(Some(stopped).filter(|status| !is_usual_after_sigterm(*status)));
+        let is_killed = own_exit.is_none() && stopped.signal() == Some(libc::SIGKILL);
+        let exit = own_exit.or(Some(stopped).filter(|status| !is_usual_after_sigterm(*status)));
         drop(program);
         // The program can inject faults too. A restarted node shows the final figures only after it has caught up, and the checks
         // report one that does not.
@@ -228,7 +290,30 @@ impl Driver<'_> {
         let _ = verify::until_serving(cluster, workload).await;
         observer.sample_all().await;
         self.skipped.borrow_mut().extend(observer.activity.lock().gap());
-        let (streams, groups) = std::mem::take(&mut *observer.activity.lock()).summary(end_ms);
+        let (activity, faults) = (observer.activity.lock().clone(), self.faults());
+        let starts: Vec<_> = self.kills.borrow().iter().map(|kill| kill.end_ms).chain([start_ms]).collect();
+        let outage = run.expectations.outage().filter(|_| run.scenario.is_none());
+        let judge = Judge {
+            cluster,
+            client: &client,
+            ledger: &ledger,
+            faults: &faults,
+            groups: activity.groups().cloned().collect(),
+            standstills: activity.standstills(&starts, end_ms),
+            exit: own_exit,
+            due_ms: if own_exit.is_some() { u64::MAX } else { self.repaired_ms.get() },
+            due_ids,
+            end_ms,
+            is_random: run.scenario.is_none(),
+            outage_ms: outage.map(|outage| start_ms + self.duration.saturating_sub(outage).as_millis() as u64),
+        };
+        let checks = judge.check(&run.expectations).await;
+        // The command of `--verify` may have cleaned up.
+        observer.sample_all().await;
+        if observer.activity.lock().is_workload_deleted() {
+            return Err(deleted);
+        }
+        let (streams, groups) = activity.summary(end_ms, &faults);
         let how = match exit.map(|status| (status.code(), status)) {
             Some((Some(code), _)) => format!("exited with code {code}"),
             Some(_) if is_killed => "did not stop at SIGTERM, and was killed".to_owned(),
@@ -236,10 +321,10 @@ impl Driver<'_> {
             None => "was still running, and was stopped".to_owned(),
         };
         Ok(Some(timeline::Program {
-            checks: Vec::new(),
             command: quoted(&run.program),
             ending: format!("{how} after {:.1} s", (end_ms - start_ms) as f64 / 1e3),
             has_failed: exit.is_some_and(|status| !status.success()),
+            checks,
             streams,
             groups,
         }))
@@ -291,6 +376,7 @@ impl Driver<'_> {
         }
         self.observer.begin_phase("repair", "all faults end");
         let _ = cluster.end_faults(|_| true).await;
+        self.repaired_ms.set(cluster.now_ms());
     }
 }
 

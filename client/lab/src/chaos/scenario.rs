@@ -16,6 +16,12 @@ use crate::fault::{DELAY_DEFAULT, Fault, Target, Targets, parse_delay};
 /// The history of a run stays in memory.
 const DURATION_MAX: Duration = Duration::from_secs(3_600);
 const FILE_BYTES_MAX: u64 = 1 << 20;
+/// The longest random fault.
+const FAULT_MAX: Duration = Duration::from_secs(5);
+/// How long replies are lost at a time.
+const LOSS: Duration = Duration::from_secs(1);
+/// Random faults between two losses of replies.
+const FAULTS_PER_LOSS: usize = 2;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Step {
@@ -45,7 +51,7 @@ struct Table {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Deserialize)]
-#[serde(rename_all = "lowercase")]
+#[serde(rename_all = "kebab-case")]
 enum Verb {
     Kill,
     Restart,
@@ -54,6 +60,7 @@ enum Verb {
     Isolate,
     Partition,
     Slow,
+    LoseReplies,
     Heal,
 }
 
@@ -93,6 +100,7 @@ impl Table {
     fn step(&self, nodes: usize) -> Result<Step, Mistake> {
         let verb = *self.r#do.get_ref();
         let optional_keys = [
+            ("target", self.target.as_ref().map(Spanned::span), verb != Verb::LoseReplies),
             ("other", self.other.as_ref().map(Spanned::span), verb == Verb::Partition),
             ("one_way", self.one_way.as_ref().map(Spanned::span), verb == Verb::Partition),
             ("delay", self.delay.as_ref().map(Spanned::span), verb == Verb::Slow),
@@ -120,6 +128,7 @@ impl Table {
                 let delay = self.delay.clone().unwrap_or_else(|| Spanned::new(0..0, DELAY_DEFAULT.to_owned()));
                 Fault::Slow(target?, parse_delay(delay.get_ref()).map_err(|problem| (delay.span(), problem))?)
             }
+            Verb::LoseReplies => Fault::LoseReplies,
             Verb::Heal => Fault::Heal(named),
         };
         fault
@@ -141,20 +150,35 @@ fn targets(value: &Spanned<toml::Value>) -> Result<Targets, Mistake> {
 
 /// Random faults. Each kind occurs once before any is repeated, so that a short run has many kinds. A longer run of a seed begins
 /// with the faults of a shorter one.
-pub(super) fn generate(seed: u64, nodes: usize, duration: Duration) -> Vec<Step> {
+pub(super) fn generate(seed: u64, nodes: usize, duration: Duration, loses_replies: bool) -> Vec<Step> {
     let mut rng = Rng::stream(seed, "faults");
     let (mut steps, mut kinds) = (Vec::new(), Vec::new());
     let mut at = Duration::from_secs(2);
-    while at < duration {
-        if kinds.is_empty() {
-            kinds = all_kinds(&mut rng, nodes);
+    for position in 0.. {
+        if duration <= at {
+            break;
         }
-        let faults = kinds.swap_remove(rng.below(kinds.len() as u64) as usize);
-        let lasts = rng.duration(Duration::from_millis(1_500), Duration::from_secs(5));
+        let (faults, lasts) = if loses_replies && position % (FAULTS_PER_LOSS + 1) == 0 {
+            (vec![Fault::LoseReplies], LOSS)
+        } else {
+            if kinds.is_empty() {
+                kinds = all_kinds(&mut rng, nodes);
+            }
+            let faults = kinds.swap_remove(rng.below(kinds.len() as u64) as usize);
+            (faults, rng.duration(Duration::from_millis(1_500), FAULT_MAX))
+        };
         steps.extend(faults.into_iter().map(|fault| Step { at, fault, lasts: Some(lasts) }));
         at += lasts + rng.duration(Duration::from_secs(1), Duration::from_secs(3));
     }
     steps
+}
+
+/// Ends the faults with a long one from `at` on: the node of `REDIS_URL` is down, and all connections of clients break once.
+pub(super) fn end_with_outage(steps: &mut Vec<Step>, at: Duration) {
+    // The last node that was down must have time to return, or two would be missing.
+    steps.retain(|step| step.at + step.lasts.unwrap_or_default() + LOSS <= at);
+    steps.push(Step { at, fault: Fault::LoseReplies, lasts: Some(LOSS) });
+    steps.push(Step { at, fault: Fault::Kill(Targets(vec![Target::Node(1)])), lasts: None });
 }
 
 /// The faults of one kind occur together.
@@ -211,9 +235,19 @@ mod tests {
 
     #[test]
     fn a_seed_repeats_its_faults() {
-        let [short, long] = [60, 600].map(|seconds| generate(7, 5, Duration::from_secs(seconds)));
+        let [short, long] = [60, 600].map(|seconds| generate(7, 5, Duration::from_secs(seconds), false));
         assert!(7 <= short.len() && long.starts_with(&short));
         assert!(long.iter().all(|step| step.fault.check(5).is_ok()));
-        assert_ne!(short, generate(8, 5, Duration::from_secs(60)));
+        assert_ne!(short, generate(8, 5, Duration::from_secs(60), false));
+    }
+
+    #[test]
+    fn replies_are_lost_on_request_and_the_outage_meets_no_other_fault() {
+        let losses = |steps: &[Step]| steps.iter().filter(|step| step.fault == Fault::LoseReplies).count();
+        let [plain, mut lossy] = [false, true].map(|loses| generate(7, 3, Duration::from_secs(60), loses));
+        assert!(losses(&plain) == 0 && 4 <= losses(&lossy));
+        let at = Duration::from_secs(46);
+        end_with_outage(&mut lossy, at);
+        assert!(lossy.iter().rev().skip(2).all(|step| step.lasts.is_some_and(|lasts| step.at + lasts < at)));
     }
 }

@@ -7,17 +7,19 @@ use std::time::Duration;
 
 use clap::Args;
 use millstream_lab::Signals;
-use millstream_lab::chaos::{self, Report, Run, parse_time};
+use millstream_lab::chaos::{self, Expectations, Judgement, Report, Results, Run, Values, parse_time};
 use serde_json::json;
 
 use super::options::Nodes;
+use super::page::Page;
 use crate::error::CliError;
 use crate::output::{Format, Output};
 
 /// Runs a program on a new cluster under faults, and then checks that nothing was lost
 #[derive(Args)]
 #[command(
-    after_help = "Exit codes: 0 passed, 1 a check has failed, 2 usage, 3 the cluster did not start, 4 the program has failed."
+    after_help = "Exit codes: 0 passed, 1 the cluster has failed a check, 2 usage, or a check of the program could not run, 3 the cluster did not start, \
+                  4 the program or one of its checks has failed."
 )]
 pub(super) struct Chaos {
     /// Chooses the faults [default: random]
@@ -32,43 +34,91 @@ pub(super) struct Chaos {
     /// Time for which the program may still run after the repair, before it gets SIGTERM
     #[arg(long, value_name = "TIME", default_value = "10s", value_parser = parse_time)]
     grace: Duration,
-    /// File for the timeline, a page of HTML
-    #[arg(long, value_name = "FILE", default_value = "timeline.html")]
-    report: PathBuf,
+    /// File for the timeline, a page of HTML [default: timeline.html, with a number while another run uses that]
+    #[arg(long, value_name = "FILE")]
+    report: Option<PathBuf>,
     #[command(flatten)]
     nodes: Nodes,
     /// Your program. It gets MILLSTREAM_ENDPOINTS, REDIS_URL, MILLSTREAM_REDIS_ADDRESSES and MILLSTREAM_SENTINEL_ADDRESSES
     #[arg(last = true, value_name = "PROGRAM")]
     program: Vec<OsString>,
+    #[command(flatten)]
+    checks: Checks,
+}
+
+#[derive(Args)]
+#[command(next_help_heading = "Checks of your program")]
+struct Checks {
+    /// No two entries of the stream are equal. The run loses replies
+    #[arg(long, value_name = "STREAM")]
+    unique: Vec<String>,
+    /// No two entries of the stream have the same value in the field. The run loses replies
+    #[arg(long, num_args = 2, value_names = ["STREAM", "FIELD"])]
+    unique_field: Vec<String>,
+    /// Each value of the field appears once in RESULTS, which are streams separated by commas, or among the dead letters. The run
+    /// kills and restarts the program
+    #[arg(long, num_args = 3, value_names = ["STREAM", "FIELD", "RESULTS"])]
+    exactly_once: Vec<String>,
+    /// This command of the shell succeeds after the program has ended. The run kills and restarts the program
+    #[arg(long, value_name = "COMMAND", value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    verify: Option<String>,
+    /// No entry from before the repair is pending at the end. The run kills and restarts the program
+    #[arg(long)]
+    nothing_pending: bool,
+    /// The program never stands still for longer while the cluster serves. The run keeps node 1 down for longer
+    #[arg(long, value_name = "TIME", value_parser = parse_time)]
+    max_pause: Option<Duration>,
+    /// The program ends by itself with the exit code 0
+    #[arg(long)]
+    must_exit: bool,
+}
+
+impl Checks {
+    fn expectations(self) -> Expectations {
+        let Self { unique, unique_field, exactly_once, verify, nothing_pending, max_pause, must_exit } = self;
+        let values = |words: &[String]| Values { stream: words[0].clone(), field: words.get(1).cloned() };
+        let results =
+            |words: &[String]| Results { input: values(words), streams: words[2].split(',').map(Into::into).collect() };
+        Expectations {
+            unique: unique.chunks(1).chain(unique_field.chunks_exact(2)).map(values).collect(),
+            exactly_once: exactly_once.chunks_exact(3).map(results).collect(),
+            verify,
+            max_pause,
+            nothing_pending,
+            must_exit,
+        }
+    }
 }
 
 impl Chaos {
     pub(super) async fn run(self, data_dir: Option<PathBuf>, out: &mut Output) -> Result<(), CliError> {
         let Self { duration, scenario, grace, program, .. } = self;
-        let unwritable = |error| CliError::Usage(format!("cannot write {}: {error}", self.report.display()));
-        let page = std::path::absolute(&self.report).map_err(unwritable)?;
-        // A mistake in the path must not cost a whole run, and a run that does not start must not destroy the last page.
-        let tried = match page.parent().filter(|_| !page.exists()) {
-            Some(folder) => tempfile::tempfile_in(folder),
-            None => std::fs::File::options().append(true).open(&page),
-        };
-        tried.map_err(unwritable)?;
+        let page = Page::reserve(self.report)?;
         let seed = self.seed.unwrap_or_else(|| RandomState::new().hash_one(()) % 1_000_000);
-        let run = Run { seed, duration, scenario, program, grace, redirects_output: out.format() == Format::Json };
+        let (expectations, redirects_output) = (self.checks.expectations(), out.format() == Format::Json);
+        let run = Run { seed, duration, scenario, program, grace, expectations, redirects_output };
         let running = Box::pin(chaos::run(self.nodes.options(data_dir), &run));
         let Report { mut timeline, skipped, data_dir } = Signals::new()?.or_interrupted(running).await??;
         timeline.command = command(self.seed.is_none().then_some(seed));
-        let written = std::fs::write(&page, timeline.html()).map_err(unwritable);
+        let written = page.write(&timeline.html());
 
-        let has_passed = timeline.checks.iter().all(|check| check.failure.is_none());
-        let has_program_failed = timeline.program.as_ref().is_some_and(|program| program.has_failed);
-        let (page, data_dir) = (page.display().to_string(), data_dir.map(|path| path.display().to_string()));
+        let (cluster, program) = timeline.judgements();
+        let mut checks = timeline.program.iter().flat_map(|program| &program.checks);
+        let unchecked = checks.find(|check| check.result == Judgement::NotJudged).map(|check| &check.name);
+        let result = match (cluster, program, timeline.refused_step.as_ref().or(unchecked)) {
+            (Judgement::Failed, ..) => Err(CliError::Reported { exit_code: 1 }),
+            (_, Some(Judgement::Failed), _) => Err(CliError::Reported { exit_code: 4 }),
+            (.., Some(skipped)) => Err(CliError::Usage(format!("the run has skipped {skipped}"))),
+            _ => Ok(()),
+        };
+        let (page, data_dir) = (page.path().display().to_string(), data_dir.map(|path| path.display().to_string()));
         let mut lines = vec![String::new(), timeline.text().trim_end().to_owned()];
         lines.extend(skipped.iter().map(|reason| format!("Skipped {reason}")));
         lines.extend(data_dir.iter().map(|path| format!("The data and the logs are in {path}")));
         lines.extend(written.is_ok().then(|| format!("The timeline is in {page}")));
         let json = json!({
-            "passed": has_passed && !has_program_failed && timeline.refused_step.is_none(),
+            "passed": result.is_ok(),
+            "verdicts": { "cluster": cluster, "program": program },
             "seed": seed,
             "duration_ms": timeline.duration_ms,
             "report": page,
@@ -80,12 +130,7 @@ impl Chaos {
         });
         // A closed pipe must not turn a failure into a success.
         let printed = out.result(lines.join("\n"), json).and_then(|()| out.flush());
-        match (has_passed, has_program_failed, timeline.refused_step) {
-            (false, ..) => Err(CliError::Reported { exit_code: 1 }),
-            (true, true, _) => Err(CliError::Reported { exit_code: 4 }),
-            (true, false, Some(step)) => Err(CliError::Usage(format!("the run has skipped {step}"))),
-            (true, false, None) => written.and(printed.map_err(CliError::from)),
-        }
+        result.and(written).and(printed.map_err(CliError::from))
     }
 }
 

@@ -2,6 +2,7 @@
 
 mod chaos;
 mod options;
+mod page;
 mod start;
 
 use std::path::PathBuf;
@@ -19,7 +20,7 @@ use crate::output::Output;
 /// Runs a cluster on this machine until Ctrl-C, and injects faults into it
 #[derive(Args)]
 #[command(
-    after_help = "These commands ignore endpoints and profiles: they act only on nodes that `millstream dev` has started."
+    after_help = "These commands use no endpoints or profiles: they act only on nodes that `millstream dev` has started."
 )]
 pub(crate) struct Dev {
     /// Directory of the cluster's data and logs [default: MILLSTREAM_LOCAL_DIR, or millstream-data/local; for chaos, a temporary one]

@@ -1,0 +1,119 @@
+//! Collects values of the program's entries during the run, because a retention may delete them before its end.
+
+use std::collections::BTreeMap;
+use std::hash::{DefaultHasher, Hash, Hasher};
+use std::ops::Bound;
+use std::time::Duration;
+
+use futures::future::join_all;
+use millstream_client::{Client, ClientOptions, Entry, EntryId, Error, ErrorReason, Freshness, Range};
+use parking_lot::Mutex;
+use tokio::time::sleep;
+
+use crate::chaos::expectations::Values;
+use crate::cluster::Cluster;
+use crate::node::Node;
+
+const INTERVAL: Duration = Duration::from_millis(200);
+const READ_TIMEOUT: Duration = Duration::from_secs(2);
+/// Further entries of a stream count as missed. Each takes about 100 bytes.
+const ENTRIES_MAX: u64 = 1_000_000;
+const SHOWN_BYTES_MAX: usize = 60;
+
+/// An entry that has the watched field.
+#[derive(Debug, Clone)]
+pub(super) struct Seen {
+    pub(super) id: EntryId,
+    /// When the lab has read it, which is at most a moment after its append while a node runs.
+    pub(super) at_ms: u64,
+    /// The hash of the value.
+    pub(super) value: u64,
+    /// For example "order=17".
+    pub(super) shown: String,
+}
+
+/// The entries of one stream, in the order of their ids.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Column {
+    pub(super) entries: Vec<Seen>,
+    /// The entries that were deleted before the lab could read them, or are too many.
+    pub(super) missed: u64,
+    /// The entries that were read, with or without the field.
+    pub(super) read: u64,
+    pub(super) last: Option<EntryId>,
+}
+
+impl Column {
+    /// Ignores an entry that another node has already returned.
+    pub(super) fn add(&mut self, entry: &Entry, field: Option<&str>, at_ms: u64) {
+        if Some(entry.id) <= self.last || ENTRIES_MAX <= self.read {
+            return;
+        }
+        (self.last, self.read) = (Some(entry.id), self.read + 1);
+        let is_watched = |(name, _): &&(_, _)| field.is_none_or(|field| *name == field);
+        let fields: Vec<_> = entry.fields.iter().filter(is_watched).take(field.map_or(usize::MAX, |_| 1)).collect();
+        if fields.is_empty() {
+            return;
+        }
+        let mut hasher = DefaultHasher::new();
+        fields.hash(&mut hasher);
+        let text = fields.iter().flat_map(|(name, value)| [&b" "[..], &name[..], b"=", &value[..]]).flatten();
+        let shown: Vec<u8> = text.skip(1).take(SHOWN_BYTES_MAX).copied().collect();
+        let shown = String::from_utf8_lossy(&shown).into_owned();
+        self.entries.push(Seen { id: entry.id, at_ms, value: hasher.finish(), shown });
+    }
+}
+
+#[derive(Default)]
+pub(in crate::chaos) struct Ledger(Mutex<BTreeMap<Values, Column>>);
+
+impl Ledger {
+    /// Reads from each node past its proxy, so that no fault of the network hides entries. Never returns unless it fails.
+    pub(in crate::chaos) async fn watch(&self, cluster: &Cluster, watched: &[Values]) -> Error {
+        let follow = async |node: &Node| {
+            let client = match Client::connect(ClientOptions::new([node.ports.grpc.direct.to_string()])) {
+                Ok(client) => client.with_freshness(Freshness::Local).with_deadline(READ_TIMEOUT),
+                Err(error) => return error,
+            };
+            loop {
+                // Another node has the entries if this one fails.
+                join_all(watched.iter().map(|values| self.read(cluster, &client, values))).await;
+                sleep(INTERVAL).await;
+            }
+        };
+        futures::future::select_all(cluster.nodes.iter().map(|node| Box::pin(follow(node)))).await.0
+    }
+
+    async fn read(&self, cluster: &Cluster, client: &Client, values: &Values) -> Result<(), Error> {
+        loop {
+            let (last, read) = self.0.lock().get(values).map_or((None, 0), |column| (column.last, column.read));
+            if ENTRIES_MAX <= read {
+                return Ok(());
+            }
+            let page =
+                client.range(Range::of(&values.stream).start(last.map_or(Bound::Unbounded, Bound::Excluded))).await?;
+            let mut columns = self.0.lock();
+            let column = columns.entry(values.clone()).or_default();
+            page.entries.iter().for_each(|entry| column.add(entry, values.field.as_deref(), cluster.now_ms()));
+            if !page.more {
+                return Ok(());
+            }
+        }
+    }
+
+    /// Reads the rest after the program has ended.
+    pub(super) async fn complete(&self, cluster: &Cluster, client: &Client, values: &Values) -> Result<Column, Error> {
+        let added = match client.get_stream(&values.stream).await {
+            Ok(stream) => {
+                self.read(cluster, client, values).await?;
+                Some(stream.entries_added)
+            }
+            Err(error) if error.reason() == Some(ErrorReason::StreamNotFound) => None,
+            Err(error) => return Err(error),
+        };
+        let column = self.0.lock().get(values).cloned().unwrap_or_default();
+        // If the program has deleted the stream, nobody knows what it had last.
+        let missed = added.unwrap_or(0).checked_sub(column.read).unwrap_or(1);
+        Ok(Column { missed, ..column })
+    }
+}
