@@ -10,11 +10,12 @@ source "$here/environment.sh"
 
 if [[ ${1:-} == -h || ${1:-} == --help ]]; then
   cat <<'TEXT'
-Usage: sim-tests/interop/lab/run.sh [--planted-bugs] [-k TEXT]
+Usage: sim-tests/interop/lab/run.sh [--planted-bugs | --mistakes] [-k TEXT]
 
 Tests the clusters, faults and chaos runs of docs/chaos.md on loopback.
 
   --planted-bugs  instead shows that each check of `dev chaos` fails with a planted bug
+  --mistakes      instead counts how often it finds the mistakes of client/examples/chaos; 20 minutes on two cores
   -k TEXT         runs only the tests whose names contain this text
 
 Needs Linux, Python 3.11 and cargo. Installs redis-py into the user's cache folder, and builds a node with planted bugs.
@@ -26,6 +27,9 @@ fi
 pattern='test_*.py'
 if [[ ${1:-} == --planted-bugs ]]; then
   pattern=planted_bugs.py
+  shift
+elif [[ ${1:-} == --mistakes ]]; then
+  pattern=mistakes.py
   shift
 fi
 CLUSTER_PROFILE=release

@@ -1,0 +1,85 @@
+"""The checks of the user's program in `millstream dev chaos`."""
+
+import json
+from concurrent.futures import ThreadPoolExecutor
+
+from case import Case, step
+from mistakes import failed_checks, program
+from support import wait_for
+
+LOST_REPLIES = '[[step]]\nat = "3s"\ndo = "lose-replies"\nfor = "1s"\n'
+# The program is still at work when the faults end.
+ENDLESS = {"ORDERS": "100000"}
+
+
+class Judge(Case):
+    def report(self, done, code, verdict):
+        self.assert_exit(done, code)
+        report = json.loads(done.stdout)
+        self.assertEqual((report["passed"], report["verdicts"]), (code == 0, {"cluster": "passed", "program": verdict}))
+        return report
+
+    def test_a_correct_program_passes_although_it_is_stopped_at_work(self):
+        checks = ["--unique-field", "orders", "order", "--exactly-once", "orders", "order", "invoices", "--nothing-pending"]
+        verify = 'test -n "$REDIS_URL"'
+        done = self.chaos(LOST_REPLIES, "--for=15s", "--grace=5s", *checks, "--verify", verify, "--", *program(None), **ENDLESS)
+        report = self.report(done, 0, "passed")
+        self.assertEqual([check["result"] for check in report["program"]["checks"]], ["passed"] * 4)
+        self.assertTrue(any(fault["description"].startswith("kill the program") for fault in report["faults"]))
+
+    def test_a_duplicate_names_its_entries_and_the_lost_reply(self):
+        # Only an append whose reply is lost becomes a duplicate, so the loss is repeated.
+        scenario = "".join(LOST_REPLIES.replace('"3s"', f'"{at}s"') for at in (3, 6, 9, 12))
+        done = self.chaos(scenario, "--grace=1s", "--unique", "orders", "--", *program("no-key"), **ENDLESS)
+        case = failed_checks(self.report(done, 4, "failed"))["--unique"]["cases"][0]
+        self.assertEqual((case["fault"], len(set(case["entries"])) > 1), ("lose replies", True))
+        self.assertIn(case["subject"], (self.folder / "timeline.html").read_text())
+
+    def test_a_kill_finds_an_early_acknowledgement(self):
+        checks = ["--exactly-once", "orders", "order", "invoices"]
+        done = self.chaos("", "--for=30s", "--grace=1s", *checks, "--", *program("acknowledges-first"), **ENDLESS)
+        finding = failed_checks(self.report(done, 4, "failed"))["--exactly-once"]
+        self.assertIn("acknowledged without a result", finding["problem"])
+        self.assertIn("kill the program", finding["cases"][0]["fault"])
+
+    def test_a_kill_finds_forgotten_pending_entries(self):
+        done = self.chaos("", "--for=30s", "--grace=1s", "--nothing-pending", "--", *program("forgets-pending"), **ENDLESS)
+        self.assertIn("still pending", failed_checks(self.report(done, 4, "failed"))["--nothing-pending"]["problem"])
+
+    def test_a_program_with_one_node_stands_still(self):
+        done = self.chaos(step(3, "kill", 1, 10), "--grace=1s", "--max-pause=4s", "--", *program("one-node"), **ENDLESS)
+        self.assertEqual(failed_checks(self.report(done, 4, "failed"))["--max-pause"]["cases"][0]["fault"], "kill node 1")
+
+    def test_a_hang_and_a_failed_command_are_found(self):
+        done = self.chaos("", "--for=1s", "--grace=100ms", "--must-exit", "--verify=false", "--", "sleep", "300")
+        self.assertEqual(list(failed_checks(self.report(done, 4, "failed"))), ["--must-exit", "--verify"])
+
+    def test_a_misspelt_stream_does_not_pass(self):
+        done = self.chaos("", "--for=1s", "--grace=100ms", "--unique", "odrers", "--", "sleep", "300")
+        self.assertIn("no entry in odrers", self.report(done, 2, "not_judged")["program"]["checks"][0]["counted"])
+
+    def test_a_check_whose_fault_has_not_occurred_does_not_pass(self):
+        done = self.dev("chaos", "--for=5m", "--max-pause=10s", "--verify=true", "--", "sleep", "4")
+        checks = self.report(done, 2, "not_judged")["program"]["checks"]
+        self.assertEqual([check["result"] for check in checks], ["not_judged"] * 2)
+
+    def test_a_scenario_without_faults_proves_nothing(self):
+        done = self.chaos("", "--for=3s", "--grace=100ms", "--unique", "orders", "--max-pause=10s", "--", *program("no-key"))
+        checks = self.report(done, 2, "not_judged")["program"]["checks"]
+        self.assertEqual([check["result"] for check in checks], ["not_judged"] * 2)
+
+    def test_wrong_options_are_refused(self):
+        self.assert_exit(self.dev("chaos", "--must-exit"), 2, "need that program")
+        self.assert_exit(self.dev("chaos", "--for=10s", "--max-pause=10s", "--", "true"), 2, "--for 16s")
+        self.assertEqual(list(self.folder.iterdir()), [])
+
+    def test_parallel_runs_have_their_own_pages(self):
+        (self.folder / "empty.toml").write_text("")
+        options = ["chaos", "--scenario=empty.toml", "--for=2m", "--", "sh", "-c"]
+        with ThreadPoolExecutor() as pool:
+            first = pool.submit(self.dev, *options, "touch first; until [ -e second ]; do sleep 0.1; done")
+            wait_for("the first program", (self.folder / "first").exists)
+            self.assert_exit(self.dev("chaos", "--report=timeline.html"), 2, "another run")
+            runs = [self.dev(*options, "touch second"), first.result()]
+        pages = [self.report(done, 0, "not_judged")["report"].rpartition("/")[2] for done in runs]
+        self.assertEqual(pages, ["timeline-2.html", "timeline.html"])
