@@ -1,4 +1,4 @@
-"""A small application that passes all checks of `millstream dev chaos`: it places 500 orders, and writes one invoice for each."""
+"""A small application that passes all checks of `millstream dev chaos`: it places orders for 70 s, and writes one invoice for each."""
 
 import itertools
 import os
@@ -9,7 +9,7 @@ from redis import Redis, RedisError
 from redis.backoff import NoBackoff
 from redis.retry import Retry
 
-ORDERS = int(os.environ.get("ORDERS", "500"))
+SECONDS = int(os.environ.get("SHOP_SECONDS", "70"))
 
 
 class Shop:
@@ -62,9 +62,13 @@ class Shop:
 
     def run(self) -> None:
         self.call("XGROUP CREATE", "orders", "billing", "0", "MKSTREAM")
+        # After a restart, the shop continues with the next order. An id begins with its time in milliseconds.
+        first = self.call("XRANGE", "orders", "-", "+", "COUNT", 1)
         last = self.call("XREVRANGE", "orders", "+", "-", "COUNT", 1)
-        for order in range(int(last[0][1]["order"]) + 1 if last else 1, ORDERS + 1):
-            self.place(order)
+        opened = int(first[0][0].split("-")[0]) / 1000 if first else time.time()
+        orders = itertools.count(int(last[0][1]["order"]) + 1 if last else 1)
+        while time.time() < opened + SECONDS:
+            self.place(next(orders))
             self.work()
             time.sleep(0.1)
         self.work()

@@ -46,8 +46,8 @@ def is_right(variant, seed):
 class Mistakes(Case):
     def test_each_mistake_is_found_and_the_correct_program_passes(self):
         runs = [(variant, seed) for seed in range(1, 31) for variant in [None, *FOUND_BY] if seed <= 10 or not variant]
-        # The runs mostly wait.
-        with ThreadPoolExecutor(3 * os.cpu_count()) as pool:
+        # A run needs 0.4 cores.
+        with ThreadPoolExecutor(5 * os.cpu_count() // 2) as pool:
             results = list(zip(runs, pool.map(lambda run: is_right(*run), runs), strict=True))
         for variant, least in ({None: 30} | dict.fromkeys(FOUND_BY, 9)).items():
             right = [result for (other, _), result in results if other == variant]
