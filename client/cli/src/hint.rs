@@ -32,6 +32,11 @@ fn for_guess(verbs: &[&str], guess: &str) -> Option<&'static str> {
         ([], "status") => {
             Some("`millstream cluster status` shows the nodes, and `millstream report` the streams and groups")
         }
+        ([], "chaos") => Some("`millstream dev chaos` tests your program under faults"),
+        ([], "xadd") => Some("`millstream append STREAM NAME=VALUE` adds an entry"),
+        (["dev"], "start" | "up" | "down") => {
+            Some("`millstream dev` starts a cluster, and `millstream dev stop` ends it")
+        }
         (["policy"], "get") => Some("`millstream policy show STREAM GROUP` prints the policy of a group"),
         (["group"], "delete" | "remove") => {
             Some("`millstream group destroy STREAM GROUP` removes a group with its pending entries")

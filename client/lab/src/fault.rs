@@ -10,6 +10,8 @@ pub const DELAY_DEFAULT: &str = "200ms";
 
 /// The description of [`Fault::LoseReplies`].
 pub(crate) const LOST_REPLIES: &str = "lose replies";
+/// The description of [`Fault::LoseRequests`].
+pub(crate) const LOST_REQUESTS: &str = "lose requests";
 
 /// A fault, or the end of faults. `docs/chaos.md` describes the effects.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -28,6 +30,8 @@ pub enum Fault {
     Slow(Targets, Duration),
     /// Requests of clients are applied, and their connections are closed instead of passing the replies.
     LoseReplies,
+    /// The connections of clients are closed instead of passing their requests.
+    LoseRequests,
     /// `None`: all faults.
     Heal(Option<Targets>),
 }
@@ -86,7 +90,7 @@ impl Fault {
             | Self::Slow(it, _) => [Some(it), None],
             Self::Partition { side, other, .. } => [Some(side), other.as_ref()],
             Self::Heal(it) => [it.as_ref(), None],
-            Self::LoseReplies => [None, None],
+            Self::LoseReplies | Self::LoseRequests => [None, None],
         };
         sides.map(|side| side.map_or(&[][..], |targets| &targets.0))
     }

@@ -15,6 +15,7 @@ mod guard;
 mod network;
 mod node;
 mod options;
+mod processes;
 mod program;
 
 pub use cluster::Cluster;

@@ -1,9 +1,9 @@
 //! The user's program, and the signals that end a run.
 
+use std::collections::BTreeSet;
 use std::ffi::OsString;
 use std::io;
 use std::os::unix::process::{CommandExt, ExitStatusExt};
-use std::path::Path;
 use std::process::{ExitStatus, Stdio};
 use std::time::Duration;
 
@@ -13,6 +13,7 @@ use tokio::signal::unix::{Signal, SignalKind, signal};
 use crate::cluster::{Cluster, POLL_INTERVAL};
 use crate::error::Error;
 use crate::guard::{self, Guard};
+use crate::processes::{self, Process};
 
 /// After this time, a program that ignores SIGTERM is killed.
 const STOP_TIMEOUT: Duration = Duration::from_secs(10);
@@ -55,30 +56,31 @@ impl Program {
         self.child.wait().await
     }
 
-    /// Its processes, whose ids stay valid while this value lives.
+    /// Its process group, whose id stays valid while this value lives.
     pub(crate) fn group(&self) -> Group {
-        Group { id: self.group as i32, guard: self.guard.id() as i32 }
+        Group { ids: BTreeSet::from([self.group]), guard: self.guard.id() }
     }
 
-    /// Sends SIGKILL to the process group, and waits for the exit.
+    /// Sends SIGKILL to the process group and its descendants, and waits for the exit.
     pub(crate) async fn kill(&mut self) -> io::Result<ExitStatus> {
-        guard::signal(-(self.group as i32), libc::SIGKILL);
+        self.group().with_descendants().signal(libc::SIGKILL);
         self.child.wait().await
     }
 
-    /// Sends SIGTERM to the process group, and kills the group if one of its processes still runs after 10 s.
+    /// Sends SIGTERM to the process group and its descendants, and kills them if one still runs after 10 s.
     pub async fn stop(&mut self) -> io::Result<ExitStatus> {
-        guard::signal(-(self.group as i32), libc::SIGTERM);
+        let mut group = self.group().with_descendants();
+        group.signal(libc::SIGTERM);
         let ended = async {
-            let _ = self.child.wait().await;
             // A shell ends at once, while the worker that it has started still settles its entries.
-            while 1 < members(self.group) {
+            while group.retain_running() {
                 tokio::time::sleep(5 * POLL_INTERVAL).await;
             }
+            let _ = self.child.wait().await;
         };
         if tokio::time::timeout(STOP_TIMEOUT, ended).await.is_err() {
-            guard::signal(-(self.group as i32), libc::SIGKILL);
-            self.child.wait().await?;
+            group.signal(libc::SIGKILL);
+            self.kill().await?;
             // Also if a shell has ended, and only its worker had to be killed.
             return Ok(ExitStatus::from_raw(libc::SIGKILL));
         }
@@ -86,50 +88,51 @@ impl Program {
     }
 }
 
-/// The process group of a [`Program`].
-#[derive(Clone, Copy)]
+/// The process groups of a [`Program`].
+#[derive(Clone)]
 pub(crate) struct Group {
-    id: i32,
-    guard: i32,
+    ids: BTreeSet<u32>,
+    guard: u32,
 }
 
-/// A process group that is stopped while this value lives.
+/// Process groups that are stopped while this value lives.
 pub(crate) struct Stopped(Group);
 
 impl Group {
-    pub(crate) fn stop(self) -> Stopped {
-        guard::signal(-self.id, libc::SIGSTOP);
+    /// Adds the groups that descendants lead now, as `timeout` does in a script. Nothing reserves their ids, so use the result at once.
+    pub(crate) fn with_descendants(&self) -> Self {
+        let (processes, mut group) = (processes::running(), self.clone());
+        loop {
+            let is_member = |pid| processes.iter().any(|it| it.id == pid && group.ids.contains(&it.group));
+            let leads = |it: &&Process| it.id == it.group && !group.ids.contains(&it.id) && is_member(it.parent);
+            let Some(leader) = processes.iter().find(leads) else { return group };
+            group.ids.insert(leader.id);
+        }
+    }
+
+    /// Forgets the groups in which nothing but the guard runs, and returns whether one is left.
+    fn retain_running(&mut self) -> bool {
+        let processes = processes::running();
+        self.ids.retain(|id| processes.iter().any(|it| it.group == *id && it.id != self.guard));
+        !self.ids.is_empty()
+    }
+
+    fn signal(&self, signal: libc::c_int) {
+        self.ids.iter().for_each(|id| guard::signal(-(*id as i32), signal));
+    }
+
+    pub(crate) fn stop(&self) -> Stopped {
+        self.signal(libc::SIGSTOP);
         // It must still act if this process is killed.
-        guard::signal(self.guard, libc::SIGCONT);
-        Stopped(self)
+        guard::signal(self.guard as i32, libc::SIGCONT);
+        Stopped(self.clone())
     }
 }
 
 impl Drop for Stopped {
     fn drop(&mut self) {
-        guard::signal(-self.0.id, libc::SIGCONT);
+        self.0.signal(libc::SIGCONT);
     }
-}
-
-/// The number of running processes in a group, including its guard.
-fn members(group: u32) -> usize {
-    // A minimal Linux has no `ps`, and other systems have no `/proc`.
-    if !Path::new("/proc/self/stat").exists() {
-        let listing = std::process::Command::new("ps").args(["-A", "-o", "pgid=", "-o", "stat="]).output();
-        let listing = listing.map(|output| output.stdout).unwrap_or_default();
-        let is_member = |line: &&str| {
-            let mut fields = line.split_whitespace();
-            fields.next() == Some(&group.to_string()) && fields.next().is_some_and(|state| !state.starts_with('Z'))
-        };
-        return String::from_utf8_lossy(&listing).lines().filter(is_member).count();
-    }
-    let is_member = |process: &std::fs::DirEntry| {
-        let stat = std::fs::read_to_string(process.path().join("stat")).unwrap_or_default();
-        // The state, the parent and the group follow the name, which may contain anything.
-        let mut fields = stat.rsplit(')').next().unwrap_or_default().split_whitespace();
-        fields.next() != Some("Z") && fields.nth(1).and_then(|id| id.parse().ok()) == Some(group)
-    };
-    std::fs::read_dir("/proc").into_iter().flatten().flatten().filter(is_member).count()
 }
 
 impl Drop for Program {

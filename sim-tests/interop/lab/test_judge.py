@@ -1,15 +1,28 @@
 """The checks of the user's program in `millstream dev chaos`."""
 
 import json
+import sys
 from concurrent.futures import ThreadPoolExecutor
 
-from case import Case, step
-from mistakes import failed_checks, program
+from case import Case, state, step
+from mistakes import EXAMPLE, failed_checks, program
 from support import wait_for
 
 LOST_REPLIES = '[[step]]\nat = "3s"\ndo = "lose-replies"\nfor = "1s"\n'
 # The program is still at work when the faults end.
-ENDLESS = {"ORDERS": "100000"}
+ENDLESS = {"SHOP_SECONDS": "3600"}
+# Only a kill between the line and the acknowledgement repeats the line.
+WRITES_FILE = f"""
+import sys
+sys.path.insert(0, {str(EXAMPLE)!r})
+from orders import Shop
+class WritesFile(Shop):
+    def bill(self, entry_id, order):
+        with open("billed", "a") as file:
+            print(order, file=file)
+        self.call("XACK", "orders", "billing", entry_id)
+WritesFile().run()
+"""
 
 
 class Judge(Case):
@@ -46,6 +59,24 @@ class Judge(Case):
         done = self.chaos("", "--for=30s", "--grace=1s", "--nothing-pending", "--", *program("forgets-pending"), **ENDLESS)
         self.assertIn("still pending", failed_checks(self.report(done, 4, "failed"))["--nothing-pending"]["problem"])
 
+    def test_a_kill_finds_work_that_is_not_idempotent(self):
+        checks = ["--verify", 'test -z "$(sort billed | uniq -d)"']
+        done = self.chaos("", "--for=30s", "--grace=1s", *checks, "--", sys.executable, "-c", WRITES_FILE, **ENDLESS)
+        self.assertEqual(list(failed_checks(self.report(done, 4, "failed"))), ["--verify"])
+
+    def test_kills_reach_a_worker_in_its_own_process_group(self):
+        script = 'timeout 300 "$@" & echo $! >>pids; wait'
+        done = self.chaos("", "--for=15s", "--grace=1s", "--verify=true", "--", "sh", "-c", script, "sh", *program(None), **ENDLESS)
+        self.report(done, 0, "passed")
+        pids = (self.folder / "pids").read_text().split()
+        self.assertGreater(len(pids), 1)
+        self.assertEqual([pid for pid in pids if state(pid)], [])
+
+    def test_a_loss_of_replies_that_misses_the_program_proves_nothing(self):
+        script = 'sleep 4; exec "$@"'
+        done = self.dev("chaos", "--seed=1", "--for=4s", "--grace=8s", "--unique", "orders", "--", "sh", "-c", script, "sh", *program("no-key"))
+        self.assertIn("nothing was appended while", self.report(done, 2, "not_judged")["program"]["checks"][0]["counted"])
+
     def test_a_program_with_one_node_stands_still(self):
         done = self.chaos(step(3, "kill", 1, 10), "--grace=1s", "--max-pause=4s", "--", *program("one-node"), **ENDLESS)
         self.assertEqual(failed_checks(self.report(done, 4, "failed"))["--max-pause"]["cases"][0]["fault"], "kill node 1")
@@ -70,7 +101,8 @@ class Judge(Case):
 
     def test_wrong_options_are_refused(self):
         self.assert_exit(self.dev("chaos", "--must-exit"), 2, "need that program")
-        self.assert_exit(self.dev("chaos", "--for=10s", "--max-pause=10s", "--", "true"), 2, "--for 16s")
+        self.assert_exit(self.dev("chaos", "--for=10s", "--max-pause=10s", "--", "true"), 2, "--for 18s")
+        self.assert_exit(self.dev("chaos", "--exactly-once", "orders", "order", "orders", "--", "true"), 2, "another stream")
         self.assertEqual(list(self.folder.iterdir()), [])
 
     def test_parallel_runs_have_their_own_pages(self):

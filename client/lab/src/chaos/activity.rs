@@ -55,7 +55,7 @@ impl Counter {
 #[derive(Clone, Default)]
 struct Progress {
     counter: Counter,
-    /// The time of a stream's first append.
+    /// The time of the first progress.
     first_ms: Option<u64>,
     /// The samples in which a stream has grown.
     growths: u32,
@@ -73,6 +73,7 @@ impl Progress {
     fn advance(&mut self, now_ms: u64) {
         self.end_pause(now_ms);
         self.since_ms = Some(now_ms);
+        self.first_ms.get_or_insert(now_ms);
     }
 
     /// Notes a count that must grow while there is work. Returns whether it has grown.
@@ -126,6 +127,11 @@ impl Activity {
         self.program.since_ms.is_some_and(|since_ms| ms < since_ms)
     }
 
+    /// The time of the program's first append or acknowledgement.
+    pub(super) fn first_progress_ms(&self) -> Option<u64> {
+        self.program.first_ms
+    }
+
     /// The groups of the program that exist.
     pub(super) fn groups(&self) -> impl Iterator<Item = &GroupName> {
         self.newest.groups.keys().filter(|(stream, _)| !stream.starts_with(PREFIX))
@@ -167,7 +173,6 @@ impl Activity {
             }
             if stream.counter.update(stream.counter.last.max(*appended)) {
                 stream.advance(now_ms);
-                stream.first_ms.get_or_insert(now_ms);
                 stream.growths += 1;
                 match self.serving.last_mut() {
                     _ if !name.starts_with(PREFIX) => self.program.advance(now_ms),

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 /// The last fault lasts this much longer than the pause that is allowed.
-const OUTAGE_MARGIN: Duration = Duration::from_secs(4);
+const OUTAGE_MARGIN: Duration = Duration::from_secs(6);
 
 /// The checks of the user's program. The default has none.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]

@@ -1,4 +1,4 @@
-//! Kills and restarts the user's program at its worst moments: just after a delivery, and just after an acknowledgement.
+//! Kills and restarts the user's program at its worst moments: between its work and the acknowledgement, and just after an acknowledgement.
 //!
 //! To find such a moment with any client and protocol, the program runs for a millisecond at a time. While it is stopped, the number of
 //! its pending entries shows what it has just done.
@@ -18,10 +18,14 @@ use tokio::time::{Instant, sleep, timeout, timeout_at};
 use super::activity::Activity;
 use crate::cluster::{Cluster, POLL_INTERVAL};
 use crate::error::Error;
+use crate::fault::Fault as Injection;
 use crate::program::{Group, Program, Stopped};
 
 /// The descriptions of all kills begin with this.
 pub(super) const KILL: &str = "kill the program";
+const AFTER_DELIVERY: &str = " after a delivery";
+/// The time for which the program runs after a delivery, while its requests are lost.
+const WORK: Duration = Duration::from_millis(200);
 /// The time for which the program runs between two looks.
 const SLICE: Duration = Duration::from_millis(1);
 /// The time for the cluster to apply what the program has sent in a slice.
@@ -57,9 +61,17 @@ impl Killer<'_> {
                     Err(_) => return Ok(None),
                 },
             };
-            let start_ms = self.cluster.now_ms();
-            let exit = program.kill().await?;
-            drop(stopped);
+            let (start_ms, exit) = if moment == AFTER_DELIVERY {
+                // The program does its work, and dies before the cluster learns of that.
+                let loss = self.cluster.inject(&Injection::LoseRequests).await?;
+                drop(stopped);
+                sleep(WORK).await;
+                let killed = (self.cluster.now_ms(), program.kill().await?);
+                self.cluster.end_faults(|fault| loss.ids.contains(&fault.id)).await?;
+                killed
+            } else {
+                (self.cluster.now_ms(), program.kill().await?)
+            };
             if exit.signal() != Some(libc::SIGKILL) {
                 return Ok(Some(exit));
             }
@@ -78,19 +90,20 @@ impl Killer<'_> {
         while !self.activity.lock().has_progress_after(started_ms) {
             sleep(POLL_INTERVAL).await;
         }
-        sleep(self.rng.duration(Duration::from_secs(1), Duration::from_secs(3))).await;
-        let (change, moment) = match self.kills.len() % 2 {
-            0 => (Ordering::Less, " after an acknowledgement"),
-            _ => (Ordering::Greater, " after a delivery"),
+        sleep(self.rng.duration(Duration::from_millis(500), Duration::from_secs(2))).await;
+        // Lost replies also leave deliveries that the program does not know, but only a kill finds an early acknowledgement.
+        let (change, moment) = match self.kills.len() % 3 {
+            1 => (Ordering::Greater, AFTER_DELIVERY),
+            _ => (Ordering::Less, " after an acknowledgement"),
         };
-        match timeout(SEARCH_MAX, self.search(group, change)).await {
+        match timeout(SEARCH_MAX, self.search(&group.with_descendants(), change)).await {
             Ok(Some(stopped)) => (stopped, moment),
-            _ => (group.stop(), ""),
+            _ => (group.with_descendants().stop(), ""),
         }
     }
 
     /// Runs the program until the number of its pending entries changes in this way. `None`: it has no groups.
-    async fn search(&self, group: Group, change: Ordering) -> Option<Stopped> {
+    async fn search(&self, group: &Group, change: Ordering) -> Option<Stopped> {
         let streams: BTreeSet<_> = self.activity.lock().groups().map(|(stream, _)| stream.clone()).collect();
         streams.first()?;
         let mut before = None;

@@ -171,6 +171,9 @@ impl Run {
         if self.program.is_empty() && self.expectations != Expectations::default() {
             return Err(Error::Usage("the checks of a program need that program, after --".to_owned()));
         }
+        if let Some(results) = self.expectations.exactly_once.iter().find(|it| it.streams.contains(&it.input.stream)) {
+            return Err(Error::Usage(format!("the results of {} must be in another stream", results.input.stream)));
+        }
         let Some(path) = &self.scenario else {
             let duration = self.duration.unwrap_or(DURATION_DEFAULT);
             let mut steps = scenario::generate(self.seed, nodes, duration, self.expectations.loses_replies());
@@ -305,6 +308,7 @@ impl Driver<'_> {
             due_ids,
             end_ms,
             is_random: run.scenario.is_none(),
+            first_progress_ms: activity.first_progress_ms(),
             outage_ms: outage.map(|outage| start_ms + self.duration.saturating_sub(outage).as_millis() as u64),
         };
         let checks = judge.check(&run.expectations).await;

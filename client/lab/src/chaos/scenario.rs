@@ -173,12 +173,13 @@ pub(super) fn generate(seed: u64, nodes: usize, duration: Duration, loses_replie
     steps
 }
 
-/// Ends the faults with a long one from `at` on: the node of `REDIS_URL` is down, and all connections of clients break once.
+/// Ends the faults with a long one from `at` on: the node of `REDIS_URL` is frozen, and all connections of clients break once. Unlike a
+/// kill, that also stops a client without a timeout.
 pub(super) fn end_with_outage(steps: &mut Vec<Step>, at: Duration) {
     // The last node that was down must have time to return, or two would be missing.
     steps.retain(|step| step.at + step.lasts.unwrap_or_default() + LOSS <= at);
     steps.push(Step { at, fault: Fault::LoseReplies, lasts: Some(LOSS) });
-    steps.push(Step { at, fault: Fault::Kill(Targets(vec![Target::Node(1)])), lasts: None });
+    steps.push(Step { at, fault: Fault::Freeze(Targets(vec![Target::Node(1)])), lasts: None });
 }
 
 /// The faults of one kind occur together.

@@ -12,7 +12,7 @@ use super::active::{Active, Effect};
 use super::{Cluster, POLL_INTERVAL, is_clean};
 use crate::archive;
 use crate::error::Error;
-use crate::fault::{Fault, LOST_REPLIES, Target};
+use crate::fault::{Fault, LOST_REPLIES, LOST_REQUESTS, Target};
 use crate::network::links::{Host, LinkFault};
 use crate::network::owner;
 
@@ -104,6 +104,11 @@ impl Cluster {
                 let clients: Hosts = [Host::Clients].into();
                 begin(LOST_REPLIES, clients.clone(), self.links(&all, &clients, true, LinkFault::Reset)?);
                 LOST_REPLIES.to_owned()
+            }
+            Fault::LoseRequests => {
+                let clients: Hosts = [Host::Clients].into();
+                begin(LOST_REQUESTS, clients.clone(), self.links(&clients, &all, true, LinkFault::Reset)?);
+                LOST_REQUESTS.to_owned()
             }
             Fault::Heal(_) => {
                 let is_all = hosts.is_empty() || fault.targets()[0] == [Target::All];

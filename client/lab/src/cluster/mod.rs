@@ -63,7 +63,11 @@ impl Cluster {
         // A proxy needs two files for each connection. With the usual limit, the lab still works for fewer clients.
         let _ = rlimit::increase_nofile_limit(65_536);
         let directory = Directory::open(&options)?;
-        let network = Arc::new(Network { links: Default::default(), owners: Owners::new(options.nodes) });
+        let network = Arc::new(Network {
+            links: Default::default(),
+            owners: Owners::new(options.nodes),
+            reconnections: 0.into(),
+        });
         let mut reservations = Reservations::default();
         let mut nodes = Vec::new();
         for number in 1..=options.nodes {

@@ -4,6 +4,7 @@
 use std::collections::VecDeque;
 use std::io;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use futures::FutureExt;
@@ -22,12 +23,17 @@ const BUFFER_BYTES: usize = 32 << 10;
 const DELAYED_BYTES_MAX: usize = 2 << 20;
 /// About as long as Linux repeats an attempt to connect.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(120);
+/// While replies are lost, a new connection first gets up to this many. Otherwise a client would repeat one call until the fault ends,
+/// and a worker that reads before it appends would never lose the reply to an append.
+const SPARED_REPLIES_MAX: usize = 7;
 const RETRY_PAUSE: Duration = Duration::from_millis(10);
 
 /// What all proxies share.
 pub(crate) struct Network {
     pub(crate) links: watch::Sender<Links>,
     pub(crate) owners: Owners,
+    /// The number of connections that have begun while replies were lost.
+    pub(crate) reconnections: AtomicUsize,
 }
 
 /// One end of a connection. The search for a node takes milliseconds, so it begins only at the first fault.
@@ -67,10 +73,17 @@ pub(crate) async fn serve(network: Arc<Network>, number: usize, port: Port, is_f
             } else {
                 known(Host::Clients)
             };
-            let inward = Direction { links: network.links.subscribe(), from: source, to: known(Host::Node(number)) };
+            let inward =
+                Direction { links: network.links.subscribe(), from: source, to: known(Host::Node(number)), spared: 0 };
+            let is_losing =
+                network.links.borrow().fault(Some(Host::Node(number)), Some(Host::Clients)) == Some(LinkFault::Reset);
+            let spared = match is_losing {
+                true => 1 + network.reconnections.fetch_add(1, Ordering::Relaxed) % SPARED_REPLIES_MAX,
+                false => 0,
+            };
             let refused = refused.clone();
             tokio::spawn(async move {
-                if relay(stream, port, inward)
+                if relay(stream, port, inward, spared)
                     .await
                     .is_err_and(|error| error.kind() == io::ErrorKind::ConnectionRefused)
                 {
@@ -81,7 +94,7 @@ pub(crate) async fn serve(network: Arc<Network>, number: usize, port: Port, is_f
     }
 }
 
-async fn relay(mut outer: TcpStream, port: Port, mut inward: Direction) -> io::Result<()> {
+async fn relay(mut outer: TcpStream, port: Port, mut inward: Direction, spared: usize) -> io::Result<()> {
     // In a real network, a connection that begins and ends during a partition never reaches the node.
     let mut early = Vec::new();
     let is_given_up = async {
@@ -101,12 +114,15 @@ async fn relay(mut outer: TcpStream, port: Port, mut inward: Direction) -> io::R
     let mut inner = TcpStream::connect(port.direct).await?;
     outer.set_nodelay(true)?;
     inner.set_nodelay(true)?;
-    let outward = Direction { links: inward.links.clone(), from: inward.to.clone(), to: inward.from.clone() };
+    let outward = Direction { links: inward.links.clone(), from: inward.to.clone(), to: inward.from.clone(), spared };
     let ((from_outer, to_outer), (from_inner, to_inner)) = (outer.split(), inner.split());
     // Each direction ends by itself, so that a client gets the last reply of a node that no longer reads.
     let requests = inward.copy(early.as_slice().chain(from_outer), to_inner);
     let (requests, replies) = (std::pin::pin!(requests), std::pin::pin!(outward.copy(from_inner, to_outer)));
     match futures::future::select(requests, replies).await {
+        futures::future::Either::Left((Err(error), _)) if error.kind() == io::ErrorKind::ConnectionAborted => {
+            Err(error)
+        }
         futures::future::Either::Left((_, replies)) => replies.await,
         futures::future::Either::Right((Ok(()), requests)) => requests.await,
         futures::future::Either::Right((failed, _)) => failed,
@@ -118,6 +134,8 @@ struct Direction {
     links: watch::Receiver<Links>,
     from: End,
     to: End,
+    /// The parts that still pass a [`LinkFault::Reset`].
+    spared: usize,
 }
 
 impl Direction {
@@ -143,7 +161,10 @@ impl Direction {
             if let Some((arrival, _)) = delayed.front() {
                 self.until_open().await;
                 let delay = match self.fault().await {
-                    Some(LinkFault::Reset) => return Err(io::ErrorKind::ConnectionReset.into()),
+                    Some(LinkFault::Reset) => {
+                        self.spared = self.spared.checked_sub(1).ok_or(io::ErrorKind::ConnectionAborted)?;
+                        Duration::ZERO
+                    }
                     Some(LinkFault::Slow(delay)) => delay,
                     Some(LinkFault::Cut) | None => Duration::ZERO,
                 };
@@ -181,7 +202,8 @@ mod tests {
         let links = watch::Sender::new(Links::default());
         let add = |fault| links.send_modify(|links| links.add((Host::Clients, Host::Node(1)), fault));
         let ((mut sender, input), (output, mut receiver)) = (tokio::io::duplex(1), tokio::io::duplex(64));
-        let direction = Direction { links: links.subscribe(), from: known(Host::Clients), to: known(Host::Node(1)) };
+        let direction =
+            Direction { links: links.subscribe(), from: known(Host::Clients), to: known(Host::Node(1)), spared: 0 };
         tokio::spawn(direction.copy(input, output));
 
         let (start, delay, mut received) = (Instant::now(), Duration::from_secs(1), vec![0; 3]);
@@ -197,5 +219,23 @@ mod tests {
         links.send_replace(Links::default());
         receiver.read_to_end(&mut received).await.expect("closed");
         assert_eq!(received, b"abcd");
+    }
+
+    #[tokio::test]
+    async fn a_reset_spares_the_first_replies_of_a_new_connection() {
+        let links = watch::Sender::new(Links::default());
+        links.send_modify(|links| links.add((Host::Node(1), Host::Clients), LinkFault::Reset));
+        let ((mut sender, input), (output, mut receiver)) = (tokio::io::duplex(1), tokio::io::duplex(64));
+        let direction =
+            Direction { links: links.subscribe(), from: known(Host::Node(1)), to: known(Host::Clients), spared: 2 };
+        let copying = tokio::spawn(direction.copy(input, output));
+        sender.write_all(b"abc").await.expect("open");
+        assert_eq!(
+            copying.await.expect("no panic").map_err(|error| error.kind()),
+            Err(io::ErrorKind::ConnectionAborted)
+        );
+        let mut received = Vec::new();
+        receiver.read_to_end(&mut received).await.expect("closed");
+        assert_eq!(received, b"ab");
     }
 }

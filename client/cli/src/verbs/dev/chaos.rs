@@ -65,7 +65,7 @@ struct Checks {
     /// No entry from before the repair is pending at the end. The run kills and restarts the program
     #[arg(long)]
     nothing_pending: bool,
-    /// The program never stands still for longer while the cluster serves. The run keeps node 1 down for longer
+    /// The program never stands still for longer while the cluster serves. The run freezes node 1 for longer
     #[arg(long, value_name = "TIME", value_parser = parse_time)]
     max_pause: Option<Duration>,
     /// The program ends by itself with the exit code 0

@@ -66,7 +66,8 @@ pub(super) fn unique(values: &Values, column: &Column, faults: &[Fault]) -> Prog
     let finding = (0 < repeated).then(|| Finding {
         problem: format!("{} appended to {} more than once.", count(repeated, "entry was", "entries were"), values.stream),
         advice: "An append whose reply is lost may have been stored. Repeat it with the same idempotency key: XADD with IDMP, or a \
-                 key of our libraries."
+                 key of our libraries. By default, a stream remembers only the last 100 keys of IDMP; XCFGSET raises that. After a \
+                 restart, the program must not begin again with its first entry."
             .to_owned(),
         cases,
     });
@@ -101,6 +102,10 @@ pub(super) fn results(expected: &Results, evidence: &Evidence<'_>, faults: &[Fau
             name,
             format!("the lab missed entries of {streams}; delete none during the test"),
         );
+    }
+    // Probably a wrong name, or a worker that makes a dead letter of everything.
+    if stored.is_empty() {
+        return ProgramCheck::not_judged(name, nothing_in(&expected.values_in(&streams)));
     }
     let (lost, unfinished): (Vec<&Seen>, Vec<_>) = missing.into_iter().partition(|entry| is_finished(entry.id));
     let (repeated, repeated_cases) =
@@ -142,7 +147,13 @@ pub(super) fn results(expected: &Results, evidence: &Evidence<'_>, faults: &[Fau
     }
     let finding =
         (!problems.is_empty()).then(|| Finding { problem: problems.join(" "), advice: advice.join(" "), cases });
-    judged(name, due.len(), input, finding)
+    let mut check = judged(name, due.len(), input, finding);
+    let buried =
+        due.iter().filter(|entry| !stored.contains_key(&entry.value) && dead.contains_key(&entry.value)).count();
+    if 0 < buried {
+        check.counted += &format!(", {} of them only among the dead letters", grouped(buried as u64));
+    }
+    check
 }
 
 #[cfg(test)]
@@ -209,6 +220,8 @@ mod tests {
             )
         };
         assert_eq!((check(&[1, 2, 4], 0).result, check(&[1, 4], 1).result), (Judgement::Passed, Judgement::NotJudged));
+        assert_eq!(check(&[1, 2, 4], 0).counted, "4 entries, 1 of them only among the dead letters");
+        assert_eq!(check(&[], 0).result, Judgement::NotJudged);
         let Finding { problem, cases, .. } = check(&[1, 1], 0).finding.expect("three mistakes");
         assert_eq!(
             problem,

@@ -18,10 +18,11 @@ use tokio::time::timeout;
 
 use self::entries::Evidence;
 pub(super) use self::ledger::Ledger;
+use self::ledger::{Column, Seen};
 use super::expectations::{Expectations, Results};
 use super::killer::KILL;
 use crate::cluster::Cluster;
-use crate::fault::LOST_REPLIES;
+use crate::fault::{LOST_REPLIES, LOST_REQUESTS};
 use crate::program::Program;
 
 /// The cases of one kind that a finding lists.
@@ -52,6 +53,7 @@ pub(super) struct Judge<'a> {
     pub(super) end_ms: u64,
     /// The user has not chosen the faults, so those that the checks need must have occurred.
     pub(super) is_random: bool,
+    pub(super) first_progress_ms: Option<u64>,
     /// The start of the long outage, if there was to be one.
     pub(super) outage_ms: Option<u64>,
 }
@@ -62,18 +64,23 @@ impl Judge<'_> {
         let unread =
             |name: String| move |error: Error| ProgramCheck::not_judged(name, format!("the lab cannot read: {error}"));
         let has_fault = |description| self.faults.iter().any(|fault| fault.description.starts_with(description));
-        let without_fault = self.faults.iter().all(|fault| fault.description.starts_with(KILL));
-        let without_fault = without_fault.then_some("the cluster had no fault while the program ran");
-        let without_loss = (self.is_random && !has_fault(LOST_REPLIES))
-            .then_some("no reply was lost; let the program run longer")
-            .or(without_fault);
+        let is_at_work = |fault: &Fault| self.first_progress_ms.is_some_and(|ms| ms <= fault.start_ms);
+        let is_kill = |fault: &Fault| fault.description.starts_with(KILL) || fault.description == LOST_REQUESTS;
+        let has_met_fault = self.faults.iter().any(|fault| is_at_work(fault) && !is_kill(fault));
+        let without_fault = (!has_met_fault).then_some("the cluster had no fault while the program worked");
+        let without_loss = |column: &Column| {
+            let losses = || self.faults.iter().filter(|fault| fault.description == LOST_REPLIES);
+            let is_lost = |entry: &Seen| losses().any(|it| (it.start_ms..it.end_ms + NOTICE_MS).contains(&entry.at_ms));
+            let reason = "nothing was appended while replies were lost; append more often, or raise --for";
+            if self.is_random { (!column.entries.iter().any(is_lost)).then_some(reason) } else { without_fault }
+        };
         let without_kill =
-            (!has_fault(KILL)).then_some("the program was never killed; it must use a stream for longer, within --for");
+            (!has_fault(KILL)).then_some("the program was never killed; it must use a stream early, or raise --for");
         let mut checks = Vec::new();
         for values in unique {
             let column = self.ledger.complete(self.cluster, self.client, values).await;
-            let check = column.map(|column| entries::unique(values, &column, self.faults));
-            checks.push(unless_untested(check.unwrap_or_else(unread(entries::unique_name(values))), without_loss));
+            let check = column.map(|it| unless_untested(entries::unique(values, &it, self.faults), without_loss(&it)));
+            checks.push(check.unwrap_or_else(unread(entries::unique_name(values))));
         }
         for results in exactly_once {
             let check = self.results(results).await.unwrap_or_else(unread(entries::results_name(results)));
@@ -170,7 +177,7 @@ impl Judge<'_> {
         let finding = (0 < left).then(|| Finding {
             problem: format!("{} still pending.", count(left, "entry is", "entries are")),
             advice: "After a restart or a lost reply, read the consumer's pending entries (XREADGROUP with the id 0), claim those of \
-                     others (XAUTOCLAIM), or give the group a lease. --grace must exceed the lease and the backoff."
+                     others (XAUTOCLAIM), or give the group a lease. --grace must suffice for the lease, the backoff and the backlog."
                 .to_owned(),
             cases,
         });
@@ -187,7 +194,7 @@ impl Judge<'_> {
                 || "no append and no acknowledgement".to_owned(),
                 |(stream, group)| format!("{stream} / {group} read no new entry"),
             );
-            case(format!("{what} for {}", seconds(length(period))), [], *period, *period, "kill node", self.faults)
+            case(format!("{what} for {}", seconds(length(period))), [], *period, *period, "freeze node", self.faults)
         });
         let finding = (limit_ms < longest_ms).then(|| Finding {
             problem: format!("The program stood still for {} while the cluster served.", seconds(longest_ms)),
@@ -242,7 +249,7 @@ impl Judge<'_> {
             fault: Some(description.clone()),
         });
         let finding = (!status.success()).then(|| Finding {
-            problem: format!("The command ended with {status}; its output is above."),
+            problem: format!("The command ended with {status}; its output is in the terminal."),
             advice: "If results are missing, acknowledge an entry only after its work. If they are repeated, make the work idempotent."
                 .to_owned(),
             cases: cases.collect(),
