@@ -53,6 +53,7 @@ suite reference default --needs=test-build .ci/reference --check
 suite checks default --needs=test-build python3 -B -m unittest discover --start-directory .ci/checks
 suite doc full env RUSTDOCFLAGS=-Dwarnings cargo doc --workspace --no-deps
 suite client-crates full .ci/client-crates
+suite macos-types full .ci/platforms macos
 
 # The programs of the packages, in the layout of a profile.
 packaged=$CARGO_TARGET_DIR/packaged
@@ -118,6 +119,8 @@ suite failover full "${nodes[@]}" sim-tests/interop/failover/run.sh --quick
 suite languages full "${nodes[@]}" sim-tests/interop/languages/run.sh
 suite systemd full "${nodes[@]}" deploy/tests/systemd.sh
 suite containers full "${nodes[@]}" deploy/tests/compose.sh
+suite dev-container full "${nodes[@]}" deploy/tests/dev.sh
+suite without-proc full --needs=programs .ci/platforms without-proc
 suite kubernetes full "${nodes[@]}" deploy/helm/test.sh
 # The other suites run nodes with the default number of threads, which is one on a machine with two cores.
 suite upgrade full --needs=old-node "${nodes[@]}" env MILLSTREAM_THREADS=3 .ci/hosts --upgrade --minutes 1 "${node[@]}"
@@ -131,6 +134,7 @@ suite full-determinism release "${simulation[@]}" check --seeds 1..10
 
 suite dist-no-mutants release --needs=programs --needs=dist-build .ci/no-mutants "$built/sim" dist
 suite packages release --needs=packaged env "MILLSTREAM_NODE=$packaged/millstream-node" deploy/package-test.sh
+suite arm64 release .ci/platforms arm64
 suite kubernetes-all release "${nodes[@]}" deploy/helm/test.sh --all
 suite hosts release "${nodes[@]}" .ci/hosts --minutes 5 "${node[@]}"
 suite hosts-threads release "${nodes[@]}" env MILLSTREAM_THREADS=3 .ci/hosts --minutes 5 "${node[@]}"
@@ -144,6 +148,7 @@ suite long-model release --needs=test-build env MILLSTREAM_MODEL_COMMANDS=500000
 suite long-queues release --needs=test-build env MILLSTREAM_BACKLOG=1000000 MILLSTREAM_PAIR_ROUNDS=5 \
   cargo test --workspace --test integration queues::
 suite lab-planted-bugs release --needs=programs sim-tests/interop/lab/run.sh --planted-bugs
+suite lab-mistakes release --needs=programs sim-tests/interop/lab/run.sh --mistakes
 suite backlogs release "${nodes[@]}" sim-tests/interop/frameworks/run.sh --backlogs --size 200000
 suite small-disks release "${nodes[@]}" sim-tests/interop/archive/run.sh -k small_disks
 suite all-redis-clients release "${nodes[@]}" sim-tests/interop/redis/run.sh

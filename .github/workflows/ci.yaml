@@ -42,10 +42,29 @@ jobs:
       - run: .ci/run advisories
       - run: .ci/run ${{ github.event_name == 'push' && '--full' || '' }} --time-limit 19800
 
+  # The two commands of the README.
+  platforms:
+    strategy:
+      fail-fast: false
+      matrix:
+        runner: [ubuntu-24.04-arm, macos-15]
+    runs-on: ${{ matrix.runner }}
+    timeout-minutes: 120
+    steps:
+      - uses: actions/checkout@de0fac2e4500dabe0009e67214ff5f5447ce83dd # v6.0.2
+        with:
+          persist-credentials: false
+      - run: rustup toolchain install 1.95 --profile minimal --no-self-update && rustup default 1.95
+      - run: deploy/local/run.sh --demo
+      - run: cargo test --workspace --no-fail-fast
+
   packages:
     if: github.ref_type == 'tag'
-    needs: gate
-    runs-on: ubuntu-24.04
+    needs: [gate, platforms]
+    strategy:
+      matrix:
+        runner: [ubuntu-24.04, ubuntu-24.04-arm]
+    runs-on: ${{ matrix.runner }}
     timeout-minutes: 120
     # The programs need a C library that is not older than that of the build.
     container: rust:1.95-bookworm
@@ -63,14 +82,17 @@ jobs:
       - run: MILLSTREAM_NODE=target/pgo/millstream-node deploy/package.sh
       - uses: actions/upload-artifact@b7c566a772e6b6bfb58ed0dc250532a479d7789f # v6
         with:
-          name: packages
+          name: packages-${{ runner.arch }}
           path: target/packages
           if-no-files-found: error
 
   image:
     if: github.ref_type == 'tag'
-    needs: gate
-    runs-on: ubuntu-24.04
+    needs: [gate, platforms]
+    strategy:
+      matrix:
+        runner: [ubuntu-24.04, ubuntu-24.04-arm]
+    runs-on: ${{ matrix.runner }}
     timeout-minutes: 120
     steps:
       - uses: actions/checkout@de0fac2e4500dabe0009e67214ff5f5447ce83dd # v6.0.2
@@ -79,6 +101,6 @@ jobs:
       - run: deploy/image.sh
       - uses: actions/upload-artifact@b7c566a772e6b6bfb58ed0dc250532a479d7789f # v6
         with:
-          name: image
+          name: image-${{ runner.arch }}
           path: target/packages
           if-no-files-found: error
