@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use tokio::process::{Child, Command};
 use tokio::signal::unix::{Signal, SignalKind, signal};
+use tokio::time::{Instant, sleep, timeout};
 
 use crate::cluster::{Cluster, POLL_INTERVAL};
 use crate::error::Error;
@@ -18,7 +19,7 @@ use crate::processes::{self, Process};
 /// After this time, a program that ignores SIGTERM is killed.
 const STOP_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// A running program. Its process group is killed when this value is dropped.
+/// A running program. Its process group and its descendants are killed when this value is dropped.
 pub struct Program {
     child: Child,
     group: u32,
@@ -67,24 +68,22 @@ impl Program {
         self.child.wait().await
     }
 
-    /// Sends SIGTERM to the process group and its descendants, and kills them if one still runs after 10 s.
+    /// Sends SIGTERM to the process group, and kills the group if one of its processes still runs after 10 s. Descendants in other
+    /// groups may be shielded on purpose, so they are stopped afterwards, and do not affect the status.
     pub async fn stop(&mut self) -> io::Result<ExitStatus> {
-        let mut group = self.group().with_descendants();
-        group.signal(libc::SIGTERM);
-        let ended = async {
-            // A shell ends at once, while the worker that it has started still settles its entries.
-            while group.retain_running() {
-                tokio::time::sleep(5 * POLL_INTERVAL).await;
-            }
-            let _ = self.child.wait().await;
+        let mut descendants = self.group().with_descendants();
+        descendants.ids.remove(&self.group);
+        let has_stopped = self.group().terminate().await;
+        // Without a list of processes, nothing was waited for.
+        let status = match timeout(STOP_TIMEOUT, self.child.wait()).await {
+            Ok(status) => status?,
+            Err(_) => self.kill().await?,
         };
-        if tokio::time::timeout(STOP_TIMEOUT, ended).await.is_err() {
-            group.signal(libc::SIGKILL);
-            self.kill().await?;
-            // Also if a shell has ended, and only its worker had to be killed.
-            return Ok(ExitStatus::from_raw(libc::SIGKILL));
+        if descendants.retain_running() {
+            descendants.terminate().await;
         }
-        self.child.wait().await
+        // Also if a shell has ended, and only its worker had to be killed.
+        Ok(if has_stopped { status } else { ExitStatus::from_raw(libc::SIGKILL) })
     }
 }
 
@@ -117,8 +116,24 @@ impl Group {
         !self.ids.is_empty()
     }
 
+    /// Sends SIGTERM, and waits for all processes: a shell ends at once, while the worker that it has started still settles its entries.
+    /// Returns false if they had to be killed.
+    async fn terminate(mut self) -> bool {
+        self.signal(libc::SIGTERM);
+        let deadline = Instant::now() + STOP_TIMEOUT;
+        while self.retain_running() {
+            if deadline <= Instant::now() {
+                self.signal(libc::SIGKILL);
+                return false;
+            }
+            sleep(5 * POLL_INTERVAL).await;
+        }
+        true
+    }
+
     fn signal(&self, signal: libc::c_int) {
-        self.ids.iter().for_each(|id| guard::signal(-(*id as i32), signal));
+        // The youngest first, so that a shell that continues does not find its jobs stopped.
+        self.ids.iter().rev().for_each(|id| guard::signal(-(*id as i32), signal));
     }
 
     pub(crate) fn stop(&self) -> Stopped {
@@ -138,7 +153,7 @@ impl Drop for Stopped {
 impl Drop for Program {
     fn drop(&mut self) {
         // The guard cannot act if the user has stopped the whole group.
-        guard::signal(-(self.group as i32), libc::SIGKILL);
+        self.group().with_descendants().signal(libc::SIGKILL);
     }
 }
 

@@ -61,7 +61,7 @@ class Judge(Case):
 
     def test_a_kill_finds_work_that_is_not_idempotent(self):
         checks = ["--verify", 'test -z "$(sort billed | uniq -d)"']
-        done = self.chaos("", "--for=30s", "--grace=1s", *checks, "--", sys.executable, "-c", WRITES_FILE, **ENDLESS)
+        done = self.dev("chaos", "--seed=3", "--for=40s", "--grace=1s", *checks, "--", sys.executable, "-c", WRITES_FILE, **ENDLESS)
         self.assertEqual(list(failed_checks(self.report(done, 4, "failed"))), ["--verify"])
 
     def test_kills_reach_a_worker_in_its_own_process_group(self):

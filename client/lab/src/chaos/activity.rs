@@ -132,6 +132,11 @@ impl Activity {
         self.program.first_ms
     }
 
+    /// The periods in which the run's own clients could append.
+    pub(super) fn serving(&self) -> &[Period] {
+        &self.serving
+    }
+
     /// The groups of the program that exist.
     pub(super) fn groups(&self) -> impl Iterator<Item = &GroupName> {
         self.newest.groups.keys().filter(|(stream, _)| !stream.starts_with(PREFIX))

@@ -40,6 +40,8 @@ pub(super) struct Killer<'a> {
     pub(super) client: &'a Client,
     pub(super) activity: &'a Mutex<Activity>,
     pub(super) rng: Rng,
+    /// False if the user has chosen the faults of the cluster.
+    pub(super) loses_requests: bool,
     pub(super) kills: Vec<Fault>,
 }
 
@@ -61,7 +63,7 @@ impl Killer<'_> {
                     Err(_) => return Ok(None),
                 },
             };
-            let (start_ms, exit) = if moment == AFTER_DELIVERY {
+            let (start_ms, exit) = if moment == AFTER_DELIVERY && self.loses_requests {
                 // The program does its work, and dies before the cluster learns of that.
                 let loss = self.cluster.inject(&Injection::LoseRequests).await?;
                 drop(stopped);
@@ -91,10 +93,11 @@ impl Killer<'_> {
             sleep(POLL_INTERVAL).await;
         }
         sleep(self.rng.duration(Duration::from_millis(500), Duration::from_secs(2))).await;
-        // Lost replies also leave deliveries that the program does not know, but only a kill finds an early acknowledgement.
-        let (change, moment) = match self.kills.len() % 3 {
-            1 => (Ordering::Greater, AFTER_DELIVERY),
-            _ => (Ordering::Less, " after an acknowledgement"),
+        // Every third kill follows a delivery. A search that has failed is repeated.
+        let deliveries = self.kills.iter().filter(|kill| kill.description.ends_with(AFTER_DELIVERY)).count();
+        let (change, moment) = match 3 * deliveries < self.kills.len() {
+            true => (Ordering::Greater, AFTER_DELIVERY),
+            false => (Ordering::Less, " after an acknowledgement"),
         };
         match timeout(SEARCH_MAX, self.search(&group.with_descendants(), change)).await {
             Ok(Some(stopped)) => (stopped, moment),

@@ -182,7 +182,7 @@ impl Run {
                     let least_s = (outage + OUTAGE_LEAD).as_secs_f64().ceil();
                     return Err(Error::Usage(format!("this --max-pause needs --for {least_s}s or more")));
                 }
-                scenario::end_with_outage(&mut steps, duration - outage);
+                scenario::end_with_outage(&mut steps, duration - outage, duration);
             }
             return Ok((steps, duration));
         };
@@ -245,7 +245,14 @@ impl Driver<'_> {
         let client = Client::connect(ClientOptions::new(direct))?;
         let (ledger, watched) = (Ledger::default(), Vec::from_iter(run.expectations.watched()));
         let rng = Rng::stream(run.seed, "kills");
-        let mut killer = Killer { cluster, client: &client, activity: &observer.activity, rng, kills: Vec::new() };
+        let mut killer = Killer {
+            cluster,
+            client: &client,
+            activity: &observer.activity,
+            rng,
+            loses_requests: run.scenario.is_none(),
+            kills: Vec::new(),
+        };
         let is_repaired = tokio::sync::Notify::new();
         let faults = async {
             self.faults_and_repair(&has_exited).await;
@@ -308,6 +315,7 @@ impl Driver<'_> {
             due_ids,
             end_ms,
             is_random: run.scenario.is_none(),
+            serving: activity.serving(),
             first_progress_ms: activity.first_progress_ms(),
             outage_ms: outage.map(|outage| start_ms + self.duration.saturating_sub(outage).as_millis() as u64),
         };

@@ -175,11 +175,13 @@ pub(super) fn generate(seed: u64, nodes: usize, duration: Duration, loses_replie
 
 /// Ends the faults with a long one from `at` on: the node of `REDIS_URL` is frozen, and all connections of clients break once. Unlike a
 /// kill, that also stops a client without a timeout.
-pub(super) fn end_with_outage(steps: &mut Vec<Step>, at: Duration) {
+pub(super) fn end_with_outage(steps: &mut Vec<Step>, at: Duration, end: Duration) {
     // The last node that was down must have time to return, or two would be missing.
     steps.retain(|step| step.at + step.lasts.unwrap_or_default() + LOSS <= at);
     steps.push(Step { at, fault: Fault::LoseReplies, lasts: Some(LOSS) });
     steps.push(Step { at, fault: Fault::Freeze(Targets(vec![Target::Node(1)])), lasts: None });
+    // After a thaw, the node would apply requests that are older than the default window of idempotency keys.
+    steps.push(Step { at: end - LOSS / 2, fault: Fault::Kill(Targets(vec![Target::Node(1)])), lasts: None });
 }
 
 /// The faults of one kind occur together.
@@ -248,7 +250,7 @@ mod tests {
         let [plain, mut lossy] = [false, true].map(|loses| generate(7, 3, Duration::from_secs(60), loses));
         assert!(losses(&plain) == 0 && 4 <= losses(&lossy));
         let at = Duration::from_secs(46);
-        end_with_outage(&mut lossy, at);
-        assert!(lossy.iter().rev().skip(2).all(|step| step.lasts.is_some_and(|lasts| step.at + lasts < at)));
+        end_with_outage(&mut lossy, at, Duration::from_secs(60));
+        assert!(lossy.iter().rev().skip(3).all(|step| step.lasts.is_some_and(|lasts| step.at + lasts < at)));
     }
 }

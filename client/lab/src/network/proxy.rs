@@ -78,7 +78,7 @@ pub(crate) async fn serve(network: Arc<Network>, number: usize, port: Port, is_f
             let is_losing =
                 network.links.borrow().fault(Some(Host::Node(number)), Some(Host::Clients)) == Some(LinkFault::Reset);
             let spared = match is_losing {
-                true => 1 + network.reconnections.fetch_add(1, Ordering::Relaxed) % SPARED_REPLIES_MAX,
+                true => network.reconnections.fetch_add(1, Ordering::Relaxed) % (SPARED_REPLIES_MAX + 1),
                 false => 0,
             };
             let refused = refused.clone();
@@ -141,6 +141,7 @@ struct Direction {
 impl Direction {
     async fn fault(&mut self) -> Option<LinkFault> {
         if self.links.borrow_and_update().is_empty() {
+            self.spared = 0;
             return None;
         }
         let (from, to) = (self.from.clone().await, self.to.clone().await);

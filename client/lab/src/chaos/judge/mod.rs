@@ -22,7 +22,7 @@ use self::ledger::{Column, Seen};
 use super::expectations::{Expectations, Results};
 use super::killer::KILL;
 use crate::cluster::Cluster;
-use crate::fault::{LOST_REPLIES, LOST_REQUESTS};
+use crate::fault::LOST_REPLIES;
 use crate::program::Program;
 
 /// The cases of one kind that a finding lists.
@@ -53,6 +53,7 @@ pub(super) struct Judge<'a> {
     pub(super) end_ms: u64,
     /// The user has not chosen the faults, so those that the checks need must have occurred.
     pub(super) is_random: bool,
+    pub(super) serving: &'a [Period],
     pub(super) first_progress_ms: Option<u64>,
     /// The start of the long outage, if there was to be one.
     pub(super) outage_ms: Option<u64>,
@@ -65,7 +66,7 @@ impl Judge<'_> {
             |name: String| move |error: Error| ProgramCheck::not_judged(name, format!("the lab cannot read: {error}"));
         let has_fault = |description| self.faults.iter().any(|fault| fault.description.starts_with(description));
         let is_at_work = |fault: &Fault| self.first_progress_ms.is_some_and(|ms| ms <= fault.start_ms);
-        let is_kill = |fault: &Fault| fault.description.starts_with(KILL) || fault.description == LOST_REQUESTS;
+        let is_kill = |fault: &Fault| fault.description.starts_with(KILL);
         let has_met_fault = self.faults.iter().any(|fault| is_at_work(fault) && !is_kill(fault));
         let without_fault = (!has_met_fault).then_some("the cluster had no fault while the program worked");
         let without_loss = |column: &Column| {
@@ -97,6 +98,8 @@ impl Judge<'_> {
             let is_early = self.outage_ms.is_some_and(|ms| self.end_ms < ms + limit.as_millis() as u64);
             let reason =
                 is_early.then_some("the program ended before the long outage at the end of --for").or(without_fault);
+            let reason =
+                reason.or((!self.has_served_in_outage(limit)).then_some("the long outage has failed; repeat the run"));
             checks.push(unless_untested(self.max_pause(limit), reason));
         }
         checks.extend(must_exit.then(|| self.must_exit()));
@@ -182,6 +185,16 @@ impl Judge<'_> {
             cases,
         });
         Ok(ProgramCheck::judged(name, count(self.groups.len(), "group", "groups"), finding))
+    }
+
+    /// Whether the other nodes have served for longer than `limit` while node 1 was frozen, if the run was to show that.
+    fn has_served_in_outage(&self, limit: Duration) -> bool {
+        let Some(outage_ms) = self.outage_ms else { return true };
+        let mut freezes = self.faults.iter().filter(|it| outage_ms <= it.start_ms && it.description == "freeze node 1");
+        freezes.any(|freeze| {
+            let shared_ms = |it: &Period| it.end_ms.saturating_sub(it.start_ms.max(freeze.start_ms));
+            self.serving.iter().any(|it| it.start_ms < freeze.end_ms && limit.as_millis() < shared_ms(it).into())
+        })
     }
 
     fn max_pause(&self, limit: Duration) -> ProgramCheck {
