@@ -73,7 +73,7 @@ class Judge(Case):
         self.assertEqual([pid for pid in pids if state(pid)], [])
 
     def test_a_loss_of_replies_that_misses_the_program_proves_nothing(self):
-        script = 'sleep 4; exec "$@"'
+        script = 'sleep 5; exec "$@"'
         done = self.dev("chaos", "--seed=1", "--for=4s", "--grace=8s", "--unique", "orders", "--", "sh", "-c", script, "sh", *program("no-key"))
         self.assertIn("nothing was appended while", self.report(done, 2, "not_judged")["program"]["checks"][0]["counted"])
 

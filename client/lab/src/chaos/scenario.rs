@@ -19,7 +19,9 @@ const FILE_BYTES_MAX: u64 = 1 << 20;
 /// The longest random fault.
 const FAULT_MAX: Duration = Duration::from_secs(5);
 /// How long replies are lost at a time.
-const LOSS: Duration = Duration::from_secs(1);
+const LOSS: Duration = Duration::from_secs(2);
+/// The shortest time between two faults.
+const GAP_MIN: Duration = Duration::from_secs(1);
 /// Random faults between two losses of replies.
 const FAULTS_PER_LOSS: usize = 2;
 
@@ -167,8 +169,10 @@ pub(super) fn generate(seed: u64, nodes: usize, duration: Duration, loses_replie
             let faults = kinds.swap_remove(rng.below(kinds.len() as u64) as usize);
             (faults, rng.duration(Duration::from_millis(1_500), FAULT_MAX))
         };
+        // The cluster needs no time to recover from lost replies.
+        let needs = if faults == [Fault::LoseReplies] { LOSS - GAP_MIN } else { lasts };
         steps.extend(faults.into_iter().map(|fault| Step { at, fault, lasts: Some(lasts) }));
-        at += lasts + rng.duration(Duration::from_secs(1), Duration::from_secs(3));
+        at += needs + rng.duration(GAP_MIN, Duration::from_secs(3));
     }
     steps
 }
@@ -177,11 +181,11 @@ pub(super) fn generate(seed: u64, nodes: usize, duration: Duration, loses_replie
 /// kill, that also stops a client without a timeout.
 pub(super) fn end_with_outage(steps: &mut Vec<Step>, at: Duration, end: Duration) {
     // The last node that was down must have time to return, or two would be missing.
-    steps.retain(|step| step.at + step.lasts.unwrap_or_default() + LOSS <= at);
-    steps.push(Step { at, fault: Fault::LoseReplies, lasts: Some(LOSS) });
+    steps.retain(|step| step.at + step.lasts.unwrap_or_default() + GAP_MIN <= at);
+    steps.push(Step { at, fault: Fault::LoseReplies, lasts: Some(LOSS / 2) });
     steps.push(Step { at, fault: Fault::Freeze(Targets(vec![Target::Node(1)])), lasts: None });
     // After a thaw, the node would apply requests that are older than the default window of idempotency keys.
-    steps.push(Step { at: end - LOSS / 2, fault: Fault::Kill(Targets(vec![Target::Node(1)])), lasts: None });
+    steps.push(Step { at: end - GAP_MIN / 2, fault: Fault::Kill(Targets(vec![Target::Node(1)])), lasts: None });
 }
 
 /// The faults of one kind occur together.
