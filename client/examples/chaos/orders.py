@@ -1,4 +1,4 @@
-"""A small application that passes all checks of `millstream dev chaos`: it places orders for 70 s, and writes one invoice for each."""
+"""A shop that passes all checks of `millstream dev chaos`: it places orders for 70 s, and writes one invoice for each."""
 
 import itertools
 import os

@@ -60,21 +60,21 @@ class Judge(Case):
         self.assertIn("still pending", failed_checks(self.report(done, 4, "failed"))["--nothing-pending"]["problem"])
 
     def test_a_kill_finds_work_that_is_not_idempotent(self):
-        checks = ["--verify", 'test -z "$(sort billed | uniq -d)"']
-        done = self.dev("chaos", "--seed=3", "--for=40s", "--grace=1s", *checks, "--", sys.executable, "-c", WRITES_FILE, **ENDLESS)
+        checks = ["--verify", 'test -z "$(sort billed | uniq -d)"', "--seed=3", "--for=40s", "--grace=1s"]
+        done = self.dev("chaos", *checks, "--", sys.executable, "-c", WRITES_FILE, **ENDLESS)
         self.assertEqual(list(failed_checks(self.report(done, 4, "failed"))), ["--verify"])
 
     def test_kills_reach_a_worker_in_its_own_process_group(self):
-        script = 'timeout 300 "$@" & echo $! >>pids; wait'
-        done = self.chaos("", "--for=15s", "--grace=1s", "--verify=true", "--", "sh", "-c", script, "sh", *program(None), **ENDLESS)
+        script = ["sh", "-c", 'timeout 300 "$@" & echo $! >>pids; wait', "sh"]
+        done = self.chaos("", "--for=15s", "--grace=1s", "--verify=true", "--", *script, *program(None), **ENDLESS)
         self.report(done, 0, "passed")
         pids = (self.folder / "pids").read_text().split()
         self.assertGreater(len(pids), 1)
         self.assertEqual([pid for pid in pids if state(pid)], [])
 
     def test_a_loss_of_replies_that_misses_the_program_proves_nothing(self):
-        script = 'sleep 5; exec "$@"'
-        done = self.dev("chaos", "--seed=1", "--for=4s", "--grace=8s", "--unique", "orders", "--", "sh", "-c", script, "sh", *program("no-key"))
+        script = ["sh", "-c", 'sleep 5; exec "$@"', "sh"]
+        done = self.dev("chaos", "--seed=1", "--for=4s", "--grace=8s", "--unique", "orders", "--", *script, *program("no-key"))
         self.assertIn("nothing was appended while", self.report(done, 2, "not_judged")["program"]["checks"][0]["counted"])
 
     def test_a_program_with_one_node_stands_still(self):

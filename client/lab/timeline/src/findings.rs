@@ -3,7 +3,6 @@
 use serde::Serialize;
 
 use crate::Period;
-use crate::words::{clip, instant};
 
 /// The result of a check, or of all checks of the cluster or the program.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
@@ -61,15 +60,6 @@ pub struct Case {
     pub period: Period,
     /// The description of the fault at that time.
     pub fault: Option<String>,
-}
-
-impl Case {
-    /// For example "order=17 (5-0, 6-0) at 2.100 s; fault: lose replies".
-    pub(crate) fn line(&self) -> String {
-        let entries = if self.entries.is_empty() { String::new() } else { format!(" ({})", self.entries.join(", ")) };
-        let fault = self.fault.as_ref().map_or_else(|| "no fault".to_owned(), |it| format!("fault: {}", clip(it, 80)));
-        format!("{}{} at {}; {fault}", clip(&self.subject, 120), clip(&entries, 120), instant(self.period.start_ms))
-    }
 }
 
 impl Judgement {

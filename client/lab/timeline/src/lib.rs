@@ -6,6 +6,7 @@ mod findings;
 mod model;
 mod operations;
 mod page;
+mod period;
 mod program;
 mod terminal;
 #[cfg(test)]
@@ -16,8 +17,9 @@ mod words;
 
 pub use findings::{Case, Finding, Judgement, ProgramCheck};
 pub use model::{
-    CheckResult, Failure, Fault, FaultKind, GroupActivity, Lane, NodeState, Period, Program, StreamActivity, Timeline,
+    CheckResult, Failure, Fault, FaultKind, GroupActivity, Lane, NodeState, Program, StreamActivity, Timeline,
 };
+pub use period::Period;
 
 impl Timeline {
     /// A page that needs no other file.

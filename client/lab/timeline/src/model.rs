@@ -6,7 +6,7 @@ use millstream_workload::checks::{Check, Evidence, Violation, counted};
 use millstream_workload::history::Call;
 use serde::Serialize;
 
-use crate::ProgramCheck;
+use crate::{Period, ProgramCheck};
 
 /// What happened in a run.
 #[derive(Debug, Clone, Default)]
@@ -182,11 +182,4 @@ pub struct GroupActivity {
     pub dead_letters: u64,
     /// Periods of at least a second in which the group had work and finished no entry, while the program ran.
     pub pauses: Vec<Period>,
-}
-
-/// A part of the run.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
-pub struct Period {
-    pub start_ms: u64,
-    pub end_ms: u64,
 }

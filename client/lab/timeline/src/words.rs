@@ -3,7 +3,7 @@
 use millstream_client::NodeRole;
 use millstream_text::number::grouped;
 
-use crate::{FaultKind, NodeState};
+use crate::{Case, FaultKind, NodeState};
 
 /// The text as one line without control characters, shortened to `chars_max` characters.
 pub(crate) fn clip(text: &str, chars_max: usize) -> String {
@@ -69,5 +69,14 @@ impl FaultKind {
             Self::Storage => "storage",
             Self::Other => "other",
         }
+    }
+}
+
+impl Case {
+    /// For example "order=17 (5-0, 6-0) at 2.100 s; fault: lose replies".
+    pub(crate) fn line(&self) -> String {
+        let entries = if self.entries.is_empty() { String::new() } else { format!(" ({})", self.entries.join(", ")) };
+        let fault = self.fault.as_ref().map_or_else(|| "no fault".to_owned(), |it| format!("fault: {}", clip(it, 80)));
+        format!("{}{} at {}; {fault}", clip(&self.subject, 120), clip(&entries, 120), instant(self.period.start_ms))
     }
 }
