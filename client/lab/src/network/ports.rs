@@ -35,7 +35,7 @@ pub(crate) struct Ports {
 }
 
 /// Sockets that are bound and do not listen. On Linux they refuse connections and let a server use their ports, but the system
-/// gives these ports to nobody else while a node is down. Another lab could still name such a port, so the UDP port of the same number
+/// assigns these ports to no other socket while a node is down. Another lab could still name such a port, so the UDP port of the same number
 /// serves as a lock.
 #[derive(Default)]
 pub(crate) struct Reservations(Vec<(Option<TcpSocket>, UdpSocket)>);

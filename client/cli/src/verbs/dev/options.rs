@@ -24,8 +24,8 @@ pub(super) struct Nodes {
     /// Leave the ports of the console free
     #[arg(long)]
     no_console: bool,
-    /// Listen for clients at all IPv4 addresses, as the published ports of a container need. Whoever reaches them can read and delete
-    /// everything [default: only at 127.0.0.1]
+    /// Listen for clients at all IPv4 addresses, as the published ports of a container need. Any client can then read and delete
+    /// all data [default: only at 127.0.0.1]
     #[arg(long)]
     listen_all: bool,
     /// Program of the nodes [default: millstream-node beside this program, or in PATH]

@@ -112,7 +112,7 @@ impl Ledger {
             Err(error) => return Err(error),
         };
         let column = self.0.lock().get(values).cloned().unwrap_or_default();
-        // If the program has deleted the stream, nobody knows what it had last.
+        // If the program has deleted the stream, its last entries are unknown, so the check cannot pass.
         let missed = added.unwrap_or(0).checked_sub(column.read).unwrap_or(1);
         Ok(Column { missed, ..column })
     }
