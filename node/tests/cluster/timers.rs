@@ -2,11 +2,12 @@
 
 use std::time::Duration;
 
+use millstream_node::replica::Leadership;
 use millstream_streams::{
     Append, Command, ConfigureStream, Fields, FireTimers, NewId, Outcome, Refusal, Retention, StreamName, Timer, levels,
 };
 
-use crate::support::{Cluster, run};
+use crate::support::{Cluster, TIMEOUT, run};
 
 fn orders() -> StreamName {
     StreamName::new("orders").expect("valid")
@@ -55,6 +56,32 @@ fn the_next_leader_fires_a_timer_and_then_writes_nothing() {
     let before = replica.with_state(|state| (state.applied_index(), state.timers().count()));
     std::thread::sleep(Duration::from_millis(1_500));
     assert_eq!(replica.with_state(|state| (state.applied_index(), 0)), before);
+}
+
+/// The task that fires the timers waits in this way when it finds that its node does not lead.
+#[test]
+fn a_task_that_has_seen_a_short_loss_of_the_majority_learns_of_its_end() {
+    let cluster = Cluster::start(3, |_| ());
+    // In most rounds, the loss begins and ends between two of the node's periodic checks.
+    for _ in 0..5 {
+        let leader = cluster.leader();
+        let replica = cluster.server(leader).replica();
+        let frozen: Vec<_> = (1..=3).filter(|id| *id != leader).map(|id| cluster.freeze(id)).collect();
+        run(async {
+            let changed = loop {
+                let changed = replica.leader().changed();
+                if !matches!(replica.leader().current(), Leadership::Leader { .. }) {
+                    break changed;
+                }
+                tokio::time::sleep(Duration::from_millis(1)).await;
+            };
+            drop(frozen);
+            // Otherwise an election has come before the freeze, and nothing needs to change.
+            if cluster.leader() == leader {
+                tokio::time::timeout(TIMEOUT / 2, changed).await.expect("the task is woken");
+            }
+        });
+    }
 }
 
 /// A member that has never answered may be of the first release.

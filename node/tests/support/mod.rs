@@ -311,6 +311,17 @@ impl Cluster {
         }
     }
 
+    /// Blocks the threads of a node's runtime until the result is dropped.
+    pub(crate) fn freeze(&self, id: u64) -> Vec<std::sync::mpsc::Sender<()>> {
+        let runtime = &self.running[&id].runtime;
+        let block = |_| {
+            let (sender, receiver) = std::sync::mpsc::channel();
+            runtime.spawn(async move { receiver.recv() });
+            sender
+        };
+        (0..runtime.metrics().num_workers()).map(block).collect()
+    }
+
     /// Loses all calls between these nodes.
     pub(crate) fn cut(&self, nodes: &[u64]) {
         let mut cuts = self.cuts.lock();

@@ -34,6 +34,8 @@ pub(crate) struct Contact {
     /// The term in which this node has asked another to take over; 0 if it has not. openraft accepts no proposals from
     /// then on.
     handed_over: AtomicU64,
+    /// A task has found that there is no leader, and may now wait for a change.
+    no_leader_seen: AtomicBool,
     /// A replication stream to this node has ended.
     replication_ended: Notify,
     /// Never held across an await.
@@ -219,6 +221,15 @@ impl Contact {
         voter_sets.iter().all(|voters| voters.len() < 2 * voters.iter().filter(is_heard).count())
             && !metrics.current_leader.is_some_and(|leader| self.reach.is_unreachable(leader))
             && !self.reach.is_unreachable_for_leader(metrics.id)
+    }
+
+    pub(crate) fn note_no_leader_seen(&self) {
+        self.no_leader_seen.store(true, Ordering::Release);
+    }
+
+    /// Whether a task has found no leader since the last call.
+    pub(crate) fn take_no_leader_seen(&self) -> bool {
+        self.no_leader_seen.swap(false, Ordering::Acquire)
     }
 
     pub(crate) fn set_cut_off(&self, is_cut_off: bool) {

@@ -109,6 +109,8 @@ pub(crate) fn watch_leadership(
             // noticed with the next heartbeat.
             let is_settled = leadership != Leadership::NoLeader && !has_changed;
             let heartbeat = Duration::from_millis(strong.config.raft.heartbeat_ms);
+            // A loss of contact can begin and end between two rounds of this loop. A task that has seen it waits for its end.
+            let has_returned = leadership != Leadership::NoLeader && strong.contact.take_no_leader_seen();
             let mut now = View { leadership, since, ready: *ready.borrow_and_update() };
             sender.send_if_modified(|view| {
                 if view.leadership == now.leadership {
@@ -118,7 +120,7 @@ pub(crate) fn watch_leadership(
                 if changed {
                     *view = now;
                 }
-                changed
+                changed || has_returned
             });
             let has_waited = {
                 let is_busy = strong.busy.is_busy() || strong.busy.is_leader_busy();

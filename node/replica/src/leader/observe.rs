@@ -11,7 +11,11 @@ use crate::outcome::Leadership;
 impl Leader<'_> {
     /// Who leads and can serve calls, as far as this node knows.
     pub fn current(self) -> Leadership {
-        leadership_of(&self.replica.inner.shared, &self.replica.inner.raft)
+        let leadership = leadership_of(&self.replica.inner.shared, &self.replica.inner.raft);
+        if leadership == Leadership::NoLeader {
+            self.replica.inner.shared.contact.note_no_leader_seen();
+        }
+        leadership
     }
 
     /// For how long this node has led; `None` if it does not.
@@ -74,7 +78,8 @@ impl Leader<'_> {
         std::future::pending().await
     }
 
-    /// Resolves when the leader, its term or the readiness of this node differs from what it was at the call.
+    /// Resolves when the leader, its term or the readiness of this node differs from what it was at the call. Also resolves when
+    /// there is a leader again after [`current`](Self::current) has found none, however short that time was.
     pub fn changed(self) -> impl Future<Output = ()> + Send + use<> {
         let mut view = self.replica.inner.view.clone();
         view.mark_unchanged();
