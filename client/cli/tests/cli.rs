@@ -326,9 +326,9 @@ async fn a_wrong_port_or_use_of_tls_is_named_without_a_wait() {
     }
 }
 
-/// Starts node `node_id` of a cluster with the members 1 and 2, and returns its address.
+/// Starts node `node_id` of a cluster with the members 1 and 2, and returns its address. A silent member has no vote.
 async fn member(cluster_id: &str, node_id: u64, leader_id: u64, second_answers: bool) -> String {
-    let member = |node_id, answers| Member { node_id, voter: true, answers: Some(answers), ..Member::default() };
+    let member = |node_id, answers| Member { node_id, voter: answers, answers: Some(answers), ..Member::default() };
     let role = if node_id == leader_id { NodeRole::Leader } else { NodeRole::Follower };
     let (cluster_id, members) = (cluster_id.to_owned(), vec![member(1, true), member(2, second_answers)]);
     let cluster = Cluster::default();

@@ -13,8 +13,8 @@ use openraft::base::{BoxFuture, BoxStream};
 use openraft::errors::{RPCError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::{RPCOption, stream_append_sequential};
 use openraft::raft::{
-    AppendEntriesRequest, AppendResult, SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse, VoteRequest,
-    VoteResponse,
+    AppendEntriesRequest, AppendError, AppendResult, SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse,
+    VoteRequest, VoteResponse,
 };
 use openraft::{OptionalSend, RaftNetworkFactory, RaftNetworkV2};
 
@@ -83,7 +83,12 @@ impl RaftNetworkV2<TypeConfig> for PeerNetwork {
             })
             .await
             .map_err(unreachable)?;
-        result_from_pb(answer.result, prev, last).map_err(unreachable)
+        let result = result_from_pb(answer.result, prev, last).map_err(unreachable)?;
+        if self.heartbeat {
+            // A heartbeat names the last entry that the follower has confirmed.
+            self.peers.context.heartbeat_answered(self.target.id, matches!(result, Err(AppendError::Conflict { .. })));
+        }
+        Ok(result)
     }
 
     fn stream_append<'s, S>(&'s mut self, input: S, option: RPCOption) -> BoxFuture<'s, Rpc<Answers<'s>>>

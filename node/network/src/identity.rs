@@ -40,6 +40,9 @@ pub trait PeerContext: Send + Sync + 'static {
     /// Called when this node, the leader of `term`, asks another to take over.
     fn handing_over(&self, _term: u64) {}
 
+    /// Called when a follower has answered a heartbeat. `has_lost_entries`: it lacks a log entry that it has confirmed to this leader.
+    fn heartbeat_answered(&self, _from: NodeId, _has_lost_entries: bool) {}
+
     /// Called when a peer has refused this node with [`PeerError::Identity`].
     fn refused(&self) {}
 }

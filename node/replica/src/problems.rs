@@ -7,6 +7,7 @@ use millstream_proto::admin::v1::{HealthFacts, Member};
 
 use super::handle::Health;
 use super::hold::HoldKind;
+use super::leader::contact::LOST_ENTRIES;
 use super::snapshot::room;
 use super::status::{MemberStatus, Status};
 
@@ -86,6 +87,10 @@ impl Health<'_> {
         facts.flags = self.replica.config().common_flags(self.replica.reads().users().anonymous(false).is_ok());
         let (value_bytes, keys) = self.replica.with_state(|state| (state.value_memory().0, state.request_key_memory()));
         facts.node_problems.extend(self.replica.config().memory_problem(value_bytes));
+        if status.leader_id == Some(status.node_id) {
+            let reverted = ids().filter(|id| shared.contact.has_lost_entries(*id));
+            facts.node_problems.extend(reverted.map(|id| format!("its follower {id} {LOST_ENTRIES}")));
+        }
         // A nearly full disk is a problem by itself.
         facts
             .node_problems

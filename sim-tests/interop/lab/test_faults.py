@@ -1,6 +1,7 @@
 """Each fault has the effect that docs/chaos.md states, and heals."""
 
 import json
+import shutil
 import socket
 import time
 import urllib.request
@@ -77,6 +78,37 @@ class Processes(FaultCase):
         # The majority now needs the new member.
         self.do(f"dev kill {self.followers[0]}")
         await_writes(self.cluster, self.leader)
+
+    def test_a_follower_with_an_old_copy_of_its_disk_is_reported(self):
+        def is_reported():
+            node = wait_for("a leader", self.cluster.leader) % 3 + 1
+            data, copy = self.cluster.data_dir / str(node), self.folder / "copy"
+            self.do(f"dev kill {node}")
+            shutil.copytree(data, copy)
+            self.do(f"dev restart {node}")
+            # The node confirms the first write before it applies the second.
+            for _ in range(2):
+                await_writes(self.cluster, node)
+                wait_for("a read", lambda: reply(self.cluster, node, "GET", "writes"))
+            self.do(f"dev kill {node}")
+            shutil.rmtree(data)
+            copy.rename(data)
+            self.do(f"dev restart {node}")
+            time.sleep(3)
+            return node if f"follower {node} has lost log entries" in self.cluster.attempt("cluster health").stdout else None
+
+        # After an election, no leader knows what the node has confirmed.
+        node = is_reported() or is_reported()
+        self.assertIsNotNone(node)
+        self.assertIn("2 of 3 members", self.cluster.attempt("cluster health").stdout)
+        other = 6 - node - wait_for("a leader", self.cluster.leader)
+        self.assertIn("has lost log entries", self.cluster.attempt(f"cluster remove {other} --yes").stderr)
+        self.do(f"dev kill {other}")
+        wait_for("an unavailable cluster", lambda: self.cluster.attempt("cluster health").returncode == 3)
+        self.do(f"dev restart {other}")
+        await_writes(self.cluster, other)
+        self.do(f"dev wipe {node}")
+        wait_for("a healthy cluster", lambda: self.cluster.attempt("cluster health").returncode == 0)
 
     def test_files_kill_and_start_a_node(self):
         pid_file = self.cluster.data_dir / "2.pid"

@@ -23,7 +23,7 @@ Exit codes:
      or request keys have nearly used up their memory;
      or unknown: the nodes refuse to return their status to this user
   2  wrong usage
-  3  unavailable: no node answers, or none knows a leader;
+  3  unavailable: no node answers, or none knows a leader with a majority;
      or split: the nodes belong to different clusters";
 
 /// Checks whether the cluster serves and all members are healthy, for scripts and monitoring
@@ -121,11 +121,19 @@ impl Health {
             return (verdict, view.errors().collect());
         }
         let problems = dangers(view, self.max_lag);
+        // Without the leader's status, the facts of a follower say who answers the leader.
+        let mut facts = view.reports().filter_map(|report| report.health_facts.first());
+        let follower = facts.find(|it| view.leader().is_none() && Some(it.leader_id) == view.leader_id());
+        let members = follower.map_or(view.members(), |it| it.members.as_slice());
+        let voters = || members.iter().filter(|member| member.voter);
+        let failed = voters().filter(|member| member.answers == Some(false)).count();
         let verdict = match view.leader_id() {
             _ if view.role_change().is_some() => Verdict::Degraded,
             _ if view.split_warning().is_some() => Verdict::Split,
             None => Verdict::Unavailable,
             Some(_) if problems.is_empty() => Verdict::Healthy,
+            // A follower that has lost log entries keeps the leader in office, but stores no writes.
+            Some(_) if 0 < failed && voters().count() <= 2 * failed => Verdict::Unavailable,
             Some(_) => Verdict::Degraded,
         };
         (verdict, problems)
@@ -167,6 +175,13 @@ mod tests {
         report(&mut cluster, 2).status.state_digest = "other".to_owned();
         let problems = ["the states differ: at index 1024", "nodes 1 and 2 have different digests at log index 0"];
         check(&cluster, Verdict::Degraded, &problems);
+    }
+
+    #[test]
+    fn a_leader_without_a_majority_is_unavailable() {
+        let verdict = |voters, down: &[u64]| Health { max_lag: 5 }.judge(&view(voters, down)).0;
+        assert_eq!([verdict(3, &[2, 3]), verdict(4, &[2, 3])], [Verdict::Unavailable; 2]);
+        assert_eq!([verdict(3, &[2, 4]), verdict(5, &[2, 3])], [Verdict::Degraded; 2]);
     }
 
     #[test]

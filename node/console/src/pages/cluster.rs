@@ -48,6 +48,9 @@ impl Cluster<'_> {
             (Some(_), _) if voters.len() == 1 => {
                 "Only one node votes. Writes are acknowledged from its disk alone.".to_owned()
             }
+            (Some(_), _) if 2 * working <= voters.len() => {
+                format!("{working} of {} voters work. Writes need {}.", voters.len(), voters.len() / 2 + 1)
+            }
             (Some(_), 0) => format!("{working} of {} voters work. The next failure stops the cluster.", voters.len()),
             (Some(_), spare) => {
                 format!("{working} of {} voters work. The cluster survives the loss of {spare}.", voters.len())

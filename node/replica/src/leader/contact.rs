@@ -19,6 +19,10 @@ use tokio::time::Instant;
 
 use super::reach::Reach;
 
+/// For the log and for the problems of the cluster.
+pub(crate) const LOST_ENTRIES: &str =
+    "has lost log entries that it had confirmed, as after a start from an old copy of its disk; replace it";
+
 /// The contact of this node with others.
 #[derive(Default)]
 pub(crate) struct Contact {
@@ -63,6 +67,8 @@ struct Heard {
     silent: Vec<NodeId>,
     /// The same for other nodes, by their last message.
     silent_for: BTreeMap<NodeId, Vec<NodeId>>,
+    /// The members that lacked confirmed entries at this node's last heartbeat.
+    with_lost_entries: BTreeSet<NodeId>,
 }
 
 impl Heard {
@@ -274,7 +280,12 @@ impl Contact {
         self.lost_quorum.store(lost, Ordering::Relaxed);
         let others = metrics.membership_config.nodes().map(|(id, _)| *id).filter(|id| *id != metrics.id);
         let silent = others.filter(|id| self.answers(metrics, *id, lease) == Some(false)).collect();
-        self.heard().silent = silent;
+        let mut heard = self.heard();
+        heard.silent = silent;
+        if metrics.state != ServerState::Leader {
+            // The next leader sends the entries again.
+            heard.with_lost_entries.clear();
+        }
     }
 
     /// Notes that this node has asked another to take over in this term.
@@ -299,11 +310,23 @@ impl Contact {
         is_heard && !heard.without_quorum.contains(&leader)
     }
 
-    /// Whether a member has answered this leader within the lease; `None` if this node does not lead.
+    /// Notes whether a member lacks log entries that it has confirmed. Returns true if that is a change.
+    pub(crate) fn set_lost_entries(&self, member: NodeId, has_lost_entries: bool) -> bool {
+        let mut heard = self.heard();
+        if has_lost_entries { heard.with_lost_entries.insert(member) } else { heard.with_lost_entries.remove(&member) }
+    }
+
+    pub(crate) fn has_lost_entries(&self, member: NodeId) -> bool {
+        self.heard().with_lost_entries.contains(&member)
+    }
+
+    /// Whether a member has answered this leader within the lease; `None` if this node does not lead. A member that has lost entries
+    /// does not count, because it gets no further ones from this leader.
     pub(crate) fn answers(&self, metrics: &RaftMetrics<TypeConfig>, member: NodeId, lease: Duration) -> Option<bool> {
         let leads = metrics.state == ServerState::Leader;
         let acknowledged = metrics.heartbeat.as_ref().and_then(|times| *times.get(&member)?);
-        leads.then(|| member == metrics.id || acknowledged.is_some_and(|sent| sent.into_inner().elapsed() < lease))
+        let is_recent = acknowledged.is_some_and(|sent| sent.into_inner().elapsed() < lease);
+        leads.then(|| member == metrics.id || is_recent && !self.has_lost_entries(member))
     }
 
     /// Whether a majority has answered this leader within the lease. The only voter is a majority by itself.

@@ -25,6 +25,7 @@ use openraft::errors::{ChangeMembershipError, ClientWriteError, RaftError};
 use tokio::time::Instant;
 
 use crate::handle::{Inner, Members, Replica};
+use crate::leader::contact::LOST_ENTRIES;
 use crate::leader::leadership::not_leader;
 use crate::outcome::{Freshness, Leadership, Unavailable};
 
@@ -151,6 +152,7 @@ impl<'a> Members<'a> {
             let node_id = removed.first().copied().unwrap_or(0);
             return Err(refused(node_id, "no voter would remain: promote another node first"));
         }
+        self.check_lost_entries(&voters)?;
         let unknown: BTreeSet<_> = removed.iter().copied().filter(|id| !is_known(*id)).collect();
         let me = self.replica.inner.shared.node_id();
         if removed.contains(&me)
@@ -178,6 +180,16 @@ impl<'a> Members<'a> {
             self.record_removed(node_id).await.map_err(half_done)?;
         }
         Ok(())
+    }
+
+    /// Refuses voters whose majority needs a node that has lost entries. That node runs, but neither the change nor a later write
+    /// could be committed.
+    fn check_lost_entries(self, voters: &BTreeSet<NodeId>) -> Result<(), MembershipError> {
+        let contact = &self.replica.inner.shared.contact;
+        let Some(node_id) = voters.iter().find(|id| contact.has_lost_entries(**id)) else { return Ok(()) };
+        let silent = contact.silent_members();
+        let failed = voters.iter().filter(|id| contact.has_lost_entries(**id) || silent.contains(id)).count();
+        if 2 * failed < voters.len() { Ok(()) } else { Err(refused(*node_id, format!("it {LOST_ENTRIES} first"))) }
     }
 
     /// Hands leadership to a voter, waits until it leads, and returns its term. Leader only.

@@ -8,6 +8,7 @@ use millstream_node_types::{LeaderId, NodeId};
 use millstream_proto::internal::v1 as pb;
 use millstream_streams::levels::{FEATURE_LEVEL, VERSION_0_4};
 
+use crate::leader::contact::LOST_ENTRIES;
 use crate::subsystems::Subsystems;
 
 /// The id of the only Raft group.
@@ -46,6 +47,12 @@ impl PeerContext for Identity {
 
     fn handing_over(&self, term: u64) {
         self.0.contact.hand_over(term);
+    }
+
+    fn heartbeat_answered(&self, from: NodeId, has_lost_entries: bool) {
+        if self.0.contact.set_lost_entries(from, has_lost_entries) && has_lost_entries {
+            tracing::error!(member = from, "a member {LOST_ENTRIES}");
+        }
     }
 
     fn refused(&self) {
