@@ -22,7 +22,7 @@ pub(crate) fn missing_host(config: &Config) -> Option<String> {
     verify_server_name(&certificate, &name).is_err().then(|| {
         format!(
             "the certificate {} is not for {host}, so other nodes cannot connect to this node's peer address: give \
-             each node its own certificate",
+             each node its own certificate and node id",
             path.display()
         )
     })

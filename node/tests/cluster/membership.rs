@@ -668,6 +668,20 @@ fn empty_nodes_that_choose_their_ids_form_no_cluster_beside_a_silent_survivor() 
 }
 
 #[test]
+fn nodes_with_the_same_id_form_no_cluster_until_it_is_corrected() {
+    let mut cluster = Cluster::prepare(3, |_| ());
+    cluster.configs.get_mut(&2).expect("a node").node_id = 1;
+    (1..=3).for_each(|id| std::fs::create_dir_all(cluster.data_dir(id)).expect("created"));
+    start_empty_in_vain(&mut cluster, &[2, 1, 3]);
+
+    cluster.stop(2);
+    wipe(&cluster.data_dir(2));
+    cluster.configs.get_mut(&2).expect("a node").node_id = 2;
+    cluster.boot(2).expect("it starts");
+    cluster.eventually("a cluster", || (1..=3).all(|id| cluster.status(id).members.len() == 3).then_some(()));
+}
+
+#[test]
 fn an_empty_initial_member_forms_no_cluster_if_a_survivor_has_called_another_one() {
     let with_two_initial_members = |config: &mut Config| {
         config.node_id = 0;

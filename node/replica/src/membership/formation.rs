@@ -142,6 +142,11 @@ async fn may_form(replica: &Replica, members: &BTreeMap<NodeId, PeerNode>) -> bo
         let silent: Vec<_> = both
             .filter_map(|((id, answer), objection)| (answer.is_err() || objection.is_err()).then_some(*id))
             .collect();
+        // Early releases answer without an id.
+        let wrong_id = others.iter().zip(&objections).find_map(|((id, node), answer)| {
+            let found = answer.as_ref().ok()?.node_id;
+            (found != 0 && found != **id).then_some((&node.peer_address, **id, found))
+        });
         if shared.config.chose_id {
             if LISTEN_TIME <= started.elapsed() {
                 if silent.is_empty() {
@@ -151,6 +156,19 @@ async fn may_form(replica: &Replica, members: &BTreeMap<NodeId, PeerNode>) -> bo
                     tracing::warn!(?silent, "no cluster is formed until all initial members answer");
                     logged = silent;
                 }
+            }
+        } else if let Some((address, expected, found)) = wrong_id {
+            // If two nodes had the lowest id, each would form a cluster with the same third one.
+            majority_since = None;
+            if logged != [expected, found] {
+                tracing::error!(
+                    address,
+                    expected,
+                    found,
+                    "no cluster is formed while an initial member has a wrong id: correct its --node-id and give it an empty \
+                     data directory, or correct --initial-members"
+                );
+                logged = vec![expected, found];
             }
         } else if silent.is_empty() {
             return true;

@@ -73,7 +73,7 @@ impl PeerContext for Identity {
         }
         if envelope.to != me {
             return Err(IdentityError::misdirected(format!(
-                "the message is for node {}, but this is node {me}: check the peer addresses",
+                "the message is for node {}, but this is node {me}: check --node-id and the peer addresses",
                 envelope.to
             )));
         }
