@@ -17,9 +17,8 @@ const CHUNK_BYTES: usize = 1 << 20;
 pub(super) struct OpenedState {
     pub(super) store: Arc<dyn StateStore>,
     pub(super) directory: StateDir,
-    /// The first generation was created by the node itself; a later one was installed from a snapshot or a backup, or
-    /// rebuilt.
-    pub(super) generation: u64,
+    /// See [`StateDir::is_from_log`].
+    pub(super) is_from_log: bool,
     _scratch: Scratch,
 }
 
@@ -83,7 +82,7 @@ impl StoredState {
 
     pub(super) fn open(&self, world: &World, scratch: Scratch) -> Result<OpenedState, StoreError> {
         let (directory, store) = StateDir::open(world, scratch.path(), self.engine)?;
-        Ok(OpenedState { store, directory, generation: self.generation, _scratch: scratch })
+        Ok(OpenedState { store, is_from_log: directory.is_from_log()?, directory, _scratch: scratch })
     }
 }
 

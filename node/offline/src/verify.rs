@@ -281,9 +281,11 @@ fn checkpoint(
     if last < applied {
         let found = format!("the state has applied the log up to index {applied}, but the log ends at {last}");
         // An installed snapshot is the state before the log behind it is purged.
-        match 1 < opened.generation {
-            true => checked.notes.push(format!("{found}: the node stopped right after it had installed a snapshot")),
-            false => checked.damage.push(found),
+        match opened.is_from_log {
+            false => checked.notes.push(format!(
+                "{found}: the node stopped right after it had installed a snapshot, or the end of its log is lost"
+            )),
+            true => checked.damage.push(found),
         }
     }
     if log

@@ -269,6 +269,7 @@ fn switch(shared: &Shared, next: NextGeneration, expected_bytes: u64) -> Result<
     let (directory, files) = shared.state_dir.open_large_files(2 * SHORTEN_BYTES);
     let excess_bytes = excess_bytes(shared.config.engine, &*next.store, expected_bytes)?;
     let replaced = Replaced { directory, files, excess_bytes };
+    shared.state_dir.mark_as_copy(&next)?;
     shared.state_dir.prepare(&next)?;
     // Either generation may be current after an error, so not even a full disk allows the node to continue.
     let store = shared.state_dir.switch_to(next).map_err(|error| io::Error::other(error.to_string()))?;
@@ -361,6 +362,7 @@ mod tests {
         assert_eq!(compactor.compact_if_due().await.unwrap(), Outcome::NotDue);
         drop(held);
         node.until(|_| store_bytes() < before / 3).await;
+        assert!(shared.state_dir.is_from_log().unwrap(), "a start must still notice a log that has lost its end");
         node.append("orders", 10).await;
         assert_stored(&node).await;
         assert_eq!(node.aborts.reasons(), [""; 0]);

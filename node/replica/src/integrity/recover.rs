@@ -92,18 +92,17 @@ fn open(world: &World, path: &Path, config: &Config, log: &LogStore) -> Result<R
         let what = format!("it has applied {} entries and the log begins at {}", entries(covered), log.first_index());
         return Err(StoreError::Corrupt { what }.into());
     }
-    check_log_end(world, path, log, covered)?;
+    check_log_end(&state_dir, log, covered)?;
     Ok(Recovered { state_dir, store, machine, checkpoint })
 }
 
 /// Checks that the log has not lost entries. No checkpoint is ahead of the durable log, so if the log ends before the
 /// last applied entry, it has lost that entry and perhaps later ones. Only a state that was installed or fetched may be
-/// ahead, until the log behind it is purged; such a state is never the first generation.
-fn check_log_end(world: &World, path: &Path, log: &LogStore, covered: Option<u64>) -> Result<(), StartError> {
+/// ahead, until the log behind it is purged.
+fn check_log_end(state_dir: &StateDir, log: &LogStore, covered: Option<u64>) -> Result<(), StartError> {
     let Some(applied) = covered else { return Ok(()) };
     let last = log.last_index();
-    let is_first = matches!(StateDir::current(world, path)?, Some((1, _)));
-    if last < applied && is_first { Err(StartError::LogEndsEarly { applied, last }) } else { Ok(()) }
+    if last < applied && state_dir.is_from_log()? { Err(StartError::LogEndsEarly { applied, last }) } else { Ok(()) }
 }
 
 /// Rebuilds the state in a directory without a complete one.
@@ -193,6 +192,7 @@ fn entries(last_index: Option<u64>) -> u64 {
 #[cfg(test)]
 #[allow(clippy::unwrap_used, reason = "in a test a panic is a failure")]
 mod tests {
+    use millstream_node_config::Engine;
     use millstream_node_storage::{Wal, WalOptions};
     use millstream_node_types::{CommittedLeaderId, LogEntry, LogPayload};
     use openraft::RaftLogReader;
@@ -203,6 +203,26 @@ mod tests {
 
     fn id(term: u64, index: u64) -> LogId {
         LogId { leader_id: CommittedLeaderId::new(term, 1), index }
+    }
+
+    #[tokio::test]
+    async fn only_a_state_from_a_snapshot_may_be_ahead_of_the_log() {
+        let directory = tempfile::tempdir().unwrap();
+        let (world, path) = (World::real(), directory.path().join("state"));
+        let wal = Wal::open(&world, &directory.path().join("wal"), WalOptions::default()).unwrap();
+        let open = || StateDir::open(&world, &path, Engine::Memory).unwrap().0;
+        // Two compactions, a snapshot, and a compaction of that.
+        for (is_copy, is_refused) in [(true, true), (true, true), (false, false), (true, false)] {
+            let state_dir = open();
+            let next = state_dir.create_next().unwrap();
+            if is_copy {
+                state_dir.mark_as_copy(&next).unwrap();
+            }
+            drop((state_dir.switch_to(next).unwrap(), state_dir));
+            let checked = check_log_end(&open(), &wal.group(0), Some(9));
+            assert_eq!(matches!(checked, Err(StartError::LogEndsEarly { applied: 9, .. })), is_refused);
+        }
+        wal.close().await;
     }
 
     #[tokio::test]

@@ -5,6 +5,7 @@
 //! state/CURRENT.new               the next pointer, synced; has no effect until it is renamed
 //! state/<generation>/<engine>/    the store's files
 //! state/<generation>/BATCHES      "<number of the last batch> <crc32c>\n"
+//! state/<generation>/FROM_LOG     empty; present in the copies of the first generation, and in their copies
 //! state/broken-<generation>/      a corrupt store, kept for the operator
 //! state/broken-<n>/REPLACED       empty; present since the node has had a complete state again
 //! state/PACKED                    empty; present since all members can read a store with packs
@@ -40,6 +41,7 @@ const CURRENT: &str = "CURRENT";
 /// The next pointer, until it is renamed to [`CURRENT`].
 const CURRENT_NEW: &str = "CURRENT.new";
 const BATCHES: &str = "BATCHES";
+const FROM_LOG: &str = "FROM_LOG";
 const PACKED: &str = "PACKED";
 const BROKEN: &str = "broken-";
 const REPLACED: &str = "REPLACED";
@@ -273,6 +275,21 @@ impl StateDir {
             generation.migrate()?;
         }
         Ok(NextGeneration { store: Arc::clone(&generation) as _, generation })
+    }
+
+    /// Whether the current state has only ever been changed by applying this node's log, and so cannot be ahead of that log. A state
+    /// from a snapshot can. Blocks on files.
+    pub fn is_from_log(&self) -> Result<bool, StoreError> {
+        let current = Arc::clone(&self.state().current);
+        Ok(current.number == 1 || self.world.fs.exists(&current.directory.join(FROM_LOG))?)
+    }
+
+    /// Records that `next` is a copy of the current generation, for [`StateDir::is_from_log`]. Blocks on files.
+    pub fn mark_as_copy(&self, next: &NextGeneration) -> Result<(), StoreError> {
+        if self.is_from_log()? {
+            self.world.fs.write_atomically(&next.generation.directory.join(FROM_LOG), &[])?;
+        }
+        Ok(())
     }
 
     /// The first part of [`StateDir::switch_to`], which can run while the current generation is in use: makes the new
