@@ -11,9 +11,10 @@ use std::time::{Duration, Instant};
 
 use millstream_node::config::Engine;
 
-use super::support::{Churn, NUMBER, Noise, engine_of, name_of, open};
+use super::support::{Churn, NUMBER, Noise, all, engine_of, name_of, open};
 
 const ORDER: &str = "MILLSTREAM_TEST_WRITER";
+const COMPACTS: &str = "MILLSTREAM_TEST_WRITER_COMPACTS";
 const UNPACKED_BATCHES: u64 = 6;
 
 /// A writer process, and its output.
@@ -25,11 +26,17 @@ pub struct Writer {
 impl Writer {
     /// Starts a writer on a new or existing store.
     pub fn start(state: &Path, engine: Engine, churn: Churn) -> Self {
+        Self::start_with(state, engine, churn, false)
+    }
+
+    /// With `compacts`, the writer keeps replacing its store by a copy, with the same calls as the compaction of a node.
+    pub fn start_with(state: &Path, engine: Engine, churn: Churn, compacts: bool) -> Self {
         let Churn { blocks, live, block_bytes, pages } = churn;
         let order = format!("{} {blocks} {live} {block_bytes} {pages} {}", name_of(engine), state.display());
         let mut process = Command::new(std::env::current_exe().expect("this binary"))
             .args(["--exact", "state_store::child::the_writer_that_gets_killed", "--nocapture"])
             .env(ORDER, order)
+            .envs(compacts.then_some((COMPACTS, "1")))
             .stdout(Stdio::piped())
             .stderr(Stdio::null())
             .spawn()
@@ -68,7 +75,12 @@ fn the_writer_that_gets_killed() {
     let [blocks, live, block_bytes, pages] = [(); 4].map(|()| next().parse().expect("a number"));
     let churn = Churn { blocks, live, block_bytes, pages };
     let noise = Noise::new();
-    let (_dir, store) = open(Path::new(next()), engine).expect("opens");
+    let (dir, mut store) = open(Path::new(next()), engine).expect("opens");
+    let compacts = std::env::var_os(COMPACTS).is_some();
+    if compacts {
+        dir.remove_other_generations().expect("removes");
+        dir.allow_packs().expect("allows");
+    }
     let number = store.get(NUMBER).expect("reads");
     let mut number = number.map_or(0, |number| u64::from_be_bytes((*number).try_into().expect("eight bytes")));
     // The test harness may have printed text on the same line before.
@@ -81,7 +93,18 @@ fn the_writer_that_gets_killed() {
         if UNPACKED_BATCHES < number {
             store.migrate().expect("migrates");
         }
+        // Every other batch is only in the new store, so that a switch that is not durable loses it.
+        let copy = (compacts && number.is_multiple_of(2)).then(|| dir.create_next().expect("creates"));
+        if let Some(copy) = &copy {
+            let rows = all(&*store).into_iter().map(|(key, value)| (key, Some(value)));
+            copy.store.commit(rows.collect()).expect("copies");
+        }
         store.commit(churn.batch(number, &noise)).expect("commits");
         println!("ack {number}");
+        if let Some(copy) = copy {
+            copy.store.commit(churn.batch(number, &noise)).expect("follows");
+            dir.prepare(&copy).expect("prepares");
+            store = dir.switch_to(copy).expect("switches");
+        }
     }
 }

@@ -107,8 +107,8 @@ struct Results {
 }
 
 impl Results {
-    fn open(engine: Engine) -> Self {
-        let engine = format!("{engine:?} ");
+    fn open(engine: Engine, compacts: bool) -> Self {
+        let engine = format!("{engine:?}{} ", if compacts { "-compacting" } else { "" });
         let Some(path) = std::env::var_os("MILLSTREAM_POWER_RESULTS") else {
             return Self { file: None, engine, lines: Vec::new() };
         };
@@ -132,9 +132,11 @@ impl Results {
 
 /// Repeats power failures while one store is written. A lost store is reported and replaced by a new one, so one run
 /// shows how often that happens.
-fn cut_again_and_again(engine: Engine) {
+fn cut_again_and_again(engine: Engine, compacts: bool) {
     let large = std::env::var("MILLSTREAM_POWER_CHURN").is_ok_and(|churn| churn == "large");
     let churn = match large {
+        // A small store is copied quickly, so more of the power failures meet a switch.
+        _ if compacts => Churn::SMALL,
         true => Churn { blocks: 3_000, live: 9_000, block_bytes: 20 << 10, pages: 1_000 },
         false => Churn { blocks: 200, live: 1_000, block_bytes: 20 << 10, pages: 200 },
     };
@@ -147,7 +149,7 @@ fn cut_again_and_again(engine: Engine) {
         }
     };
     let (cuts, noise) = (number("MILLSTREAM_POWER_CUTS", 3), Noise::new());
-    let mut results = Results::open(engine);
+    let mut results = Results::open(engine, compacts);
     let done = results.lines.len() as u64;
     let mut random = Random(number("MILLSTREAM_POWER_SEED", 1) + engine as u64 + done);
     let mut acknowledged = 0;
@@ -156,7 +158,7 @@ fn cut_again_and_again(engine: Engine) {
         if cut % 20 == 0 {
             println!("{engine:?}: cut {cut} of {cuts}, {:?}", started.elapsed());
         }
-        let writer = Writer::start(&disk.state(), engine, churn);
+        let writer = Writer::start_with(&disk.state(), engine, churn, compacts);
         assert!(writer.wait_for_a_batch(Duration::from_secs(60)), "cut {cut}: the store opens");
         std::thread::sleep(Duration::from_millis(random.below(if large { 3_000 } else { 600 })));
         disk.cut_the_power();
@@ -203,15 +205,25 @@ fn inspect(state: &Path, engine: Engine, churn: Churn, noise: &Noise) -> Result<
 
 #[test]
 fn sled_keeps_what_it_has_acknowledged_when_the_power_fails() {
-    cut_again_and_again(Engine::Sled);
+    cut_again_and_again(Engine::Sled, false);
 }
 
 #[test]
 fn redb_keeps_what_it_has_acknowledged_when_the_power_fails() {
-    cut_again_and_again(Engine::Redb);
+    cut_again_and_again(Engine::Redb, false);
 }
 
 #[test]
 fn memory_keeps_what_it_has_acknowledged_when_the_power_fails() {
-    cut_again_and_again(Engine::Memory);
+    cut_again_and_again(Engine::Memory, false);
+}
+
+#[test]
+fn sled_keeps_what_it_has_acknowledged_when_the_power_fails_during_a_compaction() {
+    cut_again_and_again(Engine::Sled, true);
+}
+
+#[test]
+fn redb_keeps_what_it_has_acknowledged_when_the_power_fails_during_a_compaction() {
+    cut_again_and_again(Engine::Redb, true);
 }
