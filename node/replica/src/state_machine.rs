@@ -22,6 +22,9 @@ use super::subsystems::Subsystems;
 
 /// Entries applied under one hold of the state's lock: queries wait for at most this many.
 const APPLY_CHUNK: usize = 128;
+/// A chunk also ends at this many bytes of proposals. Decoded commands and their results take many times as much memory, and
+/// backpressure acts only between chunks.
+const APPLY_BYTES: usize = 1 << 20;
 /// The lock is released sooner if the entries have taken this long, and other tasks get their turn.
 const APPLY_TIME: Duration = Duration::from_millis(5);
 
@@ -192,6 +195,19 @@ impl StateMachine {
     }
 }
 
+/// Divides `entries` into chunks. Each ends with the entry at which it reaches [`APPLY_BYTES`].
+fn split<T>(mut entries: Vec<T>, bytes_of: fn(&T) -> usize) -> impl Iterator<Item = Vec<T>> {
+    std::iter::from_fn(move || {
+        let mut bytes = 0;
+        let last = entries.iter().position(|entry| {
+            bytes += bytes_of(entry);
+            APPLY_BYTES <= bytes
+        });
+        let rest = last.map_or_else(Vec::new, |last| entries.split_off(last + 1));
+        Some(std::mem::replace(&mut entries, rest)).filter(|chunk| !chunk.is_empty())
+    })
+}
+
 /// Whether a command changed the cluster's id or the records of its nodes.
 fn changes_identities(applied: &Applied) -> bool {
     matches!(
@@ -213,7 +229,12 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
     where
         Strm: Stream<Item = io::Result<EntryResponder<TypeConfig>>> + Unpin + OptionalSend,
     {
-        let mut chunks = entries.ready_chunks(APPLY_CHUNK);
+        let mut chunks = entries.ready_chunks(APPLY_CHUNK).flat_map(|chunk| {
+            futures::stream::iter(split(chunk, |entry| match entry {
+                Ok((LogEntry { payload: LogPayload::Normal(proposal), .. }, _)) => proposal.0.len(),
+                _ => 0,
+            }))
+        });
         let mut is_first = true;
         while let Some(chunk) = chunks.next().await {
             if !std::mem::take(&mut is_first) {
@@ -286,5 +307,18 @@ impl RaftSnapshotBuilder<TypeConfig> for CheckpointBuilder {
     async fn build_snapshot(&mut self) -> io::Result<CheckpointSnapshot> {
         send::built(&self.0.data, &self.0.outgoing)
             .ok_or_else(|| io::Error::other("no checkpoint has been written yet"))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_chunk_ends_with_the_entry_that_reaches_1_mib() {
+        let chunks = |kib: &[usize]| split(kib.to_vec(), |kib| kib << 10).collect::<Vec<_>>();
+        assert_eq!(chunks(&[1, 2, 3]), [[1, 2, 3]]);
+        assert_eq!(chunks(&[512, 512, 5000, 0, 1023]), [&[512, 512][..], &[5000], &[0, 1023]]);
+        assert_eq!(chunks(&[1, 5000]), [[1, 5000]]);
     }
 }
