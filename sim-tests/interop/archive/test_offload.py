@@ -77,6 +77,11 @@ class OffloadTest(unittest.TestCase):
             eventually("80 segments", lambda: nodes.metric(1, "offloaded_segments") == 80)
             redis.call("XGROUP", "CREATE", "events", "g", 0)
             redis.call("XGROUP", "POLICY", "events", "g", "LEASE", 60_000, "FILTER", "wanted", "EXISTS")
+        # As on a slow disk, the backpressure now delays some loads for longer than a command may wait.
+        nodes.kill()
+        nodes.flags += ("--resp-wait-ms=200", "--checkpoint-dirty-bytes=4MiB", "--checkpoint-dirty-bytes-max=12MiB")
+        with nodes.start_all().redis() as redis:
+            eventually("a first write", lambda: redis.call("SET", "key", 1))
             reply = redis.call("XREADGROUP", "GROUP", "g", "c", "BLOCK", 0, "STREAMS", "events", ">")
         self.assertEqual(reply, [["events", [["9999-0", ["wanted", "1"]]]]])
 

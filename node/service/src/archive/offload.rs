@@ -16,7 +16,7 @@ use crate::{Caller, Error, Result, Service, Unavailable};
 
 /// The segments that one command may need. They must all be local at the same time.
 const SEGMENTS_MAX: usize = 16;
-/// After this many refusals, the client must repeat the command.
+/// After this many refusals, the client must repeat the command. A blocking read counts them anew at each segment.
 const REFUSALS_MAX: u64 = 64;
 /// While the disk is short of space, each load waits this long, so that evictions keep up with a replay. A refusal would stop
 /// consumers earlier than producers.
@@ -31,11 +31,15 @@ pub(crate) struct Needed {
 }
 
 impl Needed {
+    pub(crate) fn is_empty(&self) -> bool {
+        self.segments.is_empty()
+    }
+
     /// Fails if the command should not be tried again. `waits`: it is a blocking read whose time has not ended.
     pub(crate) fn add(&mut self, segment: SegmentRef, command: &Command, waits: bool) -> Result<()> {
         let is_new = self.segments.insert((segment.stream, segment.first));
         // A group with a filter may pass any number of segments until it finds an entry.
-        self.refusals += u64::from(!(is_new && waits));
+        self.refusals = if is_new && waits { 0 } else { self.refusals + 1 };
         // Other consumers move the group on, so its segments are not needed together.
         let reads_group = command.operations().any(|operation| matches!(operation, Command::ReadGroup(_)));
         if SEGMENTS_MAX < self.segments.len() && !reads_group {

@@ -75,7 +75,13 @@ impl Service {
                 {
                     let waits = Instant::now() < until;
                     needed.add(segment, routed.execute.command, waits).map_err(|error| routed.final_error(error))?;
-                    self.load_segment(segment).await.map_err(|error| routed.final_error(error))?;
+                    match self.load_segment(segment).await {
+                        // The read's own loads can outrun the checkpoints. `needed` limits these repetitions.
+                        Err(Error::Unavailable(Unavailable::Overloaded { .. })) if waits => {
+                            tokio::time::sleep_until(until.min(Instant::now() + PAUSE_MAX)).await;
+                        }
+                        loaded => loaded.map_err(|error| routed.final_error(error))?,
+                    }
                     idle_since = Instant::now();
                     continue;
                 }
@@ -99,6 +105,10 @@ impl Service {
             };
             let timeout = if routed.outcome_unknown.is_some() { self.timeouts.outcome } else { self.timeouts.leader };
             let end = match error {
+                // The backpressure of a blocked read's loads also delays the read itself.
+                Error::Unavailable(Unavailable::Overloaded { .. }) if !needed.is_empty() => {
+                    until.max(idle_since + timeout / 2)
+                }
                 // The command has waited in the leader's queue, and would start again at its end.
                 Error::Unavailable(Unavailable::Overloaded { .. }) => idle_since + timeout / 2,
                 _ if expects_successor => idle_since + self.timeouts.outcome,
