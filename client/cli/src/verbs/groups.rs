@@ -96,7 +96,8 @@ impl Group {
         let Group::Create { stream, position: None, since: None, .. } = self else { return Ok(()) };
         match client.get_capacity(stream).await {
             Ok(info) if info.waits_for_group && 0 < info.length => Err(CliError::Usage(format!(
-                "entries wait for a group ({}); add the position 0 to deliver them, or '$' to let the retention delete them",
+                "entries wait for a group ({}); add the position 0 to deliver them, or the stream's last id to let the \
+                 retention delete them",
                 info.length
             ))),
             // The stream may not exist, the node may be older than 0.5.0, or the user may lack the permission.

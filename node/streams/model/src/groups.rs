@@ -5,9 +5,10 @@ use millstream_streams::*;
 
 use crate::budget::Budget;
 use crate::lag::entries_read_after;
-use crate::outcome::Step;
+use crate::outcome::{Step, invalid};
 use crate::policy::{Failure, count_after};
 use crate::state::{Corners, Group, Model, Pending, Stream};
+use crate::trimming::retain;
 
 pub(crate) fn packed_len(fields: &Fields) -> u64 {
     fields.packed_len() as u64
@@ -34,10 +35,17 @@ impl Model {
             self.corners.reach("4.9 MKSTREAM made the stream");
             self.streams.insert(name.clone(), Stream::new(*defaults));
         }
-        let (next_token, rules) = (self.tokens, self.rules);
+        let (next_token, rules, unix_ms) = (self.tokens, self.rules, self.unix_ms());
         let stream = self.named_stream(name)?;
         if stream.groups.contains_key(group) {
             return Err(Refusal::GroupExists { stream: name.clone(), group: group.clone() }.into());
+        }
+        let is_acked = stream.config.retention.references == References::Acked;
+        if *position == GroupPosition::End && stream.waits_for_group && is_acked && stream.groups.is_empty() {
+            let mut skipped = Stream { waits_for_group: false, ..stream.clone() };
+            if 0 < retain(&mut skipped, unix_ms, &mut Corners::default()) {
+                return Err(invalid().into());
+            }
         }
         let (last_id, entries_read) = stream.place(*position, *entries_read);
         stream.groups.insert(group.clone(), Group { last_id, entries_read, next_token, rules, ..Group::default() });

@@ -60,11 +60,20 @@ impl Apply for CreateGroup {
 
     fn apply(&self, context: &mut Context<'_>) -> Result<GroupCreated, Stop> {
         let (first_token, rules) = (context.state.first_token(), context.state.rules());
+        let unix_ms = context.unix_ms();
         let keyspace = &mut context.state.keyspace;
         match keyspace.stream(&self.stream) {
             None if !self.create_stream => return Err(Refusal::StreamNotFound { stream: self.stream.clone() }.into()),
             Some(stream) if stream.groups.contains_key(&self.group) => {
                 return Err(Refusal::GroupExists { stream: self.stream.clone(), group: self.group.clone() }.into());
+            }
+            // Many workers create a missing group at `$` by themselves, so nobody has decided to give up these entries.
+            Some(stream) if self.position == GroupPosition::End && stream.keeps_backlog_of_deleted_group(unix_ms) => {
+                let last_id = stream.entries.counters().last_id;
+                let problem = format!(
+                    "$ would let the retention delete entries that wait for a group; use 0 to deliver them, or {last_id} to skip them"
+                );
+                return Err(Refusal::invalid("position", problem).into());
             }
             _ => {}
         }

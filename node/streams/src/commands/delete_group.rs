@@ -42,7 +42,7 @@ impl Apply for DeleteGroup {
                 && stream.groups.is_empty()
                 && stream.config().retention.references == References::Acked
             {
-                stream.change_extensions(|extensions| extensions.waits_for_group = true);
+                stream.change_extensions(|it| (it.waits_for_group, it.has_lost_group) = (true, Some(true)));
             }
             stream.touch(context.index);
             let stream = self.stream.clone();

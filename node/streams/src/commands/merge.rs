@@ -202,6 +202,7 @@ impl StreamMerge {
 
     /// Gives the temporary stream all other parts of the live one, and its name.
     fn replace(&self, temporary: &Key, target: &Key, context: &mut Context<'_>) -> Result<(), Refusal> {
+        let rules = context.state.rules();
         let keyspace = &mut context.state.keyspace;
         let mut live = keyspace.find_stream_mut(target)?;
         let names: Vec<_> = live.groups.keys().cloned().collect();
@@ -216,10 +217,16 @@ impl StreamMerge {
         }
         groups.into_iter().for_each(|(group, name)| merged.add_group(name, group));
         merged.set_config(self.config.unwrap_or(*live.config()));
+        let (restored, current) = (merged.extensions(), live.extensions());
         if let Some(settings) =
             live.extended_settings().filter(|it| !merged.has_extensions() || it.capacity != by_default)
         {
             merged.change_extensions(|extensions| *extensions = settings);
+        }
+        // The retention would otherwise delete the backlog that has waited for a group in one of the two streams.
+        if Rules::V0_6 <= rules && (restored.waits_for_group || current.waits_for_group) {
+            let has_lost_group = restored.has_lost_group.or(current.has_lost_group);
+            merged.change_extensions(|it| (it.waits_for_group, it.has_lost_group) = (true, has_lost_group));
         }
         merged.add_keys_and_schedule(&live);
         let (own, other) = (*merged.entries.counters(), live.entries.counters());

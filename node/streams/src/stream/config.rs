@@ -67,6 +67,13 @@ pub(crate) struct Extensions {
     /// Where the last trim of acknowledged entries has stopped. Only the rules of 0.5.0 use it.
     #[n(2)]
     pub(super) trim_after: Option<EntryId>,
+    /// The last group was deleted under a retention of acknowledged entries. This and the next field are never `Some(false)`, so that
+    /// the rows of earlier rules keep their bytes.
+    #[n(3)]
+    pub(crate) has_lost_group: Option<bool>,
+    /// A client has set the retention, although it equals that of the defaults.
+    #[n(4)]
+    pub(crate) has_own_retention: Option<bool>,
 }
 
 impl Capacity {

@@ -119,6 +119,16 @@ impl Stream {
             && self.extensions().waits_for_group
     }
 
+    /// Returns true if the entries of a deleted last group wait, and the retention would delete some at `now_ms` if the next group
+    /// skipped them.
+    pub(crate) fn keeps_backlog_of_deleted_group(&self, now_ms: u64) -> bool {
+        let &Counters { length, bytes, first_id, .. } = self.entries.counters();
+        0 < length
+            && self.waits_for_group()
+            && self.extensions().has_lost_group.is_some()
+            && !self.config.retention.bounds(now_ms).all(|bound| bound.holds(length, bytes, first_id))
+    }
+
     /// About how many entries are beyond the limits of a retention at `now_ms`. It reads no block.
     pub(crate) fn estimate_beyond(&self, retention: &Retention, now_ms: u64) -> u64 {
         let &Counters { length, bytes, .. } = self.entries.counters();

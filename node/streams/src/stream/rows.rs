@@ -28,7 +28,8 @@ row_kind! {
         "counters.bodies",
         "config", "config.idempotency_duration_s", "config.idempotency_keys_max", "config.retention",
         "last_change_index", "producers", "expires_at_ms", "scheduled", "local_limits",
-        "extensions", "extensions.capacity", "extensions.waits_for_group", "extensions.trim_after", "tracks_finished",
+        "extensions", "extensions.capacity", "extensions.waits_for_group", "extensions.trim_after",
+        "extensions.has_lost_group", "extensions.has_own_retention", "tracks_finished",
     ]
 }
 

@@ -8,7 +8,7 @@ mod order;
 mod values;
 
 use millstream_streams::undo::{KeyCopy, Selection, describe_retention};
-use millstream_streams::{Import, Key, References, Retention};
+use millstream_streams::{ConfigureStream, Import, Key, References, Retention};
 
 use self::node::{Node, Undo};
 
@@ -183,6 +183,26 @@ fn entries_that_a_group_skips_after_a_merge_do_not_fill_the_stream() {
     node.run("XADD s 4 a b");
     assert!(node.apply(crate::support::redis_command(0, "XADD s 5 a b")).outcome.is_err());
     assert_eq!(ids(&mut node, "XREADGROUP GROUP g c STREAMS s >"), [1, 4]);
+}
+
+#[test]
+fn a_restored_backlog_waits_for_a_group_although_the_new_stream_has_a_capacity() {
+    let mut node = Node::new();
+    node.run("XADD s 1 a b; XGROUP CREATE s g 0");
+    let configure = ConfigureStream {
+        stream: "s".parse().unwrap(),
+        create_stream: false,
+        idempotency_duration_s: None,
+        idempotency_keys_max: None,
+        retention: Some(Retention { max_length: Some(0), references: References::Acked, ..Retention::default() }),
+    };
+    node.apply(configure.into()).outcome.unwrap();
+    let mistake = node.run("XGROUP DESTROY s g; DEL s").index;
+    node.run("XADD s 2 a b; XCAPACITY s MAXLEN 9");
+    assert_eq!(node.undo(mistake), Ok(true));
+    node.wait(9_000);
+    assert!(node.apply(crate::support::redis_command(0, "XGROUP CREATE s g $")).outcome.is_err());
+    assert_eq!(ids(&mut node, "XGROUP CREATE s g 0; XREADGROUP GROUP g c STREAMS s >"), [1, 2]);
 }
 
 #[test]

@@ -194,6 +194,38 @@ fn the_backlog_of_a_deleted_last_group_waits_for_the_next_one() {
 }
 
 #[test]
+fn only_an_explicit_id_gives_up_the_backlog_of_a_deleted_group() {
+    let mut jobs = Jobs::checked_by(Some(Default::default()), "NONE");
+    jobs.retain(Retention { max_length: Some(5), ..WORK_QUEUE }).unwrap();
+    jobs.add(5, "n 1");
+    jobs.run("XGROUP DESTROY s g");
+    // The retention keeps these five anyway.
+    jobs.run("XGROUP CREATE s g $");
+    jobs.add(5, "n 1");
+    jobs.run("XGROUP DESTROY s g");
+    jobs.restart();
+    let refusal = jobs.refusal("XGROUP CREATE s g $ MKSTREAM");
+    assert!(refusal.ends_with("use 0 to deliver them, or 10-0 to skip them"), "{refusal}");
+    jobs.wait(9_000);
+    assert_eq!(jobs.length("s"), 10);
+    jobs.run("XGROUP CREATE s g 10-0");
+    jobs.run("XGROUP CREATE s second $");
+    jobs.wait(9_000);
+    assert_eq!(jobs.length("s"), 5);
+}
+
+#[test]
+fn the_first_group_of_a_stream_with_defaults_may_start_at_the_end() {
+    let mut jobs = Jobs::newest("NONE");
+    jobs.run("XDEFAULTS SET s RETENTION MAXLEN 0 ACKED");
+    jobs.run("DEL s");
+    jobs.add(1, "n 1");
+    jobs.run("XGROUP CREATE s g $");
+    jobs.add(1, "n 1");
+    assert_eq!(jobs.read("ada", 9), [2]);
+}
+
+#[test]
 fn a_retention_makes_room_in_a_full_stream_at_once() {
     let mut jobs = Jobs::newest("NONE");
     jobs.retain(WORK_QUEUE).unwrap();
