@@ -4,6 +4,7 @@ use super::common::apply::{Apply, Context, Stop};
 use crate::stream::config::{Retention, StreamConfig, check_idempotency};
 use crate::types::names::StreamName;
 use crate::types::refusal::Refusal;
+use crate::types::rules::Rules;
 
 /// Changes a stream's settings (XCFGSET). Settings that are `None` are unchanged; at least one is required.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
@@ -52,6 +53,7 @@ impl Apply for ConfigureStream {
     }
 
     fn apply(&self, context: &mut Context<'_>) -> Result<StreamConfigured, Stop> {
+        let rules = context.state.rules();
         let keyspace = &mut context.state.keyspace;
         let is_missing = keyspace.stream(&self.stream).is_none();
         if let Some(retention) = &self.retention {
@@ -61,6 +63,11 @@ impl Apply for ConfigureStream {
             own.or_else(by_default).unwrap_or_default().check(retention)?;
             context.state.streams_depend_on_rules = true;
         }
+        // A dead letter would otherwise take this retention for a default, and remove it.
+        let is_like_default = self
+            .retention
+            .filter(|_| Rules::V0_6 <= rules)
+            .map(|retention| keyspace.defaults.for_stream(&self.stream, None).retention == Some(retention));
         let mut stream = match is_missing && self.create_stream {
             true => keyspace.stream_or_create_with_defaults(&self.stream, None, None),
             false => keyspace.find_stream_mut(&self.stream)?,
@@ -78,7 +85,11 @@ impl Apply for ConfigureStream {
         if config != old {
             stream.set_config(config);
         }
-        if is_missing || config != old {
+        let old_extensions = stream.extensions();
+        if let Some(is_like_default) = is_like_default {
+            stream.change_extensions(|it| it.has_own_retention = is_like_default.then_some(true));
+        }
+        if is_missing || config != old || stream.extensions() != old_extensions {
             stream.touch(context.index);
         }
         Ok(StreamConfigured { config })

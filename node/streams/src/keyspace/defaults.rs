@@ -46,7 +46,10 @@ impl Defaults {
     pub(crate) fn configure(&self, stream: &mut Stream) {
         if let Some(retention) = self.retention {
             stream.set_config(StreamConfig { retention, ..*stream.config() });
-            stream.change_extensions(|it| it.waits_for_group = retention.references == References::Acked);
+            stream.change_extensions(|it| {
+                it.waits_for_group = retention.references == References::Acked;
+                it.has_own_retention = None;
+            });
         }
         if let Some(capacity) = self.capacity {
             stream.change_extensions(|it| it.capacity = capacity);
