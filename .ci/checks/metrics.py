@@ -12,8 +12,8 @@ from nodes import Node, programs_in, wait_until
 VARIABLE_LABELS = {"stream", "group", "member", "version"}
 # These metrics have samples only after an answer of another member or of the archive.
 LATE_ON_LEADER = {"member_lag_entries", "member_answers", "feature_level", "failures_tolerated", "archive_lag_seconds"}
-# This one needs a survey of all streams.
-LATE_ON_LEADER.add("group_last_trimmed_unread_seconds")
+# These need a survey of all streams.
+LATE_ON_LEADER |= {"group_last_trimmed_unread_seconds", "stream_waiting_for_group_entries"}
 LATE_ON_STANDBY = {"standby_source_stale"}
 TYPE = re.compile(r"^# TYPE (\w+) (\w+)$", re.MULTILINE)
 SAMPLE = re.compile(r"^(\w+)(?:\{(.*)\})? ", re.MULTILINE)
@@ -69,6 +69,10 @@ def pages(build: Path) -> str:
             "append events item=book",
             "group create events audit 0",
             "trim events --maxlen=0",
+            "append jobs item=book",
+            "group create jobs workers 0",
+            "configure jobs --maxlen=0 --references=acked",
+            "group destroy jobs workers",
             f"cluster add 2 {learner.peer}",
         ]:
             programs.run(f"millstream {line}")

@@ -301,3 +301,14 @@ tests:
         exp_samples:
           - { labels: '{alertname="MillstreamStreamFull", stream="full"}', value: 1 }
           - { labels: '{alertname="MillstreamStreamFull", stream="busy"}', value: 1 }
+  # A stream that stays without a group, but not one whose workers start a little after its producer.
+  - interval: 1m
+    input_series:
+      - { series: 'millstream_stream_waiting_for_group_entries{instance="a", stream="forgotten"}', values: "1+5x20" }
+      - { series: 'millstream_stream_waiting_for_group_entries{instance="b", stream="forgotten"}', values: "1+5x20" }
+      - { series: 'millstream_stream_waiting_for_group_entries{instance="a", stream="new"}', values: "1+5x5 stale" }
+    promql_expr_test:
+      - { expr: 'count(ALERTS{alertstate="firing"}) or vector(0)', eval_time: 5m, exp_samples: [{ value: 0 }] }
+      - expr: 'count by (alertname, stream) (ALERTS{alertstate="firing"})'
+        eval_time: 16m
+        exp_samples: [{ labels: '{alertname="MillstreamStreamWithoutGroup", stream="forgotten"}', value: 1 }]

@@ -143,6 +143,14 @@ groups:
           summary: "Group {{ $labels.group }} has not read {{ $value }} entries of {{ $labels.stream }}"
           description: "Start more consumers, or find out why they are slow."
           runbook: "docs/operations/alerts.md#millstreamgroupbehind"
+      - alert: MillstreamStreamWithoutGroup
+        expr: max by (job, namespace, app_kubernetes_io_instance, stream) (millstream_stream_waiting_for_group_entries) > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $value }} entries of {{ $labels.stream }} wait for a group"
+          description: "Create the group at the position 0. Until then, the retention deletes nothing."
+          runbook: "docs/operations/alerts.md#millstreamstreamwithoutgroup"
       # The second part finds a group that has lost entries before Prometheus first saw it.
       - alert: MillstreamUnreadEntriesTrimmed
         expr: |

@@ -261,6 +261,7 @@ async fn data(service: &Service) -> Vec<Family> {
     let entries = streams.iter().map(|(info, stream)| (of_stream(stream), info.length as f64));
     let added = streams.iter().map(|(info, stream)| (of_stream(stream), Value::Count(info.entries_added)));
     let bytes = streams.iter().map(|(info, stream)| (of_stream(stream), info.bytes as f64));
+    let waiting = report.waiting_for_group.iter().map(|(stream, length)| (of_stream(stream), *length as f64));
     let scheduled: Vec<_> = service.node().with_state(|state| {
         let counts = streams.iter().map(|(_, stream)| (stream, state.scheduled_count(stream)));
         counts.filter(|(_, count)| 0 < *count).map(|(stream, count)| (of_stream(stream), count as f64)).collect()
@@ -303,6 +304,11 @@ async fn data(service: &Service) -> Vec<Family> {
         Family::gauge("stream_entries", "Entries of a stream").rows(entries),
         Family::gauge("stream_bytes", "Bytes of the entries of a stream").rows(bytes),
         Family::counter("stream_appended", "Entries ever appended to a stream").rows(added),
+        Family::gauge(
+            "stream_waiting_for_group_entries",
+            "Entries that a retention keeps until their stream has a group, for the ten longest such streams",
+        )
+        .rows(waiting),
         Family::gauge("stream_scheduled_entries", "Entries that are appended to a stream later").rows(scheduled),
         Family::gauge("stream_next_scheduled_seconds", "Time until the next scheduled entry is due").rows(next_due),
         Family::counter("group_trimmed_unread_entries", "Entries that were trimmed before a group read them")

@@ -211,6 +211,27 @@ fn the_worst_groups_have_metrics_behind_a_thousand_other_streams() {
 }
 
 #[test]
+fn the_longest_streams_that_wait_for_a_group_have_a_metric() {
+    let cluster = Cluster::start(1, |config| {
+        with_resp(config);
+        config.http_listen = Some(ADDRESS.into());
+    });
+    run(async {
+        let mut redis = Redis::connect(&cluster, 1);
+        assert_eq!(redis.ask("XDEFAULTS SET * RETENTION MAXLEN 0 ACKED").await, "OK");
+        for n in 0..12 {
+            redis.ask(&format!("XADD a{n} * a b")).await;
+        }
+        redis.ask_all(&["XADD s * a b"; 2]).await;
+        assert_metrics(&cluster, &["millstream_stream_waiting_for_group_entries{stream=\"s\"} 2.0"]).await;
+        assert_eq!(redis.ask("XGROUP CREATE s g 0").await, "OK");
+        let (_, text) = ask(&cluster, "GET /metrics").await;
+        assert!(!text.contains("waiting_for_group_entries{stream=\"s\"}"), "{text}");
+        assert_eq!(text.matches("waiting_for_group_entries{").count(), 10, "{text}");
+    });
+}
+
+#[test]
 fn a_group_has_a_lag_after_an_entry_was_deleted() {
     let cluster = Cluster::start(1, |config| {
         with_resp(config);

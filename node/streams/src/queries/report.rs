@@ -114,6 +114,8 @@ pub struct ReportPage {
     pub entries_added: u64,
     /// Those of them that have a capacity.
     pub with_capacity: Vec<StreamName>,
+    /// Those of them whose retention keeps entries until there is a group, with their lengths.
+    pub waiting_for_group: Vec<(StreamName, u64)>,
     /// The number of streams, groups, consumers and blocks that were examined.
     pub work: u64,
     /// `None` at the end.
@@ -186,6 +188,10 @@ impl State {
                     page.streams += 1;
                     if stream.extensions().capacity != Capacity::default() {
                         page.with_capacity.push(name.clone());
+                    }
+                    let length = stream.entries.counters().length;
+                    if 0 < length && stream.waits_for_group() {
+                        page.waiting_for_group.push((name.clone(), length));
                     }
                     page.entries_added = page.entries_added.saturating_add(stream.entries.counters().entries_added);
                 }
