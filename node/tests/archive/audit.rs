@@ -109,3 +109,15 @@ fn capacities_and_defaults_are_recorded_but_no_preview_and_no_undone_script() {
     found.sort();
     assert_eq!(found, ["xcapacity ", "xdefaults|apply a*", "xdefaults|del a*", "xdefaults|set a*"]);
 }
+
+#[test]
+fn xackdel_is_recorded_if_it_can_take_entries_from_other_groups() {
+    let (cluster, _) = start(1);
+    write(&cluster, &["XADD a 1 f v", "XADD a 2 f v", "XADD a 3 f v", "XGROUP CREATE a g 0"]);
+    write(&cluster, &["XREADGROUP GROUP g ada STREAMS a >"]);
+    write(&cluster, &["XACKDEL a g ACKED IDS 1 1", "XACKDEL a g IDS 1 9", "XACKDEL a g IDS 3 2 3 9", "FLUSHALL"]);
+    let records = records_with(&cluster, |record| record.command == "flushall");
+    let found: Vec<_> =
+        records.iter().filter(|it| it.command == "xackdel").map(|it| (it.key(), it.removed())).collect();
+    assert_eq!(found, [("a", 2)]);
+}

@@ -3,7 +3,9 @@
 use millstream_streams::commands::values::{KeyWrite, SetIf, SetWrite, SortedSetWrite, StringWrite, ValueWrite};
 use millstream_streams::limits::DATABASES;
 use millstream_streams::redis::table;
-use millstream_streams::{Command, Datum, Key, KeySummary, Removal, Reply, RunScript, State, ValueType, ValuesWritten};
+use millstream_streams::{
+    Command, Datum, Key, KeySummary, References, Removal, Reply, RunScript, State, ValueType, ValuesWritten,
+};
 
 use crate::audit::log::{Action, Loss, text};
 
@@ -91,6 +93,8 @@ impl Action {
             Command::Append(append) if append.trim.is_some() => trim("xadd", &append.stream),
             Command::Trim(it) => trim("xtrim", &it.stream),
             Command::DeleteEntries(it) => trim("xdel", &it.stream),
+            // With ACKED, it deletes only what all groups have finished.
+            Command::AckAndDelete(it) if it.references != References::Acked => trim("xackdel", &it.stream),
             Command::CancelScheduled(it) => trim("xschedule|cancel", &it.stream),
             Command::DeleteStream(it) => Self { loss: Some(Loss::Deleted), ..deletion("del", &it.stream) },
             Command::DeleteConsumer(it) => {
@@ -144,10 +148,12 @@ impl Action {
 
     /// Completes the action with its reply; `None` if it has changed nothing.
     pub(crate) fn with_reply(self, reply: &Reply) -> Option<Self> {
+        let deleted = |results: &[Removal]| results.iter().filter(|it| **it == Removal::Deleted).count() as u64;
         let removed = match reply {
             Reply::Appended(it) => it.trimmed,
             Reply::Trimmed(it) => it.trimmed,
-            Reply::EntriesDeleted(it) => it.results.iter().filter(|result| **result == Removal::Deleted).count() as u64,
+            Reply::EntriesDeleted(it) => deleted(&it.results),
+            Reply::AckedAndDeleted(it) => deleted(&it.results),
             Reply::ScheduledCancelled(it) => it.cancelled,
             Reply::ConsumerDeleted(it) => it.pending,
             Reply::StreamDeleted(it) => return it.existed.then_some(self),
