@@ -91,7 +91,8 @@ pub fn credentials_file_in(location: &str) -> Option<PathBuf> {
 pub fn open(location: &str, options: &S3Options) -> Result<Arc<dyn ObjectStore>, String> {
     match location.split_once("://") {
         Some(("s3", rest)) => Ok(Arc::new(s3::open(rest, options, &|name| std::env::var(name).ok())?)),
-        None if !location.is_empty() => {
+        // A URL that lacks a slash would put the only backup on the disk of the node.
+        None if !location.is_empty() && !location.to_ascii_lowercase().starts_with("s3:") => {
             if options.encryption.is_some() {
                 return Err("only S3 has server-side encryption; encrypt the file system of a directory".to_owned());
             }

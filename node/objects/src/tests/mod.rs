@@ -72,5 +72,7 @@ fn invalid_settings_are_refused_without_repeating_them() {
     {
         assert!(!problem.contains("secret") && !problem.contains("no credentials"), "{problem}");
     }
-    assert!(open("gs://bucket", &S3Options::default()).is_err());
+    for location in ["gs://bucket", "s3:/bucket", "S3:bucket"] {
+        assert!(open(location, &S3Options::default()).is_err(), "{location}");
+    }
 }
