@@ -118,6 +118,7 @@ fn dump(world: &World, data_dir: &Path, arguments: &DumpArguments) -> u8 {
     let what = Dump { part: *part, from: *from, limit: limit.unwrap_or(u64::MAX), json: *json };
     let mut progress = Progress::new();
     let mut out = std::io::BufWriter::new(std::io::stdout().lock());
+    let mut is_empty = true;
     let dumped = run_dump(
         world,
         data_dir,
@@ -125,10 +126,16 @@ fn dump(world: &World, data_dir: &Path, arguments: &DumpArguments) -> u8 {
         what,
         &mut |what, done| progress.show(what, done),
         // Ends when the reader has closed the pipe.
-        &mut |line| writeln!(out, "{line}").is_ok(),
+        &mut |line| {
+            is_empty = false;
+            writeln!(out, "{line}").is_ok()
+        },
     );
     let _ = out.flush();
     progress.end();
+    if dumped.is_ok() && is_empty && *part == Part::Store && 0 < what.limit {
+        let _ = writeln!(std::io::stderr(), "the store has no checkpoint yet; `dump log` shows the data of this node");
+    }
     match dumped {
         Ok(()) => EXIT_OK,
         Err(error) => failed(&error),

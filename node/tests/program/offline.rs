@@ -310,3 +310,12 @@ fn a_restore_keeps_the_engine_of_the_backup_unless_one_is_named() {
         assert!(verify(&target).fine, "{:#?}", verify(&target));
     }
 }
+
+#[test]
+fn the_dump_of_a_store_without_a_checkpoint_points_to_the_log() {
+    let directory = tempfile::tempdir().expect("a directory");
+    write_new_node(directory.path());
+    let shown = tool(&["dump", "store"], directory.path());
+    let said = String::from_utf8_lossy(&shown.stderr);
+    assert!(shown.status.success() && shown.stdout.is_empty() && said.contains("`dump log`"), "{shown:?}");
+}
