@@ -23,7 +23,8 @@ pub enum Error {
     },
     /// No node could execute the call within its deadline. It changed nothing.
     Unavailable {
-        /// The last reason returned by a node; `None` if the last attempt reached no node.
+        /// The last reason returned by a node; `None` if the last attempt reached no node. A failed connection does not replace
+        /// NO_LEADER.
         reason: Option<ErrorReason>,
         /// A description of the last failure.
         message: String,

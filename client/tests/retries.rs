@@ -82,6 +82,27 @@ async fn an_unreachable_site_does_not_hide_the_hold_of_the_other() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn nodes_that_are_down_do_not_hide_that_there_is_no_leader() {
+    let cluster = Cluster::new(&["a:1"]);
+    cluster.script("a:1", "append", vec![refuse(ErrorReason::NoLeader); 1_000]);
+    for endpoints in [["a:1", "x:1", "y:1"], ["x:1", "a:1", "y:1"], ["x:1", "y:1", "a:1"]] {
+        for seconds in 1..=5 {
+            let client = cluster.client(&endpoints).with_deadline(Duration::from_secs(seconds));
+            let error = client.append(entry()).await.expect_err("no majority");
+            assert_eq!(error.reason(), Some(ErrorReason::NoLeader), "{error}");
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_node_that_is_down_does_not_hide_a_late_answer() {
+    let cluster = Cluster::new(&["a:1"]);
+    cluster.script("a:1", "get_stream", [Step::Hang]);
+    let error = cluster.client(&["x:1", "a:1"]).get_stream("orders").await.expect_err("no answer").to_string();
+    assert!(error.contains("a:1 did not answer in time") && error.contains("x:1"), "{error}");
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_forwarding_follower_names_the_leader() {
     let cluster = Cluster::new(&["a:1", "b:1"]);
     cluster.script("a:1", "append", [Step::AnswerAndName("b:1")]);

@@ -45,10 +45,21 @@ fn for_guess(verbs: &[&str], guess: &str) -> Option<&'static str> {
     }
 }
 
-/// The hint for a call that a node has refused.
-pub(crate) fn for_refusal(failure: &CliError, matches: &ArgMatches) -> Option<&'static str> {
+/// The hint for a call that no node has executed in time.
+pub(crate) fn for_outage(error: &Error) -> Option<&'static str> {
+    match error {
+        Error::Unavailable { reason: Some(ErrorReason::NoLeader), .. } => {
+            Some("a majority of the nodes must run and reach each other; `millstream cluster health` shows which do")
+        }
+        Error::Deadline => Some("check `millstream cluster health`; for large entries on a slow link, raise --timeout"),
+        _ => None,
+    }
+}
+
+/// The hint for a call that has failed.
+pub(crate) fn for_call(failure: &CliError, matches: &ArgMatches) -> Option<&'static str> {
     let (CliError::Client(error) | CliError::Stopped(error)) = failure else { return None };
-    let Error::Refused { reason, message, .. } = error else { return None };
+    let Error::Refused { reason, message, .. } = error else { return for_outage(error) };
     let creates_group = matches.subcommand_matches("group").and_then(ArgMatches::subcommand_name) == Some("create");
     match reason {
         ErrorReason::StreamNotFound if creates_group => Some("add --create-stream to create the stream with the group"),

@@ -180,7 +180,7 @@ fn main() -> ExitCode {
             let code = failure.exit_code();
             if code != 0 && !matches!(failure, CliError::BackupNotRead | CliError::Reported { .. }) {
                 say(format_args!("millstream: {failure}"));
-                if let Some(hint) = hint::for_refusal(&failure, &matches) {
+                if let Some(hint) = hint::for_call(&failure, &matches) {
                     say(format_args!("hint: {hint}"));
                 }
             }

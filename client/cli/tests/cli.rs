@@ -102,6 +102,17 @@ async fn common_mistakes_get_a_hint() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn an_outage_gets_a_hint() {
+    for (step, hint) in [(Step::Refuse(ErrorReason::NoLeader, &[]), "a majority"), (Step::Hang, "raise --timeout")] {
+        let cluster = Cluster::default();
+        let node = cluster.start_tcp().await;
+        cluster.script("tcp", "read", vec![step; 1_000]);
+        let (code, _, stderr) = millstream(&node, &["read", "orders=0", "--timeout", "3s"]);
+        assert!(code == 3 && stderr.contains(hint), "{stderr}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn exit_codes_distinguish_kinds_of_errors() {
     let cluster = Cluster::default();
     let node = cluster.start_tcp().await;

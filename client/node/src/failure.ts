@@ -35,6 +35,8 @@ export class Failure extends Error {
   #isTimeout = false;
   /** For a timeout: the message of the last attempt that failed for another reason. */
   #cause?: string;
+  /** No node has answered this attempt, and the last answer was NO_LEADER. */
+  #lacksLeader = false;
 
   /** Returns the failure of an attempt that had no time to be sent. */
   static timeout(message: string): Failure {
@@ -65,9 +67,10 @@ export class Failure extends Error {
     return failure;
   }
 
-  /** Keeps the cause of the previous attempt if this one has only run out of time. */
+  /** Keeps the cause of the previous attempt if this one has only run out of time, or has met a node that is down. */
   after(previous: Failure | undefined): this {
     if (previous && this.#isTimeout) this.#cause = previous.#isTimeout ? previous.#cause : previous.message;
+    if (previous && this.reason === 'UNSPECIFIED') this.#lacksLeader = previous.reason === 'NO_LEADER' || previous.#lacksLeader;
     return this;
   }
 
@@ -75,6 +78,7 @@ export class Failure extends Error {
   toError(maybeApplied: boolean): MillstreamError {
     const { reason, metadata, retryable, retryDelayMs } = this;
     let message = this.#cause ? `${this.message}; before that: ${this.#cause}` : this.message;
+    if (retryable && this.#lacksLeader) message += '; a node knew no leader: check that a majority of the nodes runs';
     if (retryDelayMs > 1000) message += `; try again in ${Math.ceil(retryDelayMs / 1000)} s`;
     if (maybeApplied && (retryable || INCONCLUSIVE.has(reason))) return new OutcomeUnknownError(message, reason, metadata);
     return retryable ? new UnavailableError(message, reason, metadata) : refusal(message, reason, metadata);

@@ -1,6 +1,8 @@
 import assert from 'node:assert/strict';
+import { test } from 'node:test';
 import { Batch, optionsFromEnv, OutcomeUnknownError, UnavailableError } from 'millstream-client';
 import { Calls } from './node_modules/millstream-client/dist/calls.js';
+import { Failure } from './node_modules/millstream-client/dist/failure.js';
 import { SessionService } from './node_modules/millstream-client/dist/gen/millstream/v1/session_service_pb.js';
 import { toSettings } from './node_modules/millstream-client/dist/options.js';
 import { Transport } from './node_modules/millstream-client/dist/transport.js';
@@ -117,6 +119,13 @@ scenario('a final error names the last cause, not only the time limit', async ({
   await client.info(stream);
   link.drop = 'responses';
   await assert.rejects(client.info(stream), /UnavailableError.*in time; before that.*silent for 3 s/);
+});
+
+test('nodes that are down do not hide that there is no leader', () => {
+  const after = (...reasons) => reasons.map((reason) => Object.assign(new Failure('failed'), { reason }))
+    .reduce((previous, failure) => failure.after(previous)).toError(false).message;
+  assert.match(after('NO_LEADER', 'UNSPECIFIED', 'UNSPECIFIED'), /no leader/);
+  assert.equal(after('NO_LEADER', 'OVERLOADED', 'UNSPECIFIED'), 'failed');
 });
 
 scenario('a write and a stop without a confirmation have an unknown outcome', async ({ t, connect, other, policy, fill, consume }) => {

@@ -82,6 +82,17 @@ class Failover(Case):
         cluster.leader()
         self.assertEqual((processed, self.numbers()), ([(str(number), 1) for number in range(4)], [0, 1, 2, 3]))
 
+    async def test_nodes_that_are_down_do_not_hide_that_there_is_no_leader(self) -> None:
+        node = cluster.follower()
+        self.addCleanup(cluster.leader)
+        # With so many, the last attempt is a refused connection.
+        endpoints = [cluster.ENDPOINTS[node - 1], *(cluster.unused_address() for _ in range(50))]
+        with cluster.frozen(*(other for other in cluster.NODES if other != node)):
+            await eventually(lambda: not cluster.leader_known_to(node))
+            async with m.AsyncClient(m.Options(endpoints=endpoints, timeout=6)) as client:
+                with self.assertRaisesRegex(m.UnavailableError, "Connection refused.*no leader"):
+                    await client.range(self.stream)
+
     async def test_a_stop_reports_results_that_no_node_confirms(self):
         self.set_policy()
         self.fill(1)

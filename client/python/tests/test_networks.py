@@ -45,6 +45,11 @@ class Networks(Case):
             with self.assertRaisesRegex(m.UnavailableError, "DEADLINE_EXCEEDED.*the last failure was.*Connection refused"):
                 await client.range(self.stream)
 
+    async def test_a_read_that_takes_too_long_names_the_setting(self) -> None:
+        async with m.AsyncClient(m.Options(endpoints=await self.serve(b""), timeout=1)) as client:
+            with self.assertRaisesRegex(m.UnavailableError, r"raise Options\.timeout"):
+                await client.range(self.stream)
+
     async def test_a_request_that_is_too_large_for_a_proxy_is_not_repeated(self) -> None:
         def frame(kind: int, flags: int, stream: bytes, payload: bytes = b"") -> bytes:
             return len(payload).to_bytes(3, "big") + bytes([kind, flags]) + stream + payload

@@ -66,7 +66,7 @@ impl Client {
         let mut delays = Backoff::new(&*self.shared.random);
         let mut redirections = 0;
         let mut maybe_applied = false;
-        let mut last_error = None;
+        let mut last_error: Option<LastError> = None;
         let mut holds = Holds::default();
         loop {
             if !maybe_applied {
@@ -85,6 +85,7 @@ impl Client {
                 Err(failure) => failure,
             };
             let mut pause = true;
+            let is_unreachable = matches!(failure, AttemptError::NotSent(_));
             let problem = match failure {
                 AttemptError::NotSent(message) => {
                     endpoints.move_on(&address);
@@ -143,14 +144,19 @@ impl Client {
                     maybe_applied |= sent && mutates;
                     // The next call should not wait for this node as well.
                     endpoints.move_on(&address);
+                    if sent && let Some(LastError { reason: None, message }) = &mut last_error {
+                        *message = format!("{address} did not answer in time; before that: {message}");
+                    }
                     return Err(final_error(maybe_applied, last_error));
                 }
             };
             tracing::debug!(%address, path = request.path(), problem = problem.message, "attempt failed");
             // A redirection says less than the error before it. So does a failed connection to another site, or to an address
-            // that the caller has not given.
+            // that the caller has not given. Without a majority, most connections fail, and only the other nodes name the cause.
+            let lacks_leader = last_error.as_ref().is_some_and(|last| last.reason == Some(ErrorReason::NoLeader));
             let says_less = match problem.reason {
                 Some(reason) => reason == ErrorReason::NotLeader,
+                None if is_unreachable && lacks_leader => true,
                 None => !maybe_applied && (!holds.is_empty() || self.discovers && !endpoints.list().contains(&address)),
             };
             if last_error.is_none() || !says_less {

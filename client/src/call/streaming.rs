@@ -9,7 +9,7 @@ use super::backoff::Backoff;
 use super::retry::query_error;
 use crate::transport::endpoints::Address;
 use crate::transport::grpc::{self, Messages};
-use crate::{Client, Error};
+use crate::{Client, Error, ErrorReason};
 
 const SILENCE_MAX: Duration = Duration::from_secs(15);
 
@@ -21,16 +21,21 @@ impl Client {
     ) -> Result<T, Error> {
         let deadline = Instant::now() + self.deadline;
         let mut delays = Backoff::new(&*self.shared.random);
+        // This says more than the failed connections to the nodes that are down.
+        let mut no_leader = None;
         loop {
             let address = self.shared.endpoints.pick(true);
             let error = match attempt(address.clone()).await {
                 Err(error @ (Error::Unavailable { .. } | Error::Deadline)) => error,
                 result => return result,
             };
+            if let Some(reason) = error.reason() {
+                no_leader = (reason == ErrorReason::NoLeader).then(|| error.clone());
+            }
             self.shared.endpoints.move_on(&address);
             let resume = Instant::now() + delays.next().unwrap_or_default();
             if deadline <= resume {
-                return Err(error);
+                return Err(no_leader.unwrap_or(error));
             }
             tokio::time::sleep_until(resume).await;
         }

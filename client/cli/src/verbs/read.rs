@@ -9,6 +9,7 @@ use millstream_client::{Client, EntryId, Operation, OperationResult};
 
 use crate::error::CliError;
 use crate::filter::Filter;
+use crate::hint;
 use crate::output::{Output, Source, reader_gone, say};
 use crate::parse::{self, From, ReadFrom};
 use crate::period::Period;
@@ -206,6 +207,9 @@ impl Tail {
                 // Probably an election. The position in the stream is kept.
                 Err(error) if error.is_retryable() => {
                     say(format_args!("millstream: {error}; retrying"));
+                    if let Some(hint) = hint::for_outage(&error) {
+                        say(format_args!("hint: {hint}"));
+                    }
                     tokio::time::sleep(Duration::from_secs(1)).await;
                     continue;
                 }

@@ -85,6 +85,8 @@ async def _exchange(transport: Transport, request: Message, deadline: float, *, 
     maybe_applied, delays = False, pauses()
     began = time.monotonic()
     wait_end = began + wait_of(request)
+    # Without a majority, most connections fail, and only the other nodes name the cause.
+    lacks_leader = False
     while True:
         address = transport.address
         try:
@@ -95,6 +97,12 @@ async def _exchange(transport: Transport, request: Message, deadline: float, *, 
             raise
         except Failure as failure:
             transport.add_cause(failure, began)
+            if failure.reason is not Reason.UNSPECIFIED:
+                lacks_leader = failure.reason is Reason.NO_LEADER
+            elif lacks_leader and failure.retryable:
+                failure.add_hint("a node knew no leader: check that a majority of the nodes runs")
+            elif failure.timed_out and isinstance(request, WaitingRequest | stream_service_pb2.RangeRequest):
+                failure.add_hint("for large entries on a slow link, raise Options.timeout")
             maybe_applied |= writes and not failure.no_side_effects
             # A session records this refusal for all attempts. A key does not, so a lost attempt may still be applied.
             if failure.reason is Reason.STREAM_FULL and not (has_key and maybe_applied):
