@@ -103,6 +103,13 @@ async fn a_node_that_is_down_does_not_hide_a_late_answer() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn the_error_of_a_switch_names_its_site() {
+    let cluster = Cluster::new(&["a:1"]);
+    let error = cluster.client(&["x:1"]).switch_to(&cluster.client(&["a:1"]), |_| {}).await.expect_err("down");
+    assert!(error.to_string().ends_with("(at the first site)"), "{error}");
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_forwarding_follower_names_the_leader() {
     let cluster = Cluster::new(&["a:1", "b:1"]);
     cluster.script("a:1", "append", [Step::AnswerAndName("b:1")]);

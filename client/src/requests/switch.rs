@@ -54,13 +54,25 @@ fn failed(may_be_stopped: bool) -> impl Fn(Error) -> SwitchError {
     move |error| SwitchError { error, may_be_stopped }
 }
 
+/// Adds the site to the message of an error, because both sites can give the same ones.
+fn at(site: &'static str) -> impl Fn(Error) -> Error {
+    move |mut error| {
+        if let Error::Refused { message, .. } | Error::Unavailable { message, .. } | Error::OutcomeUnknown { message } =
+            &mut error
+        {
+            message.push_str(&format!(" (at the {site} site)"));
+        }
+        error
+    }
+}
+
 impl Client {
     /// Stops the writes of this cluster, waits until `standby` has all of them, and turns it into a cluster. Calls `on_step` before each
     /// step. If the standby does not catch up, this cluster accepts writes again. The call can be repeated after any interruption.
     pub async fn switch_to(&self, standby: &Client, on_step: impl Fn(SwitchStep)) -> Result<Switched, SwitchError> {
-        let first = self.site().await.map_err(failed(false))?;
+        let first = self.site().await.map_err(at("first")).map_err(failed(false))?;
         let was_begun = first.site_switch.is_some();
-        let second = standby.site().await.map_err(failed(was_begun))?;
+        let second = standby.site().await.map_err(at("second")).map_err(failed(was_begun))?;
         let is_successor = first.site_switch.as_ref().is_some_and(|it| it.successor_id == second.cluster_id);
         let is_followed = !first.standby.is_empty() && first.cluster_id == second.cluster_id;
         if second.standby.is_empty() && second.site_switch.is_none() && (is_successor || is_followed) {
@@ -82,24 +94,24 @@ impl Client {
         let wanted = SiteSwitch { standby: second.standby, log_index: first.log_index, ..SiteSwitch::default() };
         if !was_begun {
             // A standby that is far behind, or lacks its majority, causes no pause.
-            standby.step(request(SwitchStep::CatchUp, &wanted)).await.map_err(failed(false))?;
+            standby.step(request(SwitchStep::CatchUp, &wanted)).await.map_err(at("second")).map_err(failed(false))?;
         }
 
         let began = Instant::now();
-        let stopped = self.step(request(SwitchStep::Stop, &wanted)).await;
+        let stopped = self.step(request(SwitchStep::Stop, &wanted)).await.map_err(at("first"));
         let stopped = stopped.map_err(|error| failed(was_begun || error.is_retryable())(error))?;
         let mut switch = stopped.site_switch.ok_or_else(|| failed(false)(refused("the switch was aborted")))?;
         if !switch.is_final {
-            let caught_up = standby.step(request(SwitchStep::CatchUp, &switch)).await;
+            let caught_up = standby.step(request(SwitchStep::CatchUp, &switch)).await.map_err(at("second"));
             if let Err(error) = caught_up.and_then(|site| check_stop_arrived(&site, &switch)) {
                 let aborted = self.step(request(SwitchStep::Abort, &switch)).await;
                 return Err(failed(aborted.is_err())(error));
             }
-            self.step(request(SwitchStep::HandOver, &switch)).await.map_err(failed(true))?;
+            self.step(request(SwitchStep::HandOver, &switch)).await.map_err(at("first")).map_err(failed(true))?;
             switch.is_final = true;
         }
-        standby.step(request(SwitchStep::TakeOver, &switch)).await.map_err(failed(true))?;
-        standby.wait_for_cluster(&switch.successor_id).await.map_err(failed(true))?;
+        standby.step(request(SwitchStep::TakeOver, &switch)).await.map_err(at("second")).map_err(failed(true))?;
+        standby.wait_for_cluster(&switch.successor_id).await.map_err(at("second")).map_err(failed(true))?;
         Ok(Switched { cluster_id: switch.successor_id, pause: (!was_begun).then(|| began.elapsed()) })
     }
 

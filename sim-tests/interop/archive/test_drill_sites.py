@@ -104,6 +104,35 @@ class Sites(unittest.TestCase):
         self.assert_refuses_writes(second)
         application.check()
 
+    def test_an_interrupted_switch_is_aborted_and_repeated(self) -> None:
+        first = self.site("first", count=1).start_all()
+        second = self.site("second", f"--standby-of={self.url('first')}", count=1).start_all()
+        command = [os.environ["MILLSTREAM_CLI"], "--endpoints", endpoints(first), "cluster", "switch", "--to", endpoints(second)]
+
+        def is_stopped() -> bool:
+            return "has stopped its writes" in str(first.health())
+
+        def interrupt() -> bool:
+            """Without the store, the standby never learns of the stop. If it lacks an earlier entry, nothing is stopped."""
+            wait_for_standby(second, first)
+            with ExitStack() as stack:
+                store().process.send_signal(signal.SIGSTOP)
+                stack.callback(store().process.send_signal, signal.SIGCONT)
+                switch = stack.enter_context(subprocess.Popen(command, env=launcher.ENVIRONMENT))
+                stack.callback(switch.kill)
+                eventually("the stop", lambda: switch.poll() is not None or is_stopped())
+            return is_stopped()
+
+        eventually("an interrupted switch", interrupt)
+        first.cli("cluster", "switch", "--abort")
+        self.assertEqual(first.call("SET", "after-abort", 1), "OK")
+        wait_for_standby(second, first)
+        self.assert_refuses_writes(second)
+
+        first.cli("cluster", "switch", "--to", endpoints(second))
+        self.assertEqual(second.call("INCR", "after-abort"), 2)
+        self.assert_refuses_writes(first)
+
     def test_the_loss_of_the_first_site_and_its_return(self):
         first = self.site("first").start_all()
         second = self.site("second", f"--standby-of={self.url('first')}").start_all()

@@ -184,13 +184,14 @@ async fn abort(client: &Client, out: &mut Output) -> Result<(), CliError> {
 
 /// Waits while the second site is becoming a standby of the first, and says why if it is none.
 async fn wait_for_standby(client: &Client, standby: &Client) -> Result<(), Error> {
-    let first = client.site().await?;
+    let first = client.site().await.inspect_err(|_| warn("cannot get the state of the first site (--endpoints)"))?;
     // The command may be a repetition, which the switch itself detects.
     if first.site_switch.is_some() || !first.standby.is_empty() {
         return Ok(());
     }
     let end = Instant::now() + STANDBY_WAIT;
-    while let Some((message, may_end)) = obstacle(&first.cluster_id, &standby.site().await?) {
+    let name_second = |_: &Error| warn("cannot get the state of the second site (--to)");
+    while let Some((message, may_end)) = obstacle(&first.cluster_id, &standby.site().await.inspect_err(name_second)?) {
         if !may_end || end <= Instant::now() {
             return Err(Error::Refused { reason: ErrorReason::InvalidArgument, message, metadata: BTreeMap::new() });
         }
