@@ -234,3 +234,17 @@ fn a_dead_letter_is_not_called_acknowledged_after_a_change_of_the_policy() {
         check(&cluster, Some(1), Finding::DeadLettered, &["\"why\""]).await;
     });
 }
+
+#[test]
+fn the_explanation_of_a_suspect_says_that_its_worker_waits() {
+    let cluster = Cluster::start(1, with_resp);
+    run(async {
+        let redis = &mut Redis::connect(&cluster, 1);
+        let policy = "XGROUP POLICY s g LEASE 100 MAXDELIVERIES 2 DEADLETTER dead";
+        prepare(redis, &["XADD s 1 a b", "XGROUP CREATE s g 0", policy, "XREADGROUP GROUP g ada STREAMS s >"]).await;
+        while redis.ask("XPENDING s g - + 1 ada").await.contains("1-0") {
+            tokio::time::sleep(std::time::Duration::from_millis(20)).await;
+        }
+        check(&cluster, Some(1), Finding::Ready, &["is delivered alone", "receives no new ones"]).await;
+    });
+}

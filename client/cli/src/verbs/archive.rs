@@ -9,13 +9,16 @@ use millstream_client::proto::admin::{self as pb, RestorePoint, RestoreWindow};
 use millstream_client::{ArchiveRequest, Client};
 use millstream_text::escape;
 use millstream_text::size;
+use parking_lot::Mutex;
 use serde_json::{Value, json};
 
 use crate::clock;
 use crate::error::CliError;
-use crate::output::{Format, Output};
+use crate::output::{Format, Output, say};
 
 const NODE: &str = "millstream-node";
+/// A node reports its progress every second. After this many equal reports, the user learns what it waits for.
+const STALL_REPORTS: u64 = 10;
 
 #[derive(Subcommand)]
 pub(crate) enum Archive {
@@ -51,10 +54,38 @@ impl Archive {
     }
 }
 
-/// Shows the progress on stderr, if that is a terminal.
+/// Notices that the progress of a call stays the same, as it does for minutes while the archive is down.
+#[derive(Default)]
+struct Stall {
+    text: String,
+    reports: u64,
+}
+
+impl Stall {
+    /// Returns a line for the user, once for each text that lasts.
+    fn note(&mut self, text: &str) -> Option<String> {
+        if self.text != text {
+            *self = Self { text: text.to_owned(), reports: 0 };
+        }
+        self.reports += 1;
+        let detail = if text.is_empty() { "`millstream cluster health` shows whether its archive works" } else { text };
+        (self.reports == STALL_REPORTS).then(|| format!("millstream: waiting for the node: {detail}"))
+    }
+}
+
+/// Shows the progress on stderr, if that is a terminal. A long wait is reported in any case.
 pub(super) async fn call<R: ArchiveRequest>(client: &Client, request: R) -> Result<R::Output, CliError> {
     let spinner = ProgressBar::new_spinner();
-    let result = client.archive(request, |text| spinner.set_message(escape::line(text).into_owned())).await;
+    let stall = Mutex::new(Stall::default());
+    let on_progress = |text: &str| {
+        let text = escape::line(text).into_owned();
+        let line = stall.lock().note(&text);
+        if let Some(line) = line {
+            spinner.suspend(|| say(line));
+        }
+        spinner.set_message(text);
+    };
+    let result = client.archive(request, on_progress).await;
     spinner.finish_and_clear();
     Ok(result?)
 }
@@ -108,5 +139,20 @@ fn verify_file(file: &Path, format: Format) -> Result<(), CliError> {
     match status.code() {
         Some(0) => Ok(()),
         code => Err(CliError::Reported { exit_code: if code == Some(1) { 1 } else { 2 } }),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_progress_that_stays_the_same_is_reported() {
+        let mut stall = Stall::default();
+        assert_eq!((0..30).find_map(|entries| stall.note(&format!("{entries} entries"))), None);
+        for (text, expected) in [("", "cluster health"), ("trying again for 280 s", "trying again")] {
+            let lines: Vec<_> = (0..30).filter_map(|_| stall.note(text)).collect();
+            assert!(lines.len() == 1 && lines[0].contains(expected), "{lines:?}");
+        }
     }
 }

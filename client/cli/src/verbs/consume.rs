@@ -227,7 +227,10 @@ fn reporter() -> impl Fn(&ConsumerEvent) + Send + Sync {
         ConsumerEvent::Settled { id, action: SettleAction::Reject(_), .. } => {
             say(format_args!("millstream: {id} rejected"));
         }
-        ConsumerEvent::LeaseLost { id, .. } => say(format_args!("millstream: {id}: the lease is lost")),
+        // A node gives the same answer in both cases.
+        ConsumerEvent::LeaseLost { id, .. } => {
+            say(format_args!("millstream: {id}: the lease is lost, or the command has acknowledged the entry itself"));
+        }
         _ => {}
     }
 }

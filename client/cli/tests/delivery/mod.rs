@@ -280,6 +280,17 @@ async fn the_command_reads_the_entry_and_its_exit_code_decides() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_refused_acknowledgement_names_both_causes() {
+    let cluster = Cluster::default();
+    let node = cluster.start_tcp().await;
+    cluster.provide(&["a"]);
+    cluster.lose_lease(1);
+    // The command stops its consumer, which still waits for the result.
+    let (code, _, stderr) = millstream(&node, &["consume", "s", "g", "--exec", "kill $PPID"]);
+    assert!(code == 0 && stderr.contains("the lease is lost, or the command has acknowledged"), "{stderr}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_command_asks_for_a_delay_with_exit_code_75() {
     let cluster = Cluster::default();
     let node = cluster.start_tcp().await;

@@ -77,3 +77,13 @@ fn stop_without_a_cluster_is_an_error() {
     assert_eq!(output.status.code(), Some(3));
     assert!(stderr.contains("no cluster of yours is running in"), "{stderr}");
 }
+
+#[test]
+fn a_timeline_that_cannot_be_written_names_the_option() {
+    let directory = tempfile::tempdir().expect("a directory");
+    std::fs::create_dir(directory.path().join("timeline.html")).expect("created");
+    let output = Command::new(PROGRAM).env_clear().args(["dev", "chaos"]).current_dir(directory.path()).output();
+    let output = output.expect("the binary runs");
+    assert_eq!(output.status.code(), Some(2));
+    assert!(String::from_utf8_lossy(&output.stderr).contains("--report /tmp/timeline.html"), "{output:?}");
+}

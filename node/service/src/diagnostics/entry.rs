@@ -248,6 +248,8 @@ fn pending(entry: &EntryFacts, status: &PendingStatus, group: &GroupFacts) -> Ex
     }
     if status.is_suspect {
         explanation.sentences.push("It may have crashed its last consumer, so it is delivered alone.".to_owned());
+        let cost = "A worker that gets it first finishes its other entries, and receives no new ones until it has settled this one.";
+        explanation.sentences.push(cost.to_owned());
     }
     if status.is_redriven {
         explanation.sentences.push("It was a dead letter, and was redriven.".to_owned());

@@ -54,5 +54,8 @@ impl Drop for Page {
 }
 
 fn unwritable(path: &Path, error: &io::Error) -> CliError {
-    CliError::Usage(format!("cannot write {}: {error}", path.display()))
+    CliError::Usage(format!(
+        "cannot write {}: {error}; name another file, as in --report /tmp/timeline.html",
+        path.display()
+    ))
 }
