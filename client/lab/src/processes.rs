@@ -10,6 +10,14 @@ pub(crate) struct Process {
     pub(crate) group: u32,
 }
 
+impl Process {
+    /// Whether it was started with this `NAME=VALUE`. Always false without `/proc`.
+    pub(crate) fn has_variable(&self, variable: &str) -> bool {
+        let environment = fs::read(format!("/proc/{}/environ", self.id)).unwrap_or_default();
+        environment.split(|byte| *byte == 0).any(|it| it == variable.as_bytes())
+    }
+}
+
 /// All processes that have not ended. A minimal Linux has no `ps`, and other systems have no `/proc`.
 pub(crate) fn running() -> Vec<Process> {
     if !fs::exists("/proc/self/stat").unwrap_or(false) {

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::ffi::OsString;
+use std::hash::{BuildHasher, RandomState};
 use std::io;
 use std::os::unix::process::{CommandExt, ExitStatusExt};
 use std::process::{ExitStatus, Stdio};
@@ -18,12 +19,16 @@ use crate::processes::{self, Process};
 
 /// After this time, a program that ignores SIGTERM is killed.
 const STOP_TIMEOUT: Duration = Duration::from_secs(10);
+/// The descendants of a program inherit this variable with a random value, so they are found even after their parents have ended.
+const MARK: &str = "CHAOS_PROGRAM_ID";
 
 /// A running program. Its process group and its descendants are killed when this value is dropped.
 pub struct Program {
     child: Child,
     group: u32,
     guard: Guard,
+    /// The value of [`MARK`].
+    mark: Option<u64>,
 }
 
 impl Program {
@@ -33,6 +38,16 @@ impl Program {
     ///
     /// [`Error::Usage`] if it cannot be started.
     pub fn start(cluster: &Cluster, words: &[OsString], stdout: Stdio) -> Result<Option<Self>, Error> {
+        Self::start_with(cluster, words, stdout, false)
+    }
+
+    /// `ends_orphans`: on Linux, descendants whose parents have ended also belong to the program. Otherwise a daemon outlives it.
+    pub(crate) fn start_with(
+        cluster: &Cluster,
+        words: &[OsString],
+        stdout: Stdio,
+        ends_orphans: bool,
+    ) -> Result<Option<Self>, Error> {
         let Some((name, arguments)) = words.split_first() else { return Ok(None) };
         let redis = cluster.addresses(|ports| Some(ports.redis));
         let scheme = if cluster.options.client.connector.is_encrypted() { "rediss" } else { "redis" };
@@ -46,10 +61,12 @@ impl Program {
             .env("MILLSTREAM_REDIS_ADDRESSES", redis.join(","))
             .env("MILLSTREAM_SENTINEL_ADDRESSES", cluster.addresses(|ports| ports.sentinel).join(","))
             .envs(redis.first().map(|address| ("REDIS_URL", format!("{scheme}://{address}"))));
+        let mark = ends_orphans.then(|| RandomState::new().hash_one(()));
+        command.envs(mark.map(|mark| (MARK, mark.to_string())));
         let child = Command::from(command).kill_on_drop(true).spawn();
         let child = child.map_err(|error| Error::Usage(format!("cannot start {}: {error}", name.display())))?;
         let group = child.id().ok_or_else(|| io::Error::other("the program has no process id"))?;
-        Ok(Some(Self { child, group, guard: Guard::of_group(group)? }))
+        Ok(Some(Self { child, group, guard: Guard::of_group(group)?, mark }))
     }
 
     /// Waits for the exit.
@@ -59,7 +76,7 @@ impl Program {
 
     /// Its process group, whose id stays valid while this value lives.
     pub(crate) fn group(&self) -> Group {
-        Group { ids: BTreeSet::from([self.group]), guard: self.guard.id() }
+        Group { ids: BTreeSet::from([self.group]), guard: self.guard.id(), mark: self.mark }
     }
 
     /// Sends SIGKILL to the process group and its descendants, and waits for the exit.
@@ -92,6 +109,7 @@ impl Program {
 pub(crate) struct Group {
     ids: BTreeSet<u32>,
     guard: u32,
+    mark: Option<u64>,
 }
 
 /// Process groups that are stopped while this value lives.
@@ -101,6 +119,12 @@ impl Group {
     /// Adds the groups that descendants lead now, as `timeout` does in a script. Nothing reserves their ids, so use the result at once.
     pub(crate) fn with_descendants(&self) -> Self {
         let (processes, mut group) = (processes::running(), self.clone());
+        if let Some(variable) = self.mark.map(|mark| format!("{MARK}={mark}")) {
+            // For `kill`, the groups 0 and 1 would mean this process and all processes.
+            group
+                .ids
+                .extend(processes.iter().filter(|it| 1 < it.group && it.has_variable(&variable)).map(|it| it.group));
+        }
         loop {
             let is_member = |pid| processes.iter().any(|it| it.id == pid && group.ids.contains(&it.group));
             let leads = |it: &&Process| it.id == it.group && !group.ids.contains(&it.id) && is_member(it.parent);

@@ -5,6 +5,7 @@ import sys
 from concurrent.futures import ThreadPoolExecutor
 
 from case import Case, state, step
+from dev import CLI
 from mistakes import EXAMPLE, failed_checks, program
 from support import wait_for
 
@@ -22,6 +23,39 @@ class WritesFile(Shop):
             print(order, file=file)
         self.call("XACK", "orders", "billing", entry_id)
 WritesFile().run()
+"""
+# Like a worker whose thread has died: the orders go on, and nothing is pending.
+STOPS_WORKING = f"""
+import sys
+sys.path.insert(0, {str(EXAMPLE)!r})
+from orders import Shop
+class StopsWorking(Shop):
+    def receive(self):
+        return super().receive() if self.call("XLEN", "invoices") < 3 else self.read("0")
+StopsWorking().run()
+"""
+ONLY_PLACES = f"""
+import sys
+sys.path.insert(0, {str(EXAMPLE)!r})
+from orders import Shop
+Shop.work = lambda _: None
+Shop().run()
+"""
+# One with the Redis protocol, and one with gRPC.
+TWO_PRODUCERS = """
+"$1" -c "$2" &
+for n in $(seq 3000); do printf '{"n":%d}\\n' "$n"; sleep 0.1; done | "$0" --timeout=30s append lines --jsonl -
+"""
+STOPS_AT_ERROR = f"""
+import contextlib, itertools, sys, time
+sys.path.insert(0, {str(EXAMPLE)!r})
+from orders import RedisError, Shop
+redis = Shop().redis
+with contextlib.suppress(RedisError):
+    for order in itertools.count():
+        redis.execute_command("XADD", "orders", "*", "order", order)
+        time.sleep(0.1)
+time.sleep(300)
 """
 
 
@@ -71,6 +105,29 @@ class Judge(Case):
         pids = (self.folder / "pids").read_text().split()
         self.assertGreater(len(pids), 1)
         self.assertEqual([pid for pid in pids if state(pid)], [])
+
+    def test_kills_reach_a_worker_whose_parent_has_ended(self) -> None:
+        script = ["sh", "-c", '(timeout 100 "$@" >/dev/null 2>&1 & echo $! >>pids); sleep 300', "sh"]
+        done = self.chaos("", "--for=15s", "--grace=1s", "--verify=true", "--", *script, *program(None), **ENDLESS)
+        self.report(done, 0, "passed")
+        pids = (self.folder / "pids").read_text().split()
+        self.assertGreater(len(pids), 1)
+        self.assertEqual([pid for pid in pids if state(pid)], [])
+
+    def test_a_worker_that_has_stopped_does_not_pass(self) -> None:
+        options = ["--for=15s", "--grace=5s", "--nothing-pending", "--verify=true"]
+        done = self.chaos("", *options, "--", sys.executable, "-c", STOPS_WORKING, **ENDLESS)
+        checks = self.report(done, 2, "not_judged")["program"]["checks"]
+        self.assertEqual(["orders / billing stopped" in check["counted"] for check in checks], [True, True], checks)
+
+    def test_a_producer_that_has_stopped_at_its_first_error_does_not_pass(self) -> None:
+        options = ["--seed=1", "--for=5s", "--grace=1s", "--unique", "orders"]
+        self.report(self.dev("chaos", *options, "--", sys.executable, "-c", STOPS_AT_ERROR), 2, "not_judged")
+
+    def test_a_producer_passes_after_the_reply_to_an_append_was_lost(self) -> None:
+        options = ["--seed=7", "--for=21s", "--grace=2s", "--unique=orders", "--unique=lines"]
+        done = self.dev("chaos", *options, "--", "sh", "-c", TWO_PRODUCERS, CLI[0], sys.executable, ONLY_PLACES, **ENDLESS)
+        self.report(done, 0, "passed")
 
     def test_a_loss_of_replies_that_misses_the_program_proves_nothing(self):
         script = ["sh", "-c", 'sleep 5; exec "$@"', "sh"]

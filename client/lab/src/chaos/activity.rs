@@ -16,6 +16,8 @@ const SERVING_GAP_MS: u64 = 1_500;
 const GROWTHS_MIN: u32 = 5;
 /// A pause up to this long after a fault still belongs to that fault.
 const RECOVERY_MS: u64 = 1_000;
+/// A worker has stopped if it leaves new entries unread for this long outside of faults.
+const ABANDONED_MS: u64 = 5_000;
 /// A node has metrics for this number of groups.
 const GROUPS_MAX: usize = 1_000;
 
@@ -157,6 +159,23 @@ impl Activity {
             }
         }
         standstills
+    }
+
+    /// A group that has read entries and has unread ones at `end_ms`, although the program has exited by itself, or the group has
+    /// long stopped reading and acknowledging. `faults` are sorted by their starts.
+    pub(super) fn abandoned_group(&self, end_ms: u64, has_exited: bool, faults: &[Fault]) -> Option<GroupName> {
+        let stands_still = |progress: &Progress| {
+            progress.since_ms.is_some_and(|start_ms| ABANDONED_MS <= calm_ms(Period { start_ms, end_ms }, faults))
+        };
+        let is_abandoned = |name: &&GroupName| {
+            let (Some(read), Some(finished)) = (self.deliveries.get(*name), self.groups.get(*name)) else {
+                return false;
+            };
+            0 < read.counter.sum
+                && read.since_ms.is_some()
+                && (has_exited || stands_still(read) && stands_still(finished))
+        };
+        self.groups().find(is_abandoned).cloned()
     }
 
     pub(super) fn add(&mut self, now_ms: u64, pid: u32, sample: Sample) {
@@ -302,6 +321,27 @@ mod tests {
         ]);
         assert_eq!(activity.standstills(&[0], 20_000), [(None, Period { start_ms: 9_000, end_ms: 15_000 })]);
         assert_eq!(activity.standstills(&[0, 5_100], 20_000), []);
+    }
+
+    #[test]
+    fn a_group_is_abandoned_if_its_worker_stops_before_the_last_entry() {
+        // 20 entries, of which the worker finishes one in each second until it has `finished` of them.
+        let is_abandoned = |finished: u64, has_exited: bool, faults: &[Fault]| {
+            let mut activity = Activity::default();
+            for second in 0..=20 {
+                let group = GroupSample { lag: 20 - finished.min(second), ..GroupSample::default() };
+                let (appended, groups) =
+                    ([("s".to_owned(), 20)].into(), [(("s".to_owned(), "g".to_owned()), group)].into());
+                activity.add(1_000 * second, 1, Sample { appended, groups, ..Sample::default() });
+            }
+            activity.abandoned_group(20_000, has_exited, faults).is_some()
+        };
+        assert!(is_abandoned(3, false, &[fault(3_000, 5_000)]));
+        assert!(is_abandoned(19, true, &[]));
+        assert!(!is_abandoned(3, false, &[fault(3_000, 18_000)]), "it had no time after the fault");
+        assert!(!is_abandoned(19, false, &[]), "it is at work");
+        assert!(!is_abandoned(20, true, &[]), "it is done");
+        assert!(!is_abandoned(0, true, &[]), "the group has no worker");
     }
 
     #[test]

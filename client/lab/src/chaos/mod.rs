@@ -234,7 +234,8 @@ impl Driver<'_> {
         observer.sample_all().await;
         observer.begin_phase("faults", &format!("seed {}, nodes at {}", run.seed, cluster.endpoints().join(",")));
         let stdout = || if run.redirects_output { Stdio::from(std::io::stderr()) } else { Stdio::inherit() };
-        let start = || Program::start(cluster, &run.program, stdout());
+        let start = || Program::start_with(cluster, &run.program, stdout(), run.expectations.kills_program());
+        run.expectations.unique.iter().for_each(|values| cluster.network.lost_appends.watch(&values.stream));
         let (has_exited, start_ms) = (watch::Sender::new(false), cluster.now_ms());
         let Some(mut program) = start()? else {
             self.faults_and_repair(&has_exited).await;
@@ -310,6 +311,7 @@ impl Driver<'_> {
             faults: &faults,
             groups: activity.groups().cloned().collect(),
             standstills: activity.standstills(&starts, end_ms),
+            abandoned: activity.abandoned_group(end_ms, own_exit.is_some(), &faults),
             exit: own_exit,
             due_ms: if own_exit.is_some() { u64::MAX } else { self.repaired_ms.get() },
             due_ids,

@@ -45,7 +45,7 @@ pub struct Cluster {
     pub(crate) first_crash: Mutex<Option<(u64, String)>>,
     /// Held while a fault starts or stops processes.
     changing: tokio::sync::Mutex<()>,
-    network: Arc<Network>,
+    pub(crate) network: Arc<Network>,
     client: Client,
     group: Guard,
     directory: Directory,
@@ -67,6 +67,7 @@ impl Cluster {
             links: Default::default(),
             owners: Owners::new(options.nodes),
             reconnections: 0.into(),
+            lost_appends: Default::default(),
         });
         let mut reservations = Reservations::default();
         let mut nodes = Vec::new();

@@ -9,12 +9,14 @@ use std::time::Duration;
 
 use futures::FutureExt;
 use futures::future::{BoxFuture, Shared};
+use parking_lot::Mutex;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::links::{Host, LinkFault, Links};
+use super::lost_appends::LostAppends;
 use super::owner::Owners;
 use super::ports::Port;
 
@@ -34,10 +36,20 @@ pub(crate) struct Network {
     pub(crate) owners: Owners,
     /// The number of connections that have begun while replies were lost.
     pub(crate) reconnections: AtomicUsize,
+    pub(crate) lost_appends: LostAppends,
+}
+
+impl Network {
+    fn loses_replies(&self, node: usize) -> bool {
+        self.links.borrow().fault(Some(Host::Node(node)), Some(Host::Clients)) == Some(LinkFault::Reset)
+    }
 }
 
 /// One end of a connection. The search for a node takes milliseconds, so it begins only at the first fault.
 type End = Shared<BoxFuture<'static, Option<Host>>>;
+
+/// Gets each part of the data before it is passed on.
+type OnPart<'a> = &'a (dyn Fn(&[u8]) + Sync);
 
 fn known(host: Host) -> End {
     std::future::ready(Some(host)).boxed().shared()
@@ -75,26 +87,38 @@ pub(crate) async fn serve(network: Arc<Network>, number: usize, port: Port, is_f
             };
             let inward =
                 Direction { links: network.links.subscribe(), from: source, to: known(Host::Node(number)), spared: 0 };
-            let is_losing =
-                network.links.borrow().fault(Some(Host::Node(number)), Some(Host::Clients)) == Some(LinkFault::Reset);
-            let spared = match is_losing {
+            let spared = match network.loses_replies(number) {
                 true => network.reconnections.fetch_add(1, Ordering::Relaxed) % (SPARED_REPLIES_MAX + 1),
                 false => 0,
             };
-            let refused = refused.clone();
+            let (refused, network) = (refused.clone(), network.clone());
             tokio::spawn(async move {
-                if relay(stream, port, inward, spared)
-                    .await
-                    .is_err_and(|error| error.kind() == io::ErrorKind::ConnectionRefused)
-                {
-                    refused.notify_one();
+                let unanswered = Mutex::new(Vec::<u8>::new());
+                let on_request = |part: &[u8]| {
+                    if !is_for_peers && unanswered.lock().len() < BUFFER_BYTES {
+                        unanswered.lock().extend_from_slice(part);
+                    }
+                };
+                let on_reply = |_: &[u8]| unanswered.lock().clear();
+                let ended = relay(stream, port, inward, spared, &on_request, &on_reply).await;
+                match ended.map_err(|error| error.kind()) {
+                    Err(io::ErrorKind::ConnectionRefused) => refused.notify_one(),
+                    Err(io::ErrorKind::ConnectionAborted) => network.lost_appends.note(&unanswered.lock()),
+                    _ => {}
                 }
             });
         }
     }
 }
 
-async fn relay(mut outer: TcpStream, port: Port, mut inward: Direction, spared: usize) -> io::Result<()> {
+async fn relay(
+    mut outer: TcpStream,
+    port: Port,
+    mut inward: Direction,
+    spared: usize,
+    on_request: OnPart<'_>,
+    on_reply: OnPart<'_>,
+) -> io::Result<()> {
     // In a real network, a connection that begins and ends during a partition never reaches the node.
     let mut early = Vec::new();
     let is_given_up = async {
@@ -117,8 +141,8 @@ async fn relay(mut outer: TcpStream, port: Port, mut inward: Direction, spared: 
     let outward = Direction { links: inward.links.clone(), from: inward.to.clone(), to: inward.from.clone(), spared };
     let ((from_outer, to_outer), (from_inner, to_inner)) = (outer.split(), inner.split());
     // Each direction ends by itself, so that a client gets the last reply of a node that no longer reads.
-    let requests = inward.copy(early.as_slice().chain(from_outer), to_inner);
-    let (requests, replies) = (std::pin::pin!(requests), std::pin::pin!(outward.copy(from_inner, to_outer)));
+    let requests = inward.copy(early.as_slice().chain(from_outer), to_inner, on_request);
+    let (requests, replies) = (std::pin::pin!(requests), std::pin::pin!(outward.copy(from_inner, to_outer, on_reply)));
     match futures::future::select(requests, replies).await {
         futures::future::Either::Left((Err(error), _)) if error.kind() == io::ErrorKind::ConnectionAborted => {
             Err(error)
@@ -153,7 +177,12 @@ impl Direction {
     }
 
     /// Copies all data, and then the end of the input.
-    async fn copy(mut self, mut input: impl AsyncRead + Unpin, mut output: impl AsyncWrite + Unpin) -> io::Result<()> {
+    async fn copy(
+        mut self,
+        mut input: impl AsyncRead + Unpin,
+        mut output: impl AsyncWrite + Unpin,
+        on_part: OnPart<'_>,
+    ) -> io::Result<()> {
         // Each part with the time of its arrival. An empty one is the end.
         let mut delayed: VecDeque<(Instant, Vec<u8>)> = VecDeque::new();
         let (mut buffer, mut delayed_bytes, mut has_ended) = (Vec::with_capacity(BUFFER_BYTES), 0, false);
@@ -175,6 +204,7 @@ impl Direction {
                         return output.shutdown().await;
                     }
                     delayed_bytes -= part.len();
+                    on_part(&part);
                     output.write_all(&part).await?;
                     continue;
                 }
@@ -184,6 +214,7 @@ impl Direction {
                     Ok(()) = self.links.changed() => continue,
                 }
             } else if 0 < input.read_buf(&mut buffer).await.unwrap_or(0) && self.fault().await.is_none() {
+                on_part(&buffer);
                 output.write_all(&buffer).await?;
                 continue;
             }
@@ -205,7 +236,7 @@ mod tests {
         let ((mut sender, input), (output, mut receiver)) = (tokio::io::duplex(1), tokio::io::duplex(64));
         let direction =
             Direction { links: links.subscribe(), from: known(Host::Clients), to: known(Host::Node(1)), spared: 0 };
-        tokio::spawn(direction.copy(input, output));
+        tokio::spawn(direction.copy(input, output, &|_| {}));
 
         let (start, delay, mut received) = (Instant::now(), Duration::from_secs(1), vec![0; 3]);
         add(LinkFault::Slow(delay));
@@ -229,7 +260,7 @@ mod tests {
         let ((mut sender, input), (output, mut receiver)) = (tokio::io::duplex(1), tokio::io::duplex(64));
         let direction =
             Direction { links: links.subscribe(), from: known(Host::Node(1)), to: known(Host::Clients), spared: 2 };
-        let copying = tokio::spawn(direction.copy(input, output));
+        let copying = tokio::spawn(direction.copy(input, output, &|_| {}));
         sender.write_all(b"abc").await.expect("open");
         assert_eq!(
             copying.await.expect("no panic").map_err(|error| error.kind()),

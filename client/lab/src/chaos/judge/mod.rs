@@ -17,8 +17,8 @@ use millstream_workload::history::GroupName;
 use tokio::time::timeout;
 
 use self::entries::Evidence;
+use self::ledger::Column;
 pub(super) use self::ledger::Ledger;
-use self::ledger::{Column, Seen};
 use super::expectations::{Expectations, Results};
 use super::killer::KILL;
 use crate::cluster::Cluster;
@@ -44,6 +44,8 @@ pub(super) struct Judge<'a> {
     pub(super) faults: &'a [Fault],
     pub(super) groups: Vec<GroupName>,
     pub(super) standstills: Vec<(Option<GroupName>, Period)>,
+    /// A group whose worker has stopped before the end of its work.
+    pub(super) abandoned: Option<GroupName>,
     /// The status, if the program has ended by itself.
     pub(super) exit: Option<ExitStatus>,
     /// The program must have finished the entries up to this time.
@@ -69,18 +71,25 @@ impl Judge<'_> {
         let is_kill = |fault: &Fault| fault.description.starts_with(KILL);
         let has_met_fault = self.faults.iter().any(|fault| is_at_work(fault) && !is_kill(fault));
         let without_fault = (!has_met_fault).then_some("the cluster had no fault while the program worked");
-        let without_loss = |column: &Column| {
-            let losses = || self.faults.iter().filter(|fault| fault.description == LOST_REPLIES);
-            let is_lost = |entry: &Seen| losses().any(|it| (it.start_ms..it.end_ms + NOTICE_MS).contains(&entry.at_ms));
-            let reason = "nothing was appended while replies were lost; append more often, or raise --for";
-            if self.is_random { (!column.entries.iter().any(is_lost)).then_some(reason) } else { without_fault }
+        let without_loss = |stream: &str, column: &Column| {
+            if self.is_random { self.without_lost_reply(stream, column) } else { without_fault }
         };
         let without_kill =
             (!has_fault(KILL)).then_some("the program was never killed; it must use a stream early, or raise --for");
+        // A worker that has died leaves nothing pending, and repeats no work.
+        let abandoned = self.abandoned.as_ref().map(|(stream, group)| {
+            format!(
+                "the worker of {stream} / {group} stopped and left entries unread; it must continue after an \
+                 error. If it only waits, raise --grace"
+            )
+        });
+        let without_worker = without_kill.or(abandoned.as_deref());
         let mut checks = Vec::new();
         for values in unique {
             let column = self.ledger.complete(self.cluster, self.client, values).await;
-            let check = column.map(|it| unless_untested(entries::unique(values, &it, self.faults), without_loss(&it)));
+            let check = column.map(|it| {
+                unless_untested(entries::unique(values, &it, self.faults), without_loss(&values.stream, &it))
+            });
             checks.push(check.unwrap_or_else(unread(entries::unique_name(values))));
         }
         for results in exactly_once {
@@ -91,7 +100,7 @@ impl Judge<'_> {
             let name = "--nothing-pending".to_owned();
             checks.push(unless_untested(
                 self.nothing_pending(name.clone()).await.unwrap_or_else(unread(name)),
-                without_kill,
+                without_worker,
             ));
         }
         if let Some(limit) = *max_pause {
@@ -104,9 +113,24 @@ impl Judge<'_> {
         }
         checks.extend(must_exit.then(|| self.must_exit()));
         if let Some(command) = verify {
-            checks.push(unless_untested(self.verify(command).await, without_kill));
+            checks.push(unless_untested(self.verify(command).await, without_worker));
         }
         checks
+    }
+
+    /// Why the run does not show what the producer of a stream does after a lost reply. `None` if it does.
+    fn without_lost_reply(&self, stream: &str, column: &Column) -> Option<&'static str> {
+        let losses = self.faults.iter().filter(|fault| fault.description == LOST_REPLIES);
+        let mut periods = losses.map(|loss| loss.start_ms..loss.end_ms + NOTICE_MS);
+        let Some(first) = periods.find(|period| column.entries.iter().any(|entry| period.contains(&entry.at_ms)))
+        else {
+            return Some("nothing was appended while replies were lost; append more often, or raise --for");
+        };
+        if !self.cluster.network.lost_appends.contains(stream) {
+            return Some("no reply to an append was lost; append more often, or raise --for");
+        }
+        let has_stopped = column.entries.iter().all(|entry| entry.at_ms < first.end);
+        has_stopped.then_some("nothing was appended after replies were lost; the program must continue after an error")
     }
 
     async fn results(&self, expected: &Results) -> Result<ProgramCheck, Error> {
