@@ -246,10 +246,11 @@ def chaos(cli: Recorder) -> None:
     """The program has pauses, exits before the scenario's step, and fails a check by making a node crash."""
     millstream = shlex.quote(str(cli.programs.build / "millstream"))
     (cli.programs.folder / "scenario.toml").write_text('step = [{at = "30m", do = "heal"}]')
+    # One process appends all entries. With a second for the start of each, the stream would count as quiet, and have no pauses.
     (cli.programs.folder / "program.sh").write_text(
-        f"for n in 1 2 3 4 5 6 7 8; do {millstream} append orders item=$n; sleep 0.3; done\n"
+        f"""for n in $(seq 40); do echo '{{"item": "1"}}'; sleep 0.1; done | {millstream} append orders --jsonl -\n"""
         f"{millstream} group create orders billing 0\n"
-        'kill -ALRM "$(cat "$MILLSTREAM_LOCAL_DIR/3.pid")"; sleep 2\n'
+        'kill -ALRM "$(cat "$MILLSTREAM_LOCAL_DIR/3.pid")"; sleep 6\n'
     )
     paths = (".checks[].failure", ".program.streams[].pauses[]", ".program.groups[].pauses[]")
     cli.repeat("dev chaos --scenario=scenario.toml -- sh program.sh", *paths)

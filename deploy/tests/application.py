@@ -12,6 +12,7 @@ import sys
 import threading
 import time
 import traceback
+import uuid
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from functools import partial
@@ -27,6 +28,8 @@ T = TypeVar("T")
 GROUP = "shipping"
 PAUSE_SECONDS = 0.1
 DRAIN_SECONDS = 90
+# Request keys outlast the deletion of their stream, so each run needs its own.
+RUN = uuid.uuid4()
 
 
 def log(text: str) -> None:
@@ -148,7 +151,7 @@ class LibraryShop:
         self.call(lambda: self.client.set_policy(self.ledger.stream, GROUP, millstream.Policy(lease=5)))
 
     def append(self, order: str) -> None:
-        self.call(lambda: self.client.append(self.ledger.stream, {"order": order}, key=order))
+        self.call(lambda: self.client.append(self.ledger.stream, {"order": order}, key=f"{RUN}-{order}"))
 
     def work(self) -> None:
         def handle(delivery: millstream.Delivery) -> None:

@@ -121,8 +121,9 @@ async fn exit_codes_distinguish_kinds_of_errors() {
     assert_eq!((code, stdout.as_str()), (1, ""));
     assert_eq!(stderr, "millstream: refused: because of ID_NOT_GREATER (ID_NOT_GREATER)\n");
 
-    cluster.script("tcp", "append", vec![Step::Refuse(ErrorReason::NoLeader, &[]); 1000]);
-    let (code, _, stderr) = millstream(&node, &["append", "orders", "a=b", "--timeout", "200ms"]);
+    // A read, because the outcome of a write is unknown if the timeout happens to end during an attempt.
+    cluster.script("tcp", "read", vec![Step::Refuse(ErrorReason::NoLeader, &[]); 1000]);
+    let (code, _, stderr) = millstream(&node, &["read", "orders=0", "--timeout", "3s"]);
     assert_eq!((code, stderr.starts_with("millstream: unavailable")), (3, true), "{stderr}");
 
     for usage in [

@@ -91,8 +91,11 @@ scenario('http_proxy is not used for loopback, and an error names it without its
 });
 
 scenario('a client waits for a starting node without TLS and users', async ({ t, connect }) => {
-  const [endpoints, peer, resp] = [30, 31, 32].map((offset) => ENDPOINTS[0].replace(/\d+$/, (port) => Number(port) + offset));
-  const flags = ['--data-dir', 'plain', '--listen', endpoints, '--peer-listen', peer, '--resp-listen', resp];
+  const probe = createServer();
+  await once(probe.listen(0, '127.0.0.1'), 'listening');
+  const endpoints = `127.0.0.1:${probe.address().port}`;
+  await once(probe.close(), 'close');
+  const flags = ['--data-dir', 'plain', '--listen', endpoints, '--peer-listen', '127.0.0.1:0', '--resp-listen', 'none'];
   start(t, [`${process.env.PROGRAMS}/millstream-node`, ...flags], { env: {} });
   assert.match(await connect({ endpoints, tls: undefined, user: undefined, password: undefined }).append('a', { n: 0 }), /^\d+-0$/);
 });

@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use crate::api::support::{Clients, check_refused, seconds};
-use crate::support::{Cluster, Port, client_address, image, peer, run, wipe, write_image};
+use crate::support::{Cluster, Port, client_address, image, peer, run, wipe, with_stable_leader, write_image};
 use futures::TryStreamExt;
 use millstream_client::{Append, Client, Error, ErrorReason, Range, Read};
 use millstream_node::config::{Config, Engine, Secret};
@@ -270,7 +270,7 @@ fn a_removed_node_detects_its_removal() {
 
 #[test]
 fn unsafe_membership_changes_are_refused() {
-    let mut cluster = Cluster::start(3, |_| ());
+    let mut cluster = Cluster::start(3, with_stable_leader);
     let leader = cluster.leader();
     let client = cluster.client([1, 2, 3]).with_deadline(Duration::from_secs(3));
     let change = |add: &[u64], remove: &[u64]| {

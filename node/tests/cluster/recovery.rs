@@ -10,7 +10,7 @@ use millstream_node::replica::{Leadership, Unhealthy};
 use millstream_node::world::RpcKind;
 
 use crate::resp::support::{Redis, with_resp};
-use crate::support::{Cluster, client_address, image, peer, run, wipe};
+use crate::support::{Cluster, client_address, image, peer, run, wipe, with_stable_leader};
 
 /// Runs `millstream-node` with a verb on a data directory.
 fn tool(data_dir: &Path, arguments: &[&str]) -> Output {
@@ -35,7 +35,8 @@ fn lose_disks(cluster: &mut Cluster, mut nodes: [u64; 2]) {
 
 #[test]
 fn empty_nodes_form_no_cluster_beside_the_survivor() {
-    let mut cluster = Cluster::start(3, |_| ());
+    // If the survivor became the leader, it would send its term to the empty nodes.
+    let mut cluster = Cluster::start(3, with_stable_leader);
     lose_disks(&mut cluster, [1, 2]);
     (1..=2).for_each(|id| cluster.boot(id).expect("it starts"));
     for id in 1..=2 {
