@@ -1,4 +1,4 @@
-//! `docs/conformance.md` is held to the protocol, to the scripts that it names, and to its own totals.
+//! `conformance.md` is held to the protocol, to the scripts that it names, and to its own totals.
 #![allow(clippy::unwrap_used, reason = "in a test a panic is a failure")]
 
 use std::collections::BTreeSet;
@@ -7,7 +7,7 @@ use std::path::Path;
 use millstream_proto::reasons;
 use prost::Message;
 
-const PAGE: &str = include_str!("../../../docs/conformance.md");
+const PAGE: &str = include_str!("conformance.md");
 
 /// Every word of Redis that the page must speak of: commands with their options.
 const REDIS: &[(&str, &str)] = &[
