@@ -173,6 +173,7 @@ def summary(run: Run, sides: Sides, has_strings: bool) -> list[str]:
     differences = sum(kind.times for kind in run.kinds.values())
     lines = ["", "commands compared, and how many of them Redis refused:", *rows]
     lines += ["stated differences met (stated.py):", *used]
+    lines += [f"repeated {times} times after a pause: {signature}" for signature, times in tally.repeated.items()]
     if not has_strings:
         lines.append("WRONGTYPE was not compared: not both servers have SET")
     lines.append(

@@ -3,7 +3,7 @@
 import random
 
 import words
-from steps import Broken, Command, Made, Overlap, Pipeline, Step, cuts
+from steps import OVERLAP_MS, Broken, Command, Made, Overlap, Pipeline, Step, cuts
 from streams import StreamCommands
 
 # Invalid requests. Valid commands before them are answered before the connection is closed.
@@ -37,8 +37,6 @@ class Sequence:
         self.chance = chance
         self.streams = StreamCommands(chance, level)
         self.has_strings = has_strings
-        # Within MULTI, Redis 8.2 does not reply if the user does not exist.
-        self.stranger = b"nobody" if level < (8, 0) else b"default"
         # Clients on the same node as the first connection: each node numbers its own clients.
         self.near = (b"{client:1}", b"{client:2}") if is_one_node else (b"{client:2}", b"{client:2}")
 
@@ -170,7 +168,7 @@ class Sequence:
                 [b"HELLO", b"3", b"AUTH", b"default"],
                 [b"AUTH", b"secret"],
                 [b"AUTH", b"default", b"secret"],
-                [b"AUTH", self.stranger, b"secret"],
+                [b"AUTH", b"default", b""],
                 [b"CLIENT", b"SETNAME", self.chance.choice((b"me", b"a b", b"a\nb", b""))],
                 [b"CLIENT", b"GETNAME"],
                 [b"CLIENT", b"ID"],
@@ -266,9 +264,9 @@ class Sequence:
         """A command that waits for entries of a stream, usually in a group."""
         count = [b"COUNT", b"1"] if self.chance.random() < 0.6 else []
         if self.chance.random() < 0.3:
-            return [b"XREAD", *count, b"BLOCK", b"250", b"STREAMS", key, b"$"]
+            return [b"XREAD", *count, b"BLOCK", b"%d" % OVERLAP_MS, b"STREAMS", key, b"$"]
         head = [b"XREADGROUP", b"GROUP", group, self.streams.consumer()]
-        return [*head, *count, b"BLOCK", b"250", b"STREAMS", key, b">"]
+        return [*head, *count, b"BLOCK", b"%d" % OVERLAP_MS, b"STREAMS", key, b">"]
 
     def end(self) -> Step:
         if self.chance.random() < 0.2:

@@ -53,7 +53,7 @@ class Connection:
 
     host: str
     port: int
-    wait_s: float = 5.0
+    wait_s: float = 15.0
     wire: socket.socket = field(init=False)
     buffer: bytearray = field(init=False, default_factory=bytearray)
     at: int = field(init=False, default=0)

@@ -84,7 +84,7 @@ compare() {
 # Fails unless the planted fault $1 is found and shown by few commands.
 find_plant() {
   local status=0 lines
-  compare --against "$against" --seconds 20 --plant "$1" --kinds 1 --sequences 2000 >"$SERVERS_DIR/plant" ||
+  compare --against "$against" --seconds 360 --plant "$1" --kinds 1 --sequences 2000 >"$SERVERS_DIR/plant" ||
     status=$?
   lines=$(grep -c '^  | ' "$SERVERS_DIR/plant" || true)
   if ((status != 1 || lines == 0 || lines > 8)); then

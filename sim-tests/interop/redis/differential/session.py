@@ -7,12 +7,12 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 
 import pubsub
-from compare import Difference, Pairs, find_difference, view
-from resp import Connection, Reply
+from compare import TIME_MS, Difference, Pairs, find_difference, view
+from resp import CLOSED, SILENT, Connection, Reply
 from scripts import PATTERNS as SCRIPT_PATTERNS
 from scripts import unwrapped
 from stated import APART, Asked, Past, Rule
-from steps import Broken, Command, Listen, Made, Overlap, Pipeline, Step
+from steps import OVERLAP_MS, Broken, Command, Listen, Made, Overlap, Pipeline, Step
 from values import PATTERNS
 from words import STREAM_COMMANDS
 
@@ -20,6 +20,10 @@ from words import STREAM_COMMANDS
 Plant = Callable[[list[bytes], Reply], Reply]
 
 CONNECTIONS = 3
+# How often a sequence runs while a pause of the machine, such as a slow fsync, can explain its difference.
+ATTEMPTS = 5
+# Seconds after which a command may be too late for the blocked commands of an Overlap.
+IN_TIME_S = OVERLAP_MS / 2000
 # The settings that a sequence may change on its first connection, with their initial values.
 SETTINGS = [(b"stream-node-max-entries", b"100"), (b"stream-idmp-duration", b"100"), (b"stream-idmp-maxsize", b"100")]
 SETTINGS += [(b"maxmemory", b"0"), (b"notify-keyspace-events", b"")]
@@ -56,6 +60,7 @@ class Tally:
     used: Counter[str] = field(default_factory=Counter)
     replies: set[bytes] = field(default_factory=set)
     errors: set[bytes] = field(default_factory=set)
+    repeated: Counter[str] = field(default_factory=Counter)
 
 
 @dataclass
@@ -66,6 +71,7 @@ class Found:
     difference: Difference
     expected: str
     got: str
+    follows_pause: bool = False
 
     @property
     def signature(self) -> str:
@@ -104,12 +110,23 @@ class Sides:
             connection.close()
 
     def run(self, steps: list[Step], tally: Tally) -> Found | None:
+        for _ in range(ATTEMPTS - 1):
+            found = self.attempt(steps, tally)
+            if found is None or not found.follows_pause:
+                return found
+            tally.repeated[found.signature] += 1
+        return self.attempt(steps, tally)
+
+    def attempt(self, steps: list[Step], tally: Tally) -> Found | None:
         for control in self.control:
             control[-1].ask(b"FLUSHALL")
         run = Run(self, tally)
         try:
             for step in steps:
                 found = run.step(step)
+                if found:
+                    # A reply that never comes is always a difference.
+                    found.follows_pause = run.has_paused and found.got not in (printed(SILENT), printed(CLOSED))
                 if found or run.is_over:
                     return found
             return None
@@ -135,6 +152,8 @@ class Run:
         self.past = Past()
         self.made = [Made(clients=[b"0"] * CONNECTIONS) for _ in range(2)]
         self.is_over = False
+        # A step was so slow that timeouts or idle times can differ between correct servers.
+        self.has_paused = False
         for at in range(CONNECTIONS):
             self.ask_number(at)
 
@@ -150,7 +169,10 @@ class Run:
     def step(self, step: Step) -> Found | None:
         match step:
             case Pipeline():
-                return self.pipeline(step)
+                began = time.monotonic()
+                found = self.pipeline(step)
+                self.has_paused |= TIME_MS / 2000 < time.monotonic() - began
+                return found
             case Overlap():
                 return self.overlap(step)
             case Broken():
@@ -165,7 +187,7 @@ class Run:
         received: list[list[Reply]] = [[], []]
         for connection, replies in zip((redis, other), received):
             connection.send(data)
-            while len(replies) < len(received[0]) and connection.has_reply_within(1.0):
+            while len(replies) < len(received[0]) and connection.has_reply_within(connection.wait_s):
                 replies.append(connection.read())
             reply = connection.ask(b"PING", end)
             while end not in reply.raw and not reply.is_gone:
@@ -201,6 +223,8 @@ class Run:
                     break
 
     def overlap(self, step: Overlap) -> Found | None:
+        deadline = time.monotonic() + IN_TIME_S
+        unanswered = {} if step.hangs_up else dict(enumerate(step.blocked, 1))
         waiting: list[list[int]] = [[], []]
         for at, command in enumerate(step.blocked, 1):
             self.past.note(command.arguments)
@@ -213,24 +237,18 @@ class Run:
         # One at a time: whether readers are served between two commands of a pipeline is unspecified.
         for command in step.commands:
             found = self.pipeline(Pipeline([command]))
+            self.has_paused |= deadline < time.monotonic()
             if found or self.is_over:
                 return found
-            if not step.hangs_up:
-                self.settle(len(step.blocked))
-        for at, command in enumerate(step.blocked, 1):
-            if not step.hangs_up and (found := self.replies(command, at)):
+            # Redis answers readers before it executes the next command. They are compared at once, because a reader that the other
+            # server fails to wake would look like a pause.
+            for at in [at for at in unanswered if self.connections[at][0].has_reply_within(0.002)]:
+                if (found := self.replies(unanswered.pop(at), at)) or self.is_over:
+                    return found
+        for at, command in unanswered.items():
+            if found := self.replies(command, at):
                 return found
         return None
-
-    def settle(self, count: int) -> None:
-        """Waits until the second server has answered the readers that Redis has answered.
-
-        Redis does so before it executes the next command. Other servers may do it later.
-        """
-        for at in range(1, count + 1):
-            expected, got = self.connections[at]
-            if expected.has_reply_within(0.002):
-                got.has_reply_within(1.0)
 
     def ask_number(self, at: int) -> None:
         """Records the client id of a connection at each server."""

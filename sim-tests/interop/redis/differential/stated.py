@@ -14,6 +14,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 
 from compare import Difference, Leaf, Node, View
+from scripts import unwrapped
 
 EXPLAINED = "explained"
 APART = "apart"
@@ -338,7 +339,23 @@ def bytes_in_errors(asked: Asked) -> str | None:
     expected, got = asked.difference.expected, asked.difference.got
     if not expected.startswith(b"-"):
         return None
-    return asked.settled() if expected.decode(errors="replace").encode() == got else None
+    # Redis ends an argument at a zero byte.
+    texts = (got, re.sub(rb"\0[^' \r]*", b"", got))
+    return asked.settled() if expected.decode(errors="replace").encode() in texts else None
+
+
+def missing_field_count(asked: Asked) -> str | None:
+    """FIELDS is the last argument. Only Redis names the command in the error."""
+    error = b"-ERR wrong number of arguments%s\r\n"
+    is_same = any(asked.said(error % b" for '%s' command" % name, error % b"") for name in (b"hgetex", b"hsetex"))
+    return asked.settled() if is_same and asked.command[-1].upper() == b"FIELDS" else None
+
+
+def refused_producer(asked: Asked) -> str | None:
+    """Redis counts the producer of an append that it has refused because the stream has no id left."""
+    if asked.difference.path != "/pids-tracked" or stream_id(text_of(asked.got, b"last-generated-id")) != (2**64 - 1,) * 2:
+        return None
+    return asked.settled() if int(asked.difference.got[1:]) < int(asked.difference.expected[1:]) else None
 
 
 def first_error(asked: Asked) -> str | None:
@@ -357,13 +374,13 @@ def negative_zero(asked: Asked) -> str | None:
 
 def exact_sums(asked: Asked) -> str | None:
     """A sum is exact here, while Redis rounds it to 64 binary digits."""
-    if not asked.command[0].upper().endswith(b"INCRBYFLOAT"):
+    if not unwrapped(asked.command)[0].upper().endswith(b"INCRBYFLOAT"):
         return None
-    expected, got = (LARGE_NUMBER.fullmatch(reply) for reply in (asked.difference.expected, asked.difference.got))
-    return APART if expected and got and float(expected[1]) == float(got[1]) else None
+    expected, got = (NUMBER.fullmatch(reply) for reply in (asked.difference.expected, asked.difference.got))
+    return APART if expected and got and len(expected[1]) >= 17 and float(expected[1]) == float(got[1]) else None
 
 
-LARGE_NUMBER = re.compile(rb"\$\d+\r\n(-?\d{17,}(\.\d+)?)\r\n")
+NUMBER = re.compile(rb"\$\d+\r\n(-?\d+(\.\d+)?)\r\n")
 OF_SETTINGS = {b"XSETID", b"XCFGSET"}
 DELETIONS = {b"DEL", b"UNLINK", b"FLUSHALL", b"FLUSHDB"}
 
@@ -437,7 +454,9 @@ RULES = [
     Rule("names of streams, groups and consumers", "names of streams, groups and consumers", NEVER, names),
     Rule("bytes of names in errors", "names of streams, groups and consumers", NEVER, bytes_in_errors),
     Rule("WRONGTYPE or another error", "WRONGTYPE", NEVER, first_error),
-    Rule("sums of large numbers", "INCRBYFLOAT, HINCRBYFLOAT", NEVER, exact_sums),
+    Rule("sums with many digits", "INCRBYFLOAT, HINCRBYFLOAT", NEVER, exact_sums),
+    Rule("FIELDS without a number", "HGETEX, HSETEX", NEVER, missing_field_count),
+    Rule("the producer of a refused append", "XINFO STREAM", NEVER, refused_producer),
     Rule("the score -0", "scores", NEVER, negative_zero),
     Rule("what ~ removes after deletions", "XADD MAXLEN `~`", NEVER, blocks),
     Rule("CLAIM after a history id", "XREADGROUP CLAIM", NEVER, claim_after_history),

@@ -12,6 +12,8 @@ OWN = re.compile(rb"\{(auto|client):(\d+)\}")
 MISSING = {b"auto": b"7-7", b"client": b"0"}
 # Words that an inline command can contain without quotes.
 PLAIN = re.compile(rb"^[A-Za-z0-9_$*+(<>=~.:-]+$")
+# The timeout of the blocked commands of an Overlap.
+OVERLAP_MS = 250
 
 
 @dataclass

@@ -88,6 +88,23 @@ class Stated(unittest.TestCase):
         self.assertIsNone(self.outcome("XINFO STREAM s", plain, used))
         self.assertIsNone(self.outcome("XINFO STREAM s", plain, elsewhere))
 
+    def test_sums(self) -> None:
+        self.assertEqual(self.outcome("INCRBYFLOAT a 1e3", bulk("1002.51000000000000001"), bulk("1002.51")), "apart")
+        self.assertIsNone(self.outcome("INCRBYFLOAT a 1e3", bulk("1002.51000000000000001"), bulk("1002.52")))
+        self.assertIsNone(self.outcome("INCRBYFLOAT a 1e3", bulk("1002"), bulk("1002.0")))
+
+    def test_texts_of_errors(self) -> None:
+        named, plain = b"-ERR wrong number of arguments for 'hgetex' command\r\n", b"-ERR wrong number of arguments\r\n"
+        self.assertEqual(self.outcome("HGETEX h EX 5 FIELDS", named, plain), "same")
+        self.assertIsNone(self.outcome("HGETEX h", named, plain))
+        self.assertEqual(self.outcome("HGETEX h a\0b", b"-ERR unknown: a\r\n", b"-ERR unknown: a\0b\r\n"), "same")
+        self.assertIsNone(self.outcome("HGETEX h ab", b"-ERR unknown: a\r\n", b"-ERR unknown: ab\r\n"))
+
+    def test_refused_producer(self) -> None:
+        for last, outcome in ((f"{2**64 - 1}-{2**64 - 1}", "same"), ("9-0", None)):
+            replies = (array("length", 1, "last-generated-id", last, "pids-tracked", count) for count in (1, 0))
+            self.assertEqual(self.outcome("XINFO STREAM s", *replies), outcome)
+
     def test_consumers(self) -> None:
         row = ("name", "c", "pending", 0, "idle", 5)
         ours, busy = array(*row, "inactive", -1), array("name", "c", "pending", 1, "idle", 5, "inactive", 5)

@@ -4,11 +4,11 @@ import random
 
 import values
 from scripts import ScriptCommands
-from steps import Command, Overlap, Pipeline, Step, cuts
+from steps import OVERLAP_MS, Command, Overlap, Pipeline, Step, cuts
 from streams import StreamCommands
 from words import bounded
 
-# Blocking commands and the commands that may serve them. The timeout is long enough for those.
+# Blocking commands and the commands that may serve them.
 LIST_POPS = "((BLPOP|BRPOP) [l2] w <wait>|BLMPOP <wait> 2 l2 w LEFT [COUNT 2]|(BRPOPLPUSH w l1|BLMOVE w l1 LEFT RIGHT) <wait>)"
 SORTED_POPS = "((BZPOPMIN|BZPOPMAX) [z2] w <wait>|BZMPOP <wait> 1 w (MIN|MAX) [COUNT 2])"
 LIST_FILLS = "(RPUSH w <member>...|RPUSH w a b|LMOVE l1 w LEFT LEFT|RENAME l1 w|COPY l1 w|CLIENT UNBLOCK <client> [ERROR])"
@@ -29,7 +29,7 @@ class ValueSequence:
         self.stream_share = 0.2 if "key" in self.values.kinds else 0.01
         # Each node numbers its own clients.
         client = b"{client:1}" if is_one_node else b"{client:2}"
-        self.values.placeholders |= {"wait": lambda: [b"0.25"], "client": lambda: [client]}
+        self.values.placeholders |= {"wait": lambda: [b"%g" % (OVERLAP_MS / 1000)], "client": lambda: [client]}
 
     def make(self, commands: int) -> list[Step]:
         first = [[b"HELLO", self.chance.choice((b"2", b"3"))], [b"SELECT", self.chance.choice((b"0", b"0", b"1", b"15"))]]
@@ -101,6 +101,8 @@ class ValueSequence:
         """Valid commands on values while the limit on memory is exceeded: alone, in a script and in a transaction."""
         first, second, third = (self.values.expand(AT_THE_LIMIT) for _ in range(3))
         commands = [first, self.scripts.wrapped(second), [b"MULTI"], [b"DEL", b"a1"], third, [b"EXEC"]]
+        # Only Redis has stored the script.
+        commands.append([b"SCRIPT", b"FLUSH"])
         return self.pipeline([[b"CONFIG", b"SET", b"maxmemory", b"1"], *commands, [b"CONFIG", b"SET", b"maxmemory", b"0"]])
 
     def overlap(self) -> Overlap:

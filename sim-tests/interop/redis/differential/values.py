@@ -269,6 +269,9 @@ def bounded(arguments: list[bytes]) -> list[bytes]:
                 safe[at] = b"10000"
         if cursor < len(safe):
             safe[cursor + 1 : cursor + 1] = [b"COUNT", b"10000"]
+    # For a value near the least number, Redis's own subtraction overflows, and it saturates at the maximum.
+    if name == b"BITFIELD" and b"SAT" in (word.upper() for word in safe):
+        safe = [b"%d" % -(2**62) if word.startswith(b"-922337203") else word for word in safe]
     # Redis sends two replies if the digest is invalid.
     if name == b"SET" and {b"IFDEQ", b"IFDNE"} & {word.upper() for word in safe}:
         words = [b"", *(word.upper() for word in safe)]
