@@ -25,8 +25,8 @@ pub struct RestoreArguments {
     /// Address at which other nodes will reach this node; start it with the same --peer-advertise or --peer-listen
     #[arg(long, env = "MILLSTREAM_PEER_ADVERTISE", default_value = "127.0.0.1:7421")]
     pub peer_advertise: String,
-    /// Storage engine of the state: sled, redb or memory [default: that of the node that made the backup; sled for a backup
-    /// of a version before 0.4.0]
+    /// Storage engine of the state: sled, redb or memory [default: that of the node that made the backup; sled if the backup
+    /// names none]
     #[arg(long, env = "MILLSTREAM_ENGINE")]
     pub engine: Option<Engine>,
     /// Restore without users and their passwords, for example if all administrators have lost theirs

@@ -148,7 +148,7 @@ pub struct HealthFacts {
     /// The problems of the archive that this node has found itself, as sentences for people.
     #[prost(string, repeated, tag = "14")]
     pub archive_problems: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// The node accepts no writes until it is released, and is not a standby.
+    /// The node accepts no writes until `Release` ends its hold, and is not a standby.
     #[prost(bool, tag = "15")]
     pub held: bool,
     /// The ids of the members that have answered this node's last probe.
@@ -163,22 +163,22 @@ pub struct HealthFacts {
         ::prost::alloc::string::String,
         ::prost::alloc::string::String,
     >,
-    /// Fewer voters than these are a problem. 0 on a standby, and up to version 0.5.0.
+    /// Fewer voters than these are a problem. 0 on a standby, and up to feature level 11.
     #[prost(uint32, tag = "19")]
     pub expected_voters: u32,
     /// Why a restore has held the cluster without being asked to. Only the node that has restored the data knows it.
     #[prost(string, tag = "20")]
     pub hold_reason: ::prost::alloc::string::String,
-    /// The number of nodes of this standby, by the node's --initial-members. 0 if it is no standby, and up to version 0.5.0.
+    /// The number of nodes of this standby, by the node's --initial-members. 0 if it is no standby, and up to feature level 11.
     #[prost(uint32, tag = "21")]
     pub standby_nodes: u32,
-    /// The peer addresses of those that could not take part in a release, each with the reason.
+    /// The peer addresses of those that could not take part in a promotion, each with the reason.
     #[prost(btree_map = "string, string", tag = "22")]
     pub missing_standby_nodes: ::prost::alloc::collections::BTreeMap<
         ::prost::alloc::string::String,
         ::prost::alloc::string::String,
     >,
-    /// The cluster that this node has followed as a standby before its release. Empty if there is none.
+    /// The cluster that this node has followed as a standby before its promotion. Empty if there is none.
     #[prost(string, tag = "23")]
     pub former_cluster_id: ::prost::alloc::string::String,
     /// Problems of this node alone, as sentences for people.
@@ -187,7 +187,7 @@ pub struct HealthFacts {
     /// The memory of the kept results of request keys, in bytes.
     #[prost(uint64, tag = "25")]
     pub request_key_bytes: u64,
-    /// The limit on that memory. 0 up to version 0.5.0.
+    /// The limit on that memory. 0 up to feature level 11.
     #[prost(uint64, tag = "26")]
     pub request_key_bytes_max: u64,
 }
@@ -336,34 +336,34 @@ pub struct StatusExtension {
     /// The address at which Redis clients reach this node: `host:port`. Empty if it serves none.
     #[prost(string, tag = "36")]
     pub redis_address: ::prost::alloc::string::String,
-    /// The storage engine of this node: `sled`, `redb` or `memory`. Empty up to version 0.3.0.
+    /// The storage engine of this node: `sled`, `redb` or `memory`. Empty up to feature level 9.
     #[prost(string, tag = "37")]
     pub engine: ::prost::alloc::string::String,
     /// This node's wall clock minus the cluster's time, in milliseconds. Positive: this node is ahead. More than 2,000 in
-    /// either direction is a problem. Absent up to version 0.3.0.
+    /// either direction is a problem. Absent up to feature level 9.
     #[prost(sint64, optional, tag = "38")]
     pub clock_offset_ms: ::core::option::Option<i64>,
     /// The cluster's replicated time minus the time on which the clocks of a majority of the voters agree, in
     /// milliseconds. Positive: the cluster's time is ahead. More than 2,000 in either direction is a problem. It is 0
-    /// unless this node leads, and absent up to version 0.3.0.
+    /// unless this node leads, and absent up to feature level 9.
     #[prost(sint64, optional, tag = "39")]
     pub cluster_time_offset_ms: ::core::option::Option<i64>,
     /// For how many milliseconds an entry that this node has applied has been missing in the archive. On a standby, the time
     /// since it last had all of the archive. Absent without an archive.
     #[prost(uint64, optional, tag = "40")]
     pub archive_lag_ms: ::core::option::Option<u64>,
-    /// What needs attention in the archive, as sentences for people, whichever member has found it. Up to version 0.4.0,
+    /// What needs attention in the archive, as sentences for people, whichever member has found it. Up to feature level 10,
     /// only what this node has found.
     #[prost(string, repeated, tag = "41")]
     pub archive_problems: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     /// Why this node accepts no writes: `held`, `forming`, `stopped`, `switched` or `standby`. Empty: it does.
     #[prost(string, tag = "42")]
     pub hold: ::prost::alloc::string::String,
-    /// The facts of this node, followed by those that it has recently received from other members. Empty up to version
-    /// 0.4.0.
+    /// The facts of this node, followed by those that it has recently received from other members. Empty up to feature
+    /// level 10.
     #[prost(message, repeated, tag = "43")]
     pub health_facts: ::prost::alloc::vec::Vec<HealthFacts>,
-    /// The node was compiled without optimisation, and is several times slower. False up to version 0.4.0.
+    /// The node was compiled without optimisation, and is several times slower. False up to feature level 10.
     #[prost(bool, tag = "44")]
     pub unoptimised: bool,
 }
@@ -464,7 +464,7 @@ pub mod cluster_service_client {
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
     /// Describes the cluster and changes its members. All changes describe the desired result, so they are safe to repeat.
-    /// A follower passes them on to the leader; while a node of version 0.2.0 or older leads, it answers NOT_LEADER.
+    /// A follower passes them on to the leader; while a node below feature level 9 leads, it answers NOT_LEADER.
     #[derive(Debug, Clone)]
     pub struct ClusterServiceClient<T> {
         inner: tonic::client::Grpc<T>,
@@ -656,7 +656,7 @@ pub mod cluster_service_client {
         }
         /// Declares that the present cause of a problem is intended, so that health no longer reports it. A later problem of the
         /// same kind is reported again. The call changes nothing if the cluster does not have the problem.
-        /// Errors: INVALID_ARGUMENT on a standby, while a member has a version before 0.6.0, and for NO_ARCHIVE while a member
+        /// Errors: INVALID_ARGUMENT on a standby, while a member is below feature level 12, and for NO_ARCHIVE while a member
         /// still has an archive.
         pub async fn accept_problem(
             &mut self,
@@ -774,7 +774,7 @@ pub mod cluster_service_server {
         >;
         /// Declares that the present cause of a problem is intended, so that health no longer reports it. A later problem of the
         /// same kind is reported again. The call changes nothing if the cluster does not have the problem.
-        /// Errors: INVALID_ARGUMENT on a standby, while a member has a version before 0.6.0, and for NO_ARCHIVE while a member
+        /// Errors: INVALID_ARGUMENT on a standby, while a member is below feature level 12, and for NO_ARCHIVE while a member
         /// still has an archive.
         async fn accept_problem(
             &self,
@@ -798,7 +798,7 @@ pub mod cluster_service_server {
         ) -> std::result::Result<tonic::Response<Self::BackupStream>, tonic::Status>;
     }
     /// Describes the cluster and changes its members. All changes describe the desired result, so they are safe to repeat.
-    /// A follower passes them on to the leader; while a node of version 0.2.0 or older leads, it answers NOT_LEADER.
+    /// A follower passes them on to the leader; while a node below feature level 9 leads, it answers NOT_LEADER.
     #[derive(Debug)]
     pub struct ClusterServiceServer<T> {
         inner: Arc<T>,
@@ -1862,7 +1862,7 @@ pub struct History {
     /// The key exists at the end of the archive.
     #[prost(bool, tag = "5")]
     pub exists: bool,
-    /// The node has searched all keys. Nodes up to version 0.4.0 cannot do that.
+    /// The node has searched all keys. That needs feature level 11.
     #[prost(bool, tag = "6")]
     pub all_keys: bool,
 }

@@ -285,7 +285,7 @@ pub struct Receipt {
     #[prost(uint32, tag = "3")]
     pub group_id: u32,
     /// The request key was used before: this call has changed nothing, and returns the first result. The first attempt may
-    /// have been one that a channel, a library or a node made for the same call. Nodes before 0.6.0 do not set this field.
+    /// have been one that a channel, a library or a node made for the same call. Nodes below feature level 12 do not set this field.
     #[prost(bool, tag = "4")]
     pub repeated: bool,
 }
@@ -308,7 +308,7 @@ pub struct RequestIdentity {
     /// server keeps the first result for at least 5 minutes, also if that was a refusal such as GUARD_FAILED. Each user
     /// has separate keys, which cover all streams and calls. The same key with another request is refused with
     /// IDEMPOTENCY_CONFLICT. While the kept results have reached `request-keys-max-bytes`, or the user's share of it, new
-    /// keys are refused with OVERLOADED. Until all members run 0.5.0, keys are refused with INVALID_ARGUMENT. STREAM_FULL
+    /// keys are refused with OVERLOADED. Below feature level 11, keys are refused with INVALID_ARGUMENT. STREAM_FULL
     /// is not kept as a result, and neither is a batch that has changed nothing because of it.
     #[prost(string, tag = "4")]
     pub key: ::prost::alloc::string::String,
@@ -1267,10 +1267,10 @@ pub struct PendingDetails {
     /// The entry's id. The entry itself may have been deleted.
     #[prost(message, optional, tag = "1")]
     pub id: ::core::option::Option<EntryId>,
-    /// The consumer that the entry was delivered to. Absent: the entry was released (Nack).
+    /// The consumer that the entry was delivered to. Absent: the entry was returned (Nack).
     #[prost(string, optional, tag = "2")]
     pub consumer: ::core::option::Option<::prost::alloc::string::String>,
-    /// Time of the last delivery, in milliseconds since the Unix epoch; 0 if the entry was released.
+    /// Time of the last delivery, in milliseconds since the Unix epoch; 0 if the entry was returned.
     #[prost(uint64, tag = "3")]
     pub delivered_ms: u64,
     /// Number of deliveries.
@@ -1315,7 +1315,7 @@ pub struct GroupDetails {
     /// Number of all pending entries.
     #[prost(uint64, tag = "5")]
     pub pending_count: u64,
-    /// Number of pending entries that were released (Nack) and have no consumer.
+    /// Number of pending entries that were returned (Nack) and have no consumer.
     #[prost(uint64, tag = "6")]
     pub released_count: u64,
     /// The pending entries with the smallest ids.
@@ -1913,7 +1913,7 @@ pub mod stream_service_client {
                 );
             self.inner.unary(req, path, codec).await
         }
-        /// Replaces the limits at which a stream refuses new entries (XCAPACITY). Deletes no entry. Needs 0.5.0 on all members.
+        /// Replaces the limits at which a stream refuses new entries (XCAPACITY). Deletes no entry. Needs feature level 11.
         /// Errors: STREAM_NOT_FOUND.
         pub async fn set_capacity(
             &mut self,
@@ -2152,7 +2152,7 @@ pub mod stream_service_server {
             tonic::Response<super::ConfigureStreamResponse>,
             tonic::Status,
         >;
-        /// Replaces the limits at which a stream refuses new entries (XCAPACITY). Deletes no entry. Needs 0.5.0 on all members.
+        /// Replaces the limits at which a stream refuses new entries (XCAPACITY). Deletes no entry. Needs feature level 11.
         /// Errors: STREAM_NOT_FOUND.
         async fn set_capacity(
             &self,
@@ -3217,7 +3217,7 @@ pub struct ReadGroupRequest {
     #[prost(message, optional, tag = "7")]
     pub request: ::core::option::Option<RequestIdentity>,
     /// Before new entries, also deliver pending entries of any consumer whose last delivery is at least this many
-    /// milliseconds ago, and released ones (CLAIM). Applies to streams with new_entries. Absent: new entries only.
+    /// milliseconds ago, and those that Nack returned (CLAIM). Applies to streams with new_entries. Absent: new entries only.
     #[prost(uint64, optional, tag = "8")]
     pub claim_min_idle_ms: ::core::option::Option<u64>,
     /// Maximum number of entries of all streams together (MAXCOUNT): 1 to 640,000, and at least `count` if that is set.
@@ -3254,7 +3254,7 @@ pub struct DeliveredEntry {
 /// The state of a pending entry before it was delivered again.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Redelivery {
-    /// Milliseconds since the previous delivery. For a released entry: milliseconds since the Unix epoch.
+    /// Milliseconds since the previous delivery. For a returned entry: milliseconds since the Unix epoch.
     #[prost(uint64, tag = "1")]
     pub idle_ms: u64,
     /// Number of previous deliveries.
@@ -3373,8 +3373,8 @@ pub struct NackRequest {
     /// Makes the call safe to retry. Absent: a repeated call is applied again.
     #[prost(message, optional, tag = "7")]
     pub request: ::core::option::Option<RequestIdentity>,
-    /// The consumer that releases the entries. In a group with a policy, an entry that another consumer has got after an
-    /// expired lease is then released only with `force`: the call may be a late one. Absent: it is released.
+    /// The consumer that returns the entries. In a group with a policy, an entry that another consumer has got after an
+    /// expired lease is then returned only with `force`: the call may be a late one. Absent: it is returned.
     #[prost(string, optional, tag = "8")]
     pub consumer: ::core::option::Option<::prost::alloc::string::String>,
 }
@@ -3384,7 +3384,7 @@ pub struct NackResponse {
     /// The answering node and the log index of its state.
     #[prost(message, optional, tag = "1")]
     pub header: ::core::option::Option<ResponseHeader>,
-    /// Number of released entries. An entry that was already released, or is named twice, is counted each time.
+    /// Number of returned entries. An entry that was already returned, or is named twice, is counted each time.
     #[prost(uint64, tag = "2")]
     pub released: u64,
     /// The position of the command in the log.
@@ -3403,7 +3403,7 @@ pub struct ClaimRequest {
     /// The consumer that receives the entries, 0 to 1,024 bytes. A missing consumer is created.
     #[prost(string, tag = "3")]
     pub consumer: ::prost::alloc::string::String,
-    /// Claim only entries whose last delivery is at least this many milliseconds ago, and released ones.
+    /// Claim only entries whose last delivery is at least this many milliseconds ago, and those that Nack returned.
     #[prost(uint64, tag = "4")]
     pub min_idle_ms: u64,
     /// 0 to 10,000 ids.
@@ -3470,7 +3470,7 @@ pub struct AutoClaimRequest {
     /// The consumer that receives the entries, 0 to 1,024 bytes. A missing consumer is created.
     #[prost(string, tag = "3")]
     pub consumer: ::prost::alloc::string::String,
-    /// Claim only entries whose last delivery is at least this many milliseconds ago, and released ones.
+    /// Claim only entries whose last delivery is at least this many milliseconds ago, and those that Nack returned.
     #[prost(uint64, tag = "4")]
     pub min_idle_ms: u64,
     /// The pending entry to start with. Absent: the first. To continue, pass the cursor of the previous response as
@@ -3536,7 +3536,7 @@ pub struct GetPendingResponse {
     /// The answering node and the log index of its state.
     #[prost(message, optional, tag = "1")]
     pub header: ::core::option::Option<ResponseHeader>,
-    /// Number of all pending entries, including released ones.
+    /// Number of all pending entries, including returned ones.
     #[prost(uint64, tag = "2")]
     pub count: u64,
     /// The smallest pending id. Absent if there is none.
@@ -3573,7 +3573,7 @@ pub struct ListPendingRequest {
     /// Return only entries of this consumer. Absent: all entries.
     #[prost(string, optional, tag = "6")]
     pub consumer: ::core::option::Option<::prost::alloc::string::String>,
-    /// Return only entries whose last delivery is at least this many milliseconds ago, and released ones.
+    /// Return only entries whose last delivery is at least this many milliseconds ago, and those that Nack returned.
     #[prost(uint64, tag = "7")]
     pub min_idle_ms: u64,
     /// How current the answer must be. Absent: linearizable.
@@ -3586,10 +3586,10 @@ pub struct PendingEntry {
     /// The entry's id. The entry itself may have been deleted.
     #[prost(message, optional, tag = "1")]
     pub id: ::core::option::Option<EntryId>,
-    /// The consumer that the entry was delivered to. Absent: the entry was released (Nack).
+    /// The consumer that the entry was delivered to. Absent: the entry was returned (Nack).
     #[prost(string, optional, tag = "2")]
     pub consumer: ::core::option::Option<::prost::alloc::string::String>,
-    /// Milliseconds since the last delivery. Absent: the entry was released.
+    /// Milliseconds since the last delivery. Absent: the entry was returned.
     #[prost(uint64, optional, tag = "3")]
     pub idle_ms: ::core::option::Option<u64>,
     /// Number of deliveries.
@@ -3652,7 +3652,7 @@ pub struct GroupInfo {
     /// Number of entries not yet delivered to the group. Absent: unknown.
     #[prost(uint64, optional, tag = "6")]
     pub lag: ::core::option::Option<u64>,
-    /// Number of pending entries that were released (Nack) and have no consumer.
+    /// Number of pending entries that were returned (Nack) and have no consumer.
     #[prost(uint64, tag = "7")]
     pub released: u64,
 }
@@ -3718,7 +3718,7 @@ pub struct ListConsumersResponse {
     #[prost(bytes = "bytes", tag = "3")]
     pub next_page_token: ::prost::bytes::Bytes,
 }
-/// How releasing an entry changes its delivery count.
+/// How returning an entry changes its delivery count.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
 pub enum NackMode {
@@ -4077,7 +4077,7 @@ pub mod consumer_group_service_client {
                 );
             self.inner.unary(req, path, codec).await
         }
-        /// Releases pending entries without acknowledging them (XNACK): they no longer belong to a consumer, and the next
+        /// Returns pending entries to the group without acknowledging them (XNACK): they no longer belong to a consumer, and the next
         /// claim takes them whatever its minimum idle time.
         /// Errors: GROUP_NOT_FOUND.
         pub async fn nack(
@@ -4355,7 +4355,7 @@ pub mod consumer_group_service_server {
             tonic::Response<super::AckAndDeleteResponse>,
             tonic::Status,
         >;
-        /// Releases pending entries without acknowledging them (XNACK): they no longer belong to a consumer, and the next
+        /// Returns pending entries to the group without acknowledging them (XNACK): they no longer belong to a consumer, and the next
         /// claim takes them whatever its minimum idle time.
         /// Errors: GROUP_NOT_FOUND.
         async fn nack(
@@ -5285,7 +5285,7 @@ pub struct Policy {
     #[prost(uint64, optional, tag = "14")]
     pub lookahead: ::core::option::Option<u64>,
     /// Maximum number of entries of one tenant that the consumers have together. A tenant is a value of `fairness_field` or
-    /// of the field of `rate_limit`, one of which is required. Nodes before 0.5.0 ignore this field.
+    /// of the field of `rate_limit`, one of which is required. Nodes below feature level 11 ignore this field.
     #[prost(uint64, optional, tag = "15")]
     pub max_in_flight_per_tenant: ::core::option::Option<u64>,
 }
@@ -5380,7 +5380,7 @@ pub struct SetPolicyRequest {
     #[prost(message, optional, tag = "4")]
     pub request: ::core::option::Option<RequestIdentity>,
     /// If not empty, only these options are taken from `policy`, which must be present, and the others keep their values.
-    /// A named option that `policy` lacks is removed. Nodes before 0.4.0 ignore this field, and replace the whole policy.
+    /// A named option that `policy` lacks is removed. Nodes below feature level 10 ignore this field, and replace the whole policy.
     #[prost(enumeration = "PolicyOption", repeated, tag = "5")]
     pub update: ::prost::alloc::vec::Vec<i32>,
 }
@@ -5393,7 +5393,7 @@ pub struct SetPolicyResponse {
     /// The position of the command in the log.
     #[prost(message, optional, tag = "2")]
     pub receipt: ::core::option::Option<Receipt>,
-    /// What is probably a mistake in the new policy, as sentences for people. Empty while a member is older than 0.6.0.
+    /// What is probably a mistake in the new policy, as sentences for people. Empty while a member is below feature level 12.
     #[prost(string, repeated, tag = "3")]
     pub warnings: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
@@ -5463,7 +5463,7 @@ pub struct GetPolicyResponse {
     /// The rate limit holds entries back: those of the group, or those of at least one value.
     #[prost(bool, tag = "16")]
     pub rate_limited: bool,
-    /// The ready and held entries that no consumer has received yet. They are not pending, and count in the lag.
+    /// The `ready` and `held` entries that no consumer has received yet. They are not pending, and count in the lag.
     #[prost(uint64, tag = "17")]
     pub waiting: u64,
 }
@@ -5823,7 +5823,7 @@ pub mod consume_request {
         /// Asks the server to deliver no more entries. Must be true.
         #[prost(bool, tag = "3")]
         Drain(bool),
-        /// Replaces ConsumeStart.max_entries: 0 to 10,000. A client whose handlers are all busy sets 0 before it releases the
+        /// Replaces ConsumeStart.max_entries: 0 to 10,000. A client whose handlers are all busy sets 0 before it returns the
         /// entries that wait, so that other consumers get them. Needs ConsumeStarted.heartbeat_ms.
         #[prost(uint32, tag = "4")]
         MaxEntries(u32),
@@ -5859,11 +5859,11 @@ pub struct ConsumeStart {
     pub max_processing_ms: u64,
     /// The client extends leases and fails deliveries itself. The call is refused at once if the user lacks the permission
     /// for that. While large entries may still be on their way over a link of 1 Mbit/s, the server extends the leases too.
-    /// Nodes before 0.6.0 ignore this field.
+    /// Nodes below feature level 12 ignore this field.
     #[prost(bool, tag = "7")]
     pub extends_leases: bool,
     /// Deletes the consumer if it has no entries when the client closes its side after `drain`. This is for a generated
-    /// name, and needs no further permission. It has no effect while a member is older than 0.6.0.
+    /// name, and needs no further permission. It has no effect while a member is below feature level 12.
     #[prost(bool, tag = "8")]
     pub delete_consumer: bool,
 }
@@ -5912,11 +5912,11 @@ pub struct ConsumeStarted {
     /// The lease of the group, in milliseconds.
     #[prost(uint64, tag = "2")]
     pub lease_ms: u64,
-    /// ConsumeStart.max_processing_ms. A node before 0.5.0 returns 0, and extends no leases.
+    /// ConsumeStart.max_processing_ms. A node below feature level 11 returns 0, and extends no leases.
     #[prost(uint64, tag = "3")]
     pub max_processing_ms: u64,
     /// The time between two heartbeats of the server, in milliseconds. A client behind a proxy should send its own as
-    /// often. 0 from a node before 0.6.0, which refuses `heartbeat` and `max_entries` in a ConsumeRequest.
+    /// often. 0 from a node below feature level 12, which refuses `heartbeat` and `max_entries` in a ConsumeRequest.
     #[prost(uint64, tag = "4")]
     pub heartbeat_ms: u64,
 }
@@ -6447,6 +6447,11 @@ pub mod delivery_service_client {
         ///
         /// An entry whose lease has expired twice in a row may crash its worker. Until the client has settled such an entry,
         /// the server sends no others. The same holds after one expiry if only one delivery is left.
+        /// The server holds such an entry back until the client has settled its other entries: for at most 60 s with
+        /// `max_processing_ms` or `extends_leases`, and otherwise for a third of the lease.
+        ///
+        /// A client with `extends_leases` must send a message in each third of the lease while it has entries. The server
+        /// delivers nothing to it while it has been silent for most of a lease.
         ///
         /// The call works at any node and continues after a change of the leader. If it ends with a retryable error, call
         /// again, at another node if possible. The tokens of the first call stay valid until their leases end.
@@ -6590,6 +6595,11 @@ pub mod delivery_service_server {
         ///
         /// An entry whose lease has expired twice in a row may crash its worker. Until the client has settled such an entry,
         /// the server sends no others. The same holds after one expiry if only one delivery is left.
+        /// The server holds such an entry back until the client has settled its other entries: for at most 60 s with
+        /// `max_processing_ms` or `extends_leases`, and otherwise for a third of the lease.
+        ///
+        /// A client with `extends_leases` must send a message in each third of the lease while it has entries. The server
+        /// delivers nothing to it while it has been silent for most of a lease.
         ///
         /// The call works at any node and continues after a change of the leader. If it ends with a retryable error, call
         /// again, at another node if possible. The tokens of the first call stay valid until their leases end.
@@ -7241,7 +7251,7 @@ pub mod guard {
         #[prost(bool, tag = "3")]
         Absent(bool),
         /// The stream has this last id, so nothing was appended after that entry. 0-0: the stream is missing, or has never
-        /// had an entry. Groups, trims and deletions of entries do not change the last id. Needs 0.5.0 on all members.
+        /// had an entry. Groups, trims and deletions of entries do not change the last id. Needs feature level 11.
         #[prost(message, tag = "4")]
         LastId(super::EntryId),
     }
@@ -7344,7 +7354,7 @@ pub mod batch_operation {
         ListConsumers(super::ListConsumersRequest),
         /// See DeliveryService.Settle. If the consumer no longer has one of the deliveries, the whole batch fails with
         /// GUARD_FAILED. So the appends of a batch that acknowledges an entry happen once, however often the entry is
-        /// delivered. Only in mode ALL_OR_NOTHING. Needs 0.5.0 on all members.
+        /// delivered. Only in mode ALL_OR_NOTHING. Needs feature level 11.
         #[prost(message, tag = "29")]
         Settle(super::SettleRequest),
         /// See DeliveryService.Schedule.
@@ -8056,7 +8066,7 @@ pub mod defaults_service_client {
     use tonic::codegen::http::Uri;
     /// Defaults by name pattern. docs/defaults.md explains the rules. Every call needs administrative rights.
     ///
-    /// The errors of all calls are those of StreamService. Until all members run 0.5.0, the commands among them are refused
+    /// The errors of all calls are those of StreamService. Below feature level 11, the commands among them are refused
     /// with INVALID_ARGUMENT.
     #[derive(Debug, Clone)]
     pub struct DefaultsServiceClient<T> {
@@ -8324,7 +8334,7 @@ pub mod defaults_service_server {
     }
     /// Defaults by name pattern. docs/defaults.md explains the rules. Every call needs administrative rights.
     ///
-    /// The errors of all calls are those of StreamService. Until all members run 0.5.0, the commands among them are refused
+    /// The errors of all calls are those of StreamService. Below feature level 11, the commands among them are refused
     /// with INVALID_ARGUMENT.
     #[derive(Debug)]
     pub struct DefaultsServiceServer<T> {

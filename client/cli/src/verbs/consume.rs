@@ -38,9 +38,9 @@ Its exit code decides:
   0         acknowledges the entry
   65        rejects it: it is not delivered again, and goes to the dead-letter stream if the policy has one
   75        fails the delivery; if the last line of stderr is like `Retry-After: 30`, the entry waits that many seconds
-  126, 127  the shell cannot run a program: the entry is released, and the consumer stops
+  126, 127  the shell cannot run a program: the entry is returned, and the consumer stops
   others    fail the delivery, with the exit code and the end of stderr as the reason; the policy decides about a retry
-Ctrl-C or SIGTERM lets the running commands finish; a second signal after more than a second kills them, and releases
+Ctrl-C or SIGTERM lets the running commands finish; a second signal after more than a second kills them, and returns
 their entries.";
 
 /// Runs a command for each entry of a group, until interrupted

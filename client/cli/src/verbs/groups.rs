@@ -249,7 +249,7 @@ pub(crate) struct ReadGroup {
     /// At most this many bytes of fields in total, but at least one entry [default: the server's limit]
     #[arg(long, value_name = "BYTES", value_parser = parse::positive_bytes)]
     max_bytes: Option<u64>,
-    /// First deliver pending entries of any consumer that were released or not delivered for at least this long, such as 5m;
+    /// First deliver pending entries of any consumer that were returned by nack, or not delivered for at least this long, such as 5m;
     /// a plain number is milliseconds. Each entry then shows how often it was delivered before
     #[arg(long, value_name = "TIME", value_parser = parse::milliseconds)]
     claim: Option<Duration>,

@@ -82,7 +82,7 @@ impl Verb for Ack {
     }
 }
 
-/// Releases pending entries: they have no owner, and the next claim takes them whatever its minimum idle time (XNACK)
+/// Returns pending entries to the group: they have no owner, and the next claim takes them whatever its minimum idle time (XNACK)
 #[derive(Args)]
 pub(crate) struct Nack {
     /// The stream
@@ -101,8 +101,8 @@ pub(crate) struct Nack {
     /// Also make entries of the stream pending that are not; their delivery count starts at 0
     #[arg(long)]
     force: bool,
-    /// The consumer that releases the entries. With a policy, an entry that another consumer has got after an
-    /// expired lease is then released only with --force
+    /// The consumer that returns the entries. With a policy, an entry that another consumer has got after an
+    /// expired lease is then returned only with --force
     #[arg(long, value_name = "NAME")]
     consumer: Option<String>,
 }
@@ -155,7 +155,7 @@ pub(crate) struct Pending {
     /// Only entries of this consumer
     #[arg(long)]
     consumer: Option<String>,
-    /// Only entries that were released or not delivered for at least this long, such as 5m; a plain number is milliseconds
+    /// Only entries that were returned by nack, or not delivered for at least this long, such as 5m; a plain number is milliseconds
     #[arg(long, value_name = "TIME", value_parser = parse::milliseconds)]
     min_idle: Option<Duration>,
 }

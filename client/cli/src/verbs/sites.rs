@@ -85,7 +85,7 @@ impl Release {
     }
 }
 
-/// Moves the cluster to its standby without losing a write: stops the writes, waits for the standby, and releases it. Repeat the
+/// Moves the cluster to its standby without losing a write: stops the writes, waits for the standby, and promotes it. Repeat the
 /// command after an interruption, or abort it with --abort
 #[derive(Args)]
 pub(crate) struct Switch {

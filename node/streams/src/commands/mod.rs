@@ -242,7 +242,7 @@ macro_rules! command_table {
             21 "nack" nack::Nack => Nacked, Keys("xnack"), None, FIRST_RELEASE [
                 spec("xnack", -7, "write fast @stream", Parse(pending::xnack, pending::xnack_reply))
                     .keys(FIRST, WRITE).rpcs(&["ConsumerGroupService/Nack"])
-                    .docs("stream", "8.8.0", "Releases pending entries for another delivery.",
+                    .docs("stream", "8.8.0", "Returns pending entries to the group for another delivery.",
                         "key group mode(SILENT|FAIL|FATAL) IDS ids(numids:integer id ...) [RETRYCOUNT \
                          count:integer] [FORCE]"),
             ]

@@ -181,7 +181,7 @@ class ConsumerGroupServiceServicer(object):
         raise NotImplementedError('Method not implemented!')
 
     def Nack(self, request, context):
-        """Releases pending entries without acknowledging them (XNACK): they no longer belong to a consumer, and the next
+        """Returns pending entries to the group without acknowledging them (XNACK): they no longer belong to a consumer, and the next
         claim takes them whatever its minimum idle time.
         Errors: GROUP_NOT_FOUND.
         """

@@ -8,7 +8,7 @@ from millstream.v1 import defaults_service_pb2 as millstream_dot_v1_dot_defaults
 class DefaultsServiceStub(object):
     """Defaults by name pattern. docs/defaults.md explains the rules. Every call needs administrative rights.
 
-    The errors of all calls are those of StreamService. Until all members run 0.5.0, the commands among them are refused
+    The errors of all calls are those of StreamService. Below feature level 11, the commands among them are refused
     with INVALID_ARGUMENT.
     """
 
@@ -48,7 +48,7 @@ class DefaultsServiceStub(object):
 class DefaultsServiceServicer(object):
     """Defaults by name pattern. docs/defaults.md explains the rules. Every call needs administrative rights.
 
-    The errors of all calls are those of StreamService. Until all members run 0.5.0, the commands among them are refused
+    The errors of all calls are those of StreamService. Below feature level 11, the commands among them are refused
     with INVALID_ARGUMENT.
     """
 
@@ -127,7 +127,7 @@ def add_DefaultsServiceServicer_to_server(servicer, server):
 class DefaultsService(object):
     """Defaults by name pattern. docs/defaults.md explains the rules. Every call needs administrative rights.
 
-    The errors of all calls are those of StreamService. Until all members run 0.5.0, the commands among them are refused
+    The errors of all calls are those of StreamService. Below feature level 11, the commands among them are refused
     with INVALID_ARGUMENT.
     """
 

@@ -171,6 +171,11 @@ class DeliveryServiceServicer(object):
 
         An entry whose lease has expired twice in a row may crash its worker. Until the client has settled such an entry,
         the server sends no others. The same holds after one expiry if only one delivery is left.
+        The server holds such an entry back until the client has settled its other entries: for at most 60 s with
+        `max_processing_ms` or `extends_leases`, and otherwise for a third of the lease.
+
+        A client with `extends_leases` must send a message in each third of the lease while it has entries. The server
+        delivers nothing to it while it has been silent for most of a lease.
 
         The call works at any node and continues after a change of the leader. If it ends with a retryable error, call
         again, at another node if possible. The tokens of the first call stay valid until their leases end.

@@ -183,7 +183,7 @@ class StreamServiceServicer(object):
         raise NotImplementedError('Method not implemented!')
 
     def SetCapacity(self, request, context):
-        """Replaces the limits at which a stream refuses new entries (XCAPACITY). Deletes no entry. Needs 0.5.0 on all members.
+        """Replaces the limits at which a stream refuses new entries (XCAPACITY). Deletes no entry. Needs feature level 11.
         Errors: STREAM_NOT_FOUND.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)

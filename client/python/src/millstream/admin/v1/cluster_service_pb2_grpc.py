@@ -7,7 +7,7 @@ from millstream.admin.v1 import cluster_service_pb2 as millstream_dot_admin_dot_
 
 class ClusterServiceStub(object):
     """Describes the cluster and changes its members. All changes describe the desired result, so they are safe to repeat.
-    A follower passes them on to the leader; while a node of version 0.2.0 or older leads, it answers NOT_LEADER.
+    A follower passes them on to the leader; while a node below feature level 9 leads, it answers NOT_LEADER.
     """
 
     def __init__(self, channel):
@@ -50,7 +50,7 @@ class ClusterServiceStub(object):
 
 class ClusterServiceServicer(object):
     """Describes the cluster and changes its members. All changes describe the desired result, so they are safe to repeat.
-    A follower passes them on to the leader; while a node of version 0.2.0 or older leads, it answers NOT_LEADER.
+    A follower passes them on to the leader; while a node below feature level 9 leads, it answers NOT_LEADER.
     """
 
     def GetStatus(self, request, context):
@@ -93,7 +93,7 @@ class ClusterServiceServicer(object):
     def AcceptProblem(self, request, context):
         """Declares that the present cause of a problem is intended, so that health no longer reports it. A later problem of the
         same kind is reported again. The call changes nothing if the cluster does not have the problem.
-        Errors: INVALID_ARGUMENT on a standby, while a member has a version before 0.6.0, and for NO_ARCHIVE while a member
+        Errors: INVALID_ARGUMENT on a standby, while a member is below feature level 12, and for NO_ARCHIVE while a member
         still has an archive.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
@@ -151,7 +151,7 @@ def add_ClusterServiceServicer_to_server(servicer, server):
  # This class is part of an EXPERIMENTAL API.
 class ClusterService(object):
     """Describes the cluster and changes its members. All changes describe the desired result, so they are safe to repeat.
-    A follower passes them on to the leader; while a node of version 0.2.0 or older leads, it answers NOT_LEADER.
+    A follower passes them on to the leader; while a node below feature level 9 leads, it answers NOT_LEADER.
     """
 
     @staticmethod
