@@ -16,7 +16,7 @@ usage() {
   cat <<'TEXT'
 Usage: deploy/bench/compare.sh [--seconds N] [--rounds N] [--limit SECONDS] [--dir DIR]
                                [--only-appends | --only-mixed | --only-values | --only-storage | --only-failover |
-                                --versions PROGRAM | --offload]
+                                --versions PROGRAM]
 
 Measures appends of 100 bytes with 1, 16 and 256 clients, all on this machine: Redis with `appendfsync always`,
 alone and with two replicas, and Millstream with one and three nodes. Each client has one connection and waits for
@@ -42,7 +42,6 @@ The nodes inherit the environment, so MILLSTREAM_ENGINE selects their storage en
   --only-values     measures only the loads on values
   --only-storage    measures only the storage loads
   --only-failover   measures only the pauses after a failure
-  --offload         instead compares a stream whose old entries are in SeaweedFS with a local one; takes no other options
   --versions PROGRAM
                     instead compares this version with the packaged millstream-node of another one; can be repeated
 TEXT
@@ -72,7 +71,6 @@ while (($# > 0)); do
     --only-values) appends=false mixed=false storage=false failover=false ;;
     --only-storage) appends=false mixed=false values=false failover=false ;;
     --only-failover) appends=false mixed=false values=false storage=false ;;
-    --offload) exec "$here/../../sim-tests/interop/archive/run.sh" --measure offload ;;
     --versions)
       [[ -f ${2:-} && -x $2 ]] || servers_fail "--versions needs a program" || exit 2
       other_nodes+=("$(realpath "$2")")

@@ -10,13 +10,12 @@ source "$here/../frameworks/install.sh"
 
 usage() {
   cat <<'TEXT'
-Usage: sim-tests/interop/archive/run.sh [-k TEXT | --measure [NAME...]]
+Usage: sim-tests/interop/archive/run.sh [-k TEXT]
 
 Runs nodes with an archive in SeaweedFS on loopback, and kills that server and the nodes under load. The drills follow the
 procedures of the manual while an application runs.
 
-  -k TEXT    runs only the tests whose names contain this text
-  --measure  prints the figures of docs/performance.md, or those of the named functions in measure.py
+  -k TEXT  runs only the tests whose names contain this text
 
 Needs Python 3.11, cargo, and micromamba, which downloads SeaweedFS into the user's cache folder. redis-py and BullMQ are
 installed there too, and node if the machine has none from version 20 on.
@@ -43,7 +42,6 @@ export SEAWEEDFS=$seaweedfs/bin/weed PYTHONDONTWRITEBYTECODE=1 PYTHONPATH=$here/
 
 python_install "$here/requirements.txt"
 python=$python_folder/bin/python
-if [[ ${1:-} == --measure ]]; then exec "$python" -u "$here/measure.py" "${@:2}"; fi
 
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
