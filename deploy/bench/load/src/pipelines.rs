@@ -6,35 +6,21 @@ use crate::{Peer, Result};
 /// The stream of the mixed loads. Its first entries have the ids 1-0 to [`ENTRIES`]-0, and its group has the name `group`.
 const STREAM: &str = "bench-mixed";
 const ENTRIES: usize = 1_000;
-const DELETIONS: usize = 30_000;
-/// The names of the mixed loads.
-pub(crate) const MIXED: [&str; 10] =
-    ["xlen", "xlen-100", "xrange", "xadd-xack", "del", "del-missing", "xadd-xlen", "xadd-xtrim", "multi", "claim"];
+/// The names of the mixed loads, with which `pgo.sh` trains the node.
+pub(crate) const MIXED: [&str; 5] = ["xlen-100", "xrange", "xadd-xtrim", "multi", "claim"];
 
 /// A client that sends the same pipeline again and again.
 pub(crate) struct Pipeline {
     connection: Connection,
     requests: Vec<u8>,
-    replies: u64,
-    /// The requests that count for the rate.
     commands: u64,
-    /// Creates the streams that the pipeline deletes.
-    creations: Option<Vec<u8>>,
 }
 
 impl Pipeline {
     /// XADD of `count` entries.
     pub(crate) async fn appends(address: &str, count: u64) -> Result<Self> {
         let (connection, requests) = (Connection::open(address).await?, xadd("bench").repeat(count as usize));
-        Ok(Self { connection, requests, replies: count, commands: count, creations: None })
-    }
-
-    /// XADD, sent together with a WAIT for one replica.
-    pub(crate) async fn append_and_wait(address: &str) -> Result<Self> {
-        let mut pipeline = Self::appends(address, 1).await?;
-        pipeline.requests.extend(words("WAIT 1 0"));
-        pipeline.replies += 1;
-        Ok(pipeline)
+        Ok(Self { connection, requests, commands: count })
     }
 
     /// Connects a client for the load of this name. The first client creates the stream and the group.
@@ -48,9 +34,8 @@ impl Pipeline {
             connection.exchange(&fill.concat(), fill.len() as u64).await?;
         }
         let requests = requests(name).ok_or("an unknown load")?;
-        let creations = (name == "del").then(|| (0..DELETIONS).flat_map(|n| xadd(&format!("bench-{n}"))).collect());
         let count = requests.len() as u64;
-        Ok(Self { connection, requests: requests.concat(), replies: count, commands: count, creations })
+        Ok(Self { connection, requests: requests.concat(), commands: count })
     }
 }
 
@@ -59,15 +44,44 @@ impl Peer for Pipeline {
         self.commands
     }
 
-    async fn prepare(&mut self) -> Result<()> {
-        match &self.creations {
-            Some(creations) => self.connection.exchange(creations, self.replies).await,
-            None => Ok(()),
-        }
-    }
-
     async fn call(&mut self) -> Result<()> {
-        self.connection.exchange(&self.requests, self.replies).await
+        self.connection.exchange(&self.requests, self.commands).await
+    }
+}
+
+/// XADD, and a WAITAOF that returns when the primary and one replica have synced the entry.
+///
+/// If a replica reports its offset just before its sync while all clients wait, Redis stalls until the next report, for up to a
+/// second. So the first client waits with a short timeout, and each of its attempts requests a new report. That client also
+/// sends WAITAOF only after the reply to XADD, which makes a stall rare. The others save that round trip.
+pub(crate) struct SyncedAppend {
+    connection: Connection,
+    requests: Vec<u8>,
+    /// The separate WAITAOF of the first client.
+    wait: Option<Vec<u8>>,
+}
+
+impl SyncedAppend {
+    pub(crate) async fn connect(address: &str, client: usize) -> Result<Self> {
+        let (requests, wait) = match client {
+            0 => (xadd("bench"), Some(words("WAITAOF 1 1 1"))),
+            _ => ([xadd("bench"), words("WAITAOF 1 1 0")].concat(), None),
+        };
+        Ok(Self { connection: Connection::open(address).await?, requests, wait })
+    }
+}
+
+impl Peer for SyncedAppend {
+    async fn call(&mut self) -> Result<()> {
+        let Some(wait) = &self.wait else { return self.connection.exchange(&self.requests, 2).await };
+        self.connection.exchange(&self.requests, 1).await?;
+        loop {
+            self.connection.exchange(wait, 1).await?;
+            // The reply ends with the number of replicas. The primary has synced before its reply to XADD.
+            if self.connection.last_line() != b":0" {
+                return Ok(());
+            }
+        }
     }
 }
 
@@ -81,12 +95,8 @@ fn requests(name: &str) -> Option<Vec<Vec<u8>>> {
     let rounds = |round: &dyn Fn(usize) -> Vec<Vec<u8>>| (1..=ENTRIES).flat_map(round).collect::<Vec<_>>();
     let ack = |id: usize| line(&format!("XACK {{}} group {id}"));
     Some(match name {
-        "xlen" => vec![line("XLEN {}")],
         "xlen-100" => vec![line("XLEN {}"); 100],
         "xrange" => vec![line("XRANGE {} - + COUNT 100")],
-        "xadd-xack" => rounds(&|id| vec![xadd(STREAM), ack(id)]),
-        "del" | "del-missing" => (0..DELETIONS).map(|n| line(&format!("DEL bench-{n}"))).collect(),
-        "xadd-xlen" => rounds(&|_| vec![xadd(STREAM), line("XLEN {}")]),
         "xadd-xtrim" => rounds(&|_| vec![xadd(STREAM), line("XTRIM {} MAXLEN 1000")]),
         "multi" => rounds(&|id| vec![line("MULTI"), xadd(STREAM), ack(id), line("EXEC")]),
         "claim" => {

@@ -8,12 +8,9 @@ use tokio::net::TcpStream;
 
 use crate::{Result, VALUE};
 
-/// Entries that are appended together before the measurement.
-pub(crate) const FILL_ENTRIES: usize = 1000;
-
 pub(crate) struct Connection {
     stream: BufReader<TcpStream>,
-    /// The buffer of [`Connection::visit`].
+    /// The buffer of [`Connection::exchange`].
     line: Vec<u8>,
 }
 
@@ -27,11 +24,6 @@ impl Connection {
     /// Sends a pipeline and then skips its `count` replies. Fails if one is an error. Allocates nothing for a reply, so that
     /// the client does not limit fast loads.
     pub(crate) async fn exchange(&mut self, requests: &[u8], count: u64) -> Result<()> {
-        self.visit(requests, count, |_| {}).await
-    }
-
-    /// Sends a pipeline, and passes the strings and numbers of its `count` replies to `see`, without the structure of arrays.
-    async fn visit(&mut self, requests: &[u8], count: u64, mut see: impl FnMut(&[u8])) -> Result<()> {
         self.stream.get_mut().write_all(requests).await?;
         let (mut missing, line) = (i64::try_from(count)?, &mut self.line);
         while 0 < missing {
@@ -46,26 +38,20 @@ impl Connection {
                 b'$' => {
                     line.clear();
                     self.stream.read_until(b'\n', line).await?;
-                    let [value @ .., b'\r', b'\n'] = &line[..] else { return Err("a string is incomplete".into()) };
-                    see(value);
+                    if !line.ends_with(b"\r\n") {
+                        return Err("a string is incomplete".into());
+                    }
                 }
                 b'-' => return Err(String::from_utf8_lossy(rest).into()),
-                _ => see(rest),
+                _ => {}
             }
         }
         Ok(())
     }
 
-    /// Returns the strings and numbers of the reply.
-    pub(crate) async fn call(&mut self, request: &[u8]) -> Result<Vec<String>> {
-        let mut values = Vec::new();
-        self.visit(request, 1, |value| values.push(String::from_utf8(value.to_vec()))).await?;
-        Ok(values.into_iter().collect::<std::result::Result<_, _>>()?)
-    }
-
-    /// Sends a request whose arguments are separated by spaces.
-    pub(crate) async fn ask(&mut self, line: &str) -> Result<Vec<String>> {
-        self.call(&words(line)).await
+    /// The last line of the replies of [`Connection::exchange`].
+    pub(crate) fn last_line(&self) -> &[u8] {
+        self.line.trim_ascii_end()
     }
 }
 
@@ -86,13 +72,4 @@ pub(crate) fn request(words: &[&[u8]]) -> Vec<u8> {
 
 pub(crate) fn xadd(stream: &str) -> Vec<u8> {
     request(&[b"XADD", stream.as_bytes(), b"*", b"field", &VALUE])
-}
-
-/// Appends `entries` entries, rounded down to a multiple of [`FILL_ENTRIES`].
-pub(crate) async fn fill(connection: &mut Connection, stream: &str, entries: usize) -> Result<()> {
-    let appends = xadd(stream).repeat(FILL_ENTRIES);
-    for _ in 0..entries / FILL_ENTRIES {
-        connection.exchange(&appends, FILL_ENTRIES as u64).await?;
-    }
-    Ok(())
 }

@@ -1,19 +1,13 @@
 //! Loads that stress the state store, over RESP: appends to many streams, and appends of large entries.
 
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::{Duration, Instant};
-
 use crate::resp::{Connection, request, xadd};
 use crate::{Peer, Result};
 
 /// Decimal digits in the name of a stream of [`ManyStreams`].
 const DIGITS: usize = 5;
 const STREAMS: u64 = 10_u64.pow(DIGITS as u32);
-/// Bytes of the value of a large entry. `compare.sh` has the same number.
+/// Bytes of the value of a large entry.
 const LARGE_BYTES: usize = 8_192;
-/// Pause between two appends of [`with_probe`].
-const PROBE_INTERVAL: Duration = Duration::from_millis(10);
 
 /// The generator SplitMix64, seeded with the number of a client.
 struct Random(u64);
@@ -86,32 +80,4 @@ impl Peer for LargeEntry {
         }
         self.connection.exchange(&self.request, 1).await
     }
-}
-
-/// Runs `load` while another client appends to its own stream. Also returns the longest latency of that client, which
-/// has its own thread, so that the clients of `load` do not delay it.
-pub(crate) async fn with_probe<T>(address: &str, load: impl Future<Output = Result<T>>) -> Result<(T, Duration)> {
-    let stop = Arc::new(AtomicBool::new(false));
-    let thread = std::thread::spawn({
-        let (address, stop) = (address.to_owned(), stop.clone());
-        move || probe(&address, &stop).map_err(|error| format!("the probing client: {error}"))
-    });
-    let result = load.await;
-    stop.store(true, Ordering::Relaxed);
-    Ok((result?, thread.join().map_err(|_| "the probing client panicked")??))
-}
-
-/// Appends until `stop` is set, and returns the longest latency.
-fn probe(address: &str, stop: &AtomicBool) -> Result<Duration> {
-    tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(async {
-        let mut connection = Connection::open(address).await?;
-        let (request, mut longest) = (xadd("bench-probe"), Duration::ZERO);
-        while !stop.load(Ordering::Relaxed) {
-            let started = Instant::now();
-            connection.exchange(&request, 1).await?;
-            longest = longest.max(started.elapsed());
-            tokio::time::sleep(PROBE_INTERVAL).await;
-        }
-        Ok(longest)
-    })
 }

@@ -1,0 +1,85 @@
+//! NATS JetStream: a message with acknowledgement, on a stream with three replicas.
+
+use std::time::Duration;
+
+use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
+use tokio::net::TcpStream;
+
+use crate::{Peer, Result, VALUE};
+
+pub(crate) struct Publish {
+    stream: BufReader<TcpStream>,
+    inbox: String,
+    request: Vec<u8>,
+}
+
+impl Publish {
+    pub(crate) async fn connect(address: &str, client: usize) -> Result<Self> {
+        let stream = TcpStream::connect(address).await?;
+        stream.set_nodelay(true)?;
+        let inbox = format!("_INBOX.bench.{client}");
+        let mut publish = Self { stream: BufReader::new(stream), inbox, request: Vec::new() };
+        publish.request = publish.message("bench", &VALUE);
+        let hello = format!("CONNECT {{\"verbose\":false,\"pedantic\":false}}\r\nSUB {} 1\r\n", publish.inbox);
+        publish.stream.get_mut().write_all(hello.as_bytes()).await?;
+        Ok(publish)
+    }
+
+    fn message(&self, subject: &str, payload: &[u8]) -> Vec<u8> {
+        let head = format!("PUB {subject} {} {}\r\n", self.inbox, payload.len());
+        [head.as_bytes(), payload, b"\r\n"].concat()
+    }
+
+    /// The next message to the inbox.
+    async fn answer(&mut self) -> Result<String> {
+        let mut line = String::new();
+        loop {
+            line.clear();
+            if self.stream.read_line(&mut line).await? == 0 {
+                return Err("the server closed the connection".into());
+            }
+            match line.split_whitespace().next() {
+                Some("MSG") => break,
+                Some("PING") => self.stream.get_mut().write_all(b"PONG\r\n").await?,
+                Some("-ERR") => return Err(line.into()),
+                _ => {}
+            }
+        }
+        let length: usize = line.split_whitespace().next_back().unwrap_or_default().parse()?;
+        let mut payload = vec![0; length + 2];
+        self.stream.read_exact(&mut payload).await?;
+        Ok(String::from_utf8(payload)?)
+    }
+}
+
+impl Peer for Publish {
+    async fn call(&mut self) -> Result<()> {
+        self.stream.get_mut().write_all(&self.request).await?;
+        let answer = self.answer().await?;
+        if answer.contains("\"error\"") { Err(answer.into()) } else { Ok(()) }
+    }
+}
+
+/// Creates the stream and returns the name of its leader. The servers refuse this until they have elected one.
+pub(crate) async fn create_stream(address: &str) -> Result<String> {
+    const CONFIG: &[u8] =
+        br#"{"name":"bench","subjects":["bench"],"retention":"limits","storage":"file","num_replicas":3}"#;
+    let mut last = String::new();
+    for _ in 0..100 {
+        let mut connection = Publish::connect(address, 0).await?;
+        let create = connection.message("$JS.API.STREAM.CREATE.bench", CONFIG);
+        let info = connection.message("$JS.API.STREAM.INFO.bench", b"");
+        for request in [create, info] {
+            connection.stream.get_mut().write_all(&request).await?;
+            // Without a leader of the cluster, there is no answer.
+            if let Ok(answer) = tokio::time::timeout(Duration::from_millis(500), connection.answer()).await {
+                last = answer?;
+            }
+        }
+        if let Some((_, leader)) = last.split_once("\"leader\":\"") {
+            return Ok(leader.split('"').next().unwrap_or_default().to_owned());
+        }
+        tokio::time::sleep(Duration::from_millis(200)).await;
+    }
+    Err(format!("the stream has no leader: {last}").into())
+}
