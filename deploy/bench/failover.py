@@ -1,14 +1,16 @@
 """Kills or stops a leader while a client writes through another server, and prints the pause in milliseconds."""
 
 import argparse
+import http.client
 import os
 import signal
 import socket
 import time
 from collections.abc import Callable
 
-# The client gives up an attempt after this many seconds, and makes the next one on a new connection.
-ATTEMPT = 0.3
+# The client gives up an attempt after this many seconds, and makes the next one on a new connection. It is short, because a
+# server may drop a write that it has forwarded to the failed leader, and the rest of that attempt counts for the pause.
+ATTEMPT = 0.1
 LIMIT = 90
 
 
@@ -30,10 +32,33 @@ def write_resp(host: str, port: int) -> bool:
 
 def write_sentinel(host: str, port: int) -> bool:
     reply = exchange(host, port, b"SENTINEL get-master-addr-by-name bench\r\n", lambda reply: reply.count(b"\n") == 5)
-    return write_resp(host, int(reply.split()[-1]))
+    with socket.create_connection((host, int(reply.split()[-1])), timeout=ATTEMPT) as primary, primary.makefile("rb") as replies:
+        primary.sendall(b"XADD bench * f v\r\n")
+        if not replies.readline().startswith(b"$"):
+            return False
+        replies.readline()
+        # In one pipeline with the XADD, this would take up to a second.
+        primary.sendall(b"WAITAOF 1 1 0\r\n")
+        return replies.readline().startswith(b"*")
 
 
-WRITES = {"nodes": write_resp, "sentinel": write_sentinel}
+def write_etcd(host: str, port: int) -> bool:
+    connection = http.client.HTTPConnection(host, port, timeout=ATTEMPT)
+    try:
+        connection.request("POST", "/v3/kv/put", '{"key": "aw==", "value": "dg=="}')
+        return connection.getresponse().status == http.client.OK
+    finally:
+        connection.close()
+
+
+def write_nats(host: str, port: int) -> bool:
+    inbox = f"_INBOX.{time.monotonic_ns()}"
+    request = f'CONNECT {{"verbose":false}}\r\nSUB {inbox} 1\r\nPUB bench {inbox} 1\r\nv\r\n'.encode()
+    reply = exchange(host, port, request, lambda reply: reply.partition(b"\nMSG ")[2].count(b"\n") >= 2)
+    return b'"error"' not in reply
+
+
+WRITES = {"nodes": write_resp, "sentinel": write_sentinel, "etcd": write_etcd, "nats": write_nats}
 
 
 def write_once(kind: str, address: str) -> None:

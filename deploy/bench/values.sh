@@ -1,32 +1,16 @@
 # shellcheck shell=bash disable=SC2154
-# The loads on strings and sorted sets, scripts, and BullMQ. Sourced by compare.sh, whose variables and functions it uses.
+# The loads on strings and sorted sets, scripts, and BullMQ. The caller sets `here`, `seconds` and `address`.
 
 # The keys of SET and GET, and the members of ZADD, are chosen at random from this number of names.
 value_names=100000
-# The number of group reads for each second of a measurement.
-group_reads=30000
 
 # It changes a key of each of four types, as the scripts of job queues do.
 writing_script="local id = redis.call('INCR', 'bench-id') redis.call('HSET', 'job:' .. KEYS[1], 'id', id)
   redis.call('ZADD', 'bench-due', id, KEYS[1]) return redis.call('LPUSH', 'bench-ids', id)"
 
-# The loads: workload, clients, description.
-value_loads() {
-  cat <<'TEXT'
-values-set:256:SET of 100 bytes, 256 clients
-values-zadd:256:ZADD to one sorted set, 256 clients
-values-zadds:256:ZADD to many sorted sets, 256 clients
-values-get:1:GET of 100 bytes, pipeline of 100
-values-writing:64:a script with four writes, 64 clients
-values-reading:64:a script that only reads, 64 clients
-values-loop:1:a Lua loop of ten million additions
-values-bullmq:50:BullMQ jobs, added and processed, 50 concurrent
-TEXT
-}
-
 # Installs BullMQ in the version of the framework tests, and sets `bullmq` to the command of its load.
 install_bullmq() {
-  # Not in SERVERS_DIR itself, which replace_servers empties except for hidden files.
+  # Not in SERVERS_DIR itself, which compare.sh empties except for hidden files.
   local work=$SERVERS_DIR/.bullmq
   mkdir "$work"
   # shellcheck disable=SC2317,SC2329 # called by install.sh
@@ -55,17 +39,15 @@ run_script() {
   redis_benchmark "$1" "$2" "$3" evalsha "$hash" 1 key:__rand_int__
 }
 
-# Like run_load. redis-benchmark has no limit of time, so the counts are about what Redis handles in a second.
+# Runs load $2 with $3 clients on server $1, and prints the same as redis_benchmark. That program has no limit of time, so the counts
+# are about what Redis handles in a second.
 run_value_load() {
   case $2 in
     values-set) redis_benchmark "$1" "$3" $((40000 * seconds)) -t set -d 100 ;;
     values-zadd) redis_benchmark "$1" "$3" $((40000 * seconds)) zadd bench-sorted __rand_int__ member:__rand_int__ ;;
     values-get) redis_benchmark "$1" "$3" $((400000 * seconds)) -t get -P 100 ;;
-    values-zadds) redis_benchmark "$1" "$3" $((40000 * seconds)) zadd sorted:__rand_int__ __rand_int__ member ;;
     values-writing) run_script "$1" "$3" $((($3 == 1 ? 2000 : 20000) * seconds)) "$writing_script" ;;
     values-reading) run_script "$1" "$3" $((40000 * seconds)) "return redis.call('GET', KEYS[1])" ;;
-    values-group) redis_benchmark "$1" "$3" $((group_reads * seconds)) xreadgroup group group consumer count 1 streams bench-group '>' ;;
-    values-loop) run_script "$1" "$3" $((15 * seconds)) 'local sum = 0 for n = 1, 1e7 do sum = sum + n end return sum' ;;
     values-bullmq) timeout --kill-after=5 $((seconds + 60)) "${bullmq[@]}" "${address[$1]}" "$3" "$seconds" ;;
   esac
 }
@@ -75,21 +57,4 @@ fill_values() {
   awk -v count="$value_names" 'BEGIN { for (n = 0; n < count; n++) printf "SET key:%012d %0100d\r\n", n, n }' |
     timeout 120 redis-cli -h "$SERVERS_HOST" -p "${address[$1]##*:}" --pipe >/dev/null ||
     servers_fail "the keys cannot be created on $1"
-}
-
-measure_values() {
-  local workload clients
-  replace_servers
-  fill_values redis
-  fill_values replicas
-  await_replicas
-  fill_values three
-  while IFS=: read -r workload clients _; do
-    take_turns "$clients" {redis,replicas,three,follower}":$workload"
-  done < <(value_loads)
-}
-
-print_values() {
-  printf '\nValues: commands or jobs per second of Redis, ratios to that, and (µs of CPU time for each):\n\n'
-  print_against_redis value_loads
 }

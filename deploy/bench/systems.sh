@@ -1,0 +1,139 @@
+# shellcheck shell=bash disable=SC2034,SC2154
+# Starts and stops the systems that compare.sh measures. Only one system runs at a time, so SERVERS_PIDS has its processes.
+#
+# Each start_ function sets `leader` to the address for writes, `leader_pid` to that server's process, and `append` to the load of
+# millstream-bench-load that appends. With several servers, it also sets `survivor` to the address of another one.
+
+# $1 is the index of the leader among the other arguments, which are the addresses of the three servers.
+note_leader() {
+  local addresses=("${@:2}")
+  leader=${addresses[$1]} leader_pid=${SERVERS_PIDS[$1]} survivor=${addresses[($1 + 1) % 3]}
+}
+
+# Runs the command after $1 in the background, as the server with the name $1.
+spawn() {
+  "${@:2}" </dev/null >"$SERVERS_DIR/$1.log" 2>&1 &
+  SERVERS_PIDS+=("$!")
+}
+
+# Sets `clients` and `peers` to three free addresses each.
+pick_addresses() {
+  local i
+  for i in 0 1 2; do
+    servers_pick_port && clients[i]=$SERVERS_HOST:$SERVERS_PORT
+    servers_pick_port && peers[i]=$SERVERS_HOST:$SERVERS_PORT
+  done
+}
+
+# Repeats the command after $1 until it succeeds. After 300 attempts, fails with the message $1.
+await() {
+  local attempt
+  for ((attempt = 0; attempt < 300; attempt++)); do
+    ! "${@:2}" || return 0
+    sleep 0.1
+  done
+  servers_fail "$1"
+}
+
+start_nodes() {
+  local index
+  servers_start_nodes nodes 3
+  index=$(leader_index)
+  note_leader "$index" "${SERVERS_RESP_PORTS[@]/#/$SERVERS_HOST:}"
+  append=xadd
+}
+
+start_other() { SERVERS_NODE=$other_node start_nodes; }
+
+start_redis() {
+  # With the default limit, a primary disconnects a replica that falls behind, and then sends it a snapshot.
+  servers_start_redis redis "${durable[@]}" --repl-diskless-sync-delay 0 --client-output-buffer-limit 'replica 0 0 0'
+  leader=$SERVERS_HOST:$SERVERS_PORT leader_pid=${SERVERS_PIDS[0]} append=xadd
+}
+
+start_waitaof() {
+  local i
+  start_redis
+  # By default, an idle Redis notices the timeout of a WAITAOF only every 100 ms.
+  redis-cli -e -h "$SERVERS_HOST" -p "${leader##*:}" config set hz 500 >/dev/null
+  for i in 1 2; do servers_start_redis "replica-$i" "${durable[@]}" --replicaof "$SERVERS_HOST" "${leader##*:}"; done
+  [[ $(printf 'SET ready 1\nWAITAOF 1 2 30000\n' | redis-cli -h "$SERVERS_HOST" -p "${leader##*:}" | tail -n 1) == 2 ]] ||
+    servers_fail "the replicas of Redis do not follow"
+  append=xadd-waitaof
+}
+
+sentinel_knows_all() { [[ $(redis-cli -h "$SERVERS_HOST" -p "$1" info sentinel 2>&1) == *slaves=2,sentinels=3* ]]; }
+
+# The timeout is 1 s, like that of etcd. With the default of 30 s, the pause would show only that setting.
+start_sentinel() {
+  local i port ports=()
+  start_waitaof
+  for i in 0 1 2; do
+    servers_pick_port && ports+=("$SERVERS_PORT")
+    cat >"$SERVERS_DIR/sentinel-$i.conf" <<TEXT
+port $SERVERS_PORT
+bind $SERVERS_HOST
+sentinel monitor bench $SERVERS_HOST ${leader##*:} 2
+sentinel down-after-milliseconds bench 1000
+sentinel failover-timeout bench 2000
+TEXT
+    spawn "sentinel-$i" "$SERVERS_REDIS" "$SERVERS_DIR/sentinel-$i.conf" --sentinel
+  done
+  for port in "${ports[@]}"; do await "the Sentinels do not find each other" sentinel_knows_all "$port"; done
+  survivor=$SERVERS_HOST:${ports[0]}
+}
+
+start_nats() {
+  local i clients=() peers=() name
+  pick_addresses
+  for i in 0 1 2; do
+    cat >"$SERVERS_DIR/nats-$i.conf" <<TEXT
+server_name: n$i
+listen: "${clients[i]}"
+jetstream { store_dir: "$SERVERS_DIR/nats-$i", sync_interval: always }
+cluster { name: bench, listen: "${peers[i]}", routes: [$(cluster_join "${peers[@]/#/nats://}")] }
+TEXT
+    spawn "nats-$i" nats-server --config "$SERVERS_DIR/nats-$i.conf"
+  done
+  for i in 0 1 2; do servers_await "${clients[i]##*:}" "${SERVERS_PIDS[i]}" "$SERVERS_DIR/nats-$i.log"; done
+  name=$("$generator" nats-create "${clients[0]}")
+  note_leader "${name#n}" "${clients[@]}"
+  append=nats
+}
+
+find_etcd_leader() {
+  local i status
+  for i in 0 1 2; do
+    status=$(etcdctl --endpoints "${clients[i]}" --write-out json endpoint status 2>&1) || continue
+    [[ $status =~ \"member_id\":([0-9]+).*\"leader\":([0-9]+) && ${BASH_REMATCH[1]} == "${BASH_REMATCH[2]}" ]] || continue
+    note_leader "$i" "${clients[@]}"
+    return 0
+  done
+  return 1
+}
+
+start_etcd() {
+  local i clients=() peers=()
+  pick_addresses
+  for i in 0 1 2; do
+    spawn "etcd-$i" etcd --name "n$i" --data-dir "$SERVERS_DIR/etcd-$i" --log-level error \
+      --listen-client-urls "http://${clients[i]}" --advertise-client-urls "http://${clients[i]}" \
+      --listen-peer-urls "http://${peers[i]}" --initial-advertise-peer-urls "http://${peers[i]}" \
+      --initial-cluster "n0=http://${peers[0]},n1=http://${peers[1]},n2=http://${peers[2]}"
+  done
+  for i in 0 1 2; do servers_await "${clients[i]##*:}" "${SERVERS_PIDS[i]}" "$SERVERS_DIR/etcd-$i.log"; done
+  await "no member of etcd leads" find_etcd_leader
+  append=etcd
+}
+
+# Kills the servers and deletes their data. The sync keeps the work of that deletion out of the next measurement.
+remove_system() {
+  {
+    kill -KILL "${SERVERS_PIDS[@]}" || true
+    servers_stop
+  } 2>/dev/null
+  rm -rf "${SERVERS_DIR:?}"/*
+  sync "$SERVERS_DIR"
+  # A file system with `discard` frees the blocks after the sync.
+  sleep 2
+}
