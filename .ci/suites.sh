@@ -1,5 +1,5 @@
 # shellcheck shell=bash disable=SC2154
-# The suites of the gate, in the order in which they start. Sourced by .ci/run, which sets `tier` and `seed`.
+# The suites of the gate, in the order in which they start. Sourced by .ci/run, which sets `tier`, `seed` and `tree`.
 #
 #   suite NAME TIER [--needs=SUITE]... [--lane=LANE] COMMAND...
 #
@@ -21,7 +21,7 @@ export CARGO_TERM_COLOR=${CARGO_TERM_COLOR:-never}
 export RUST_TEST_THREADS=${RUST_TEST_THREADS:-$((2 * $(nproc)))}
 # Scripts use the programs of the builds that their suites need.
 export MILLSTREAM_NO_BUILD=1
-unset CLUSTER_PROFILE MILLSTREAM_NODE MILLSTREAM_CLI
+unset CLUSTER_PROFILE MILLSTREAM_NODE MILLSTREAM_CLI MILLSTREAM_PACKAGES MILLSTREAM_PROGRAMS
 
 built=$CARGO_TARGET_DIR/release
 jobs=$(nproc)
@@ -55,16 +55,14 @@ suite doc full env RUSTDOCFLAGS=-Dwarnings cargo doc --workspace --no-deps
 suite client-crates full .ci/client-crates
 suite macos-types full .ci/platforms macos
 
-# The programs of the packages, in the layout of a profile.
+# The files of a release, and their programs in the layout of a profile. Some suites expect the examples beside the programs.
 packaged=$CARGO_TARGET_DIR/packaged
-suite dist-build build env -u MILLSTREAM_NO_BUILD bash -c 'source deploy/local/cluster.sh && CLUSTER_PROFILE=dist && cluster_build'
-suite pgo-build build env -u MILLSTREAM_NO_BUILD deploy/bench/pgo.sh
-suite packaged build --needs=programs --needs=dist-build --needs=pgo-build env --chdir="$CARGO_TARGET_DIR" sh -c \
-  'install -D -t packaged dist/millstream pgo/millstream-node &&
-  install -D -t packaged/examples release/examples/order_pipeline release/examples/order_scenario'
+suite packaged build .ci/package "$tree"
+suite packaged-examples build --needs=programs --needs=packaged install -D -t "$packaged/examples" "$built"/examples/order_{pipeline,scenario}
+packaged_nodes=(--needs=packaged-examples env CLUSTER_PROFILE=packaged "MILLSTREAM_PACKAGES=$CARGO_TARGET_DIR/packages")
 # How a suite gets its nodes: a script from the environment, and `bounds` and `hosts` from an option.
 nodes=(--needs=programs) node=()
-if [[ $tier == release ]]; then nodes=(--needs=packaged env CLUSTER_PROFILE=packaged) node=(--node "$packaged/millstream-node"); fi
+if [[ $tier == release ]]; then nodes=("${packaged_nodes[@]}") node=(--node "$packaged/millstream-node"); fi
 
 # The simulations use the CPU time in which the suites with real nodes wait. A sweep needs 20 seeds for its check of coverage.
 simulation=(--needs=programs --lane=background "$built/sim")
@@ -132,14 +130,15 @@ suite full-sweep release "${simulation[@]}" sweep --seeds "$((seed + 40))..$((se
 suite sled-sweep release "${simulation[@]}" sweep --engine sled --seeds "$seed..$((seed + 49))" --jobs "$jobs"
 suite full-determinism release "${simulation[@]}" check --seeds 1..10
 
-suite dist-no-mutants release --needs=programs --needs=dist-build .ci/no-mutants "$built/sim" dist
-suite packages release --needs=packaged env "MILLSTREAM_NODE=$packaged/millstream-node" deploy/package-test.sh
+suite packaged-no-mutants release --needs=programs --needs=packaged .ci/no-mutants "$built/sim" packaged
+suite packages release "${packaged_nodes[@]}" deploy/package-test.sh
 suite arm64 release .ci/platforms arm64
 suite kubernetes-all release "${nodes[@]}" deploy/helm/test.sh --all
 suite hosts release "${nodes[@]}" .ci/hosts --minutes 5 "${node[@]}"
 suite hosts-threads release "${nodes[@]}" env MILLSTREAM_THREADS=3 .ci/hosts --minutes 5 "${node[@]}"
 suite hosts-assertions release --needs=programs env MILLSTREAM_THREADS=3 .ci/hosts --minutes 5
 suite power release "${nodes[@]}" .ci/hosts power --cuts 20 "${node[@]}"
+suite upgrade-from-0.1 release "${nodes[@]}" .ci/hosts --upgrade=49c8cc1 --minutes 2 "${node[@]}"
 suite upgrade-from-0.2 release "${nodes[@]}" .ci/hosts --upgrade=b2219df --minutes 2 "${node[@]}"
 suite upgrade-from-0.3 release "${nodes[@]}" .ci/hosts --upgrade=e84e9cd --minutes 2 "${node[@]}"
 suite upgrade-from-0.4 release "${nodes[@]}" .ci/hosts --upgrade=a1b26087 --minutes 2 "${node[@]}"
@@ -148,7 +147,7 @@ suite long-model release --needs=test-build env MILLSTREAM_MODEL_COMMANDS=500000
 suite long-queues release --needs=test-build env MILLSTREAM_BACKLOG=1000000 MILLSTREAM_PAIR_ROUNDS=5 \
   cargo test --workspace --test integration queues::
 suite lab-planted-bugs release --needs=programs sim-tests/interop/lab/run.sh --planted-bugs
-suite lab-mistakes release --needs=programs sim-tests/interop/lab/run.sh --mistakes
+suite lab-mistakes release "${nodes[@]}" sim-tests/interop/lab/run.sh --mistakes
 suite backlogs release "${nodes[@]}" sim-tests/interop/frameworks/run.sh --backlogs --size 200000
 suite small-disks release "${nodes[@]}" sim-tests/interop/archive/run.sh -k small_disks
 suite all-redis-clients release "${nodes[@]}" sim-tests/interop/redis/run.sh
@@ -163,7 +162,7 @@ suite all-migrations release "${nodes[@]}" sim-tests/interop/migrate/run.sh
 suite python-oldest release "${nodes[@]}" client/python/test.sh --oldest
 
 # The bounds at full size. They are last, so that no simulation disturbs them.
-bounds=(--needs=packaged "$built/bounds" --node "$packaged/millstream-node")
+bounds=(--needs=programs --needs=packaged "$built/bounds" --node "$packaged/millstream-node")
 scaling=("${bounds[@]}" --entries 20000000 --pending 1000000 --engine redb --scaling)
 suite bounds-sled release "${bounds[@]}" --entries 10000000
 suite bounds-redb release "${bounds[@]}" --entries 10000000 --engine redb
@@ -177,7 +176,7 @@ suite scaling-pending release "${scaling[@]}" pending
 suite scaling-streams release "${scaling[@]}" streams
 suite million-streams release "${bounds[@]}" --small-streams 1000000
 suite largest-requests release --needs=packaged deploy/bench/largest.py "$packaged/millstream-node" --nodes 1
-suite elections release --needs=dist-build env -u MILLSTREAM_NO_BUILD deploy/bench/elections.sh
+suite elections release "${packaged_nodes[@]}" deploy/bench/elections.sh
 
 # The last suite, because its build replaces that of `programs`.
 suite release-demo release env -u MILLSTREAM_NO_BUILD deploy/local/run.sh --release --demo

@@ -20,11 +20,13 @@ docker build --file "$root/deploy/Containerfile" --iidfile "$work/id" "$root" >&
 image=$(<"$work/id")
 version=$(docker run --rm --network none --entrypoint millstream "$image" --version)
 version=${version##* }
-docker tag "$image" "millstream:$version"
+# For Docker, this is the same as the short name, to which Podman would add "localhost/".
+tag=docker.io/library/millstream:$version
+docker tag "$image" "$tag"
 
 # The name must not match millstream-*.tar.gz, which the installation guide unpacks.
 name=image-millstream-$version-linux-$(uname -m).tar.gz
-docker save "millstream:$version" | gzip -n >"$work/$name"
+docker save "$tag" | gzip -n >"$work/$name"
 (cd "$work" && sha256sum "$name" >"$name.sha256")
 mv "$work/$name" "$work/$name.sha256" "$output"
 cat "$output/$name.sha256"

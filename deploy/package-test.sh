@@ -5,6 +5,8 @@
 # Needs root and apt-get; otherwise it tests only the wheels, in a new virtual environment, and exits with code 77 (skipped).
 # systemd-container is installed if it is missing. The Debian remains in the user's cache folder; what the
 # tests change in it is discarded.
+#
+# MILLSTREAM_PACKAGES: a folder with packages to test instead.
 set -euo pipefail
 
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
@@ -39,7 +41,7 @@ install_test() {
   cat "$work/result"
 }
 
-"$here/package.sh" "$work"
+if [[ -n ${MILLSTREAM_PACKAGES:-} ]]; then cp "$MILLSTREAM_PACKAGES"/* "$work"; else "$here/package.sh" "$work"; fi
 (cd "$work" && sha256sum --check --quiet SHA256SUMS)
 # client/node/test.sh tests the same file with nodes.
 tar --list --file "$work"/millstream-client-*.tgz package/dist/index.{js,mjs,d.ts} >/dev/null

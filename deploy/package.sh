@@ -29,8 +29,12 @@ trap 'rm -rf "$work"' EXIT
 umask 022
 
 CLUSTER_PROFILE=dist
-# shellcheck disable=SC2119 # no further packages
-cluster_build
+if [[ -n ${MILLSTREAM_NODE:-} ]]; then
+  cluster_build_clients
+else
+  # shellcheck disable=SC2119 # no further packages
+  cluster_build
+fi
 version=$("$(cluster_binary millstream)" --version)
 version=${version##* }
 machine=$(uname -m)
@@ -71,6 +75,7 @@ tar --create --directory="$work" --sort=name --mtime="@$SOURCE_DATE_EPOCH" --own
   gzip -n >"$work/packages/$name.tar.gz"
 
 python3 "$here/package/wheel.py" "$tree" "$version" "manylinux_${glibc/./_}_$machine" "$work/packages"
+unset MILLSTREAM_PACKAGES
 build_python_wheel "$work/packages"
 # find_node reads requirements-node.txt in that folder.
 here=$here/../sim-tests/interop/redis find_node

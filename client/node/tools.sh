@@ -36,6 +36,11 @@ node_pack() {
 # Writes the result of `npm pack`, millstream-client-VERSION.tgz, into the folder $1.
 build_node_package() {
   local sum
+  # The tests of a release use its file.
+  if [[ -n ${MILLSTREAM_PACKAGES:-} ]]; then
+    cp "$MILLSTREAM_PACKAGES"/millstream-client-*.tgz "$1"
+    return
+  fi
   sum=$(cd "$node_package/../.." && find "${node_sources[@]}" -type f -exec sha256sum {} + | sort | sha256sum) || return
   node_cached "$node_cache/node-client-${sum:0:16}" node_pack && cp "$node_cache/node-client-${sum:0:16}"/*.tgz "$1"
 }

@@ -20,6 +20,11 @@ use_python() {
 # Writes the wheel into the folder $1. The time of its files is SOURCE_DATE_EPOCH, if that is set.
 build_python_wheel() {
   local python
+  # The tests of a release use its file.
+  if [[ -n ${MILLSTREAM_PACKAGES:-} ]]; then
+    cp "$MILLSTREAM_PACKAGES"/millstream_client-*.whl "$1"
+    return
+  fi
   use_python requirements-build.txt
   "$python" -m pip wheel --quiet --disable-pip-version-check --no-deps --no-index --no-build-isolation --wheel-dir "$1" \
     "$python_package"

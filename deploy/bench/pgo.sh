@@ -1,8 +1,11 @@
 #!/usr/bin/env bash
 # Builds target/pgo/millstream-node with profile-guided optimisation (PGO), and prints its path. The script builds a node that
-# counts its branches, runs loads on it, and builds it again with those counts.
+# counts its branches, runs loads on it, and builds it again with those counts. It keeps a node whose sources have not changed.
 #
-# Usage: deploy/bench/pgo.sh
+# Usage: deploy/bench/pgo.sh [COUNTS]
+#
+# COUNTS is a file *.profdata that an earlier run has left in target/pgo. After a small fix, that saves two thirds of the time.
+# The functions that have changed are then compiled without counts.
 #
 # Needs micromamba, which downloads Redis's load generator and the tools of the compiler's version of LLVM.
 set -euo pipefail
@@ -16,7 +19,7 @@ source "$here/values.sh"
 # shellcheck source=SCRIPTDIR/../../.ci/checks/tools.sh
 source "$here/../../.ci/checks/tools.sh"
 
-(($# == 0)) || servers_fail "usage: deploy/bench/pgo.sh" || exit 2
+[[ $# == 0 || ($# == 1 && -f $1) ]] || servers_fail "usage: deploy/bench/pgo.sh [COUNTS]" || exit 2
 directory=$(CLUSTER_PROFILE=pgo cluster_binary '')
 directory=${directory%/}
 host=$(rustc --print host-tuple)
@@ -58,21 +61,43 @@ train() {
   servers_stop
 }
 
-create_servers_dir "${TMPDIR:-/tmp}"
-servers_find_redis
-install_conda_tool llvm-tools "$(rustc --version --verbose | sed -n 's/^LLVM version: //p')"
-build_with_load
-build_node -Cprofile-generate
+# Prints a hash of the compiler, of this script, and of the files from which the node is built.
+sources_hash() (
+  cd "$CLUSTER_ROOT"
+  {
+    rustc --version
+    find Cargo.{toml,lock} .cargo node proto deploy/man-pages deploy/bench/pgo.sh -type f ! -name '*.md' ! -path '*/tests/*' -print0 |
+      LC_ALL=C sort -z | xargs -0 sha256sum
+  } | sha256sum
+)
 
-servers_say "running the loads"
-train 1 0 >&2
-# The second start also covers the loading of a state, several threads, and calls through a follower.
-train 3 1 >&2
-llvm-profdata merge --output "$SERVERS_DIR/merged" "$SERVERS_DIR"/*.profraw
-# A new name makes cargo compile the libraries again.
-counts=$directory/$(cksum <"$SERVERS_DIR/merged" | cut -d ' ' -f 1).profdata
-mv "$SERVERS_DIR/merged" "$counts"
+sources=$(sources_hash)
+if [[ -x $directory/millstream-node && -f $directory/sources && $(<"$directory/sources") == "$sources" ]]; then
+  echo "$directory/millstream-node"
+  exit
+fi
+rm -f "$directory/sources"
+
+if (($# == 1)); then
+  counts=$(realpath "$1")
+else
+  create_servers_dir "${TMPDIR:-/tmp}"
+  servers_find_redis >&2
+  install_conda_tool llvm-tools "$(rustc --version --verbose | sed -n 's/^LLVM version: //p')" >&2
+  cluster_build_clients
+  build_node -Cprofile-generate
+
+  servers_say "running the loads"
+  train 1 0 >&2
+  # The second start also covers the loading of a state, several threads, and calls through a follower.
+  train 3 1 >&2
+  llvm-profdata merge --output "$SERVERS_DIR/merged" "$SERVERS_DIR"/*.profraw
+  # A new name makes cargo compile the libraries again.
+  counts=$directory/$(cksum <"$SERVERS_DIR/merged" | cut -d ' ' -f 1).profdata
+  mv "$SERVERS_DIR/merged" "$counts"
+fi
 
 build_node "-Cprofile-use=$counts"
 install "$SERVERS_NODE" "$directory"
+echo "$sources" >"$directory/sources"
 echo "$directory/millstream-node"

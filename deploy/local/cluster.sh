@@ -39,6 +39,12 @@ cluster_build() {
   (cd "$CLUSTER_ROOT" && cargo build --profile "$CLUSTER_PROFILE" "${targets[@]}" "$@")
 }
 
+# Builds the command line and the load generator, for a node that comes from another build.
+cluster_build_clients() {
+  [[ ${MILLSTREAM_NO_BUILD:-} != 1 ]] || return 0
+  (cd "$CLUSTER_ROOT" && cargo build --profile "$CLUSTER_PROFILE" --locked -p millstream-cli -p millstream-bench-load)
+}
+
 cluster_binary() {
   local target=${CARGO_TARGET_DIR:-target}
   [[ $target == /* ]] || target=$CLUSTER_ROOT/$target

@@ -2,6 +2,7 @@
 # What the deployment tests share. A test calls require_sandbox, installs its own tools, and calls enter_sandbox.
 #
 # MILLSTREAM_PROGRAMS: a folder with millstream and millstream-node. By default they are built, unless MILLSTREAM_NO_BUILD=1.
+# MILLSTREAM_PACKAGES: a folder with the files of a release. Its image and its Debian package replace those that a test builds.
 # MILLSTREAM_PATIENCE: how many seconds a test waits for an event. The default is 120.
 
 tests=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
@@ -15,6 +16,7 @@ source "$tests/install.sh"
 source "$tests/image.sh"
 
 patience=${MILLSTREAM_PATIENCE:-120}
+release_files=${MILLSTREAM_PACKAGES:-}
 
 require_sandbox() {
   local missing=
@@ -38,6 +40,8 @@ enter_sandbox() {
     # The settings of the user must not reach the programs under test.
     unset "${!MILLSTREAM_@}" {http,https,all}_proxy {HTTP,HTTPS,ALL}_PROXY
     export XDG_CACHE_HOME=${cache%/*} HOME=$work PATH=$programs:$PATH
+    # A failure can occur in a block whose output goes to a log.
+    exec {report}>&2
     trap report_failure EXIT
     set -E
     trap 'failed_at=$(call_stack)' ERR
@@ -83,7 +87,7 @@ report_failure() {
   tail -n 20 "$work"/*.log | cut -c 1-400
   printf 'failed after %d s\n%s\n' "$SECONDS" "${failed_at:-}"
   exit "$status"
-} >&2
+} 1>&"$report" 2>&1
 
 step() { printf '%4d s  %s\n' "$SECONDS" "$*"; }
 

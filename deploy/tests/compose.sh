@@ -34,9 +34,6 @@ check_health() {
 
 start_engine() {
   configure_podman
-  mkdir "$work/bin"
-  ln -s /usr/bin/podman "$work/bin/docker"
-  PATH=$work/bin:$PATH
   # Podman has the API of Docker, but not that of BuildKit.
   export DOCKER_HOST=unix:///run/podman.sock DOCKER_BUILDKIT=0
   start podman podman system service --time 0 "$DOCKER_HOST"
@@ -188,6 +185,7 @@ step "building the image"
 start_engine
 import_base_image >/dev/null
 compose build
+load_packaged_image docker.io/library/millstream
 step "starting with the compose.yaml of 0.5.0"
 file=$here/compose-0.5.0.yaml compose up --detach --wait
 log_in

@@ -2,7 +2,9 @@
 # Builds the images of deploy/Containerfile in the sandbox, without a registry and without a compiler. Sourced by common.sh.
 
 configure_podman() {
-  mkdir -p /etc/containers
+  mkdir -p /etc/containers "$work/bin"
+  ln -s /usr/bin/podman "$work/bin/docker"
+  PATH=$work/bin:$PATH
   cat >/etc/containers/storage.conf <<CONF
 [storage]
 driver = "overlay"
@@ -31,11 +33,28 @@ import_base_image() {
   printf '#!/bin/sh\ninstall -D -t target/dist /dist/*\n' | install /dev/stdin "$base/usr/bin/cargo"
   # The programs are stripped already.
   ln -s true "$base/usr/bin/strip"
-  install -D -m 644 /dev/null "$base/etc/ssl/certs/ca-certificates.crt"
+  # Not the bundle of this machine, which may have private CAs.
+  awk 1 /usr/share/ca-certificates/mozilla/*.crt | install -D -m 644 /dev/stdin "$base/etc/ssl/certs/ca-certificates.crt"
   ln -s usr/bin "$base/bin"
   tar --create --directory="$base" --file="$base.tar" .
   podman import --quiet --change 'ENV PATH=/usr/bin' "$base.tar" "$(sed -n 's/^FROM \(.*\) AS build$/\1/p' "$tests/../Containerfile")"
   rm -r "$base" "$base.tar"
+}
+
+# Replaces the image with the name $1 by the one in MILLSTREAM_PACKAGES, if that is set.
+load_packaged_image() {
+  [[ -n $release_files ]] || return 0
+  local version root program
+  version=$("$programs/millstream" --version)
+  podman image exists "$1"
+  # Podman 4.3 cannot load a compressed file.
+  gzip --decompress --stdout "$release_files"/image-*.tar.gz | podman load --quiet
+  podman tag "docker.io/library/millstream:${version##* }" "$1"
+  root=$(podman image mount "$1")
+  for program in millstream millstream-node; do
+    tar --extract --to-stdout --file "$release_files"/millstream-*.tar.gz --wildcards "*/bin/$program" | cmp - "$root/usr/bin/$program"
+  done
+  podman image unmount "$1" >/dev/null
 }
 
 # Builds localhost/millstream:latest and localhost/millstream-setup:latest.
@@ -46,6 +65,7 @@ build_image() {
     import_base_image
     "${build[@]}" --tag millstream "$CLUSTER_ROOT"
     "${build[@]}" --tag millstream-setup --target setup "$CLUSTER_ROOT"
+    load_packaged_image localhost/millstream
   } >"$work/image.log" 2>&1
   rm "$work/image.log"
 }

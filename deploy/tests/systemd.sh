@@ -47,9 +47,13 @@ find_leader() {
 
 has_restarted() { (($(on "$1" systemctl show --value --property NRestarts millstream-node) >= $2)); }
 
-# The package without its manual pages, and not compressed.
+# The package of the release, or else one without its manual pages that is not compressed.
 build_package() {
   local tree=$work/tree version
+  if [[ -n $release_files ]]; then
+    cp "$release_files"/millstream_*.deb "$work/share/millstream.deb"
+    return
+  fi
   version=$(millstream --version)
   install -D -t "$tree/bin" "$programs"/*
   install -D -m 644 -t "$tree/lib/systemd/system" "$here/../systemd/millstream-node.service"

@@ -1,7 +1,9 @@
 """Shows that each check of `millstream dev chaos` fails with a planted bug of node/streams/src/mutants.rs."""
 
 import json
+import os
 from dataclasses import dataclass, field
+from unittest import mock
 
 from case import Case, step
 
@@ -42,7 +44,8 @@ def find(case, check):
     bug = BUGS[check]
     outcomes = []
     for seed in range(1, ATTEMPTS + 1):
-        done = case.chaos(bug.scenario, "--for=3s", f"--seed={seed}", MILLSTREAM_MUTANT=bug.name, **bug.variables)
+        with mock.patch("dev.CLI", [os.environ["SIMULATOR_CLI"], "--output=json"]):
+            done = case.chaos(bug.scenario, "--for=3s", f"--seed={seed}", MILLSTREAM_MUTANT=bug.name, **bug.variables)
         report = json.loads(done.stdout or "{}")
         failed = [result["name"] for result in report.get("checks", []) if result["failure"]]
         if check in failed:

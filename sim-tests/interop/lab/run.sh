@@ -20,6 +20,7 @@ Tests the clusters, faults and chaos runs of docs/chaos.md on loopback.
 
 Needs Linux, Python 3.11 and cargo. Installs redis-py into the user's cache folder, and builds a node with planted bugs.
 MILLSTREAM_NO_BUILD=1: the programs of `cargo build-sim --bin millstream-node --bin millstream` are there already.
+The tests without planted bugs then use the programs of CLUSTER_PROFILE.
 TEXT
   exit 0
 fi
@@ -32,6 +33,11 @@ elif [[ ${1:-} == --mistakes ]]; then
   pattern=mistakes.py
   shift
 fi
-CLUSTER_PROFILE=release
-[[ ${MILLSTREAM_NO_BUILD:-} == 1 ]] || (cd "$CLUSTER_ROOT" && cargo build-sim --bin millstream-node --bin millstream)
+if [[ ${MILLSTREAM_NO_BUILD:-} != 1 ]]; then
+  CLUSTER_PROFILE=release
+  (cd "$CLUSTER_ROOT" && cargo build-sim --bin millstream-node --bin millstream)
+fi
+# Only the node beside this program has planted bugs.
+SIMULATOR_CLI=$(CLUSTER_PROFILE=release cluster_binary millstream)
+export SIMULATOR_CLI
 lab_python -m unittest discover --verbose --start-directory "$here" --pattern "$pattern" "$@"
