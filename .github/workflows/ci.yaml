@@ -1,5 +1,5 @@
-# Runs the gate, after a push with --full, and for a tag builds the files of a release as artifacts of the run. It publishes nothing, so it needs no secret
-# and no permission to write. The work is in scripts that also run locally.
+# Runs the gate, for main with --full. For a tag, it builds the files of a release once, runs the release tier on them, and keeps them as
+# artifacts. It publishes nothing, so it needs no secret and no permission to write. The work is in scripts that also run locally.
 name: CI
 
 on:
@@ -17,28 +17,34 @@ defaults:
 
 jobs:
   gate:
+    if: github.ref_type != 'tag'
     runs-on: ubuntu-24.04
     timeout-minutes: 350
-    container:
-      # Several suites use the packages of Debian 12.
+    container: &debian
+      # Several suites use the packages of Debian 12. The packaged programs need a C library that is not older than its one.
       image: rust:1.95-bookworm
       # Tests with faults create namespaces and loop devices.
       options: --init --privileged --volume /dev:/dev
+      env:
+        CARGO_TARGET_DIR: /target
     steps:
-      - uses: actions/checkout@de0fac2e4500dabe0009e67214ff5f5447ce83dd # v6.0.2
+      - &checkout
+        uses: actions/checkout@de0fac2e4500dabe0009e67214ff5f5447ce83dd # v6.0.2
         with:
-          # For the node of the last release.
+          # For the nodes of earlier releases.
           fetch-depth: 0
           persist-credentials: false
-      - name: Let root use the runner's checkout
-        run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
-      - uses: actions/setup-node@6044e13b5dc448c55e2357c09f80417699197238 # v6.2.0
+      - &node
+        uses: actions/setup-node@6044e13b5dc448c55e2357c09f80417699197238 # v6.2.0
         with:
           node-version: 22
-      - uses: mamba-org/setup-micromamba@v2
+      - &micromamba
+        uses: mamba-org/setup-micromamba@v2
         with:
           init-shell: none
-      - run: .ci/prepare
+      - &prepare
+        name: Let root use the runner's checkout, and install the tools
+        run: git config --global --add safe.directory "$GITHUB_WORKSPACE" && .ci/prepare
       - run: .ci/run advisories
       - run: .ci/run ${{ github.event_name == 'push' && '--full' || '' }} --time-limit 19800
 
@@ -60,47 +66,52 @@ jobs:
 
   packages:
     if: github.ref_type == 'tag'
-    needs: [gate, platforms]
     strategy:
       matrix:
         runner: [ubuntu-24.04, ubuntu-24.04-arm]
     runs-on: ${{ matrix.runner }}
-    timeout-minutes: 120
-    # The programs need a C library that is not older than that of the build.
-    container: rust:1.95-bookworm
+    timeout-minutes: 180
+    container: *debian
     steps:
-      - uses: actions/checkout@de0fac2e4500dabe0009e67214ff5f5447ce83dd # v6.0.2
-        with:
-          persist-credentials: false
-      - name: Let root use the runner's checkout
-        run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
-      - uses: mamba-org/setup-micromamba@v2
-        with:
-          init-shell: none
-      - run: .ci/prepare
-      - run: deploy/bench/pgo.sh
-      - run: MILLSTREAM_NODE=target/pgo/millstream-node deploy/package.sh
+      - *checkout
+      - *node
+      - *micromamba
+      - *prepare
+      # These are the only suites that test the files for arm64.
+      - run: .ci/run --release packages systemd dev-container hosts
       - uses: actions/upload-artifact@b7c566a772e6b6bfb58ed0dc250532a479d7789f # v6
         with:
           name: packages-${{ runner.arch }}
-          path: target/packages
+          path: /target/packages
           if-no-files-found: error
 
-  image:
-    if: github.ref_type == 'tag'
-    needs: [gate, platforms]
+  # The release tier takes longer than one job may, so each job runs every sixth suite.
+  release:
+    needs: packages
     strategy:
+      fail-fast: false
       matrix:
-        runner: [ubuntu-24.04, ubuntu-24.04-arm]
-    runs-on: ${{ matrix.runner }}
-    timeout-minutes: 120
+        part: [0, 1, 2, 3, 4, 5]
+    runs-on: ubuntu-24.04
+    timeout-minutes: 350
+    container: *debian
     steps:
-      - uses: actions/checkout@de0fac2e4500dabe0009e67214ff5f5447ce83dd # v6.0.2
+      - *checkout
+      - *node
+      - *micromamba
+      - *prepare
+      - name: Install the tools for go-redis and Jedis
+        run: |
+          apt-get install -qq --yes --no-install-recommends maven openjdk-17-jdk-headless
+          source .ci/checks/tools.sh
+          install_conda_tool go-nocgo 1.26
+          dirname "$(command -v go)" >>"$GITHUB_PATH"
+      - uses: actions/download-artifact@37930b1c2abaa49bbe596cd826c3c89aef350131 # v7
         with:
-          persist-credentials: false
-      - run: deploy/image.sh
-      - uses: actions/upload-artifact@b7c566a772e6b6bfb58ed0dc250532a479d7789f # v6
-        with:
-          name: image-${{ runner.arch }}
-          path: target/packages
-          if-no-files-found: error
+          name: packages-X64
+          path: /target/packages
+      - name: Run the suites, and check that they have used the downloaded files
+        run: |
+          sums=$(sha256sum /target/packages/*)
+          .ci/run --list | awk '$2 != "build" && NR % 6 == ${{ matrix.part }} { print $1 }' | xargs .ci/run --release --time-limit 19800
+          sha256sum --check <<<"$sums"
