@@ -7,6 +7,8 @@ here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 source "$here/../../../deploy/local/cluster.sh"
 # shellcheck source=SCRIPTDIR/../frameworks/install.sh
 source "$here/../frameworks/install.sh"
+# shellcheck source=SCRIPTDIR/install.sh
+source "$here/install.sh"
 
 usage() {
   cat <<'TEXT'
@@ -28,17 +30,11 @@ if [[ ${1:-} == -h || ${1:-} == --help ]]; then
   exit 0
 fi
 
-seaweedfs=$cache/seaweedfs-4.18
-if [[ ! -f $seaweedfs/complete ]]; then
-  command -v micromamba >/dev/null || cluster_fail "micromamba is missing, which downloads SeaweedFS"
-  rm -rf "$seaweedfs"
-  micromamba create --yes --quiet --prefix "$seaweedfs" --override-channels --channel conda-forge seaweedfs=4.18 </dev/null >&2
-  touch "$seaweedfs/complete"
-fi
+install_seaweedfs
 # shellcheck disable=SC2119 # nothing else to build
 [[ -n ${MILLSTREAM_NODE:-} && -n ${MILLSTREAM_CLI:-} ]] || cluster_build
 export MILLSTREAM_NODE=${MILLSTREAM_NODE:-$(cluster_binary millstream-node)} MILLSTREAM_CLI=${MILLSTREAM_CLI:-$(cluster_binary millstream)}
-export SEAWEEDFS=$seaweedfs/bin/weed PYTHONDONTWRITEBYTECODE=1 PYTHONPATH=$here/../common
+export PYTHONDONTWRITEBYTECODE=1 PYTHONPATH=$here/../common
 
 python_install "$here/requirements.txt"
 python=$python_folder/bin/python

@@ -54,9 +54,9 @@ class Seaweed:
 
     url = "s3://bucket/streams"
 
-    def __init__(self, stack, secret=SECRET):
+    def __init__(self, stack, secret=SECRET, folder=None):
         self.stack = stack
-        self.folder = temporary_folder(stack)
+        self.folder = folder or temporary_folder(stack)
         parts = ("master", "volume", "filer", "s3")
         self.ports = {f"{part}.{kind}": launcher.free_port() for part in parts for kind in ("port", "port.grpc")}
         user = {"name": "test", "credentials": [{"accessKey": "test", "secretKey": secret}], "actions": ["Admin"]}
@@ -146,8 +146,8 @@ class Redis:
 class Nodes(launcher.Cluster):
     """A cluster whose nodes have the same flags."""
 
-    def __init__(self, stack, count, *flags):
-        self.folder = temporary_folder(stack)
+    def __init__(self, stack, count, *flags, folder=None):
+        self.folder = folder or temporary_folder(stack)
         super().__init__(stack, self.folder, count)
         self.flags = flags
         self.http_ports = {node: launcher.free_port() for node in self.ids}

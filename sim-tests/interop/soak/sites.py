@@ -1,0 +1,155 @@
+"""Two secured sites of three nodes, and their object store.
+
+The first site runs in the lab, which injects the faults. The second one uses the launcher of the drills, because the lab waits
+for a leader at its start, and a standby has none.
+"""
+
+import json
+import os
+import secrets
+import shlex
+from abc import ABC, abstractmethod
+from contextlib import ExitStack
+from pathlib import Path
+from typing import Any
+
+import launcher
+from dev import Dev
+from launcher import HOST
+from servers import Nodes, Seaweed, eventually, run
+
+NODES = (1, 2, 3)
+# With the defaults, the log and the archive would still be growing to their limits at the end, and would hide a leak.
+LIMITS = [
+    "--checkpoint-log-bytes=8MiB",
+    "--log-segment-bytes=4MiB",
+    # More than a fault needs: a snapshot would replace the store and the cache, and hide their growth.
+    "--log-bytes-kept=32MiB",
+    "--archive-cache-bytes=16MiB",
+    "--archive-window=5m",
+]
+
+
+class Site(ABC):
+    name: str
+    endpoints: str
+    sentinels: list[str]
+    metrics: dict[int, str]
+    data: dict[int, Path]
+
+    @abstractmethod
+    def pid(self, node: int) -> int | None:
+        """None while the node is down."""
+
+    @abstractmethod
+    def restart(self, node: int) -> None:
+        """Stops the node in order if it runs, and starts it with the program in MILLSTREAM_NODE."""
+
+    def cli(self, *arguments: object, code: int | None = 0) -> list[Any]:
+        output, _ = run("MILLSTREAM_CLI", "--endpoints", self.endpoints, *arguments, code=code)
+        return [json.loads(line) for line in output.splitlines()]
+
+    def wait_until_healthy(self) -> None:
+        def is_healthy() -> bool:
+            report = self.cli("cluster", "health", code=None)
+            if not report or report[0]["health"] != "healthy":
+                raise OSError(report)
+            return True
+
+        eventually(f"the {self.name} site is healthy", is_healthy)
+
+
+class FirstSite(Site):
+    name = "first"
+
+    def __init__(self, stack: ExitStack, folder: Path, flags: list[str]) -> None:
+        self._program, self._flags = folder / "node", flags
+        self.configure()
+        self.lab = Dev(stack, folder, "--free-ports", "--no-console", "--data-dir=lab", f"--node-program={self._program}")
+        self.endpoints = self.lab.endpoints
+        self.sentinels = [self.lab.nodes[node]["sentinel"] for node in NODES]
+        self.metrics = {node: self.lab.nodes[node]["metrics"] for node in NODES}
+        self.data = {node: self.lab.data_dir / str(node) for node in NODES}
+
+    def configure(self, *further_flags: str) -> None:
+        """Sets the program and the flags for the next start of each node."""
+        self._flags += further_flags
+        self._program.write_text(f'#!/bin/sh\nexec {shlex.join([os.environ["MILLSTREAM_NODE"], *self._flags])} "$@"\n')
+        self._program.chmod(0o700)
+
+    def pid(self, node: int) -> int | None:
+        try:
+            return int(self.data[node].with_suffix(".pid").read_text())
+        except FileNotFoundError:
+            return None
+
+    def restart(self, node: int) -> None:
+        self.configure()
+        self.lab.do(f"dev restart {node}")
+
+    def elect(self, node: int) -> None:
+        def leads() -> bool:
+            status = self.lab.do("dev status")["nodes"][node - 1]
+            if status["role"] == "follower":
+                self.cli("cluster", "transfer", status["id"], code=None)
+            return bool(status["role"] == "leader")
+
+        eventually(f"node {node} leads", leads)
+
+
+class SecondSite(Site):
+    name = "second"
+
+    def __init__(self, stack: ExitStack, folder: Path, flags: list[str]) -> None:
+        self.nodes = Nodes(stack, len(NODES), *flags, folder=folder)
+        self.endpoints = ",".join(f"{HOST}:{port}" for port in self.nodes.grpc_ports.values())
+        self.sentinels = [f"{HOST}:{launcher.free_port()}" for _ in NODES]
+        self.metrics = {node: f"{HOST}:{port}" for node, port in self.nodes.http_ports.items()}
+        self.data = {node: folder / f"node-{node}" for node in NODES}
+        for node in NODES:
+            self.restart(node)
+
+    def pid(self, node: int) -> int | None:
+        process = self.nodes.processes.get(node)
+        return process.pid if process and process.poll() is None else None
+
+    def restart(self, node: int) -> None:
+        if self.pid(node):
+            self.nodes.processes[node].terminate()
+            self.nodes.processes[node].wait(120)
+        ports = [f"--http-listen={self.metrics[node]}", f"--sentinel-listen={self.sentinels[node - 1]}"]
+        self.nodes.processes[node] = self.nodes.start(node, *ports, *self.nodes.flags)
+
+
+class Sites:
+    def __init__(self, stack: ExitStack, folder: Path) -> None:
+        for name in ("store", "first", "second"):
+            (folder / name).mkdir()
+        self.store = Seaweed(stack, folder=folder / "store")
+        flags, url = [*secure(folder / "certs"), *self.store.flags, *LIMITS], self.store.url
+        self.first = FirstSite(stack, folder / "first", [*flags, f"--archive={url}/first"])
+        eventually("a base", lambda: any(status["bases"] for status in self.first.cli("archive", "status", code=None)))
+        self.second = SecondSite(stack, folder / "second", [*flags, f"--archive={url}/second", f"--standby-of={url}/first"])
+        self.both = (self.first, self.second)
+        # The site that accepts writes.
+        self.active: Site = self.first
+
+    def cli(self, *arguments: object) -> list[Any]:
+        return self.active.cli(*arguments)
+
+    def revive(self) -> None:
+        """Starts the nodes that are down, and fails afterwards if there were any."""
+        down = [(site, node) for site in self.both for node in NODES if not site.pid(node)]
+        for site, node in down:
+            site.restart(node)
+        assert not down, f"nodes were down without a fault: {[(site.name, node) for site, node in down]}"
+
+
+def secure(certs: Path) -> list[str]:
+    """Follows docs/security.md. Makes the command line log in as the administrator, and returns the flags of the nodes."""
+    run("MILLSTREAM_CLI", "certs", certs, "--hosts", HOST)
+    password = secrets.token_hex(32)
+    (certs / "admin").write_text(f"admin:{password}")
+    launcher.ENVIRONMENT.update(MILLSTREAM_TLS_CA=str(certs / "ca.pem"), MILLSTREAM_USER="admin", MILLSTREAM_PASSWORD=password)
+    files = {"tls-ca": "ca.pem", "tls-cert": f"{HOST}.pem", "tls-key": f"{HOST}-key.pem", "admin-file": "admin"}
+    return [f"--{flag}={certs / name}" for flag, name in files.items()]
