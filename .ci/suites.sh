@@ -177,6 +177,7 @@ suite scaling-streams release "${scaling[@]}" streams
 suite million-streams release "${bounds[@]}" --small-streams 1000000
 suite largest-requests release --needs=packaged deploy/bench/largest.py "$packaged/millstream-node" --nodes 1
 suite elections release "${packaged_nodes[@]}" deploy/bench/elections.sh
+suite soak release --needs=old-node "${packaged_nodes[@]}" sim-tests/interop/soak/run.sh
 
 # The last suite, because its build replaces that of `programs`.
 suite release-demo release env -u MILLSTREAM_NO_BUILD deploy/local/run.sh --release --demo

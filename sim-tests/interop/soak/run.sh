@@ -1,0 +1,71 @@
+#!/usr/bin/env bash
+# Runs two sites under applications and faults for a long time; see usage below.
+set -euo pipefail
+
+here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
+# shellcheck source=SCRIPTDIR/../../../deploy/local/cluster.sh
+source "$here/../../../deploy/local/cluster.sh"
+# shellcheck source=SCRIPTDIR/../../../client/node/tools.sh
+source "$CLUSTER_ROOT/client/node/tools.sh"
+# shellcheck source=SCRIPTDIR/../frameworks/install.sh
+source "$here/../frameworks/install.sh"
+# shellcheck source=SCRIPTDIR/../archive/install.sh
+source "$here/../archive/install.sh"
+
+usage() {
+  cat <<'TEXT'
+Usage: sim-tests/interop/soak/run.sh [--minutes N]     [default: 90]
+
+Runs a cluster and its standby with TLS, users, an archive in SeaweedFS and Prometheus, under three applications. It begins with
+the last release, and takes the steps of plan.py. It ends with a table of figures, and with exit code 1 after any violation.
+
+A run of less than 60 minutes takes the same steps with shorter faults, for which it needs about 6 minutes. It does not judge
+the trends, because caches and logs are still filling.
+
+Samples and logs stay in the folder that the run names, and after a failure the data too. `judge.py FOLDER` prints the table again.
+
+Needs Python 3.11, cargo, micromamba and apt-get, and on a busy machine root, to raise its priority.
+MILLSTREAM_NO_BUILD=1: the programs of CLUSTER_PROFILE are there already.
+TEXT
+}
+
+if [[ $* == -h || $* == --help ]]; then
+  usage
+  exit 0
+elif (($# > 0)) && [[ $# != 2 || ! $* =~ ^--minutes\ [1-9][0-9]*$ ]]; then
+  usage >&2
+  exit 2
+fi
+
+# Unpacked, not installed: the package would start a service.
+unpack_prometheus() (
+  cd "$1" && { apt-get download -qq prometheus || { apt-get update -qq && apt-get download -qq prometheus; }; } && dpkg -x ./*.deb .
+)
+
+if ! command -v prometheus >/dev/null; then
+  node_cached "$cache/prometheus" unpack_prometheus
+  PATH=$cache/prometheus/usr/bin:$PATH
+fi
+install_seaweedfs
+# shellcheck disable=SC2119 # nothing else to build
+cluster_build
+MILLSTREAM_NODE=$("$CLUSTER_ROOT/.ci/old-node")
+
+work=$(mktemp -d -t millstream-soak-XXXXXX)
+trap 'rm -rf "$work"' EXIT
+install_node_packages bullmq
+install_node_package "$work/bullmq/application"
+# Copies, so that an edit or a build does not change a run.
+cp "$here"/*.mjs "$CLUSTER_ROOT/deploy/bench/meters.mjs" "$work/bullmq/application"
+cp "$CLUSTER_ROOT/deploy/prometheus/alerts.yaml" "$work"
+install -D -t "$work/programs" "$(cluster_binary millstream)" "$(cluster_binary millstream-node)"
+
+export MILLSTREAM_NODE MILLSTREAM_CLI=$work/programs/millstream
+export PYTHONDONTWRITEBYTECODE=1 PYTHONPATH=$here/../common:$here/../archive:$here/../lab
+# Apart from the ports of other suites, which could take a port while its server is down.
+export FIRST_PORT=${FIRST_PORT:-$((18000 + $$ % 20 * 50))}
+python_install "$here/../archive/requirements.txt"
+"$python_folder/bin/python" -m unittest discover --quiet --start-directory "$here"
+# In a session of its own, whose priority it raises. It still stops when this process ends.
+exec setsid --fork --wait setpriv --pdeathsig TERM \
+  "$python_folder/bin/python" -u "$here/soak.py" "$work" "${2:-90}"
