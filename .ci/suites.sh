@@ -172,7 +172,6 @@ suite bounds-new-node release "${bounds[@]}" --catch-up --new-node --entries 100
 suite bounds-offload release "${bounds[@]}" --offload --entries 100000000
 suite scaling-entries release "${scaling[@]}" entries
 suite scaling-pending release "${scaling[@]}" pending
-# Each of these two misses a bound; see "How to release" in CONTRIBUTING.md.
 suite scaling-streams release "${scaling[@]}" streams
 suite million-streams release "${bounds[@]}" --small-streams 1000000
 suite largest-requests release --needs=packaged deploy/bench/largest.py "$packaged/millstream-node" --nodes 1

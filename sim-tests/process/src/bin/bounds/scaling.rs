@@ -23,6 +23,9 @@ use crate::table::{Bound, Table, Unit};
 
 /// How much more an operation may cost the large node.
 const RATIO_MAX: f64 = 1.2;
+/// The same among many streams, as docs/known-limitations.md states it. Each operation then has another stream, so a checkpoint
+/// writes rows for each of them, and the search for a name misses the CPU's caches.
+const STREAMS_RATIO_MAX: f64 = 1.6;
 const SMALL_ENTRIES: u64 = 10_000;
 const SMALL_PENDING: u64 = 10;
 /// Entries of each of many streams.
@@ -94,12 +97,13 @@ async fn measure_one(
     println!("{small}; {large}");
     let mut nodes =
         [Node::start(cli, program, directory, 1, small).await?, Node::start(cli, program, directory, 2, large).await?];
+    let ratio_max = if dimension == Dimension::Streams { STREAMS_RATIO_MAX } else { RATIO_MAX };
     // Group reads are first: otherwise they would read what the appends have added.
     for (operation, name) in [(Operation::ReadGroup, "group read"), (Operation::Append, "append")] {
         let [small, large] = compare(&mut nodes, operation).await?;
         table.add(&format!("{name}, few {what}"), small, Unit::Us, Bound::None);
         table.add(&format!("{name}, many {what}"), large, Unit::Us, Bound::None);
-        table.add(&format!("{name}, many / few {what}"), large / small, Unit::Times, Bound::AtMost(RATIO_MAX));
+        table.add(&format!("{name}, many / few {what}"), large / small, Unit::Times, Bound::AtMost(ratio_max));
     }
     for mut node in nodes {
         node.process.kill()?;
