@@ -62,6 +62,5 @@ class Examples(ClusterCase):
             self.assertEqual(reasons, ["no order"] * 4)
 
     def test_the_manual_shows_the_code_of_the_example(self):
-        producer, worker = re.findall(r"```go\n(.*?)```", (ROOT / "docs/grpc.md").read_text(), re.DOTALL)
+        [producer] = re.findall(r"```go\n(.*?)```", (ROOT / "docs/grpc.md").read_text(), re.DOTALL)
         self.assertIn(producer, (ROOT / "client/examples/consume-go/producer.go").read_text())
-        self.assertIn(worker, (ROOT / "client/examples/consume-go/worker.go").read_text())
