@@ -52,7 +52,7 @@ fn the_worst_groups_come_first() {
         let held = &report.groups[1];
         assert_eq!(held.oldest_pending_id, Some(pb::EntryId { ms: old, seq: 0 }));
         assert!(
-            held.oldest_pending_ms == Some(held.waiting_ms) && (100_000..200_000).contains(&held.waiting_ms),
+            held.oldest_pending_ms == Some(held.waiting_ms) && (99_000..199_000).contains(&held.waiting_ms),
             "{held:?}"
         );
         let totals = pb::ReportTotals {

@@ -15,6 +15,8 @@ use crate::security::tls::Ca;
 use crate::support::{Cluster, Port, client_address, run};
 
 const ADDRESS: &str = "metrics:1";
+/// The cluster's time follows only larger steps of the wall clock, so even a single node can have this offset.
+const CLOCK_TOLERANCE_MS: i64 = 100;
 
 /// The status line and the body of the response.
 async fn ask(cluster: &Cluster, request: &str) -> (String, String) {
@@ -58,7 +60,6 @@ fn a_node_reports_its_health_and_metrics() {
             "millstream_is_leader 1.0",
             "millstream_members{role=\"voter\"} 1.0",
             "millstream_failures_tolerated 0.0",
-            "millstream_clock_offset_seconds 0.0",
             "millstream_calls_total{operation=\"append\",outcome=\"ok\"} 3",
             "millstream_calls_total{operation=\"append\",outcome=\"refused\"} 1",
             "millstream_calls_total{operation=\"range\",outcome=\"ok\"} 1",
@@ -76,6 +77,9 @@ fn a_node_reports_its_health_and_metrics() {
         ] {
             assert!(text.lines().any(|found| found == line), "{line} is missing:\n{text}");
         }
+        let offset = text.lines().find_map(|line| line.strip_prefix("millstream_clock_offset_seconds "));
+        let offset_ms = 1_000.0 * offset.expect("an offset").parse::<f64>().expect("a number");
+        assert!(offset_ms.abs() <= CLOCK_TOLERANCE_MS as f64, "{offset_ms}");
     });
 }
 
@@ -121,7 +125,8 @@ fn the_status_info_and_the_metrics_name_the_engine() {
         });
         run(async {
             let report = cluster.client([1]).status_report(&client_address(1)).await.expect("a status");
-            assert_eq!((report.engine.as_deref(), report.clock_offset_ms), (Some(name), Some(0)));
+            assert_eq!(report.engine.as_deref(), Some(name));
+            assert!(report.clock_offset_ms.is_some_and(|ms| ms.abs() <= CLOCK_TOLERANCE_MS), "{report:?}");
             assert!(report.cluster_time_offset_ms.is_some());
             let info = Redis::connect(&cluster, 1).ask("INFO server").await;
             assert!(info.contains(&format!(r"\nmillstream_engine:{name}\r")), "{info}");
