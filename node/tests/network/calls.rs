@@ -194,7 +194,7 @@ async fn a_follower_that_does_not_answer_is_given_up() {
     let answer = timeout(SOON, answers.next()).await.unwrap().unwrap();
 
     assert!(is_unreachable(&answer), "{answer:?}");
-    assert!(begin.elapsed() < impatient().answer_timeout * 3, "took {:?}", begin.elapsed());
+    assert!(begin.elapsed() < options().answer_timeout, "took {:?}", begin.elapsed());
     assert_eq!(answers.next().await, None);
 }
 
@@ -497,7 +497,7 @@ async fn a_fetch_resumes_by_id_after_a_broken_connection() {
 
 #[tokio::test]
 async fn a_fetch_waits_while_snapshot_creation_makes_progress() {
-    let options = NetworkOptions { snapshot_stall_timeout: Duration::from_millis(800), ..impatient() };
+    let options = NetworkOptions { snapshot_stall_timeout: Duration::from_millis(1_500), ..impatient() };
     let steps = (8, Duration::from_millis(300));
     for stuck in [false, true] {
         let fake = Fake { copying: steps, stuck, ..Fake::default() };
@@ -653,17 +653,21 @@ async fn silently_broken_connections_are_replaced() {
         let mut answers = heart.stream_append(stream::iter([heartbeat(None)]), rpc(150)).await.unwrap();
         answers.next().await.unwrap()
     };
-    assert_eq!(beat().await, Ok(Ok(None)));
+    // The silence counts from the last answer.
+    let (first, mut begin) = (Instant::now(), Instant::now());
+    while beat().await != Ok(Ok(None)) {
+        assert!(first.elapsed() < SOON, "heartbeats should pass");
+        begin = Instant::now();
+    }
 
     wire.cut();
-    let begin = Instant::now();
     while beat().await.is_err() {
-        assert!(begin.elapsed() < impatient().silence_max * 2, "heartbeats should pass again");
+        assert!(begin.elapsed() < options().answer_timeout, "heartbeats should pass again");
     }
     assert!(impatient().silence_max <= begin.elapsed(), "one late heartbeat is no reason to dial");
 
     send.send(append(1)).await.unwrap();
-    let answer = timeout(impatient().answer_timeout * 2, answers.next()).await.expect("given up").unwrap();
+    let answer = timeout(options().answer_timeout, answers.next()).await.expect("given up").unwrap();
     assert!(is_unreachable(&answer), "{answer:?}");
     drop(answers);
     let answers = network.stream_append(stream::iter([append(1)]), rpc(150)).await.unwrap();

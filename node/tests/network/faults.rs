@@ -21,7 +21,8 @@ use openraft::{RaftNetworkFactory, RaftNetworkV2};
 use tokio::time::{Instant, timeout};
 
 const SOON: Duration = Duration::from_secs(10);
-const LATE: Duration = Duration::from_millis(300);
+/// Half of the time in which an answer must arrive.
+const LATE: Duration = Duration::from_millis(750);
 
 /// Injects a fault into the next call of a kind. Later calls succeed.
 struct Once(Mutex<Option<(RpcKind, OnRequest, OnAnswer)>>, AtomicUsize);

@@ -168,7 +168,12 @@ fn millis(since: Instant) -> u64 {
 #[test]
 fn an_empty_read_resets_the_idle_time_of_the_consumer() {
     const REST: Duration = Duration::from_millis(300);
-    let mut cluster = Cluster::start(3, with_resp);
+    // An election would reset the idle times. A stable leader would take too long to replace.
+    let mut cluster = Cluster::start(3, |config| {
+        with_resp(config);
+        (config.raft.election_ms_min, config.raft.election_ms_max) = (2_000, 4_000);
+        config.raft.leader_timeout_ms = None;
+    });
     let leader = cluster.leader();
     let mut clients: Vec<(u64, Redis)> = (1..=3).map(|id| (id, Redis::connect(&cluster, id))).collect();
     let polls = "XREADGROUP GROUP g polls STREAMS s >";

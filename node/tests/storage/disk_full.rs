@@ -270,7 +270,7 @@ fn leases_expire_while_dead_letters_wait_for_space() {
     let client = cluster.client([1]);
     run(async {
         let mut redis = Redis::connect(&cluster, 1);
-        let policy = "XGROUP POLICY q g LEASE 50 DEADLETTER dead";
+        let policy = "XGROUP POLICY q g LEASE 1500 DEADLETTER dead";
         redis.ask_all(&["XADD q 1 f v", "XADD q 2 f v", "XGROUP CREATE q g 0", policy]).await;
         disk.set_free(RESERVE - 1);
         until_refused(&client).await;

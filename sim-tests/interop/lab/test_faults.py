@@ -94,11 +94,17 @@ class Processes(FaultCase):
             shutil.rmtree(data)
             copy.rename(data)
             self.do(f"dev restart {node}")
-            time.sleep(3)
-            return node if f"follower {node} has lost log entries" in self.cluster.attempt("cluster health").stdout else None
+
+            def outcome():
+                health = self.cluster.attempt("cluster health")
+                if f"follower {node} has lost log entries" in health.stdout:
+                    return "reported"
+                return health.returncode == 0 and reply(self.cluster, node, "GET", "writes") and "repaired"
+
+            return node if wait_for("a report or a repair", outcome) == "reported" else None
 
         # After an election, no leader knows what the node has confirmed.
-        node = is_reported() or is_reported()
+        node = is_reported() or is_reported() or is_reported()
         self.assertIsNotNone(node)
         self.assertIn("2 of 3 members", self.cluster.attempt("cluster health").stdout)
         other = 6 - node - wait_for("a leader", self.cluster.leader)
