@@ -25,6 +25,18 @@ fn ids(node: &mut Node, request: &str) -> Vec<u64> {
     node.run(request).entries.iter().flatten().map(|entry| entry.id.ms).collect()
 }
 
+/// Sets the retention of the stream `s`.
+fn set_retention(node: &mut Node, retention: Retention) {
+    let configure = ConfigureStream {
+        stream: "s".parse().unwrap(),
+        create_stream: false,
+        idempotency_duration_s: None,
+        idempotency_keys_max: None,
+        retention: Some(retention),
+    };
+    node.apply(configure.into()).outcome.unwrap();
+}
+
 #[test]
 fn values_are_merged_once() {
     for (lost, live, expected, read) in [
@@ -189,20 +201,40 @@ fn entries_that_a_group_skips_after_a_merge_do_not_fill_the_stream() {
 fn a_restored_backlog_waits_for_a_group_although_the_new_stream_has_a_capacity() {
     let mut node = Node::new();
     node.run("XADD s 1 a b; XGROUP CREATE s g 0");
-    let configure = ConfigureStream {
-        stream: "s".parse().unwrap(),
-        create_stream: false,
-        idempotency_duration_s: None,
-        idempotency_keys_max: None,
-        retention: Some(Retention { max_length: Some(0), references: References::Acked, ..Retention::default() }),
-    };
-    node.apply(configure.into()).outcome.unwrap();
+    set_retention(&mut node, Retention { max_length: Some(0), references: References::Acked, ..Retention::default() });
     let mistake = node.run("XGROUP DESTROY s g; DEL s").index;
     node.run("XADD s 2 a b; XCAPACITY s MAXLEN 9");
     assert_eq!(node.undo(mistake), Ok(true));
     node.wait(9_000);
     assert!(node.apply(crate::support::redis_command(0, "XGROUP CREATE s g $")).outcome.is_err());
     assert_eq!(ids(&mut node, "XGROUP CREATE s g 0; XREADGROUP GROUP g c STREAMS s >"), [1, 2]);
+}
+
+#[test]
+fn a_retention_that_equals_the_default_does_not_cost_the_capacity_of_the_new_stream() {
+    let mut node = Node::new();
+    node.run("XDEFAULTS SET s RETENTION MAXLEN 5; XADD s 1 a b");
+    set_retention(&mut node, Retention { max_length: Some(5), ..Retention::default() });
+    let mistake = node.run("DEL s").index;
+    node.run("XDEFAULTS SET s CAPACITY MAXLEN 9; XADD s 2 a b");
+    assert_eq!(node.undo(mistake), Ok(true));
+    assert_eq!(node.state.capacity_info(&"s".parse().unwrap()).unwrap().capacity.max_length, Some(9));
+}
+
+#[test]
+fn a_retention_that_a_client_has_set_on_the_new_stream_survives_a_merge_and_a_dead_letter() {
+    let mut node = Node::new();
+    node.run("XDEFAULTS SET * RETENTION MAXLEN 5; XADD s 1 a b; XCAPACITY s MAXLEN 9");
+    let mistake = node.run("DEL s").index;
+    node.run("XADD s 2 a b");
+    let retention = Retention { max_length: Some(5), ..Retention::default() };
+    set_retention(&mut node, retention);
+    assert_eq!(node.undo(mistake), Ok(true));
+    node.run("XTRIM s MAXLEN 0; XADD q 1 a b; XGROUP CREATE q g 0; XGROUP POLICY q g LEASE 100 DEADLETTER s");
+    node.run("XREADGROUP GROUP g c STREAMS q >; XNACK q g FATAL IDS 1 1");
+    node.wait(9_000);
+    let info = node.state.stream_info(&"s".parse().unwrap()).unwrap();
+    assert_eq!((info.length, info.config.retention), (1, retention));
 }
 
 #[test]
