@@ -34,7 +34,7 @@ fn may_append(requests: &[u8], stream: &[u8]) -> bool {
         return true;
     }
     if has(&[&b"\r\n"[..], stream, &b"\r\n"[..]].concat()) {
-        return has_command(b"\r\nXADD\r\n");
+        return has_command(b"\r\nXADD\r\n") || has_command(b"\r\nXSCHEDULE\r\n$3\r\nADD\r\n");
     }
     // HTTP/2 compresses the name of a gRPC method, so any call counts. Protobuf puts the length before a name, 7 bits in each byte.
     let length_end = if stream.len() < 128 { stream.len() } else { stream.len() >> 7 };
@@ -49,6 +49,8 @@ mod tests {
     fn a_handshake_a_read_and_another_stream_do_not_count() {
         for (requests, expected) in [
             ("*5\r\n$4\r\nxadd\r\n$6\r\norders\r\n", true),
+            ("*7\r\n$9\r\nXSCHEDULE\r\n$3\r\nadd\r\n$6\r\norders\r\n", true),
+            ("*3\r\n$9\r\nXSCHEDULE\r\n$4\r\nLIST\r\n$6\r\norders\r\n", false),
             ("*3\r\n$7\r\nEVALSHA\r\n$1\r\na\r\n$1\r\n0\r\n", true),
             ("\x12\x06orders\x1a", true),
             ("", false),
