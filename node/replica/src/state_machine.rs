@@ -1,10 +1,12 @@
 //! The state machine as openraft sees it: applies the log, and uses checkpoints as snapshots.
 
+use std::collections::VecDeque;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures::{Stream, StreamExt};
+use millstream_node_storage::LogStore;
 use millstream_node_types::{LogEntry, LogId, LogPayload, SnapshotMeta, StoredMembership, TypeConfig};
 use millstream_node_world::spawn;
 use millstream_streams::{Applied, ApplyError, Change, Parts, Reply};
@@ -22,7 +24,7 @@ use super::subsystems::Subsystems;
 
 /// Entries applied under one hold of the state's lock: queries wait for at most this many.
 const APPLY_CHUNK: usize = 128;
-/// A chunk also ends at this many bytes of proposals. Decoded commands and their results take many times as much memory, and
+/// A chunk has at most this many bytes, or one entry. Decoded commands and their results take many times as much memory, and
 /// backpressure acts only between chunks.
 const APPLY_BYTES: usize = 1 << 20;
 /// The lock is released sooner if the entries have taken this long, and other tasks get their turn.
@@ -36,13 +38,33 @@ pub(crate) type Raft = openraft::Raft<TypeConfig, StateMachine>;
 
 pub(crate) struct StateMachine {
     shared: Arc<Subsystems>,
+    /// A handle of its own, which remembers its place in the files.
+    log: LogStore,
     /// The parts of the large command at the end of the applied log.
     parts: Parts,
 }
 
 impl StateMachine {
     pub(crate) fn new(shared: Arc<Subsystems>) -> Self {
-        Self { shared, parts: Parts::default() }
+        Self { log: shared.log.clone(), shared, parts: Parts::default() }
+    }
+
+    /// Reads the first entries of `unread` from the log, and removes them from it. openraft passes them without their proposals, because
+    /// it would keep too many in memory. It purges no entry before that entry is applied.
+    async fn read_chunk(
+        &mut self,
+        unread: &mut VecDeque<EntryResponder<TypeConfig>>,
+    ) -> io::Result<Vec<EntryResponder<TypeConfig>>> {
+        let first = unread.front().map_or(0, |(entry, _)| entry.log_id.index);
+        let entries = self.log.portion(first..first + unread.len() as u64, APPLY_BYTES).await?;
+        let announced = unread.drain(..entries.len());
+        let complete = |(entry, (expected, responder)): (LogEntry, EntryResponder<TypeConfig>)| {
+            if entry.log_id != expected.log_id {
+                return Err(io::Error::other(format!("the log has lost the committed entry {}", expected.log_id)));
+            }
+            Ok((entry, responder))
+        };
+        entries.into_iter().zip(announced).map(complete).collect()
     }
 
     /// Loads the blocks that the commands need on another thread, because connections and heartbeats need this one.
@@ -195,19 +217,6 @@ impl StateMachine {
     }
 }
 
-/// Divides `entries` into chunks. Each ends with the entry at which it reaches [`APPLY_BYTES`].
-fn split<T>(mut entries: Vec<T>, bytes_of: fn(&T) -> usize) -> impl Iterator<Item = Vec<T>> {
-    std::iter::from_fn(move || {
-        let mut bytes = 0;
-        let last = entries.iter().position(|entry| {
-            bytes += bytes_of(entry);
-            APPLY_BYTES <= bytes
-        });
-        let rest = last.map_or_else(Vec::new, |last| entries.split_off(last + 1));
-        Some(std::mem::replace(&mut entries, rest)).filter(|chunk| !chunk.is_empty())
-    })
-}
-
 /// Whether a command changed the cluster's id or the records of its nodes.
 fn changes_identities(applied: &Applied) -> bool {
     matches!(
@@ -229,20 +238,21 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
     where
         Strm: Stream<Item = io::Result<EntryResponder<TypeConfig>>> + Unpin + OptionalSend,
     {
-        let mut chunks = entries.ready_chunks(APPLY_CHUNK).flat_map(|chunk| {
-            futures::stream::iter(split(chunk, |entry| match entry {
-                Ok((LogEntry { payload: LogPayload::Normal(proposal), .. }, _)) => proposal.0.len(),
-                _ => 0,
-            }))
-        });
+        let mut announced = entries.ready_chunks(APPLY_CHUNK);
+        let mut unread = VecDeque::new();
         let mut is_first = true;
-        while let Some(chunk) = chunks.next().await {
+        loop {
+            if unread.is_empty() {
+                let Some(next) = announced.next().await else { break };
+                unread = next.into_iter().collect::<io::Result<_>>()?;
+            }
+            let chunk = self.read_chunk(&mut unread).await?;
             if !std::mem::take(&mut is_first) {
                 // Heartbeats and answers must not wait for a long backlog.
                 tokio::task::yield_now().await;
             }
             // The proposals of this node have passed the throttle, and their clients wait.
-            let has_proposals = chunk.iter().flatten().any(|(_, responder)| responder.is_some());
+            let has_proposals = chunk.iter().any(|(_, responder)| responder.is_some());
             if !has_proposals && self.shared.checkpoints.backpressure.is_full() {
                 self.shared.world.probe.mark("back_pressure");
                 let waiting = self.shared.checkpoints.backpressure.wait();
@@ -251,7 +261,6 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
                     false => waiting.await,
                 }
             }
-            let chunk = chunk.into_iter().collect::<io::Result<Vec<_>>>()?;
             let mut prepared = Vec::with_capacity(chunk.len());
             for (entry, _) in &chunk {
                 prepared.push(Prepared::new(&self.shared, &mut self.parts, entry).await?);
@@ -307,18 +316,5 @@ impl RaftSnapshotBuilder<TypeConfig> for CheckpointBuilder {
     async fn build_snapshot(&mut self) -> io::Result<CheckpointSnapshot> {
         send::built(&self.0.data, &self.0.outgoing)
             .ok_or_else(|| io::Error::other("no checkpoint has been written yet"))
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_chunk_ends_with_the_entry_that_reaches_1_mib() {
-        let chunks = |kib: &[usize]| split(kib.to_vec(), |kib| kib << 10).collect::<Vec<_>>();
-        assert_eq!(chunks(&[1, 2, 3]), [[1, 2, 3]]);
-        assert_eq!(chunks(&[512, 512, 5000, 0, 1023]), [&[512, 512][..], &[5000], &[0, 1023]]);
-        assert_eq!(chunks(&[1, 5000]), [[1, 5000]]);
     }
 }

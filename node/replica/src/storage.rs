@@ -11,7 +11,6 @@ use millstream_node_metrics::Recorded;
 use millstream_node_storage::{DataDir, StateDir};
 use millstream_node_types::LogPayload;
 use millstream_streams::Blocks;
-use openraft::RaftLogReader;
 
 use crate::checkpoint::blocks::Bypass;
 use crate::handle::Storage;
@@ -57,8 +56,7 @@ impl<'a> Storage<'a> {
     /// The proposals from `first` to `last`, or until they have `bytes_max`. Those of other entries than commands are
     /// empty. There are none if the first entry is purged.
     pub async fn proposals(self, first: u64, last: u64, bytes_max: usize) -> io::Result<Vec<Bytes>> {
-        let mut log = self.replica.inner.shared.log.clone();
-        let mut entries = pin!(log.entries_stream(first..last + 1).await);
+        let mut entries = pin!(self.replica.inner.shared.log.entries(first..=last));
         let mut proposals = Vec::new();
         let mut bytes = 0;
         while bytes < bytes_max

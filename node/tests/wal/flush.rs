@@ -211,6 +211,7 @@ fn portions_are_bounded_and_never_empty() {
                     next += 1;
                 }
             }
+            assert_eq!(log.portion(0..60, 1 << 20).await.expect("reads"), entries(1, 0..3, 300_000));
             assert_eq!(log.limited_get_log_entries(60, 100).await.expect("reads")[0], entry(1, 60, 5_000_000));
             log.purge(log_id(1, 10)).await.expect("purges");
             log.limited_get_log_entries(5, 20).await.expect_err("a follower must not be sent a gap");

@@ -177,8 +177,15 @@ async fn look(log: &mut LogStore) -> Seen {
     log.barrier().await.expect("flushes");
     let state = log.get_log_state().await.expect("has a state");
     let entries = log.try_get_log_entries(..).await.expect("reads");
-    let streamed: Vec<_> = log.entries_stream(..).await.try_collect().await.expect("streams");
+    let streamed: Vec<_> = log.entries(..).try_collect().await.expect("streams");
     assert_eq!(entries, streamed);
+    // openraft keeps thousands of these in memory.
+    let announced: Vec<_> = log.entries_stream(..).await.try_collect().await.expect("streams");
+    let without_proposal = |entry: &LogEntry| match entry.payload {
+        LogPayload::Normal(_) => LogEntry { log_id: entry.log_id, payload: LogPayload::Normal(Proposal(Bytes::new())) },
+        _ => entry.clone(),
+    };
+    assert_eq!(announced, Vec::from_iter(entries.iter().map(without_proposal)));
     let leaders = match (entries.first(), entries.last()) {
         (Some(first), Some(last)) => log.get_key_log_ids(first.log_id..=last.log_id).await.expect("known"),
         _ => Vec::new(),

@@ -14,7 +14,6 @@ use millstream_node_storage::{LogStore, StateStore, StoreError};
 use millstream_node_types::{LogPayload, SnapshotMeta, StoredMembership};
 use millstream_node_world::World;
 use millstream_streams::{FrozenRows, Part, Parts, State};
-use openraft::RaftLogReader;
 
 use super::install::{restore_state, why_not_restored};
 use super::send;
@@ -50,7 +49,7 @@ pub async fn replay_to_file(
     world: &World,
     store: Arc<dyn StateStore>,
     engine: Engine,
-    mut log: LogStore,
+    log: LogStore,
     path: &Path,
     mut progress: impl FnMut(u64),
 ) -> Result<Option<Replayed>, StoreError> {
@@ -72,7 +71,7 @@ pub async fn replay_to_file(
     let committed = log.committed();
     let mut unconfirmed = 0;
     let mut parts = Parts::default();
-    let mut entries = pin!(log.entries_stream(next..end).await);
+    let mut entries = pin!(log.entries(next..end));
     while let Some(entry) = entries.next().await {
         let entry = entry?;
         let index = entry.log_id.index;

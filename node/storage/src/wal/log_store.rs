@@ -2,11 +2,12 @@
 
 use std::fmt::Debug;
 use std::io;
-use std::ops::{Bound, RangeBounds, RangeInclusive};
+use std::ops::{Bound, Range, RangeBounds, RangeInclusive};
 
-use futures::Stream;
+use bytes::Bytes;
+use futures::{Stream, TryStreamExt};
 use millstream_node_metrics::Recorded;
-use millstream_node_types::{LogEntry, LogId, TypeConfig, Vote};
+use millstream_node_types::{LogEntry, LogId, LogPayload, Proposal, TypeConfig, Vote};
 use openraft::storage::{IOFlushed, LogState, RaftLogReader, RaftLogStorage};
 
 use super::counters::LogCounts;
@@ -97,6 +98,33 @@ impl LogStore {
     pub fn bytes_from(&self, index: u64) -> u64 {
         self.log.bytes_from(index)
     }
+
+    /// The first entries of `range`, without a gap: as many as fit into about `bytes_max` bytes, but at least one. Fails with
+    /// `NotFound` if the first entry is not in the log.
+    pub async fn portion(&mut self, range: Range<u64>, bytes_max: usize) -> io::Result<Vec<LogEntry>> {
+        let entries = self.log.read(range.start, range.end, Some(bytes_max)).await?;
+        match entries.first() {
+            Some(first) if first.log_id.index == range.start => Ok(entries),
+            None if range.is_empty() => Ok(entries),
+            _ => Err(missing(range.start)),
+        }
+    }
+
+    /// The entries of `range` that the log has now. Ends with `NotFound` if one of them is removed before it is read.
+    pub fn entries<R: RangeBounds<u64>>(&self, range: R) -> impl Stream<Item = io::Result<LogEntry>> + Send + use<R> {
+        let (start, end) = limits(&range);
+        let bounds = self.log.bounds();
+        let (start, end) = (start.max(bounds.first), end.min(bounds.next));
+        let portions = Portions { log: self.log.clone(), next: start, end, read: Vec::new().into_iter() };
+        futures::stream::unfold(portions, |mut portions| async move {
+            let entry = portions.next().await?;
+            Some((entry, portions))
+        })
+    }
+}
+
+fn missing(index: u64) -> io::Error {
+    io::Error::new(io::ErrorKind::NotFound, format!("entry {index} is not in the log"))
 }
 
 /// Converts a range to `start..end`.
@@ -124,28 +152,22 @@ impl RaftLogReader<TypeConfig> for LogStore {
     }
 
     async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> io::Result<Vec<LogEntry>> {
-        let entries = self.log.read(start, end, Some(READ_BYTES_MAX)).await?;
-        // A follower must get entries without a gap.
-        match entries.first() {
-            Some(first) if first.log_id.index == start => Ok(entries),
-            None if end <= start => Ok(entries),
-            _ => Err(io::Error::new(io::ErrorKind::NotFound, format!("entry {start} is not in the log"))),
-        }
+        self.portion(start..end, READ_BYTES_MAX).await
     }
 
+    /// Returns the entries with empty proposals. [`LogStore::entries`] returns them whole.
+    ///
+    /// openraft calls this for the state machine, and keeps 2,048 results or more in memory, whatever their size. On a follower that
+    /// catches up, that could be gigabytes. So the state machine reads each [portion](LogStore::portion) when it needs it.
     async fn entries_stream<RB>(&mut self, range: RB) -> impl Stream<Item = io::Result<LogEntry>> + Send
     where
         RB: RangeBounds<u64> + Clone + Debug + Send,
     {
-        let (start, end) = limits(&range);
-        // The range is resolved now: the log may change while it is read.
-        let bounds = self.log.bounds();
-        let start = start.max(bounds.first);
-        let end = end.min(bounds.next);
-        let portions = Portions { log: self.log.clone(), next: start, end, read: Vec::new().into_iter() };
-        futures::stream::unfold(portions, |mut portions| async move {
-            let entry = portions.next().await?;
-            Some((entry, portions))
+        self.entries(range).map_ok(|entry| match entry.payload {
+            // No command is empty, so applying this one would fail.
+            LogPayload::Normal(_) => LogEntry { payload: LogPayload::Normal(Proposal(Bytes::new())), ..entry },
+            // openraft returns an applied membership to the caller that has changed it.
+            LogPayload::Blank | LogPayload::Membership(_) => entry,
         })
     }
 
@@ -182,10 +204,7 @@ impl Portions {
                 self.next += 1;
                 Some(Ok(entry))
             }
-            _ => {
-                let next = self.next;
-                self.fail(io::Error::new(io::ErrorKind::NotFound, format!("entry {next} is no longer in the log")))
-            }
+            _ => self.fail(missing(self.next)),
         }
     }
 

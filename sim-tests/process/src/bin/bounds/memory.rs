@@ -16,7 +16,7 @@ pub(crate) const NODE: MemoryBounds = MemoryBounds([(200_000, 360), (10_000_000,
 /// The peak of `millstream-node verify`, by entries.
 pub(crate) const VERIFY: MemoryBounds = MemoryBounds([(200_000, 150), (10_000_000, 340), (50_000_000, 660)]);
 /// The peak of each of three nodes while one catches up, by entries.
-pub(crate) const CATCH_UP: MemoryBounds = MemoryBounds([(200_000, 360), (10_000_000, 1_024), (50_000_000, 1_024)]);
+pub(crate) const CATCH_UP: MemoryBounds = MemoryBounds([(200_000, 360), (10_000_000, 640), (50_000_000, 1_024)]);
 /// A node at rest, by streams of one entry.
 pub(crate) const STREAMS: MemoryBounds = MemoryBounds([(100_000, 325), (1_000_000, 1_200), (2_000_000, 2_400)]);
 /// The peak of that node during a restart.
