@@ -21,6 +21,18 @@ pub(crate) fn keep_freed_memory() {
     unsafe { mi_option_set_default(PURGE_DELAY, PURGE_DELAY_MS) };
 }
 
+/// Switches off transparent huge pages for this process, as Redis does. With them, Linux gradually fills up each range of 2 MiB of
+/// which the allocator has returned only a part. So the resident memory of a node would rise under a steady load.
+pub(crate) fn refuse_huge_pages() {
+    // A sandbox may forbid the call. The node then only takes more memory.
+    #[cfg(target_os = "linux")]
+    // SAFETY: This option takes no pointers.
+    unsafe {
+        let (on, unused): (libc::c_ulong, libc::c_ulong) = (1, 0);
+        libc::prctl(libc::PR_SET_THP_DISABLE, on, unused, unused, unused);
+    }
+}
+
 #[cfg(test)]
 mod tests {
     #[test]

@@ -65,6 +65,7 @@ fn main() -> ExitCode {
         },
         None => {
             allocator::keep_freed_memory();
+            allocator::refuse_huge_pages();
             match runtime(arguments.threads()) {
                 Ok(runtime) => runtime.block_on(serve(arguments)),
                 Err(error) => fail_as_service(&format!("cannot start: {error}")),

@@ -155,6 +155,11 @@ fn a_running_node_reports_its_health_and_changes_its_log_filter() {
     assert_eq!(ask("CONFIG SET loglevel warning"), "+OK\r\n");
     assert!(ask("CONFIG GET loglevel").contains("warning"));
     assert_eq!(ask("CONFIG SET maxmemory-policy noeviction notify-keyspace-events Em"), "+OK\r\n");
+    #[cfg(target_os = "linux")]
+    {
+        let status = std::fs::read_to_string(format!("/proc/{}/status", running.id())).expect("it runs");
+        assert!(!status.contains("THP_enabled:\t1"), "huge pages would let its memory grow: {status}");
+    }
 
     let stopped = Command::new("kill").arg(running.id().to_string()).status().expect("it ends");
     assert!(stopped.success() && running.wait().expect("it ends").success());
