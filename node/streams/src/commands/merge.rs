@@ -207,7 +207,7 @@ impl StreamMerge {
         let mut live = keyspace.find_stream_mut(target)?;
         let names: Vec<_> = live.groups.keys().cloned().collect();
         let groups: Vec<_> = names.into_iter().filter_map(|name| Some((live.take_group(&name)?, name))).collect();
-        let live = Stream::clone(&live);
+        let mut live = Stream::clone(&live);
         // Blocked readers must not learn of this deletion.
         keyspace.delete(target, &mut Vec::new());
         let by_default = keyspace.defaults.for_stream(target, None).capacity.unwrap_or_default();
@@ -220,6 +220,7 @@ impl StreamMerge {
         let (restored, current) = (merged.extensions(), live.extensions());
         // This mark belongs to the retention, so it must not decide between the two capacities.
         merged.change_extensions(|it| it.has_own_retention = None);
+        live.change_extensions(|it| it.has_own_retention = None);
         if let Some(settings) =
             live.extended_settings().filter(|it| !merged.has_extensions() || it.capacity != by_default)
         {

@@ -225,11 +225,14 @@ fn a_retention_that_equals_the_default_does_not_cost_the_capacity_of_the_new_str
 fn a_retention_that_a_client_has_set_on_the_new_stream_survives_a_merge_and_a_dead_letter() {
     let mut node = Node::new();
     node.run("XDEFAULTS SET * RETENTION MAXLEN 5; XADD s 1 a b; XCAPACITY s MAXLEN 9");
+    set_retention(&mut node, Retention { max_length: Some(8), ..Retention::default() });
     let mistake = node.run("DEL s").index;
     node.run("XADD s 2 a b");
     let retention = Retention { max_length: Some(5), ..Retention::default() };
     set_retention(&mut node, retention);
+    node.run("XDEFAULTS SET s CAPACITY MAXLEN 20");
     assert_eq!(node.undo(mistake), Ok(true));
+    assert_eq!(node.state.capacity_info(&"s".parse().unwrap()).unwrap().capacity.max_length, Some(9));
     node.run("XTRIM s MAXLEN 0; XADD q 1 a b; XGROUP CREATE q g 0; XGROUP POLICY q g LEASE 100 DEADLETTER s");
     node.run("XREADGROUP GROUP g c STREAMS q >; XNACK q g FATAL IDS 1 1");
     node.wait(9_000);
