@@ -125,15 +125,15 @@ impl Health {
         let mut facts = view.reports().filter_map(|report| report.health_facts.first());
         let follower = facts.find(|it| view.leader().is_none() && Some(it.leader_id) == view.leader_id());
         let members = follower.map_or(view.members(), |it| it.members.as_slice());
-        let voters = || members.iter().filter(|member| member.voter);
-        let failed = voters().filter(|member| member.answers == Some(false)).count();
+        let voters = members.iter().filter(|member| member.voter).count();
+        let working = members.iter().filter(|member| member.voter && member.answers != Some(false)).count();
         let verdict = match view.leader_id() {
             _ if view.role_change().is_some() => Verdict::Degraded,
             _ if view.split_warning().is_some() => Verdict::Split,
             None => Verdict::Unavailable,
             Some(_) if problems.is_empty() => Verdict::Healthy,
             // A follower that has lost log entries keeps the leader in office, but stores no writes.
-            Some(_) if 0 < failed && voters().count() <= 2 * failed => Verdict::Unavailable,
+            Some(_) if working < voters && millstream_health::spare(working, voters) < 0 => Verdict::Unavailable,
             Some(_) => Verdict::Degraded,
         };
         (verdict, problems)
@@ -143,6 +143,7 @@ impl Health {
 #[cfg(test)]
 mod tests {
     use millstream_client::{Error, NodeRole};
+    use millstream_proto::admin::v1::HealthFacts;
 
     use super::*;
     use crate::view::tests::{report, restored, view};
@@ -182,6 +183,21 @@ mod tests {
         let verdict = |voters, down: &[u64]| Health { max_lag: 5 }.judge(&view(voters, down)).0;
         assert_eq!([verdict(3, &[2, 3]), verdict(4, &[2, 3])], [Verdict::Unavailable; 2]);
         assert_eq!([verdict(3, &[2, 4]), verdict(5, &[2, 3])], [Verdict::Degraded; 2]);
+    }
+
+    #[test]
+    fn a_follower_alone_shows_that_its_leader_has_no_majority() {
+        let verdict = |down: &[u64]| {
+            let mut cluster = view(3, down);
+            let mut facts = HealthFacts::default();
+            (facts.node_id, facts.leader_id) = (2, 1);
+            facts.members.clone_from(&report(&mut cluster, 1).status.members);
+            facts.members[1].answers = Some(false);
+            report(&mut cluster, 2).health_facts = vec![facts];
+            cluster.asked.retain(|(_, answer)| answer.as_ref().is_ok_and(|report| report.status.node_id == 2));
+            Health { max_lag: 5 }.judge(&cluster).0
+        };
+        assert_eq!([verdict(&[]), verdict(&[3])], [Verdict::Degraded, Verdict::Unavailable]);
     }
 
     #[test]

@@ -188,8 +188,11 @@ impl<'a> Members<'a> {
         let contact = &self.replica.inner.shared.contact;
         let Some(node_id) = voters.iter().find(|id| contact.has_lost_entries(**id)) else { return Ok(()) };
         let silent = contact.silent_members();
-        let failed = voters.iter().filter(|id| contact.has_lost_entries(**id) || silent.contains(id)).count();
-        if 2 * failed < voters.len() { Ok(()) } else { Err(refused(*node_id, format!("it {LOST_ENTRIES} first"))) }
+        let working = voters.iter().filter(|id| !contact.has_lost_entries(**id) && !silent.contains(id)).count();
+        if millstream_health::spare(working, voters.len()) < 0 {
+            return Err(refused(*node_id, format!("it {LOST_ENTRIES} first")));
+        }
+        Ok(())
     }
 
     /// Hands leadership to a voter, waits until it leads, and returns its term. Leader only.
