@@ -60,7 +60,7 @@ table! {
     InstallNotDurable: IndexesInOrder, ["snapshot_install_interrupted_at_each_step"];
     GateStaysShut: WorkGoesOn, ["backpressure_ends_after_each_checkpoint"];
     DeletionsWaitForCheckpoint: ServiceReturns, ["checkpoint_larger_than_the_free_space"];
-    UnwrittenRowsLost: ReplicasAreTheSame, ["checkpoint_larger_than_the_free_space"];
+    UnwrittenRowsLost: NodesKeepRunning, ["checkpoint_larger_than_the_free_space"];
     SweepDeletesLiveRows: NodesKeepRunning, [];
 
     // Deterministic application of commands.
