@@ -184,7 +184,7 @@ lose_disk() {
 join_with_new_id() {
   local address=stream-$1.example.net:7421
   ids[$1]=$((++last_id))
-  on "$1" sed -i -E '/^(node-id|initial-members|join|peer-advertise) /d' "$config"
+  on "$1" sed -i -E '/^(node-id|join|peer-advertise) /d' "$config"
   printf 'node-id = %s\njoin = true\npeer-advertise = "%s"\n' "$last_id" "$address" | on "$1" tee -a "$config" >/dev/null
   on "$1" systemctl start millstream-node
   wait_for millstream cluster add "$last_id" "$address"

@@ -27,10 +27,18 @@ impl Arguments {
     }
 
     /// Fails with a message for the operator if flags contradict each other or a secret cannot be read.
-    pub(crate) fn config(self) -> Result<Config, String> {
-        // clap would count MILLSTREAM_JOIN=false as a conflict.
-        if self.join && !self.initial_members.is_empty() {
-            return Err("join and initial-members exclude each other".to_owned());
+    pub(crate) fn config(mut self) -> Result<Config, String> {
+        if self.join {
+            // A new node may keep the list of a copied configuration. With it, a forgotten `join` is refused. Without it, the node
+            // would form a second cluster.
+            let may_be_listed = |(id, _): &(u64, String)| self.node_id == 0 || *id == self.node_id;
+            if self.initial_members.iter().any(may_be_listed) {
+                return Err(
+                    "join and initial-members exclude each other, unless node-id is a number that is not in that list"
+                        .to_owned(),
+                );
+            }
+            self.initial_members.clear();
         }
         if self.rejoin && self.node_id != 0 {
             return Err("rejoin needs node-id auto, because ids are never reused".to_owned());

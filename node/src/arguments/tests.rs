@@ -46,6 +46,8 @@ fn flags_take_precedence_over_the_configuration_file() {
         assert_eq!(read(&format!("console-host = {hosts}"), &[]).unwrap().console.hosts, ["a.example", "b.example"]);
     }
     assert!(read("join = true\nnode-id = 4", &[]).unwrap().initial_members.is_empty());
+    assert!(read(FILE, &["--join", "--node-id", "4"]).unwrap().initial_members.is_empty());
+    assert!(read(FILE, &["--join", "--node-id", "auto"]).unwrap_err().contains("exclude each other"));
 }
 
 #[test]

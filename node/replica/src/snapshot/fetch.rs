@@ -42,7 +42,10 @@ pub(crate) async fn fetch(
     let is_other = |(id, address): &(&NodeId, &String)| **id != config.node_id && **address != config.peer_advertise;
     let others: Vec<_> = config.initial_members.iter().filter(is_other).collect();
     if others.is_empty() {
-        return Err("no other member is known: name them in --initial-members, with their peer addresses".into());
+        return Err(
+            "no other member is known: name them in --initial-members, without --join, with their peer addresses"
+                .into(),
+        );
     }
     let context = Arc::new(Stateless { node_id: config.node_id, identity: data_dir.identity() });
     let peers = Peers::new(world.clone(), context.clone(), NetworkOptions::default());
