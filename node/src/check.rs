@@ -1,10 +1,12 @@
-//! `millstream-node config check`.
+//! `millstream-node config check`, and the checks that a start shares with it.
 
 use std::net::UdpSocket;
 use std::path::Path;
 
 use clap::CommandFactory;
+use millstream_node::config::{Config, forms_own_cluster, unreachable_peer_port};
 use millstream_node::server::Server;
+use millstream_node::storage::DataDir;
 use millstream_node::world::World;
 use millstream_streams::limits::VALUE_MEMORY_BYTES_DEFAULT;
 
@@ -31,6 +33,7 @@ fn check(file: &Path) -> Result<(), String> {
         UdpSocket::bind(format!("{host}:0"))
             .map_err(|error| in_file(format!("{flag}: this machine cannot listen at {address}: {error}")))?;
     }
+    checked.warnings.extend(member_warnings(&World::real(), &config));
     checked.warnings.extend(peer_tls::missing_host(&config));
     let service = Service::find();
     checked
@@ -42,4 +45,15 @@ fn check(file: &Path) -> Result<(), String> {
     checked.notes.iter().for_each(|note| println!("{note}"));
     println!("{} is valid", file.display());
     Ok(())
+}
+
+/// The reasons why the node may not become a working member of the intended cluster.
+pub(crate) fn member_warnings(world: &World, config: &Config) -> Vec<String> {
+    let own_cluster = forms_own_cluster(config).filter(|_| has_no_cluster(world, config));
+    own_cluster.into_iter().chain(unreachable_peer_port(config)).collect()
+}
+
+/// Whether the data directory is absent, or has never belonged to a cluster.
+pub(crate) fn has_no_cluster(world: &World, config: &Config) -> bool {
+    DataDir::owner(world, &config.data_dir).is_ok_and(|owner| owner.is_none_or(|it| it.cluster_id.is_none()))
 }

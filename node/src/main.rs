@@ -19,7 +19,6 @@ use clap::CommandFactory;
 use millstream_node::config::Config;
 use millstream_node::offline::{self, Tool};
 use millstream_node::server::Server;
-use millstream_node::storage::DataDir;
 use millstream_node::world::World;
 use millstream_streams::limits::VALUE_MEMORY_BYTES_DEFAULT;
 use tokio::runtime::{Builder, Runtime};
@@ -133,18 +132,19 @@ async fn watch_memory(server: &Server) -> Infallible {
 fn waits_for_others(world: &World, config: &Config) -> bool {
     config.archive.restore.is_some()
         && config.other_initial_members().next().is_some()
-        && DataDir::owner(world, &config.data_dir).is_ok_and(|owner| owner.is_none_or(|it| it.cluster_id.is_none()))
+        && check::has_no_cluster(world, config)
 }
 
-/// A node whose first start lacked `--initial-members` stays a healthy cluster of one, without a copy of its data. Never returns.
+/// A node whose first start lacked `--initial-members` or `--join` stays a healthy cluster of one, without a copy of its data.
+/// Never returns.
 async fn warn_if_alone(server: &Server) {
     // Raft must first read the membership.
     tokio::time::sleep(Duration::from_secs(3)).await;
     let status = server.replica().status();
-    if status.members.len() == 1 && status.hold.is_none() {
+    if status.members.iter().map(|member| member.node_id).eq([status.node_id]) && status.hold.is_none() {
         tracing::warn!(
-            "this node is the only member of its cluster, because --initial-members counts only at the first start; \
-             add the other nodes with `millstream cluster add`"
+            "this node is the only member of its cluster, because --initial-members and --join count only at the first start; \
+             add the other nodes with `millstream cluster add`, or see docs/operations/membership.md if they have their own cluster"
         );
     }
     std::future::pending().await
@@ -167,13 +167,17 @@ async fn run(world: World, arguments: Arguments) -> Result<(), String> {
     let (listen, peer_listen) = (config.listen.clone(), config.peer_listen.clone());
     let resp_listen = config.resp.listen.clone().unwrap_or_else(|| "none".into());
     let engine = config.engine.name();
-    let expects_others = 1 < config.initial_members.len();
+    // With `--join`, there are no initial members.
+    let expects_others = config.initial_members.len() != 1;
     let mut terminate = signal(SignalKind::terminate()).map_err(|error| error.to_string())?;
     let mut interrupt = signal(SignalKind::interrupt()).map_err(|error| error.to_string())?;
 
     // A configuration that is refused creates no directory.
     Server::check(&world, &config).map_err(|error| error.to_string())?;
     let world = data_dir::pin_for_node(world, &config.data_dir)?;
+    for problem in check::member_warnings(&world, &config) {
+        tracing::warn!(problem, "this node may not become a member of your cluster");
+    }
     if waits_for_others(&world, &config) {
         // The operator may start the next machine only when this start has returned.
         systemd::ready("waiting for all initial members, and for the restore");

@@ -16,7 +16,7 @@ pub fn unprotected(config: &Config, must_authenticate: bool) -> Option<String> {
         problems.push(format!("clients at {ports}: {REMEDY}"));
     }
     if is_reachable(&peer_listen.as_str()) && peer_tls.is_none() && cluster_secret.is_none() {
-        problems.push(format!("other nodes at {peer_listen}: set --cluster-secret-file or --peer-tls-cert"));
+        problems.push(format!("other nodes at {peer_listen}: set --tls-cert with --tls-ca, or --cluster-secret-file"));
     }
     (!problems.is_empty()).then(|| problems.join("; "))
 }
@@ -46,7 +46,7 @@ fn reachable_client_ports(config: &Config) -> Option<String> {
 }
 
 /// Whether other machines may reach an address.
-fn is_reachable(address: &&str) -> bool {
+pub(crate) fn is_reachable(address: &&str) -> bool {
     let host = address.rsplit_once(':').map_or(*address, |(host, _)| host).trim_matches(['[', ']']);
     host != "localhost" && !host.parse::<IpAddr>().is_ok_and(|address| address.is_loopback())
 }

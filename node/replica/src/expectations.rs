@@ -122,7 +122,8 @@ impl Health<'_> {
             false => ("began", " in place of the present keys"),
         };
         Some(format!(
-            "this cluster {verb} empty, but {location} has the archive of {}; to get that data back{loss}, start all nodes with empty \
+            "this cluster {verb} empty, but {location} has the archive of {}; if that cluster still runs, leave its nodes as \
+             they are, and check whether this node lacks --join; otherwise, to get that data back{loss}, start all nodes with empty \
              data directories, --restore latest and --source-cluster ID, or run `millstream cluster accept empty-start` if the new \
              start is intended",
             names.join(" and ")

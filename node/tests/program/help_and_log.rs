@@ -107,6 +107,23 @@ fn a_configuration_file_can_be_checked() {
     };
     let (code, said) = check("node-id = 7\nlog-segment-bytes = \"16MiB\"\n");
     assert!(code == Some(0) && said.contains("is valid"), "{said}");
+    let member = |port: u16| format!("node-id = 2\ninitial-members = '1=n1:{port},2=n2:{port},3=n3:{port}'\n");
+    let open = "peer-listen = '0.0.0.0:7421'\ninsecure = true";
+    for (content, warning) in [
+        ("node-id = 4".to_owned(), "node 4 forms a new cluster by itself"),
+        (member(7421), "at n2:7421, but it listens for them only at 127.0.0.1:7421"),
+        (member(7420) + open, "at n2:7420, which has the port of --listen"),
+    ] {
+        let (code, said) = check(&content);
+        assert!(code == Some(0) && said.contains(warning), "{content}: {said}");
+    }
+    for content in ["node-id = 1", "node-id = 4\njoin = true", &(member(7421) + open), &(member(9000) + open)] {
+        let (code, said) = check(content);
+        assert!(
+            code == Some(0) && !said.contains("by itself") && !said.contains("other nodes call"),
+            "{content}: {said}"
+        );
+    }
     for content in ["node-id = \"x\"", "heartbeat-ms = 5000"] {
         let (code, said) = check(content);
         assert!(code == Some(1) && said.contains("node.toml: "), "{content}: {said}");
@@ -298,12 +315,12 @@ fn the_log_names_logins_changes_of_users_and_an_ignored_administrator() {
 }
 
 #[test]
-fn a_cluster_of_one_warns_of_initial_members_that_came_too_late() {
+fn a_cluster_of_one_warns_of_flags_that_came_too_late() {
     let directory = tempfile::tempdir().expect("a directory");
     let [listen, own, other] = [(); 3].map(|()| format!("127.0.0.1:{}", free_port()));
     let log = directory.path().join("log");
     let runs_until = |more: &[&str], is_done: &dyn Fn() -> bool| {
-        let mut command = node(&directory, &["--node-id", "1", "--listen", &listen, "--peer-listen", &own]);
+        let mut command = node(&directory, &["--node-id", "4", "--listen", &listen, "--peer-listen", &own]);
         let mut running =
             command.args(more).stderr(std::fs::File::create(&log).expect("created")).spawn().expect("it starts");
         let start = Instant::now();
@@ -322,7 +339,9 @@ fn a_cluster_of_one_warns_of_initial_members_that_came_too_late() {
             client.append(Append::to("s").field("n", "1")).await.is_ok()
         })
     });
-    runs_until(&["--initial-members", &format!("1={own},2={other}")], &|| {
-        std::fs::read_to_string(&log).expect("text").contains("the only member of its cluster")
-    });
+    let has_logged = |text| std::fs::read_to_string(&log).expect("text").contains(text);
+    assert!(has_logged("node 4 forms a new cluster by itself"));
+    for flags in [&["--initial-members", &format!("4={own},5={other}")][..], &["--join"]] {
+        runs_until(flags, &|| has_logged("the only member of its cluster"));
+    }
 }

@@ -108,7 +108,10 @@ impl<'a> Members<'a> {
         // A member with a wrong address could only be removed, which uses up its id.
         self.replica.inner.peers.check_address(node_id, peer_address).await.map_err(|error| match error {
             AddressError::Absent(problem) => not_ready(node_id, format!("start the node with --join first: {problem}")),
-            AddressError::Unwelcome(problem) | AddressError::WrongPort(problem) => refused(node_id, problem),
+            AddressError::Unwelcome(problem) => {
+                refused(node_id, format!("{problem}; a new node needs --join at its first start"))
+            }
+            AddressError::WrongPort(problem) => refused(node_id, problem),
         })?;
         let node = PeerNode { peer_address: peer_address.to_owned() };
         self.change(ChangeMembers::AddNodes([(node_id, node)].into()), true, node_id).await
