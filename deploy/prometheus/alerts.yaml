@@ -302,7 +302,7 @@ groups:
         for: 1m
         labels: { severity: warning }
         annotations:
-          summary: "A node of the standby is missing, or lacks memory"
+          summary: "A node of the standby is missing, or needs attention"
           description: "`millstream cluster health` at the standby names the node and the cause."
           runbook: "docs/operations/alerts.md#millstreamstandbynodemissing"
       # One node that reaches a majority can release the standby.

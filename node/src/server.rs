@@ -216,7 +216,9 @@ impl Server {
 
         let (stop, stopping) = watch::channel(false);
         for tls in all_tls.iter() {
-            tls.follow_files(metrics.clone(), stopping.clone());
+            let replica = replica.clone();
+            let report = move |port, reason| replica.health().set_ignored_certificate(port, reason);
+            tls.follow_files(metrics.clone(), report, stopping.clone());
         }
         let options = NetworkOptions::default();
         let service = Service::new(archiver.clone(), access).with_metrics(metrics).with_certificates(all_tls);

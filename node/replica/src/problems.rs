@@ -34,6 +34,16 @@ impl Health<'_> {
         std::iter::once(self.own_facts(status)).chain(others.into_values()).collect()
     }
 
+    /// Records why the node ignores the present files of a port's certificate; `None` if it uses them. The node works on with
+    /// the certificate in its memory, so without a report, the mistake would show only at its next start.
+    pub fn set_ignored_certificate(self, port: &'static str, reason: Option<String>) {
+        let mut ignored = self.replica.inner.shared.ignored_certificates.lock();
+        match reason {
+            Some(reason) => ignored.insert(port, reason),
+            None => ignored.remove(port),
+        };
+    }
+
     /// Repeats the last answer while a long command holds the state, because a waiting thread of the runtime sends no heartbeats.
     pub(super) fn answer_probe(self) -> Vec<HealthFacts> {
         let shared = &self.replica.inner.shared;
@@ -87,6 +97,9 @@ impl Health<'_> {
         facts.flags = self.replica.config().common_flags(self.replica.reads().users().anonymous(false).is_ok());
         let (value_bytes, keys) = self.replica.with_state(|state| (state.value_memory().0, state.request_key_memory()));
         facts.node_problems.extend(self.replica.config().memory_problem(value_bytes));
+        facts.node_problems.extend(shared.ignored_certificates.lock().iter().map(|(port, reason)| {
+            format!("it keeps its old certificate for {port}; correct the files before a restart: {reason}")
+        }));
         if status.leader_id == Some(status.node_id) {
             let reverted = ids().filter(|id| shared.contact.has_lost_entries(*id));
             facts.node_problems.extend(reverted.map(|id| format!("its follower {id} {LOST_ENTRIES}")));

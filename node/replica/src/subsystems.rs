@@ -4,11 +4,13 @@
 //! Each subsystem owns its state. The files of the subsystems do not import this one; tasks that need several of them
 //! do.
 
+use std::collections::BTreeMap;
 use std::ops::Deref;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
 use millstream_node_network::StateDigest;
+use parking_lot::Mutex;
 
 use super::archive::{ArchivedIndex, Observations};
 use super::checkpoint::write::Checkpoints;
@@ -42,6 +44,8 @@ pub(crate) struct Subsystems {
     pub(crate) digests: Arc<Digests>,
     pub(crate) scrub: Arc<Scrub>,
     pub(crate) archive: Observations,
+    /// By port, why the node does not use the present files of its certificate.
+    pub(crate) ignored_certificates: Mutex<BTreeMap<&'static str, String>>,
 }
 
 impl Subsystems {
@@ -66,6 +70,7 @@ impl Subsystems {
             digests: Arc::default(),
             scrub: Arc::default(),
             archive: Observations { index: archived, ..Observations::default() },
+            ignored_certificates: Mutex::default(),
         })
     }
 

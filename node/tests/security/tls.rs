@@ -172,9 +172,15 @@ async fn certificates_are_replaced_without_a_restart() {
     fs::write(&files.key, read(&next.key)).expect("written");
     reads.skip_to_next().await;
     append(&connect(late)).await.expect("new connections get the old certificate");
+    let is_reported = || {
+        let problems = node.server.replica().health().problems();
+        problems.iter().any(|problem| problem.text.starts_with("node 1: it keeps its old certificate for clients"))
+    };
+    assert!(is_reported(), "the node would not start with these files");
     fs::write(&files.certificate, read(&next.certificate)).expect("written");
     reads.skip_to_next().await;
     append(&of_new).await.expect("new connections get the new certificate");
+    assert!(!is_reported());
     append(&of_old).await.expect("open connections continue");
 }
 

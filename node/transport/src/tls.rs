@@ -204,8 +204,13 @@ impl Tls {
     }
 
     /// Reads the files again, and reports the expiry of the certificates in use, until `stop` is set. Files that are not valid
-    /// are reported once and ignored.
-    pub fn follow_files(self: &Arc<Self>, metrics: Option<Arc<Metrics>>, mut stop: watch::Receiver<bool>) {
+    /// are logged once and ignored. After each read, `report` gets the name of the port, and the reason if the files were ignored.
+    pub fn follow_files(
+        self: &Arc<Self>,
+        metrics: Option<Arc<Metrics>>,
+        report: impl Fn(&'static str, Option<String>) + Send + 'static,
+        mut stop: watch::Receiver<bool>,
+    ) {
         let tls = self.clone();
         let port = if self.role.is_peers() { "peers" } else { "clients" };
         spawn(async move {
@@ -228,7 +233,9 @@ impl Tls {
                     return;
                 }
                 // Some small files.
-                match tls.reload() {
+                let reloaded = tls.reload();
+                report(port, reloaded.as_ref().err().map(TlsError::to_string));
+                match reloaded {
                     Ok(false) => last_problem.clear(),
                     Ok(true) => {
                         last_problem.clear();

@@ -48,9 +48,13 @@ pub(crate) struct Certs {
 
 impl Certs {
     pub(crate) fn run(self, out: &mut Output) -> Result<(), CliError> {
-        let Created { files, expires } = self.create(SystemTime::now())?;
+        let Created { files, expires, has_new_ca } = self.create(SystemTime::now())?;
+        let ca = match has_new_ca {
+            true => "The CA is new. For an existing cluster, use the directory with its CA instead.\n",
+            false => "",
+        };
         let text = format!(
-            "created {}; valid until {expires}\nThe same directory has the CA in ca.pem, and the private key of each \
+            "created {}; valid until {expires}\n{ca}The same directory has the CA in ca.pem, and the private key of each \
              NAME.pem in NAME-key.pem. Do not copy ca-key.pem to a node.",
             files.join(", ")
         );
@@ -86,6 +90,7 @@ impl Certs {
             wanted.push((own, params));
         }
         fs::create_dir_all(&directory)?;
+        let has_new_ca = !directory.join("ca.pem").exists();
         let issuer = authority(&directory)?;
         let mut files = Vec::new();
         for ([path, key_path], params) in wanted {
@@ -95,7 +100,7 @@ impl Certs {
             write(&path, &certificate.pem(), 0o644)?;
             files.push(path.display().to_string());
         }
-        Ok(Created { files, expires })
+        Ok(Created { files, expires, has_new_ca })
     }
 }
 
@@ -104,6 +109,8 @@ struct Created {
     files: Vec<String>,
     /// The end of their validity, as in RFC 3339.
     expires: String,
+    /// The directory had no CA before.
+    has_new_ca: bool,
 }
 
 /// The kind of owner of a certificate.
@@ -240,6 +247,14 @@ mod tests {
             certificate.windows(19).any(|window| window == b"streams.example.net")
         };
         assert_eq!(created.files.iter().map(has_shared_name).collect::<Vec<_>>(), [true, true, false]);
+    }
+
+    #[test]
+    fn only_the_first_run_in_a_directory_reports_a_new_ca() {
+        let folder = tempfile::tempdir().unwrap();
+        let create =
+            |host| Certs { clients: Vec::new(), ..certs(folder.path(), &[host], &[]) }.create(SystemTime::now());
+        assert_eq!(["n1", "n2"].map(|host| create(host).unwrap().has_new_ca), [true, false]);
     }
 
     #[test]
