@@ -66,7 +66,9 @@ async fn round(ownership: &Ownership<'_>) -> Result<Round, ArchiveError> {
     let began_ms =
         bases.complete.first().map_or(0, |base| unix_ms.saturating_sub(now_ms.saturating_sub(base.id.clock_ms)));
     let other = other_writer(archiver, archive, began_ms.max(unix_ms.saturating_sub(RUNNING_MS))).await?;
-    let problem = other.map(|id| format!("the cluster {id} also writes to the archive at {}", archive.location()));
+    let problem = other.map(|id| {
+        format!("the cluster {id} also writes to the archive at {}, or did so within the last hour", archive.location())
+    });
     archiver.progress.report(Subject::OtherCluster, problem);
     deleted.map(|()| Round::Idle)
 }

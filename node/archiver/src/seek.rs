@@ -1,6 +1,7 @@
 //! Chooses the base from which a replay reaches a point.
 
 use millstream_node_archive::{ArchiveError, Until};
+use millstream_text::time::{self, Zone};
 
 use super::crossing::Crossing;
 use super::replay::{Replay, Replayer, no_base};
@@ -41,7 +42,14 @@ impl Replayer {
                 ArchiveError::Damaged(format!("{problem}; no point up to the requested one can be restored"))
             }
             (None, Some(base)) => {
-                ArchiveError::Invalid(format!("the earliest point that can be restored is {}", base.id.point))
+                let earliest = format!("the earliest point that can be restored is {}", base.id.point);
+                ArchiveError::Invalid(match until {
+                    // A time without a date can mean yesterday, and the user may have another time zone in mind.
+                    Until::BeforeTime(unix_ms) => {
+                        format!("{} is too early: {earliest}", time::format(unix_ms, Zone::Utc))
+                    }
+                    Until::End | Until::Index(_) | Until::BeforeIndex(_) => earliest,
+                })
             }
             (None, None) => no_base(),
         })

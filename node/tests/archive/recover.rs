@@ -241,7 +241,6 @@ fn the_history_joins_routine_trims_and_shows_the_others() {
     );
     let expired = Before::BeforeUnixMs(events[4].at.expect("a time").unix_ms);
     assert_eq!(recover(&cluster, "s", "s", expired).expect("recovered").length, 5);
-    assert!(
-        recover(&cluster, "s", "t", Before::BeforeUnixMs(1)).expect_err("too early").contains("the earliest point")
-    );
+    let refusal = recover(&cluster, "s", "t", Before::BeforeUnixMs(1)).expect_err("too early");
+    assert!(refusal.contains("1970-01-01") && refusal.contains("is too early: the earliest point"), "{refusal}");
 }
