@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use millstream_streams::*;
 
 use crate::arguments::check;
+use crate::capacity::UsedStream;
 use crate::outcome::{Step, Stop, invalid, is_same_refusal};
 use crate::state::{Model, Stream};
 
@@ -48,7 +49,8 @@ impl Model {
             is_watching &= !matches!(operation, Command::SetCapacity(_));
             for key in operation.keys().into_iter().filter(|_| is_watching && !matches!(operation, Command::Query(_))) {
                 let stream = self.streams.get(key).filter(|stream| stream.capacity != Capacity::default());
-                used.entry(key.clone()).or_insert_with(|| stream.cloned().unwrap_or_default());
+                let first_use = || UsedStream { before: stream.cloned().unwrap_or_default(), pending: Vec::new() };
+                used.entry(key.clone()).or_insert_with(first_use).pending.extend(stream.map(Stream::pending_count));
             }
             if observed_of(at).is_none() && trims_approximately(operation) {
                 unsure_after.get_or_insert(at);

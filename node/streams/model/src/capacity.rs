@@ -14,7 +14,20 @@ pub(crate) fn fits(capacity: Capacity, retention: Retention) -> bool {
     pairs.into_iter().flatten().all(|(max, kept)| kept < max)
 }
 
+/// A stream that a transaction uses.
+pub(crate) struct UsedStream {
+    /// As the transaction first found it.
+    pub(crate) before: Stream,
+    /// The number of its pending entries before each operation on it.
+    pub(crate) pending: Vec<usize>,
+}
+
 impl Stream {
+    /// The pending entries of all groups.
+    pub(crate) fn pending_count(&self) -> usize {
+        self.groups.values().map(|group| group.pending.len()).sum()
+    }
+
     /// The refusal of an append, if the stream is full.
     pub(crate) fn refusal(&self, name: &StreamName) -> Option<Refusal> {
         let unfinished = |group: &Group| {
@@ -53,17 +66,18 @@ impl Model {
         Ok(CapacitySet {})
     }
 
-    /// The refusal of a transaction that has added to a stream without making room. `before` has each stream as it first found it.
-    pub(crate) fn refusal_of_transaction(&self, before: &BTreeMap<StreamName, Stream>) -> Option<Refusal> {
-        let pending = |stream: &Stream| stream.groups.values().map(|group| group.pending.len()).sum::<usize>();
-        before.iter().find_map(|(name, before)| {
+    /// The refusal of a transaction that has added to a stream without making room.
+    pub(crate) fn refusal_of_transaction(&self, used: &BTreeMap<StreamName, UsedStream>) -> Option<Refusal> {
+        used.iter().find_map(|(name, UsedStream { before, pending })| {
             let after = before.refusal(name).and(self.streams.get(name))?;
             let refusal = after.refusal(name)?;
             let has_removed = before.entries_added.saturating_sub(before.length())
                 < after.entries_added.saturating_sub(after.length())
                 && !matches!(refusal, Refusal::StreamFull { limit: CapacityLimit::Unfinished, .. });
             let has_added = before.entries_added + before.tickets < after.entries_added + after.tickets;
-            (has_added && !has_removed && pending(before) <= pending(after)).then_some(refusal)
+            // An acknowledgement counts even if the transaction also reads new entries.
+            let has_acknowledged = !pending.iter().copied().chain([after.pending_count()]).is_sorted();
+            (has_added && !has_removed && !has_acknowledged).then_some(refusal)
         })
     }
 }
