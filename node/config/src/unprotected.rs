@@ -5,6 +5,8 @@ use std::net::IpAddr;
 use super::{ClientCertificates, Config, Security};
 
 const REMEDY: &str = "set --admin-file or --require-auth, or --tls-cert with --tls-client-auth required";
+/// Each certificate of that CA is accepted as a node's, so a company's CA would not protect the port.
+const PEER_REMEDY: &str = "set --tls-cert with the --tls-ca of a CA only for this cluster, or --cluster-secret-file";
 
 /// Names the flags that would protect the unauthenticated ports that other machines can reach; `None` if there are none.
 /// `must_authenticate`: whether clients can do nothing without a user.
@@ -16,7 +18,7 @@ pub fn unprotected(config: &Config, must_authenticate: bool) -> Option<String> {
         problems.push(format!("clients at {ports}: {REMEDY}"));
     }
     if is_reachable(&peer_listen.as_str()) && peer_tls.is_none() && cluster_secret.is_none() {
-        problems.push(format!("other nodes at {peer_listen}: set --tls-cert with --tls-ca, or --cluster-secret-file"));
+        problems.push(format!("other nodes at {peer_listen}: {PEER_REMEDY}"));
     }
     (!problems.is_empty()).then(|| problems.join("; "))
 }
