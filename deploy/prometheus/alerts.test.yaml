@@ -226,6 +226,21 @@ tests:
           - { labels: '{alertname="MillstreamStandbyNodeMissing", namespace="alone"}', value: 1 }
           - { labels: '{alertname="MillstreamStandbyWithoutMajority", namespace="alone"}', value: 1 }
           - { labels: '{alertname="MillstreamStandbyNodeMissing", namespace="two"}', value: 1 }
+  # A lasting problem of a member fires. A short one does not, and a standby has another alert.
+  - interval: 1m
+    input_series:
+      - { series: 'millstream_problems{namespace="lasting", instance="a", kind="member"}', values: "1x35" }
+      - { series: 'millstream_problems{namespace="lasting", instance="b", kind="member"}', values: "0x35" }
+      - { series: 'millstream_problems{namespace="short", instance="c", kind="member"}', values: "1x20 0x15" }
+      - { series: 'millstream_standby_source_stale{namespace="standby", instance="d"}', values: "0x35" }
+      - { series: 'millstream_problems{namespace="standby", instance="d", kind="member"}', values: "1x35" }
+    promql_expr_test:
+      - expr: 'count by (namespace) (ALERTS{alertname="MillstreamMemberDegraded", alertstate="firing"})'
+        eval_time: 20m
+        exp_samples: []
+      - expr: 'count by (namespace) (ALERTS{alertname="MillstreamMemberDegraded", alertstate="firing"})'
+        eval_time: 31m
+        exp_samples: [{ labels: '{namespace="lasting"}', value: 1 }]
   # Refused connections fire at once, and the alert ends five minutes after the last one.
   - interval: 1m
     input_series:

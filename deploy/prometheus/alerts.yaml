@@ -58,6 +58,18 @@ groups:
           summary: "The members differ in a flag that must agree"
           description: "`millstream cluster health` names the flag and its values. Restart the nodes that have the wrong one."
           runbook: "docs/operations/alerts.md#millstreamflagsdiffer"
+      # For the problems that have no alert of their own, such as ignored certificate files. A standby has MillstreamStandbyNodeMissing.
+      - alert: MillstreamMemberDegraded
+        expr: |
+          max by (job, namespace, app_kubernetes_io_instance) (
+            millstream_problems{kind="member"} unless ignoring (kind) millstream_standby_source_stale
+          ) > 0
+        for: 30m
+        labels: { severity: warning }
+        annotations:
+          summary: "A member needs attention"
+          description: "`millstream cluster health` names the node and the cause."
+          runbook: "docs/operations/alerts.md#millstreammemberdegraded"
       - alert: MillstreamNoLeader
         expr: |
           max by (job, namespace, app_kubernetes_io_instance) (millstream_has_leader) == 0
