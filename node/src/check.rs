@@ -1,5 +1,6 @@
 //! `millstream-node config check`, and the checks that a start shares with it.
 
+use std::io::Write;
 use std::net::UdpSocket;
 use std::path::Path;
 
@@ -12,7 +13,7 @@ use millstream_streams::limits::VALUE_MEMORY_BYTES_DEFAULT;
 
 use crate::arguments::Arguments;
 use crate::service_access::Service;
-use crate::{cgroup, config_file, peer_tls};
+use crate::{cgroup, config_file};
 
 /// Checks a configuration file, and prints the result. Fails with what a start would refuse.
 pub(crate) fn run(file: &Path) -> Result<(), String> {
@@ -34,16 +35,20 @@ fn check(file: &Path) -> Result<(), String> {
             .map_err(|error| in_file(format!("{flag}: this machine cannot listen at {address}: {error}")))?;
     }
     checked.warnings.extend(member_warnings(&World::real(), &config));
-    checked.warnings.extend(peer_tls::missing_host(&config));
     let service = Service::find();
     checked
         .warnings
         .extend(config_file::paths(&Arguments::command(), file)?.iter().filter_map(|it| service.warning(it)));
     let memory = config.memory_warning(VALUE_MEMORY_BYTES_DEFAULT);
     checked.warnings.extend(memory.map(|warning| format!("if the cluster has the default maxmemory, {warning}")));
-    checked.warnings.iter().for_each(|warning| eprintln!("warning: {warning}"));
-    checked.notes.iter().for_each(|note| println!("{note}"));
-    println!("{} is valid", file.display());
+    // The reader may have closed the pipe.
+    for warning in &checked.warnings {
+        let _ = writeln!(std::io::stderr(), "warning: {warning}");
+    }
+    for note in &checked.notes {
+        let _ = writeln!(std::io::stdout(), "{note}");
+    }
+    let _ = writeln!(std::io::stdout(), "{} is valid", file.display());
     Ok(())
 }
 

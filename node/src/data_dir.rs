@@ -3,6 +3,7 @@
 //! A disk may be mounted there later. The process must not write among the files on that disk, and must not go on acknowledging writes
 //! that its next start would not find.
 
+use std::io::Write;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -34,7 +35,7 @@ pub(crate) fn pin_for_node(world: World, path: &Path) -> Result<World, String> {
             std::thread::sleep(CHECK_INTERVAL);
         }
         tracing::error!(reason = problem, "fatal error: the node stops");
-        eprintln!("millstream-node: {problem}");
+        let _ = writeln!(std::io::stderr(), "millstream-node: {problem}");
         systemd::failed(&problem);
         // An orderly stop would serve and upload for some more seconds.
         std::process::exit(1);

@@ -6,11 +6,11 @@ mod config_file;
 mod data_dir;
 mod health_check;
 mod logging;
-mod peer_tls;
 mod service_access;
 mod systemd;
 
 use std::convert::Infallible;
+use std::io::Write;
 use std::os::unix::process::CommandExt;
 use std::process::{Command, ExitCode};
 use std::time::Duration;
@@ -74,7 +74,7 @@ fn main() -> ExitCode {
 }
 
 fn fail(problem: &str) -> ExitCode {
-    eprintln!("millstream-node: {problem}");
+    let _ = writeln!(std::io::stderr(), "millstream-node: {problem}");
     ExitCode::FAILURE
 }
 
@@ -160,9 +160,6 @@ async fn run(world: World, arguments: Arguments) -> Result<(), String> {
         let with_default_maxmemory = config.memory_warning(VALUE_MEMORY_BYTES_DEFAULT);
         let limit = millstream_text::size::format(bytes);
         tracing::info!(limit, with_default_maxmemory, "the system limits the memory of this node");
-    }
-    if let Some(problem) = peer_tls::missing_host(&config) {
-        tracing::warn!(port = "peers", problem, "a certificate needs attention");
     }
     let (listen, peer_listen) = (config.listen.clone(), config.peer_listen.clone());
     let resp_listen = config.resp.listen.clone().unwrap_or_else(|| "none".into());

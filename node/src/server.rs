@@ -103,6 +103,7 @@ impl Server {
             lines.dedup();
         }
         checked.warnings.extend(config::only_encrypted(config));
+        checked.warnings.extend(config::partly_protected(config, config.security.must_authenticate()));
         // A start decides this for a node with data, which may know users.
         let unprotected = config::unprotected(config, config.security.must_authenticate());
         checked.warnings.extend(unprotected.filter(|_| !config.security.insecure).map(|problem| {
@@ -129,6 +130,12 @@ impl Server {
 
     async fn start_node(world: World, config: Config, probe: Option<Arc<dyn StateProbe>>) -> Result<Self, StartError> {
         let ports = prepare(&world, &config)?;
+        // A restore waits for the other nodes, long before the certificates are followed.
+        if let Some(tls) = ports.peer_tls.as_ref().filter(|_| config.archive.restore.is_some()) {
+            for problem in tls.warnings() {
+                tracing::warn!(port = "peers", problem, "a certificate needs attention");
+            }
+        }
         let all_tls: Arc<[_]> = ports.all_tls().cloned().collect();
         let client_tls = ports.client_tls.clone();
         let peer_net = ports.net(&world, Port::Peers, None);
@@ -207,6 +214,9 @@ impl Server {
         let certificates = config.security.client_certificates;
         if !is_closed && client_tls.is_some() && certificates != ClientCertificates::Required {
             tracing::warn!("connections of clients are encrypted, but no client needs a password");
+        }
+        if let Some(problem) = config::partly_protected(&config, is_closed) {
+            tracing::warn!(problem, "only some ports are protected");
         }
         if let Err(problem) = check_protection(&config, is_closed, refuses_unprotected) {
             let _ = archiver.shutdown().await;
@@ -341,7 +351,7 @@ fn until_removed(replica: &Replica, mut stopping: watch::Receiver<bool>) -> watc
 /// Makes all checks that are possible before anything is created, and reads the certificates. `config check` shares this with
 /// the start, so new checks of the configuration belong here.
 fn prepare(world: &World, config: &Config) -> Result<Ports, StartError> {
-    let ports = Ports::load(world, &config.security)?;
+    let ports = Ports::load(world, config)?;
     // A node that is alone connects to no other one, and only gets a warning.
     if let Some(tls) = ports.peer_tls.as_ref().filter(|_| config.initial_members.len() != 1) {
         tls.check_client_auth()?;
@@ -372,9 +382,19 @@ struct Ports {
 }
 
 impl Ports {
-    fn load(world: &World, security: &Security) -> Result<Self, TlsError> {
-        let Security { client_tls, client_certificates, peer_tls, cluster_secret, .. } = security;
-        let load = |files: &Option<_>, role| files.as_ref().map(|files| Tls::load(world, files, role)).transpose();
+    fn load(world: &World, config: &Config) -> Result<Self, TlsError> {
+        let Security { client_tls, client_certificates, peer_tls, cluster_secret, .. } = &config.security;
+        // A single initial member may have got others later, for example after a restore.
+        let is_local = config.peer_advertise.starts_with("localhost:")
+            || config.peer_advertise.parse::<std::net::SocketAddr>().is_ok_and(|it| it.ip().is_loopback());
+        let has_peers = config.initial_members.len() != 1 || !is_local;
+        let peer_address = |files: &config::TlsFiles| {
+            let is_for_peers = peer_tls.as_ref().is_some_and(|peers| peers.certificate == files.certificate);
+            (has_peers && is_for_peers).then_some(config.peer_advertise.as_str())
+        };
+        let load = |files: &Option<_>, role| {
+            files.as_ref().map(|files| Tls::load(world, files, role, peer_address(files))).transpose()
+        };
         let client_tls = load(client_tls, Role::Clients(*client_certificates))?;
         let peer_tls = load(peer_tls, Role::Peers { has_secret: cluster_secret.is_some() })?;
         Ok(Self { client_tls, peer_tls, cluster_secret: cluster_secret.clone().map(Arc::new) })

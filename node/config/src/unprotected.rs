@@ -23,6 +23,13 @@ pub fn unprotected(config: &Config, must_authenticate: bool) -> Option<String> {
     (!problems.is_empty()).then(|| problems.join("; "))
 }
 
+/// A warning if `--insecure` leaves ports open on a node that protects its clients, and so looks secure.
+pub fn partly_protected(config: &Config, must_authenticate: bool) -> Option<String> {
+    let looks_secure = must_authenticate || config.security.client_tls.is_some();
+    let problem = unprotected(config, must_authenticate).filter(|_| looks_secure && config.security.insecure)?;
+    Some(format!("--insecure lets anybody read and change all data through the port for {problem}"))
+}
+
 /// Returns true if the console is one of the ports that [`unprotected`] names.
 pub fn is_console_unprotected(config: &Config, must_authenticate: bool) -> bool {
     let is_open = !must_authenticate && config.security.client_tls.is_none();

@@ -159,11 +159,11 @@ fn backup(world: &World, data_dir: &Path, arguments: &BackupArguments) -> u8 {
 fn restore(world: &World, data_dir: &Path, store: &StoreArguments, arguments: RestoreArguments) -> u8 {
     match with_progress(|on_progress| run_restore(world, data_dir, arguments, store, on_progress)) {
         Ok(message) => {
-            println!("{message}");
+            let _ = writeln!(std::io::stdout(), "{message}");
             EXIT_OK
         }
         Err(message) => {
-            eprintln!("millstream-node: {message}");
+            let _ = writeln!(std::io::stderr(), "millstream-node: {message}");
             EXIT_FAILED
         }
     }
@@ -177,7 +177,7 @@ fn archive(world: &World, store: &StoreArguments, tool: ArchiveTool) -> u8 {
             if is_fine { EXIT_OK } else { EXIT_DAMAGED }
         }
         Err(error) => {
-            eprintln!("millstream-node: {error}");
+            let _ = writeln!(std::io::stderr(), "millstream-node: {error}");
             if let ArchiveError::Damaged(_) = error { EXIT_DAMAGED } else { EXIT_FAILED }
         }
     }
@@ -200,7 +200,7 @@ fn block_on<T>(work: impl Future<Output = T>) -> std::io::Result<T> {
 }
 
 fn failed(error: &ToolError) -> u8 {
-    eprintln!("millstream-node: {error}");
+    let _ = writeln!(std::io::stderr(), "millstream-node: {error}");
     match error {
         ToolError::Damaged(_) => EXIT_DAMAGED,
         _ => EXIT_FAILED,
@@ -275,16 +275,16 @@ impl Progress {
         }
         self.last = Some(Instant::now());
         if self.on_terminal {
-            eprint!("\r{text}\x1b[K");
+            let _ = write!(std::io::stderr(), "\r{text}\x1b[K");
             self.shown = true;
         } else {
-            eprintln!("{text}");
+            let _ = writeln!(std::io::stderr(), "{text}");
         }
     }
 
     fn end(&mut self) {
         if self.shown {
-            eprint!("\r\x1b[K");
+            let _ = write!(std::io::stderr(), "\r\x1b[K");
         }
     }
 }

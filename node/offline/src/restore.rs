@@ -1,5 +1,6 @@
 //! `millstream-node restore`: creates the first node of a new cluster from a backup or an archive.
 
+use std::io::Write;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
@@ -64,7 +65,8 @@ pub async fn restore(
     let until = before.map(Until::BeforeTime).or(index.map(Until::Index)).or(before_index.map(Until::BeforeIndex));
     // At once, because a restore can take hours.
     if let Some(unix_ms) = before.filter(|unix_ms| world.clock.wall_ms() < *unix_ms) {
-        eprintln!(
+        let _ = writeln!(
+            std::io::stderr(),
             "millstream-node: warning: {} is in the future, so the restore includes any mistake up to now; check the date and the \
              time zone",
             time::format(unix_ms, Zone::Utc)

@@ -96,6 +96,19 @@ fn the_help_says_how_to_log() {
 }
 
 #[test]
+fn a_closed_pipe_does_not_change_the_exit_code() {
+    let directory = tempfile::tempdir().expect("a directory");
+    let file = directory.path().join("node.toml");
+    for (content, code) in [("node-id = 4", 0), ("node-id = 'x'", 1)] {
+        std::fs::write(&file, content).expect("written");
+        let closed = || std::io::pipe().expect("a pipe").1;
+        let mut command = Command::new(env!("CARGO_BIN_EXE_millstream-node"));
+        let status = command.args(["config", "check"]).arg(&file).stdout(closed()).stderr(closed()).status();
+        assert_eq!(status.expect("it ends").code(), Some(code), "{content}");
+    }
+}
+
+#[test]
 fn a_configuration_file_can_be_checked() {
     let directory = tempfile::tempdir().expect("a directory");
     let file = directory.path().join("node.toml");
@@ -113,6 +126,8 @@ fn a_configuration_file_can_be_checked() {
         ("node-id = 4".to_owned(), "node 4 forms a new cluster by itself"),
         (member(7421), "at n2:7421, but it listens for them only at 127.0.0.1:7421"),
         (member(7420) + open, "at n2:7420, which has the port of --listen"),
+        (member(7421) + open + "\nrequire-auth = true", "through the port for other nodes at 0.0.0.0:7421"),
+        (member(7421) + open + "\nrequire-auth = true", "of a CA only for this cluster"),
     ] {
         let (code, said) = check(&content);
         assert!(code == Some(0) && said.contains(warning), "{content}: {said}");
@@ -120,7 +135,10 @@ fn a_configuration_file_can_be_checked() {
     for content in ["node-id = 1", "node-id = 4\njoin = true", &(member(7421) + open), &(member(9000) + open)] {
         let (code, said) = check(content);
         assert!(
-            code == Some(0) && !said.contains("by itself") && !said.contains("other nodes call"),
+            code == Some(0)
+                && !said.contains("by itself")
+                && !said.contains("other nodes call")
+                && !said.contains("anybody"),
             "{content}: {said}"
         );
     }

@@ -10,7 +10,7 @@ use millstream_node_metrics::Metrics;
 use millstream_node_world::{BoxedIo, Clock, Fs, World, spawn};
 use parking_lot::{Mutex, RwLock};
 use rustls::client::danger::HandshakeSignatureValid;
-use rustls::client::verify_server_cert_signed_by_trust_anchor;
+use rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_name};
 use rustls::crypto::CryptoProvider;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
@@ -79,6 +79,8 @@ pub struct Tls {
     clock: Arc<dyn Clock>,
     files: TlsFiles,
     role: Role,
+    /// The host for which other nodes expect this certificate.
+    host: Option<ServerName<'static>>,
     /// The content of the files, to notice changes.
     content: Mutex<Content>,
     current: RwLock<Arc<Configs>>,
@@ -91,6 +93,8 @@ struct Configs {
     resp: Arc<ServerConfig>,
     /// Only between nodes.
     client: Option<Arc<ClientConfig>>,
+    /// The node's certificate, and then the intermediate ones.
+    chain: Vec<CertificateDer<'static>>,
     /// Of the node's certificate and the intermediate ones together.
     validity: Validity,
     /// `None` without a file of CAs.
@@ -150,18 +154,24 @@ impl Configs {
 }
 
 impl Tls {
-    /// Reads the files. Blocks.
+    /// Reads the files. Blocks. `peer_address` is the `host:port` at which other nodes get this certificate, if they do.
     ///
     /// # Errors
     ///
     /// If a file cannot be read or parsed, the key does not fit, or the certificate or its CA has expired.
-    pub fn load(world: &World, files: &TlsFiles, role: Role) -> Result<Arc<Self>, TlsError> {
+    pub fn load(
+        world: &World,
+        files: &TlsFiles,
+        role: Role,
+        peer_address: Option<&str>,
+    ) -> Result<Arc<Self>, TlsError> {
         let (fs, clock) = (world.fs.clone(), world.clock.clone());
         let (content, now) = (read(&*fs, files)?, clock.wall_ms() / 1_000);
         let configs = configs(files, role, &content, now)?;
         configs.check_expiries(files, now)?;
         let (content, current) = (Mutex::new(content), RwLock::new(Arc::new(configs)));
-        Ok(Arc::new(Self { fs, clock, files: files.clone(), role, content, current }))
+        let host = peer_address.and_then(|address| server_name(address).ok());
+        Ok(Arc::new(Self { fs, clock, files: files.clone(), role, host, content, current }))
     }
 
     /// For a node that must connect to others.
@@ -200,7 +210,22 @@ impl Tls {
         let refusal = current.refusal().filter(|_| self.role.is_peers());
         let refused = current.too_early(now).into_iter().chain(refusal);
         let certificate = self.files.certificate.display();
-        expiring.chain(refused.map(|why| format!("the certificate {certificate} may be refused: {why}"))).collect()
+        let refused = refused.map(|why| format!("the certificate {certificate} may be refused: {why}"));
+        let wrong_host = self.wrong_host(&current).filter(|_| self.role.is_peers());
+        expiring.chain(refused).chain(wrong_host.map(|why| format!("the certificate {certificate} is {why}"))).collect()
+    }
+
+    /// Why other nodes would refuse the certificate of `configs` at this node's address.
+    fn wrong_host(&self, configs: &Configs) -> Option<String> {
+        let host = self.host.as_ref()?;
+        let certificate = ParsedCertificate::try_from(configs.chain.first()?).ok()?;
+        verify_server_name(&certificate, host).is_err().then(|| {
+            format!(
+                "not for {}, so other nodes cannot connect to this node's peer address: give each node its own \
+                 certificate and node id",
+                host.to_str()
+            )
+        })
     }
 
     /// Reads the files again, and reports the expiry of the certificates in use, until `stop` is set. Files that are not valid
@@ -270,7 +295,9 @@ impl Tls {
         configs.check_expiries(&self.files, now)?;
         // If the CAs did not sign the certificate in use either, they are there for the certificates of others.
         let refusal = configs.refusal().filter(|_| self.current().refusal().is_none());
-        if let Some(error) = configs.too_early(now).or(refusal) {
+        // The open connections would hide this mistake until the next election.
+        let wrong_host = self.wrong_host(&configs).filter(|_| self.wrong_host(&self.current()).is_none());
+        if let Some(error) = configs.too_early(now).or(refusal).or(wrong_host.map(|why| format!("it is {why}"))) {
             return Err(TlsError::Certificate { path: self.files.certificate.clone(), error });
         }
         *self.current.write() = Arc::new(configs);
@@ -302,11 +329,16 @@ impl Tls {
         let invalid = |problem: String| io::Error::new(io::ErrorKind::InvalidInput, problem);
         let config =
             self.current().client.clone().ok_or_else(|| invalid("this port accepts connections only".to_owned()))?;
-        let host = address.rsplit_once(':').map_or(address, |(host, _)| host).trim_matches(['[', ']']);
-        let name = ServerName::try_from(host.to_owned()).map_err(|error| invalid(format!("{host:?}: {error}")))?;
+        let name = server_name(address).map_err(invalid)?;
         let stream = TlsConnector::from(config).connect(name, io).await.map_err(explained)?;
         Ok(BoxedIo::new(CloseNotify(stream)))
     }
+}
+
+/// The host of `host:port`.
+fn server_name(address: &str) -> Result<ServerName<'static>, String> {
+    let host = address.rsplit_once(':').map_or(address, |(host, _)| host).trim_matches(['[', ']']);
+    ServerName::try_from(host.to_owned()).map_err(|error| format!("{host:?}: {error}"))
 }
 
 /// Says in words what the most frequent failures mean.
@@ -431,7 +463,10 @@ fn configs(files: &TlsFiles, role: Role, content: &Content, now: u64) -> Result<
         Some(verifier) => builder.with_client_cert_verifier(verifier),
         None => builder.with_no_client_auth(),
     };
-    let mut server = builder.with_single_cert(chain.clone(), key.clone_key()).map_err(|error| unusable(&error))?;
+    let mut server = builder.with_single_cert(chain.clone(), key.clone_key()).map_err(|error| match error {
+        rustls::Error::InconsistentKeys(_) => unusable(&format!("it does not match the key {}", files.key.display())),
+        error => unusable(&error),
+    })?;
     let resp = Arc::new(server.clone());
     server.alpn_protocols = vec![PROTOCOL.to_vec()];
 
@@ -441,14 +476,14 @@ fn configs(files: &TlsFiles, role: Role, content: &Content, now: u64) -> Result<
             let builder = builder.with_safe_default_protocol_versions().map_err(|error| unusable(&error))?;
             let mut client = builder
                 .with_root_certificates(roots)
-                .with_client_auth_cert(chain, key)
+                .with_client_auth_cert(chain.clone(), key)
                 .map_err(|error| unusable(&error))?;
             client.alpn_protocols = vec![PROTOCOL.to_vec()];
             Some(Arc::new(client))
         }
         _ => None,
     };
-    Ok(Configs { grpc: Arc::new(server), resp, client, validity, ca })
+    Ok(Configs { grpc: Arc::new(server), resp, client, chain, validity, ca })
 }
 
 /// What checks the certificates of those who connect. `None`: they need none.
@@ -532,188 +567,4 @@ impl ClientCertVerifier for PeerVerifier {
 
 #[cfg(test)]
 #[allow(clippy::unwrap_used, reason = "in a test a panic is a failure")]
-mod tests {
-    use std::fs;
-    use std::sync::atomic::{AtomicU64, Ordering};
-    use std::time::SystemTime;
-
-    use rcgen::ExtendedKeyUsagePurpose::{ClientAuth, ServerAuth};
-    use rcgen::{BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair};
-    use rustls::{AlertDescription, CertificateError, Error, InvalidMessage};
-
-    use super::*;
-
-    const NODE: &[ExtendedKeyUsagePurpose] = &[ClientAuth, ServerAuth];
-    const PEERS: Role = Role::Peers { has_secret: false };
-
-    /// Seconds since the Unix epoch, some days after 2030-01-01.
-    fn day(days: u64) -> u64 {
-        1_893_456_000 + days * 86_400
-    }
-
-    struct Calendar(AtomicU64);
-
-    impl Clock for Calendar {
-        fn wall(&self) -> Duration {
-            Duration::from_secs(day(self.0.load(Ordering::SeqCst)))
-        }
-        fn monotonic(&self) -> Duration {
-            Duration::ZERO
-        }
-    }
-
-    fn params(name: &str, days: [u64; 2]) -> CertificateParams {
-        let mut params = CertificateParams::new([name.to_owned()]).unwrap();
-        params.distinguished_name.push(DnType::CommonName, name);
-        [params.not_before, params.not_after] =
-            days.map(|days| (SystemTime::UNIX_EPOCH + Duration::from_secs(day(days))).into());
-        params
-    }
-
-    struct Ca {
-        pem: String,
-        issuer: Issuer<'static, KeyPair>,
-    }
-
-    fn ca(name: &str, last_day: u64) -> Ca {
-        let (mut params, key) = (params(name, [0, last_day]), KeyPair::generate().unwrap());
-        params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-        Ca { pem: params.self_signed(&key).unwrap().pem(), issuer: Issuer::new(params, key) }
-    }
-
-    /// The files of a node, on day 10.
-    struct Node {
-        _folder: tempfile::TempDir,
-        files: TlsFiles,
-        today: Arc<Calendar>,
-    }
-
-    impl Node {
-        fn new(trusted: &[&Ca]) -> Self {
-            let folder = tempfile::tempdir().unwrap();
-            let [certificate, key, ca] = ["n1.pem", "key.pem", "ca.pem"].map(|name| folder.path().join(name));
-            let (files, today) = (TlsFiles { certificate, key, ca: Some(ca) }, Arc::new(Calendar(10.into())));
-            let node = Self { _folder: folder, files, today };
-            node.trust(trusted);
-            node
-        }
-
-        fn trust(&self, cas: &[&Ca]) {
-            fs::write(self.files.ca.as_ref().unwrap(), cas.iter().map(|ca| &*ca.pem).collect::<String>()).unwrap();
-        }
-
-        fn install(&self, ca: &Ca, days: [u64; 2], purposes: &[ExtendedKeyUsagePurpose]) {
-            let (mut params, key) = (params("n1", days), KeyPair::generate().unwrap());
-            params.extended_key_usages = purposes.to_vec();
-            fs::write(&self.files.certificate, params.signed_by(&key, &ca.issuer).unwrap().pem()).unwrap();
-            // As some editors save it.
-            fs::write(&self.files.key, format!("\u{feff}{}", key.serialize_pem())).unwrap();
-        }
-
-        fn load(&self, role: Role) -> Result<Arc<Tls>, TlsError> {
-            Tls::load(&World { clock: self.today.clone(), ..World::real() }, &self.files, role)
-        }
-    }
-
-    #[test]
-    fn a_working_certificate_is_replaced_only_by_one_that_works() {
-        let (ours, theirs, expired) = (ca("ours", 900), ca("theirs", 900), ca("expired", 9));
-        for role in [Role::Clients(ClientCertificates::None), PEERS] {
-            let node = Node::new(&[&expired, &ours]);
-            node.install(&ours, [0, 100], NODE);
-            let tls = node.load(role).unwrap();
-            let is_refused = |expected: &str| {
-                let problem = tls.reload().unwrap_err().to_string();
-                assert!(problem.contains(expected), "{problem}");
-                assert_eq!(tls.current().validity.not_after, day(100));
-            };
-            for (ca, days, purposes, expected) in [
-                (&ours, [0, 9], NODE, "n1.pem cannot be used: it expired at 2030-01-10T00:00:00Z"),
-                (&ours, [11, 200], NODE, "it is not valid before 2030-01-12T00:00:00Z"),
-                (&expired, [0, 200], NODE, "ca.pem cannot be used: it expired at 2030-01-10T00:00:00Z"),
-                (&ours, [0, 200], &[ClientAuth], "has signed it for a node"),
-                (&theirs, [0, 200], NODE, "has signed it for a node"),
-            ] {
-                node.install(ca, days, purposes);
-                is_refused(expected);
-            }
-            node.trust(&[&ours, &theirs]);
-            assert!(tls.reload().unwrap(), "the rotation of the CA");
-            assert_eq!(tls.current().validity.not_after, day(200));
-            node.trust(&[&ours]);
-            assert!(tls.reload().is_err(), "the CA of the certificate was removed");
-            node.install(&ours, [0, 300], &[ServerAuth]);
-            assert_eq!(tls.reload().is_ok(), role != PEERS, "a node also connects to others");
-        }
-    }
-
-    #[test]
-    fn a_certificate_only_for_servers_needs_the_secret() {
-        let ours = ca("ours", 900);
-        let node = Node::new(&[&ours]);
-        node.install(&ours, [0, 100], &[ServerAuth]);
-        let with_secret = node.load(Role::Peers { has_secret: true }).unwrap();
-        assert!(with_secret.check_client_auth().is_ok() && with_secret.warnings().is_empty());
-        let without = node.load(PEERS).unwrap();
-        assert!(
-            without.check_client_auth().unwrap_err().to_string().contains("lacks the extended key usage clientAuth")
-        );
-        assert!(without.warnings().concat().contains("lacks the extended key usage clientAuth"));
-        node.install(&ours, [0, 100], &[ClientAuth]);
-        assert!(with_secret.reload().is_err(), "the certificate of a client is still not enough");
-    }
-
-    #[test]
-    fn the_cas_may_sign_only_the_certificates_of_others() {
-        let (company, public) = (ca("company", 900), ca("public", 900));
-        let node = Node::new(&[&company]);
-        node.install(&public, [0, 100], NODE);
-        let tls = node.load(Role::Clients(ClientCertificates::Required)).unwrap();
-        assert_eq!(tls.warnings(), [""; 0]);
-        node.install(&public, [0, 200], NODE);
-        assert!(tls.reload().unwrap());
-        let warnings = node.load(PEERS).unwrap().warnings();
-        assert!(matches!(&warnings[..], [only] if only.contains("has signed it for a node")), "{warnings:?}");
-    }
-
-    #[test]
-    fn warnings_begin_30_days_before_an_expiry() {
-        let ours = ca("ours", 120);
-        let node = Node::new(&[&ours, &ca("next", 900)]);
-        node.install(&ours, [0, 100], NODE);
-        let tls = node.load(PEERS).unwrap();
-        let on_day = |today: u64| {
-            node.today.0.store(today, Ordering::SeqCst);
-            tls.warnings().iter().map(|warning| warning.rsplit('/').next().unwrap().to_owned()).collect::<Vec<_>>()
-        };
-        assert_eq!(on_day(70), [""; 0]);
-        assert_eq!(on_day(71), ["n1.pem expires within 30 days, at 2030-04-11T00:00:00Z: replace it"]);
-        assert_eq!(
-            on_day(101),
-            [
-                "n1.pem has expired, at 2030-04-11T00:00:00Z: replace it",
-                "ca.pem expires within 30 days, at 2030-05-01T00:00:00Z: replace it"
-            ]
-        );
-        assert!(node.load(PEERS).is_err(), "a node does not start with it");
-    }
-
-    #[test]
-    fn failures_name_their_cause() {
-        let (time, not_after) =
-            (UnixTime::since_unix_epoch(Duration::from_secs(2)), UnixTime::since_unix_epoch(Duration::ZERO));
-        for (error, cause) in [
-            (Error::InvalidMessage(InvalidMessage::InvalidContentType), "does not use TLS"),
-            (Error::InvalidCertificate(CertificateError::UnknownIssuer), "not signed by the expected CA"),
-            (Error::AlertReceived(AlertDescription::UnknownCA), "not signed by the expected CA"),
-            (Error::InvalidCertificate(CertificateError::ExpiredContext { time, not_after }), "has expired"),
-            (Error::InvalidCertificate(CertificateError::Expired), "has expired"),
-            (Error::AlertReceived(AlertDescription::CertificateExpired), "has expired"),
-            (Error::NoCertificatesPresented, "has shown no certificate"),
-            (Error::DecryptError, "the TLS handshake failed"),
-        ] {
-            let explained = explained(io::Error::new(io::ErrorKind::InvalidData, error.clone())).to_string();
-            assert!(explained.contains(cause), "{error:?}: {explained}");
-        }
-    }
-}
+mod tests;
