@@ -46,8 +46,8 @@ def is_right(variant, seed):
 class Mistakes(Case):
     def test_each_mistake_is_found_and_the_correct_program_passes(self):
         runs = [(variant, seed) for seed in range(1, 31) for variant in [None, *FOUND_BY] if seed <= 10 or not variant]
-        # A run needs 0.4 cores.
-        with ThreadPoolExecutor(5 * os.cpu_count() // 2) as pool:
+        # On a full machine, the program mostly waits for a read when a fault begins, so no append loses its reply.
+        with ThreadPoolExecutor(os.cpu_count()) as pool:
             results = list(zip(runs, pool.map(lambda run: is_right(*run), runs), strict=True))
         for variant, least in ({None: 30} | dict.fromkeys(FOUND_BY, 9)).items():
             right = [result for (other, _), result in results if other == variant]
