@@ -27,6 +27,9 @@ const IN_FLIGHT: usize = 6;
 const FULL: u64 = 1_000_000;
 /// Bound of the peak during a restart, relative to the memory at rest.
 const RESTART_RATIO_MAX: f64 = 1.2;
+/// The same after a crash, as docs/performance.md states it. The replay restores the changes since the last checkpoint, so a crash just
+/// before a checkpoint repeats the peak of the filling.
+const REPLAY_RATIO_MAX: f64 = 1.35;
 /// Bytes that a restart may need in addition with fewer than [`FULL`] streams, where buffers of fixed size dominate.
 const RESTART_ALLOWANCE: f64 = (256 << 20) as f64;
 /// Time after the last checkpoint in which the allocator returns free memory to the system. It keeps it for at least 10 s.
@@ -80,7 +83,7 @@ impl Bench<'_> {
         self.table.add("clean stop", stopping.elapsed().as_secs_f64(), Unit::Seconds, Bound::None);
         let stopped = self.restart("a clean stop").await?;
 
-        self.memory(empty, stopped.now, [("a clean stop", stopped.peak), ("kill -9", killed.peak)]);
+        self.memory(empty, stopped.now, stopped.peak, killed.peak);
         for (name, folder) in [("disk of the log", "wal"), ("disk of the store", "state")] {
             self.table.add(name, bytes_on_disk(&spec.data_dir.join(folder))? as f64, Unit::Bytes, Bound::None);
         }
@@ -151,8 +154,8 @@ impl Bench<'_> {
         Ok(())
     }
 
-    /// All figures are resident bytes. `peaks` has the peak of each kind of restart.
-    fn memory(&mut self, empty: u64, at_rest: u64, peaks: [(&str, u64); 2]) {
+    /// All figures are resident bytes. `stopped` and `killed` are the peaks of the two restarts.
+    fn memory(&mut self, empty: u64, at_rest: u64, stopped: u64, killed: u64) {
         self.table.add("resident at rest", at_rest as f64, Unit::Bytes, memory::STREAMS.at(self.streams));
         let each = at_rest.saturating_sub(empty) as f64 / self.streams as f64;
         self.table.add("bytes of memory per stream, without the empty node", each, Unit::Count, Bound::None);
@@ -166,7 +169,8 @@ impl Bench<'_> {
             );
         }
         let bound = memory::STREAMS_RESTART.at(self.streams);
-        for (after, peak) in peaks {
+        let peaks = [("a clean stop", stopped, ratio_max), ("kill -9", killed, ratio_max.max(REPLAY_RATIO_MAX))];
+        for (after, peak, ratio_max) in peaks {
             self.table.add(&format!("resident in the restart after {after}, peak"), peak as f64, Unit::Bytes, bound);
             let name = format!("peak in the restart after {after} / resident at rest");
             self.table.add(&name, peak as f64 / at_rest as f64, Unit::Times, Bound::AtMost(ratio_max));
