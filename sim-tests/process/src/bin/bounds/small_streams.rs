@@ -27,8 +27,8 @@ const IN_FLIGHT: usize = 6;
 const FULL: u64 = 1_000_000;
 /// Bound of the peak during a restart, relative to the memory at rest.
 const RESTART_RATIO_MAX: f64 = 1.2;
-/// The same after a crash, as docs/performance.md states it. The replay restores the changes since the last checkpoint, so a crash just
-/// before a checkpoint repeats the peak of the filling.
+/// The same after a crash, as docs/performance.md states it. In a profile of the page faults, two thirds of the additional memory
+/// are the checkpoint of the replayed changes, and the rest is mostly buffers of the log. Neither grows with the number of streams.
 const REPLAY_RATIO_MAX: f64 = 1.35;
 /// Bytes that a restart may need in addition with fewer than [`FULL`] streams, where buffers of fixed size dominate.
 const RESTART_ALLOWANCE: f64 = (256 << 20) as f64;
