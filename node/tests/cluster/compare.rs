@@ -47,8 +47,18 @@ fn falsify_digest(cluster: &Cluster, node: u64, digest: u128) {
     });
 }
 
-#[test]
-fn a_replica_that_differs_from_the_majority_stops() {
+/// Returns why the node has failed. The program would now exit. Here the node remains, and if it leads, no further append succeeds.
+fn append_until_failed(cluster: &Cluster, node: u64) -> String {
+    let client = cluster.client(cluster.running());
+    run(async {
+        tokio::select! {
+            () = append(&client, "orders", 20 * 1_024) => panic!("it was not noticed"),
+            message = cluster.server(node).failed() => message,
+        }
+    })
+}
+
+fn a_replica_that_differs_from_the_majority_stops(leads: bool) {
     let mut cluster = Cluster::start(3, often);
     let leader = cluster.leader();
     let wrong = if leader == 3 { 2 } else { 3 };
@@ -59,14 +69,27 @@ fn a_replica_that_differs_from_the_majority_stops() {
     cluster.stop(wrong);
     falsify_digest(&cluster, wrong, digest);
     cluster.boot(wrong).expect("nothing tells it yet");
+    if leads {
+        let client = cluster.client(cluster.running());
+        cluster.eventually("its leadership", || run(client.transfer_leader(wrong)).ok());
+    }
 
-    run(append(&cluster.client([leader]), "orders", 1_100));
-    let message = run(cluster.server(wrong).failed());
+    let message = append_until_failed(&cluster, wrong);
     assert!(message.contains("differs from the state that a majority of the nodes has"), "{message}");
     cluster.eventually("end of its service", || (!cluster.server(wrong).replica().is_ready()).then_some(()));
     // The others continue.
     cluster.stop(wrong);
     run(append(&cluster.client(cluster.running()), "orders", 10));
+}
+
+#[test]
+fn a_follower_that_differs_from_the_majority_stops() {
+    a_replica_that_differs_from_the_majority_stops(false);
+}
+
+#[test]
+fn a_leader_that_differs_from_the_majority_stops() {
+    a_replica_that_differs_from_the_majority_stops(true);
 }
 
 /// The entries of a stopped node change behind its back: what it decided stays right, and what it would serve does not.
@@ -94,18 +117,8 @@ fn a_replica_whose_entries_have_changed_stops() {
     cluster.boot(wrong).expect("every checksum is right");
 
     // Until a sample has looked there.
-    let client = cluster.client([leader]);
-    run(async {
-        let appends = async {
-            for _ in 0..20 {
-                append(&client, "orders", 1_024).await;
-            }
-        };
-        tokio::select! {
-            () = appends => panic!("it was not noticed"),
-            message = cluster.server(wrong).failed() => assert!(message.contains("differs"), "{message}"),
-        }
-    });
+    let message = append_until_failed(&cluster, wrong);
+    assert!(message.contains("differs"), "{message}");
     assert_eq!(cluster.status(leader).comparison.disputed, None);
 }
 
