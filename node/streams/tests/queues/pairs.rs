@@ -44,6 +44,7 @@ const LOOKAHEAD: u64 = 4;
 const BACKLOG: u64 = 200;
 const WAIT_STEPS_MAX: u64 = 45;
 const CAPACITY: u64 = BACKLOG + 10;
+const FILLER_BYTES: usize = 1_000;
 
 #[derive(Clone, Copy)]
 struct Job {
@@ -81,7 +82,7 @@ impl Run {
     fn add(&mut self, tenant: u64) {
         let job @ Job { key, passes_filter, .. } =
             Job { tenant, key: self.random.below(KEYS), passes_filter: !self.random.once_in(8) };
-        let (id, filler) = (self.jobs.added + 1, "x".repeat(1_000));
+        let (id, filler) = (self.jobs.added + 1, "x".repeat(FILLER_BYTES));
         let request = format!(
             "XADD s {id} tenant {tenant} key {tenant}-{key} priority {} kind {passes_filter} filler {filler}",
             id % KEYS
@@ -135,7 +136,12 @@ impl Run {
     fn check(&mut self) {
         let (report, has_filter) = (self.jobs.report(), self.policy().filter.is_some());
         self.unfinished.retain(|id, job| job.passes_filter || !has_filter || report.position.ms < *id);
-        assert_eq!((report.lag + report.pending, report.trimmed_unread), (self.unfinished.len() as u64, self.lost));
+        // If XINFO GROUPS has no lag, the report may count all entries of the block with the position.
+        let is_estimate = self.jobs.lag().is_none() && report.position.ms < self.jobs.added;
+        let excess_max = if is_estimate { (BLOCK_BYTES / FILLER_BYTES) as u64 } else { 0 };
+        let (reported, expected) = (report.lag + report.pending, self.unfinished.len() as u64);
+        assert!((expected..=expected + excess_max).contains(&reported), "{reported} instead of {expected}");
+        assert_eq!(report.trimmed_unread, self.lost);
         assert!(self.policy().lookahead.is_none() || report.waiting <= 2 * TENANTS * KEYS * LOOKAHEAD);
     }
 
@@ -204,4 +210,9 @@ fn each_pair_of_options_works_as_in_the_model() {
 #[test]
 fn each_pair_of_options_works_with_offloading() {
     run_all(true);
+}
+
+#[test]
+fn the_lag_is_an_estimate_after_a_rewind_to_a_position_before_a_deleted_entry() {
+    run(["FAIRBY tenant TENANTINFLIGHT 1", "MAXDELIVERIES 1 DEADLETTER dead"], 263, false);
 }
