@@ -298,6 +298,11 @@ impl Server {
         self.archiver.replica()
     }
 
+    /// The node's access to the archive.
+    pub fn archiver(&self) -> &Archiver {
+        &self.archiver
+    }
+
     /// Resolves when the node must restart in a new role: a standby as a cluster, or a cluster as the standby of its successor.
     pub async fn promoted(&self) {
         self.archiver.promoted().await;

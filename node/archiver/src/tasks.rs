@@ -138,11 +138,13 @@ impl Archiver {
         let index = self.complete_index();
         self.progress.upload_now.notify_one();
         let flushed = async {
-            while self.progress.index() < index {
+            // A node that must stop uploads nothing, and waiting would delay the handover of its leadership.
+            while self.progress.index() < index && self.replica.is_ready() {
                 tokio::time::sleep(POLL).await;
             }
         };
-        tokio::time::timeout(timeout, flushed).await.ok().map(|()| index)
+        let _ = tokio::time::timeout(timeout, flushed).await;
+        (index <= self.progress.index()).then_some(index)
     }
 
     /// Prepares replays in the spool directory, which leave twice the reserve of the disk free.

@@ -413,6 +413,8 @@ fn the_scrub_repeats_and_finds_damage_in_a_log() {
     std::fs::write(&file, &bytes).expect("writes");
     let message = crate::support::run(cluster.server(1).failed());
     assert!(message.contains("is damaged at byte") && message.contains("rejoin under a new node id"), "{message}");
+    // Its shutdown does not wait for an upload that never comes.
+    assert_eq!(crate::support::run(cluster.server(1).archiver().flush_archive(std::time::Duration::MAX)), None);
 }
 
 #[test]
