@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use millstream_node::config::{Administrator, Config, RespMode, Secret};
 
-use super::support::{Redis, with_advertised_resp};
+use super::support::{Redis, with_advertised_resp, with_lasting_connections};
 use crate::support::{Cluster, client_address, run};
 
 const NO_LEADER: &str = "-CLUSTERDOWN this node reaches no leader; ask another node";
@@ -94,11 +94,6 @@ fn with_sentinel_port(config: &mut Config) {
 
 fn sentinel(cluster: &Cluster, id: u64) -> Redis {
     Redis::connect_to(cluster, &format!("n{id}:26379"))
-}
-
-/// A node without a leader keeps its connections until the test ends.
-fn with_lasting_connections(config: &mut Config) {
-    config.resp.wait = std::time::Duration::from_secs(3_600);
 }
 
 #[test]

@@ -21,6 +21,11 @@ pub(crate) fn with_advertised_resp(config: &mut Config) {
     config.resp.advertise = Some(format!("outside{}:1637{0}", config.node_id));
 }
 
+/// A node without a leader keeps its connections until the test ends.
+pub(crate) fn with_lasting_connections(config: &mut Config) {
+    config.resp.wait = std::time::Duration::from_secs(3_600);
+}
+
 fn resp_address(id: u64) -> String {
     format!("n{id}:6379")
 }

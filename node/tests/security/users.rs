@@ -5,7 +5,7 @@ use std::time::Duration;
 use millstream_client::{Append, Client, ErrorReason, Read, ReadGroup};
 use millstream_node::config::{Administrator, Secret};
 
-use crate::resp::support::{Redis, blocked, with_resp};
+use crate::resp::support::{Redis, blocked, with_lasting_connections, with_resp};
 use crate::support::{Cluster, client_address, run};
 
 const WRONG: &str = "-WRONGPASS invalid username-password pair or user is disabled.";
@@ -265,7 +265,10 @@ fn a_follower_knows_a_permission_that_was_just_added() {
 
 #[test]
 fn a_node_without_a_leader_decides_by_the_users_that_it_knows() {
-    let mut cluster = Cluster::start(3, with_resp);
+    let mut cluster = Cluster::start(3, |config| {
+        with_resp(config);
+        with_lasting_connections(config);
+    });
     let (leader, follower) = leader_and_follower(&cluster);
     run(async { assert_eq!(Redis::connect(&cluster, follower).ask("ACL SETUSER ada on >pw +ping").await, "OK") });
     cluster.kill(leader);
