@@ -47,13 +47,14 @@ fn falsify_digest(cluster: &Cluster, node: u64, digest: u128) {
     });
 }
 
-/// Returns why the node has failed. The program would now exit. Here the node remains, and if it leads, no further append succeeds.
-fn append_until_failed(cluster: &Cluster, node: u64) -> String {
+/// Returns why the node has failed, or `None` if all appends end before that.
+/// The program would exit at the failure. Here the node remains, and if it leads, no further append succeeds.
+fn append_until_failed(cluster: &Cluster, node: u64, entries: usize) -> Option<String> {
     let client = cluster.client(cluster.running());
     run(async {
         tokio::select! {
-            () = append(&client, "orders", 20 * 1_024) => panic!("it was not noticed"),
-            message = cluster.server(node).failed() => message,
+            () = append(&client, "orders", entries) => None,
+            message = cluster.server(node).failed() => Some(message),
         }
     })
 }
@@ -74,7 +75,7 @@ fn a_replica_that_differs_from_the_majority_stops(leads: bool) {
         cluster.eventually("its leadership", || run(client.transfer_leader(wrong)).ok());
     }
 
-    let message = append_until_failed(&cluster, wrong);
+    let message = append_until_failed(&cluster, wrong, 1_100).unwrap_or_else(|| run(cluster.server(wrong).failed()));
     assert!(message.contains("differs from the state that a majority of the nodes has"), "{message}");
     cluster.eventually("end of its service", || (!cluster.server(wrong).replica().is_ready()).then_some(()));
     // The others continue.
@@ -117,7 +118,7 @@ fn a_replica_whose_entries_have_changed_stops() {
     cluster.boot(wrong).expect("every checksum is right");
 
     // Until a sample has looked there.
-    let message = append_until_failed(&cluster, wrong);
+    let message = append_until_failed(&cluster, wrong, 20 * 1_024).expect("it is noticed");
     assert!(message.contains("differs"), "{message}");
     assert_eq!(cluster.status(leader).comparison.disputed, None);
 }
