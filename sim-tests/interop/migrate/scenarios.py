@@ -311,6 +311,22 @@ def copies_the_expiry_of_fields(servers: Servers) -> None:
     assert expiries(back, "large") == expiries(node, "large") == expiries(source, "large")
 
 
+def a_hash_whose_fields_have_expired_is_no_difference(servers: Servers) -> None:
+    redis, node = servers.redis("--enable-debug-command", "local"), servers.node()
+    client = redis.client()
+    # Redis then keeps the key, as it otherwise does until its next cycle of expiry.
+    client("DEBUG", "SET-ACTIVE-EXPIRE", 0)
+    client.pipeline([("SET", "permanent", 1), ("HSETEX", "expired", "PX", 100, "FIELDS", 1, "a", "v")])
+    wait_for("the field expires", lambda: client("HSCAN", "expired", 0) == [b"0", []])
+    Migration(servers, redis.url, node.url).end(0, "equal")
+    assert (client("EXISTS", "expired"), node.client()("EXISTS", "expired")) == (1, 0)
+
+    node.client()("HSET", "expired", "b", "v")
+    assert Migration(servers, redis.url, node.url, "--compare").end(1, "different").keys("different") == {"expired"}
+    Migration(servers, node.url, redis.url, "--key", "expired").end(0, "equal")
+    assert client("HGET", "expired", "b") == b"v"
+
+
 def reports_what_millstream_cannot_store(servers: Servers) -> None:
     source, node = servers.redis("--databases", 20), servers.node()
     client, long_name = source.client(), "n" * 1025
@@ -489,6 +505,7 @@ def tests() -> list[Test]:
         protects_writes_of_an_application_that_has_moved,
         the_comparison_finds_each_difference,
         copies_the_expiry_of_fields,
+        a_hash_whose_fields_have_expired_is_no_difference,
         reports_what_millstream_cannot_store,
         uses_tls_and_users,
         keeps_the_copies_when_the_source_restarts_empty,

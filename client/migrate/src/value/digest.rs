@@ -23,9 +23,10 @@ pub(crate) struct Summary {
 }
 
 impl Summary {
-    /// Returns true for a hash all of whose fields expire soon.
+    /// Returns true for a hash all of whose fields expire soon or have expired.
     pub(crate) fn expires_soon(&self) -> bool {
-        self.has_expiring_fields && self.settled_digest == Digest::new(self.kind, 0).finish().settled_digest
+        // After the last field has expired, Redis keeps the key until its next cycle of expiry. HSCAN then returns no fields.
+        self.kind == Kind::Hash && self.settled_digest == Digest::new(self.kind, 0).finish().settled_digest
     }
 
     /// The digest for a mark. `expiry_ms` is a Unix time.
@@ -150,6 +151,11 @@ mod tests {
         assert_eq!([soon, later].map(|it| it.settled_digest == gone.settled_digest), [true, false]);
         assert!(gone.digest != soon.digest && soon.digest != later.digest);
         assert_eq!([summary(&[Some(100)]), soon, gone].map(|it| it.expires_soon()), [true, false, false]);
+        // An empty string is a value, but an empty hash is none.
+        assert_eq!(
+            [Kind::Hash, Kind::String].map(|kind| Digest::new(kind, 100).finish().expires_soon()),
+            [true, false]
+        );
     }
 
     #[test]
