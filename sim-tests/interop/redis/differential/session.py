@@ -320,7 +320,7 @@ class Run:
         if expected.is_gone or got.is_gone:
             self.is_over = True
         self.remember(arguments, expected, connection)
-        self.past.note_done(arguments)
+        self.past.note_done(arguments, expected.raw)
         return found
 
     def learn(self, command: list[bytes], expected: Reply, got: Reply, connection: int) -> None:

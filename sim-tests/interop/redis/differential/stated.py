@@ -34,6 +34,8 @@ class Past:
     counted_anew: set[bytes] = field(default_factory=set)
     # Watched keys with the names of the commands that changed them since.
     watched: dict[bytes, set[bytes]] = field(default_factory=dict)
+    # For each watched key, the commands on it before MULTI: the reply of Redis for an EXISTS, and otherwise the name.
+    history: dict[bytes, list[bytes]] = field(default_factory=dict)
 
     def note(self, command: list[bytes]) -> None:
         name = command[0].upper() if command else b""
@@ -53,9 +55,13 @@ class Past:
             for key in command[1:]:
                 self.watched.setdefault(key, set())
 
-    def note_done(self, command: list[bytes]) -> None:
-        """Updates the state after the replies have been compared."""
+    def note_done(self, command: list[bytes], reply: bytes) -> None:
+        """Updates the state after the replies have been compared. `reply` is that of Redis."""
         words = [word.upper() for word in command]
+        if command and words[0] != b"WATCH" and reply != b"+QUEUED\r\n":
+            for key in self.watched:
+                if key in command or words[0] in (b"FLUSHALL", b"FLUSHDB"):
+                    self.history.setdefault(key, []).append(reply if command == [b"EXISTS", key] else words[0])
         if len(command) > 1 and (
             words[0] in (b"XDEL", b"XDELEX", b"XACKDEL", b"XTRIM", b"XSETID")
             or (words[0] == b"XADD" and (b"MAXLEN" in words or b"MINID" in words))
@@ -63,6 +69,16 @@ class Past:
             self.counted_anew.add(command[1])
         if command and command[0].upper() in (b"EXEC", b"DISCARD", b"UNWATCH", b"RESET"):
             self.watched.clear()
+            self.history.clear()
+
+    def may_be_missing_again(self, key: bytes) -> bool:
+        """Whether a watched key may have been created and deleted again, for example by ZADD and ZPOPMIN."""
+        history = self.history.get(key, [])
+        if len(history) < 2 or not (history[0].startswith(b":") and history[-1].startswith(b":")):
+            return bool(DELETIONS.intersection(history))
+        names = [name for name in history if not name.startswith(b":")]
+        has_two_steps = len(names) > 1 or b"EVAL" in names or b"EVALSHA" in names
+        return history[0] == history[-1] == b":0\r\n" and has_two_steps
 
 
 @dataclass
@@ -393,7 +409,8 @@ def watch(asked: Asked) -> str | None:
     happened = set().union(*asked.past.watched.values())
     if asked.difference.got in null and isinstance(asked.expected, Node) and happened & OF_SETTINGS:
         return APART
-    if asked.difference.expected in null and isinstance(asked.got, Node) and happened & DELETIONS:
+    was_deleted = any(map(asked.past.may_be_missing_again, asked.past.watched))
+    if asked.difference.expected in null and isinstance(asked.got, Node) and was_deleted:
         return APART
     return None
 

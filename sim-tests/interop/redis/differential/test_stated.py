@@ -59,9 +59,10 @@ class Stated(unittest.TestCase):
         """`apart`, `same`, or None for a difference that no rule explains."""
         past = Past()
         for line in before:
-            words = line.encode().split(b" ")
+            request, _, answer = line.encode().partition(b" -> ")
+            words = request.split(b" ")
             past.note(words)
-            past.note_done(words)
+            past.note_done(words, answer + b"\r\n")
         words = command.encode("latin1").split(b" ")
         past.note(words)
         asked = Asked(words, view(words, reply(expected)), view(words, reply(got)), Difference("", b"", b""), past)
@@ -187,6 +188,17 @@ class Stated(unittest.TestCase):
         self.assertIsNone(self.outcome("EXEC", array(1), b"*-1\r\n", "WATCH s", "XACK s g 1-0"))
         self.assertIsNone(self.outcome("EXEC", array(1), b"*-1\r\n", "WATCH s", "XLEN s"))
         self.assertIsNone(self.outcome("EXEC", b"*-1\r\n", array(1), "WATCH s", "XADD s 1-0 f v"))
+
+    def test_watch_of_a_key_that_is_created_and_emptied(self) -> None:
+        for before, after, outcome in ((0, 0, "apart"), (0, 1, None), (1, 0, None), (1, 1, None)):
+            past = "WATCH z", f"EXISTS z -> :{before}", "ZADD z 1 a", "ZPOPMIN z", f"EXISTS z -> :{after}"
+            self.assertEqual(self.outcome("EXEC", b"*-1\r\n", array(), *past), outcome)
+        for past in (
+            ("WATCH z k", "EXISTS z -> :0", "SET k 1", "GET z", "EXISTS z -> :0", "DEL z -> +QUEUED"),
+            ("WATCH k", "EXISTS k -> :1", "DEL k", "EXISTS k -> :0"),
+        ):
+            self.assertIsNone(self.outcome("EXEC", b"*-1\r\n", array(), *past))
+        self.assertEqual(self.outcome("EXEC", b"*-1\r\n", array(), "WATCH s", "XADD s 1-0 f v", "DEL s"), "apart")
 
     def test_blocks(self) -> None:
         self.assertEqual(self.outcome("XTRIM s MAXLEN ~ 5", b":0\r\n", b":1\r\n", "XDEL s 1-0"), "apart")

@@ -48,10 +48,13 @@ class ValueSequence:
         if roll < 0.06:
             return [self.pipeline([[b"MULTI"], *self.commands(0, 6), [b"EXEC"]])]
         if roll < 0.16:
+            watch = self.values.expand("WATCH <key>...")
+            # For the rule `watch` of stated.py: many commands can delete a key.
+            exists = [[b"EXISTS", key] for key in watch[1:]]
             return [
-                self.pipeline([self.values.expand("WATCH <key>...")]),
+                self.pipeline([watch, *exists]),
                 self.pipeline(self.commands(1, 2), self.chance.choice((0, 1))),
-                self.pipeline([[b"MULTI"], *self.commands(0, 2), [b"EXEC"]]),
+                self.pipeline([*exists, [b"MULTI"], *self.commands(0, 2), [b"EXEC"]]),
             ]
         if roll < 0.18:
             return [self.pipeline([[b"DEL", b"w"]]), self.overlap()]
