@@ -360,6 +360,14 @@ def bytes_in_errors(asked: Asked) -> str | None:
     return asked.settled() if expected.decode(errors="replace").encode() in texts else None
 
 
+def option_as_increment(asked: Asked) -> str | None:
+    """Redis parses ZINCRBY like ZADD, so it takes such an increment for an option, and then lacks an argument."""
+    options = (b"NX", b"XX", b"GT", b"LT", b"CH", b"INCR")
+    if not asked.is_named(b"ZINCRBY") or len(asked.command) != 4 or asked.command[2].upper() not in options:
+        return None
+    return asked.settled() if asked.said(b"-ERR syntax error\r\n", b"-ERR value is not a valid float\r\n") else None
+
+
 def missing_field_count(asked: Asked) -> str | None:
     """FIELDS is the last argument. Only Redis names the command in the error."""
     error = b"-ERR wrong number of arguments%s\r\n"
@@ -474,6 +482,7 @@ RULES = [
     Rule("sums with many digits", "INCRBYFLOAT, HINCRBYFLOAT", NEVER, exact_sums),
     Rule("FIELDS without a number", "HGETEX, HSETEX", NEVER, missing_field_count),
     Rule("the producer of a refused append", "XINFO STREAM", NEVER, refused_producer),
+    Rule("an option as the increment", "scores", NEVER, option_as_increment),
     Rule("the score -0", "scores", NEVER, negative_zero),
     Rule("what ~ removes after deletions", "XADD MAXLEN `~`", NEVER, blocks),
     Rule("CLAIM after a history id", "XREADGROUP CLAIM", NEVER, claim_after_history),

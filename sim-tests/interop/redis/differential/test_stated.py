@@ -98,6 +98,10 @@ class Stated(unittest.TestCase):
         named, plain = b"-ERR wrong number of arguments for 'hgetex' command\r\n", b"-ERR wrong number of arguments\r\n"
         self.assertEqual(self.outcome("HGETEX h EX 5 FIELDS", named, plain), "same")
         self.assertIsNone(self.outcome("HGETEX h", named, plain))
+        syntax, no_float = b"-ERR syntax error\r\n", b"-ERR value is not a valid float\r\n"
+        self.assertEqual(self.outcome("ZINCRBY z XX 1", syntax, no_float), "same")
+        self.assertIsNone(self.outcome("ZINCRBY z what 1", syntax, no_float))
+        self.assertIsNone(self.outcome("ZINCRBY z XX 1", syntax, bulk("1")))
         self.assertEqual(self.outcome("HGETEX h a\0b", b"-ERR unknown: a\r\n", b"-ERR unknown: a\0b\r\n"), "same")
         self.assertIsNone(self.outcome("HGETEX h ab", b"-ERR unknown: a\r\n", b"-ERR unknown: ab\r\n"))
 
