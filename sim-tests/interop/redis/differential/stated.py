@@ -36,6 +36,8 @@ class Past:
     watched: dict[bytes, set[bytes]] = field(default_factory=dict)
     # For each watched key, the commands on it before MULTI: the reply of Redis for an EXISTS, and otherwise the name.
     history: dict[bytes, list[bytes]] = field(default_factory=dict)
+    # A write of BITFIELD to a watched key has failed. It still creates or extends the string, but Redis tells no watcher.
+    has_overflowed: bool = False
 
     def note(self, command: list[bytes]) -> None:
         name = command[0].upper() if command else b""
@@ -58,6 +60,8 @@ class Past:
     def note_done(self, command: list[bytes], reply: bytes) -> None:
         """Updates the state after the replies have been compared. `reply` is that of Redis."""
         words = [word.upper() for word in command]
+        if len(command) > 1 and words[0] == b"BITFIELD" and command[1] in self.watched:
+            self.has_overflowed |= b"\n$-1\r\n" in reply or b"\n_\r\n" in reply
         if command and words[0] != b"WATCH" and reply != b"+QUEUED\r\n":
             for key in self.watched:
                 if key in command or words[0] in (b"FLUSHALL", b"FLUSHDB"):
@@ -70,6 +74,7 @@ class Past:
         if command and command[0].upper() in (b"EXEC", b"DISCARD", b"UNWATCH", b"RESET"):
             self.watched.clear()
             self.history.clear()
+            self.has_overflowed = False
 
     def may_be_missing_again(self, key: bytes) -> bool:
         """Whether a watched key may have been created and deleted again, for example by ZADD and ZPOPMIN."""
@@ -415,7 +420,8 @@ def watch(asked: Asked) -> str | None:
     if not asked.is_named(b"EXEC") or asked.difference.path:
         return None
     happened = set().union(*asked.past.watched.values())
-    if asked.difference.got in null and isinstance(asked.expected, Node) and happened & OF_SETTINGS:
+    is_change = happened & OF_SETTINGS or asked.past.has_overflowed
+    if asked.difference.got in null and isinstance(asked.expected, Node) and is_change:
         return APART
     was_deleted = any(map(asked.past.may_be_missing_again, asked.past.watched))
     if asked.difference.expected in null and isinstance(asked.got, Node) and was_deleted:

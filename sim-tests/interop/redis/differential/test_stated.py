@@ -204,6 +204,12 @@ class Stated(unittest.TestCase):
             self.assertIsNone(self.outcome("EXEC", b"*-1\r\n", array(), *past))
         self.assertEqual(self.outcome("EXEC", b"*-1\r\n", array(), "WATCH s", "XADD s 1-0 f v", "DEL s"), "apart")
 
+    def test_watch_of_a_string_that_a_failed_write_extends(self) -> None:
+        for result, outcome in (("$-1", "apart"), ("_", "apart"), (":0", None)):
+            past = "WATCH k", f"BITFIELD k OVERFLOW FAIL INCRBY u8 0 300 -> *1\r\n{result}"
+            self.assertEqual(self.outcome("EXEC", array(), b"*-1\r\n", *past), outcome)
+            self.assertIsNone(self.outcome("EXEC", b"*-1\r\n", array(), *past))
+
     def test_blocks(self) -> None:
         self.assertEqual(self.outcome("XTRIM s MAXLEN ~ 5", b":0\r\n", b":1\r\n", "XDEL s 1-0"), "apart")
         self.assertIsNone(self.outcome("XTRIM s MAXLEN ~ 5", b":0\r\n", b":1\r\n"))
