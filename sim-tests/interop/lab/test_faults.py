@@ -1,5 +1,6 @@
 """Each fault has the effect that docs/chaos.md states, and heals."""
 
+import errno
 import json
 import shutil
 import socket
@@ -9,6 +10,11 @@ import urllib.request
 from case import Case, await_writes, reply, state
 from launcher import HOST
 from support import wait_for
+
+
+def refuses(address):
+    with socket.socket() as connection:
+        return connection.connect_ex((HOST, int(address.split(":")[1]))) == errno.ECONNREFUSED
 
 
 class FaultCase(Case):
@@ -49,9 +55,9 @@ class Processes(FaultCase):
         node = self.cluster.nodes[self.leader]
         self.do("dev kill leader")
         self.assertIsNone(state(node["pid"]))
+        # The command cancels the tasks of the node's proxies, but does not wait until they have closed their ports.
         for port in ("grpc", "redis", "sentinel"):
-            with self.subTest(port), self.assertRaises(ConnectionRefusedError):
-                socket.create_connection((HOST, node[port].split(":")[1])).close()
+            wait_for(f"a refusal at the {port} port", lambda port=port: refuses(node[port]), seconds=5)
         await_writes(self.cluster, *self.followers)
 
     def test_restart(self):
