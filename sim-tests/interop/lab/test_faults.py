@@ -1,20 +1,21 @@
 """Each fault has the effect that docs/chaos.md states, and heals."""
 
-import errno
 import json
 import shutil
 import socket
 import time
 import urllib.request
+from pathlib import Path
 
 from case import Case, await_writes, reply, state
 from launcher import HOST
 from support import wait_for
 
 
-def refuses(address):
-    with socket.socket() as connection:
-        return connection.connect_ex((HOST, int(address.split(":")[1]))) == errno.ECONNREFUSED
+def listening_ports():
+    """Asks the kernel, because a connection would itself make the proxy of a dead node close its port."""
+    rows = (line.split() for line in Path("/proc/net/tcp").read_text().splitlines()[1:])
+    return {int(address.split(":")[1], 16) for _, address, _, tcp_state, *_ in rows if tcp_state == "0A"}  # LISTEN
 
 
 class FaultCase(Case):
@@ -53,11 +54,15 @@ class FaultCase(Case):
 class Processes(FaultCase):
     def test_kill(self):
         node = self.cluster.nodes[self.leader]
+        ports = {int(node[name].split(":")[1]) for name in ("grpc", "redis", "sentinel")}
+        wait_for("open ports", lambda: ports <= listening_ports())
         self.do("dev kill leader")
         self.assertIsNone(state(node["pid"]))
-        # The command cancels the tasks of the node's proxies, but does not wait until they have closed their ports.
-        for port in ("grpc", "redis", "sentinel"):
-            wait_for(f"a refusal at the {port} port", lambda port=port: refuses(node[port]), seconds=5)
+        # The command cancels the tasks of the node's proxies, but does not wait until they have ended.
+        wait_for("closed ports", lambda: ports.isdisjoint(listening_ports()), seconds=5)
+        for port in ports:
+            with self.subTest(port), self.assertRaises(ConnectionRefusedError):
+                socket.create_connection((HOST, port)).close()
         await_writes(self.cluster, *self.followers)
 
     def test_restart(self):
