@@ -116,10 +116,10 @@ suite catch-up full "${nodes[@]}" "$built/bounds" "${node[@]}" --catch-up --entr
 suite failover full "${nodes[@]}" sim-tests/interop/failover/run.sh --quick
 suite languages full "${nodes[@]}" sim-tests/interop/languages/run.sh
 suite systemd full "${nodes[@]}" deploy/tests/systemd.sh
-suite containers full "${nodes[@]}" deploy/tests/compose.sh
+suite containers full --needs=old-node "${nodes[@]}" deploy/tests/compose.sh
 suite dev-container full "${nodes[@]}" deploy/tests/dev.sh
 suite without-proc full --needs=programs .ci/platforms without-proc
-suite kubernetes full "${nodes[@]}" deploy/helm/test.sh
+suite kubernetes full --needs=old-node "${nodes[@]}" deploy/helm/test.sh
 # The other suites run nodes with the default number of threads, which is one on a machine with two cores.
 suite upgrade full --needs=old-node "${nodes[@]}" env MILLSTREAM_THREADS=3 .ci/hosts --upgrade --minutes 1 "${node[@]}"
 
@@ -133,7 +133,7 @@ suite full-determinism release "${simulation[@]}" check --seeds 1..10
 suite packaged-no-mutants release --needs=programs --needs=packaged .ci/no-mutants "$built/sim" packaged
 suite packages release "${packaged_nodes[@]}" deploy/package-test.sh
 suite arm64 release .ci/platforms arm64
-suite kubernetes-all release "${nodes[@]}" deploy/helm/test.sh --all
+suite kubernetes-all release --needs=old-node "${nodes[@]}" deploy/helm/test.sh --all
 suite hosts release "${nodes[@]}" .ci/hosts --minutes 5 "${node[@]}"
 suite hosts-threads release "${nodes[@]}" env MILLSTREAM_THREADS=3 .ci/hosts --minutes 5 "${node[@]}"
 suite hosts-assertions release --needs=programs env MILLSTREAM_THREADS=3 .ci/hosts --minutes 5
@@ -142,6 +142,7 @@ suite upgrade-from-0.1 release "${nodes[@]}" .ci/hosts --upgrade=49c8cc1 --minut
 suite upgrade-from-0.2 release "${nodes[@]}" .ci/hosts --upgrade=b2219df --minutes 2 "${node[@]}"
 suite upgrade-from-0.3 release "${nodes[@]}" .ci/hosts --upgrade=e84e9cd --minutes 2 "${node[@]}"
 suite upgrade-from-0.4 release "${nodes[@]}" .ci/hosts --upgrade=a1b26087 --minutes 2 "${node[@]}"
+suite upgrade-from-0.5 release "${nodes[@]}" .ci/hosts --upgrade=d0dfd138 --minutes 2 "${node[@]}"
 suite tests-threads release --needs=test-build env MILLSTREAM_THREADS=3 cargo test --workspace --test integration
 suite long-model release --needs=test-build env MILLSTREAM_MODEL_COMMANDS=5000000 cargo test --workspace --test integration model::
 suite long-queues release --needs=test-build env MILLSTREAM_BACKLOG=1000000 MILLSTREAM_PAIR_ROUNDS=5 \

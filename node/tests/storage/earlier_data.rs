@@ -36,6 +36,7 @@ const VERSION_0_2: Release = Release { commit: "b2219df", replies: 5, connect: l
 const VERSION_0_3: Release = Release { commit: "e84e9cd", replies: 30, connect: log_in, use_data: use_data_of_0_3 };
 const VERSION_0_4: Release = Release { commit: "a1b26087", replies: 39, connect: log_in, use_data: use_data_of_0_4 };
 const VERSION_0_5: Release = Release { commit: "d0dfd138", replies: 45, connect: log_in, use_data: use_data_of_0_5 };
+const VERSION_0_6: Release = Release { commit: "256ba467", replies: 50, connect: log_in, use_data: use_data_of_0_6 };
 
 impl Release {
     fn fixture(&self, name: &str) -> PathBuf {
@@ -78,12 +79,14 @@ impl Recorded {
     }
 
     fn compare(&self, client: &mut Redis) {
+        let has_passed_ids = self.replies.iter().any(|(_, reply)| reply.contains("last-passed-id"));
         for (query, expected) in &self.replies {
             let expected = expected.replace(RADIX_TREE_OF_0_1, RADIX_TREE);
             let comparable = |reply: &str| {
                 without_seen_times(&reply.replace(POLICY_FIELDS_OF_0_4, "").replace(POLICY_FIELDS_OF_0_5, ""))
             };
-            assert_eq!(comparable(&with_earlier_positions(client, query)), comparable(&expected), "{query}");
+            let reply = if has_passed_ids { run(client.ask(query)) } else { with_earlier_positions(client, query) };
+            assert_eq!(comparable(&reply), comparable(&expected), "{query}");
         }
     }
 }
@@ -312,6 +315,21 @@ fn use_data_of_0_5(cluster: &mut Cluster, recorded: &Recorded) {
         expect_replies(&mut client, &[("XREADGROUP GROUP g ada STREAMS merged >", entries)]);
     }
     use_data_of_0_4(cluster, recorded);
+}
+
+fn use_data_of_0_6(cluster: &mut Cluster, recorded: &Recorded) {
+    let mut client = log_in(cluster);
+    expect_replies(&mut client, &[("XREADGROUP GROUP g bob STREAMS leased:before leased:after > >", "nil")]);
+
+    // Two hours pass, which ends the shortened leases.
+    use_data_of_0_5(cluster, recorded);
+    let mut client = log_in(cluster);
+    for stream in ["leased:before", "leased:after", "lost:before", "lost:after"] {
+        let read = format!("XREADGROUP GROUP g bob STREAMS {stream} >");
+        cluster.eventually(&read, || run(client.ask(&read)).contains(r#"["1-0" ["a" "b"]]"#).then_some(()));
+    }
+    // The retention still waits for the next group.
+    expect_replies(&mut client, &[("XLEN tenants:before", ":1"), ("XLEN tenants:after", ":1")]);
 }
 
 fn check_directory(release: &Release, name: &str, engine: Engine) {
@@ -556,4 +574,34 @@ fn an_archive_of_0_5_with_segments_is_restored() {
 #[test]
 fn a_node_of_0_5_continues_its_archive() {
     check_continued_archive(&VERSION_0_5);
+}
+
+#[test]
+fn a_directory_of_0_6_with_redb_opens() {
+    check_directory(&VERSION_0_6, "redb", Engine::Redb);
+}
+
+#[test]
+fn a_directory_of_0_6_with_sled_opens() {
+    check_directory(&VERSION_0_6, "sled", Engine::Sled);
+}
+
+#[test]
+fn a_backup_of_0_6_is_restored() {
+    check_backup(&VERSION_0_6);
+}
+
+#[test]
+fn a_backup_of_0_6_with_segments_is_restored() {
+    check_backup_with_segments(&VERSION_0_6);
+}
+
+#[test]
+fn an_archive_of_0_6_with_segments_is_restored() {
+    check_archive(&VERSION_0_6);
+}
+
+#[test]
+fn a_node_of_0_6_continues_its_archive() {
+    check_continued_archive(&VERSION_0_6);
 }
