@@ -13,7 +13,7 @@ VARIABLE_LABELS = {"stream", "group", "member", "version"}
 # These metrics have samples only after an answer of another member or of the archive.
 LATE_ON_LEADER = {"member_lag_entries", "member_answers", "feature_level", "failures_tolerated", "archive_lag_seconds"}
 # These need a survey of all streams.
-LATE_ON_LEADER |= {"group_last_trimmed_unread_seconds", "stream_waiting_for_group_entries"}
+LATE_ON_LEADER |= {"group_last_trimmed_unread_seconds", "stream_waiting_for_group_entries", "group_last_dead_letter_seconds"}
 LATE_ON_STANDBY = {"standby_source_stale"}
 TYPE = re.compile(r"^# TYPE (\w+) (\w+)$", re.MULTILINE)
 SAMPLE = re.compile(r"^(\w+)(?:\{(.*)\})? ", re.MULTILINE)
@@ -58,6 +58,9 @@ def pages(build: Path) -> str:
         leader = programs.start("leader", f"{tls} --archive={archive}")
         learner = programs.start("learner", f"{tls} --archive={archive} --node-id=2 --join")
         programs.use(leader)
+        # Only the dead letters after a node's first survey count as new.
+        wait_until("a ready node", lambda: bool(leader.get("/readyz")))
+        scrape(leader, set())
         for line in [
             "append orders item=book",
             "range orders",
@@ -73,6 +76,10 @@ def pages(build: Path) -> str:
             "group create jobs workers 0",
             "configure jobs --maxlen=0 --references=acked",
             "group destroy jobs workers",
+            "append mails item=book --id=1-0",
+            "group create mails senders 0",
+            "policy set mails senders --lease=1s --max-deliveries=1 --dead-letter-stream=mails-dead",
+            "read-group senders ada mails=>",
             f"cluster add 2 {learner.peer}",
         ]:
             programs.run(f"millstream {line}")

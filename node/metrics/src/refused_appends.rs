@@ -9,7 +9,14 @@ use parking_lot::Mutex;
 const STREAMS_MAX: usize = 1_000;
 
 #[derive(Default)]
-pub struct RefusedAppends(Mutex<BTreeMap<StreamName, u64>>);
+pub struct RefusedAppends(Mutex<BTreeMap<StreamName, Refused>>);
+
+#[derive(Default)]
+struct Refused {
+    count: u64,
+    /// How often the counts were read since the last refusal.
+    quiet_reads: u64,
+}
 
 impl RefusedAppends {
     /// Adds the refusals in the outcome of a command. The reply of a script is only text, so it is not counted.
@@ -17,21 +24,33 @@ impl RefusedAppends {
         match outcome {
             Ok(Reply::Batched(done)) => done.results.iter().for_each(|result| self.count(result.as_ref())),
             Ok(Reply::Pipelined(done)) => done.results.iter().for_each(|result| self.count(result.as_ref())),
-            Err(Refusal::StreamFull { stream, .. }) => {
-                let mut counts = self.0.lock();
-                *counts.entry(stream.clone()).or_default() += 1;
-                if STREAMS_MAX < counts.len() {
-                    counts.pop_last();
-                }
-            }
+            Err(Refusal::StreamFull { stream, .. }) => self.add(stream),
             _ => {}
         }
     }
 
-    /// Returns the counts of the streams that still have a capacity, and forgets the others.
+    fn add(&self, stream: &StreamName) {
+        let mut counts = self.0.lock();
+        if counts.len() < STREAMS_MAX || counts.contains_key(stream) {
+            let refused = counts.entry(stream.clone()).or_default();
+            refused.count += 1;
+            refused.quiet_reads = 0;
+        }
+    }
+
+    /// Returns the counts of the streams that still have a capacity, and forgets the others. At the limit, it also forgets the tenth
+    /// that has been quiet longest, so that past refusals cannot hide present ones.
     pub fn read(&self, has_capacity: impl Fn(&StreamName) -> bool) -> BTreeMap<StreamName, u64> {
         let mut counts = self.0.lock();
         counts.retain(|stream, _| has_capacity(stream));
-        counts.clone()
+        if STREAMS_MAX <= counts.len() {
+            let mut by_age: Vec<_> = counts.iter().map(|(stream, it)| (it.quiet_reads, stream.clone())).collect();
+            by_age.sort();
+            for (_, stream) in by_age.iter().rev().take(STREAMS_MAX / 10).filter(|(reads, _)| 0 < *reads) {
+                counts.remove(stream);
+            }
+        }
+        counts.values_mut().for_each(|refused| refused.quiet_reads += 1);
+        counts.iter().map(|(stream, refused)| (stream.clone(), refused.count)).collect()
     }
 }

@@ -1,25 +1,22 @@
 //! The metrics of a node, collected for each request.
 
+use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
 
 use millstream_health::Kind;
 use millstream_node_access::Access;
 use millstream_node_metrics::Metrics;
-use millstream_node_service::{Answered, Leadership, Role, Service, Status};
+use millstream_node_service::{Leadership, Role, Service, Status};
 use millstream_node_watch::Channels;
 use millstream_node_world::MARKS;
 use millstream_streams::limits::DATABASES;
-use millstream_streams::{Answer, EntryId, OffloadInfo, PendingQuery, PolicyCounters, PolicyInfo, Query, StreamName};
-use millstream_streams::{ClusterLimit, GroupReport};
+use millstream_streams::{Answer, EntryId, OffloadInfo, PolicyCounters, PolicyInfo, Query, StreamName};
+use millstream_streams::{ClusterLimit, GroupName, GroupReport, RECENT_LOSS_MS};
 
 use super::text::{Family, Value};
 
-/// Streams with metrics of their own, and groups: Prometheus keeps a time series for each.
+/// The first streams by name, which have metrics whatever their condition. Prometheus keeps time series for each.
 const STREAMS_MAX: usize = 1_000;
-const GROUPS_MAX: usize = 1_000;
-/// The pending entries of a group whose deliveries are compared. Entries that fail again and again stay behind while others are
-/// acknowledged, so they are among the first.
-const PENDING_MAX: u32 = 100;
 
 /// All metrics.
 pub(super) async fn read(service: &Service) -> Vec<Family> {
@@ -186,82 +183,54 @@ fn subscriptions(channels: &Channels) -> Vec<Family> {
 
 /// The streams and groups.
 async fn data(service: &Service) -> Vec<Family> {
+    let report = service.report_for_metrics().await;
+    let extremes = &report.extremes;
+    let chosen_groups: BTreeSet<_> = extremes.first_groups().iter().chain(extremes.worst_groups()).collect();
     let (count, streams) = service.node().with_state(|state| {
-        let listed = state.list_streams(None, None, STREAMS_MAX).into_iter();
-        let info = listed.filter_map(|found| Some((state.stream_info(&found.stream).ok()?, found.stream)));
+        let mut names: BTreeSet<_> =
+            state.list_streams(None, None, STREAMS_MAX).into_iter().map(|it| it.stream).collect();
+        names.extend(extremes.streams().chain(chosen_groups.iter().map(|(stream, _)| stream)).cloned());
+        let info = names.into_iter().filter_map(|stream| Some((state.stream_info(&stream).ok()?, stream)));
         (state.stream_count(), info.collect::<Vec<_>>())
     });
     let of_stream = |stream: &StreamName| [("stream", stream.to_string())];
-    let (mut lag, mut pending, mut oldest, mut deliveries) = (Vec::new(), Vec::new(), Vec::new(), Vec::new());
-    let (mut most_deliveries, mut policies, mut trimmed) = (Vec::new(), Vec::new(), Vec::new());
-    let (redeliveries, mut redelivered) = (service.redeliveries(), Vec::new());
-    for (info, stream) in &streams {
-        let left = GROUPS_MAX.saturating_sub(pending.len());
-        if info.groups == 0 || left == 0 {
-            continue;
+    let redeliveries = service.redeliveries();
+    let (mut groups, mut policies, mut trimmed, mut redelivered) = (Vec::new(), Vec::new(), Vec::new(), Vec::new());
+    for name @ (stream, group) in chosen_groups {
+        let now_ms = service.now_ms();
+        let found = service
+            .node()
+            .with_state(|state| (state.group_report(stream, group, now_ms), state.policy_info(stream, group)));
+        let (Ok(group), Ok(policy)) = found else { continue };
+        let labels = of_group(name);
+        if policy.policy.is_some() || policy.paused {
+            policies.push((labels.clone(), policy));
         }
-        let query = Query::Groups { stream: stream.clone(), after: None, count: left as u32 };
-        let Some(Ok(Answered { answer: Answer::Groups { groups, .. }, .. })) =
-            service.look_up_quickly(&query, usize::MAX)
-        else {
-            continue;
-        };
-        for group in groups {
-            let labels = [("stream", stream.to_string()), ("group", group.group.to_string())];
-            // After an XDEL ahead of the group, Redis's rules give no lag. An alert needs one.
-            let estimate = || service.node().with_state(|state| state.estimate_lag(stream, &group.group).ok());
-            lag.extend(group.lag.or_else(estimate).map(|lag| (labels.clone(), lag as f64)));
-            let policy = service.node().with_state(|state| state.policy_info(stream, &group.group).ok());
-            policies.extend(policy.filter(|it| it.policy.is_some() || it.paused).map(|it| (labels.clone(), it)));
-            let now_ms = service.now_ms();
-            let report = service.node().with_state(|state| state.group_report(stream, &group.group, now_ms).ok());
-            let longest = report.as_ref().and_then(|report| report.longest_delivery.as_ref());
-            oldest.extend(longest.map(|delivery| (labels.clone(), delivery.held_ms as f64 / 1_000.0)));
-            trimmed.extend(report.map(|report| (labels.clone(), Value::Count(report.trimmed_unread))));
-            let again = redeliveries.get(&(stream.clone(), group.group.clone())).copied().unwrap_or(0);
-            redelivered.push((labels.clone(), Value::Count(again)));
-            let first = Query::Pending(PendingQuery {
-                stream: stream.clone(),
-                group: group.group,
-                start: EntryId::MIN,
-                end: EntryId::MAX,
-                count: PENDING_MAX,
-                consumer: None,
-                min_idle_ms: 0,
-            });
-            if 0 < group.pending
-                && let Some(Ok(Answered { answer: Answer::Pending(page), .. })) =
-                    service.look_up_quickly(&first, usize::MAX)
-            {
-                let first = page.entries.first();
-                deliveries.extend(first.map(|entry| (labels.clone(), entry.delivery_count as f64)));
-                let most = page.entries.iter().map(|entry| entry.delivery_count).max();
-                most_deliveries.extend(most.map(|most| (labels.clone(), most as f64)));
-            }
-            pending.push((labels, group.pending as f64));
-            // Other tasks of this thread must not wait.
-            tokio::task::yield_now().await;
+        // The alert takes a counter that appears for a new loss, and a group that is not among the first comes and goes.
+        let has_old_loss = group.trimmed_unread_ago_ms.is_some_and(|ms| RECENT_LOSS_MS <= ms);
+        if !has_old_loss || extremes.first_groups().binary_search(name).is_ok() {
+            trimmed.push((labels.clone(), Value::Count(group.trimmed_unread)));
         }
+        redelivered.push((labels.clone(), Value::Count(redeliveries.get(name).copied().unwrap_or(0))));
+        groups.push((labels, group));
+        // Other tasks of this thread must not wait.
+        tokio::task::yield_now().await;
     }
-    // The worst groups get the metrics of the alerts, even if they are not among the first.
-    let report = service.report_for_metrics().await;
-    for group in report.extremes.groups() {
-        let labels = [("stream", group.stream.to_string()), ("group", group.group.to_string())];
-        if pending.iter().all(|(known, _)| *known != labels) {
-            oldest.extend(group.longest_delivery.as_ref().map(|it| (labels.clone(), it.held_ms as f64 / 1_000.0)));
-            lag.push((labels.clone(), group.lag as f64));
-            pending.push((labels, group.pending as f64));
-        }
-    }
-    let losses = report.extremes.latest_losses().map(|(group, ago_ms)| {
-        let labels = [("stream", group.stream.to_string()), ("group", group.group.to_string())];
-        (labels, (ago_ms + service.now_ms().saturating_sub(report.time_ms)) as f64 / 1_000.0)
-    });
-    let worst = |value: fn(&GroupReport) -> u64| report.extremes.groups().map(value).max().unwrap_or(0) as f64;
+    let rows = |value: fn(&GroupReport) -> Option<f64>| {
+        groups.iter().filter_map(move |(labels, group)| Some((labels.clone(), value(group)?)))
+    };
+    let lag = rows(|it| Some(it.lag as f64));
+    let pending = rows(|it| Some(it.pending as f64));
+    let oldest = rows(|it| Some(seconds(it.longest_delivery.as_ref()?.held_ms)));
+    let deliveries = rows(|it| (0 < it.pending).then_some(it.oldest_deliveries as f64));
+    let most_deliveries = rows(|it| (0 < it.pending).then_some(it.most_deliveries as f64));
+    let losses = rows(|it| it.trimmed_unread_ago_ms.filter(|ms| *ms < RECENT_LOSS_MS).map(seconds));
+    let letters = extremes.latest_letters().iter();
+    let letters = letters.map(|(name, at_ms)| (of_group(name), seconds(service.now_ms().saturating_sub(*at_ms))));
     let entries = streams.iter().map(|(info, stream)| (of_stream(stream), info.length as f64));
     let added = streams.iter().map(|(info, stream)| (of_stream(stream), Value::Count(info.entries_added)));
     let bytes = streams.iter().map(|(info, stream)| (of_stream(stream), info.bytes as f64));
-    let waiting = report.waiting_for_group.iter().map(|(stream, length)| (of_stream(stream), *length as f64));
+    let waiting = extremes.waiting_for_group().iter().map(|(stream, length)| (of_stream(stream), *length as f64));
     let scheduled: Vec<_> = service.node().with_state(|state| {
         let counts = streams.iter().map(|(_, stream)| (stream, state.scheduled_count(stream)));
         counts.filter(|(_, count)| 0 < *count).map(|(stream, count)| (of_stream(stream), count as f64)).collect()
@@ -286,27 +255,27 @@ async fn data(service: &Service) -> Vec<Family> {
         Family::gauge("streams", "Number of streams").value(count as f64),
         Family::gauge("groups", "Number of groups").value(report.totals.groups as f64),
         Family::gauge("all_groups_lag_entries", "The sum of the lags of all groups").value(report.totals.lag as f64),
-        Family::gauge("all_groups_max_lag_entries", "The greatest lag of any group").value(worst(|it| it.lag)),
+        Family::gauge("all_groups_max_lag_entries", "The greatest lag of any group").value(extremes.lag as f64),
         Family::gauge("all_groups_pending_entries", "The pending entries of all groups")
             .value(report.totals.pending as f64),
         Family::gauge(
             "all_groups_trimmed_unread_entries",
             "Entries that were trimmed before an existing group read them",
         )
-        .value(report.extremes.trimmed_unread as f64),
+        .value(extremes.trimmed_unread as f64),
         Family::gauge(
             "all_groups_oldest_pending_seconds",
             "Time since the oldest delivery that any consumer still has",
         )
-        .value(worst(|it| it.longest_delivery.as_ref().map_or(0, |delivery| delivery.held_ms)) / 1_000.0),
+        .value(seconds(extremes.delivery_ms)),
         Family::gauge("all_groups_oldest_unfinished_seconds", "Age of the oldest unread or pending entry of any group")
-            .value(worst(|it| it.waiting_ms) / 1_000.0),
+            .value(seconds(extremes.waiting_ms)),
         Family::gauge("stream_entries", "Entries of a stream").rows(entries),
         Family::gauge("stream_bytes", "Bytes of the entries of a stream").rows(bytes),
         Family::counter("stream_appended", "Entries ever appended to a stream").rows(added),
         Family::gauge(
             "stream_waiting_for_group_entries",
-            "Entries that a retention keeps until their stream has a group, for the ten longest such streams",
+            "Entries that a retention keeps until their stream has a group, for the 100 longest such streams",
         )
         .rows(waiting),
         Family::gauge("stream_scheduled_entries", "Entries that are appended to a stream later").rows(scheduled),
@@ -315,6 +284,8 @@ async fn data(service: &Service) -> Vec<Family> {
             .rows(trimmed),
         Family::gauge("group_last_trimmed_unread_seconds", "Time since a group has lost an unread entry, up to an hour")
             .rows(losses),
+        Family::gauge("group_last_dead_letter_seconds", "Time since this node saw a new dead letter, up to an hour")
+            .rows(letters),
         Family::gauge("group_lag_entries", "Entries that a group has not read yet").rows(lag),
         Family::gauge("group_pending_entries", "Entries that a group has received and not acknowledged").rows(pending),
         Family::gauge(
@@ -335,6 +306,14 @@ async fn data(service: &Service) -> Vec<Family> {
     families.extend(policy_families(&policies));
     families.extend(capacity_families(service, streams.iter().map(|(_, stream)| stream)));
     families
+}
+
+fn of_group((stream, group): &(StreamName, GroupName)) -> [(&'static str, String); 2] {
+    [("stream", stream.to_string()), ("group", group.to_string())]
+}
+
+fn seconds(ms: u64) -> f64 {
+    ms as f64 / 1_000.0
 }
 
 /// Returns `None` if the stream has no scheduled entries, and 0 if one is overdue.

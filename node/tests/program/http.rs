@@ -215,6 +215,109 @@ fn the_worst_groups_have_metrics_behind_a_thousand_other_streams() {
     });
 }
 
+/// Sends the requests for each number below `count`, which replaces `#`.
+async fn ask_for_each(redis: &mut Redis, count: usize, requests: &[&str]) {
+    let numbered = |n| requests.iter().map(move |line| line.replace('#', &format!("{n:04}")));
+    let lines: Vec<_> = (0..count).flat_map(numbered).collect();
+    for part in lines.chunks(500) {
+        redis.ask_all(&part.iter().map(String::as_str).collect::<Vec<_>>()).await;
+    }
+}
+
+/// Returns the first page that has a line with this start. The choice among many streams is kept for a while.
+fn wait_for_metric(cluster: &Cluster, start: &str) -> String {
+    let has_line = |text: &String| text.contains(&format!("\nmillstream_{start}"));
+    cluster.eventually(start, || Some(run(ask(cluster, "GET /metrics")).1).filter(has_line))
+}
+
+#[test]
+fn each_alert_has_its_series_behind_a_thousand_other_groups() {
+    let cluster = Cluster::start(1, |config| {
+        with_resp(config);
+        config.http_listen = Some(ADDRESS.into());
+    });
+    let mut redis = Redis::connect(&cluster, 1);
+    // These have the first names, the greatest lags, the oldest entries and deliveries, and the most dead letters.
+    run(ask_for_each(&mut redis, 1_100, &["XGROUP CREATE a# g 0 MKSTREAM"]));
+    run(ask_for_each(&mut redis, 100, &["XADD a# 1000000000000-* a b"; 6]));
+    let failures = [
+        "XGROUP POLICY a# g DEADLETTER a",
+        "XREADGROUP GROUP g c COUNT 3 STREAMS a# >",
+        "XFAIL a# g c no FATAL 1000000000000-0 1000000000000-1",
+    ];
+    run(ask_for_each(&mut redis, 100, &failures));
+    cluster.eventually("all dead letters", || (run(redis.ask("XLEN a")) == ":200").then_some(()));
+    let text = wait_for_metric(&cluster, "groups 1100.0");
+    assert!(!text.contains("group_last_dead_letter_seconds{"), "the age of these dead letters is unknown");
+
+    let large = format!("XADD y * a {}", "b".repeat(9_000));
+    for line in [
+        &large,
+        "XADD full 1 a b",
+        "XCAPACITY full MAXLEN 1",
+        "XADD z 1 key k",
+        "XADD z 2 key k",
+        "XGROUP CREATE z idle $",
+        "XGROUP CREATE z paused $",
+        "XGROUP PAUSE z paused",
+        "XGROUP CREATE z again 0",
+        "XREADGROUP GROUP again c STREAMS z >",
+        "XCLAIM z again c 0 2 RETRYCOUNT 12",
+        "XGROUP CREATE z held 0",
+        "XGROUP POLICY z held ORDERBY key",
+        "XREADGROUP GROUP held c STREAMS z >",
+        "XGROUP CREATE z open 1",
+        "XGROUP POLICY z open BREAKER 1 3600000",
+        "XREADGROUP GROUP open c STREAMS z >",
+        "XFAIL z open c no 2",
+        "XGROUP CREATE z unstored 1",
+        "XGROUP POLICY z unstored LEASE 3600000",
+        "XREADGROUP GROUP unstored c STREAMS z >",
+        "XFAIL z unstored c no FATAL 2",
+        "XGROUP CREATE z letter 1",
+        "XGROUP POLICY z letter DEADLETTER a",
+        "XREADGROUP GROUP letter c STREAMS z >",
+        "XFAIL z letter c no FATAL 2",
+    ] {
+        let reply = run(redis.ask(line));
+        assert!(!reply.starts_with('-'), "{line}: {reply}");
+    }
+    let text = wait_for_metric(&cluster, r#"group_last_dead_letter_seconds{stream="z",group="letter"}"#);
+    for series in [
+        r#"stream_bytes{stream="y"} 90"#,
+        r#"stream_full{stream="full"} 1.0"#,
+        r#"stream_entries{stream="z"} 2.0"#,
+        r#"group_paused{stream="z",group="paused"} 1.0"#,
+        r#"group_pending_deliveries_max{stream="z",group="again"} 12.0"#,
+        r#"group_stage_entries{stream="z",group="held",stage="held"} 1.0"#,
+        r#"group_circuit_open{stream="z",group="open"} 1.0"#,
+        r#"group_stage_entries{stream="z",group="unstored",stage="dead"} 1.0"#,
+        r#"group_dead_letters_total{stream="z",group="letter"} 1"#,
+    ] {
+        assert!(text.contains(series), "{series} is missing");
+    }
+    assert_eq!(text.matches("group_last_dead_letter_seconds{").count(), 1);
+    assert_eq!(text.matches("group_lag_entries{").count(), 1_006);
+}
+
+#[test]
+fn past_refusals_of_a_thousand_streams_do_not_hide_present_ones() {
+    let cluster = Cluster::start(1, |config| {
+        with_resp(config);
+        config.http_listen = Some(ADDRESS.into());
+    });
+    run(async {
+        let mut redis = Redis::connect(&cluster, 1);
+        assert_eq!(redis.ask("XDEFAULTS SET * CAPACITY MAXLEN 1").await, "OK");
+        ask_for_each(&mut redis, 1_000, &["XADD a# * a b"; 2]).await;
+        for _ in 0..2 {
+            assert_metrics(&cluster, &["millstream_stream_refused_appends_total{stream=\"a0000\"} 1"]).await;
+        }
+        redis.ask_all(&["XADD z * a b"; 3]).await;
+        assert_metrics(&cluster, &["millstream_stream_refused_appends_total{stream=\"z\"} 2"]).await;
+    });
+}
+
 #[test]
 fn the_longest_streams_that_wait_for_a_group_have_a_metric() {
     let cluster = Cluster::start(1, |config| {
@@ -224,7 +327,7 @@ fn the_longest_streams_that_wait_for_a_group_have_a_metric() {
     run(async {
         let mut redis = Redis::connect(&cluster, 1);
         assert_eq!(redis.ask("XDEFAULTS SET * RETENTION MAXLEN 0 ACKED").await, "OK");
-        for n in 0..12 {
+        for n in 0..102 {
             redis.ask(&format!("XADD a{n} * a b")).await;
         }
         redis.ask_all(&["XADD s * a b"; 2]).await;
@@ -232,7 +335,7 @@ fn the_longest_streams_that_wait_for_a_group_have_a_metric() {
         assert_eq!(redis.ask("XGROUP CREATE s g 0").await, "OK");
         let (_, text) = ask(&cluster, "GET /metrics").await;
         assert!(!text.contains("waiting_for_group_entries{stream=\"s\"}"), "{text}");
-        assert_eq!(text.matches("waiting_for_group_entries{").count(), 10, "{text}");
+        assert_eq!(text.matches("waiting_for_group_entries{").count(), 100, "{text}");
     });
 }
 

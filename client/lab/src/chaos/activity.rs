@@ -18,7 +18,7 @@ const GROWTHS_MIN: u32 = 5;
 const RECOVERY_MS: u64 = 1_000;
 /// A worker has stopped if it leaves new entries unread for this long outside of faults.
 const ABANDONED_MS: u64 = 5_000;
-/// A node has metrics for this number of groups.
+/// A node has metrics for at least this number of groups, and for their streams.
 const GROUPS_MAX: usize = 1_000;
 
 #[derive(Clone, Default)]
@@ -36,6 +36,8 @@ pub(super) struct Activity {
     serving: Vec<Period>,
     has_deletions: bool,
     had_own_groups: bool,
+    /// The streams without metrics whose entries were counted at the end.
+    counted_streams: u64,
 }
 
 /// The sum of a counter that starts again when its stream is deleted.
@@ -186,10 +188,13 @@ impl Activity {
         if sample.applied_index < self.newest.applied_index {
             return;
         }
+        // Otherwise a stream can leave the metrics and return.
+        let had_all_streams = self.streams_without_metrics() == 0;
         for (name, appended) in &sample.appended {
             let stream = self.streams.entry(name.clone()).or_default();
             // A node applies entries while it writes the page, so the next sample can be slightly older.
-            let is_new_stream = *appended < stream.counter.last / 2 || !self.newest.appended.contains_key(name);
+            let was_deleted = had_all_streams && !self.newest.appended.contains_key(name);
+            let is_new_stream = *appended < stream.counter.last / 2 || was_deleted;
             if is_new_stream {
                 stream.counter.last = 0;
                 let groups = self.groups.iter_mut().chain(&mut self.deliveries);
@@ -231,19 +236,34 @@ impl Activity {
 
     /// Whether a client has deleted the lab's streams, which the checks would take for a loss.
     pub(super) fn is_workload_deleted(&self) -> bool {
-        let is_complete =
-            self.newest.streams == self.newest.appended.len() as u64 && self.newest.groups.len() < GROUPS_MAX;
+        let is_complete = self.newest.groups.len() < GROUPS_MAX;
         self.has_deletions && self.had_own_groups && is_complete && !self.has_own_groups()
+    }
+
+    pub(super) fn streams_without_metrics(&self) -> u64 {
+        self.newest.streams.saturating_sub(self.newest.appended.len() as u64)
+    }
+
+    pub(super) fn has_metrics(&self, stream: &str) -> bool {
+        self.newest.appended.contains_key(stream)
+    }
+
+    /// Notes the entries that were ever appended to a stream without metrics.
+    pub(super) fn add_final_count(&mut self, stream: String, appended: u64) {
+        self.streams.entry(stream).or_default().counter.update(appended);
+        self.counted_streams += 1;
     }
 
     /// What the summary lacks.
     pub(super) fn gap(&self) -> Option<String> {
-        let left_out = self.newest.streams.saturating_sub(self.newest.appended.len() as u64);
-        match self.newest.applied_index {
-            0 => Some("the figures of the program: no node has sent its metrics".to_owned()),
-            _ => (0 < left_out)
-                .then(|| format!("the figures of {left_out} streams: only the first 1,000 by name have metrics")),
+        if self.newest.applied_index == 0 {
+            return Some("the figures of the program: no node has sent its metrics".to_owned());
         }
+        let streams = self.streams_without_metrics().saturating_sub(self.counted_streams);
+        let groups = self.newest.group_count.saturating_sub(self.newest.groups.len() as u64);
+        let lacks_groups = 0 < groups && GROUPS_MAX <= self.newest.groups.len();
+        (0 < streams || lacks_groups)
+            .then(|| format!("the figures of {streams} streams and {groups} groups: there are too many"))
     }
 
     /// The streams and groups of a program that has ended at `end_ms`. `faults` are sorted by their starts.
@@ -305,6 +325,20 @@ mod tests {
             (&streams[0].pauses[..], &streams[1].pauses[..]),
             (&[][..], &[Period { start_ms: 5_000, end_ms: 9_000 }][..])
         );
+    }
+
+    #[test]
+    fn streams_that_leave_the_metrics_are_counted_once() {
+        let mut activity = Activity::default();
+        for (name, appended) in [("a", 5), ("b", 7), ("a", 8)] {
+            let appended = [(name.to_owned(), appended)].into();
+            activity.add(0, 1, Sample { applied_index: 1, streams: 2, appended, ..Sample::default() });
+        }
+        assert!(activity.gap().is_some());
+        activity.add_final_count("b".to_owned(), 9);
+        assert_eq!(activity.gap(), None);
+        let (streams, _) = activity.summary(0, &[]);
+        assert_eq!((streams[0].appended, streams[1].appended), (8, 9));
     }
 
     #[test]

@@ -13,6 +13,8 @@ pub(super) struct Sample {
     pub(super) applied_index: u64,
     /// The number of streams, including those without metrics.
     pub(super) streams: u64,
+    /// The same for groups.
+    pub(super) group_count: u64,
     /// Whether a client of this node has called DEL or FLUSHALL.
     pub(super) has_deletions: bool,
     pub(super) appended: BTreeMap<String, u64>,
@@ -47,6 +49,7 @@ fn parse(page: &str) -> Sample {
         }
         match (name, &label_values(labels)[..]) {
             ("streams", []) => sample.streams = value,
+            ("groups", []) => sample.group_count = value,
             ("log_index", [position]) if position == "applied" => sample.applied_index = value,
             ("calls_total", [operation, _]) => {
                 sample.has_deletions |= ["delete_all", "delete_stream"].contains(&&**operation)

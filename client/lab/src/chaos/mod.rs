@@ -300,6 +300,7 @@ impl Driver<'_> {
         }
         let _ = verify::until_serving(cluster, workload).await;
         observer.sample_all().await;
+        observer.count_other_streams(&client).await;
         self.skipped.borrow_mut().extend(observer.activity.lock().gap());
         let (activity, faults) = (observer.activity.lock().clone(), self.faults());
         let starts: Vec<_> = self.kills.borrow().iter().map(|kill| kill.end_ms).chain([start_ms]).collect();

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use futures::future::join_all;
+use millstream_client::Client;
 use millstream_timeline::{Lane, NodeState};
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep, timeout};
@@ -15,6 +16,8 @@ use crate::node::Node;
 const ROLE_INTERVAL: Duration = Duration::from_millis(100);
 const METRICS_INTERVAL: Duration = Duration::from_millis(200);
 const METRICS_TIMEOUT: Duration = Duration::from_secs(3);
+const COUNT_TIMEOUT: Duration = Duration::from_secs(15);
+const COUNTS_AT_ONCE: usize = 32;
 
 pub(super) struct Observer<'a> {
     cluster: &'a Cluster,
@@ -69,6 +72,32 @@ impl<'a> Observer<'a> {
 
     pub(super) async fn sample_all(&self) {
         join_all(self.cluster.nodes.iter().map(|node| self.sample(node))).await;
+    }
+
+    /// Asks for the streams that have no metrics. [`Activity::gap`] reports those that remain after an error or the timeout.
+    pub(super) async fn count_other_streams(&self, client: &Client) {
+        if self.activity.lock().streams_without_metrics() == 0 {
+            return;
+        }
+        let count = async |stream: &str| {
+            let has_metrics = self.activity.lock().has_metrics(stream);
+            if !has_metrics && let Ok(info) = client.get_stream(stream).await {
+                self.activity.lock().add_final_count(stream.to_owned(), info.entries_added);
+            }
+        };
+        let count_all = async {
+            let mut next = None;
+            while let Ok(page) = client.list_streams("", next).await {
+                for streams in page.streams.chunks(COUNTS_AT_ONCE) {
+                    join_all(streams.iter().map(|it| count(&it.stream))).await;
+                }
+                next = page.next;
+                if next.is_none() {
+                    break;
+                }
+            }
+        };
+        let _ = timeout(COUNT_TIMEOUT, count_all).await;
     }
 
     async fn sample(&self, node: &Node) {

@@ -2,6 +2,7 @@
 //!
 //! - [`explain`] collects the facts about an entry or a group; [`entry`] and [`group`] turn them into an [`Explanation`].
 //! - [`report`] compares the groups of all streams, and [`report_cache`] limits how often it examines very many.
+//! - [`extremes`] chooses the streams and groups that get metrics.
 //! - [`trend`] remembers earlier lags. [`browse`] reads for the console, and [`nodes`] asks the members about themselves.
 //! - [`examine`] passes over a range of entries, and [`count_letters`] uses it to update the [`letter_counts`].
 //! - [`capacity`] explains a full stream, and [`filter`] finds filters that are probably mistakes.

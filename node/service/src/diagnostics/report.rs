@@ -1,6 +1,5 @@
 //! Reports on the groups of all streams that a user may read.
 
-use std::cmp::Reverse;
 use std::sync::Arc;
 
 use millstream_node_access::Caller;
@@ -16,25 +15,31 @@ const STEP_WORK: u64 = 4_000;
 /// The work for one page by name.
 const PAGE_WORK: u64 = 10 * STEP_WORK;
 const FULL_STREAMS_MAX: usize = 10;
-const WAITING_STREAMS_MAX: usize = 10;
 
 impl Service {
     /// Returns the `count` worst groups, the worst first. A report on very many streams may be some seconds old.
     pub async fn report(&self, caller: &Caller, prefix: Option<&StreamName>, count: usize) -> Result<Arc<Report>> {
         caller.check(const { table::named("xinfo|groups") }, [].into_iter())?;
         let user = (!caller.is_unrestricted()).then(|| (caller.name().to_owned(), caller.users_at));
-        let request = Request { user, prefix: prefix.cloned(), count };
+        let request = Request::Groups { user, prefix: prefix.cloned(), count };
         Ok(self.reports.get(request, self.compute_report(Some(caller), prefix, count)).await)
     }
 
     /// Returns the totals and the extremes of all groups, without their dead letters. It may be as old as a [report](Self::report).
     pub async fn report_for_metrics(&self) -> Arc<Report> {
-        self.reports.get(Request { user: None, prefix: None, count: 0 }, self.compute_report(None, None, 0)).await
+        // To a node that is still catching up after its start, old dead letters would seem new.
+        let is_current = self.replica.health().check().is_ok();
+        let report = self.reports.get(Request::Metrics, self.compute_report(None, None, 0)).await;
+        if is_current {
+            *self.reports.last_for_metrics.lock() = Some(report.clone());
+        }
+        report
     }
 
     /// Without a caller, it is for the metrics.
     async fn compute_report(&self, caller: Option<&Caller>, prefix: Option<&StreamName>, count: usize) -> Report {
         let mut report = Report { time_ms: self.now_ms(), ..Report::default() };
+        let previous = self.reports.last_for_metrics.lock().clone();
         let mut after = None;
         let deadline = count_letters::deadline();
         loop {
@@ -51,13 +56,14 @@ impl Service {
                 totals.lag = totals.lag.saturating_add(group.lag);
                 totals.pending += group.pending;
                 totals.dead_letters += group.dead_letters;
-                report.extremes.add(group);
+            }
+            let full = self.full_streams(page.with_capacity.iter());
+            if caller.is_none() {
+                report.extremes.add(&page, previous.as_ref().map(|it| &it.extremes), report.time_ms);
+                full.iter().for_each(|stream| report.extremes.add_full_stream(stream));
             }
             let room = FULL_STREAMS_MAX - report.full_streams.len();
-            report.full_streams.extend(self.full_streams(page.with_capacity.iter()).into_iter().take(room).cloned());
-            report.waiting_for_group.append(&mut page.waiting_for_group);
-            report.waiting_for_group.sort_by_key(|(_, length)| Reverse(*length));
-            report.waiting_for_group.truncate(WAITING_STREAMS_MAX);
+            report.full_streams.extend(full.into_iter().take(room).cloned());
             report.work += page.work;
             let last = report.groups.last().filter(|_| report.groups.len() == count).map(GroupReport::rank);
             let is_worse = |group: &GroupReport| last.as_ref().is_none_or(|last| group.rank() < *last);

@@ -25,8 +25,7 @@ pub struct Report {
     pub totals: ReportTotals,
     /// The first few streams by name that have a group and are full.
     pub full_streams: BTreeSet<StreamName>,
-    /// The longest few streams whose entries wait for a group, with their lengths.
-    pub waiting_for_group: Vec<(StreamName, u64)>,
+    /// Only in the report for the metrics.
     pub extremes: Extremes,
     /// When the report began, in milliseconds since the Unix epoch.
     pub time_ms: u64,
@@ -36,20 +35,27 @@ pub struct Report {
 
 /// Everything on which a report depends, except the state.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct Request {
-    /// The name of the user and the last change of the users; `None` for a user without restrictions.
-    pub(super) user: Option<(String, u64)>,
-    pub(super) prefix: Option<StreamName>,
-    pub(super) count: usize,
+pub(super) enum Request {
+    Metrics,
+    Groups {
+        /// The name of the user and the last change of the users; `None` for a user without restrictions.
+        user: Option<(String, u64)>,
+        prefix: Option<StreamName>,
+        count: usize,
+    },
 }
 
 #[derive(Default)]
-pub(crate) struct ReportCache(Mutex<Vec<(Request, Instant, Arc<Report>)>>);
+pub(crate) struct ReportCache {
+    kept: Mutex<Vec<(Request, Instant, Arc<Report>)>>,
+    /// The next report for the metrics is compared with this one.
+    pub(super) last_for_metrics: parking_lot::Mutex<Option<Arc<Report>>>,
+}
 
 impl ReportCache {
     /// Returns a kept report, or else computes one. Only one is computed at a time.
     pub(super) async fn get(&self, request: Request, compute: impl Future<Output = Report>) -> Arc<Report> {
-        let mut kept = self.0.lock().await;
+        let mut kept = self.kept.lock().await;
         let now = Instant::now();
         kept.retain(|(_, until, _)| now < *until);
         if let Some((_, _, report)) = kept.iter().find(|(earlier, ..)| *earlier == request) {
@@ -73,7 +79,7 @@ mod tests {
     async fn only_large_reports_are_kept_and_only_for_their_user() {
         let cache = ReportCache::default();
         let get = async |user: &str, work, time_ms| {
-            let request = Request { user: Some((user.to_owned(), 1)), prefix: None, count: 10 };
+            let request = Request::Groups { user: Some((user.to_owned(), 1)), prefix: None, count: 10 };
             cache.get(request, async { Report { work, time_ms, ..Report::default() } }).await.time_ms
         };
         assert_eq!((get("a", 999, 1).await, get("a", 999, 2).await), (1, 2));

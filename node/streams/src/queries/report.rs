@@ -23,6 +23,11 @@ pub const RECENT_LOSS_MS: u64 = 3_600_000;
 const FIRST_TIME_MS: u64 = 1_000_000_000_000;
 /// Limits the search for a late entry among those that are within their lease or backoff.
 const PENDING_SCAN_MAX: usize = 1_000;
+/// The pending entries of a group whose deliveries are compared. Entries that fail again and again stay behind while others are
+/// acknowledged, so they are among the first.
+const PENDING_COMPARED_MAX: u64 = 100;
+/// To compare this many takes about as long as to examine a group.
+const PENDING_PER_WORK_UNIT: u64 = 25;
 
 /// The condition of a group, from the best to the worst.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -69,6 +74,17 @@ pub struct GroupReport {
     /// The position is after the ids that new entries get.
     pub is_skipping: bool,
     pub is_paused: bool,
+    pub is_circuit_open: bool,
+    /// The delivery count of the pending entry with the smallest id; 0 if there is none.
+    pub oldest_deliveries: u64,
+    /// The highest delivery count among the first 100 pending entries.
+    pub most_deliveries: u64,
+    /// Entries that wait for their ordering keys.
+    pub held: u64,
+    /// Entries that were given up, and are not in a dead-letter stream yet.
+    pub unstored_dead_letters: u64,
+    /// Entries that were ever appended to the dead-letter stream.
+    pub dead_lettered: u64,
     /// Why the group does not look at further entries; `None` if it does.
     pub look_ahead_stop: Option<LookAheadStop>,
     /// The parts of the lag that are before the position. See [`PolicyInfo`](super::PolicyInfo).
@@ -112,6 +128,8 @@ pub struct ReportPage {
     pub streams: u64,
     /// The entries that were ever appended to those streams.
     pub entries_added: u64,
+    /// Those streams with the bytes of their entries.
+    pub sizes: Vec<(StreamName, u64)>,
     /// Those of them that have a capacity.
     pub with_capacity: Vec<StreamName>,
     /// Those of them whose retention keeps entries until there is a group, with their lengths.
@@ -186,6 +204,7 @@ impl State {
             if is_wanted(name) {
                 if first_group == Unbounded {
                     page.streams += 1;
+                    page.sizes.push((name.clone(), stream.entries.counters().bytes));
                     if stream.extensions().capacity != Capacity::default() {
                         page.with_capacity.push(name.clone());
                     }
@@ -297,6 +316,9 @@ impl State {
         };
         let removed = counters.entries_added.saturating_sub(counters.length);
         let is_overtaken = counters.length == 0 || group.last_id() < counters.first_id;
+        let delivery_counts = || pending.iter_from(EntryId::MIN).map(|it| it.delivery_count);
+        *work += pending.len().min(PENDING_COMPARED_MAX) / PENDING_PER_WORK_UNIT;
+        let queue = group.queue();
         GroupReport {
             stream: stream_name.clone(),
             group: group_name.clone(),
@@ -314,6 +336,12 @@ impl State {
             position: group.last_id(),
             is_skipping,
             is_paused: group.is_paused(),
+            is_circuit_open: group.is_circuit_open(),
+            oldest_deliveries: delivery_counts().next().unwrap_or(0),
+            most_deliveries: delivery_counts().take(PENDING_COMPARED_MAX as usize).max().unwrap_or(0),
+            held: queue.map_or(0, |queue| queue.index.held),
+            unstored_dead_letters: queue.map_or(0, |queue| queue.index.dead.len() as u64),
+            dead_lettered: queue.and_then(|queue| queue.row()).map_or(0, |row| row.counters.dead_lettered),
             look_ahead_stop: look_ahead_stop(stream, group),
             waiting: group.waiting_count(),
             trimmed_unread: group.trimmed_unread().map_or(0, |(count, _)| count),
