@@ -327,3 +327,63 @@ tests:
       - expr: 'count by (alertname, stream) (ALERTS{alertstate="firing"})'
         eval_time: 16m
         exp_samples: [{ labels: '{alertname="MillstreamStreamWithoutGroup", stream="forgotten"}', value: 1 }]
+  # All targets of one cluster disappear, and later return at another address. The other cluster loses only one.
+  - interval: 1m
+    input_series:
+      - { series: 'up{job="millstream", namespace="shop", instance="a"}', values: "1 1 stale" }
+      - { series: 'up{job="millstream", namespace="shop", instance="b"}', values: "_x20 1x5" }
+      - { series: 'up{job="millstream", namespace="test", instance="c"}', values: "1 1 stale" }
+      - { series: 'up{job="millstream", namespace="test", instance="d"}', values: "1x25" }
+    promql_expr_test:
+      - { expr: 'ALERTS{alertstate="firing", alertname="MillstreamClusterMissing"}', eval_time: 2m, exp_samples: [] }
+      - expr: 'count by (namespace) (ALERTS{alertstate="firing", alertname="MillstreamClusterMissing"})'
+        eval_time: 3m
+        exp_samples: [{ labels: '{namespace="shop"}', value: 1 }]
+      - expr: 'count by (namespace) (ALERTS{alertstate="firing", alertname="MillstreamClusterMissing"})'
+        eval_time: 19m
+        exp_samples: [{ labels: '{namespace="shop"}', value: 1 }]
+      - { expr: 'ALERTS{alertstate="firing", alertname="MillstreamClusterMissing"}', eval_time: 21m, exp_samples: [] }
+  # One cluster keeps electing, and the other has a rolling restart.
+  - interval: 1m
+    input_series:
+      - { series: 'millstream_term{job="millstream", namespace="shop"}', values: "1+1x6 7x20" }
+      - { series: 'millstream_term{job="millstream", namespace="test"}', values: "1+1x5 6x20" }
+    promql_expr_test:
+      - { expr: 'ALERTS{alertstate="firing", alertname="MillstreamFrequentElections"}', eval_time: 5m, exp_samples: [] }
+      - expr: 'count by (namespace) (ALERTS{alertstate="firing", alertname="MillstreamFrequentElections"})'
+        eval_time: 7m
+        exp_samples: [{ labels: '{namespace="shop"}', value: 1 }]
+      - { expr: 'ALERTS{alertstate="firing", alertname="MillstreamFrequentElections"}', eval_time: 20m, exp_samples: [] }
+  # Full disks cause one alert for the cluster, which a moment with room does not end.
+  - interval: 15s
+    input_series:
+      - { series: 'millstream_writes_refused{job="millstream", instance="a"}', values: "0x3 1 0 1 0x9" }
+      - { series: 'millstream_writes_refused{job="millstream", instance="b"}', values: "0x3 1 0 1 0x9" }
+    promql_expr_test:
+      - { expr: 'ALERTS{alertstate="firing", alertname="MillstreamWritesRefused"}', eval_time: 45s, exp_samples: [] }
+      - expr: 'count by (severity) (ALERTS{alertstate="firing", alertname="MillstreamWritesRefused"})'
+        eval_time: 75s
+        exp_samples: [{ labels: '{severity="critical"}', value: 1 }]
+      - { expr: 'ALERTS{alertstate="firing", alertname="MillstreamWritesRefused"}', eval_time: 3m, exp_samples: [] }
+  # One disk is slow most of the time, and the other for a moment.
+  - interval: 30s
+    input_series:
+      - { series: 'millstream_disk_slow{job="millstream", instance="a"}', values: "0x4 1 1 1 0 1 1 1 0x9" }
+      - { series: 'millstream_disk_slow{job="millstream", instance="b"}', values: "0x6 1 0x14" }
+    promql_expr_test:
+      - { expr: 'ALERTS{alertstate="firing", alertname="MillstreamDiskSlow"}', eval_time: 3m, exp_samples: [] }
+      - expr: 'count by (instance) (ALERTS{alertstate="firing", alertname="MillstreamDiskSlow"})'
+        eval_time: 5m
+        exp_samples: [{ labels: '{instance="a"}', value: 1 }]
+      - { expr: 'ALERTS{alertstate="firing", alertname="MillstreamDiskSlow"}', eval_time: 9m, exp_samples: [] }
+  # A group gets its metrics only with its dead letter.
+  - interval: 1m
+    input_series:
+      - { series: 'millstream_group_dead_letters_total{job="millstream", stream="s", group="g"}', values: "_ _ 1x20" }
+      - { series: 'millstream_group_last_dead_letter_seconds{job="millstream", stream="s", group="g"}', values: "_ _ 0+60x20" }
+    promql_expr_test:
+      - { expr: 'ALERTS{alertstate="firing", alertname="MillstreamDeadLetters"}', eval_time: 1m, exp_samples: [] }
+      - expr: 'count by (group) (ALERTS{alertstate="firing", alertname="MillstreamDeadLetters"})'
+        eval_time: 2m
+        exp_samples: [{ labels: '{group="g"}', value: 1 }]
+      - { expr: 'ALERTS{alertstate="firing", alertname="MillstreamDeadLetters"}', eval_time: 18m, exp_samples: [] }

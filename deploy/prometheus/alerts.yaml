@@ -80,6 +80,34 @@ groups:
           summary: "The cluster has no leader and serves no calls"
           description: "An election needs a majority of the voters. Start the missing nodes, or restore their network."
           runbook: "docs/operations/alerts.md#millstreamnoleader"
+      # A pod without an address is no target, so it does not even have `up`.
+      - alert: MillstreamClusterMissing
+        expr: |
+          count by (job, namespace, app_kubernetes_io_instance) (last_over_time(up{job="millstream"}[1d]))
+            unless count by (job, namespace, app_kubernetes_io_instance) (up{job="millstream"})
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "No node of the cluster is a target of Prometheus any more"
+          description: "Its pods may be deleted, or wait for a machine or a volume. No other alert can fire for this cluster."
+          runbook: "docs/operations/alerts.md#millstreamclustermissing"
+      # A rolling restart of five nodes causes up to five.
+      - alert: MillstreamFrequentElections
+        expr: max by (job, namespace, app_kubernetes_io_instance) (changes(millstream_term[15m])) > 5
+        labels: { severity: warning }
+        annotations:
+          summary: "The cluster has had {{ $value }} elections within 15 minutes"
+          description: "Calls wait during each one. Look for nodes that restart or lack CPU time, and for lost packets."
+          runbook: "docs/operations/alerts.md#millstreamfrequentelections"
+      # A few failed scrapes must not begin the day again.
+      - alert: MillstreamUpgradeUnfinished
+        expr: max by (job, namespace, app_kubernetes_io_instance) (last_over_time(millstream_upgrade_unfinished[10m])) > 0
+        for: 1d
+        labels: { severity: warning }
+        annotations:
+          summary: "An upgrade has been unfinished for a day"
+          description: "Run `millstream cluster finish-upgrade`, or go back to the previous version."
+          runbook: "docs/operations/alerts.md#millstreamupgradeunfinished"
       - alert: MillstreamCommitsStalled
         expr: |
           millstream_is_leader == 1
@@ -115,6 +143,22 @@ groups:
           summary: "The cluster's time differs from the clocks of the majority by {{ $value | humanizeDuration }}"
           description: "The cluster follows those clocks as soon as all members have answered the leader with version 0.4.0 or later."
           runbook: "docs/operations/alerts.md#millstreamclustertimeoffset"
+      # A disk at its limit changes between both states.
+      - alert: MillstreamWritesRefused
+        expr: max by (job, namespace, app_kubernetes_io_instance) (max_over_time(millstream_writes_refused[1m])) > 0
+        labels: { severity: critical }
+        annotations:
+          summary: "The cluster refuses new data for lack of disk space"
+          description: "`millstream cluster health` says how much must go, and which streams are largest."
+          runbook: "docs/operations/alerts.md#millstreamwritesrefused"
+      - alert: MillstreamDiskSlow
+        expr: avg_over_time(millstream_disk_slow[2m]) > 0.5
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "The disk of {{ $labels.instance }} syncs slowly"
+          description: "Stop no other node, because writes would then wait for this disk. `millstream cluster health` names it."
+          runbook: "docs/operations/alerts.md#millstreamdiskslow"
       - alert: MillstreamDiskSpace
         expr: millstream_disk_free_bytes < 1073741824
         for: 5m
@@ -208,8 +252,12 @@ groups:
           summary: "Group {{ $labels.group }} received an entry of {{ $labels.stream }} {{ $value }} times and has not acknowledged it"
           description: "Probably no consumer can process it. XPENDING shows the entry; correct the consumers, or copy it elsewhere and XACK it."
           runbook: "docs/operations/alerts.md#millstreamentryredelivered"
+      # The second part finds a group that had no metrics before its dead letter.
       - alert: MillstreamDeadLetters
-        expr: max by (job, namespace, app_kubernetes_io_instance, stream, group) (increase(millstream_group_dead_letters_total[15m])) > 0
+        expr: |
+          max by (job, namespace, app_kubernetes_io_instance, stream, group) (
+            increase(millstream_group_dead_letters_total[15m]) > 0 or millstream_group_last_dead_letter_seconds < 900
+          )
         labels: { severity: warning }
         annotations:
           summary: "Group {{ $labels.group }} has given up entries of {{ $labels.stream }}"

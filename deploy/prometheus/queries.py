@@ -10,6 +10,7 @@ import urllib.request
 SECONDS_MAX = 40
 # These panels are empty as long as nothing goes wrong.
 MAY_BE_EMPTY = {"Calls that failed", "Rare events"}
+ONE_CLUSTER = '{job="$job", namespace="$namespace", app_kubernetes_io_instance="$release"'
 
 
 def has_result(url: str, query: str) -> bool:
@@ -28,11 +29,13 @@ def panels(path: str) -> dict[str, str]:
     """The queries of a dashboard, with their panels."""
     with open(path, encoding="utf-8") as file:
         dashboard = json.load(file)
-    values = {"$job": "millstream", "$__rate_interval": "10s"}
+    values = {"$job": "millstream", "$namespace": "shop", "$release": "", "$__rate_interval": "10s"}
     queries = {}
     for panel in dashboard["panels"]:
         for target in panel["targets"]:
             query = target["expr"]
+            if query.count(ONE_CLUSTER) != query.count("millstream_"):
+                sys.exit(f"this query mixes clusters: {query}")
             for name, value in values.items():
                 query = query.replace(name, value)
             queries[query] = panel["title"]

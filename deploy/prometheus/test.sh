@@ -34,7 +34,7 @@ if ! { command -v prometheus && command -v promtool && command -v prometheus-red
   PATH=$cache/usr/bin:$PATH
 fi
 promtool check rules "$here/alerts.yaml"
-(cd "$here" && promtool test rules alerts.test.yaml)
+(cd "$here" && promtool test rules alerts.test.yaml reminders.test.yaml)
 
 # The query for autoscaling is tested as the manual prints it.
 scaling=$(sed -n '/^ *query: |$/,/^[^ ]/s/^ \{10\}//p' "$here/../../docs/operations/autoscaling.md" | tr '\n' ' ')
@@ -54,7 +54,7 @@ global: { scrape_interval: 1s, evaluation_interval: 1s }
 rule_files: ['$here/alerts.yaml']
 scrape_configs:
   - job_name: millstream
-    static_configs: [{ targets: [$(cluster_join "${targets[@]}")] }]
+    static_configs: [{ targets: [$(cluster_join "${targets[@]}")], labels: { namespace: shop } }]
   - job_name: redis
     static_configs: [{ targets: ['$CLUSTER_HOST:$exporter_port'] }]
 YAML
