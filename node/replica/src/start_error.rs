@@ -16,8 +16,8 @@ pub enum StartError {
     /// The log has lost entries that the state has applied.
     #[error(
         "the log ends at entry {last}, but the state has applied it up to entry {applied}: a node must not vote with a \
-         log that has lost entries, so put the log's files back, or remove this node's data directory and let it \
-         rejoin under a new node id"
+         log that has lost entries, so put the log's files back, or, if the cluster serves without this node, \
+         remove this node's data directory and let it rejoin under a new node id"
     )]
     LogEndsEarly {
         /// The last entry that the state has applied.

@@ -53,7 +53,8 @@ pub(crate) async fn form_cluster(replica: &Replica) -> Result<(), StartError> {
     if shared.config.archive.restore.is_some() || shared.config.archive.source.is_some() {
         tracing::warn!(
             "this node waits for a leader, because with --restore or --standby-of it forms no empty cluster; if a restore is \
-             wanted, empty the data directories of all initial members, also this one"
+             wanted, move the data directories of all initial members aside, also this one, and keep them: they may be newer than \
+             the archive"
         );
         return Ok(());
     }

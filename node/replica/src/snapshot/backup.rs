@@ -168,7 +168,11 @@ pub enum RestoreError {
     #[error(transparent)]
     Archive(#[from] ArchiveError),
     /// The data directory is not empty.
-    #[error("{} is not empty: give the node an empty directory, or remove that one", path.display())]
+    #[error(
+        "{} is not empty, and may have newer data than the backup, so nothing was changed: keep that data, and to \
+         restore, give the node an empty directory",
+        path.display()
+    )]
     NotEmpty { path: PathBuf },
     /// The data directory cannot be created.
     #[error(transparent)]

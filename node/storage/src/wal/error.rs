@@ -15,14 +15,16 @@ pub enum WalError {
     /// Synced data is missing or changed.
     #[error(
         "corruption of synced data in the log file {} at byte {offset} ({what}): a node must not vote with a log that \
-         has lost entries, so remove this node's data directory and let it rejoin under a new node id",
+         has lost entries, so, if the cluster serves without this node, \
+         remove this node's data directory and let it rejoin under a new node id",
         path.display()
     )]
     Corrupt { path: PathBuf, offset: u64, what: &'static str },
     /// The node had a log before, and there is none now.
     #[error(
         "the log in {} is missing, although this node has had one: a node must not vote with a log that has \
-         lost entries, so put its files back, or remove this node's data directory and let it rejoin under a new node id",
+         lost entries, so put its files back, or, if the cluster serves without this node, \
+         remove this node's data directory and let it rejoin under a new node id",
         path.display()
     )]
     Missing { path: PathBuf },

@@ -75,8 +75,8 @@ impl Cursor {
         io::Error::new(
             io::ErrorKind::InvalidData,
             format!(
-                "the log file {} is damaged at byte {at} ({what}): remove this node's data directory and let it rejoin \
-                 under a new node id",
+                "the log file {} is damaged at byte {at} ({what}): if the cluster serves without this node, \
+                 remove this node's data directory and let it rejoin under a new node id",
                 self.window.segment().path.display()
             ),
         )

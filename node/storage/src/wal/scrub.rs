@@ -76,8 +76,8 @@ fn damaged(segment: &Segment, offset: u64) -> io::Error {
     io::Error::new(
         io::ErrorKind::InvalidData,
         format!(
-            "the log file {} is damaged at byte {offset}: remove this node's data directory and let it rejoin under a \
-             new node id",
+            "the log file {} is damaged at byte {offset}: if the cluster serves without this node, \
+             remove this node's data directory and let it rejoin under a new node id",
             segment.path.display()
         ),
     )
