@@ -25,6 +25,8 @@ x-node: &node
     MILLSTREAM_RESP_MODE: ${MILLSTREAM_RESP_MODE:-standalone}
     MILLSTREAM_SENTINEL_NAME: ${MILLSTREAM_SENTINEL_NAME:-mymaster}
     MILLSTREAM_SENTINEL_LISTEN: 0.0.0.0:26379
+    # With "true", an upgrade can be taken back until `millstream cluster finish-upgrade`.
+    MILLSTREAM_MANUAL_UPGRADE: ${MILLSTREAM_MANUAL_UPGRADE:-false}
     # For the command line in the containers.
     MILLSTREAM_ENDPOINTS: node-1,node-2,node-3
     MILLSTREAM_USER: admin
@@ -35,8 +37,8 @@ x-node: &node
     timeout: 5s
     start_period: 60s
   restart: unless-stopped
-  # A node that stops transfers its leadership and completes the calls that it has accepted.
-  stop_grace_period: 30s
+  # A node that stops transfers its leadership and completes the calls that it has accepted. That can take a minute.
+  stop_grace_period: 90s
 
 services:
   # Creates the certificates and a random password for `admin`, before the first start of the nodes.

@@ -15,7 +15,7 @@ source "$here/test_release.sh"
 # shellcheck source=SCRIPTDIR/test_templates.sh
 source "$here/test_templates.sh"
 
-usual=(templates rollout cut_off stop resize lost_volume lost_majority)
+usual=(templates way_back rollout cut_off stop resize lost_volume lost_majority)
 all=(templates failed_installation earlier_charts addresses "${usual[@]:1}" one_node cluster_secret larger_volumes lost_password
   backup_file archive)
 
@@ -52,6 +52,25 @@ case_earlier_charts() {
   upgrade
   wait_for has_nodes 3
   [[ $(claims) == "$before" ]] || cluster_fail "the volumes should remain"
+}
+
+# From the chart and the node of the last release to the present ones, back, and forward again.
+case_way_back() {
+  uninstall
+  build_previous_image localhost/millstream
+  podman save --quiet localhost/millstream:previous | ctr --namespace k8s.io images import - >/dev/null
+  chart=$here/fixtures/millstream-0.6.0.tgz upgrade --set image.tag=previous
+  serve
+  helm upgrade streams "$chart" --reuse-values --set image.tag=latest,manualUpgrade=true >/dev/null
+  rolls_out latest
+  wait_for has_metric "$name-0.$name-nodes.shop.svc" upgrade_unfinished 1.0
+  helm rollback streams >/dev/null
+  rolls_out previous
+  set_value manualUpgrade true
+  upgrade
+  rolls_out latest
+  wait_for manual kubernetes.md "Keep a way back"
+  wait_for has_metric "$name-0.$name-nodes.shop.svc" upgrade_unfinished 0.0
 }
 
 case_addresses() {
@@ -117,7 +136,7 @@ case_resize() {
   resize 5
   volumes=$(claims)
   resize 3
-  three=$(helm history streams --max 1 --output json | jq '.[0].revision')
+  three=$(revision)
   # The two pods start with the volumes of removed members.
   resize 5
   refuses initialReplicas=5 "must keep its value"
@@ -149,6 +168,17 @@ case_lost_majority() {
   lose_volumes 0 1 -- kubectl delete --wait=false "pvc/data-$name"-{0,1} "pod/$name"-{0,1}
   wait_for has_logged 0 "no cluster is formed until all initial members answer"
   manual operations/kubernetes-backup.md "A lost majority"
+  wait_for has_nodes 3
+  application_progress
+  refuses_rollback
+  refuses fullnameOverride=other "must keep the name $name"
+
+  # The revisions of earlier charts have no such hook. The application notices if the writes since the restore are lost.
+  helm rollback streams "$(($(revision) - 3))" --no-hooks >/dev/null
+  kubectl wait --for=condition=failed --timeout "${patience}s" "job/$name-restore" >/dev/null
+  [[ $(kubectl logs "job/$name-restore") == *"may have newer data"* ]] || cluster_fail "the job should leave the volume as it is"
+  refuses replicas=3 "delete no volume"
+  manual operations/kubernetes-backup.md "A failed job"
 }
 
 case_cluster_secret() {
@@ -207,7 +237,7 @@ case_backup_file() {
   upgrade --set restore.file=missing.backup
   kubectl wait --for=condition=failed --timeout "${patience}s" "job/$name-restore" >/dev/null
   refuses replicas=3 "has not succeeded"
-  manual operations/kubernetes-backup.md "Restore"
+  kubectl delete job "$name-restore" >/dev/null
 
   manual operations/kubernetes-backup.md "From a file"
   wait_for has_nodes 3
@@ -234,6 +264,7 @@ case_archive() {
   manual operations/kubernetes-backup.md "From the archive" "s|restore.point=latest|$restore|"
   wait_for has_nodes 3
   [[ $(entries) == "$before" ]] || cluster_fail "entries are missing"
+  refuses_rollback
   # An empty node that still has the flag joins the cluster, and restores nothing.
   lose_volumes 0 -- kubectl delete --wait=false "pvc/data-$name-0" "pod/$name-0"
 }
@@ -249,6 +280,7 @@ done
 
 require_sandbox
 install_kubernetes
+if [[ " ${cases[*]} " == *" way_back "* ]]; then require_old_node; fi
 enter_sandbox "$@"
 step "starting Kubernetes"
 start_kubernetes

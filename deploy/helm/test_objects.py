@@ -50,11 +50,11 @@ variables = {variable["name"]: variable.get("value") for variable in node["spec"
 assert matches(
     {
         "MILLSTREAM_RESP_MODE": "cluster",
-        "MILLSTREAM_SENTINEL_LISTEN": "0.0.0.0:26379",
+        "MILLSTREAM_SENTINEL_LISTEN": "[::]:26379",
         "MILLSTREAM_SENTINEL_NAME": "007",
         "MILLSTREAM_SENTINEL_WITHOUT_AUTH": "true",
         "MILLSTREAM_RESP_ADVERTISE": "$(POD_NAME).example.net:6379",
-        "MILLSTREAM_CONSOLE_LISTEN": "0.0.0.0:7424",
+        "MILLSTREAM_CONSOLE_LISTEN": "[::]:7424",
         "MILLSTREAM_CONSOLE_HOST": "streams-millstream-console.shop.svc,streams.example.net,streams",
     },
     variables,
@@ -67,6 +67,9 @@ assert (console["type"], console["sessionAffinity"]) == ("ClusterIP", "ClientIP"
 assert matches(console["selector"], node_labels)
 container_ports = {port["name"]: port["containerPort"] for port in node["spec"]["containers"][0]["ports"]}
 assert [(port["port"], container_ports[port["targetPort"]]) for port in console["ports"]] == [(7424, 7424)]
+
+listen = [flag.partition("=")[2] for flag in node["spec"]["containers"][0]["args"] if "listen=" in flag]
+assert listen == ["[::]:7420", "[::]:7421", "[::]:7379", "[::]:7480"], listen
 
 archive_flags = {"--archive=s3://bucket/streams", "--archive-credentials-file=/etc/millstream/archive-credentials"}
 assert archive_flags <= set(node["spec"]["containers"][0]["args"])

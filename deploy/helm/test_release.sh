@@ -123,6 +123,30 @@ has_nodes() {
   jq --slurp --exit-status --argjson count "$1" 'length == $count and all(.role == "leader" or .role == "follower")' <<<"$status"
 }
 
+# Waits until all nodes serve with the image that has the tag $1.
+rolls_out() {
+  kubectl rollout status "statefulset/$name" --timeout "$((3 * patience))s" >/dev/null
+  wait_for has_nodes 3
+  [[ $(kubectl get pods -l "$nodes" -o json | jq --raw-output '.items[].spec.containers[0].image' | sort -u) == "localhost/millstream:$1" ]] ||
+    cluster_fail "all pods should have the image $1"
+  application_progress
+}
+
+revision() { helm history streams --max 1 --output json | jq '.[0].revision'; }
+
+# Fails unless a rollback to the previous revision is refused, and leaves the nodes running. It adds two revisions.
+refuses_rollback() {
+  local before output
+  before=$(pods)
+  if output=$(helm rollback streams 2>&1) || [[ $output != *"would stop all nodes"* ]]; then
+    cluster_fail "the rollback should be refused: $output"
+  fi
+  echo "$output"; helm history streams # DEBUG
+  helm rollback streams >/dev/null
+  wait_for has_nodes 3
+  [[ $(pods) == "$before" ]] || cluster_fail "no node should restart"
+}
+
 resize() {
   upgrade --set "replicas=$1"
   wait_for has_nodes "$1"

@@ -3,6 +3,34 @@
 
 render() { helm template streams "$chart" "$@"; }
 
+# Two clusters as the dependencies of one chart.
+check_as_dependency() {
+  local objects expected digest
+  digest=sha256:$(printf '0%.0s' {1..64})
+  mkdir -p parent/charts
+  cp -r "$chart" parent/charts
+  cat >parent/Chart.yaml <<'YAML'
+apiVersion: v2
+name: parent
+version: 1.0.0
+dependencies:
+  - { name: millstream, version: "*", alias: jobQueue, condition: jobQueue.enabled }
+  - { name: millstream, version: "*", alias: events, condition: events.enabled }
+YAML
+  cat >parent/values.yaml <<YAML
+global: { team: shop }
+jobQueue: { enabled: true }
+events: { enabled: true, nameOverride: log, fullnameOverride: bus, image: { tag: "1", digest: "$digest" } }
+YAML
+  helm template app parent | kubectl create --dry-run=server -f - >/dev/null
+  objects=$(helm template app parent --set events.podMonitor.enabled=true)
+  for expected in 1=app-jobqueue-0.app-jobqueue-nodes. 1=bus-0.bus-nodes. 'io/name: log' "image: millstream:1@$digest" \
+    'job, replacement: millstream' 'instance, replacement: "bus"'; do
+    [[ $objects == *"$expected"* ]] || cluster_fail "the dependencies should have $expected"
+  done
+  [[ $(helm template app parent --set events.enabled=false) != *bus-nodes* ]] || cluster_fail "the condition should remove the cluster"
+}
+
 case_templates() {
   local values=$here/fixtures/values.yaml objects
   helm lint --strict "$chart" --values "$values" --set podMonitor.enabled=true >/dev/null
@@ -21,7 +49,7 @@ case_templates() {
   objects=$(render --set serviceAccount.name=own,restore.file=s3://bucket/streams)
   [[ $objects == *'serviceAccountName: "own"'* && $objects != *'kind: ServiceAccount'* ]] ||
     cluster_fail "a restore should use the existing account"
-  [[ $(render --set replicas=0) != *'kind: Job'* ]] || cluster_fail "stopping the nodes should remove no member"
+  [[ $(render --set replicas=0) != *scale-down* ]] || cluster_fail "stopping the nodes should remove no member"
 
   # The console is off by default, and a rule for it opens nothing then.
   objects=$(render --set networkPolicy.enabled=true --set-json 'networkPolicy.console=[{"podSelector":{}}]')
@@ -30,6 +58,11 @@ case_templates() {
   objects=$(render --set networkPolicy.enabled=true,console.enabled=true -s templates/networkpolicy.yaml)
   [[ $objects != *7424* ]] || cluster_fail "without networkPolicy.console, no pod should reach the console"
 
+  [[ $(render --set listenHost=0.0.0.0,console.enabled=true) != *'[::]'* ]] || cluster_fail "all ports should follow listenHost"
+  [[ $(render) != *MANUAL_UPGRADE* ]] || cluster_fail "upgrades should finish by themselves"
+  check_as_dependency
+
+  refuses image.digest=latest "does not match pattern"
   refuses replicas=-1 "minimum: got -1"
   refuses redis.mode=sentinel "must be one of"
   refuses 'console.hosts={https://streams.example.net}' "does not match pattern"

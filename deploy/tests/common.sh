@@ -3,6 +3,7 @@
 #
 # MILLSTREAM_PROGRAMS: a folder with millstream and millstream-node. By default they are built, unless MILLSTREAM_NO_BUILD=1.
 # MILLSTREAM_PACKAGES: a folder with the files of a release. Its image and its Debian package replace those that a test builds.
+# MILLSTREAM_OLD_NODE: the node of the last release. By default, .ci/old-node builds it.
 # MILLSTREAM_PATIENCE: how many seconds a test waits for an event. The default is 120.
 
 tests=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
@@ -62,6 +63,18 @@ enter_sandbox() {
   MILLSTREAM_SANDBOX=$work setpriv --pdeathsig TERM "$tests/sandbox.sh" "$work/sandbox" "$BASH" "$0" "$@" </dev/null &
   wait $!
   exit
+}
+
+# Sets `old_node` to the node of the last release. Call it before enter_sandbox, because a build needs the network.
+require_old_node() {
+  old_node=$("$CLUSTER_ROOT/.ci/old-node")
+  export MILLSTREAM_OLD_NODE=$old_node
+}
+
+# Whether the node at the host $1 has the value $3 in the metric $2.
+has_metric() {
+  "$python" -c 'import sys, urllib.request; print(urllib.request.urlopen(sys.argv[1], timeout=10).read().decode())' "http://$1:7480/metrics" |
+    grep --line-regexp --fixed-strings "millstream_$2 $3"
 }
 
 leave_sandbox() {

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # Runs the image and compose.yaml on Podman, with the commands of the manual. While an application works, it tests a rollout from the
-# compose.yaml of 0.5.0, a killed leader, a lost volume and a lost majority. Then it tests the additions to compose.yaml, a restore
-# from the archive, and image.sh. See common.sh for the variables. Exits with code 77 (skipped) without root or namespaces.
+# compose.yaml of 0.5.0 with the last release, the way back, a killed leader, a lost volume and a lost majority. Then it tests the
+# additions to compose.yaml, a restore from the archive, and image.sh.
+# See common.sh for the variables. Exits with code 77 (skipped) without root or namespaces.
 set -euo pipefail
 
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
@@ -9,10 +10,12 @@ here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 source "$here/common.sh"
 require_sandbox
 install_compose
+require_old_node
 enter_sandbox "$@"
 
 deploy=$CLUSTER_ROOT/deploy
 file=$deploy/compose.yaml
+image=docker.io/library/millstream
 redis=(127.0.0.1:74{2,3,4}2)
 
 on_failure() {
@@ -73,13 +76,32 @@ check_other_container() {
     --endpoints node-1,node-2,node-3 --tls-ca /ca/ca.pem append checks from=container >/dev/null
 }
 
-test_rollout() {
+# Gives one node after the other the image with the tag $1.
+roll_out() {
   local service
-  compose up setup
+  docker tag "$image:$1" $image
   for service in node-{1,2,3}; do
+    wait_for compose exec "$service" millstream cluster health
     compose up --detach --wait --no-deps "$service"
+    [[ $(docker inspect --format '{{.Image}}' "millstream-$service-1") == "$(docker inspect --format '{{.Id}}' "$image:$1")" ]] ||
+      cluster_fail "$service should have the image $1"
     recovers
   done
+}
+
+upgrade_unfinished_is() {
+  has_metric "$(docker inspect --format '{{.NetworkSettings.Networks.millstream_default.IPAddress}}' millstream-node-1-1)" upgrade_unfinished "$1"
+}
+
+test_rollout() {
+  export MILLSTREAM_MANUAL_UPGRADE=true
+  compose up setup
+  roll_out new
+  wait_for upgrade_unfinished_is 1.0
+  roll_out previous
+  roll_out new
+  wait_for compose exec node-1 millstream cluster finish-upgrade
+  wait_for upgrade_unfinished_is 0.0
   [[ $(millstream cluster status | jq .node | sort | xargs) == "1 2 3" ]] || cluster_fail "the nodes should keep their ids"
   check_other_container
 }
@@ -135,6 +157,7 @@ test_lost_majority() {
 check_redis_addresses() { MILLSTREAM_PASSWORD=$(<"$work/password") python3 "$deploy/redis_addresses.py" "$work/ca.pem" "$@"; }
 
 test_first_start() {
+  unset MILLSTREAM_MANUAL_UPGRADE
   compose down --volumes
   compose up --detach --wait
   log_in
@@ -185,13 +208,16 @@ step "building the image"
 start_engine
 import_base_image >/dev/null
 compose build
-load_packaged_image docker.io/library/millstream
+load_packaged_image $image
+build_previous_image $image
+docker tag $image $image:new
+docker tag $image:previous $image
 step "starting with the compose.yaml of 0.5.0"
 file=$here/compose-0.5.0.yaml compose up --detach --wait
 log_in
 application_start --grpc "$MILLSTREAM_ENDPOINTS" --redis "$(cluster_join "${redis[@]}")" --tls-ca "$work/ca.pem" --user admin \
   --password-file "$work/password"
-step "a rollout"
+step "an upgrade, the way back, and a finished upgrade"
 test_rollout
 step "a killed leader"
 test_killed_leader

@@ -69,3 +69,10 @@ build_image() {
   } >"$work/image.log" 2>&1
   rm "$work/image.log"
 }
+
+# Builds $1:previous, which is the image $1 with the node of require_old_node.
+build_previous_image() {
+  install -D --strip "$old_node" "$work/previous/millstream-node"
+  printf 'FROM %s\nCOPY millstream-node /usr/bin/\n' "$1" >"$work/previous/Containerfile"
+  podman build --quiet --pull-never --network none --tag "$1:previous" "$work/previous" >/dev/null
+}

@@ -9,7 +9,21 @@ image:
   repository: millstream
   # Default: appVersion of the chart.
   tag: ""
+  # Such as sha256:0123... It selects the image, whatever the tag is.
+  digest: ""
   pullPolicy: IfNotPresent
+
+# After an upgrade, the cluster keeps the formats of the previous version until `millstream cluster finish-upgrade`. Until then,
+# `helm rollback` or the previous image takes the upgrade back. It can stay on.
+manualUpgrade: false
+
+# Objects are named RELEASE-millstream. The first value replaces "millstream", also in the labels, and the second one the whole name.
+# Neither can change later.
+nameOverride: ""
+fullnameOverride: ""
+
+# "::" is IPv6 and IPv4, and "0.0.0.0" only IPv4. An image before 0.7.0 needs the latter on a kernel without any support for IPv6.
+listenHost: "::"
 
 auth:
   # Secret with the keys username and password, of the first administrator, and cluster-secret, at least 16 bytes that nodes

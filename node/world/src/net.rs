@@ -3,7 +3,7 @@
 use std::any::Any;
 use std::future::Future;
 use std::io;
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::pin::Pin;
 use std::task::{Context, Poll};
 use std::time::Duration;
@@ -134,7 +134,7 @@ impl Net for TcpNet {
     fn listen_with_keepalive(&self, address: &str, keepalive: Option<Duration>) -> Listen {
         let address = address.to_owned();
         Box::pin(async move {
-            let listener = tokio::net::TcpListener::bind(&address).await?;
+            let listener = bind(&address).await?;
             let incoming = futures::stream::unfold(listener, move |listener| async move {
                 loop {
                     match listener.accept().await {
@@ -146,8 +146,8 @@ impl Net for TcpNet {
                             {
                                 tracing::warn!(%error, "a connection has no TCP keepalive");
                             }
-                            let local = stream.local_addr().ok();
-                            let io = BoxedIo::new(stream).at(Some(peer), local);
+                            let local = stream.local_addr().ok().map(unmapped);
+                            let io = BoxedIo::new(stream).at(Some(unmapped(peer)), local);
                             return Some((Ok(io), listener));
                         }
                         // Either one connection was lost, or too many files are open. The listener still works.
@@ -172,6 +172,24 @@ impl Net for TcpNet {
     }
 }
 
+/// `[::]` means all addresses of the machine, also if its kernel has no IPv6.
+async fn bind(address: &str) -> io::Result<tokio::net::TcpListener> {
+    match (tokio::net::TcpListener::bind(address).await, address.parse()) {
+        (Err(error), Ok(SocketAddr::V6(all)))
+            if all.ip().is_unspecified() && error.raw_os_error() == Some(libc::EAFNOSUPPORT) =>
+        {
+            tokio::net::TcpListener::bind((Ipv4Addr::UNSPECIFIED, all.port())).await
+        }
+        (result, _) => result,
+    }
+}
+
+/// A listener at `[::]` sees the IPv4 client 10.0.0.1 as ::ffff:10.0.0.1, which nobody would look for in a log or in CLIENT LIST.
+fn unmapped(mut address: SocketAddr) -> SocketAddr {
+    address.set_ip(address.ip().to_canonical());
+    address
+}
+
 fn set_keepalive(stream: &tokio::net::TcpStream, time: Duration) -> io::Result<()> {
     let interval = (time / KEEPALIVE_PROBES).max(Duration::from_secs(1));
     let keepalive = socket2::TcpKeepalive::new().with_time(time).with_interval(interval).with_retries(KEEPALIVE_PROBES);
@@ -181,6 +199,15 @@ fn set_keepalive(stream: &tokio::net::TcpStream, time: Duration) -> io::Result<(
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_ipv4_client_of_an_ipv6_listener_has_its_own_address() {
+        for (seen, shown) in
+            [("[::ffff:10.0.0.1]:9", "10.0.0.1:9"), ("[::1]:9", "[::1]:9"), ("[fe80::1%2]:9", "[fe80::1%2]:9")]
+        {
+            assert_eq!(unmapped(seen.parse().expect("an address")).to_string(), shown);
+        }
+    }
 
     #[tokio::test]
     async fn keepalive_is_set_as_asked() {

@@ -1,14 +1,27 @@
+{{- /* In a dependency with an alias, .Chart.Name is that alias. */}}
+{{- define "millstream.name" -}}
+{{ .Values.nameOverride | default .Chart.Name | lower | replace "_" "-" | trunc 50 | trimSuffix "-" }}
+{{- end }}
+
 {{- /* At most 50 characters: names of pods and jobs are longer, and must not exceed 63. */}}
 {{- define "millstream.fullname" -}}
-{{- if contains .Chart.Name .Release.Name }}
+{{- $name := include "millstream.name" . }}
+{{- if .Values.fullnameOverride }}
+{{- .Values.fullnameOverride }}
+{{- else if contains $name .Release.Name }}
 {{- .Release.Name | trunc 50 | trimSuffix "-" }}
 {{- else }}
-{{- printf "%s-%s" .Release.Name .Chart.Name | trunc 50 | trimSuffix "-" }}
+{{- printf "%s-%s" .Release.Name $name | trunc 50 | trimSuffix "-" }}
 {{- end }}
 {{- end }}
 
+{{- /* The values of a chart before 0.7.0 lack this key, and keep their host. */}}
+{{- define "millstream.listenHost" -}}
+{{ eq (.Values.listenHost | default "") "::" | ternary "[::]" "0.0.0.0" }}
+{{- end }}
+
 {{- define "millstream.selectorLabels" -}}
-app.kubernetes.io/name: {{ .Chart.Name }}
+app.kubernetes.io/name: {{ include "millstream.name" . }}
 app.kubernetes.io/instance: {{ .Release.Name }}
 {{- end }}
 
@@ -100,7 +113,7 @@ volumes:
 
 {{- define "millstream.container" -}}
 name: millstream
-image: {{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}
+image: {{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}{{ with .Values.image.digest }}@{{ . }}{{ end }}
 imagePullPolicy: {{ .Values.image.pullPolicy }}
 securityContext:
   {{- .Values.securityContext | default (include "millstream.earlierDefaults" . | fromYaml).securityContext | toYaml | nindent 2 }}
@@ -143,7 +156,7 @@ The values of `redis` that differ from the defaults of a node. They are variable
 {{- end }}
 {{- if $redis.sentinelPort }}
 - name: MILLSTREAM_SENTINEL_LISTEN
-  value: 0.0.0.0:26379
+  value: "{{ include "millstream.listenHost" . }}:26379"
 {{- end }}
 {{- with $redis.sentinelAdvertise }}
 - name: MILLSTREAM_SENTINEL_ADVERTISE
@@ -179,7 +192,7 @@ volumeMounts:
 
 {{- /* Not those of the nodes: the services would send clients to the job. */}}
 {{- define "millstream.backupLabels" -}}
-app.kubernetes.io/name: {{ .Chart.Name }}-backup
+app.kubernetes.io/name: {{ include "millstream.name" . }}-backup
 app.kubernetes.io/instance: {{ .Release.Name }}
 {{- end }}
 
@@ -221,12 +234,12 @@ it. The argument is a list of the context and the number of the first pod whose 
 {{- $top := index . 0 }}
 {{- $fullname := include "millstream.fullname" $top }}
 {{- if ((lookup "apps/v1" "StatefulSet" $top.Release.Namespace $fullname).spec).replicas }}
-{{- fail "a restore creates a new cluster: stop the nodes with replicas=0 and delete their volumes, or choose another name" }}
+{{- fail "a restore creates a new cluster: choose another name, or stop the nodes and save their data, which may be newer than the backup; see docs/operations/kubernetes-backup.md#restore" }}
 {{- end }}
 {{- range $ordinal := untilStep (index . 1) 9 1 }}
 {{- $claim := printf "data-%s-%d" $fullname $ordinal }}
 {{- if lookup "v1" "PersistentVolumeClaim" $top.Release.Namespace $claim }}
-{{- fail (printf "the volume %s exists, but a restore needs empty ones: delete it, or clear the values under restore to keep its data" $claim) }}
+{{- fail (printf "the volume %s exists, and may have newer data than the backup: clear the values under restore to continue with it, or see docs/operations/kubernetes-backup.md#restore" $claim) }}
 {{- end }}
 {{- end }}
 {{- end }}

@@ -21,7 +21,7 @@ spec:
   template:
     metadata:
       labels:
-        app.kubernetes.io/name: {{ .Chart.Name }}-from-claim
+        app.kubernetes.io/name: {{ include "millstream.name" . }}-from-claim
         app.kubernetes.io/instance: {{ .Release.Name }}
     spec:
       {{- include "millstream.podSpec" . | nindent 6 }}

@@ -9,8 +9,6 @@ metadata:
     {{- toYaml . | nindent 4 }}
     {{- end }}
 spec:
-  # The job is then "millstream", as alerts.yaml and grafana.json expect.
-  jobLabel: app.kubernetes.io/name
   # Distinguishes clusters in one namespace.
   podTargetLabels: [app.kubernetes.io/instance]
   selector:
@@ -18,4 +16,11 @@ spec:
       {{- include "millstream.selectorLabels" . | nindent 6 }}
   podMetricsEndpoints:
     - port: http
+      relabelings:
+        # The job that alerts.yaml expects.
+        - { action: replace, targetLabel: job, replacement: millstream }
+        {{- if ne (include "millstream.name" .) "millstream" }}
+        # With aliases, one release can have several clusters.
+        - { action: replace, targetLabel: app_kubernetes_io_instance, replacement: {{ include "millstream.fullname" . | quote }} }
+        {{- end }}
 {{- end }}

@@ -1,5 +1,6 @@
 {{- $fullname := include "millstream.fullname" . }}
 {{- $domain := include "millstream.domain" . }}
+{{- $host := include "millstream.listenHost" . }}
 {{- $members := list }}
 {{- range $ordinal := until (int .Values.initialReplicas) }}
 {{- $members = append $members (printf "%d=%s-%d.%s:7421" (add1 $ordinal) $fullname $ordinal $domain) }}
@@ -11,6 +12,16 @@
 {{- else if and .Release.IsInstall .Values.replicas (lt (int .Values.replicas) (int .Values.initialReplicas)) }}
 {{- fail "replicas is less than initialReplicas: set both" }}
 {{- end }}
+{{- /* The volumes are named after the StatefulSet. Charts before 0.7.0 lack the annotation, but have only one name. */}}
+{{- if and .Release.IsUpgrade (not $present) }}
+{{- range (lookup "apps/v1" "StatefulSet" .Release.Namespace "").items }}
+{{- $labels := .metadata.labels | default dict }}
+{{- $source := dig "metadata" "annotations" "millstream/templates" (get $labels "app.kubernetes.io/name") . }}
+{{- if and (eq (get $labels "app.kubernetes.io/instance") $.Release.Name) (has $source (list $.Template.BasePath $.Chart.Name)) }}
+{{- fail (printf "the nodes must keep the name %s, or they would start with empty volumes: correct nameOverride and fullnameOverride" .metadata.name) }}
+{{- end }}
+{{- end }}
+{{- end }}
 {{- $restore := .Values.restore | default dict }}
 {{- if and $restore.point (or $restore.file $restore.extraArgs $restore.withoutUsers) }}
 {{- fail "restore.point excludes restore.file, restore.extraArgs and restore.withoutUsers" }}
@@ -18,7 +29,7 @@
 {{- if not $restore.file }}
 {{- with lookup "batch/v1" "Job" .Release.Namespace (printf "%s-restore" $fullname) }}
 {{- if and $.Values.replicas (not (.status).succeeded) }}
-{{- fail (printf "the job %s has not succeeded, so the nodes would form an empty cluster: wait for it, or read its log" .metadata.name) }}
+{{- fail (printf "the job %s has not succeeded, so the nodes could form an empty cluster: wait for it, or see docs/operations/kubernetes-backup.md#a-failed-job; delete no volume" .metadata.name) }}
 {{- end }}
 {{- end }}
 {{- $mounts := .Values.extraVolumeMounts | default list }}
@@ -32,6 +43,8 @@ metadata:
   name: {{ $fullname }}
   labels:
     {{- include "millstream.labels" . | nindent 4 }}
+  annotations:
+    millstream/templates: {{ .Template.BasePath }}
 spec:
   replicas: {{ .Values.replicas }}
   serviceName: {{ $fullname }}-nodes
@@ -64,18 +77,18 @@ spec:
         {{- with .Values.extraVolumes }}
         {{- toYaml . | nindent 8 }}
         {{- end }}
-      # A leader transfers its leadership first.
-      terminationGracePeriodSeconds: 60
+      # A leader transfers its leadership first, and a node gives up its orderly stop after about a minute.
+      terminationGracePeriodSeconds: 90
       {{- include "millstream.placement" . | nindent 6 }}
       containers:
         - {{ include "millstream.container" . | indent 10 | trim }}
           args:
             - --node-id=auto
             - --data-dir=/var/lib/millstream
-            - --listen=0.0.0.0:7420
-            - --peer-listen=0.0.0.0:7421
-            - --resp-listen=0.0.0.0:7379
-            - --http-listen=0.0.0.0:7480
+            - --listen={{ $host }}:7420
+            - --peer-listen={{ $host }}:7421
+            - --resp-listen={{ $host }}:7379
+            - --http-listen={{ $host }}:7480
             - --advertise=$(POD_NAME).{{ $domain }}:7420
             - --peer-advertise=$(POD_NAME).{{ $domain }}:7421
             - {{ $initialMembers }}
@@ -107,9 +120,13 @@ spec:
             # After scaling down and up, the pod has the volume of a removed member. An earlier image would refuse a flag.
             - name: MILLSTREAM_REJOIN
               value: "true"
+            {{- if .Values.manualUpgrade }}
+            - name: MILLSTREAM_MANUAL_UPGRADE
+              value: "true"
+            {{- end }}
             {{- if (.Values.console).enabled }}
             - name: MILLSTREAM_CONSOLE_LISTEN
-              value: 0.0.0.0:7424
+              value: "{{ $host }}:7424"
             - name: MILLSTREAM_CONSOLE_HOST
               value: {{ prepend (.Values.console.hosts | default list) (printf "%s-console.%s.svc" $fullname .Release.Namespace) | join "," | quote }}
             {{- end }}
@@ -153,7 +170,8 @@ spec:
           # This paces a rollout: before 1.34, Kubernetes ignores minReadySeconds if the policy is Parallel.
           readinessProbe:
             httpGet:
-              path: /readyz
+              # With the query, a restarted node also waits for slow disks. An earlier image ignores it.
+              path: /readyz?rollout
               port: http
             initialDelaySeconds: {{ dig "readinessDelaySeconds" 10 .Values.AsMap }}
             # A node that is cut off sends its clients away, and the Service must not lead them back.
