@@ -718,6 +718,33 @@ fn a_log_that_cannot_create_its_next_segment_waits_for_space() {
 }
 
 #[test]
+fn a_log_waits_if_overwriting_its_files_needs_space() {
+    crate::wal::support::run(async {
+        let directory = tempfile::tempdir().expect("a temporary directory");
+        let disk = Quota::new(PLENTY);
+        let (world, aborts) = quota_world(&disk, true);
+        let wal = Wal::open(&world, directory.path(), small()).expect("opens");
+        let mut log = wal.group(0);
+        // Some of these batches begin a segment.
+        for index in 0..6 {
+            disk.set_free(0);
+            disk.files.lock().values().for_each(|pages| pages.lock().clear());
+            crate::wal::support::append(&mut log, entries(1, index..index + 1, 1_500)).await;
+            let has_tried = || log.waits_for_disk_space() || (0 < index && index <= log.durable_index());
+            eventually("wait for space", has_tried).await;
+            disk.set_free(PLENTY);
+            log.barrier().await.expect("flushes");
+        }
+        wal.close().await;
+        assert!(aborts.0.lock().is_empty());
+        drop((wal, log));
+        let wal = Wal::open(&world, directory.path(), small()).expect("opens");
+        assert_eq!(wal.group(0).try_get_log_entries(..).await.expect("reads"), entries(1, 0..6, 1_500));
+        wal.close().await;
+    });
+}
+
+#[test]
 fn a_log_that_waits_for_space_can_be_closed() {
     for threads in [false, true] {
         crate::wal::support::run(async {

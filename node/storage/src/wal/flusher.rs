@@ -42,10 +42,18 @@ pub(super) struct Durable {
 /// Why a batch was not written.
 #[derive(Debug)]
 pub(super) enum Unwritten {
-    /// There is no free space for a new segment. Nothing was written, and it may be tried again.
+    /// There is no free space for a new segment, or for a batch on a file system that copies on write. The same batch may be
+    /// written again.
     DiskFull(io::Error),
     /// Any other error. It is not known what is on the disk.
     Failed(io::Error),
+}
+
+impl Unwritten {
+    /// Not for the error of a batch's sync, which must never be repeated.
+    fn of_write(error: io::Error) -> Self {
+        if is_disk_full(&error) { Self::DiskFull(error) } else { Self::Failed(error) }
+    }
 }
 
 impl From<io::Error> for Unwritten {
@@ -92,6 +100,8 @@ pub(super) struct Files {
     /// The number of the first batch that this process has written to the active segment.
     first_batch: u64,
     pub(super) groups: BTreeMap<u32, Durable>,
+    /// Set while the active segment lacks its first batch: how to fill the segment after it.
+    unbegun: Option<Fill>,
     pub(super) housekeeping: Arc<Housekeeping>,
     pub(super) counters: Arc<Counters>,
     /// All of these segments, for the scrub.
@@ -118,6 +128,7 @@ impl Files {
             next_batch,
             first_batch: next_batch,
             groups,
+            unbegun: None,
             housekeeping,
             counters: Arc::default(),
             registry,
@@ -127,10 +138,11 @@ impl Files {
     /// Writes a batch whose frames start at byte [`BATCH_HEADER`] of `bytes`. All earlier batches must be on stable
     /// storage; this one is after [`Self::sync`]. Returns the place of its first frame.
     fn write(&mut self, bytes: &mut [u8]) -> Result<Place, Unwritten> {
+        self.begin_segment()?;
         if self.active.segment.size < self.end + bytes.len() as u64 {
             self.roll(bytes.len() as u64)?;
         }
-        Ok(self.write_here(bytes)?)
+        self.write_here(bytes).map_err(Unwritten::of_write)
     }
 
     fn write_here(&mut self, bytes: &mut [u8]) -> io::Result<Place> {
@@ -160,14 +172,10 @@ impl Files {
     /// Starts a new segment that holds `length` bytes after the state that it repeats. The old one needs no sync: each
     /// of its batches had one.
     fn roll(&mut self, length: u64) -> Result<(), Unwritten> {
-        let mut state = self.state_batch();
+        let state = self.state_batch();
         let size = SEGMENT_HEADER + frame::align(state.len() as u64) + length;
         let made = self.housekeeping.segment(self.active.segment.sequence + 1, size);
-        let next = made.map_err(|error| match is_disk_full(&error) {
-            true => Unwritten::DiskFull(error),
-            false => Unwritten::Failed(error),
-        })?;
-        let next = Used::new(next);
+        let next = Used::new(made.map_err(Unwritten::of_write)?);
         assert_eq!(next.segment.sequence, self.active.segment.sequence + 1, "segments are numbered without gaps");
         self.registry.add(&next.segment);
         let sealed = std::mem::replace(&mut self.active, next);
@@ -175,8 +183,16 @@ impl Files {
         let batches = self.next_batch - std::mem::replace(&mut self.first_batch, self.next_batch);
         let fill = if LARGE_BATCH_BYTES * batches <= self.end { Fill::Allocate } else { Fill::Write };
         self.end = SEGMENT_HEADER;
-        self.write_here(&mut state)?;
+        self.unbegun = Some(fill);
+        self.begin_segment()
+    }
+
+    /// Writes the state to the active segment if that is new.
+    fn begin_segment(&mut self) -> Result<(), Unwritten> {
+        let Some(fill) = self.unbegun else { return Ok(()) };
+        self.write_here(&mut self.state_batch()).map_err(Unwritten::of_write)?;
         self.sync()?;
+        self.unbegun = None;
         // Not earlier: an unused segment may only follow one that has a batch.
         self.housekeeping.prepare(self.active.segment.sequence + 1, fill);
         Ok(())
@@ -267,7 +283,7 @@ enum Attempt {
 }
 
 impl Flusher {
-    /// Writes a chunk, if it has frames. If the disk is full, nothing was written and no waiter was notified, so it can
+    /// Writes a chunk, if it has frames. If the disk is full, no waiter was notified, so it can
     /// be tried again.
     fn write(&mut self, chunk: &mut Chunk) -> io::Result<Attempt> {
         if self.files.housekeeping.is_broken() {
