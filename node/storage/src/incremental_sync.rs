@@ -60,6 +60,10 @@ impl File for IncrementalSync {
         self.file.set_len(len)
     }
 
+    fn punch_hole(&self, range: std::ops::Range<u64>) -> io::Result<bool> {
+        self.file.punch_hole(range)
+    }
+
     fn len(&self) -> io::Result<u64> {
         self.file.len()
     }

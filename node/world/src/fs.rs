@@ -38,6 +38,11 @@ pub trait File: Send + Sync {
     fn allocate(&self, _len: u64) -> io::Result<bool> {
         Ok(false)
     }
+    /// Replaces a range of bytes by zeros and frees its disk space, without changing the length. Returns false, and changes
+    /// nothing, if the system cannot do that.
+    fn punch_hole(&self, _range: Range<u64>) -> io::Result<bool> {
+        Ok(false)
+    }
     /// Length in bytes.
     fn len(&self) -> io::Result<u64>;
     fn is_empty(&self) -> io::Result<bool> {
@@ -125,6 +130,25 @@ const DIRECTORY_MODE: u32 = 0o700;
 
 struct RealFile(std::fs::File);
 
+#[cfg(target_os = "linux")]
+impl RealFile {
+    /// Returns false if the system does not support this mode, or was interrupted.
+    fn fallocate(&self, mode: libc::c_int, range: Range<u64>) -> io::Result<bool> {
+        let offset = libc::off_t::try_from(range.start).map_err(io::Error::other)?;
+        let len = libc::off_t::try_from(range.end.saturating_sub(range.start)).map_err(io::Error::other)?;
+        // SAFETY: the file is open.
+        if unsafe { libc::fallocate(std::os::fd::AsRawFd::as_raw_fd(&self.0), mode, offset, len) } == 0 {
+            return Ok(true);
+        }
+        let error = io::Error::last_os_error();
+        if matches!(error.raw_os_error(), Some(libc::EOPNOTSUPP | libc::ENOSYS | libc::EINTR)) {
+            Ok(false)
+        } else {
+            Err(error)
+        }
+    }
+}
+
 impl File for RealFile {
     fn read_exact_at(&self, buf: &mut [u8], offset: u64) -> io::Result<()> {
         std::os::unix::fs::FileExt::read_exact_at(&self.0, buf, offset)
@@ -137,17 +161,11 @@ impl File for RealFile {
     }
     #[cfg(target_os = "linux")]
     fn allocate(&self, len: u64) -> io::Result<bool> {
-        let len = libc::off_t::try_from(len).map_err(io::Error::other)?;
-        // SAFETY: the file is open.
-        if unsafe { libc::fallocate(std::os::fd::AsRawFd::as_raw_fd(&self.0), 0, 0, len) } == 0 {
-            return Ok(true);
-        }
-        let error = io::Error::last_os_error();
-        if matches!(error.raw_os_error(), Some(libc::EOPNOTSUPP | libc::ENOSYS | libc::EINTR)) {
-            Ok(false)
-        } else {
-            Err(error)
-        }
+        self.fallocate(0, 0..len)
+    }
+    #[cfg(target_os = "linux")]
+    fn punch_hole(&self, range: Range<u64>) -> io::Result<bool> {
+        self.fallocate(libc::FALLOC_FL_PUNCH_HOLE | libc::FALLOC_FL_KEEP_SIZE, range)
     }
     fn len(&self) -> io::Result<u64> {
         Ok(self.0.metadata()?.len())

@@ -27,12 +27,20 @@ pub trait Spawn: Send + Sync + 'static {
     /// Runs a job that may block on files, and resolves when it has returned. If the job panics, the future resolves as
     /// well.
     fn blocking(&self, job: Job) -> Pin<Box<dyn Future<Output = ()> + Send>>;
+    /// Whether jobs have their own threads, so that a job can sleep while the node continues.
+    fn has_threads(&self) -> bool {
+        false
+    }
 }
 
 /// Uses one thread for the flusher and tokio's pool for jobs.
 pub struct ThreadSpawn;
 
 impl Spawn for ThreadSpawn {
+    fn has_threads(&self) -> bool {
+        true
+    }
+
     fn spawn_flusher(&self, task: Box<dyn FlushTask>) -> std::io::Result<()> {
         std::thread::Builder::new().name("wal-flusher".into()).spawn(move || task.run()).map(drop)
     }

@@ -25,7 +25,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use millstream_node_config::Engine;
-use millstream_node_world::{File, OpenMode, World, is_disk_full};
+use millstream_node_world::{File, Fs, OpenMode, World, is_disk_full};
 use parking_lot::{Mutex, MutexGuard};
 
 use super::error::StoreError;
@@ -35,7 +35,8 @@ use super::rebuild::{Mark, Rebuild};
 use super::redb::RedbStore;
 use super::rows::{RawStore, RowStore};
 use super::sled::SledStore;
-use super::state_store::{Batch, Migration, Rows, StateStore, Verified};
+use super::space_wait::{SpaceWait, Waiting};
+use super::state_store::{Batch, Migration, Reusable, Rows, StateStore, Verified};
 
 const CURRENT: &str = "CURRENT";
 /// The next pointer, until it is renamed to [`CURRENT`].
@@ -207,6 +208,12 @@ impl StateDir {
         (Self { world: world.clone(), path: path.to_owned(), engine, state }, store)
     }
 
+    /// From now on, a write to the current generation that finds the disk full blocks until there is space. Writes to a
+    /// [`NextGeneration`] still fail, because dropping that frees space.
+    pub fn wait_when_full(&self) {
+        self.state().current.wait.set_enabled(true);
+    }
+
     /// Set while the state is incomplete after [`StateDir::set_aside`].
     pub fn must_rebuild(&self) -> Option<Rebuild> {
         self.state().rebuild.clone()
@@ -296,11 +303,10 @@ impl StateDir {
     /// generation, its name and `CURRENT.new` durable. After a crash the old generation is still current. Blocks on
     /// files. After an error it is not known what is durable, so the node must stop, unless the disk was full.
     pub fn prepare(&self, next: &NextGeneration) -> Result<(), StoreError> {
-        self.prepare_locked(&mut self.state(), &next.generation)
+        self.prepare_locked(&*self.world.fs, &mut self.state(), &next.generation)
     }
 
-    fn prepare_locked(&self, state: &mut State, next: &Generation) -> Result<(), StoreError> {
-        let fs = &*self.world.fs;
+    fn prepare_locked(&self, fs: &dyn Fs, state: &mut State, next: &Generation) -> Result<(), StoreError> {
         // There is only one such file, so an earlier preparation is void from here on.
         state.prepared = None;
         let path = self.path.join(CURRENT_NEW);
@@ -323,12 +329,14 @@ impl StateDir {
         let NextGeneration { store, generation } = next;
         let mut state = self.state();
         if state.prepared != Some(generation.number) {
-            self.prepare_locked(&mut state, &generation)?;
+            let fs = state.current.world.fs.clone();
+            self.prepare_locked(&*fs, &mut state, &generation)?;
         }
         state.prepared = None;
         // From here on the pointer may name this generation, so it must not be removed.
         generation.obsolete.store(false, Ordering::Release);
-        self.world.fs.rename(&self.path.join(CURRENT_NEW), &self.path.join(CURRENT))?;
+        generation.wait.set_enabled(state.current.wait.is_enabled());
+        state.current.world.fs.rename(&self.path.join(CURRENT_NEW), &self.path.join(CURRENT))?;
         if !millstream_streams::mutant!(InstallNotDurable) {
             self.world.fs.sync_dir(&self.path)?;
         }
@@ -343,7 +351,9 @@ struct Generation {
     store: Option<PackedStore>,
     /// Held during a commit.
     commits: Mutex<()>,
+    /// Its file system follows `wait`.
     world: World,
+    wait: Arc<SpaceWait>,
     directory: PathBuf,
     number: u64,
     /// Whether the drop removes the directory.
@@ -359,11 +369,13 @@ impl Generation {
     }
 
     fn open(world: &World, directory: PathBuf, number: u64, engine: Engine) -> Result<Self, StoreError> {
+        let wait = Arc::new(SpaceWait::default());
+        let world = &World { fs: Arc::new(Waiting { inner: world.fs.clone(), wait: wait.clone() }), ..world.clone() };
         let rows = directory.join(engine.name());
         world.fs.create_dir_all(&rows)?;
         world.fs.sync_dir(&directory)?;
         let engine: Box<dyn RawStore> = match engine {
-            Engine::Sled => Box::new(SledStore::open_in(world, &rows)?),
+            Engine::Sled => Box::new(SledStore::open_in(world, &rows)?.with_wait(&wait)?),
             Engine::Redb => Box::new(RedbStore::open(world, &rows)?),
             Engine::Memory => Box::new(MemoryStore::open(world, &rows)?),
         };
@@ -382,7 +394,7 @@ impl Generation {
         }
         let world = world.clone();
         let obsolete = AtomicBool::new(false);
-        Ok(Self { store: Some(store), commits: Mutex::new(()), world, directory, number, obsolete })
+        Ok(Self { store: Some(store), commits: Mutex::new(()), world, wait, directory, number, obsolete })
     }
 
     fn store(&self) -> Result<&PackedStore, StoreError> {
@@ -404,6 +416,7 @@ impl Generation {
 
 impl Drop for Generation {
     fn drop(&mut self) {
+        self.wait.set_enabled(false);
         // Closed first: an engine may write while it closes.
         self.store = None;
         if self.obsolete.load(Ordering::Acquire)
@@ -429,6 +442,18 @@ impl StateStore for Generation {
 
     fn disk_bytes(&self) -> Result<u64, StoreError> {
         self.store()?.disk_bytes()
+    }
+
+    fn reusable(&self) -> Result<Reusable, StoreError> {
+        self.store()?.reusable()
+    }
+
+    fn reclaim(&self, spare_bytes: u64) -> Result<bool, StoreError> {
+        self.write(|store| store.reclaim(spare_bytes))
+    }
+
+    fn waits_for_space(&self) -> bool {
+        self.wait.is_waiting()
     }
 
     fn packed_bytes(&self, end: &[u8]) -> Result<u64, StoreError> {

@@ -21,12 +21,16 @@ mod sled_leaves;
 mod sled_power_tests;
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
 mod sled_reads;
+mod sled_segments;
 // On other systems, sled syncs the whole file by itself.
 #[cfg(target_os = "linux")]
 mod sled_sync;
+#[cfg(all(target_os = "linux", target_env = "gnu"))]
+mod sled_writes;
+mod space_wait;
 mod state_store;
 
 pub use self::error::StoreError;
 pub use self::generation::{NextGeneration, StateDir};
 pub use self::rebuild::Rebuild;
-pub use self::state_store::{Batch, DAMAGED_MAX, Migration, Rows, StateStore, Verified, verify_all};
+pub use self::state_store::{Batch, DAMAGED_MAX, Migration, Reusable, Rows, StateStore, Verified, verify_all};

@@ -5,7 +5,7 @@
 //!
 //! ```text
 //! file        groups of 1,025 pages of 4,096 bytes: a page of checksums ("sums"), then up to 1,024 pages of redb
-//! sums        for each page of the group u32 little-endian: 0, never written, all zeros;
+//! sums        for each page of the group u32 little-endian: 0, a hole, all zeros;
 //!             else crc32c of the page's number (u64 little-endian, counted without pages of sums) and content,
 //!             with 1 in place of 0. The first of the first group is not used
 //! page 0      redb's header, at most 508 bytes, zeros; crc32c u32 little-endian of the first 508 bytes, at byte 508
@@ -26,9 +26,11 @@ use parking_lot::{Mutex, MutexGuard};
 use redb::StorageBackend;
 
 const PAGE: usize = 4096;
-const PAGE_BYTES: u64 = PAGE as u64;
+pub(super) const PAGE_BYTES: u64 = PAGE as u64;
 /// Pages of redb in a group.
 const GROUP_PAGES: u64 = 1024;
+/// The zeros at the end of a write of this size become a hole in the file. No page with rows is that large.
+pub(super) const LARGE_WRITE_BYTES: usize = 1 << 20;
 /// Size of the sector with redb's header and its checksum.
 const SECTOR: usize = 512;
 const HEADER_MAX: usize = SECTOR - 4;
@@ -108,13 +110,24 @@ impl CheckedFile {
         Ok(())
     }
 
-    /// Writes pages of one group.
-    fn write_run(&self, first: u64, data: &[u8]) -> io::Result<()> {
+    /// Writes pages of one group. With `may_punch`, the zeros at their end become a hole.
+    fn write_run(&self, first: u64, mut data: &[u8], may_punch: bool) -> io::Result<()> {
+        let end = first + (data.len() / PAGE) as u64;
+        if may_punch {
+            let zeros = data.rchunks_exact(PAGE).take_while(|page| **page == [0; PAGE]).count() * PAGE;
+            let hole_end = place(first) + data.len() as u64;
+            if 0 < zeros && self.file.punch_hole(hole_end - zeros as u64..hole_end)? {
+                data = &data[..data.len() - zeros];
+            }
+        }
         {
             let mut sums = self.sums();
             let group = sums.group(&*self.file, first / GROUP_PAGES)?;
             for (number, page) in (first..).zip(data.chunks_exact(PAGE)) {
                 set_sum(group, number, sum(number, page));
+            }
+            for number in first + (data.len() / PAGE) as u64..end {
+                set_sum(group, number, 0);
             }
             sums.changed.insert(first / GROUP_PAGES);
         }
@@ -187,10 +200,11 @@ impl StorageBackend for CheckedFile {
             return self.write_header(data);
         }
         let mut first = whole_pages(offset, data.len())?;
+        let is_large = LARGE_WRITE_BYTES <= data.len();
         let mut rest = data;
         while !rest.is_empty() {
             let (run, after) = rest.split_at(run_len(first, rest.len()));
-            self.write_run(first, run)?;
+            self.write_run(first, run, is_large)?;
             first += (run.len() / PAGE) as u64;
             rest = after;
         }

@@ -16,7 +16,7 @@ use bytes::Bytes;
 use parking_lot::RwLock;
 
 use super::error::StoreError;
-use super::state_store::{Batch, Rows};
+use super::state_store::{Batch, Reusable, Rows};
 
 /// Bytes of a value per piece: 24 KiB. sled keeps up to 16 values in a leaf, and moves a leaf that is larger than a
 /// quarter of a segment out of its log. With 24 KiB a leaf stays far below that limit, which is 2 MiB with our
@@ -62,6 +62,9 @@ impl Piece {
 /// key, the value that is replaced or deleted, and the new one.
 pub(super) type Obsolete = fn(&[u8], &[u8], Option<&[u8]>) -> Option<KeyRange>;
 
+/// The lengths of all packs, in bytes.
+pub(super) type RowLengths<'a> = &'a mut dyn Iterator<Item = u64>;
+
 /// An engine. Keys have at most a few KiB. Values are not empty, and have at most a little more than [`PIECE_BYTES`].
 pub(super) trait RawStore: Send + Sync + 'static {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, StoreError>;
@@ -78,6 +81,14 @@ pub(super) trait RawStore: Send + Sync + 'static {
     fn sync(&self) -> Result<(), StoreError>;
     /// Bytes that the files of the engine take on disk.
     fn disk_bytes(&self) -> Result<u64, StoreError>;
+    /// The reusable part of those bytes. `row_lengths` is `None` if the rows are not packed.
+    fn reusable(&self, _row_lengths: Option<RowLengths<'_>>) -> Result<Reusable, StoreError> {
+        Ok(Reusable::default())
+    }
+    /// See [`StateStore::reclaim`](super::StateStore::reclaim). No other write may run meanwhile.
+    fn reclaim(&self) -> Result<bool, StoreError> {
+        Ok(false)
+    }
 }
 
 pub(super) struct RowStore {
@@ -204,6 +215,14 @@ impl RowStore {
 
     pub(super) fn disk_bytes(&self) -> Result<u64, StoreError> {
         self.engine.disk_bytes()
+    }
+
+    pub(super) fn reusable(&self, row_lengths: Option<RowLengths<'_>>) -> Result<Reusable, StoreError> {
+        self.engine.reusable(row_lengths)
+    }
+
+    pub(super) fn reclaim(&self) -> Result<bool, StoreError> {
+        self.engine.reclaim()
     }
 }
 

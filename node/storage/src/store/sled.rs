@@ -11,6 +11,7 @@ use std::fs::File;
 use std::io;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::SystemTime;
 
@@ -20,10 +21,12 @@ use parking_lot::Mutex;
 use sled::IVec;
 
 use super::error::StoreError;
-use super::rows::{KeyRange, Obsolete, Piece, RawBatch, RawStore};
+use super::rows::{KeyRange, Obsolete, Piece, RawBatch, RawStore, RowLengths};
 use super::sled_database::{Database, LOG, guarded};
 use super::sled_leaves::Leaves;
-use super::state_store::Rows;
+use super::sled_segments::Segments;
+use super::space_wait::SpaceWait;
+use super::state_store::{Reusable, Rows};
 
 /// Size of sled's segments: 8 MiB. With our size of pieces, leaves stay inside them.
 const SEGMENT_BYTES: usize = 8 << 20;
@@ -40,6 +43,7 @@ pub(super) struct SledStore {
     database: Database,
     directory: PathBuf,
     leaves: Mutex<Leaves>,
+    segments: Segments,
     /// sled's log. Opened once, because a later handle might not report an earlier write error.
     log: File,
     /// Length and modification time of the other files at their last sync.
@@ -71,6 +75,7 @@ impl SledStore {
             database: Database::open(directory, segment_bytes)?,
             directory: directory.to_owned(),
             leaves: Mutex::default(),
+            segments: Segments::default(),
             log: File::open(directory.join(LOG))?,
             synced: Mutex::default(),
             log_syncs: AtomicU64::new(0),
@@ -84,6 +89,13 @@ impl SledStore {
         // The data may be in the page cache only, if the last process died before its sync.
         store.sync()?;
         Ok(store)
+    }
+
+    /// Applies `wait` to the writes of sled, on the systems where that is possible.
+    pub(super) fn with_wait(self, _wait: &Arc<SpaceWait>) -> io::Result<Self> {
+        #[cfg(all(target_os = "linux", target_env = "gnu"))]
+        super::sled_writes::register(&self.log, _wait)?;
+        Ok(self)
     }
 
     /// Syncs the files that sled writes besides its log: its settings and its own snapshots. They change rarely.
@@ -202,6 +214,26 @@ impl RawStore for SledStore {
         Ok(self.sync_other_files()?)
     }
 
+    fn reusable(&self, _: Option<RowLengths<'_>>) -> Result<Reusable, StoreError> {
+        let file_bytes = self.log.metadata()?.len();
+        if file_bytes <= self.database.segment_bytes() {
+            return Ok(Reusable::default());
+        }
+        guarded(|| Ok(self.segments.reusable(&self.database, file_bytes)))
+    }
+
+    fn reclaim(&self) -> Result<bool, StoreError> {
+        if self.log.metadata()?.len() <= self.database.segment_bytes() {
+            return Ok(false);
+        }
+        let has_worked =
+            guarded(|| Ok(self.leaves.lock().free_all(&self.database.tree)? || self.segments.step(&self.database)?))?;
+        if has_worked {
+            self.sync()?;
+        }
+        Ok(has_worked)
+    }
+
     fn disk_bytes(&self) -> Result<u64, StoreError> {
         let mut bytes = 0;
         for directory in [self.directory.clone(), self.directory.join(BLOBS)] {
@@ -227,6 +259,7 @@ fn hasten_eviction(tree: &sled::Tree, key: &[u8], value: &[u8]) -> sled::Result<
 
 #[cfg(test)]
 mod tests {
+    use super::super::rows::RowStore;
     use super::*;
 
     #[test]
@@ -262,7 +295,7 @@ mod tests {
         let directory = tempfile::tempdir().expect("a temporary directory");
         let store = SledStore::open(directory.path()).expect("opens");
         let tree = store.database.tree.clone();
-        let rows = super::super::rows::RowStore::open(Box::new(store)).expect("opens");
+        let rows = RowStore::open(Box::new(store)).expect("opens");
         let add = |keys: std::ops::Range<u8>| {
             rows.add(keys.map(|key| (vec![key], Bytes::from(vec![key; 1_000]))).collect()).expect("adds");
         };
@@ -282,6 +315,40 @@ mod tests {
         rows.commit(Vec::new()).expect("commits");
         assert_eq!(oldest(), Some(40));
         assert_eq!(rows.scan(&[1], &[0xff]).flatten().count(), 31);
+    }
+
+    #[test]
+    fn the_space_of_a_tenth_of_each_segment_is_used_again() {
+        const SEGMENT: u64 = 1 << 20;
+        let directory = tempfile::tempdir().expect("a temporary directory");
+        let open = || {
+            let store = SledStore::open_with(directory.path(), SEGMENT as usize).expect("opens");
+            RowStore::open(Box::new(store)).expect("opens")
+        };
+        let key = |number: u32| number.to_be_bytes().to_vec();
+        let row = |number: u32| (key(number), Bytes::from(vec![number as u8; 12_000]));
+        let reusable = |rows: &RowStore| {
+            while rows.reclaim().expect("reclaims") {}
+            let Reusable { now, later } = rows.reusable(None).expect("is known");
+            now + later
+        };
+        let rows = open();
+        rows.add((0..6_400).map(row).collect()).and_then(|()| rows.commit(Vec::new())).expect("commits");
+        let used = |rows: &_| {
+            let reusable = reusable(rows);
+            rows.disk_bytes().expect("is known") - reusable
+        };
+        let before = used(&rows);
+        rows.remove((0..6_400).step_by(80).map(|first| (key(first), key(first + 8))).collect()).expect("removes");
+        let after = used(&rows);
+        assert!(after + 640 * 12_000 * 2 / 3 < before, "{before} bytes in use before, and {after} after");
+
+        let disk_bytes = rows.disk_bytes().expect("is known");
+        rows.add((6_400..6_800).map(row).collect()).and_then(|()| rows.commit(Vec::new())).expect("commits");
+        assert!(rows.disk_bytes().expect("is known") <= disk_bytes + SEGMENT);
+        drop(rows);
+        let expected = (0..6_800).filter(|number| 8 <= number % 80 || 6_400 <= *number).map(row);
+        assert!(open().scan(&key(0), &[0xff]).map(Result::ok).eq(expected.map(Some)));
     }
 
     #[test]

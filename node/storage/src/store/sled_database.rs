@@ -21,10 +21,23 @@ const LOCK_ATTEMPTS: u32 = 6_000;
 pub(super) struct Database {
     pub(super) tree: sled::Tree,
     /// Keeps the database of the tree open; dropped after it.
-    _db: sled::Db,
+    db: sled::Db,
 }
 
 impl Database {
+    pub(super) fn log(&self) -> &sled::Log {
+        &self.db.context.pagecache.log
+    }
+
+    pub(super) fn segment_bytes(&self) -> u64 {
+        self.db.context.segment_size as u64
+    }
+
+    /// sled's default tree, which has no rows.
+    pub(super) fn empty_tree(&self) -> &sled::Tree {
+        &self.db
+    }
+
     pub(super) fn open(directory: &Path, segment_bytes: usize) -> Result<Self, StoreError> {
         remove_unfinished_snapshots(directory)?;
         let config = sled::Config::new()
@@ -52,7 +65,7 @@ fn recover(config: &sled::Config) -> Result<Database, StoreError> {
     loop {
         let opened = guarded(|| {
             let db = config.open()?;
-            Ok(Database { tree: db.open_tree("rows")?, _db: db })
+            Ok(Database { tree: db.open_tree("rows")?, db })
         });
         match opened {
             // sled's threads may keep the file locked for a moment after it was closed. No other process can have

@@ -61,6 +61,13 @@ impl Leaves {
         self.free(tree, usize::MAX)
     }
 
+    /// Removes all emptied keys. Returns whether there were any.
+    pub(super) fn free_all(&mut self, tree: &Tree) -> sled::Result<bool> {
+        let has_keys = !self.emptied.is_empty();
+        self.free(tree, usize::MAX)?;
+        Ok(has_keys)
+    }
+
     /// Empties all values in these ranges, and removes their keys except those whose space the next commit will use.
     pub(super) fn remove(&mut self, tree: &Tree, ranges: Vec<KeyRange>) -> sled::Result<()> {
         for row in ranges.into_iter().flat_map(|(start, end)| tree.range(start..end)) {

@@ -22,7 +22,7 @@ use parking_lot::Mutex;
 use super::error::StoreError;
 
 /// The device and the inode.
-type FileId = (u64, u64);
+pub(super) type FileId = (u64, u64);
 type Report = Box<dyn Fn(io::Error) + Send>;
 type Pread = unsafe extern "C" fn(c_int, *mut c_void, usize, i64) -> isize;
 
@@ -64,7 +64,7 @@ pub(super) fn stop_at_failed_read<T: Send + 'static>(
     outcome?
 }
 
-fn file_id(metadata: &Metadata) -> FileId {
+pub(super) fn file_id(metadata: &Metadata) -> FileId {
     (metadata.dev(), metadata.ino())
 }
 

@@ -34,6 +34,21 @@ pub trait StateStore: Send + Sync + 'static {
     /// Bytes that the files of the store take on disk.
     fn disk_bytes(&self) -> Result<u64, StoreError>;
 
+    /// The part of those bytes that new rows can use. Reads no rows, and does not wait for a commit.
+    fn reusable(&self) -> Result<Reusable, StoreError>;
+
+    /// One step that makes the space of deleted rows reusable, or returns it to the file system. The rows do not change. A step
+    /// may write some megabytes to free a twentieth of that, so it is for a disk that is nearly full. Returns false if nothing is
+    /// left to do before the next commit. Errors are those of a commit.
+    ///
+    /// `spare_bytes` is the space that the step can use up for a later gain. With little, it prefers work that frees space at once.
+    fn reclaim(&self, spare_bytes: u64) -> Result<bool, StoreError>;
+
+    /// Whether a write [waits for disk space](super::StateDir::wait_when_full) at the moment. Does not block.
+    fn waits_for_space(&self) -> bool {
+        false
+    }
+
     /// The length in bytes of the packs that begin before the key `end`, including the rows that no merge has removed yet. Visits
     /// the description of each pack.
     fn packed_bytes(&self, end: &[u8]) -> Result<u64, StoreError>;
@@ -42,6 +57,15 @@ pub trait StateStore: Send + Sync + 'static {
     /// about `bytes_max` bytes from `start` on; [`Verified::next`] is the start of the next step. Fails only if the
     /// engine cannot read: damaged rows are listed in the result. May run during commits.
     fn verify(&self, start: &[u8], bytes_max: u64) -> Result<Verified, StoreError>;
+}
+
+/// Unused bytes in the files of a store.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Reusable {
+    /// The engine uses these before its files grow.
+    pub now: u64,
+    /// An estimate of further bytes. The files may grow before the engine uses them.
+    pub later: u64,
 }
 
 /// The result of one step of [`StateStore::verify`].

@@ -10,6 +10,8 @@ use super::pack::PackRef;
 const RUNS_MAX: usize = 8;
 /// A partition is merged completely if the merge reads at most this number of bytes for each byte that it frees.
 const WORK_PER_FREED_BYTE: u64 = 4;
+/// The same limit while the disk is nearly full.
+const WORK_PER_RECLAIMED_BYTE: u64 = 64;
 
 /// The sizes of packs, partitions and steps. They are not part of the format.
 #[derive(Debug, Clone, Copy)]
@@ -105,10 +107,15 @@ impl Partition {
         self.runs.iter().skip(position).map(|run| run.work).sum()
     }
 
+    /// The approximate bytes that a merge of all runs frees.
+    fn deleted_bytes(&self) -> u64 {
+        self.runs.iter().map(|run| run.deleted_bytes).sum()
+    }
+
     /// The position of the oldest run that should be merged with all newer ones. `None`: no merge is due.
     pub(super) fn merge_from(&self, sizes: Sizes) -> Option<usize> {
         let oldest = self.runs.first()?;
-        let deleted_bytes: u64 = self.runs.iter().map(|run| run.deleted_bytes).sum();
+        let deleted_bytes = self.deleted_bytes();
         let packs: usize = self.runs.iter().map(|run| run.packs.len()).sum();
         let has_garbage = 0 < deleted_bytes && self.work_from(0) <= WORK_PER_FREED_BYTE * deleted_bytes;
         // The newer runs may consist of new versions of the same rows.
@@ -151,6 +158,14 @@ impl Index {
     /// The end of the partition at `position`, exclusive. `None` for the last one.
     pub(super) fn end(&self, position: usize) -> Option<&[u8]> {
         self.0.get(position + 1).map(|next| &next.start[..])
+    }
+
+    /// The position of the partition whose merge frees the most, if that is worth it on a disk that is nearly full.
+    pub(super) fn most_deleted(&self, sizes: Sizes) -> Option<usize> {
+        let is_worth_it = |partition: &Partition| {
+            (partition.work_from(0) / WORK_PER_RECLAIMED_BYTE).max(sizes.pack_bytes as u64) <= partition.deleted_bytes()
+        };
+        (0..self.0.len()).filter(|at| is_worth_it(&self.0[*at])).max_by_key(|at| self.0[*at].deleted_bytes())
     }
 
     pub(super) fn runs(&self) -> impl Iterator<Item = &Arc<Run>> {

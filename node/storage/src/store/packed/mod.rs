@@ -37,7 +37,7 @@ use self::read::{MergedRows, Packs, Unreadable, Value};
 use self::write::{Writer, Written};
 use super::error::StoreError;
 use super::rows::{RowStore, ScanError, last_values};
-use super::state_store::{Batch, Migration, Rows, StateStore, Verified};
+use super::state_store::{Batch, Migration, Reusable, Rows, StateStore, Verified};
 
 /// A migration makes up for commits with this many steps in a row at most.
 const LAG_STEPS_MAX: usize = 32;
@@ -200,11 +200,11 @@ impl PackedStore {
         Ok(result)
     }
 
-    /// Commits `packed` to the packs and `unpacked` to the engine. Afterwards the keys up to `packed_end` are packed.
+    /// Commits what `pack` writes to the packs, and `unpacked` to the engine. Afterwards the keys up to `packed_end` are packed.
     fn write(
         &self,
         (old, commits): (&Version, Commits),
-        packed: Batch,
+        pack: impl FnOnce(Writer<'_>) -> Result<Written, StoreError>,
         mut unpacked: Batch,
         packed_end: Vec<u8>,
     ) -> Result<(), StoreError> {
@@ -213,7 +213,7 @@ impl PackedStore {
             rows.remove(old.manifest.leftover_rows())?;
         }
         let writer = Writer::new(&self.packs, self.sizes, old.index.clone(), old.manifest.next_number);
-        let Written { index, next_number, obsolete } = writer.write(packed)?;
+        let Written { index, next_number, obsolete } = pack(writer)?;
 
         let mut runs: BTreeMap<_, _> = index.runs().map(|run| (run.number, run)).collect();
         let manifest =
@@ -273,7 +273,7 @@ impl StateStore for PackedStore {
             let mut packed = last_values(batch);
             let unpacked = packed.extract_if(.., |(key, _)| !old.manifest.is_packed(key)).collect();
             self.note_lag(&unpacked);
-            self.write((old, commits), packed, unpacked, old.manifest.packed_end.clone())
+            self.write((old, commits), |writer| writer.write(packed), unpacked, old.manifest.packed_end.clone())
         })
     }
 
@@ -305,13 +305,38 @@ impl StateStore for PackedStore {
             };
             // The commits before the first step have not removed the packs of an earlier attempt.
             let commits = if old.manifest.packed_end == keys::FIRST_PACKED { Commits::None } else { commits };
-            self.write((old, commits), rows, Batch::new(), end)?;
+            self.write((old, commits), |writer| writer.write(rows), Batch::new(), end)?;
             Ok(migration)
         })
     }
 
     fn disk_bytes(&self) -> Result<u64, StoreError> {
         self.packs.rows.disk_bytes()
+    }
+
+    fn reusable(&self) -> Result<Reusable, StoreError> {
+        if self.needs_migration() {
+            return self.packs.rows.reusable(None);
+        }
+        let version = self.version();
+        let mut lengths = version.index.runs().flat_map(|run| &run.packs).map(|pack| u64::from(pack.bytes));
+        self.packs.rows.reusable(Some(&mut lengths))
+    }
+
+    fn reclaim(&self, spare_bytes: u64) -> Result<bool, StoreError> {
+        self.exclusively(|old, commits| {
+            if commits == Commits::None && old.manifest.packed_end != keys::FIRST_PACKED {
+                self.packs.rows.remove(old.manifest.leftover_rows())?;
+            }
+            let Some(position) = old.index.most_deleted(self.sizes) else { return self.packs.rows.reclaim() };
+            // Merges go first, or the engine would move deleted rows. But a merge takes space before it frees any.
+            if spare_bytes < old.index.0[position].work_from(0) && self.packs.rows.reclaim()? {
+                return Ok(true);
+            }
+            let packed_end = old.manifest.packed_end.clone();
+            self.write((old, Commits::Completed), |writer| writer.merge_partition(position), Batch::new(), packed_end)?;
+            Ok(true)
+        })
     }
 
     fn packed_bytes(&self, end: &[u8]) -> Result<u64, StoreError> {

@@ -154,6 +154,7 @@ enum Action {
     Commit(Vec<(u32, Option<usize>)>),
     DeleteRange(u32, u32),
     Migrate,
+    Reclaim,
 }
 
 fn action() -> impl Strategy<Value = Action> {
@@ -162,6 +163,7 @@ fn action() -> impl Strategy<Value = Action> {
         8 => prop::collection::vec((0..200_u32, prop::option::weighted(0.8, length)), 0..30).prop_map(Action::Commit),
         1 => (0..200_u32, 0..200_u32).prop_map(|(start, count)| Action::DeleteRange(start, count)),
         4 => Just(Action::Migrate),
+        2 => Just(Action::Reclaim),
     ]
 }
 
@@ -179,7 +181,7 @@ proptest! {
             let batch: Batch = match &action {
                 Action::Commit(rows) => rows.iter().map(|(n, length)| (key(*n), length.map(|l| value(l, seed)))).collect(),
                 Action::DeleteRange(start, count) => (*start..start + count).map(|n| (key(n), None)).collect(),
-                Action::Migrate => Batch::new(),
+                Action::Migrate | Action::Reclaim => Batch::new(),
             };
             for (key, value) in batch.clone() {
                 match value {
@@ -189,6 +191,8 @@ proptest! {
             }
             if matches!(action, Action::Migrate) {
                 store.migrate().unwrap();
+            } else if matches!(action, Action::Reclaim) {
+                while store.reclaim(0).unwrap() {}
             } else {
                 store.commit(batch).unwrap();
             }
@@ -328,4 +332,15 @@ fn reserved_keys_are_refused_and_change_nothing() {
     }
     store.commit(Batch::new()).unwrap();
     assert_eq!(rows(&store), Model::new());
+}
+
+#[test]
+fn reclaiming_frees_rows_that_are_too_few_for_a_merge() {
+    let store = Engine::default().open_packed(Sizes::DEFAULT);
+    store.commit((0..100).map(|n| (vec![1, 3, n], Some(value(10_000, 0)))).collect()).unwrap();
+    store.commit((0..100).step_by(10).map(|n| (vec![1, 3, n], None)).collect()).unwrap();
+    assert!(1_000_000 < store.packed_bytes(keys::END).unwrap());
+    while store.reclaim(u64::MAX).unwrap() {}
+    assert_eq!((store.packed_bytes(keys::END).unwrap(), rows(&store).len()), (900_000, 90));
+    check_nothing_is_left_over(&store);
 }

@@ -71,6 +71,16 @@ impl<'s> Writer<'s> {
         }
         self.flush()?;
         self.merge_due_runs()?;
+        self.finish()
+    }
+
+    /// Merges all runs of the partition at this position, which removes its deleted rows.
+    pub(super) fn merge_partition(mut self, position: usize) -> Result<Written, StoreError> {
+        self.merge(position, 0)?;
+        self.finish()
+    }
+
+    fn finish(mut self) -> Result<Written, StoreError> {
         self.flush()?;
         debug_assert!(self.index.0.is_sorted_by(|a, b| a.start < b.start), "the partitions are not in order");
         Ok(Written { index: self.index, next_number: self.next_number, obsolete: self.obsolete })
