@@ -50,6 +50,9 @@ impl Replica {
         send::prepare_spool(&parts.world, &parts.data_dir.spool_path()).map_err(StartError::Spool)?;
         let recovered = recover::recover(&parts.world, &parts.config, &parts.data_dir, &parts.log).await?;
         let Recovered { state_dir, store, machine, checkpoint } = recovered;
+        if parts.world.spawn.has_threads() {
+            state_dir.wait_when_full();
+        }
         let is_empty = checkpoint.is_none() && parts.log.vote().is_none();
         let hold = archiver.as_ref().map_or(Ok(None), |it| it.hold_at_start(&parts, &machine.state, is_empty))?;
         let ReplicaParts { world, config, data_dir, log, watch, probe } = parts;
@@ -157,7 +160,7 @@ impl Replica {
     }
 
     /// Takes no new calls, hands leadership to a follower that has the whole log, writes a checkpoint and stops. Gives
-    /// up after 60 s: a log that waits for free disk space may wait forever.
+    /// up after 60 s: a write that waits for free disk space may wait forever.
     pub async fn shutdown(&self) -> io::Result<()> {
         let gave_up = |_| Err(io::Error::other("it takes too long; nothing that was acknowledged is lost"));
         tokio::time::timeout(SHUTDOWN_MAX, self.stop()).await.unwrap_or_else(gave_up)

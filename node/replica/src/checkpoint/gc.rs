@@ -6,10 +6,14 @@
 //!
 //! Nothing is deleted while block bodies are held ([`Pins::hold_bodies`](super::pins::Pins::hold_bodies)), or while a compaction
 //! copies the store without its garbage.
+//!
+//! On a disk that is nearly full, the same task [reclaims](StateStore::reclaim) the space of deleted rows. That comes after the
+//! deletions, unless they have used up too much of the reserve.
 
 use std::sync::Arc;
 use std::time::Duration;
 
+use millstream_node_config::Engine;
 use millstream_node_storage::{Batch, StateStore, StoreError};
 use millstream_node_world::spawn;
 use millstream_streams::RowKey;
@@ -25,6 +29,8 @@ const BATCH_ROWS: usize = 1_000;
 const PAUSE: Duration = Duration::from_millis(20);
 /// Pause while bodies are held.
 const HELD_PAUSE: Duration = Duration::from_secs(1);
+/// The most that a step of reclaiming writes, in bytes. It writes less in a small store.
+const RECLAIM_BYTES: u64 = 16 << 20;
 
 /// Collects garbage while the replica runs.
 pub(crate) fn collect_garbage(checkpoints: &Arc<Checkpoints>, mut ready: watch::Receiver<bool>) {
@@ -33,6 +39,7 @@ pub(crate) fn collect_garbage(checkpoints: &Arc<Checkpoints>, mut ready: watch::
         let shared = &checkpoints.shared;
         let mut checkpoint = shared.checkpoints_written();
         loop {
+            let was_short = checkpoints.free_space.is_short();
             let collected = match round(&checkpoints).await {
                 Ok(collected) => collected,
                 // The next start rebuilds the state.
@@ -44,8 +51,14 @@ pub(crate) fn collect_garbage(checkpoints: &Arc<Checkpoints>, mut ready: watch::
             };
             let next = async {
                 match collected {
-                    // Only a checkpoint or a snapshot can add garbage.
-                    Collected::All => drop(checkpoint.changed().await),
+                    // Only a checkpoint or a snapshot can add garbage, but the disk can fill up without one.
+                    Collected::All => {
+                        while tokio::time::timeout(HELD_PAUSE, checkpoint.changed()).await.is_err() {
+                            if !was_short && checkpoints.free_space.is_short() {
+                                break;
+                            }
+                        }
+                    }
                     Collected::Some => tokio::time::sleep(PAUSE).await,
                     Collected::Nothing => tokio::time::sleep(HELD_PAUSE).await,
                 }
@@ -64,23 +77,58 @@ pub(crate) fn collect_garbage(checkpoints: &Arc<Checkpoints>, mut ready: watch::
 enum Collected {
     /// There is no garbage left.
     All,
-    /// A batch was deleted; there may be more.
+    /// A batch was deleted, or space was reclaimed; there may be more.
     Some,
     /// Nothing can be deleted at the moment.
     Nothing,
 }
 
-/// Deletes one batch.
+/// Deletes one batch, or reclaims some space.
 async fn round(checkpoints: &Checkpoints) -> Result<Collected, StoreError> {
     let shared = &checkpoints.shared;
     let _writer = checkpoints.writer.lock().await;
     let _turn = checkpoints.pins.write().await;
-    // A deletion needs disk space before it frees any, and a commit that fails for lack of space ends the node. A batch is small,
-    // and does not wait for the space that the next checkpoint needs.
-    let must_stay = checkpoints.pins.bodies_held() || checkpoints.is_compacting();
-    if must_stay || shared.failure.is_corrupt() || !checkpoints.has_space(0) {
+    // A deletion needs disk space before it frees any. A batch is small, and does not wait for the space that the next checkpoint
+    // needs.
+    if checkpoints.is_compacting() || shared.failure.is_corrupt() || !checkpoints.has_space(0) {
         return Ok(Collected::Nothing);
     }
+    let room_bytes = checkpoints.room_bytes();
+    let is_urgent = checkpoints.free_space.spare_for_deletions(room_bytes) == 0;
+    if is_urgent && reclaim(checkpoints, room_bytes).await? == Collected::Some {
+        return Ok(Collected::Some);
+    }
+    let deleted = if checkpoints.pins.bodies_held() { Collected::Nothing } else { delete_batch(checkpoints).await? };
+    if deleted == Collected::Some {
+        return Ok(deleted);
+    }
+    match reclaim(checkpoints, room_bytes).await? {
+        Collected::All => Ok(deleted),
+        reclaimed => Ok(reclaimed),
+    }
+}
+
+/// Takes one step of reclaiming if the store has little room.
+async fn reclaim(checkpoints: &Checkpoints, room_bytes: u64) -> Result<Collected, StoreError> {
+    let shared = &checkpoints.shared;
+    if shared.config.engine == Engine::Memory || !checkpoints.free_space.should_reclaim(room_bytes) {
+        return Ok(Collected::All);
+    }
+    let store = shared.blocks.store();
+    let spare_bytes = checkpoints.free_space.spare_for_deletions(room_bytes);
+    // sled moves a whole segment. redb needs a page for each hole.
+    let share = if shared.config.engine == Engine::Sled { 1 } else { 32 };
+    let step = move || {
+        if room_bytes < RECLAIM_BYTES.min(store.disk_bytes()? / share) {
+            return Ok(Collected::Nothing);
+        }
+        Ok(if store.reclaim(spare_bytes)? { Collected::Some } else { Collected::All })
+    };
+    shared.world.blocking(move || Ok(step())).await?
+}
+
+async fn delete_batch(checkpoints: &Checkpoints) -> Result<Collected, StoreError> {
+    let shared = &checkpoints.shared;
     let store = shared.blocks.store();
     let rows_max = BATCH_ROWS.min(checkpoints.deletions_max());
     let collect = move || {

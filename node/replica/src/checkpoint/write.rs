@@ -32,6 +32,12 @@ use crate::shared::{Machine, Shared};
 
 /// Obsolete bodies that are listed in one row of garbage.
 const BODIES_PER_ROW: usize = 4_096;
+/// The rows of garbage that one checkpoint can number.
+const GARBAGE_ROWS_MAX: usize = 1 << 16;
+/// The room that a commit needs for each body that it deletes: twice the neighbours that the engine may write again.
+const BYTES_PER_DELETION: u64 = 128 << 10;
+/// The bodies that a commit may delete however little room there is.
+const DELETIONS_MIN: u64 = 128;
 /// A checkpoint leaves free space for the log: one segment or 1/8 of the reserve, whichever is smaller.
 const LOG_SHARE: u64 = 8;
 /// Streams that are frozen under one hold of the state's lock.
@@ -48,7 +54,7 @@ const MIGRATION_BYTES: u64 = 32 << 20;
 /// Writes checkpoints, and coordinates the tasks that write to the state store.
 pub(crate) struct Checkpoints {
     pub(crate) shared: Arc<Shared>,
-    free_space: Arc<FreeSpace>,
+    pub(super) free_space: Arc<FreeSpace>,
     pub(crate) backpressure: Backpressure,
     /// Wakes the schedule when a checkpoint is due by the bytes of changed state.
     pub(super) due: Notify,
@@ -117,7 +123,17 @@ impl Checkpoints {
 
     /// The number of bodies that one commit may delete.
     pub(super) fn deletions_max(&self) -> usize {
-        self.deletions_max.load(Ordering::Acquire)
+        let fitting = (self.room_bytes() / BYTES_PER_DELETION).max(DELETIONS_MIN);
+        self.deletions_max.load(Ordering::Acquire).min(fitting.try_into().unwrap_or(usize::MAX))
+    }
+
+    /// The bytes that the store can certainly write.
+    pub(super) fn room_bytes(&self) -> u64 {
+        let free = self.free_bytes();
+        if self.shared.config.engine != Engine::Sled || !self.free_space.is_short_of_disk() {
+            return free;
+        }
+        free.saturating_add(self.shared.blocks.store().reusable().unwrap_or_default().now)
     }
 
     /// A checkpoint is due from this many bytes of changed state on. That is before backpressure begins: it would never end
@@ -250,7 +266,7 @@ impl Checkpoints {
         let needed = for_rows + space::rewritten_bytes(shared) + log.segment_bytes.min(log.reserve_bytes / LOG_SHARE);
         let free = self.free_bytes();
         // The rows are written to unused parts of the store's files first.
-        needed <= free || needed - for_rows.min(space::reusable_bytes_now(shared)) <= free
+        needed <= free || needed - for_rows.min(space::reusable_bytes(shared)) <= free
     }
 
     /// If the free space is unknown, the write itself shows it.
@@ -399,7 +415,8 @@ pub(crate) fn batch(
     }
     // No other checkpoint uses these numbers.
     let first = covers.last_log_id.map_or(0, |id| id.index) << 16;
-    for (keys, n) in obsolete.chunks(BODIES_PER_ROW.min(deletions_max.max(1))).zip(0..) {
+    let per_row = deletions_max.clamp(1, BODIES_PER_ROW).max(obsolete.len().div_ceil(GARBAGE_ROWS_MAX));
+    for (keys, n) in obsolete.chunks(per_row).zip(0..) {
         let (key, row) = Garbage::bodies(first | n, keys);
         batch.push((rows::core_key(&key), Some(row)));
     }

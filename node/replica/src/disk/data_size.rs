@@ -8,7 +8,7 @@ use crate::checkpoint::rows;
 use crate::shared::Shared;
 
 /// The bytes of the local entries, and of the values, in the current state. Visits each stream, without the lock of the state.
-pub(super) fn state_bytes(shared: &Shared) -> (u64, u64) {
+fn state_bytes(shared: &Shared) -> (u64, u64) {
     let state = shared.machine().state.clone_keys();
     (state.local_entry_bytes(), state.value_memory().0)
 }

@@ -6,10 +6,10 @@
 //! Below the reserve it has no space left for new data; below a quarter of the reserve it is *full*. What follows from
 //! that is in [`super::pressure`].
 //!
-//! Unused space within the store's files counts as free where the reserve is concerned, because the next checkpoints
-//! are written there.
+//! Reusable space within the store's files counts as free where the reserve is concerned, because the next checkpoints
+//! are written there. Near the reserve, [garbage collection](crate::checkpoint::gc) makes the space of deleted rows reusable.
 //!
-//! A checkpoint needs space even to delete values. If that is more than half of the reserve, new data is refused earlier.
+//! A checkpoint needs space even to delete data. If that is more than half of the reserve, new data is refused earlier.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -17,12 +17,12 @@ use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering};
 use std::time::Duration;
 
 use millstream_node_config::Engine;
+use millstream_node_storage::Reusable;
 use millstream_node_types::NodeId;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
-use super::data_size::state_bytes;
 use crate::shared::Shared;
 
 /// From this many times the reserve on, a node is not near any mark.
@@ -35,6 +35,12 @@ const LAST_SHARE: u64 = 16;
 /// Once below a mark, a node is above it again only with this share of the reserve more: it would cross it back and
 /// forth otherwise.
 const SLACK_SHARE: u64 = 8;
+/// At the reserve, that margin is at most 1/N of the store, so that a small deletion suffices, and at least 1/N of the reserve.
+const SMALL_SLACK_SHARE: u64 = 64;
+/// Up to 1/N of the store can be deleted without becoming reusable, if the deleted rows are spread over all of it.
+const SCATTERED_SHARE: u64 = 14;
+/// sled's file grows by up to six segments before the space of deleted rows is free, and reclaiming needs two more.
+const SLED_DELAY_BYTES: u64 = 64 << 20;
 /// The free space is checked whenever the changed state has grown by 1/N of the reserve.
 const CHECK_SHARE: u64 = 16;
 /// Rows take up to this many times their size on the disk while a commit writes them.
@@ -49,6 +55,19 @@ enum Level {
     Reserve,
     /// Less than a part of the reserve is free.
     Full,
+}
+
+/// The result of checking the disks, in bytes.
+#[derive(Default)]
+struct Measured {
+    /// Free in the file system, less what the changed state needs.
+    free: u64,
+    /// The space that is needed to delete everything.
+    for_deletion: u64,
+    /// The files of the store.
+    store: u64,
+    /// Whether a write waits for free space.
+    waits: bool,
 }
 
 /// The free disk space of this node, and which other nodes have none.
@@ -66,6 +85,10 @@ pub(crate) struct FreeSpace {
     frozen_bytes: AtomicU64,
     /// The sum of all [`Reservation`]s.
     reserved_bytes: AtomicU64,
+    /// New data is refused below this many bytes: the reserve, or more.
+    mark_bytes: AtomicU64,
+    /// See [`Self::missing_bytes`]; as of the last check.
+    missing_bytes: AtomicU64,
     /// The free bytes that this node lacks to install a snapshot of its data.
     missing_for_snapshot: AtomicU64,
     /// Less than twice the reserve is free in the file system, not counting unused space of the store.
@@ -102,6 +125,8 @@ impl FreeSpace {
             dirty_bytes: AtomicU64::new(0),
             frozen_bytes: AtomicU64::new(0),
             reserved_bytes: AtomicU64::new(0),
+            mark_bytes: AtomicU64::new(reserve_bytes),
+            missing_bytes: AtomicU64::new(0),
             missing_for_snapshot: AtomicU64::new(0),
             short_of_disk: AtomicBool::new(false),
             store_waits: AtomicBool::new(false),
@@ -182,6 +207,29 @@ impl FreeSpace {
         self.free_bytes.load(Ordering::Relaxed)
     }
 
+    /// The bytes of users' data to delete, or of disk space to add, until this node accepts data again. 0 if it is not short.
+    ///
+    /// This is an upper bound, which also holds for deletions that are spread over the whole store. If another program has made
+    /// this node [full](Self::is_full), only more disk space is sure to help: the log cannot use space within the store.
+    pub(crate) fn missing_bytes(&self) -> u64 {
+        if !self.is_short() {
+            return 0;
+        }
+        let for_checkpoint = needed_for(self.frozen_bytes.load(Ordering::Relaxed));
+        let lacked = for_checkpoint.saturating_sub(self.unused_bytes.load(Ordering::Relaxed));
+        self.missing_bytes.load(Ordering::Relaxed).saturating_add(lacked).max(1)
+    }
+
+    /// The bytes that deletions may use up before they must free some, if the store has room for `room_bytes`.
+    pub(crate) fn spare_for_deletions(&self, room_bytes: u64) -> u64 {
+        room_bytes.saturating_sub(self.mark_bytes.load(Ordering::Relaxed) / 8 * 5)
+    }
+
+    /// Whether a store with room for `room_bytes` should make the space of deleted rows reusable.
+    pub(crate) fn should_reclaim(&self, room_bytes: u64) -> bool {
+        self.reserve_bytes != 0 && room_bytes / 3 * 2 < self.mark_bytes.load(Ordering::Relaxed)
+    }
+
     /// The free bytes that this node lacked to install a snapshot of its data, when that was last checked.
     pub(crate) fn missing_for_snapshot(&self) -> u64 {
         self.missing_for_snapshot.load(Ordering::Relaxed)
@@ -193,7 +241,7 @@ impl FreeSpace {
 
     /// Whether so little is free that it should be checked often: a fast disk writes much in a second.
     pub(super) fn is_near_a_mark(&self) -> bool {
-        self.free_bytes() / NEAR_FACTOR < self.reserve_bytes
+        self.free_bytes() / NEAR_FACTOR < self.mark_bytes.load(Ordering::Relaxed)
     }
 
     /// Whether there is space for the last entries of a leader that is full, too.
@@ -255,24 +303,38 @@ impl FreeSpace {
     pub(crate) fn check(&self, shared: &Shared) {
         self.unused_bytes.store(free_bytes(shared), Ordering::Relaxed);
         let deletion_bytes = shared.machine().state.value_deletion_bytes();
-        let for_deletion = needed_for(deletion_bytes) + rewritten_bytes(shared);
-        let returnable = || returnable_bytes(shared);
-        self.judge(self.left_after(0), for_deletion, shared.log.waits_for_disk_space(), returnable);
+        let store = shared.blocks.store();
+        let store_bytes = store.disk_bytes().unwrap_or(0);
+        // A small store is compacted instead.
+        let is_delayed = shared.config.engine == Engine::Sled && SLED_DELAY_BYTES / 2 < store_bytes;
+        let delay_bytes = if is_delayed { SLED_DELAY_BYTES } else { 0 };
+        let measured = Measured {
+            free: self.left_after(0),
+            for_deletion: needed_for(deletion_bytes) + rewritten_bytes(shared) + delay_bytes,
+            store: store_bytes,
+            waits: shared.log.waits_for_disk_space() || store.waits_for_space(),
+        };
+        self.judge(measured, || returnable_bytes(shared));
     }
 
-    /// Notes how much is free, and whether the log waits for free space. `returnable_bytes` are the unused bytes of the
-    /// store and those of the log that can be purged; they are determined only when it matters. `for_deletion` is the space that a
-    /// checkpoint needs to delete everything.
-    fn judge(&self, free_bytes: u64, for_deletion: u64, waits: bool, returnable_bytes: impl FnOnce() -> u64) {
+    /// Derives the level. `returnable_bytes` are the reusable bytes of the store and those of the log that can be purged; they
+    /// are determined only when it matters.
+    fn judge(&self, measured: Measured, returnable_bytes: impl FnOnce() -> u64) {
+        let Measured { free: free_bytes, for_deletion, store, waits } = measured;
         self.free_bytes.store(free_bytes, Ordering::Relaxed);
         let before = self.checked_level();
         let slack = self.reserve_bytes / SLACK_SHARE;
         let marks = |mark: u64, is_below: bool| if is_below { mark.saturating_add(slack) } else { mark };
-        let short_of_disk = free_bytes < marks(self.reserve_bytes.saturating_mul(2), self.is_short_of_disk());
+        let mut reserve = self.reserve_bytes;
+        if reserve != 0 {
+            reserve = reserve.max(for_deletion.saturating_add(reserve / 2));
+        }
+        self.mark_bytes.store(reserve, Ordering::Relaxed);
+        let short_of_disk = free_bytes < marks(reserve.saturating_add(self.reserve_bytes), self.is_short_of_disk());
         self.short_of_disk.store(short_of_disk, Ordering::Relaxed);
         let is_full = waits || free_bytes < marks(self.reserve_bytes / FULL_SHARE, before == Level::Full);
-        let reserve = self.reserve_bytes.max(for_deletion.saturating_add(self.reserve_bytes / 2));
-        let reserve = marks(reserve, Level::Enough < before);
+        let resumes_at = reserve.saturating_add(slack.min(store.max(self.reserve_bytes) / SMALL_SLACK_SHARE));
+        let reserve = if Level::Enough < before { resumes_at } else { reserve };
         // The log cannot use the unused space of the store, so that does not count while this node is full.
         let available = match free_bytes < reserve && !is_full {
             true => free_bytes.saturating_add(returnable_bytes()),
@@ -286,6 +348,8 @@ impl FreeSpace {
             Level::Enough
         };
         let now = if self.reserve_bytes == 0 && !waits { Level::Enough } else { now };
+        let missing_bytes = resumes_at.saturating_sub(available).saturating_add(store / SCATTERED_SHARE);
+        self.missing_bytes.store(missing_bytes, Ordering::Relaxed);
         self.level.store(now as u8, Ordering::Relaxed);
         match now {
             _ if now == before => {}
@@ -315,21 +379,6 @@ fn purgeable_bytes(shared: &Shared) -> u64 {
     shared.log.bytes().saturating_sub(needed)
 }
 
-/// Approximate bytes that the store needs for the current state, rather too many than too few (docs/performance.md has
-/// figures). Visits each stream.
-fn live_bytes(shared: &Shared) -> u64 {
-    let (entries, values) = state_bytes(shared);
-    on_disk(shared, entries + values)
-}
-
-/// The approximate bytes that the engine uses for rows of this size.
-fn on_disk(shared: &Shared, bytes: u64) -> u64 {
-    match shared.config.engine {
-        Engine::Redb | Engine::Memory => bytes + bytes / 2,
-        Engine::Sled => 3 * bytes,
-    }
-}
-
 /// The disk space that a commit needs for rows of this size.
 pub(crate) fn needed_for(row_bytes: u64) -> u64 {
     row_bytes.saturating_mul(WRITE_FACTOR)
@@ -344,22 +393,15 @@ pub(crate) fn rewritten_bytes(shared: &Shared) -> u64 {
     }
 }
 
-/// Approximate unused bytes in the store's files. They are used again before the files grow.
-fn reusable_bytes(shared: &Shared) -> u64 {
+/// The bytes in the store's files that count as free.
+pub(crate) fn reusable_bytes(shared: &Shared) -> u64 {
+    // Other users of the store report its errors.
+    let Reusable { now, later } = shared.blocks.store().reusable().unwrap_or_default();
     match shared.config.engine {
-        // This engine writes a new file each time.
-        Engine::Memory => 0,
-        Engine::Redb | Engine::Sled => {
-            shared.blocks.store().disk_bytes().map_or(0, |held| held.saturating_sub(live_bytes(shared)))
-        }
+        // Its free areas may be too small for the new rows, and the large ones return to the file system.
+        Engine::Redb => now + later.min(shared.config.log.reserve_bytes / 2),
+        Engine::Sled | Engine::Memory => now + later,
     }
-}
-
-/// The part of [`reusable_bytes`] that the next commit can use: without the rows that are deleted from the state and still stored.
-pub(crate) fn reusable_bytes_now(shared: &Shared) -> u64 {
-    let store = shared.blocks.store();
-    let stored = store.packed_bytes(&[0xff]).map_or(u64::MAX, |bytes| on_disk(shared, bytes));
-    reusable_bytes(shared).min(store.disk_bytes().unwrap_or(0).saturating_sub(stored))
 }
 
 /// The free bytes of the fullest file system that the node writes to. Those that do not report it are ignored.
@@ -374,6 +416,21 @@ mod tests {
     use futures::FutureExt;
 
     use super::*;
+
+    fn measured(free: u64) -> Measured {
+        Measured { free, store: 14_000, ..Measured::default() }
+    }
+
+    #[test]
+    fn the_missing_bytes_suffice_and_are_less_than_a_tenth_of_the_store() {
+        for (store, missing) in [(1_400, 122), (14_000, 1_101)] {
+            let free_space = FreeSpace::new(800);
+            free_space.judge(Measured { store, ..measured(799) }, || 0);
+            assert_eq!(free_space.missing_bytes(), missing);
+            free_space.judge(Measured { store, ..measured(799) }, || missing - store / SCATTERED_SHARE);
+            assert_eq!((free_space.level(), free_space.missing_bytes()), (Level::Enough, 0));
+        }
+    }
 
     #[test]
     fn free_space_thresholds_have_hysteresis() {
@@ -390,13 +447,13 @@ mod tests {
             (0, Level::Full),
             (5000, Level::Enough),
         ] {
-            free_space.judge(free, 0, false, || 0);
+            free_space.judge(measured(free), || 0);
             assert_eq!(free_space.level(), level, "{free} bytes free");
         }
-        free_space.judge(5000, 0, true, || 0);
+        free_space.judge(Measured { waits: true, ..measured(5000) }, || 0);
         assert!(free_space.is_full(), "the log waits for free space");
         let unguarded = FreeSpace::new(0);
-        unguarded.judge(0, 0, false, || 0);
+        unguarded.judge(measured(0), || 0);
         assert!(!unguarded.is_short() && !unguarded.is_short_of_disk());
     }
 
@@ -406,7 +463,7 @@ mod tests {
             [(800, 400, Level::Enough), (2_400, 2_000, Level::Enough), (2_399, 2_000, Level::Reserve)]
         {
             let free_space = FreeSpace::new(800);
-            free_space.judge(free, for_deletion, false, || 0);
+            free_space.judge(Measured { for_deletion, ..measured(free) }, || 0);
             assert_eq!(free_space.level(), level, "{free} bytes free");
         }
     }
@@ -445,13 +502,13 @@ mod tests {
             (299, 5000, Level::Full),
             (300, 5000, Level::Enough),
         ] {
-            free_space.judge(free, 0, false, || reusable);
+            free_space.judge(measured(free), || reusable);
             assert_eq!(free_space.level(), level, "{free} bytes free and {reusable} reusable");
             assert!(free_space.is_short_of_disk());
         }
-        free_space.judge(900, 0, false, || unreachable!("enough is free without it"));
+        free_space.judge(measured(900), || unreachable!("enough is free without it"));
         assert!(!free_space.is_short() && free_space.is_short_of_disk());
-        free_space.judge(1_700, 0, false, || unreachable!("enough is free without it"));
+        free_space.judge(measured(1_700), || unreachable!("enough is free without it"));
         assert!(!free_space.is_short_of_disk());
     }
 }
