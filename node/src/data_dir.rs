@@ -8,7 +8,6 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use millstream_node::storage::DataDir;
 use millstream_node::world::{PinnedFs, World};
 
 use crate::systemd;
@@ -16,10 +15,9 @@ use crate::systemd;
 /// Time between two checks of the path.
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Creates the directory if it is missing, and returns a world that stays in it. Ends the process with the exit code 1 when the path
+/// Returns a world that stays in the directory, which must exist. Ends the process with the exit code 1 when the path
 /// no longer leads there.
 pub(crate) fn pin_for_node(world: World, path: &Path) -> Result<World, String> {
-    DataDir::create(&world, path).map_err(|error| error.to_string())?;
     let failed = |error| format!("the data directory {} cannot be used: {error}", path.display());
     let fs = Arc::new(PinnedFs::new(path).map_err(failed)?);
     let problem = format!(

@@ -4,6 +4,7 @@ mod cgroup;
 mod check;
 mod config_file;
 mod data_dir;
+mod full_disk;
 mod health_check;
 mod logging;
 mod service_access;
@@ -12,17 +13,19 @@ mod systemd;
 use std::convert::Infallible;
 use std::io::Write;
 use std::os::unix::process::CommandExt;
+use std::path::Path;
 use std::process::{Command, ExitCode};
 use std::time::Duration;
 
 use clap::CommandFactory;
 use millstream_node::config::Config;
 use millstream_node::offline::{self, Tool};
-use millstream_node::server::Server;
+use millstream_node::server::{Server, StartError};
+use millstream_node::storage::DataDir;
 use millstream_node::world::World;
 use millstream_streams::limits::VALUE_MEMORY_BYTES_DEFAULT;
 use tokio::runtime::{Builder, Runtime};
-use tokio::signal::unix::{SignalKind, signal};
+use tokio::signal::unix::{Signal, SignalKind, signal};
 
 use crate::arguments::{Arguments, ConfigVerb, Verb};
 
@@ -32,6 +35,8 @@ const EXIT_USAGE: u8 = 2;
 const EXIT_TOOL_FAILED: u8 = 2;
 /// Time between two comparisons of `maxmemory` with the memory limit.
 const MEMORY_INTERVAL: Duration = Duration::from_secs(10);
+/// How long the process waits for blocking jobs at its end. A write that waits for disk space may never return.
+const EXIT_TIME_MAX: Duration = Duration::from_secs(10);
 /// The stack of the runtime's threads, which also run scripts. tokio's 2 MiB are too small for the deepest nesting in Lua.
 /// Only the pages in use take memory.
 const THREAD_STACK_BYTES: usize = 8 << 20;
@@ -66,7 +71,11 @@ fn main() -> ExitCode {
             allocator::keep_freed_memory();
             allocator::refuse_huge_pages();
             match runtime(arguments.threads()) {
-                Ok(runtime) => runtime.block_on(serve(arguments)),
+                Ok(runtime) => {
+                    let code = runtime.block_on(serve(arguments));
+                    runtime.shutdown_timeout(EXIT_TIME_MAX);
+                    code
+                }
                 Err(error) => fail_as_service(&format!("cannot start: {error}")),
             }
         }
@@ -171,6 +180,10 @@ async fn run(world: World, arguments: Arguments) -> Result<(), String> {
 
     // A configuration that is refused creates no directory.
     Server::check(&world, &config).map_err(|error| error.to_string())?;
+    let path = config.data_dir.clone();
+    if let Err(error) = DataDir::create(&world, &path) {
+        return after_failed_start(error.into(), &path, terminate, interrupt).await;
+    }
     let world = data_dir::pin_for_node(world, &config.data_dir)?;
     for problem in check::member_warnings(&world, &config) {
         tracing::warn!(problem, "this node may not become a member of your cluster");
@@ -183,7 +196,10 @@ async fn run(world: World, arguments: Arguments) -> Result<(), String> {
     // A restore can take hours, and the next start repeats it.
     let restores = config.archive.restore.is_some();
     let server = tokio::select! {
-        started = Server::start(world, config) => started.map_err(|error| error.to_string())?,
+        started = Server::start(world, config) => match started {
+            Ok(server) => server,
+            Err(error) => return after_failed_start(error, &path, terminate, interrupt).await,
+        },
         _ = terminate.recv(), if restores => return Ok(()),
         _ = interrupt.recv(), if restores => return Ok(()),
     };
@@ -222,6 +238,25 @@ async fn run(world: World, arguments: Arguments) -> Result<(), String> {
         return Err(format!("the node has a new role, but cannot restart by itself: {}; start it again", restart()));
     }
     failure.map_or(stopped, Err)
+}
+
+/// Returns the error, unless the disk is full: the node then waits, and starts again.
+async fn after_failed_start(
+    error: StartError,
+    data_dir: &Path,
+    mut terminate: Signal,
+    mut interrupt: Signal,
+) -> Result<(), String> {
+    if !full_disk::is_cause_of(&error) {
+        return Err(error.to_string());
+    }
+    tracing::error!(%error, "the disk is full: the start waits for free space, and then continues by itself");
+    tokio::select! {
+        biased;
+        _ = terminate.recv() => Ok(()),
+        _ = interrupt.recv() => Ok(()),
+        () = full_disk::wait_for_space(data_dir) => Err(format!("{error}; the node cannot restart by itself: {}", restart())),
+    }
 }
 
 /// Replaces this process by a new one with the same id and arguments. Returns only if that fails.
