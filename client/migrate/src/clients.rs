@@ -85,6 +85,10 @@ impl Clients {
             if !client.is_application() || database.is_some_and(|number| number != client.get("db")) {
                 continue;
             }
+            // A connection of another node, which is counted in the list of that node.
+            if !client.get("millstream-node").is_empty() {
+                continue;
+            }
             if client.has_written() {
                 self.writers.push(client);
             } else {
@@ -141,7 +145,8 @@ mod tests {
                     addr=c name= flags=N db=0 cmd=evalsha\naddr=d name= flags=N db=0 cmd=setbit\n\
                     addr=e name= flags=N db=0 cmd=client|list\naddr=f name= flags=N db=0 cmd=NULL\n\
                     addr=g name= flags=S db=0 cmd=replconf\naddr=h name= flags=N db=1 cmd=set\n\
-                    addr=i name=millstream-migrate flags=T db=0 cmd=exec\n";
+                    addr=i name=millstream-migrate flags=T db=0 cmd=exec\n\
+                    addr=node2/j name=app flags=N db=0 cmd=xadd millstream-node=2\n";
         let mut clients = Clients::default();
         clients.add(list, Some("0"));
         let writers: Vec<&str> = clients.writers.iter().map(|client| client.get("addr")).collect();

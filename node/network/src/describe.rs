@@ -1,4 +1,4 @@
-//! Asks another node for the facts that only it knows, for the console and for the health of the cluster.
+//! Asks another node for the facts that only it knows, for the console, for CLIENT LIST and for the health of the cluster.
 
 use std::time::Duration;
 
@@ -35,7 +35,7 @@ impl NodeDescription {
             disk_free_bytes,
             memory_bytes,
             certificate_expiry_s,
-            health_facts: Vec::new(),
+            ..Default::default()
         }
     }
 }
@@ -52,14 +52,28 @@ pub enum Probed {
     Failed,
 }
 
+/// What a node is asked about.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Subject {
+    Node,
+    Health,
+    NamedClients,
+}
+
 impl Peers {
     /// Asks node `to` about itself.
     pub async fn describe(&self, to: NodeId, address: &str, deadline: Duration) -> Result<NodeDescription, PeerError> {
         let target = Target { id: to, address: address.to_owned() };
         let pb::DescribeResponse {
             version, applied_index, disk_free_bytes, memory_bytes, certificate_expiry_s, ..
-        } = self.call_describe(&target, false, deadline).await?;
+        } = self.call_describe(&target, Subject::Node, deadline).await?;
         Ok(NodeDescription { version, applied_index, disk_free_bytes, memory_bytes, certificate_expiry_s })
+    }
+
+    /// Asks node `to` for its named Redis connections, as lines of CLIENT LIST. Nodes up to version 0.6.0 send none.
+    pub async fn named_clients(&self, to: NodeId, address: &str, deadline: Duration) -> Result<String, PeerError> {
+        let target = Target { id: to, address: address.to_owned() };
+        Ok(self.call_describe(&target, Subject::NamedClients, deadline).await?.named_clients)
     }
 
     /// Asks node `to` for its facts about health, on the connection that forwarded commands take.
@@ -67,7 +81,7 @@ impl Peers {
         let target = Target { id: to, address: address.to_owned() };
         let Ok(link) = self.link(&target, Lane::Commands) else { return Probed::NotConnected };
         let began = Instant::now();
-        match self.call_describe(&target, true, deadline).await {
+        match self.call_describe(&target, Subject::Health, deadline).await {
             Ok(answer) => Probed::Answered(answer.health_facts),
             // Its version lacks the call.
             Err(PeerError::Other(_)) => Probed::Answered(Vec::new()),
@@ -81,10 +95,14 @@ impl Peers {
     async fn call_describe(
         &self,
         target: &Target,
-        health: bool,
+        subject: Subject,
         deadline: Duration,
     ) -> Result<pb::DescribeResponse, PeerError> {
-        let request = pb::DescribeRequest { envelope: Some(self.context.envelope(target.id)), health };
+        let request = pb::DescribeRequest {
+            envelope: Some(self.context.envelope(target.id)),
+            health: subject == Subject::Health,
+            named_clients: subject == Subject::NamedClients,
+        };
         let call = self.call(target, RpcKind::Stored, deadline, request, |mut client, request| async move {
             client.describe(request).await
         });

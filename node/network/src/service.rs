@@ -60,6 +60,9 @@ pub trait CommandCalls: Send + Sync + 'static {
 
     /// Describes this node. Any node answers, not only the leader.
     fn describe(&self) -> NodeDescription;
+
+    /// The named Redis connections of this node, as lines of CLIENT LIST. Any node answers.
+    fn named_clients(&self) -> String;
 }
 
 /// The service for the peer port.
@@ -417,6 +420,10 @@ impl RaftService for RaftApi {
     async fn describe(&self, request: Request<pb::DescribeRequest>) -> Result<Response<pb::DescribeResponse>, Status> {
         let from = self.0.admit(request.get_ref().envelope.as_ref(), None)?;
         let envelope = self.0.sign(from);
+        if request.get_ref().named_clients {
+            let named_clients = self.0.commands.named_clients();
+            return Ok(Response::new(pb::DescribeResponse { envelope, named_clients, ..Default::default() }));
+        }
         Ok(Response::new(match request.get_ref().health {
             true => pb::DescribeResponse { envelope, health_facts: self.0.calls.health_facts(), ..Default::default() },
             false => self.0.commands.describe().into_pb(envelope),

@@ -78,6 +78,12 @@ impl Remote<'_> {
             .ok()
     }
 
+    /// The named Redis connections of another member, as lines of CLIENT LIST; `None` if it does not answer within `deadline`.
+    pub async fn named_clients(self, node_id: NodeId, deadline: Duration) -> Option<String> {
+        let address = peer_address(&self.replica.inner.raft, node_id)?;
+        self.replica.inner.peers.named_clients(node_id, &address, deadline).await.ok()
+    }
+
     /// On which nodes a log entry is on stable storage, according to the leader; `None` if no leader answers.
     pub async fn stored(self, log_index: u64) -> Option<Stored> {
         match self.replica.leader().current() {

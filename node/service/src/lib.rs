@@ -18,6 +18,7 @@
 //! - [`query`] answers from the state of this node, after a read barrier.
 //! - [`obstacle`] decides when the clients of this node should go elsewhere, and [`serving`] tells them.
 //! - [`users`] authenticates callers and changes the users. [`membership`] changes the members and registers their addresses.
+//! - [`named_clients`] fetches the named Redis connections of the other nodes.
 //! - [`archive`] reads the archive, recovers keys from it, and loads offloaded entries.
 //! - [`audit`] records destructive and administrative commands, and [`measure`] counts calls and refusals.
 //! - [`diagnostics`] explains entries and groups, and reads for the console.
@@ -29,6 +30,7 @@ mod leader;
 mod local_node;
 mod measure;
 mod membership;
+mod named_clients;
 mod obstacle;
 mod pipeline;
 mod query;
@@ -74,6 +76,7 @@ pub use millstream_node_replica::{
 use millstream_node_transport::Tls;
 use millstream_node_watch::Full;
 use millstream_streams::{BlockError, ClusterLimit, Refusal};
+use named_clients::NamedClients;
 pub use obstacle::{CONNECTION_AGE_MIN, Obstacle};
 use pipeline::coalesce_queue::CoalesceQueue;
 pub use query::Answered;
@@ -182,6 +185,7 @@ pub struct Service {
     /// One permit for each command that waits for another node.
     remote_calls: Arc<Semaphore>,
     followers: Arc<Followers>,
+    named_clients: Arc<NamedClients>,
     scripts: Arc<Scripts<Result<Committed>>>,
     limit_warnings: Arc<LimitWarnings>,
     redeliveries: Arc<Redeliveries>,
@@ -225,6 +229,7 @@ impl Service {
             coalesce_queue: Arc::new(CoalesceQueue::new()),
             remote_calls,
             followers: Arc::default(),
+            named_clients: Arc::default(),
             scripts: Arc::new(Scripts::new()),
             limit_warnings: Arc::default(),
             redeliveries: Arc::default(),

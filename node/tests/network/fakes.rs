@@ -468,4 +468,8 @@ impl CommandCalls for Idle {
     fn describe(&self) -> NodeDescription {
         NodeDescription::default()
     }
+
+    fn named_clients(&self) -> String {
+        String::new()
+    }
 }

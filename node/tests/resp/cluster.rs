@@ -42,6 +42,47 @@ fn any_node_takes_any_command() {
 }
 
 #[test]
+fn named_connections_of_other_nodes_are_listed_but_cannot_be_closed() {
+    let mut cluster = Cluster::start(3, with_resp);
+    cluster.leader();
+    let mut workers = [1, 2, 3].map(|id| Redis::connect(&cluster, id));
+    let mut dashboards = [1, 2, 3].map(|id| Redis::connect(&cluster, id));
+    for worker in &mut workers {
+        assert_eq!(run(worker.ask("CLIENT SETNAME worker")), "OK");
+    }
+    let list_with = |cluster: &Cluster, dashboard: &mut Redis, count: usize| {
+        cluster.eventually("the workers are listed", || {
+            Some(run(dashboard.ask("CLIENT LIST"))).filter(|list| list.matches(" name=worker ").count() == count)
+        })
+    };
+    for dashboard in &mut dashboards {
+        assert_eq!(list_with(&cluster, dashboard, 3).matches(" name= ").count(), 1, "only its own unnamed connection");
+        assert_eq!(run(dashboard.ask("CLIENT LIST TYPE normal")).matches(" name=worker ").count(), 1);
+    }
+
+    let list = list_with(&cluster, &mut dashboards[0], 3);
+    let line = list.split("\\n").find(|line| line.ends_with(" millstream-node=2")).expect("the worker at node 2");
+    let field = |name: &str| line.split(' ').find_map(|field| field.strip_prefix(name)).expect("a field");
+    run(async {
+        workers[1].send_lines(&["XREAD BLOCK 0 STREAMS s $"]).await;
+        blocked(&mut dashboards[1], 1).await;
+        // In this network, all connections have the same addresses.
+        for dashboard in &mut dashboards {
+            for (command, name) in
+                [("KILL ID", "id="), ("KILL ADDR", "addr="), ("KILL LADDR", "laddr="), ("UNBLOCK", "id=")]
+            {
+                assert_eq!(dashboard.ask(&format!("CLIENT {command} {}", field(name))).await, ":0");
+            }
+            assert_eq!(dashboard.ask(&format!("CLIENT KILL {}", field("addr="))).await, "-ERR No such client");
+        }
+        assert_eq!(dashboards[0].ask("CLIENT KILL USER default").await, ":1");
+    });
+    list_with(&cluster, &mut dashboards[1], 2);
+    cluster.kill(3);
+    assert!(list_with(&cluster, &mut dashboards[0], 1).contains(" millstream-node=2"));
+}
+
+#[test]
 fn blocked_clients_are_served_in_order_across_nodes() {
     let cluster = Cluster::start(3, with_resp);
     run(async {

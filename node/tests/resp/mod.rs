@@ -3,6 +3,7 @@
 mod cluster;
 mod commands;
 mod connection;
+mod debezium;
 mod discovery;
 mod fuzz;
 mod monitoring;

@@ -945,6 +945,9 @@ pub struct DescribeRequest {
     /// Asks for `health_facts` in place of the other fields. Nodes up to version 0.4.0 ignore it.
     #[prost(bool, tag = "2")]
     pub health: bool,
+    /// Asks for `named_clients` in place of the other fields. Nodes up to version 0.6.0 ignore it.
+    #[prost(bool, tag = "3")]
+    pub named_clients: bool,
 }
 /// Response of Describe.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -970,6 +973,9 @@ pub struct DescribeResponse {
     /// The facts of this node. The leader adds those of the other members, which may not reach each other.
     #[prost(message, repeated, tag = "7")]
     pub health_facts: ::prost::alloc::vec::Vec<super::super::admin::v1::HealthFacts>,
+    /// The lines of CLIENT LIST for the Redis connections of this node that have a name.
+    #[prost(string, tag = "8")]
+    pub named_clients: ::prost::alloc::string::String,
 }
 /// Request of AgreeOnRelease.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

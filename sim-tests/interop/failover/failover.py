@@ -117,7 +117,7 @@ class Failover:
 
     def _connections(self, node: int, client: Client) -> list[dict[str, str]]:
         """The connections on which a client has just sent stream commands."""
-        rows = self._nodes.admin[node].client_list()
+        rows = [row for row in self._nodes.admin[node].client_list() if "millstream-node" not in row]
         rows = [row for row in rows if row["name"] == client.name and row["cmd"].startswith("x") and int(row["idle"]) < 2]
         if self._case.has_nat:
             ports = {int(row["addr"].rpartition(":")[2]) for row in rows}

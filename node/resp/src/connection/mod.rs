@@ -13,8 +13,10 @@
 //! - [`large_replies`]: how a connection waits for memory and for its client.
 //! - [`deliveries`]: which consumer has sent an XNACK.
 //! - [`deadline`]: how long the requests of a pipeline wait for the cluster.
+//! - [`debezium`]: the replies that Debezium's sink needs.
 
 mod deadline;
+mod debezium;
 mod deliveries;
 mod execute;
 mod large_replies;
@@ -49,6 +51,7 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 
 use self::deadline::Deadline;
+use self::debezium::DebeziumSink;
 use self::deliveries::Deliveries;
 pub(super) use self::messages::to_push;
 use self::subscription_state::{Subscriptions, mailbox_changed};
@@ -123,6 +126,8 @@ pub(crate) struct Connection {
     pub(crate) last_write: u64,
     deliveries: Deliveries,
     deadline: Deadline,
+    /// `None` unless the client is Debezium's sink.
+    pub(crate) debezium: Option<DebeziumSink>,
     /// The last barrier. Requests that arrived before it need no other one.
     barrier: Option<Barrier>,
     /// No command has been executed yet.
@@ -164,6 +169,7 @@ pub(crate) async fn serve(server: Arc<Server>, io: BoxedIo, mut stop: watch::Rec
         last_write: 0,
         deliveries: Deliveries::default(),
         deadline: Deadline::default(),
+        debezium: None,
         barrier: None,
         is_new: true,
         closing: false,
@@ -299,6 +305,7 @@ impl Connection {
         if reply.is_error() {
             self.count_error(reply);
             advised = self.note_hold(reply);
+            advised = self.fail_debezium_batch(advised.as_ref().unwrap_or(reply)).or(advised);
         }
         match self.replies {
             Replies::On => {

@@ -16,6 +16,7 @@ use millstream_streams::redis::Resp;
 use millstream_streams::redis::call::{Access, Call};
 use tokio::time::Instant;
 
+use super::debezium::EARLIER_CHANGE_FAILED;
 use super::transactions::Transaction;
 use super::{ARGUMENT_BYTES, Connection};
 
@@ -158,7 +159,8 @@ impl Connection {
     /// Sends a reply after those of the earlier requests.
     pub(super) async fn submit_reply(&mut self, pipeline: &mut Pipeline, reply: Resp) -> io::Result<()> {
         let bytes = size_of::<Queued>() + reply.bytes();
-        if !pipeline.has_room(0, bytes) {
+        // The writes of Debezium before and after an error must not share an entry.
+        if !pipeline.has_room(0, bytes) || self.debezium.is_some() {
             self.finish(pipeline).await?;
         }
         if pipeline.is_empty() {
@@ -175,13 +177,18 @@ impl Connection {
         // small.
         let mut count_max = usize::MAX;
         loop {
-            let commands = pipeline.next_entry(count_max);
+            let refuses_writes = self.has_debezium_batch_failed();
+            let commands = if refuses_writes { Vec::new() } else { pipeline.next_entry(count_max) };
             if !commands.is_empty() {
                 count_max = self.execute_shared(pipeline, commands).await?;
                 continue;
             }
             match pipeline.queue.pop_front() {
                 Some(Queued::Reply(reply)) => self.send(reply).await?,
+                Some(Queued::Request(request)) if refuses_writes && request.access() == Access::Write => {
+                    self.server.statistics.count_rejection(request.found);
+                    self.send(Resp::Error(EARLIER_CHANGE_FAILED.into())).await?;
+                }
                 Some(Queued::Request(request)) => {
                     count_max = count_max.saturating_add(usize::from(request.access() == Access::Write));
                     self.execute_alone(request).await?;

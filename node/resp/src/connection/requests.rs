@@ -113,6 +113,7 @@ impl Connection {
             Ok(found) => found,
             Err(ErrorReply { text, .. }) => return self.reject(dispatch::lookup(&arguments).ok(), &arguments, text),
         };
+        self.detect_debezium(found, &arguments);
         let names = (found.command, found.subcommand);
         let began = Instant::now();
         self.client.with_info(|info| (info.command, info.last_used) = (names, Some(began)));
@@ -141,6 +142,8 @@ impl Connection {
             Ok(Call::Local(Local::Ping)) if is_first && self.server.discovery.is_cut_off() => {
                 Err(Resp::Error("MASTERDOWN this node reaches no leader; use another node".into()))
             }
+            // It begins a batch, so it must wait for the end of the previous one.
+            Ok(ping @ Call::Local(Local::Ping)) if self.debezium.is_some() => Ok(Work::Call(ping)),
             Ok(Call::Local(Local::Exec)) if self.permits_queued() => self.end_multi().map(Work::Transaction),
             Ok(Call::Local(local)) => {
                 self.answer_at_once(local, &arguments).map_or(Ok(Work::Call(Call::Local(local))), Err)

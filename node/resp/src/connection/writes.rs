@@ -4,7 +4,7 @@ use millstream_node_service::{self as service, Committed, Error};
 use millstream_streams::redis::Resp;
 use millstream_streams::redis::call::{Executed, Operation};
 use millstream_streams::redis::complete::{Progress, Recipient};
-use millstream_streams::{ClusterLimit, Command};
+use millstream_streams::{BatchMode, ClusterLimit, Command};
 use tokio::time::Instant;
 
 use super::large_replies::is_large_read;
@@ -95,7 +95,8 @@ impl Connection {
         let began = self.begin_write().await?;
         let arrivals = self.wire.arrivals();
         let caller = self.caller.as_ref().map_err(|why| Error::Denied(why.clone()))?;
-        let result = Box::pin(self.server.service.execute_pipeline(caller, commands)).await;
+        let mode = if self.debezium.is_some() { BatchMode::AllOrNothing } else { BatchMode::ContinueOnError };
+        let result = Box::pin(self.server.service.execute_pipeline(caller, commands, mode)).await;
         self.deadline.note(&result, began, self.server.options.wait);
         let applied = result?;
         if let Some(first) = applied.first() {

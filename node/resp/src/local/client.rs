@@ -37,7 +37,7 @@ impl Connection {
     }
 
     /// Returns `None` if the command has no reply.
-    pub(crate) fn client_command(
+    pub(crate) async fn client_command(
         &mut self,
         subcommand: ClientCommand,
         left: &mut Arguments<'_>,
@@ -56,7 +56,11 @@ impl Connection {
             }
             ClientCommand::SetInfo => self.set_info(left),
             ClientCommand::Info => Ok(Resp::Verbatim(format!("{}\n", self.client.line()))),
-            ClientCommand::List => self.list(left),
+            ClientCommand::List if left.is_empty() => {
+                let of_others = Box::pin(self.server.service.named_clients_of_others()).await;
+                Ok(Resp::Verbatim(self.list(left)? + &of_others))
+            }
+            ClientCommand::List => self.list(left).map(Resp::Verbatim),
             ClientCommand::Kill => self.kill(left),
             ClientCommand::Unblock => self.unblock(left),
             ClientCommand::NoEvict | ClientCommand::NoTouch => {
@@ -91,7 +95,8 @@ impl Connection {
         Ok(Resp::OK)
     }
 
-    fn list(&self, left: &mut Arguments<'_>) -> Parsed<Resp> {
+    /// The lines for the connections of this node.
+    fn list(&self, left: &mut Arguments<'_>) -> Parsed<String> {
         let mut clients = self.server.clients.all();
         while !left.is_empty() {
             if left.take_option("TYPE", 1) {
@@ -104,8 +109,7 @@ impl Connection {
                 return Err(ErrorReply::syntax());
             }
         }
-        let lines: String = clients.iter().map(|client| client.line() + "\n").collect();
-        Ok(Resp::Verbatim(lines))
+        Ok(clients.iter().map(|client| client.line() + "\n").collect())
     }
 
     fn kill(&mut self, left: &mut Arguments<'_>) -> Parsed<Resp> {

@@ -22,11 +22,12 @@ pub(super) type Section = (&'static str, fn(&Server) -> String);
 
 /// As in Redis, this section is not among the default ones.
 const COMMAND_STATISTICS: &str = "Commandstats";
+const MEMORY: &str = "Memory";
 
 const SECTIONS: [Section; 11] = [
     ("Server", server),
     ("Clients", clients),
-    ("Memory", memory),
+    (MEMORY, memory),
     ("Persistence", persistence),
     ("Stats", stats),
     ("Replication", replication),
@@ -40,6 +41,13 @@ const SECTIONS: [Section; 11] = [
 /// The reply to INFO at the Redis port.
 pub(crate) fn info(server: &Server, asked: &[Bytes]) -> String {
     sections(&SECTIONS, server, asked)
+}
+
+/// The reply for Debezium's sink, which shows no `maxmemory`. That limit does not apply to streams. But the sink counts its entries against
+/// it for as long as `used_memory` stays the same, and would then wait forever.
+pub(super) fn for_debezium(server: &Server, asked: &[Bytes]) -> String {
+    let unlimited: Section = (MEMORY, |server| memory_with_limit(server, 0));
+    sections(&SECTIONS.map(|section| if section.0 == MEMORY { unlimited } else { section }), server, asked)
 }
 
 /// Lets the scripts that this node runs call INFO, as long as the server exists.
@@ -116,7 +124,12 @@ fn clients(server: &Server) -> String {
 
 /// As in Redis, `used_memory` is the number that `maxmemory` limits: alerts divide one by the other.
 fn memory(server: &Server) -> String {
-    let (of_values, limit) = server.service.node().with_state(State::value_memory);
+    let (_, limit) = server.service.node().with_state(State::value_memory);
+    memory_with_limit(server, limit)
+}
+
+fn memory_with_limit(server: &Server, limit: u64) -> String {
+    let (of_values, _) = server.service.node().with_state(State::value_memory);
     let peak = server.service.node().with_state(State::peak_value_memory);
     let resident = resident_bytes();
     lines(&[

@@ -67,6 +67,9 @@ impl Connection {
     ) -> Option<Resp> {
         let mut left = dispatch::arguments(found, request, self.db);
         let arguments = left.rest();
+        if let Some(sink) = &mut self.debezium {
+            sink.begin_batch();
+        }
         let answered = match local {
             Local::Ping if self.is_in_subscriber_mode() => {
                 Box::pin(self.deliver_acknowledged_messages()).await;
@@ -94,6 +97,7 @@ impl Connection {
             Local::Time => Ok(local::time(self.server.service.node().unix_us())),
             Local::Wait => self.wait(&mut left, may_wait).await,
             Local::WaitAof => self.wait_aof(&mut left, may_wait).await,
+            Local::Info if self.debezium.is_some() => Ok(Resp::Verbatim(info::for_debezium(&self.server, arguments))),
             Local::Info => Ok(Resp::Verbatim(info::info(&self.server, arguments))),
             Local::Config(ConfigCommand::Get) => Ok(self.config_get(arguments)),
             Local::Config(ConfigCommand::Set) => self.config_set(found, arguments).await,
@@ -111,7 +115,7 @@ impl Connection {
             }
             Local::Cluster(command) => Box::pin(cluster::answer(&self.server, command, &mut left)).await,
             Local::Command(subcommand) => describe::answer(subcommand, arguments),
-            Local::Client(subcommand) => self.client_command(subcommand, &mut left).transpose()?,
+            Local::Client(subcommand) => self.client_command(subcommand, &mut left).await.transpose()?,
         };
         let reply = answered.unwrap_or_else(Resp::from);
         if let (Some(action), Ok(caller), false) = (audited(local, arguments), &self.caller, reply.is_error()) {
@@ -148,6 +152,7 @@ impl Connection {
         self.replies = Replies::On;
         self.db = DEFAULT_DB;
         self.watched.clear();
+        self.debezium = None;
         self.caller = self.server.service.anonymous();
         self.publish_user();
         self.client.with_info(|info| {
@@ -165,6 +170,10 @@ impl Connection {
         let wanted = left.integer()?;
         let timeout = timeout(left)?.filter(|_| may_wait).or((!may_wait).then_some(Duration::ZERO));
         let (_, elsewhere) = self.stored(0, wanted, timeout).await;
+        if self.debezium.is_some() {
+            // The sink takes any other number than the one that it wants for a failure, and may then append its batch again.
+            return Ok(Resp::Integer(elsewhere.min(wanted.max(0))));
+        }
         Ok(Resp::Integer(elsewhere))
     }
 

@@ -117,6 +117,10 @@ pub(crate) enum Unblock {
 
 /// The number of ids of a node. With 12 bits for the node, an id still fits into a number of JavaScript.
 const ID_BITS: u32 = 40;
+/// Set in the id with which other nodes list a connection, and in no real id. It is the last bit that JavaScript has room for.
+const OTHER_NODE_BIT: u64 = 1 << (ID_BITS + 12);
+/// The list for another node ends at this size, which is about 50,000 connections. It shares a connection with forwarded commands.
+const LIST_BYTES_MAX: usize = 16 << 20;
 
 impl Clients {
     /// `bytes_max` limits the bytes of all connections; 0: no limit, as in Redis. The ids contain 12 bits of the node's id.
@@ -162,6 +166,26 @@ impl Clients {
     pub(crate) fn all(&self) -> Vec<Arc<Client>> {
         let stays = |client: &&Arc<Client>| !client.is_killed.load(Ordering::Acquire);
         self.here().values().filter(stays).cloned().collect()
+    }
+
+    /// The lines with which other nodes list the named connections of this node, whose id is `node_id`.
+    ///
+    /// Their ids and addresses match no connection of any node. The real ones could make CLIENT KILL close a wrong connection: a machine
+    /// may use one port for connections to two nodes, and the ids of two nodes may have the same 12 bits.
+    pub(crate) fn list_for_other_nodes(&self, node_id: u64) -> String {
+        let prefix = format!("node{node_id}/");
+        let end = format!(" millstream-node={node_id}\n");
+        let mut lines = String::new();
+        for client in self.all() {
+            if LIST_BYTES_MAX <= lines.len() {
+                break;
+            }
+            if client.with_info(|info| !info.name.is_empty()) {
+                lines.push_str(&client.line_with(client.id | OTHER_NODE_BIT, &prefix));
+                lines.push_str(&end);
+            }
+        }
+        lines
     }
 
     pub(crate) fn count(&self) -> usize {
@@ -317,6 +341,11 @@ impl Client {
 
     /// A line of CLIENT LIST.
     pub(crate) fn line(&self) -> String {
+        self.line_with(self.id, "")
+    }
+
+    /// The line with this `id`, and with `prefix` before both addresses.
+    fn line_with(&self, id: u64, prefix: &str) -> String {
         let info = self.with_info(|info| info.clone());
         let idle = info.last_used.map_or(0, |at| at.elapsed().as_secs());
         let age = self.since.elapsed().as_secs();
@@ -345,11 +374,10 @@ impl Client {
             (command, Some(subcommand)) => format!("{command}|{subcommand}"),
         };
         format!(
-            "id={} addr={address} laddr={local_address} fd=-1 name={name} age={age} idle={idle} flags={flags} db={db} \
+            "id={id} addr={prefix}{address} laddr={prefix}{local_address} fd=-1 name={name} age={age} idle={idle} flags={flags} db={db} \
              sub={sub} psub={psub} ssub={ssub} multi={multi} watch={watching} \
              qbuf=0 qbuf-free=0 argv-mem=0 multi-mem=0 rbs=0 rbp=0 obl=0 oll=0 omem=0 \
-             tot-mem={held} events=r cmd={command} user={user} redir=-1 resp={resp} lib-name={library} lib-ver={library_version}",
-            self.id
+             tot-mem={held} events=r cmd={command} user={user} redir=-1 resp={resp} lib-name={library} lib-ver={library_version}"
         )
     }
 
@@ -435,6 +463,17 @@ mod tests {
         drop(two);
         assert_eq!(clients.all().iter().map(|client| client.id).collect::<Vec<_>>(), [1]);
         assert_eq!((clients.count(), clients.ever()), (1, 2));
+    }
+
+    #[test]
+    fn a_line_for_other_nodes_has_no_real_id_or_address() {
+        let clients = Arc::new(Clients::of(4_097, 0));
+        let connected = clients.connect("10.0.0.1:5".parse().ok(), "10.0.0.2:6".parse().ok(), 1).expect("room");
+        assert_eq!(clients.list_for_other_nodes(4_097), "");
+        connected.client.with_info(|info| info.name = "w".into());
+        let id = (1_u64 << 52) + (1 << 40) + 1;
+        let start = format!("id={id} addr=node4097/10.0.0.1:5 laddr=node4097/10.0.0.2:6 fd=-1 name=w ");
+        assert!(clients.list_for_other_nodes(4_097).starts_with(&start));
     }
 
     #[test]

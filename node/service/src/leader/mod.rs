@@ -52,6 +52,10 @@ impl CommandCalls for LeaderCalls {
     fn describe(&self) -> NodeDescription {
         self.0.describe()
     }
+
+    fn named_clients(&self) -> String {
+        self.0.named_clients.own()
+    }
 }
 
 impl Service {

@@ -11,7 +11,7 @@ use futures::future::join_all;
 use millstream_node_access::Caller;
 use millstream_node_replica::{Committed, Leadership, SMALL_BYTES_MAX, Unavailable};
 use millstream_node_world::spawn;
-use millstream_streams::{Availability, Command, GroupRead, GroupReadFrom, ReadGroup};
+use millstream_streams::{Availability, BatchMode, Command, GroupRead, GroupReadFrom, ReadGroup};
 use tokio::sync::oneshot;
 
 use crate::pipeline::coalesce_queue::Queued;
@@ -112,7 +112,7 @@ impl Service {
             return Vec::new();
         }
         self.replica.mark("commands_batched");
-        match self.execute_together(caller, commands).await {
+        match self.execute_together(caller, commands, BatchMode::ContinueOnError).await {
             Ok(applied) => applied.into_iter().map(|it| Ok(Committed { outcome: Ok(it.outcome?), ..it })).collect(),
             // The cause may concern only some of the commands.
             Err(Error::Denied(_) | Error::Refused(_) | Error::Unavailable(Unavailable::DiskFull { .. })) => Vec::new(),

@@ -12,10 +12,18 @@ use crate::{Error, Result, Service};
 impl Service {
     /// Executes the first commands, at least one, in one log entry; each has the outcome that it would have had alone. The
     /// caller must execute the others again. If the entry as a whole is refused, the commands may still succeed one by one.
-    pub async fn execute_pipeline(&self, caller: &Caller, mut commands: Vec<Command>) -> Result<Vec<Committed>> {
+    ///
+    /// If all commands are plain appends and acknowledgements, they form a batch with this `mode`. With
+    /// [`BatchMode::AllOrNothing`], one refusal then refuses the entry, and capacities are checked as for a transaction.
+    pub async fn execute_pipeline(
+        &self,
+        caller: &Caller,
+        mut commands: Vec<Command>,
+        mode: BatchMode,
+    ) -> Result<Vec<Committed>> {
         let measured = self.measure_pipeline(&commands);
         let audited = self.begin_audit(caller, &commands);
-        let result = self.execute_together(caller, &mut commands).await;
+        let result = self.execute_together(caller, &mut commands, mode).await;
         audited.end_all(result.as_deref());
         measured.end(&result);
         result
@@ -27,9 +35,9 @@ impl Service {
         &self,
         caller: &Caller,
         commands: &mut Vec<Command>,
+        mode: BatchMode,
     ) -> Result<Vec<Committed>> {
-        let batch =
-            |operations| Command::from(Batch { operations, guards: Vec::new(), mode: BatchMode::ContinueOnError });
+        let batch = |operations| Command::from(Batch { operations, guards: Vec::new(), mode: mode.clone() });
         // Every version can apply a batch, so it is preferred where it has the same effect.
         let independent = commands.iter().take_while(|command| is_independent(command)).count();
         let is_batch = independent == commands.len();
