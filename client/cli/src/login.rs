@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use clap::Args;
-use millstream_client::{ClientOptions, Connect, Connector, TcpConnector, TlsConnector};
+use millstream_client::{Client, ClientOptions, Connect, Connector, TcpConnector, TlsConnector};
 use percent_encoding::percent_decode_str;
 
 use crate::error::CliError;
@@ -64,6 +64,17 @@ impl Login {
     pub(crate) fn apply(&self, options: ClientOptions) -> Result<ClientOptions, CliError> {
         let Some(user) = &self.user else { return Ok(options) };
         Ok(options.with_user(user, &self.password()?))
+    }
+
+    /// Creates a client that reads the password file again after a refusal. `options` come from [`Self::apply`].
+    pub(crate) fn connect(&self, options: ClientOptions) -> Result<Client, CliError> {
+        let file = self.used_password_file().map(Path::to_owned);
+        Ok(Client::connect(options)?.with_password_source(move || password_again(file.as_deref()?)))
+    }
+
+    /// The password file, unless it is ignored for lack of a user.
+    pub(crate) fn used_password_file(&self) -> Option<&Path> {
+        self.user.as_ref().and(self.password_file.as_deref())
     }
 
     /// The user and the password for other addresses of the cluster at `endpoints`, which may contain them.
@@ -167,6 +178,11 @@ pub(crate) fn read(path: &Path) -> Result<Vec<u8>, CliError> {
 pub(crate) fn password(path: &Path) -> Result<String, CliError> {
     let content = fs::read(path).map_err(|error| in_file(path, error))?;
     millstream_text::secret_file::password(&content).map(str::to_owned).map_err(|error| in_file(path, error))
+}
+
+/// The present password in a file that was read before. `None` if it is invalid now, or a pipe, which can be read only once.
+pub(crate) fn password_again(path: &Path) -> Option<String> {
+    if path.is_file() { password(path).ok() } else { None }
 }
 
 #[cfg(test)]

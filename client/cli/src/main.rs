@@ -38,7 +38,7 @@ use std::time::Duration;
 use clap::error::ContextKind;
 use clap::parser::ValueSource;
 use clap::{ArgMatches, Args, CommandFactory, FromArgMatches, Parser, Subcommand};
-use millstream_client::{Client, ClientOptions};
+use millstream_client::ClientOptions;
 use millstream_man_pages::Manual;
 
 use crate::error::CliError;
@@ -221,7 +221,7 @@ async fn run(cli: Cli, matches: &ArgMatches) -> Result<(), CliError> {
     let connector = Arc::new(reach.clone());
     let options =
         login.apply(ClientOptions { deadline: timeout, connector, ..ClientOptions::new(endpoints.clone()) })?;
-    let client = Client::connect(options.clone())?.with_full_stream_callback(full_stream::report);
+    let client = login.connect(options.clone())?.with_full_stream_callback(full_stream::report);
     let client = client.with_discovery().failing_if_held();
     // These report each unreachable endpoint themselves, and do not wait for it.
     let is_status = matches!(cli.verb, Verb::Cluster(cluster::Cluster::Status | cluster::Cluster::Health(_)));
@@ -232,7 +232,7 @@ async fn run(cli: Cli, matches: &ArgMatches) -> Result<(), CliError> {
             Verb::Tail(verb) => verb.run(&client, &mut out).await,
             Verb::Streams(verb) => verb.run(&client, &mut out).await,
             Verb::Report(verb) => verb.run(&client, &mut out).await,
-            Verb::Top(verb) => verb.run(&client, &options, &reach, output, &mut out).await,
+            Verb::Top(verb) => verb.run(&client, &options, &login, &reach, output, &mut out).await,
             Verb::Explain(verb) => verb.run(&client, &mut out).await,
             Verb::Policy(verb) => verb.run(&client, &mut out).await,
             Verb::Schedule(verb) => verb.run(&client, &mut out).await,

@@ -40,7 +40,7 @@ use crate::context::Context;
 pub use crate::error::Error;
 use crate::limits::Limits;
 use crate::migration::{Migration, Probed};
-pub use crate::options::{Follow, Location, Mode, Options, RetryMethod};
+pub use crate::options::{Follow, Location, Mode, Options, Renewable, RetryMethod};
 pub use crate::report::Events;
 use crate::report::Report;
 use crate::selection::Selection;

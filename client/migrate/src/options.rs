@@ -35,14 +35,17 @@ pub struct Options {
     pub timeout: Duration,
 }
 
+/// Returns a password or certificates for each new connection, because they may be replaced during a long migration.
+pub type Renewable<T> = Box<dyn Fn() -> T + Send + Sync>;
+
 /// The servers of one side, and how to log in there. It does not implement `Debug`, because it contains a password.
 pub struct Location {
     /// At least one `host:port`. Further addresses are used if one fails.
     pub addresses: Vec<String>,
     pub user: Option<Vec<u8>>,
-    pub password: Option<Vec<u8>>,
+    pub password: Option<Renewable<Vec<u8>>>,
     /// `None`: connections are not encrypted.
-    pub tls: Option<Arc<ClientConfig>>,
+    pub tls: Option<Renewable<Arc<ClientConfig>>>,
     /// `None`: all databases.
     pub database: Option<u32>,
     /// Identifies the side when the migration is repeated. Without it, the addresses do.

@@ -1,8 +1,8 @@
 // How a client connects to a cluster.
 
-import { readFileSync } from 'node:fs';
 import * as check from './check.js';
 import { invalid } from './errors.js';
+import { Login, passwordFromFile } from './login.js';
 import { Certificates, readFiles } from './tls.js';
 
 /**
@@ -35,7 +35,7 @@ export interface ClientOptions {
 /** The options after their check. */
 export interface Settings {
   addresses: string[];
-  authorization?: string;
+  login?: Login;
   tls?: Certificates;
   timeoutMs?: number;
 }
@@ -46,22 +46,13 @@ const ADDRESS = /^([\w.-]{1,253}|\[[\da-f:.]{2,45}\])(?::(\d{1,5}))?$/i;
 /** Reads MILLSTREAM_ENDPOINTS, _USER, _PASSWORD, _PASSWORD_FILE and _TLS_*. Throws InvalidArgumentError for an unreadable file. */
 export function optionsFromEnv(): ClientOptions {
   const variable = (name: string): string | undefined => process.env[`MILLSTREAM_${name}`] || undefined;
-  const file = (name: string): string | undefined => {
-    const path = variable(name);
-    try {
-      return path && readFileSync(path, 'utf8');
-    } catch (error) {
-      throw invalid(`MILLSTREAM_${name}`, (error as Error).message);
-    }
-  };
   const user = variable('USER');
-  const line = user && file('PASSWORD_FILE')?.replace(/[\r\n]+$/, '');
-  if (line && /[\r\n]/.test(line)) throw invalid('MILLSTREAM_PASSWORD_FILE', 'the file has more than one line');
+  const file = variable('PASSWORD_FILE');
   const paths = { caFile: variable('TLS_CA'), certFile: variable('TLS_CERT'), keyFile: variable('TLS_KEY') };
   return {
     endpoints: variable('ENDPOINTS'),
     user,
-    password: user && (line ?? variable('PASSWORD')),
+    password: user && (file ? passwordFromFile(user, file) : variable('PASSWORD')),
     tls: Object.values(paths).some(Boolean) ? readFiles(paths, (part) => `MILLSTREAM_TLS_${part.toUpperCase()}`) : undefined,
   };
 }
@@ -73,7 +64,7 @@ export function toSettings(options: ClientOptions): Settings {
   if (listed.length === 0) throw invalid('endpoints', 'at least one is needed');
   return {
     addresses: [...new Set(listed.map(toAddress))],
-    authorization: toAuthorization(options),
+    login: toLogin(options),
     tls: tls === undefined ? undefined : new Certificates(tls),
     timeoutMs: timeoutMs === undefined ? undefined : check.integer('timeoutMs', timeoutMs, 1, check.TIMER_MS_MAX),
   };
@@ -87,9 +78,7 @@ function toAddress(endpoint: string, index: number): string {
   return `${match[1]}:${port}`;
 }
 
-function toAuthorization({ user, password }: ClientOptions): string | undefined {
+function toLogin({ user, password }: ClientOptions): Login | undefined {
   if ((user === undefined) !== (password === undefined)) throw invalid('user', 'user and password must be given together');
-  if (user === undefined) return undefined;
-  if (check.text('user', user).includes(':')) throw invalid('user', 'must not contain a colon');
-  return `Basic ${Buffer.from(`${user}:${check.text('password', password)}`).toString('base64')}`;
+  return user === undefined || password === undefined ? undefined : new Login(user, password);
 }

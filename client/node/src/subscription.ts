@@ -167,6 +167,7 @@ export class Subscription {
 
   /** Processes the responses of one call until it ends. The first one must arrive before `deadline`. */
   async #serve(node: Connection, deadline: number, signal: AbortSignal): Promise<never> {
+    const failureOf = this.transport.classifier(node);
     const duplex = await this.transport.duplex(node, pb.DeliveryService.method.consume, deadline, signal);
     const outbox = new Outbox(duplex, () => this.listener.progressed());
     this.#isCalling = true;
@@ -176,7 +177,7 @@ export class Subscription {
         // A node can answer pings without serving calls.
         const giveUp = (): void => reject(Failure.timeout(`${node.name}: the node did not start the call in time`));
         timer = setTimeout(giveUp, Math.max(0, deadline - performance.now()));
-        duplex.on('status', (ended: StatusObject) => reject(node.failureOf(ended)));
+        duplex.on('status', (ended: StatusObject) => reject(failureOf(ended)));
         duplex.on('data', (bytes: Buffer) => {
           clearTimeout(timer);
           try {

@@ -1,11 +1,12 @@
 // The choice of a node, and single attempts of calls.
 
 import type { DescMethod } from '@bufbuild/protobuf';
-import { Metadata, status, type ClientDuplexStream } from '@grpc/grpc-js';
+import { Metadata, status, type ClientDuplexStream, type StatusObject } from '@grpc/grpc-js';
 import { Connection } from './connection.js';
 import { asBuffer } from './convert.js';
 import { ClosedError } from './errors.js';
 import { Failure } from './failure.js';
+import type { Login } from './login.js';
 import type { Settings } from './options.js';
 import { onAbort, throwIfAborted } from './signals.js';
 
@@ -29,12 +30,30 @@ export class Transport {
   readonly #nodes: Connection[];
   readonly #avoidedUntil = new Map<Connection, number>();
   readonly #metadata = new Metadata();
+  readonly #login?: Login;
   readonly #closed = new AbortController();
 
-  constructor({ addresses, tls, authorization }: Settings) {
+  constructor({ addresses, tls, login }: Settings) {
     this.#nodes = addresses.map((address) => new Connection(address, tls));
     this.current = this.#nodes[0]!;
-    if (authorization) this.#metadata.set('authorization', authorization);
+    this.#login = login;
+    if (login) this.#metadata.set('authorization', login.authorization);
+  }
+
+  /** Returns what classifies the end of a call that starts now. A refused password is retryable if its file has a new one. */
+  classifier(node: Connection): (ended: StatusObject) => Failure {
+    const login = this.#login;
+    const sent = login?.authorization;
+    return (ended) => {
+      const failure = node.failureOf(ended);
+      if (login && failure.reason === 'UNAUTHENTICATED') {
+        login.renew();
+        this.#metadata.set('authorization', login.authorization);
+        failure.retryable = login.authorization !== sent;
+        if (failure.retryable) failure.message += '; the next attempt has the new password';
+      }
+      return failure;
+    };
   }
 
   /** Selects the leader or the next node after a retryable failure, unless another call has already left the node. */
@@ -56,12 +75,13 @@ export class Transport {
     if (leftMs <= 0) throw Failure.timeout('the time limit passed before the call was sent');
     return new Promise((resolve, reject) => {
       const options = { deadline: Date.now() + Math.ceil(leftMs + overtime.requestMs + overtime.responseMs) };
+      const failureOf = this.classifier(node);
       node.watch.begin(client, request.length);
       const call = client.makeUnaryRequest(pathOf(method), asBuffer, asBuffer, request, this.#metadata, options, (error, response) => {
         unsubscribe();
         clearTimeout(timer);
         node.watch.end(request.length);
-        if (error) reject(node.failureOf(error));
+        if (error) reject(failureOf(error));
         else resolve(response!);
       });
       const unsubscribe = this.#onEnd(signal, () => call.cancel());

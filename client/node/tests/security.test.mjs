@@ -25,6 +25,25 @@ scenario('a user needs its password and permissions', async ({ connect, stream, 
   assert.deepEqual(await numbers(), [0]);
 });
 
+scenario('a password file is read again after a refusal', async ({ connect, stream, policy, fill, consume, finished }) => {
+  await policy();
+  writeFileSync('rotated', 'old\n', { mode: 0o600 });
+  await cli('users', 'set', 'rotating', 'on', '>old', '>new', '~*', '+@all');
+  const { env } = process;
+  process.env = { ...env, MILLSTREAM_USER: 'rotating', MILLSTREAM_PASSWORD_FILE: 'rotated' };
+  const options = optionsFromEnv();
+  process.env = env;
+  const worker = consume(() => {}, {}, connect(options));
+  await fill(1);
+  await finished();
+  writeFileSync('rotated', 'new\n');
+  await cli('users', 'set', 'rotating', '<old');
+  await connect(options).append(stream, { n: 1 });
+  await finished();
+  await assert.rejects(connect({ ...options, password: 'wrong' }).info(stream), { reason: 'UNAUTHENTICATED' });
+  await Promise.all([assert.rejects(worker.done, { reason: 'UNAUTHENTICATED' }), cli('users', 'set', 'rotating', '<new')]);
+});
+
 scenario('a batch without a permission releases its entry and ends the worker', async (fixture) => {
   const { connect, other, dead, policy, fill, consume, counters, finished, numbers } = fixture;
   await policy({ maxDeliveries: 1, deadLetterStream: dead });

@@ -2,6 +2,7 @@ import asyncio
 import re
 import subprocess
 import tempfile
+from dataclasses import replace
 from datetime import datetime, timezone
 from importlib.metadata import version
 from pathlib import Path
@@ -214,6 +215,27 @@ class Security(Case):
             consumer = m.Consumer(client, "s", "g", lambda delivery: (seen.append(delivery.id), consumer.stop()))
             consumer.run()
             self.assertEqual(seen, [sent.result()])
+
+            def replace_password(new):
+                command = [PROGRAMS / "millstream", "users", "set", "admin"]
+                subprocess.run([*command, f">{new}"], check=True, capture_output=True)
+                (folder / "password").write_text(new)
+                subprocess.run([*command, "resetpass", f">{new}"], check=True, capture_output=True)
+
+            def rotate_or_stop(delivery):
+                seen.append(delivery.id)
+                if len(seen) == 2:
+                    replace_password("third")
+                else:
+                    consumer.stop()
+
+            replace_password("second")
+            ids = [client.append("s", {"n": n}) for n in "12"]
+            consumer = m.Consumer(client, "s", "g", rotate_or_stop, concurrency=1)
+            consumer.run()
+            self.assertEqual(seen[1:], ids)
+            with m.Client(replace(m.Options.from_env(), password="wrong")) as other:
+                self.assertRaises(m.AccessDeniedError, other.range, "s")
 
         with m.Client(m.Options(endpoints=address, user="admin", password="wrong", tls=m.Tls(ca=ca))) as client:
             self.assertRaises(m.AccessDeniedError, client.append, "s", {"n": "1"})

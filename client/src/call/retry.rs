@@ -16,6 +16,7 @@ use super::backoff::Backoff;
 use super::holds::Holds;
 use super::message::Request;
 use super::session::{Lane, Ticket};
+use crate::login::PASSWORD_REPLACED;
 use crate::transport::endpoints::Address;
 use crate::transport::grpc::{self, CallError};
 use crate::{Client, Error, Rpc as _};
@@ -30,7 +31,7 @@ const KEY_RETRY_TIME: Duration = Duration::from_secs(240);
 
 /// Why an attempt failed.
 enum AttemptError {
-    /// The request was not sent.
+    /// The request was not sent, or only with a password that has been replaced since.
     NotSent(String),
     /// The request may have been sent, and no node answered it.
     Lost(String),
@@ -225,8 +226,8 @@ impl Client {
             Err(_) => return Err(AttemptError::TimedOut { sent: false }),
         };
         let timeout = node_timeout(deadline.saturating_duration_since(Instant::now()));
-        let authorization = self.shared.endpoints.authorization();
-        let sent = grpc::send(&connection, request.path(), authorization, Some(timeout), request.body());
+        let authorization = self.authorization();
+        let sent = grpc::send(&connection, request.path(), authorization.as_ref(), Some(timeout), request.body());
         match tokio::time::timeout_at(deadline, async { sent?.unary().await }).await {
             Ok(Ok((metadata, response))) => {
                 if let Some(leader) = metadata.get(LEADER_METADATA).and_then(|leader| leader.to_str().ok()) {
@@ -239,6 +240,11 @@ impl Client {
                 let failure = classify(error);
                 if matches!(failure, AttemptError::NotSent(_) | AttemptError::Lost(_)) {
                     self.shared.pool.discard(address, connection.number);
+                }
+                if matches!(&failure, AttemptError::Refused { traits, .. } if traits.reason == ErrorReason::Unauthenticated)
+                    && self.renew_password(authorization.as_ref())
+                {
+                    return Err(AttemptError::NotSent(PASSWORD_REPLACED.to_owned()));
                 }
                 Err(failure)
             }

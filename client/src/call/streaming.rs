@@ -50,10 +50,12 @@ impl Client {
         let connection = tokio::time::timeout(self.deadline, self.shared.pool.get(address)).await;
         let connection =
             connection.map_err(|_| Error::Deadline)?.map_err(|message| Error::Unavailable { reason: None, message })?;
-        let sent =
-            grpc::send(&connection, path, self.shared.endpoints.authorization(), None, body).map_err(query_error)?;
+        let authorization = self.authorization();
+        let sent = grpc::send(&connection, path, authorization.as_ref(), None, body).map_err(query_error)?;
         let response = tokio::time::timeout(SILENCE_MAX, sent.response()).await.map_err(|_| Error::Deadline)?;
-        let (metadata, messages) = response.inspect_err(|error| self.discover_from(error)).map_err(query_error)?;
+        let (metadata, messages) = response
+            .inspect_err(|error| self.discover_from(error))
+            .map_err(|error| self.retry_if_renewed(authorization.as_ref(), query_error(error)))?;
         self.discover(&metadata);
         Ok(messages)
     }

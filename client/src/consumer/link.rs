@@ -12,6 +12,7 @@ use tokio::time::Instant;
 use crate::call::backoff::Backoff;
 use crate::call::retry::query_error;
 use crate::call::rpc::undecodable;
+use crate::login::Authorization;
 use crate::transport::endpoints::Address;
 use crate::transport::grpc::{self, CallError, Messages, Requests};
 use crate::{Client, Error};
@@ -42,6 +43,8 @@ struct Call {
     responses: Messages,
     /// The number of the connection in the pool.
     connection: u64,
+    /// The credentials with which the call began.
+    authorization: Option<Authorization>,
     has_sent_drain: bool,
     is_drained: bool,
     /// See [`Link::is_receiving`].
@@ -84,7 +87,8 @@ impl Link {
                 Ok(Received::Started(started))
             }
             State::Open(call) => {
-                let failed = |error| failed(&self.client, &self.address, call.connection, error);
+                let failed =
+                    |error| failed(&self.client, &self.address, call.connection, call.authorization.as_ref(), error);
                 let message = receive(&mut call.responses, failed).await?;
                 call.is_drained |= matches!(message, Received::Drained(_));
                 self.failures = 0;
@@ -185,8 +189,9 @@ async fn open(
             endpoints.avoid(&address);
             Error::Unavailable { reason: None, message }
         })?;
-        let failed = |error| failed(&client, &address, connection.number, error);
-        let (sent, mut requests) = grpc::open(&connection, PATH, endpoints.authorization(), None).map_err(failed)?;
+        let authorization = client.authorization();
+        let failed = |error| failed(&client, &address, connection.number, authorization.as_ref(), error);
+        let (sent, mut requests) = grpc::open(&connection, PATH, authorization.as_ref(), None).map_err(failed)?;
         let max_entries = start.max_entries;
         requests.send(&request(Sent::Start(start)));
         let (metadata, mut responses) = sent.response().await.map_err(failed)?;
@@ -201,6 +206,7 @@ async fn open(
             requests,
             responses,
             connection,
+            authorization,
             has_sent_drain: false,
             is_drained: false,
             partial_bytes: 0,
@@ -225,11 +231,17 @@ async fn receive(responses: &mut Messages, failed: impl Fn(CallError) -> Error) 
 }
 
 /// Classifies the failure of a call, and discards its connection if that has failed.
-fn failed(client: &Client, address: &Address, connection: u64, error: CallError) -> Error {
+fn failed(
+    client: &Client,
+    address: &Address,
+    connection: u64,
+    used: Option<&Authorization>,
+    error: CallError,
+) -> Error {
     if !matches!(error, CallError::Status(_)) {
         client.shared.pool.discard(address, connection);
     }
-    query_error(error)
+    client.retry_if_renewed(used, query_error(error))
 }
 
 /// An error after which the consumer tries another node.

@@ -8,7 +8,7 @@ use tokio::time::Instant;
 
 use crate::Error;
 use crate::lock::Mutex;
-use crate::login::{self, Authorization};
+use crate::login::{self, Login};
 
 /// How long an unreachable address is not accepted as the leader's when a response of another node names it. A client
 /// outside the cluster's network, which depends on forwarding, would otherwise try the leader before every call.
@@ -20,7 +20,7 @@ pub(crate) type Address = Arc<str>;
 pub(crate) struct Endpoints {
     list: Vec<Address>,
     /// The credentials from the first endpoint that has some.
-    authorization: Option<Authorization>,
+    login: Option<Login>,
     // A std mutex: it is never held across an await.
     state: Mutex<State>,
 }
@@ -50,16 +50,16 @@ impl Endpoints {
         if list.is_empty() {
             return Err(Error::InvalidEndpoint { endpoint: String::new(), problem: "at least one endpoint is needed" });
         }
-        let authorization = users.into_iter().flatten().next();
-        Ok(Self { list, authorization, state: Mutex::default() })
+        let login = users.into_iter().flatten().next();
+        Ok(Self { list, login, state: Mutex::default() })
     }
 
     pub(crate) fn list(&self) -> &[Address] {
         &self.list
     }
 
-    pub(crate) fn authorization(&self) -> Option<&Authorization> {
-        self.authorization.as_ref()
+    pub(crate) fn login(&self) -> Option<&Login> {
+        self.login.as_ref()
     }
 
     pub(crate) fn leader(&self) -> Option<Address> {
@@ -138,7 +138,7 @@ pub(crate) fn parse(endpoint: &str) -> Result<Address, Error> {
 }
 
 /// Parses an endpoint that may have `user:password@` before the host, and `https://` if connections are encrypted.
-fn parse_with_user(endpoint: &str, is_encrypted: bool) -> Result<(Address, Option<Authorization>), Error> {
+fn parse_with_user(endpoint: &str, is_encrypted: bool) -> Result<(Address, Option<Login>), Error> {
     let invalid = |problem| Error::InvalidEndpoint { endpoint: login::without_password(endpoint), problem };
     let address = match endpoint.strip_prefix("https://") {
         Some(_) if !is_encrypted => return Err(invalid("https needs a TlsConnector")),
@@ -147,7 +147,7 @@ fn parse_with_user(endpoint: &str, is_encrypted: bool) -> Result<(Address, Optio
     };
     let (user, address) = match address.trim_end_matches('/').rsplit_once('@') {
         Some((user, address)) => {
-            let user = login::authorization(user).ok_or_else(|| invalid("expected user:password before the host"))?;
+            let user = login::parse(user).ok_or_else(|| invalid("expected user:password before the host"))?;
             (Some(user), address)
         }
         None => (None, address.trim_end_matches('/')),

@@ -9,12 +9,14 @@ use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
 use rustls::{ClientConfig, RootCertStore};
 
+use crate::lock::Mutex;
 use crate::{BoxedIo, Connect, Connector, TcpConnector};
 
 /// Encrypts the connections of another connector. For `ClientOptions::connector`; needs the feature `tls`.
 #[derive(Clone)]
 pub struct TlsConnector {
-    config: Arc<ClientConfig>,
+    /// The last valid configuration.
+    config: Arc<Mutex<Arc<ClientConfig>>>,
     /// With files, each connection gets a new configuration.
     files: Option<Arc<Files>>,
     connector: Arc<dyn Connector>,
@@ -69,7 +71,7 @@ impl TlsConnector {
     }
 
     /// Reads the CAs, and optionally a client certificate and its private key, from PEM files: now, and again for each new connection.
-    /// So a worker that runs for months uses renewed certificates. While the files are invalid, it uses their first contents.
+    /// So a worker that runs for months uses renewed certificates. While the files are invalid, it uses their last valid contents.
     pub fn from_files(ca: &Path, certificate_and_key: Option<(&Path, &Path)>) -> Result<Self, TlsError> {
         let own = certificate_and_key.map(|(certificate, key)| (certificate.to_owned(), key.to_owned()));
         let files = Files { ca: ca.to_owned(), own };
@@ -104,7 +106,7 @@ impl TlsConnector {
             None => builder.with_no_client_auth(),
         };
         config.alpn_protocols = vec![b"h2".to_vec()];
-        Ok(Self { config: Arc::new(config), files: None, connector: Arc::new(TcpConnector) })
+        Ok(Self { config: Arc::new(Mutex::new(Arc::new(config))), files: None, connector: Arc::new(TcpConnector) })
     }
 }
 
@@ -123,7 +125,10 @@ impl Connector for TlsConnector {
         let name = ServerName::try_from(host.to_owned());
         // A pipe, such as that of a shell's process substitution, can be read only once.
         let renewed = self.files.as_ref().filter(|files| files.are_regular()).and_then(|files| files.load().ok());
-        let config = renewed.map_or_else(|| self.config.clone(), |renewed| renewed.config);
+        if let Some(renewed) = renewed {
+            *self.config.lock() = renewed.config.lock().clone();
+        }
+        let config = self.config.lock().clone();
         let connecting = self.connector.connect(address);
         Box::pin(async move {
             let name = name.map_err(|error| io::Error::new(io::ErrorKind::InvalidInput, error))?;

@@ -109,7 +109,7 @@ impl Switch {
             return abort(client, out).await;
         }
         let connector = login.connector(&self.to)?;
-        let standby = Client::connect(login.apply(ClientOptions {
+        let standby = login.connect(login.apply(ClientOptions {
             deadline: timeout,
             connector,
             ..ClientOptions::new(self.to)

@@ -19,6 +19,7 @@ use super::framer::Framer;
 use super::info::Info;
 use super::reply::Reply;
 use crate::error::{Error, Result, printable};
+use crate::options::Renewable;
 
 /// Bytes of a reply. XINFO STREAM returns two entries, and the largest entry that Millstream can store has 32 MiB.
 const REPLY_BYTES_MAX: usize = 80 << 20;
@@ -31,8 +32,8 @@ pub(crate) struct Settings {
     /// "source" or "target", for messages.
     pub(crate) side: &'static str,
     pub(crate) user: Option<Vec<u8>>,
-    pub(crate) password: Option<Vec<u8>>,
-    pub(crate) tls: Option<Arc<ClientConfig>>,
+    pub(crate) password: Option<Renewable<Vec<u8>>>,
+    pub(crate) tls: Option<Renewable<Arc<ClientConfig>>>,
     /// The time limit for connecting, and for silence of the server while a reply is due.
     pub(crate) timeout: Duration,
     /// `None`: a server may restart.
@@ -192,7 +193,7 @@ impl Peer {
         let Some(config) = &self.settings.tls else { return Ok(Box::new(stream)) };
         let host = verified.rsplit_once(':').map_or("", |(host, _)| host).trim_matches(['[', ']']);
         let name = ServerName::try_from(host.to_owned()).map_err(io::Error::other)?;
-        Ok(Box::new(tokio_rustls::TlsConnector::from(config.clone()).connect(name, stream).await?))
+        Ok(Box::new(tokio_rustls::TlsConnector::from(config()).connect(name, stream).await?))
     }
 
     /// Authenticates, selects the database, and refuses a replica or a source that may have lost data.
@@ -201,7 +202,8 @@ impl Peer {
         input: &mut Input<impl AsyncRead + Unpin>,
         output: &mut (impl AsyncWrite + Unpin),
     ) -> Result<()> {
-        let login = match (&self.settings.user, &self.settings.password) {
+        let password = self.settings.password.as_ref().map(|password| password());
+        let login = match (&self.settings.user, &password) {
             (Some(user), Some(password)) => Some(command!["AUTH", user, password]),
             (None, Some(password)) => Some(command!["AUTH", password]),
             (_, None) => None,

@@ -3,14 +3,37 @@
 import os
 import re
 from collections.abc import Sequence
+from contextlib import suppress
 from dataclasses import dataclass, field
 from pathlib import Path
 
 from ._convert import check_seconds
-from ._errors import invalid
+from ._errors import InvalidArgumentError, invalid
 
 DEFAULT_PORT = 7420
 _ADDRESS = re.compile(r"([A-Za-z0-9._-]{1,253}|\[[0-9A-Fa-f:.]{2,45}\])(?::([0-9]{1,5}))?")
+
+
+class PasswordFromFile(str):
+    """A password that knows its file. The path thus stays in a copy of the options, unless that gets another password."""
+
+    path: str
+
+    @staticmethod
+    def read(path: str) -> "PasswordFromFile":
+        """Raises InvalidArgumentError."""
+        password = PasswordFromFile(read_file("MILLSTREAM_PASSWORD_FILE", path).decode(errors="surrogateescape").rstrip("\r\n"))
+        if "\n" in password or "\r" in password:
+            raise invalid("MILLSTREAM_PASSWORD_FILE", "the file has more than one line")
+        password.path = os.path.abspath(path)
+        return password
+
+    def renewed(self) -> "PasswordFromFile":
+        """Returns the present password, or this one if the file is empty, invalid, or a pipe, which can be read only once."""
+        if os.path.isfile(self.path):
+            with suppress(InvalidArgumentError):
+                return self.read(self.path) or self
+        return self
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -55,9 +78,7 @@ class Options:
 
         user, password = variable("USER"), variable("PASSWORD")
         if user and (path := variable("PASSWORD_FILE")):
-            password = read_file("MILLSTREAM_PASSWORD_FILE", path).decode(errors="surrogateescape").rstrip("\r\n")
-            if "\n" in password or "\r" in password:
-                raise invalid("MILLSTREAM_PASSWORD_FILE", "the file has more than one line")
+            password = PasswordFromFile.read(path)
         tls = Tls(ca=variable("TLS_CA"), cert=variable("TLS_CERT"), key=variable("TLS_KEY"))
         return Options(
             endpoints=variable("ENDPOINTS") or Options.endpoints,

@@ -18,7 +18,7 @@ import grpc
 
 from ._errors import ClosedError, InvalidArgumentError, Reason, invalid
 from ._failure import Failure
-from ._options import Options, Tls, read_file
+from ._options import Options, PasswordFromFile, Tls, read_file
 from ._process import current_process, keep
 from ._proxy import is_loopback, proxy_for
 from ._watch import Watch
@@ -39,6 +39,8 @@ _CHANNEL_OPTIONS = [
 # After this time beyond its deadline, grpcio is not expected to end a call any more.
 _OVERDUE_SECONDS = 1.0
 
+_Metadata = tuple[tuple[str, str], ...]
+
 
 def _notify(loop: asyncio.AbstractEventLoop, callback: Callable[..., object], *arguments: object) -> None:
     # A cancelled call can end after its loop was closed.
@@ -55,6 +57,13 @@ def _credentials(tls: Tls) -> grpc.ChannelCredentials:
         return content
 
     return grpc.ssl_channel_credentials(pem("ca"), pem("key"), pem("cert"))
+
+
+def _login(user: str | None, password: str | None) -> _Metadata:
+    if user is None:
+        return ()
+    login = f"{user}:{password}".encode(errors="surrogateescape")
+    return (("authorization", f"Basic {base64.b64encode(login).decode()}"),)
 
 
 class _Connection:
@@ -131,10 +140,8 @@ class Transport:
         self._tls_problem: str | None = None
         # When the last attempt failed for a known cause, and that cause.
         self._cause = (-1.0, "")
-        self._metadata: tuple[tuple[str, str], ...] = ()
-        if options.user is not None:
-            login = f"{options.user}:{options.password}".encode(errors="surrogateescape")
-            self._metadata = (("authorization", f"Basic {base64.b64encode(login).decode()}"),)
+        self._user, self._password = options.user, options.password
+        self._metadata = _login(self._user, self._password)
         self._connections: dict[str, _Connection] = {}
         self._process = current_process()
         self._closed = False
@@ -194,8 +201,14 @@ class Transport:
                 # A file can be missing or empty while it is replaced.
                 self._tls_problem = f"the earlier certificates were used, because of {error}"
 
-    def _failure(self, connection: _Connection, call: Any) -> Failure:
+    def _failure(self, connection: _Connection, sent: _Metadata, call: Any) -> Failure:
         failure = Failure(connection.address, call, connection.problem)
+        if failure.reason is Reason.UNAUTHENTICATED and isinstance(self._password, PasswordFromFile):
+            self._password = self._password.renewed()
+            self._metadata = _login(self._user, self._password)
+            if self._metadata != sent:
+                failure.retryable = True
+                failure.add_hint("the next attempt has the new password")
         if failure.reason is Reason.UNSPECIFIED and failure.retryable:
             if proxy := proxy_for(connection.address):
                 failure.add_hint(f"the connection uses the proxy {proxy}, unless no_proxy names the host")
@@ -216,7 +229,7 @@ class Transport:
     async def unary(self, address: str, path: str, request: bytes, timeout: float) -> bytes:
         """Makes one attempt. Raises Failure."""
         loop, done = asyncio.get_running_loop(), asyncio.Event()
-        connection = self._connection(address)
+        connection, metadata = self._connection(address), self._metadata
 
         def on_end(call: Any) -> None:
             connection.watch.ended(call)
@@ -224,7 +237,7 @@ class Transport:
 
         with self._process.calling():
             connection.watch.begin(loop)
-            call = connection.unary_method(path).future(request, timeout=timeout, metadata=self._metadata)
+            call = connection.unary_method(path).future(request, timeout=timeout, metadata=metadata)
             call.add_done_callback(on_end)
             overdue = loop.call_later(timeout + _OVERDUE_SECONDS, done.set)
             try:
@@ -237,14 +250,15 @@ class Transport:
                 call.cancel()
                 connection.watch.end()
         if call.code() is not grpc.StatusCode.OK:
-            raise self._failure(connection, call)
+            raise self._failure(connection, metadata, call)
         response: bytes = call.result()
         return response
 
     def stream(self, address: str, path: str) -> Stream:
         connection = self._connection(address)
         method: Any = connection.channel.stream_stream(path)
-        return Stream(partial(method, metadata=self._metadata), connection.watch, partial(self._failure, connection))
+        metadata = self._metadata
+        return Stream(partial(method, metadata=metadata), connection.watch, partial(self._failure, connection, metadata))
 
     def close(self) -> None:
         self._closed = True

@@ -1,10 +1,11 @@
 //! Combines the options of the source or the target into its addresses, login and TLS settings.
 
 use std::path::Path;
+use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use millstream_client::Client;
-use millstream_migrate::{Location, Url};
+use millstream_migrate::{Location, Renewable, Url};
 
 use super::cluster_address::redis_addresses;
 use super::tls;
@@ -45,7 +46,11 @@ impl SideOptions<'_> {
         };
         let tls_files = if self.url.is_some() { self.tls } else { cluster.login.tls_files() };
         let Url { is_tls, user, password, addresses, database } = url;
-        let tls = if is_tls { Some(tls::config(tls_files)?) } else { None };
+        let tls = if is_tls { Some(renewable(tls::config(tls_files)?, tls::reader(tls_files))) } else { None };
+        let file = if self.url.is_some() { self.password_file } else { cluster.login.used_password_file() };
+        let file = file.map(Path::to_owned);
+        let read_password = move || login::password_again(file.as_deref()?).map(String::into_bytes);
+        let password = password.map(|first| renewable(first, read_password));
         Ok(Location { addresses, user, password, tls, database, cluster_id })
     }
 
@@ -72,5 +77,36 @@ impl SideOptions<'_> {
         let (id, addresses) = redis_addresses(cluster.client, cluster.reach, self.option).await?;
         let (user, password) = cluster.login.credentials_for(cluster.endpoints, &addresses)?.unzip();
         Ok((id, Url { is_tls: cluster.login.tls_files().ca.is_some(), user, password, addresses, database: None }))
+    }
+}
+
+/// Returns what `read` finds, or else the last value: files can be invalid while they are replaced.
+fn renewable<T: Clone + Send + 'static>(
+    first: T,
+    read: impl Fn() -> Option<T> + Send + Sync + 'static,
+) -> Renewable<T> {
+    let last = Mutex::new(first);
+    Box::new(move || {
+        let mut last = last.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(value) = read() {
+            *last = value;
+        }
+        last.clone()
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_connection_gets_the_last_valid_password_of_the_file() {
+        let file = tempfile::NamedTempFile::new().expect("a file");
+        let path = file.path().to_owned();
+        let password = renewable("first".to_owned(), move || login::password_again(&path));
+        for (content, expected) in [("", "first"), ("second\n", "second"), ("two\nlines", "second")] {
+            std::fs::write(file.path(), content).expect("written");
+            assert_eq!(password(), expected);
+        }
     }
 }

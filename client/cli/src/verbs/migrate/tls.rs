@@ -1,5 +1,6 @@
 //! TLS for connections to Redis servers.
 
+use std::path::Path;
 use std::sync::Arc;
 
 use rustls::pki_types::pem::PemObject;
@@ -36,7 +37,19 @@ pub(super) fn config(files: TlsFiles<'_>) -> Result<Arc<ClientConfig>, CliError>
     }))
 }
 
-fn certificates(path: &std::path::Path) -> Result<Vec<CertificateDer<'static>>, CliError> {
+/// Returns a function that reads the files again. It finds nothing if there are none, or if one is invalid or a pipe.
+pub(super) fn reader(files: TlsFiles<'_>) -> impl Fn() -> Option<Arc<ClientConfig>> + use<> {
+    let paths = [files.ca, files.certificate, files.key].map(|path| path.map(Path::to_owned));
+    move || {
+        if paths.iter().all(Option::is_none) || paths.iter().flatten().any(|path| !path.is_file()) {
+            return None;
+        }
+        let [ca, certificate, key] = &paths;
+        config(TlsFiles::new(ca, certificate, key)).ok()
+    }
+}
+
+fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, CliError> {
     match CertificateDer::pem_slice_iter(&login::read(path)?).collect::<Result<Vec<_>, _>>() {
         Ok(found) if !found.is_empty() => Ok(found),
         _ => Err(CliError::Usage(format!("{}: no certificate in PEM format", path.display()))),

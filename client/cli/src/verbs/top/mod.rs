@@ -22,6 +22,7 @@ use millstream_client::{Client, ClientOptions};
 use self::overview::Overview;
 use self::source::Source;
 use crate::error::CliError;
+use crate::login::Login;
 use crate::output::{Format, Output, reader_gone};
 use crate::parse;
 use crate::reach::Reach;
@@ -60,13 +61,14 @@ impl Top {
         self,
         client: &Client,
         options: &ClientOptions,
+        login: &Login,
         reach: &Reach,
         format: Option<Format>,
         out: &mut Output,
     ) -> Result<(), CliError> {
         let Self { interval, prefix, count, iterations } = self;
         let request = millstream_client::Report::worst_first().prefix(&prefix).count(count);
-        let source = Source::new(client, options, reach, request, interval);
+        let source = Source::new(client, options, login, reach, request, interval);
         let overview = Overview::new(prefix);
         let format = format.unwrap_or(Format::Text);
         let is_live = format == Format::Text && iterations.is_none() && has_terminal();

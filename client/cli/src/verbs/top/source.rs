@@ -9,6 +9,7 @@ use millstream_client::{Client, ClientOptions, Error, Explanation, Report, Repor
 use tokio::time::MissedTickBehavior;
 
 use super::nodes::Nodes;
+use crate::login::Login;
 use crate::reach::Reach;
 use crate::view::View;
 
@@ -17,6 +18,7 @@ const POLL_DEADLINE: Duration = Duration::from_secs(2);
 
 pub(super) struct Source<'a> {
     options: &'a ClientOptions,
+    login: &'a Login,
     reach: &'a Reach,
     request: Report,
     interval: Duration,
@@ -33,12 +35,22 @@ impl<'a> Source<'a> {
     pub(super) fn new(
         client: &Client,
         options: &'a ClientOptions,
+        login: &'a Login,
         reach: &'a Reach,
         request: Report,
         interval: Duration,
     ) -> Self {
         let client = RefCell::new(client.clone());
-        Self { options, reach, request, interval, client, discovered: RefCell::default(), was_slow: Cell::new(false) }
+        Self {
+            options,
+            login,
+            reach,
+            request,
+            interval,
+            client,
+            discovered: RefCell::default(),
+            was_slow: Cell::new(false),
+        }
     }
 
     /// An item at once, and then after each interval. Missed ones are not made up for.
@@ -84,7 +96,7 @@ impl<'a> Source<'a> {
         let mut options = self.options.clone();
         options.endpoints.extend(addresses.iter().cloned());
         // These addresses have answered, so they are valid.
-        if let Ok(extended) = Client::connect(options) {
+        if let Ok(extended) = self.login.connect(options) {
             (*client, *discovered) = (extended, addresses);
         }
     }
