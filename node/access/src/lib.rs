@@ -9,6 +9,7 @@
 //! - [`rules`]: the rules of ACL SETUSER. [`redis_commands`]: further names that they accept.
 //! - [`updates`]: how callers share the work of bringing the users up to date before a refusal.
 //! - [`attempts`]: limits wrong passwords.
+//! - [`redis_logins`]: finds the Redis connections whose password was removed.
 //! - [`log`]: what was refused, for ACL LOG.
 //! - [`node`]: what the servers of a node share.
 
@@ -17,11 +18,13 @@ mod attempts;
 mod log;
 mod node;
 mod redis_commands;
+mod redis_logins;
 mod rules;
 mod updates;
 mod users;
 
 pub use log::{Refused, RefusedBecause, RefusedIn};
 pub use node::Access;
+pub use redis_logins::RedisLogin;
 pub use rules::{channels_text, hash, hex, patterns_text, unrestricted, user_text};
 pub use users::{Account, Caller, Denied, Origin, Users};

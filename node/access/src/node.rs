@@ -1,12 +1,14 @@
 //! What the servers of a node share to decide who may call.
 
 use std::net::IpAddr;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use millstream_streams::{DEFAULT_USER, User};
 
 use super::attempts::Attempts;
 use super::log::Log;
+use super::redis_logins::RedisLogins;
 use super::updates::Updates;
 use super::users::{Caller, Denied, Users};
 
@@ -16,6 +18,7 @@ pub struct Access {
     must_authenticate: bool,
     attempts: Attempts,
     pub log: Log,
+    redis_logins: RedisLogins,
     pub updates: Updates,
     /// Logins that this node has refused since its start.
     pub failed_logins: AtomicU64,
@@ -57,6 +60,19 @@ impl Access {
         let user = users.get(user).map_or("(unknown)", |account| &account.user.name);
         let address = address.map_or_else(|| "unknown".to_owned(), |address| address.to_string());
         tracing::warn!(user, address, reason = denied.to_string(), "a login failed");
+    }
+
+    /// The caller of a Redis connection that has just logged in. It outlasts its password, which is recorded instead.
+    pub fn for_redis(&self, caller: Caller) -> Caller {
+        let redis_login = caller.password.map(|password| Arc::new(self.redis_logins.begin(caller.name(), password)));
+        Caller { password: None, redis_login, ..caller }
+    }
+
+    /// Describes the Redis connections that still work, although their passwords were removed.
+    pub fn outdated_redis_logins(&self, users: &Users) -> Vec<String> {
+        self.redis_logins.problems(|name, password| {
+            users.get(name).is_some_and(|account| account.user.enabled && !account.accepts(password))
+        })
     }
 
     /// Whether these users include an administrator.

@@ -10,10 +10,13 @@ use millstream_streams::redis::arguments::is_word;
 use millstream_streams::redis::describe;
 use millstream_streams::redis::local::Local;
 use millstream_streams::redis::{CommandSpec, Execution, Flag, KeyAccess, glob, permissions, table, topology};
-use millstream_streams::{Command, DEFAULT_USER, State, StreamPattern, SubscriptionKind, User, UserRecord};
+use millstream_streams::{
+    Command, DEFAULT_USER, PasswordHash, State, StreamPattern, SubscriptionKind, User, UserRecord,
+};
 use subtle::ConstantTimeEq;
 
 use super::action_set::ActionSet;
+use super::redis_logins::RedisLogin;
 use super::rules;
 use super::rules::RuleError;
 
@@ -143,6 +146,11 @@ impl Account {
         self.user.enabled && (self.user.no_password || !self.user.passwords.is_empty()) && may_change
     }
 
+    /// Whether a login with this password is right.
+    pub(crate) fn accepts(&self, given: &PasswordHash) -> bool {
+        self.user.no_password || self.user.passwords.iter().any(|hash| bool::from(hash.0.ct_eq(&given.0)))
+    }
+
     /// Whether clients are this user without a password.
     fn is_open(&self) -> bool {
         self.user.enabled && self.user.no_password
@@ -248,6 +256,8 @@ impl Users {
         Ok(Caller {
             account: self.default.clone(),
             is_anonymous: true,
+            password: None,
+            redis_login: None,
             users_at: self.changed_at,
             origin: Origin::default(),
         })
@@ -257,13 +267,14 @@ impl Users {
     pub fn authenticate(&self, name: &str, password: &[u8]) -> Result<Caller, Denied> {
         let given = rules::hash(password);
         let account = self.accounts.get(name).filter(|account| account.user.enabled).ok_or(Denied::WrongPassword)?;
-        let is_right = account.user.passwords.iter().any(|hash| bool::from(hash.0.ct_eq(&given.0)));
-        if !is_right && !account.user.no_password {
+        if !account.accepts(&given) {
             return Err(Denied::WrongPassword);
         }
         Ok(Caller {
             account: account.clone(),
             is_anonymous: false,
+            password: Some(given),
+            redis_login: None,
             users_at: self.changed_at,
             origin: Origin::default(),
         })
@@ -276,6 +287,10 @@ pub struct Caller {
     pub account: Arc<Account>,
     /// The client has not authenticated.
     pub is_anonymous: bool,
+    /// The login ends when the user loses this password. `None` for a Redis connection, which outlasts its password as in Redis.
+    pub password: Option<PasswordHash>,
+    /// Records the password of a Redis connection for the health report.
+    pub redis_login: Option<Arc<RedisLogin>>,
     /// The change of the users as of which the permissions are known.
     pub users_at: u64,
     pub origin: Origin,
@@ -313,17 +328,20 @@ impl Caller {
                 channels: Vec::new(),
                 is_unrestricted: false,
             };
-            Self { account: Arc::new(account), is_anonymous: false, users_at: users.changed_at, origin: self.origin }
+            Self { account: Arc::new(account), is_anonymous: false, users_at: users.changed_at, ..self.clone() }
         })
     }
 
-    /// The same caller with its current permissions. An error if the user was deleted or disabled.
+    /// The same caller with its current permissions. An error if the user was deleted or disabled, or has lost the caller's password.
     pub fn current(&self, users: &Users) -> Result<Self, Denied> {
         if self.is_anonymous {
             return users.anonymous(false).map(|caller| Self { origin: self.origin, ..caller });
         }
         let account = self.account_in(users).filter(|account| account.user.enabled).ok_or(Denied::NotAuthenticated)?;
-        Ok(Self { account: account.clone(), is_anonymous: false, users_at: users.changed_at, origin: self.origin })
+        if self.password.is_some_and(|password| !account.accepts(&password)) {
+            return Err(Denied::WrongPassword);
+        }
+        Ok(Self { account: account.clone(), is_anonymous: false, users_at: users.changed_at, ..self.clone() })
     }
 
     /// Whether the user was deleted, even if a new one has its name. False if `users` are older than the caller.
@@ -369,7 +387,7 @@ impl Caller {
     /// The caller as of a later change of the users, if it may still execute the command.
     pub fn renewed(&self, users: &Users, command: &Command) -> Result<Self, Denied> {
         let caller = self.current(users)?;
-        // A change of its password, say, makes no difference.
+        // A further password, say, makes no difference.
         let rules = |Self { account, .. }: &Self| {
             (account.actions, account.first_arguments.clone(), account.user.patterns.clone(), account.channels.clone())
         };

@@ -34,16 +34,29 @@ const INTERVAL: Duration = Duration::from_secs(1);
 type Rpc = fn(Call) -> BoxFuture<'static, Result<Encoded>>;
 
 const RPCS: &[(&str, Rpc)] = &[
-    ("GetArchive", |call| Box::pin(get_archive(call))),
-    ("VerifyArchive", |call| Box::pin(verify_archive(call))),
-    ("GetHistory", |call| Box::pin(undo::get_history(call))),
-    ("RecoverKey", |call| Box::pin(undo::recover_key(call))),
-    ("Undo", |call| Box::pin(undo::undo(call))),
-    ("ListAuditRecords", |call| Box::pin(audit::list(call))),
+    ("GetArchive", |call| until_revoked(call, get_archive)),
+    ("VerifyArchive", |call| until_revoked(call, verify_archive)),
+    ("GetHistory", |call| until_revoked(call, undo::get_history)),
+    ("RecoverKey", |call| until_revoked(call, undo::recover_key)),
+    ("Undo", |call| until_revoked(call, undo::undo)),
+    ("ListAuditRecords", |call| until_revoked(call, audit::list)),
+    // These two return no data, and an interruption could leave both sites without writes.
     ("Release", |call| Box::pin(release(call))),
     ("SwitchSite", |call| Box::pin(switch_site(call))),
-    ("ConfigureOffload", |call| Box::pin(configure_offload(call))),
+    ("ConfigureOffload", |call| until_revoked(call, configure_offload)),
 ];
+
+/// Runs a method as long as the login of its call is valid.
+fn until_revoked<F>(mut call: Call, method: fn(Call) -> F) -> BoxFuture<'static, Result<Encoded>>
+where
+    F: Future<Output = Result<Encoded>> + Send + 'static,
+{
+    let (service, caller) = (call.service.clone(), call.caller.clone());
+    // Cancelled work must still be able to delete its temporary keys.
+    call.caller.password = None;
+    let work = Box::pin(method(call));
+    Box::pin(async move { credentials::until_revoked(&service, &caller, work).await })
+}
 
 /// The handler of all methods.
 pub(super) fn handler(service: &Service) -> Handler {

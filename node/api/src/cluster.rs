@@ -26,6 +26,7 @@ use tonic::{Request, Response, Status};
 
 use super::call::{Api, Encoded, RpcResult, Rpcs};
 use super::codec::{self, decode};
+use super::credentials;
 use super::errors::ApiError;
 use super::parse;
 
@@ -132,21 +133,21 @@ pub(super) fn backups(service: Service) -> Handler {
     Arc::new(move |request, _| {
         let service = service.clone();
         let backup = tower::service_fn(move |request: Request<Bytes>| {
-            if let Ok(caller) = super::credentials::of(&request) {
+            ready(credentials::of(&request).and_then(|caller| {
                 service.audit(&caller, Action::administrative("cluster|backup", ""));
-            }
-            let parts = decode(request.into_inner()).map(|pb::BackupRequest {}| begin_backup(service.clone()));
-            let encoded = parts.map(|parts| parts.map(|part| part.map(|part| part.encode_to_vec())));
-            ready(encoded.map(Response::new).map_err(Status::from))
+                let pb::BackupRequest {} = decode(request.into_inner())?;
+                let parts = begin_backup(service.clone(), caller);
+                Ok(Response::new(parts.map(|part| part.map(|part| part.encode_to_vec()))))
+            }))
         });
         Box::pin(async move { Ok::<_, Infallible>(codec::server().server_streaming(backup, request).await) })
     })
 }
 
-fn begin_backup(service: Service) -> ReceiverStream<Result<pb::BackupResponse, Status>> {
+fn begin_backup(service: Service, caller: Caller) -> ReceiverStream<Result<pb::BackupResponse, Status>> {
     let (parts, sent) = mpsc::channel(BACKUP_AHEAD);
     spawn(async move {
-        if let Err(failure) = send_backup(service.node(), &parts).await {
+        if let Err(failure) = credentials::until_revoked(&service, &caller, send_backup(service.node(), &parts)).await {
             // The client may be gone.
             let _ = parts.send(Err(failure.into())).await;
         }

@@ -75,11 +75,35 @@ pub(super) async fn permit_again(
     Ok(caller)
 }
 
-/// Resolves when the user of a call is deleted. A connection may have calls of several users, so it stays open.
-pub(super) async fn deleted(service: &Service, caller: &Caller) {
-    let mut users = service.node().watch_users();
-    // The sender lives as long as the service.
-    let _ = users.wait_for(|users| caller.is_deleted(users)).await;
+/// Resolves when the user of a call is deleted or disabled, or loses the call's password. A connection may have calls of several
+/// users, so it stays open.
+pub(super) async fn revoked(service: &Service, caller: &Caller) -> Denied {
+    let mut changes = service.node().watch_users();
+    loop {
+        let users = changes.borrow_and_update().clone();
+        if caller.users_at < users.changed_at
+            && let Err(denied) = caller.current(&users)
+        {
+            return denied;
+        }
+        // The sender lives as long as the service.
+        if changes.changed().await.is_err() {
+            return Denied::NotAuthenticated;
+        }
+    }
+}
+
+/// Does the `work` of a call, and cancels it when its login is [`revoked`].
+pub(super) async fn until_revoked<T>(
+    service: &Service,
+    caller: &Caller,
+    work: impl Future<Output = Result<T, ApiError>>,
+) -> Result<T, ApiError> {
+    tokio::select! {
+        biased;
+        denied = revoked(service, caller) => Err(denied.into()),
+        result = work => result,
+    }
 }
 
 fn check_rpc(caller: &Caller, path: &str) -> Result<(), Denied> {

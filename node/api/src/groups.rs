@@ -463,7 +463,7 @@ impl Api {
         let caller = &*self.permit(caller, &command).await?;
         self.permit_session(caller, session_of(identity)).await?;
         let Command::ReadGroup(read) = &command else { return Err(ApiError::mismatched().into()) };
-        let cancel = credentials::deleted(&self.service, caller);
+        let cancel = async { drop(credentials::revoked(&self.service, caller).await) };
         let delivered = self
             .service
             .execute_waiting(identity, caller, &read.clone().into(), Blocking::until(deadline, cancel))

@@ -1,15 +1,14 @@
 //! `millstream.v1.StreamService`.
 
 use bytes::Bytes;
-use millstream_node_access::{self as access, Caller};
+use millstream_node_access::Caller;
 use millstream_node_config::Limits;
 use millstream_proto::v1 as pb;
 use millstream_streams::limits::{NAME_BYTES_MAX, READ_STREAMS_MAX};
-use millstream_streams::redis::table;
 use millstream_streams::{
     Answer, Append, Command, ConfigureStream, ConsumerDetails, DeleteAll, DeleteEntries, DeleteStream, Found,
     GroupDetails, PendingDetails, Query, RangeQuery, ReadFrom, ReadStreams, RecordIdempotency, References, Removal,
-    Reply, Retention, SetLastId, StreamConfig, StreamInfo, StreamName, StreamRead, StreamSummary, Trim,
+    Reply, Retention, SetLastId, StreamConfig, StreamInfo, StreamName, StreamRead, Trim,
 };
 use prost::Message;
 use tokio::time::Instant;
@@ -406,7 +405,7 @@ impl Api {
         let answered = tokio::select! {
             biased;
             answered = self.service.read(freshness, read.clone(), limits.response_bytes_max, deadline, || {}) => answered,
-            () = credentials::deleted(&self.service, caller) => Err(access::Denied::NotAuthenticated.into()),
+            denied = credentials::revoked(&self.service, caller) => Err(denied.into()),
         };
         self.still_permits(caller, &command)?;
         self.answered(&command, answered.map_err(ApiError::from)?, respond::<pb::ReadRequest>)
@@ -424,16 +423,15 @@ impl Api {
         self.service.barrier(freshness).await.map_err(ApiError::from)?;
         // The state may be newer than the permission.
         let caller = caller.current(&self.service.node().users()).map_err(ApiError::from)?;
-        caller.check(const { table::named("scan") }, [].into_iter()).map_err(ApiError::from)?;
         // One more than asked for shows whether there is a next page.
         let mut found =
-            self.service.node().with_state(|state| state.list_streams(prefix.as_ref(), after.as_ref(), count + 1));
+            self.service.streams_for(&caller, prefix.as_ref(), after, count + 1).await.map_err(ApiError::from)?;
         let more = count < found.len();
         found.truncate(count);
         // At least one, or the next page would be this one again.
         let mut bytes_left = self.service.limits.response_bytes_max;
-        let fits = |summary: &&StreamSummary| {
-            let bytes = summary.stream.as_str().len() + ROW_BYTES;
+        let fits = |(stream, _): &&(StreamName, StreamInfo)| {
+            let bytes = stream.as_str().len() + ROW_BYTES;
             let fits = bytes <= bytes_left;
             bytes_left = bytes_left.saturating_sub(bytes);
             fits
@@ -441,13 +439,12 @@ impl Api {
         let fitting = found.iter().take_while(fits).count().max(1);
         let more = more || fitting < found.len();
         found.truncate(fitting);
-        let next_page_token = found.last().filter(|_| more).map(|last| last.stream.to_string()).unwrap_or_default();
-        let visible = found.into_iter().filter(|summary| caller.may_read(summary.stream.as_bytes()));
-        let streams = visible.map(|summary| pb::StreamSummary {
-            stream: summary.stream.to_string(),
-            length: summary.length,
-            last_id: Some(response::id(summary.last_id)),
-            groups: summary.groups,
+        let next_page_token = found.last().filter(|_| more).map(|(last, _)| last.to_string()).unwrap_or_default();
+        let streams = found.into_iter().map(|(stream, info)| pb::StreamSummary {
+            stream: stream.to_string(),
+            length: info.length,
+            last_id: Some(response::id(info.last_id)),
+            groups: info.groups,
         });
         let header = Some(self.header());
         let streams = streams.collect();

@@ -196,7 +196,8 @@ impl Connection {
             service.access.log.add(&why, &user, found.command, RefusedIn::Request, self.client.line());
             ErrorReply::new(errors::denied(&why))
         })?;
-        self.caller = Some(caller);
+        // Like other Redis connections, this one outlasts its password.
+        self.caller = Some(Caller { password: None, ..caller });
         Ok(Resp::OK)
     }
 

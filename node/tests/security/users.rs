@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use millstream_client::{Append, Client, ErrorReason, Read, ReadGroup};
 use millstream_node::config::{Administrator, Secret};
+use millstream_proto::v1::ListStreamsRequest;
 
 use crate::resp::support::{Redis, blocked, with_lasting_connections, with_resp};
 use crate::support::{Cluster, client_address, run};
@@ -441,5 +442,24 @@ fn waiting_grpc_reads_of_a_deleted_user_end() {
         let (read, read_group, ()) = tokio::join!(read, read_group, delete);
         let reasons = [read.expect_err("ended").reason(), read_group.expect_err("ended").reason()];
         assert_eq!(reasons, [Some(ErrorReason::Unauthenticated); 2]);
+    });
+}
+
+#[test]
+fn the_pages_of_streams_name_only_those_that_the_user_may_read() {
+    let cluster = Cluster::start(1, |_| {});
+    run(async {
+        let admin = cluster.client([1]);
+        for stream in ["a-other", "b-own", "c-other", "d-other", "e-own", "f-other"] {
+            admin.append(Append::to(stream).field("a", "b")).await.expect("appended");
+        }
+        admin.set_user("ada", ["on", ">pw", "~*-own", "+scan"]).await.expect("created");
+        let ada = Client::connect(cluster.client_options([1]).with_user("ada", "pw")).expect("valid options");
+        for (token, stream, next_token) in [("", "b-own", "b-own"), ("b-own", "e-own", "")] {
+            let request = ListStreamsRequest { page_size: 1, page_token: token.into(), ..Default::default() };
+            let page = ada.call(request).await.expect("listed");
+            let streams: Vec<_> = page.streams.iter().map(|it| (&*it.stream, it.length)).collect();
+            assert_eq!((streams, &*page.next_page_token), (vec![(stream, 1)], next_token));
+        }
     });
 }

@@ -121,7 +121,7 @@ async fn consume(
                 Obstacle::Unavailable => Unavailable::NotReady.into(),
                 Obstacle::Held { .. } => Refusal::Held.into(),
             }),
-            () = credentials::deleted(&api.service, &caller) => Err(millstream_node_access::Denied::NotAuthenticated.into()),
+            denied = credentials::revoked(&api.service, &caller) => Err(denied.into()),
             () = responses.closed() => Ok(()),
         }
     });

@@ -118,7 +118,7 @@ impl Connection {
         match self.server.service.log_in(address, &user, password).await {
             Ok(caller) => {
                 self.users_at = caller.users_at;
-                self.caller = Ok(caller);
+                self.caller = Ok(self.server.service.access.for_redis(caller));
                 self.publish_user();
                 Ok(Resp::OK)
             }

@@ -213,10 +213,11 @@ fn pending(entry: &EntryFacts, status: &PendingStatus, group: &GroupFacts) -> Ex
             Explanation { related_id: *behind, ..Explanation::new(Finding::Held, sentence, next_step) }
         }
         PendingStage::Dead => match group.setting(|policy| policy.dead_letter_stream.clone()) {
-            Some(stream) => Explanation::new(
+            // Without its name, because the user may lack the permissions for that stream and for the policy.
+            Some(_) => Explanation::new(
                 Finding::Dead,
                 format!(
-                    "Entry {id} has failed for good, and waits for its append to the dead-letter stream {stream:?}."
+                    "Entry {id} has failed for good, and waits for its append to the dead-letter stream of the policy."
                 ),
                 "This usually takes 10 ms. If it lasts, check for full disks, and that the key of that stream has no other type.",
             ),

@@ -3,9 +3,8 @@
 use std::net::IpAddr;
 use std::time::Duration;
 
-use millstream_node_access::{self as access, Caller, Denied, RefusedIn};
+use millstream_node_access::{Caller, Denied, RefusedIn};
 use millstream_node_replica::Freshness;
-use millstream_streams::PasswordHash;
 
 use crate::Service;
 
@@ -13,7 +12,6 @@ use crate::Service;
 #[derive(Debug, Clone)]
 pub struct Login {
     caller: Caller,
-    password: PasswordHash,
 }
 
 impl Service {
@@ -21,19 +19,17 @@ impl Service {
     pub async fn begin_login(&self, address: Option<IpAddr>, user: &str, password: &[u8]) -> Result<Login, Denied> {
         let caller =
             self.log_in(address, user, password).await.inspect_err(|denied| self.report_denied(user, denied))?;
-        Ok(Login { caller, password: access::hash(password) })
+        Ok(Login { caller })
     }
 
     /// Returns the caller with its current permissions. A login ends when its user is deleted or disabled, or loses the password.
     pub fn caller_of(&self, login: &Login) -> Result<Caller, Denied> {
         let caller = login.caller.current(&self.replica.reads().users())?;
-        let user = &caller.account.user;
-        let is_valid = if user.no_password {
-            login.caller.account.user.no_password
-        } else {
-            user.passwords.contains(&login.password)
-        };
-        if is_valid { Ok(caller) } else { Err(Denied::NotAuthenticated) }
+        // The rule `nopass` removes all passwords.
+        if caller.account.user.no_password && !login.caller.account.user.no_password {
+            return Err(Denied::NotAuthenticated);
+        }
+        Ok(caller)
     }
 
     /// Adds a refusal in the console to ACL LOG and to the metrics.
