@@ -13,7 +13,7 @@ use millstream_streams::limits::VALUE_MEMORY_BYTES_DEFAULT;
 
 use crate::arguments::Arguments;
 use crate::service_access::Service;
-use crate::{cgroup, config_file};
+use crate::{config_file, memory};
 
 /// Checks a configuration file, and prints the result. Fails with what a start would refuse.
 pub(crate) fn run(file: &Path) -> Result<(), String> {
@@ -26,7 +26,7 @@ pub(crate) fn run(file: &Path) -> Result<(), String> {
 fn check(file: &Path) -> Result<(), String> {
     let in_file = |problem: String| format!("{}: {problem}", file.display());
     let mut config = Arguments::from_file(file)?.config().map_err(in_file)?;
-    config.limits.memory_bytes_max = cgroup::memory_limit();
+    memory::read_into(&mut config.limits);
     let mut checked = Server::check(&World::real(), &config).map_err(|error| in_file(error.to_string()))?;
     for (flag, address) in config.listeners() {
         // Any port shows whether this machine has the address. A running node may use the configured one.

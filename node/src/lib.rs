@@ -3,6 +3,7 @@
 //! The crates that the program, the tests and the simulation use are exported under short names.
 
 mod http;
+mod rotation;
 pub mod server;
 
 pub use millstream_node_archive as archive;

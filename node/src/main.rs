@@ -7,6 +7,7 @@ mod data_dir;
 mod full_disk;
 mod health_check;
 mod logging;
+mod memory;
 mod service_access;
 mod systemd;
 
@@ -123,18 +124,19 @@ async fn serve(arguments: Arguments) -> ExitCode {
     }
 }
 
-/// Warns whenever `maxmemory`, which the cluster may change at any time, gets a value that does not fit the memory limit.
+/// Warns whenever `maxmemory`, which the cluster may change at any time, gets a value that does not fit into the memory.
 async fn watch_memory(server: &Server) -> Infallible {
     let (replica, mut last) = (server.replica(), None);
-    while replica.config().limits.memory_bytes_max.is_some() {
-        let warning = replica.config().memory_warning(replica.with_state(|state| state.value_memory().1));
-        if let Some(problem) = warning.as_ref().filter(|_| warning != last) {
-            tracing::warn!(problem, "the node needs more memory than its limit allows");
+    loop {
+        if let Some(maxmemory) = replica.health().maxmemory() {
+            let warning = replica.config().memory_warning(maxmemory);
+            if let Some(problem) = warning.as_ref().filter(|_| warning != last) {
+                tracing::warn!(problem, "the node needs more memory than its limit allows");
+            }
+            last = warning;
         }
-        last = warning;
         tokio::time::sleep(MEMORY_INTERVAL).await;
     }
-    std::future::pending().await
 }
 
 /// Whether the start may wait until all other initial members run, as it does before it restores the archive.
@@ -163,10 +165,12 @@ async fn run(world: World, arguments: Arguments) -> Result<(), String> {
     let starting = systemd::Starting::begin();
     let mut config = arguments.config()?;
     config.limits.open_files_max = rlimit::Resource::NOFILE.get().ok().map(|(soft, _)| soft);
-    config.limits.memory_bytes_max = cgroup::memory_limit();
-    if let Some(bytes) = config.limits.memory_bytes_max {
-        // The true `maxmemory` is known only when the data is loaded, and the system may kill the node before that.
-        let with_default_maxmemory = config.memory_warning(VALUE_MEMORY_BYTES_DEFAULT);
+    memory::read_into(&mut config.limits);
+    // The true `maxmemory` is known only when the data is loaded, and the system may kill the node before that.
+    let with_default_maxmemory = config.memory_warning(VALUE_MEMORY_BYTES_DEFAULT);
+    if let Some(bytes) = config.usable_memory()
+        && (config.limits.memory_bytes_max.is_some() || with_default_maxmemory.is_some())
+    {
         let limit = millstream_text::size::format(bytes);
         tracing::info!(limit, with_default_maxmemory, "the system limits the memory of this node");
     }

@@ -16,11 +16,13 @@ use millstream_node_replica::{self as replica, Replica, ReplicaParts, StateProbe
 use millstream_node_resp::Subscribers;
 use millstream_node_service::{LeaderCalls, Service, operations};
 use millstream_node_storage::{self as storage, DataDir, DataDirError, Wal, WalError, WalOptions};
-use millstream_node_transport::{ConnectionLimits, Port, Role, SecureNet, Tls, TlsError, grpc, http1};
+use millstream_node_transport::{ConnectionLimits, Port, Role, Secrets, SecureNet, Tls, TlsError, grpc, http1};
 use millstream_node_watch::Watch;
 use millstream_node_world::{Incoming, Net, World, spawn};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
+
+use crate::rotation::Rotations;
 
 /// HTTP/2 keepalive: a connection without data is pinged after this time, and closed after the same time without an
 /// answer. This detects peers that have lost power.
@@ -231,7 +233,10 @@ impl Server {
             tls.follow_files(metrics.clone(), report, stopping.clone());
         }
         let options = NetworkOptions::default();
-        let service = Service::new(archiver.clone(), access).with_metrics(metrics).with_certificates(all_tls);
+        let service = Service::new(archiver.clone(), access).with_metrics(metrics).with_certificates(all_tls.clone());
+        let rotations =
+            Rotations { replica: replica.clone(), fs: world.fs.clone(), peers: ports.secure_net(&world, Port::Peers) };
+        rotations.follow(all_tls, service.access.clone(), stopping.clone());
         if let Some(administrator) = config.security.administrator.clone() {
             let (service, mut stopping) = (service.clone(), stopping.clone());
             spawn(async move {
@@ -383,7 +388,7 @@ fn prepare(world: &World, config: &Config) -> Result<Ports, StartError> {
 struct Ports {
     client_tls: Option<Arc<Tls>>,
     peer_tls: Option<Arc<Tls>>,
-    cluster_secret: Option<Arc<config::Secret>>,
+    cluster_secret: Option<Arc<Secrets>>,
 }
 
 impl Ports {
@@ -402,21 +407,28 @@ impl Ports {
         };
         let client_tls = load(client_tls, Role::Clients(*client_certificates))?;
         let peer_tls = load(peer_tls, Role::Peers { has_secret: cluster_secret.is_some() })?;
-        Ok(Self { client_tls, peer_tls, cluster_secret: cluster_secret.clone().map(Arc::new) })
+        Ok(Self { client_tls, peer_tls, cluster_secret: cluster_secret.clone().map(Secrets::new).map(Arc::new) })
     }
 
     /// The network of a port, with its handshakes and the limit on the connections that it accepts.
     fn net(&self, world: &World, port: Port, limits: Option<&ConnectionLimits>) -> Arc<dyn Net> {
+        let mut secure = self.secure_net(world, port);
+        if let Some(limits) = limits {
+            secure.net = limits.around(secure.net, port, secure.tls.clone());
+        }
+        if secure.tls.is_none() && secure.secret.is_none() {
+            return secure.net;
+        }
+        Arc::new(secure)
+    }
+
+    fn secure_net(&self, world: &World, port: Port) -> SecureNet {
         let (tls, secret) = match port {
             Port::Grpc | Port::Redis | Port::Sentinel | Port::Console => (self.client_tls.clone(), None),
             Port::Peers => (self.peer_tls.clone(), self.cluster_secret.clone()),
             Port::Http => (None, None),
         };
-        let net = limits.map_or_else(|| world.net.clone(), |it| it.around(world.net.clone(), port, tls.clone()));
-        if tls.is_none() && secret.is_none() {
-            return net;
-        }
-        Arc::new(SecureNet { net, random: world.random.clone(), tls, secret, protocol: port.protocol() })
+        SecureNet { net: world.net.clone(), random: world.random.clone(), tls, secret, protocol: port.protocol() }
     }
 
     fn all_tls(&self) -> impl Iterator<Item = &Arc<Tls>> {

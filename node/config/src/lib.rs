@@ -129,6 +129,8 @@ pub struct Limits {
     pub open_files_max: Option<u64>,
     /// The system's limit of memory in bytes, as of a container. `None`: there is none.
     pub memory_bytes_max: Option<u64>,
+    /// The physical memory of the machine in bytes. `None`: it is unknown.
+    pub machine_memory_bytes: Option<u64>,
 }
 
 impl Default for Limits {
@@ -144,6 +146,7 @@ impl Default for Limits {
             script_time_max: Duration::from_secs(10),
             open_files_max: None,
             memory_bytes_max: None,
+            machine_memory_bytes: None,
         }
     }
 }

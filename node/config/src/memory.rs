@@ -1,4 +1,4 @@
-//! Compares the settings of a node with the memory limit of its container or service.
+//! Compares the settings of a node with the memory limit of its container or service, and with the memory of its machine.
 //!
 //! The estimates are those of `docs/operations/sizing.md`, without the largest request, which most applications never send.
 
@@ -12,6 +12,20 @@ const VALUE_SHARE_MIN: u64 = 8;
 const SIZING: &str = "see docs/operations/sizing.md";
 
 impl Config {
+    /// The lower of the memory limit and the machine's memory, in bytes. `None` if neither is known.
+    pub fn usable_memory(&self) -> Option<u64> {
+        self.limits.memory_bytes_max.into_iter().chain(self.limits.machine_memory_bytes).min()
+    }
+
+    /// What messages call that memory, in full and when they repeat it.
+    fn memory_names(&self) -> (&'static str, &'static str) {
+        if self.usable_memory() == self.limits.machine_memory_bytes {
+            ("machine's memory", "memory")
+        } else {
+            ("memory limit", "limit")
+        }
+    }
+
     /// Bytes that caches and buffers can take.
     fn buffer_bytes(&self) -> u64 {
         let cache = if self.archive.locations().is_empty() { 0 } else { self.archive.cache_bytes as u64 };
@@ -26,7 +40,8 @@ impl Config {
 
     /// A warning if the system may kill the node before the node refuses data. `maxmemory` is in bytes, and 0 means no limit.
     pub fn memory_warning(&self, maxmemory: u64) -> Option<String> {
-        let limit = self.limits.memory_bytes_max?;
+        let limit = self.usable_memory()?;
+        let (name, short_name) = self.memory_names();
         let (buffers, fitting) = (self.buffer_bytes(), self.value_bytes_within(limit));
         let values_fit = (1..=fitting).contains(&maxmemory);
         if values_fit && buffers <= limit {
@@ -37,12 +52,12 @@ impl Config {
             0 => ("maxmemory is unlimited".to_owned(), None),
             _ => (
                 format!("values twice the maxmemory of {} MiB", maxmemory.div_ceil(MIB)),
-                Some(format!("raise the limit to {needed} MiB")),
+                Some(format!("raise the {short_name} to {needed} MiB")),
             ),
         };
         let lower = (!values_fit).then(|| format!("run CONFIG SET maxmemory {}mb", fitting / MIB));
         Some(format!(
-            "the memory limit of {} MiB is too small for the settings, so the system may kill the node: caches and buffers \
+            "the {name} of {} MiB is too small for the settings, so the system may kill the node: caches and buffers \
              can take {} MiB, and {demand}; {}; {SIZING}",
             limit / MIB,
             buffers / MIB,
@@ -52,11 +67,12 @@ impl Config {
 
     /// A problem for the health report if the values, which take `value_bytes` now, no longer fit the memory limit.
     pub fn memory_problem(&self, value_bytes: u64) -> Option<String> {
-        let limit = self.limits.memory_bytes_max?;
+        let limit = self.usable_memory()?;
+        let (name, short_name) = self.memory_names();
         let fitting = self.value_bytes_within(limit);
         (fitting < value_bytes).then(|| {
             format!(
-                "the values take more than the {} MiB that fit into its memory limit of {} MiB: raise that limit, or delete \
+                "the values take more than the {} MiB that fit into its {name} of {} MiB: raise that {short_name}, or delete \
                  values and lower maxmemory; {SIZING}",
                 fitting / MIB,
                 limit / MIB
@@ -88,6 +104,22 @@ mod tests {
         let mut larger = limited_to(2_548);
         larger.checkpoint.dirty_bytes_max = 288 * MIB;
         assert!(larger.memory_warning(1_024 * MIB).is_some_and(|it| it.contains("can take 692 MiB")));
+    }
+
+    #[test]
+    fn the_lower_of_the_limit_and_the_memory_of_the_machine_counts() {
+        for (limit, expected) in [
+            (None, "machine's memory of 1024 MiB"),
+            (Some(4_096), "machine's memory of 1024 MiB"),
+            (Some(900), "memory limit of 900 MiB"),
+        ] {
+            let mut config = Config::single_node();
+            config.limits.memory_bytes_max = limit.map(|mib| mib * MIB);
+            config.limits.machine_memory_bytes = Some(1_024 * MIB);
+            assert!(config.memory_warning(1_024 * MIB).is_some_and(|it| it.contains(expected)), "{limit:?}");
+            assert!(config.memory_problem(263 * MIB).is_some_and(|it| it.contains(expected)), "{limit:?}");
+            assert_eq!(config.memory_warning(200 * MIB), None);
+        }
     }
 
     #[test]

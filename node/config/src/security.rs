@@ -13,6 +13,8 @@ pub struct Security {
     pub peer_tls: Option<TlsFiles>,
     /// Known to all nodes of the cluster, and checked on each connection between them. At least [`SECRET_BYTES_MIN`].
     pub cluster_secret: Option<Secret>,
+    /// The file of that secret, if it can be read again for a rotation.
+    pub cluster_secret_file: Option<PathBuf>,
     /// Clients must authenticate even if the default user has no password.
     pub require_auth: bool,
     /// Created if the cluster has no users. Others must authenticate from the start.
@@ -96,6 +98,19 @@ pub struct Secret(Vec<u8>);
 impl Secret {
     pub fn new(bytes: impl Into<Vec<u8>>) -> Self {
         Self(bytes.into())
+    }
+
+    /// The cluster secret in a file with this content.
+    ///
+    /// # Errors
+    ///
+    /// If it is in UTF-16, or shorter than [`SECRET_BYTES_MIN`].
+    pub fn of_cluster(content: &[u8]) -> Result<Self, String> {
+        let secret = millstream_text::secret_file::bytes(content).map_err(|error| error.to_string())?.trim_ascii();
+        if secret.len() < SECRET_BYTES_MIN {
+            return Err(format!("the secret must have {SECRET_BYTES_MIN} bytes"));
+        }
+        Ok(Self::new(secret))
     }
 
     pub fn as_bytes(&self) -> &[u8] {

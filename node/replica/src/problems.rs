@@ -10,6 +10,7 @@ use super::hold::HoldKind;
 use super::leader::contact::LOST_ENTRIES;
 use super::snapshot::room;
 use super::status::{MemberStatus, Status};
+use super::subsystems::AddFacts;
 
 /// The leader's report that a member is silent reaches the other members and their next probes within this time.
 const REPORT_TIME: Duration = Duration::from_secs(1);
@@ -42,6 +43,29 @@ impl Health<'_> {
             Some(reason) => ignored.insert(port, reason),
             None => ignored.remove(port),
         };
+    }
+
+    /// Sets what adds the unfinished rotations to the facts of this node. Only the first call counts.
+    pub fn set_rotation_facts(self, add: AddFacts) {
+        self.replica.inner.shared.rotation_facts.get_or_init(|| add);
+    }
+
+    /// The other members, or the other nodes of a standby, each with a name for messages and its peer address.
+    pub fn other_nodes(self) -> Vec<(String, String)> {
+        let shared = &self.replica.inner.shared;
+        if shared.hold.is_standby() {
+            let others = shared.config.other_initial_members();
+            return others.map(|address| (format!("the node at {address}"), address.to_owned())).collect();
+        }
+        let membership = self.replica.inner.server.borrow().membership_config.clone();
+        let others = membership.nodes().filter(|(id, _)| **id != shared.node_id());
+        others.map(|(id, node)| (format!("node {id}"), node.peer_address.clone())).collect()
+    }
+
+    /// The cluster's `maxmemory` in bytes; `None` while a long command holds the state.
+    pub fn maxmemory(self) -> Option<u64> {
+        let is_locked = self.replica.inner.shared.stays_locked_for(LOCK_WAIT_MAX);
+        (!is_locked).then(|| self.replica.with_state(|state| state.value_memory().1))
     }
 
     /// Repeats the last answer while a long command holds the state, because a waiting thread of the runtime sends no heartbeats.
@@ -100,6 +124,9 @@ impl Health<'_> {
         facts.node_problems.extend(shared.ignored_certificates.lock().iter().map(|(port, reason)| {
             format!("it keeps its old certificate for {port}; correct the files before a restart: {reason}")
         }));
+        if let Some(add) = shared.rotation_facts.get() {
+            add(&self.replica.reads().users(), &mut facts);
+        }
         if status.leader_id == Some(status.node_id) {
             let reverted = ids().filter(|id| shared.contact.has_lost_entries(*id));
             facts.node_problems.extend(reverted.map(|id| format!("its follower {id} {LOST_ENTRIES}")));

@@ -6,10 +6,12 @@
 
 use std::collections::BTreeMap;
 use std::ops::Deref;
-use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
+use std::sync::{Arc, OnceLock};
 
+use millstream_node_access::Users;
 use millstream_node_network::StateDigest;
+use millstream_proto::admin::v1::HealthFacts;
 use parking_lot::Mutex;
 
 use super::archive::{ArchivedIndex, Observations};
@@ -25,6 +27,9 @@ use super::snapshot::receive::Incoming;
 use super::snapshot::send::Outgoing;
 use super::write::admission::Admission;
 use super::write::proposed::Proposed;
+
+/// Completes the facts of this node, given the present users.
+pub(crate) type AddFacts = Box<dyn Fn(&Users, &mut HealthFacts) + Send + Sync>;
 
 pub(crate) struct Subsystems {
     pub(crate) data: Arc<Shared>,
@@ -46,6 +51,8 @@ pub(crate) struct Subsystems {
     pub(crate) archive: Observations,
     /// By port, why the node does not use the present files of its certificate.
     pub(crate) ignored_certificates: Mutex<BTreeMap<&'static str, String>>,
+    /// Adds the unfinished rotations, which only the layers above the replica know.
+    pub(crate) rotation_facts: OnceLock<AddFacts>,
 }
 
 impl Subsystems {
@@ -71,6 +78,7 @@ impl Subsystems {
             scrub: Arc::default(),
             archive: Observations { index: archived, ..Observations::default() },
             ignored_certificates: Mutex::default(),
+            rotation_facts: OnceLock::new(),
         })
     }
 

@@ -3,7 +3,7 @@
 use std::fmt::Display;
 use std::path::{Path, PathBuf};
 
-use millstream_node::config::{Administrator, ClientCertificates, SECRET_BYTES_MIN, Secret, Security, TlsFiles};
+use millstream_node::config::{Administrator, ClientCertificates, Secret, Security, TlsFiles};
 
 use super::Arguments;
 
@@ -34,15 +34,10 @@ impl Arguments {
         let in_file = |path: &Path, problem: &dyn Display| format!("{}: {problem}", path.display());
         let read = |path: &PathBuf| std::fs::read(path).map_err(|error| in_file(path, &error));
 
-        let cluster_secret = self.cluster_secret_file.as_ref().map(|path| {
-            let content = read(path)?;
-            let secret =
-                millstream_text::secret_file::bytes(&content).map_err(|error| in_file(path, &error))?.trim_ascii();
-            match secret.len() {
-                ..SECRET_BYTES_MIN => Err(format!("{}: the secret must have {SECRET_BYTES_MIN} bytes", path.display())),
-                _ => Ok(Secret::new(secret)),
-            }
-        });
+        let cluster_secret = self
+            .cluster_secret_file
+            .as_ref()
+            .map(|path| Secret::of_cluster(&read(path)?).map_err(|problem| in_file(path, &problem)));
         let administrator = match (&self.admin_file, &self.administrator) {
             (Some(path), _) => {
                 let content = read(path)?;
@@ -57,6 +52,8 @@ impl Arguments {
             client_certificates: self.tls_client_auth,
             peer_tls,
             cluster_secret: cluster_secret.transpose()?,
+            // A pipe can be read only once.
+            cluster_secret_file: self.cluster_secret_file.clone().filter(|path| path.is_file()),
             require_auth: self.require_auth,
             administrator,
             insecure: self.insecure,

@@ -1,4 +1,5 @@
 //! TLS, the cluster secret, and users.
 
+mod rotation;
 pub(crate) mod tls;
 mod users;

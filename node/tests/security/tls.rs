@@ -39,7 +39,7 @@ impl Ca {
         Self { folder, issuer: Issuer::new(params, key) }
     }
 
-    fn path(&self, name: &str) -> PathBuf {
+    pub(super) fn path(&self, name: &str) -> PathBuf {
         self.folder.path().join(name)
     }
 
@@ -66,7 +66,7 @@ impl Ca {
         files
     }
 
-    fn node(&self, name: &str) -> TlsFiles {
+    pub(super) fn node(&self, name: &str) -> TlsFiles {
         self.sign(name, true, SystemTime::now() + DAY)
     }
 

@@ -10,28 +10,72 @@ mod evict;
 pub mod grpc;
 pub mod http1;
 mod limits;
+mod revocable;
 mod secret;
+mod secrets;
 mod tls;
 mod validity;
 
+use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
 pub use limits::{ConnectionLimits, Port};
-use millstream_node_config::Secret;
-use millstream_node_world::{Connect, Incoming, Listen, Net, Random};
+use millstream_node_world::{BoxedIo, Connect, Incoming, Listen, Net, Random};
+pub use secrets::Secrets;
 pub use tls::{Protocol, Role, Tls, TlsError};
+use tokio::io::AsyncReadExt;
 
 /// How long the other end may take to prove who it is.
 const HANDSHAKE_TIME_MAX: Duration = Duration::from_secs(10);
 
 /// A network with handshakes on top of another one.
+#[derive(Clone)]
 pub struct SecureNet {
     pub net: Arc<dyn Net>,
     pub random: Arc<dyn Random>,
     pub tls: Option<Arc<Tls>>,
-    pub secret: Option<Arc<Secret>>,
+    pub secret: Option<Arc<Secrets>>,
     pub protocol: Protocol,
+}
+
+/// The result of [`SecureNet::try_handshake`].
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Handshake {
+    /// Both nodes accept each other's certificates, and the other one has the newest secret of this one.
+    Accepted,
+    /// It has succeeded only with an earlier secret.
+    EarlierSecret,
+    /// One of the nodes has refused the other, for this reason.
+    Refused(String),
+    /// The other node is down, slow or out of reach.
+    NoAnswer,
+}
+
+impl SecureNet {
+    /// Opens and closes a connection to the peer port at `address`, as a node would after its restart.
+    pub async fn try_handshake(&self, address: &str, timeout: Duration) -> Handshake {
+        let trying = async {
+            let (mut io, has_newest_secret) = self.greet(self.net.connect(address).await?, address).await?;
+            // With TLS 1.3, a refused certificate shows only now. An HTTP/2 server sends its settings without a request.
+            io.read_u8().await.map_err(tls::explained)?;
+            Ok::<_, io::Error>(has_newest_secret)
+        };
+        match tokio::time::timeout(timeout, trying).await {
+            Ok(Ok(true)) => Handshake::Accepted,
+            Ok(Ok(false)) => Handshake::EarlierSecret,
+            Ok(Err(error)) if matches!(error.kind(), io::ErrorKind::InvalidData | io::ErrorKind::PermissionDenied) => {
+                Handshake::Refused(error.to_string())
+            }
+            Ok(Err(_)) | Err(_) => Handshake::NoAnswer,
+        }
+    }
+
+    /// Makes the handshakes of a new connection. Also returns false if they needed an earlier secret.
+    async fn greet(&self, io: BoxedIo, address: &str) -> io::Result<(BoxedIo, bool)> {
+        let io = if let Some(tls) = &self.tls { tls.connect(io, address).await? } else { io };
+        if let Some(secret) = &self.secret { secret::connect(io, secret, &*self.random).await } else { Ok((io, true)) }
+    }
 }
 
 impl Net for SecureNet {
@@ -57,12 +101,7 @@ impl Net for SecureNet {
 
     fn connect(&self, address: &str) -> Connect {
         let connecting = self.net.connect(address);
-        let (tls, secret, random) = (self.tls.clone(), self.secret.clone(), self.random.clone());
-        let address = address.to_owned();
-        Box::pin(async move {
-            let io = connecting.await?;
-            let io = if let Some(tls) = &tls { tls.connect(io, &address).await? } else { io };
-            if let Some(secret) = &secret { secret::connect(io, secret, &*random).await } else { Ok(io) }
-        })
+        let (net, address) = (self.clone(), address.to_owned());
+        Box::pin(async move { Ok(net.greet(connecting.await?, &address).await?.0) })
     }
 }

@@ -1,16 +1,19 @@
 //! TLS, with certificates that are read again when their files change. New ones replace those in use only if they can work.
 
+mod trust;
+
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use millstream_node_config::{ClientCertificates, TlsFiles};
 use millstream_node_metrics::Metrics;
 use millstream_node_world::{BoxedIo, Clock, Fs, World, spawn};
 use parking_lot::{Mutex, RwLock};
 use rustls::client::danger::HandshakeSignatureValid;
-use rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_name};
+use rustls::client::{Resumption, verify_server_cert_signed_by_trust_anchor, verify_server_name};
 use rustls::crypto::CryptoProvider;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
@@ -21,7 +24,9 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 
+use self::trust::Trust;
 use super::close_notify::CloseNotify;
+use super::revocable::Revocable;
 use super::validity::{Validity, date};
 
 /// How often the files are compared with the certificates in use.
@@ -84,6 +89,8 @@ pub struct Tls {
     /// The content of the files, to notice changes.
     content: Mutex<Content>,
     current: RwLock<Arc<Configs>>,
+    /// The last of the [removals](Configs::removals) that applies to open connections too.
+    enforced: watch::Sender<u64>,
 }
 
 type Content = Vec<Vec<u8>>;
@@ -99,6 +106,9 @@ struct Configs {
     validity: Validity,
     /// `None` without a file of CAs.
     ca: Option<Authority>,
+    trust: Trust,
+    /// How many reloads up to this one have removed a CA.
+    removals: u64,
 }
 
 /// What the file of CAs means for the node's own certificate.
@@ -171,7 +181,16 @@ impl Tls {
         configs.check_expiries(files, now)?;
         let (content, current) = (Mutex::new(content), RwLock::new(Arc::new(configs)));
         let host = peer_address.and_then(|address| server_name(address).ok());
-        Ok(Arc::new(Self { fs, clock, files: files.clone(), role, host, content, current }))
+        Ok(Arc::new(Self {
+            fs,
+            clock,
+            files: files.clone(),
+            role,
+            host,
+            content,
+            current,
+            enforced: watch::Sender::new(0),
+        }))
     }
 
     /// For a node that must connect to others.
@@ -196,6 +215,51 @@ impl Tls {
     /// When the first of the certificates in use expires, in seconds since the Unix epoch.
     pub fn first_expiry(&self) -> Option<u64> {
         self.current().expiries(&self.files).map(|expiry| expiry.not_after).min()
+    }
+
+    /// The flag and a summary of the CAs with which this port checks the other end; `None` if it checks nobody.
+    pub fn trusted_cas(&self) -> Option<(&'static str, String)> {
+        let flag = match self.role {
+            Role::Clients(ClientCertificates::None) => return None,
+            Role::Clients(_) => "--tls-ca",
+            Role::Peers { .. } => "--tls-ca or --peer-tls-ca",
+        };
+        Some((flag, self.current().trust.summary()))
+    }
+
+    /// The number of the last removal of a CA, if open connections may still depend on that CA.
+    pub fn pending_removal(&self) -> Option<u64> {
+        Some(self.current().removals).filter(|removal| *self.enforced.borrow() < *removal)
+    }
+
+    /// Ends the connections in which a removed CA has signed the certificate of either end. Does nothing if a later removal has
+    /// followed. The ports for clients do this by themselves.
+    pub fn enforce_removal(&self, removal: u64) {
+        if self.pending_removal() == Some(removal) {
+            self.enforced.send_replace(removal);
+        }
+    }
+
+    /// Resolves when a connection must end that began with `began` and with these certificates of the other end.
+    fn revoked(
+        self: &Arc<Self>,
+        began: Arc<Configs>,
+        other: Option<&[CertificateDer<'static>]>,
+    ) -> BoxFuture<'static, ()> {
+        let (tls, other) = (self.clone(), other.unwrap_or_default().to_vec());
+        Box::pin(async move {
+            let mut enforced = tls.enforced.subscribe();
+            let mut checked = began.removals;
+            while enforced.wait_for(|removal| checked < *removal).await.is_ok() {
+                let current = tls.current();
+                let is_revoked = |chain| began.trust.has_signed(chain) && !current.trust.has_signed(chain);
+                // With the node's own certificate too: a client that lacks the new CA would otherwise fail only at the next failover.
+                if is_revoked(&began.chain) || is_revoked(&other) {
+                    return;
+                }
+                checked = current.removals;
+            }
+        })
     }
 
     /// Warnings about the certificates in use that need the attention of the operator.
@@ -284,14 +348,14 @@ impl Tls {
         });
     }
 
-    /// Whether there were new certificates. Connections keep the ones that they began with.
+    /// Whether there were new certificates. Connections keep the ones that they began with, as long as their CAs stay.
     fn reload(&self) -> Result<bool, TlsError> {
         let (content, now) = (read(&*self.fs, &self.files)?, self.now());
         let mut known = self.content.lock();
         if *known == content {
             return Ok(false);
         }
-        let configs = configs(&self.files, self.role, &content, now)?;
+        let mut configs = configs(&self.files, self.role, &content, now)?;
         configs.check_expiries(&self.files, now)?;
         // If the CAs did not sign the certificate in use either, they are there for the certificates of others.
         let refusal = configs.refusal().filter(|_| self.current().refusal().is_none());
@@ -300,8 +364,14 @@ impl Tls {
         if let Some(error) = configs.too_early(now).or(refusal).or(wrong_host.map(|why| format!("it is {why}"))) {
             return Err(TlsError::Certificate { path: self.files.certificate.clone(), error });
         }
+        let before = self.current();
+        let removals = before.removals + u64::from(configs.trust.lacks_some_of(&before.trust));
+        configs.removals = removals;
         *self.current.write() = Arc::new(configs);
         *known = content;
+        if !self.role.is_peers() {
+            self.enforce_removal(removals);
+        }
         Ok(true)
     }
 
@@ -314,24 +384,27 @@ impl Tls {
         self.clock.wall_ms() / 1_000
     }
 
-    pub(super) async fn accept(&self, io: BoxedIo, protocol: Protocol) -> io::Result<BoxedIo> {
+    pub(super) async fn accept(self: &Arc<Self>, io: BoxedIo, protocol: Protocol) -> io::Result<BoxedIo> {
         let (peer, local) = (io.peer(), io.local());
+        let current = self.current();
         let config = match protocol {
-            Protocol::Grpc => self.current().grpc.clone(),
-            Protocol::Resp | Protocol::Http1 => self.current().resp.clone(),
+            Protocol::Grpc => current.grpc.clone(),
+            Protocol::Resp | Protocol::Http1 => current.resp.clone(),
         };
         let stream = TlsAcceptor::from(config).accept(io).await.map_err(explained)?;
-        Ok(BoxedIo::new(CloseNotify(stream)).at(peer, local))
+        let revoked = self.revoked(current, stream.get_ref().1.peer_certificates());
+        Ok(BoxedIo::new(Revocable::new(CloseNotify(stream), revoked)).at(peer, local))
     }
 
     /// Greets the node at `address` (`host:port`), whose certificate must be for this host.
-    pub(super) async fn connect(&self, io: BoxedIo, address: &str) -> io::Result<BoxedIo> {
+    pub(super) async fn connect(self: &Arc<Self>, io: BoxedIo, address: &str) -> io::Result<BoxedIo> {
         let invalid = |problem: String| io::Error::new(io::ErrorKind::InvalidInput, problem);
-        let config =
-            self.current().client.clone().ok_or_else(|| invalid("this port accepts connections only".to_owned()))?;
+        let current = self.current();
+        let config = current.client.clone().ok_or_else(|| invalid("this port accepts connections only".to_owned()))?;
         let name = server_name(address).map_err(invalid)?;
         let stream = TlsConnector::from(config).connect(name, io).await.map_err(explained)?;
-        Ok(BoxedIo::new(CloseNotify(stream)))
+        let revoked = self.revoked(current, stream.get_ref().1.peer_certificates());
+        Ok(BoxedIo::new(Revocable::new(CloseNotify(stream), revoked)))
     }
 }
 
@@ -470,6 +543,8 @@ fn configs(files: &TlsFiles, role: Role, content: &Content, now: u64) -> Result<
     let resp = Arc::new(server.clone());
     server.alpn_protocols = vec![PROTOCOL.to_vec()];
 
+    let trust =
+        Trust { roots: roots.clone().unwrap_or_else(|| Arc::new(RootCertStore::empty())), provider: provider.clone() };
     let client = match (role, roots) {
         (Role::Peers { .. }, Some(roots)) => {
             let builder = ClientConfig::builder_with_provider(provider);
@@ -479,11 +554,13 @@ fn configs(files: &TlsFiles, role: Role, content: &Content, now: u64) -> Result<
                 .with_client_auth_cert(chain.clone(), key)
                 .map_err(|error| unusable(&error))?;
             client.alpn_protocols = vec![PROTOCOL.to_vec()];
+            // A resumed session checks no certificates, and would hide their expiry until a restart.
+            client.resumption = Resumption::disabled();
             Some(Arc::new(client))
         }
         _ => None,
     };
-    Ok(Configs { grpc: Arc::new(server), resp, client, chain, validity, ca })
+    Ok(Configs { grpc: Arc::new(server), resp, client, chain, validity, ca, trust, removals: 0 })
 }
 
 /// What checks the certificates of those who connect. `None`: they need none.

@@ -5,6 +5,7 @@ use std::time::SystemTime;
 use rcgen::ExtendedKeyUsagePurpose::{ClientAuth, ServerAuth};
 use rcgen::{BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair};
 use rustls::{AlertDescription, CertificateError, Error, InvalidMessage};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use super::*;
 
@@ -74,7 +75,18 @@ impl Node {
     fn install_for(&self, host: &str, ca: &Ca, days: [u64; 2], purposes: &[ExtendedKeyUsagePurpose]) {
         let (mut params, key) = (params(host, days), KeyPair::generate().unwrap());
         params.extended_key_usages = purposes.to_vec();
-        fs::write(&self.files.certificate, params.signed_by(&key, &ca.issuer).unwrap().pem()).unwrap();
+        self.write(ca, &params, &key);
+    }
+
+    /// Handshakes use the real clock, and rcgen's default dates include it.
+    fn install_for_handshakes(&self, ca: &Ca, purposes: &[ExtendedKeyUsagePurpose]) {
+        let mut params = CertificateParams::new(["n1".to_owned()]).unwrap();
+        params.extended_key_usages = purposes.to_vec();
+        self.write(ca, &params, &KeyPair::generate().unwrap());
+    }
+
+    fn write(&self, ca: &Ca, params: &CertificateParams, key: &KeyPair) {
+        fs::write(&self.files.certificate, params.signed_by(key, &ca.issuer).unwrap().pem()).unwrap();
         // As some editors save it.
         fs::write(&self.files.key, format!("\u{feff}{}", key.serialize_pem())).unwrap();
     }
@@ -197,5 +209,36 @@ fn failures_name_their_cause() {
     ] {
         let explained = explained(io::Error::new(io::ErrorKind::InvalidData, error.clone())).to_string();
         assert!(explained.contains(cause), "{error:?}: {explained}");
+    }
+}
+
+#[tokio::test]
+async fn the_removal_of_a_ca_ends_the_connections_that_depend_on_it() {
+    let (old, new) = (ca("old", 900), ca("new", 900));
+    for (role, purposes) in [(Role::Clients(ClientCertificates::Required), &[ClientAuth][..]), (PEERS, NODE)] {
+        for (server_ca, client_ca, must_end) in [(&new, &new, false), (&new, &old, true), (&old, &new, true)] {
+            let (node, other) = (Node::new(&[&old, &new]), Node::new(&[&new, &old]));
+            node.install_for_handshakes(server_ca, NODE);
+            other.install_for_handshakes(client_ca, purposes);
+            let (server, client) = (node.load(role).unwrap(), other.load(PEERS).unwrap());
+            assert_eq!(server.trusted_cas().unwrap().1, client.trusted_cas().unwrap().1, "the order does not count");
+            let (near, far) = tokio::io::duplex(100_000);
+            let connecting = client.connect(BoxedIo::new(near), "n1:7421");
+            let (mut near, mut far) =
+                tokio::try_join!(connecting, server.accept(BoxedIo::new(far), Protocol::Grpc)).unwrap();
+            let mut is_open = async || {
+                near.write_u8(1).await.unwrap();
+                far.read_u8().await.is_ok()
+            };
+            node.install_for_handshakes(&new, NODE);
+            assert!(server.reload().unwrap() && is_open().await, "a new certificate ends nothing");
+            node.trust(&[&new]);
+            assert!(server.reload().unwrap());
+            if role == PEERS {
+                assert!(is_open().await, "the other nodes must be checked first");
+                server.enforce_removal(server.pending_removal().unwrap());
+            }
+            assert_eq!((is_open().await, server.pending_removal()), (!must_end, None));
+        }
     }
 }
