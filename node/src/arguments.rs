@@ -189,6 +189,13 @@ pub(crate) struct Arguments {
     /// new id. The cluster must first confirm the removal with a majority
     #[arg(long, env = "MILLSTREAM_REJOIN")]
     rejoin: bool,
+    /// After an upgrade, keep the formats of the previous version until `millstream cluster finish-upgrade`, so that the nodes can
+    /// go back to that version
+    #[arg(long, env = "MILLSTREAM_MANUAL_UPGRADE")]
+    manual_upgrade: bool,
+    /// Take the leadership over from nodes without this flag, for example to keep it in the main region
+    #[arg(long, env = "MILLSTREAM_PREFERRED_LEADER")]
+    preferred_leader: bool,
     /// Certificate of this node in PEM format, for all ports. Certificate and key files are reloaded when they change
     #[arg(long, help_heading = SECURITY, env = "MILLSTREAM_TLS_CERT", value_name = "FILE")]
     tls_cert: Option<PathBuf>,

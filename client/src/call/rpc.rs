@@ -188,6 +188,8 @@ rpcs! {
         "ChangeVoters" ChangeVotersRequest => ChangeVotersResponse: plain waiting;
         "TransferLeader" TransferLeaderRequest => TransferLeaderResponse: plain;
         "AcceptProblem" AcceptProblemRequest => AcceptProblemResponse: plain;
+        "FinishUpgrade" FinishUpgradeRequest => FinishUpgradeResponse: plain;
+        "GetBugReport" GetBugReportRequest => GetBugReportResponse: plain;
     }
     "millstream.admin.v1.UserService" admin {
         "SetUser" SetUserRequest => SetUserResponse: plain;

@@ -1,6 +1,6 @@
 //! Status, membership and leadership. Each change names the desired state, so it can be retried.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use millstream_proto::admin::v1 as admin;
@@ -129,5 +129,26 @@ impl Client {
         let mut request = admin::AcceptProblemRequest::default();
         request.set_problem(problem);
         Ok(self.call(request).await?.accepted)
+    }
+
+    /// Lets a cluster whose nodes have `--manual-upgrade` use the formats of their version. Afterwards no node can go back to the
+    /// previous version. Returns false if the upgrade was finished before.
+    ///
+    /// Errors: PERMISSION_DENIED without the permission `cluster|members`; INVALID_ARGUMENT on a standby, and while a member has an
+    /// earlier version or does not answer.
+    pub async fn finish_upgrade(&self) -> Result<bool, Error> {
+        Ok(self.call(admin::FinishUpgradeRequest::default()).await?.changed)
+    }
+
+    /// Returns what a bug report needs from the node at `endpoint` (`host:port`): texts for people by their titles, which can
+    /// change with each version. The call is not retried.
+    ///
+    /// Errors: PERMISSION_DENIED without the permission `cluster|backup`; [`Error::Unavailable`] or [`Error::Deadline`] if the
+    /// node does not answer.
+    pub async fn bug_report(&self, endpoint: &str) -> Result<BTreeMap<String, String>, Error> {
+        let address = endpoints::parse(endpoint)?;
+        let request = admin::GetBugReportRequest::default().boxed();
+        let response = self.send_once(&address, &*request, Instant::now() + self.deadline).await?;
+        Ok(admin::GetBugReportRequest::response(response)?.sections)
     }
 }

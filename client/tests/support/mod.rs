@@ -686,6 +686,28 @@ impl admin::v1::cluster_service_server::ClusterService for Node {
         })
     }
 
+    fn finish_upgrade<'a, 'b>(
+        &'a self,
+        _: Request<admin::v1::FinishUpgradeRequest>,
+    ) -> Answer<'b, admin::v1::FinishUpgradeResponse>
+    where
+        'a: 'b,
+        Self: 'b,
+    {
+        Box::pin(self.step("finish_upgrade", None, None, |_| Default::default()))
+    }
+
+    fn get_bug_report<'a, 'b>(
+        &'a self,
+        _: Request<admin::v1::GetBugReportRequest>,
+    ) -> Answer<'b, admin::v1::GetBugReportResponse>
+    where
+        'a: 'b,
+        Self: 'b,
+    {
+        Box::pin(self.step("get_bug_report", None, None, |_| Default::default()))
+    }
+
     fn accept_problem<'a, 'b>(
         &'a self,
         _: Request<admin::v1::AcceptProblemRequest>,

@@ -37,6 +37,10 @@ pub struct Config {
     pub chose_id: bool,
     /// A node that chooses its id, and starts with the directory of a removed member, empties it and joins again.
     pub rejoins: bool,
+    /// While any member has this, only an operator finishes an upgrade.
+    pub manual_upgrade: bool,
+    /// A leader without this hands over to a voter that has it.
+    pub preferred_leader: bool,
     /// Where the node keeps its log and state.
     pub data_dir: PathBuf,
     /// `host:port` where gRPC clients connect.
@@ -404,6 +408,8 @@ impl Config {
             node_id: 1,
             chose_id: false,
             rejoins: false,
+            manual_upgrade: false,
+            preferred_leader: false,
             data_dir: PathBuf::from("./millstream-data"),
             listen: "127.0.0.1:7420".into(),
             peer_listen: "127.0.0.1:7421".into(),

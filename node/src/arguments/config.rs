@@ -87,6 +87,8 @@ impl Arguments {
             node_id: self.node_id,
             chose_id: false,
             rejoins: self.rejoin,
+            manual_upgrade: self.manual_upgrade,
+            preferred_leader: self.preferred_leader,
             data_dir: self.data_dir,
             advertise: clients,
             listen: self.listen,

@@ -75,6 +75,7 @@ impl Me {
             archived_index: 0,
             cluster_feature_level: 0,
             feature_level: 0,
+            manual_upgrade: false,
         }
     }
 }

@@ -64,7 +64,7 @@ pub struct GetStatusResponse {
     /// The version of the server program.
     #[prost(string, tag = "12")]
     pub version: ::prost::alloc::string::String,
-    /// The lowest feature level of all members: during an upgrade, features of higher levels are not used yet. Only
+    /// The feature level of the cluster: during an upgrade, features of higher levels are not used yet. Only
     /// reported by the leader.
     #[prost(uint32, optional, tag = "15")]
     pub feature_level: ::core::option::Option<u32>,
@@ -190,6 +190,37 @@ pub struct HealthFacts {
     /// The limit on that memory. 0 up to feature level 11.
     #[prost(uint64, tag = "26")]
     pub request_key_bytes_max: u64,
+    /// The bytes of data that must be deleted, or of disk space that must be added, until this node has room for new data.
+    /// 0 if it has room, and up to feature level 12.
+    #[prost(uint64, tag = "27")]
+    pub disk_missing_bytes: u64,
+    /// While a voter has a nearly full disk: the largest streams that the caller may read, the largest first. Only the
+    /// called node reports them.
+    #[prost(message, repeated, tag = "28")]
+    pub largest_streams: ::prost::alloc::vec::Vec<StreamSize>,
+    /// The syncs of this node's disk are slow. `node_problems` describes that.
+    #[prost(bool, tag = "29")]
+    pub slow_disk: bool,
+    /// The node has --preferred-leader.
+    #[prost(bool, tag = "30")]
+    pub preferred_leader: bool,
+    /// Why the cluster does not use the formats of this node's version yet, as a sentence for people. Empty if it does.
+    #[prost(string, tag = "31")]
+    pub unfinished_upgrade: ::prost::alloc::string::String,
+}
+/// The size of a stream on the disks of the nodes.
+#[non_exhaustive]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct StreamSize {
+    /// The stream's name, escaped for display.
+    #[prost(string, tag = "1")]
+    pub stream: ::prost::alloc::string::String,
+    /// The number of its Redis database.
+    #[prost(uint32, tag = "2")]
+    pub db: u32,
+    /// The bytes of its entries, except the offloaded ones.
+    #[prost(uint64, tag = "3")]
+    pub bytes: u64,
 }
 /// Request of ClusterService.AddLearner.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -258,6 +289,33 @@ pub struct AcceptProblemResponse {
     /// False if the cluster did not have the problem.
     #[prost(bool, tag = "1")]
     pub accepted: bool,
+}
+/// Request of ClusterService.FinishUpgrade.
+#[non_exhaustive]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct FinishUpgradeRequest {}
+/// Response of ClusterService.FinishUpgrade.
+#[non_exhaustive]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct FinishUpgradeResponse {
+    /// False if the upgrade was finished before.
+    #[prost(bool, tag = "1")]
+    pub changed: bool,
+}
+/// Request of ClusterService.GetBugReport.
+#[non_exhaustive]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GetBugReportRequest {}
+/// Response of ClusterService.GetBugReport.
+#[non_exhaustive]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct GetBugReportResponse {
+    /// Texts for people by their titles, such as `log`. Titles and formats can change with each version.
+    #[prost(btree_map = "string, string", tag = "1")]
+    pub sections: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
 }
 /// Request of ClusterService.Backup.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -687,6 +745,66 @@ pub mod cluster_service_client {
                 );
             self.inner.unary(req, path, codec).await
         }
+        /// Lets a cluster whose nodes have --manual-upgrade use the formats of this node's version. Afterwards no node can go
+        /// back to the previous version. The call changes nothing if the upgrade is finished already.
+        /// Errors: INVALID_ARGUMENT on a standby, and while a member has an earlier version or does not answer.
+        pub async fn finish_upgrade(
+            &mut self,
+            request: impl tonic::IntoRequest<super::FinishUpgradeRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::FinishUpgradeResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::SmallBuffers::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/millstream.admin.v1.ClusterService/FinishUpgrade",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new(
+                        "millstream.admin.v1.ClusterService",
+                        "FinishUpgrade",
+                    ),
+                );
+            self.inner.unary(req, path, codec).await
+        }
+        /// Returns this node's part of a bug report, without secrets, entries or values. Never passed on to another node;
+        /// available without a leader.
+        pub async fn get_bug_report(
+            &mut self,
+            request: impl tonic::IntoRequest<super::GetBugReportRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::GetBugReportResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::SmallBuffers::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/millstream.admin.v1.ClusterService/GetBugReport",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("millstream.admin.v1.ClusterService", "GetBugReport"),
+                );
+            self.inner.unary(req, path, codec).await
+        }
         /// Returns a backup of the whole state at one log index. It contains every command that was acknowledged before the
         /// call. Never passed on to another node: the called node copies its own state as soon as that is recent enough.
         /// Errors: NO_LEADER, NOT_READY.
@@ -781,6 +899,25 @@ pub mod cluster_service_server {
             request: tonic::Request<super::AcceptProblemRequest>,
         ) -> std::result::Result<
             tonic::Response<super::AcceptProblemResponse>,
+            tonic::Status,
+        >;
+        /// Lets a cluster whose nodes have --manual-upgrade use the formats of this node's version. Afterwards no node can go
+        /// back to the previous version. The call changes nothing if the upgrade is finished already.
+        /// Errors: INVALID_ARGUMENT on a standby, and while a member has an earlier version or does not answer.
+        async fn finish_upgrade(
+            &self,
+            request: tonic::Request<super::FinishUpgradeRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::FinishUpgradeResponse>,
+            tonic::Status,
+        >;
+        /// Returns this node's part of a bug report, without secrets, entries or values. Never passed on to another node;
+        /// available without a leader.
+        async fn get_bug_report(
+            &self,
+            request: tonic::Request<super::GetBugReportRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::GetBugReportResponse>,
             tonic::Status,
         >;
         /// Server streaming response type for the Backup method.
@@ -1086,6 +1223,96 @@ pub mod cluster_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = AcceptProblemSvc(inner);
+                        let codec = crate::codec::SmallBuffers::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/millstream.admin.v1.ClusterService/FinishUpgrade" => {
+                    #[allow(non_camel_case_types)]
+                    struct FinishUpgradeSvc<T: ClusterService>(pub Arc<T>);
+                    impl<
+                        T: ClusterService,
+                    > tonic::server::UnaryService<super::FinishUpgradeRequest>
+                    for FinishUpgradeSvc<T> {
+                        type Response = super::FinishUpgradeResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::FinishUpgradeRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as ClusterService>::finish_upgrade(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = FinishUpgradeSvc(inner);
+                        let codec = crate::codec::SmallBuffers::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/millstream.admin.v1.ClusterService/GetBugReport" => {
+                    #[allow(non_camel_case_types)]
+                    struct GetBugReportSvc<T: ClusterService>(pub Arc<T>);
+                    impl<
+                        T: ClusterService,
+                    > tonic::server::UnaryService<super::GetBugReportRequest>
+                    for GetBugReportSvc<T> {
+                        type Response = super::GetBugReportResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::GetBugReportRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as ClusterService>::get_bug_report(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = GetBugReportSvc(inner);
                         let codec = crate::codec::SmallBuffers::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

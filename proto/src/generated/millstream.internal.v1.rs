@@ -47,6 +47,9 @@ pub struct Envelope {
     /// The archive needs no log entry up to this index any more, as far as the sender knows. 0 without an archive.
     #[prost(uint64, tag = "22")]
     pub archived_index: u64,
+    /// The sender has --manual-upgrade, so the leader must not finish an upgrade by itself.
+    #[prost(bool, tag = "23")]
+    pub manual_upgrade: bool,
 }
 /// The clocks of a node when it sent a message, in microseconds.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]

@@ -88,6 +88,8 @@ pub(super) fn config(setup: &SetupPlan, node_id: u64, name: &str, names: &[Strin
         node_id,
         chose_id: false,
         rejoins: false,
+        manual_upgrade: false,
+        preferred_leader: false,
         // sled resolves the path in the working directory, which all nodes share.
         data_dir: if setup.engine == EnginePlan::Sled {
             Path::new(MOUNT.trim_start_matches('/')).join(name)

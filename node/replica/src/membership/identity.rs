@@ -28,6 +28,7 @@ impl PeerContext for Identity {
             no_room: self.0.free_space.is_short(),
             lost_quorum: self.0.contact.has_lost_quorum(),
             feature_level: FEATURE_LEVEL,
+            manual_upgrade: self.0.config.manual_upgrade,
             no_readers: !self.0.has_readers(),
             cluster_feature_level: self.0.feature_levels.cluster(),
             silent_members: self.0.contact.silent_members(),

@@ -154,6 +154,8 @@ impl PeerContext for Stateless {
             no_readers: false,
             cluster_feature_level: 0,
             feature_level: FEATURE_LEVEL,
+            // No upgrade should finish while a node rebuilds its state.
+            manual_upgrade: true,
         }
     }
 

@@ -590,10 +590,10 @@ macro_rules! command_table {
                 .rpcs(&["ArchiveService/GetArchive", "ArchiveService/VerifyArchive", "ArchiveService/GetHistory",
                     "ArchiveService/ConfigureOffload", "ArchiveService/ListAuditRecords"]),
             spec("cluster|backup", 0, "admin", GrpcOnly)
-                .rpcs(&["ClusterService/Backup"]),
+                .rpcs(&["ClusterService/Backup", "ClusterService/GetBugReport"]),
             spec("cluster|members", 0, "admin", GrpcOnly)
                 .rpcs(&["ClusterService/AddLearner", "ClusterService/ChangeVoters", "ClusterService/TransferLeader",
-                    "ClusterService/AcceptProblem"]),
+                    "ClusterService/AcceptProblem", "ClusterService/FinishUpgrade"]),
             spec("cluster|recover", 0, "admin", GrpcOnly)
                 .rpcs(&["ArchiveService/RecoverKey", "ArchiveService/Undo", "ArchiveService/Release",
                     "ArchiveService/SwitchSite"]),

@@ -125,7 +125,7 @@ class GetStatusResponse(_message.Message):
     def __init__(self, cluster_id: _Optional[str] = ..., node_id: _Optional[int] = ..., role: _Optional[_Union[NodeRole, str]] = ..., leader_id: _Optional[int] = ..., term: _Optional[int] = ..., last_log_index: _Optional[int] = ..., committed_index: _Optional[int] = ..., applied_index: _Optional[int] = ..., checkpoint_index: _Optional[int] = ..., state_digest: _Optional[str] = ..., members: _Optional[_Iterable[_Union[Member, _Mapping]]] = ..., version: _Optional[str] = ..., feature_level: _Optional[int] = ..., durable_index: _Optional[int] = ..., first_log_index: _Optional[int] = ..., log_syncs: _Optional[int] = ..., log_entries_synced: _Optional[int] = ..., nodes_without_room: _Optional[_Iterable[int]] = ..., states_equal_index: _Optional[int] = ..., states_disputed: _Optional[str] = ..., scrub_rounds: _Optional[int] = ..., scrub_last_round_ms: _Optional[int] = ..., removed: bool = ..., members_of_other_clusters: _Optional[_Iterable[int]] = ..., redis_address: _Optional[str] = ..., engine: _Optional[str] = ..., clock_offset_ms: _Optional[int] = ..., cluster_time_offset_ms: _Optional[int] = ..., archive_lag_ms: _Optional[int] = ..., archive_problems: _Optional[_Iterable[str]] = ..., hold: _Optional[str] = ..., health_facts: _Optional[_Iterable[_Union[HealthFacts, _Mapping]]] = ..., unoptimised: bool = ...) -> None: ...
 
 class HealthFacts(_message.Message):
-    __slots__ = ("node_id", "leader_id", "term", "last_log_index", "applied_index", "state_digest", "members", "nodes_without_room", "states_disputed", "removed", "members_of_other_clusters", "clock_offset_ms", "cluster_time_offset_ms", "archive_problems", "held", "reached_members", "unreachable_members", "flags", "expected_voters", "hold_reason", "standby_nodes", "missing_standby_nodes", "former_cluster_id", "node_problems", "request_key_bytes", "request_key_bytes_max")
+    __slots__ = ("node_id", "leader_id", "term", "last_log_index", "applied_index", "state_digest", "members", "nodes_without_room", "states_disputed", "removed", "members_of_other_clusters", "clock_offset_ms", "cluster_time_offset_ms", "archive_problems", "held", "reached_members", "unreachable_members", "flags", "expected_voters", "hold_reason", "standby_nodes", "missing_standby_nodes", "former_cluster_id", "node_problems", "request_key_bytes", "request_key_bytes_max", "disk_missing_bytes", "largest_streams", "slow_disk", "preferred_leader", "unfinished_upgrade")
     class FlagsEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -166,6 +166,11 @@ class HealthFacts(_message.Message):
     NODE_PROBLEMS_FIELD_NUMBER: _ClassVar[int]
     REQUEST_KEY_BYTES_FIELD_NUMBER: _ClassVar[int]
     REQUEST_KEY_BYTES_MAX_FIELD_NUMBER: _ClassVar[int]
+    DISK_MISSING_BYTES_FIELD_NUMBER: _ClassVar[int]
+    LARGEST_STREAMS_FIELD_NUMBER: _ClassVar[int]
+    SLOW_DISK_FIELD_NUMBER: _ClassVar[int]
+    PREFERRED_LEADER_FIELD_NUMBER: _ClassVar[int]
+    UNFINISHED_UPGRADE_FIELD_NUMBER: _ClassVar[int]
     node_id: int
     leader_id: int
     term: int
@@ -192,7 +197,22 @@ class HealthFacts(_message.Message):
     node_problems: _containers.RepeatedScalarFieldContainer[str]
     request_key_bytes: int
     request_key_bytes_max: int
-    def __init__(self, node_id: _Optional[int] = ..., leader_id: _Optional[int] = ..., term: _Optional[int] = ..., last_log_index: _Optional[int] = ..., applied_index: _Optional[int] = ..., state_digest: _Optional[str] = ..., members: _Optional[_Iterable[_Union[Member, _Mapping]]] = ..., nodes_without_room: _Optional[_Iterable[int]] = ..., states_disputed: _Optional[str] = ..., removed: bool = ..., members_of_other_clusters: _Optional[_Iterable[int]] = ..., clock_offset_ms: _Optional[int] = ..., cluster_time_offset_ms: _Optional[int] = ..., archive_problems: _Optional[_Iterable[str]] = ..., held: bool = ..., reached_members: _Optional[_Iterable[int]] = ..., unreachable_members: _Optional[_Iterable[int]] = ..., flags: _Optional[_Mapping[str, str]] = ..., expected_voters: _Optional[int] = ..., hold_reason: _Optional[str] = ..., standby_nodes: _Optional[int] = ..., missing_standby_nodes: _Optional[_Mapping[str, str]] = ..., former_cluster_id: _Optional[str] = ..., node_problems: _Optional[_Iterable[str]] = ..., request_key_bytes: _Optional[int] = ..., request_key_bytes_max: _Optional[int] = ...) -> None: ...
+    disk_missing_bytes: int
+    largest_streams: _containers.RepeatedCompositeFieldContainer[StreamSize]
+    slow_disk: bool
+    preferred_leader: bool
+    unfinished_upgrade: str
+    def __init__(self, node_id: _Optional[int] = ..., leader_id: _Optional[int] = ..., term: _Optional[int] = ..., last_log_index: _Optional[int] = ..., applied_index: _Optional[int] = ..., state_digest: _Optional[str] = ..., members: _Optional[_Iterable[_Union[Member, _Mapping]]] = ..., nodes_without_room: _Optional[_Iterable[int]] = ..., states_disputed: _Optional[str] = ..., removed: bool = ..., members_of_other_clusters: _Optional[_Iterable[int]] = ..., clock_offset_ms: _Optional[int] = ..., cluster_time_offset_ms: _Optional[int] = ..., archive_problems: _Optional[_Iterable[str]] = ..., held: bool = ..., reached_members: _Optional[_Iterable[int]] = ..., unreachable_members: _Optional[_Iterable[int]] = ..., flags: _Optional[_Mapping[str, str]] = ..., expected_voters: _Optional[int] = ..., hold_reason: _Optional[str] = ..., standby_nodes: _Optional[int] = ..., missing_standby_nodes: _Optional[_Mapping[str, str]] = ..., former_cluster_id: _Optional[str] = ..., node_problems: _Optional[_Iterable[str]] = ..., request_key_bytes: _Optional[int] = ..., request_key_bytes_max: _Optional[int] = ..., disk_missing_bytes: _Optional[int] = ..., largest_streams: _Optional[_Iterable[_Union[StreamSize, _Mapping]]] = ..., slow_disk: bool = ..., preferred_leader: bool = ..., unfinished_upgrade: _Optional[str] = ...) -> None: ...
+
+class StreamSize(_message.Message):
+    __slots__ = ("stream", "db", "bytes")
+    STREAM_FIELD_NUMBER: _ClassVar[int]
+    DB_FIELD_NUMBER: _ClassVar[int]
+    BYTES_FIELD_NUMBER: _ClassVar[int]
+    stream: str
+    db: int
+    bytes: int
+    def __init__(self, stream: _Optional[str] = ..., db: _Optional[int] = ..., bytes: _Optional[int] = ...) -> None: ...
 
 class AddLearnerRequest(_message.Message):
     __slots__ = ("node_id", "peer_address")
@@ -247,6 +267,33 @@ class AcceptProblemResponse(_message.Message):
     ACCEPTED_FIELD_NUMBER: _ClassVar[int]
     accepted: bool
     def __init__(self, accepted: bool = ...) -> None: ...
+
+class FinishUpgradeRequest(_message.Message):
+    __slots__ = ()
+    def __init__(self) -> None: ...
+
+class FinishUpgradeResponse(_message.Message):
+    __slots__ = ("changed",)
+    CHANGED_FIELD_NUMBER: _ClassVar[int]
+    changed: bool
+    def __init__(self, changed: bool = ...) -> None: ...
+
+class GetBugReportRequest(_message.Message):
+    __slots__ = ()
+    def __init__(self) -> None: ...
+
+class GetBugReportResponse(_message.Message):
+    __slots__ = ("sections",)
+    class SectionsEntry(_message.Message):
+        __slots__ = ("key", "value")
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        VALUE_FIELD_NUMBER: _ClassVar[int]
+        key: str
+        value: str
+        def __init__(self, key: _Optional[str] = ..., value: _Optional[str] = ...) -> None: ...
+    SECTIONS_FIELD_NUMBER: _ClassVar[int]
+    sections: _containers.ScalarMap[str, str]
+    def __init__(self, sections: _Optional[_Mapping[str, str]] = ...) -> None: ...
 
 class BackupRequest(_message.Message):
     __slots__ = ()

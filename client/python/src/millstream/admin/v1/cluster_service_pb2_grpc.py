@@ -41,6 +41,16 @@ class ClusterServiceStub(object):
                 request_serializer=millstream_dot_admin_dot_v1_dot_cluster__service__pb2.AcceptProblemRequest.SerializeToString,
                 response_deserializer=millstream_dot_admin_dot_v1_dot_cluster__service__pb2.AcceptProblemResponse.FromString,
                 )
+        self.FinishUpgrade = channel.unary_unary(
+                '/millstream.admin.v1.ClusterService/FinishUpgrade',
+                request_serializer=millstream_dot_admin_dot_v1_dot_cluster__service__pb2.FinishUpgradeRequest.SerializeToString,
+                response_deserializer=millstream_dot_admin_dot_v1_dot_cluster__service__pb2.FinishUpgradeResponse.FromString,
+                )
+        self.GetBugReport = channel.unary_unary(
+                '/millstream.admin.v1.ClusterService/GetBugReport',
+                request_serializer=millstream_dot_admin_dot_v1_dot_cluster__service__pb2.GetBugReportRequest.SerializeToString,
+                response_deserializer=millstream_dot_admin_dot_v1_dot_cluster__service__pb2.GetBugReportResponse.FromString,
+                )
         self.Backup = channel.unary_stream(
                 '/millstream.admin.v1.ClusterService/Backup',
                 request_serializer=millstream_dot_admin_dot_v1_dot_cluster__service__pb2.BackupRequest.SerializeToString,
@@ -100,6 +110,23 @@ class ClusterServiceServicer(object):
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
+    def FinishUpgrade(self, request, context):
+        """Lets a cluster whose nodes have --manual-upgrade use the formats of this node's version. Afterwards no node can go
+        back to the previous version. The call changes nothing if the upgrade is finished already.
+        Errors: INVALID_ARGUMENT on a standby, and while a member has an earlier version or does not answer.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def GetBugReport(self, request, context):
+        """Returns this node's part of a bug report, without secrets, entries or values. Never passed on to another node;
+        available without a leader.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
     def Backup(self, request, context):
         """Returns a backup of the whole state at one log index. It contains every command that was acknowledged before the
         call. Never passed on to another node: the called node copies its own state as soon as that is recent enough.
@@ -136,6 +163,16 @@ def add_ClusterServiceServicer_to_server(servicer, server):
                     servicer.AcceptProblem,
                     request_deserializer=millstream_dot_admin_dot_v1_dot_cluster__service__pb2.AcceptProblemRequest.FromString,
                     response_serializer=millstream_dot_admin_dot_v1_dot_cluster__service__pb2.AcceptProblemResponse.SerializeToString,
+            ),
+            'FinishUpgrade': grpc.unary_unary_rpc_method_handler(
+                    servicer.FinishUpgrade,
+                    request_deserializer=millstream_dot_admin_dot_v1_dot_cluster__service__pb2.FinishUpgradeRequest.FromString,
+                    response_serializer=millstream_dot_admin_dot_v1_dot_cluster__service__pb2.FinishUpgradeResponse.SerializeToString,
+            ),
+            'GetBugReport': grpc.unary_unary_rpc_method_handler(
+                    servicer.GetBugReport,
+                    request_deserializer=millstream_dot_admin_dot_v1_dot_cluster__service__pb2.GetBugReportRequest.FromString,
+                    response_serializer=millstream_dot_admin_dot_v1_dot_cluster__service__pb2.GetBugReportResponse.SerializeToString,
             ),
             'Backup': grpc.unary_stream_rpc_method_handler(
                     servicer.Backup,
@@ -236,6 +273,40 @@ class ClusterService(object):
         return grpc.experimental.unary_unary(request, target, '/millstream.admin.v1.ClusterService/AcceptProblem',
             millstream_dot_admin_dot_v1_dot_cluster__service__pb2.AcceptProblemRequest.SerializeToString,
             millstream_dot_admin_dot_v1_dot_cluster__service__pb2.AcceptProblemResponse.FromString,
+            options, channel_credentials,
+            insecure, call_credentials, compression, wait_for_ready, timeout, metadata)
+
+    @staticmethod
+    def FinishUpgrade(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(request, target, '/millstream.admin.v1.ClusterService/FinishUpgrade',
+            millstream_dot_admin_dot_v1_dot_cluster__service__pb2.FinishUpgradeRequest.SerializeToString,
+            millstream_dot_admin_dot_v1_dot_cluster__service__pb2.FinishUpgradeResponse.FromString,
+            options, channel_credentials,
+            insecure, call_credentials, compression, wait_for_ready, timeout, metadata)
+
+    @staticmethod
+    def GetBugReport(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(request, target, '/millstream.admin.v1.ClusterService/GetBugReport',
+            millstream_dot_admin_dot_v1_dot_cluster__service__pb2.GetBugReportRequest.SerializeToString,
+            millstream_dot_admin_dot_v1_dot_cluster__service__pb2.GetBugReportResponse.FromString,
             options, channel_credentials,
             insecure, call_credentials, compression, wait_for_ready, timeout, metadata)
 
