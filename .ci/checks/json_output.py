@@ -206,7 +206,7 @@ def migration(cli: Recorder, source: Node) -> None:
 
 def members(cli: Recorder, leader: Node, flags: str) -> None:
     second = cli.programs.start("second", f"{flags} --node-id=2 --join")
-    cli.run_all(f"cluster add 2 {second.peer}", "cluster promote 2", "cluster transfer 1")
+    cli.run_all(f"cluster add 2 {second.peer}", "cluster promote 2", "cluster transfer 1", "cluster finish-upgrade")
     cli.run_all("cluster remove 2 --yes", f"cluster keep {leader.peer} --yes", "cluster accept fewer-voters")
     # A learner that has stopped and lags is a problem to report.
     third = cli.programs.start("third", f"{flags} --node-id=3 --join")

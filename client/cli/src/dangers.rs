@@ -13,11 +13,15 @@ pub(crate) fn dangers(view: &View, lag_max: u64) -> Vec<String> {
     if let Some(warning) = view.role_change().or_else(|| view.split_warning()) {
         return vec![warning];
     }
+    millstream_health::problems(&facts(view), lag_max).into_iter().map(|problem| problem.text).collect()
+}
+
+/// The facts of all members that have answered this program or another member.
+pub(crate) fn facts(view: &View) -> Vec<HealthFacts> {
     let own = view.reports().map(|report| report.health_facts.first().cloned().unwrap_or_else(|| facts_of(report)));
     // For the members that this program does not reach. Without a leader, these facts may still name the one that has failed.
     let passed_on = view.reports().filter(|_| view.leader_id().is_some()).flat_map(|it| it.health_facts.iter().skip(1));
-    let facts: Vec<_> = own.chain(passed_on.cloned()).collect();
-    millstream_health::problems(&facts, lag_max).into_iter().map(|problem| problem.text).collect()
+    own.chain(passed_on.cloned()).collect()
 }
 
 /// The facts of a node up to version 0.4.0, which reports only its status.

@@ -71,9 +71,9 @@ pub(crate) fn for_call(failure: &CliError, matches: &ArgMatches) -> Option<&'sta
         ErrorReason::Unspecified if message.starts_with("Unimplemented:") => {
             Some("the node is probably older than this program; upgrade the nodes to use this command")
         }
-        _ if message.contains("runs a version without") => {
-            Some("all members must run, with a version that has this feature; see docs/reference/versions.md")
-        }
+        _ if message.contains("runs a version without") => Some(
+            "all members must run, with a version that has this feature, and the upgrade must be finished; see docs/reference/versions.md",
+        ),
         _ => None,
     }
 }

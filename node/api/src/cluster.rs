@@ -48,6 +48,7 @@ pub(super) const RPCS: Rpcs = &[
     ("ChangeVoters", |api, caller, request| Box::pin(api.change_voters(caller, request))),
     ("TransferLeader", |api, caller, request| Box::pin(api.transfer_leader(caller, request))),
     ("AcceptProblem", |api, caller, request| Box::pin(api.accept_problem(caller, request))),
+    ("FinishUpgrade", |api, caller, request| Box::pin(api.finish_upgrade(caller, request))),
 ];
 
 /// The path of the streaming RPC, whose handler is [`backups`].
@@ -114,6 +115,16 @@ impl Api {
         let accepted = spawn(async move { service.accept_problem(&caller, problem).await }).await;
         let mut response = pb::AcceptProblemResponse::default();
         response.accepted = accepted.unwrap_or(Err(Error::from(Unavailable::Stopped))).map_err(ApiError::from)?;
+        Ok(Response::new(response.encode_to_vec()))
+    }
+
+    async fn finish_upgrade(&self, caller: &Caller, request: Bytes) -> RpcResult<Encoded> {
+        decode::<pb::FinishUpgradeRequest>(request)?;
+        let (service, caller) = (self.service.clone(), caller.clone());
+        // In a task, so that it gets its audit record also if the client leaves.
+        let changed = spawn(async move { service.finish_upgrade(&caller).await }).await;
+        let mut response = pb::FinishUpgradeResponse::default();
+        response.changed = changed.unwrap_or(Err(Error::from(Unavailable::Stopped))).map_err(ApiError::from)?;
         Ok(Response::new(response.encode_to_vec()))
     }
 

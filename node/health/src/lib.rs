@@ -101,6 +101,16 @@ pub fn problems(facts: &[HealthFacts], lag_max: u64) -> Vec<Problem> {
     problems
 }
 
+/// The reminder of an unfinished upgrade, as a line that is safe to print. It is no [`Problem`], because a rolling restart waits until
+/// there are none, also on the way back to the previous version.
+pub fn unfinished_upgrade(facts: &[HealthFacts]) -> Option<String> {
+    let cluster = Cluster::new(facts);
+    // A leader of the previous version knows nothing of the upgrade.
+    let mut nodes = cluster.leader.into_iter().chain(cluster.nodes.values().copied());
+    let node = nodes.find(|node| !node.unfinished_upgrade.is_empty())?;
+    Some(millstream_text::escape::line(&node.unfinished_upgrade).into_owned())
+}
+
 /// How many of the running voters the cluster can lose. Negative if they are no majority.
 pub fn spare(running: usize, voters: usize) -> i64 {
     running as i64 - (voters / 2 + 1) as i64

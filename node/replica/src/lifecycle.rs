@@ -22,7 +22,7 @@ use super::leader::{loss, transfer, unreachable};
 use super::membership::bootstrap;
 use super::membership::identity::Identity;
 use super::membership::join;
-use super::membership::{formation, other_clusters, removed};
+use super::membership::{formation, other_clusters, removed, upgrade};
 use super::parts::ReplicaParts;
 use super::probe::StateAccess;
 use super::probes;
@@ -140,6 +140,7 @@ impl Replica {
         compare::compare_replicas(self);
         migrate::migrate_store(self);
         expectations::record_expectations(self);
+        upgrade::finish_upgrade_when_possible(self);
     }
 
     /// Starts the tasks that look after the data of this node.

@@ -143,6 +143,7 @@ impl Health<'_> {
             // The expectations in the state of a standby are those of the cluster that it follows.
             let (_, expectations) = self.expectations();
             facts.expected_voters = expectations.voters;
+            facts.unfinished_upgrade = self.replica.members().unfinished_upgrade().unwrap_or_default();
             facts.archive_problems.extend(self.unmet(&expectations));
             facts.hold_reason = hold.reason.lock().clone().filter(|_| facts.held).unwrap_or_default();
         }

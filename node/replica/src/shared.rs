@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 use std::time::Duration;
 
 use millstream_node_access::Users;
@@ -55,6 +55,7 @@ pub(crate) struct Shared {
     /// Copied from the state. `None` before its upgrade.
     limits: RwLock<Option<ClusterLimits>>,
     rules: RwLock<Rules>,
+    feature_level: AtomicU32,
     streams_depend_on_rules: AtomicBool,
     may_have_capacities: AtomicBool,
     pub(crate) failure: Arc<NodeFailure>,
@@ -124,6 +125,7 @@ impl Shared {
         let users = Users::of(&machine.state);
         let limits = RwLock::new(limits_of(&machine.state));
         let rules = RwLock::new(machine.state.rules());
+        let feature_level = AtomicU32::new(machine.state.feature_level());
         let streams_depend_on_rules = AtomicBool::new(machine.state.streams_depend_on_rules());
         let may_have_capacities = AtomicBool::new(machine.state.may_have_capacities());
         let state_dir = Arc::new(state_dir);
@@ -151,6 +153,7 @@ impl Shared {
             users: watch::Sender::new(Arc::new(users)),
             limits,
             rules,
+            feature_level,
             streams_depend_on_rules,
             may_have_capacities,
             failure,
@@ -247,6 +250,11 @@ impl Shared {
         *self.rules.read()
     }
 
+    /// See [`State::feature_level`].
+    pub(crate) fn feature_level(&self) -> u32 {
+        self.feature_level.load(Ordering::Acquire)
+    }
+
     /// See [`State::may_have_capacities`].
     pub(crate) fn may_have_capacities(&self) -> bool {
         self.may_have_capacities.load(Ordering::Acquire)
@@ -262,6 +270,7 @@ impl Shared {
     pub(crate) fn refresh_settings(&self, state: &State) {
         *self.limits.write() = limits_of(state);
         *self.rules.write() = state.rules();
+        self.feature_level.store(state.feature_level(), Ordering::Release);
         self.streams_depend_on_rules.store(state.streams_depend_on_rules(), Ordering::Release);
         self.may_have_capacities.store(state.may_have_capacities(), Ordering::Release);
         if self.hold.refresh(state) {

@@ -40,7 +40,8 @@ fn replica(service: &Service, status: &Status) -> Vec<Family> {
     let others = || status.members.iter().filter(|member| member.node_id != status.node_id);
     let members = |voter| status.members.iter().filter(|member| member.voter == voter).count() as f64;
     let log = &status.log_counts;
-    let problems = service.node().health().problems();
+    let facts = service.node().health().facts(status);
+    let problems = millstream_health::problems(&facts, millstream_health::LAG_MAX);
     let count = |kind| problems.iter().filter(|problem| problem.kind == kind).count() as f64;
     let archive_problems = Some(count(Kind::Archive)).filter(|count| status.archive.is_some() || 0.0 < *count);
     vec![
@@ -76,8 +77,10 @@ fn replica(service: &Service, status: &Status) -> Vec<Family> {
         Family::gauge("member_answers", "Whether a member answers. Only on the leader").rows(
             others().filter_map(|member| Some(([("member", member.node_id.to_string())], f64::from(member.answers?)))),
         ),
-        Family::gauge("feature_level", "The lowest feature level of the members. Only on the leader")
+        Family::gauge("feature_level", "The feature level of the cluster. Only on the leader")
             .rows(status.feature_level.map(|level| ([] as [(&str, &str); 0], f64::from(level)))),
+        Family::gauge("upgrade_unfinished", "Whether the cluster still keeps the formats of an earlier version")
+            .value(f64::from(millstream_health::unfinished_upgrade(&facts).is_some())),
         Family::gauge("store_format", "The format of the state store: 1 until its migration is complete, then 2")
             .value(f64::from(status.store_format)),
         Family::gauge(

@@ -2,6 +2,12 @@
 //!
 //! A level is a set of formats. The leader uses a format only when all members support its level. The command table names the
 //! level of each command.
+//!
+//! From [`VERSION_0_7`] on, support is not enough: the cluster reaches a level only with the command
+//! [`FinishUpgrade`](crate::FinishUpgrade). Until then, each node must be able to go back to the previous version. So a new format
+//! in a node's own files, in a backup or in the archive must wait for [`State::feature_level`](crate::State::feature_level) too.
+
+use minicbor::{Decode, Encode};
 
 /// The first release, which did not send its level.
 pub const FIRST_RELEASE: u32 = 0;
@@ -29,5 +35,27 @@ pub const VERSION_0_4: u32 = 10;
 pub const VERSION_0_5: u32 = 11;
 /// All formats that version 0.6.0 adds.
 pub const VERSION_0_6: u32 = 12;
+/// All formats that version 0.7.0 adds.
+pub const VERSION_0_7: u32 = 13;
 /// The level of this version.
-pub const FEATURE_LEVEL: u32 = VERSION_0_6;
+pub const FEATURE_LEVEL: u32 = Version::NEWEST.feature_level();
+
+/// A version to which an upgrade can be finished. It is no number, so that an earlier program cannot decode it, and stops.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
+#[cbor(index_only)]
+pub enum Version {
+    #[n(0)]
+    V0_7,
+}
+
+impl Version {
+    /// The version of this program.
+    pub const NEWEST: Version = Version::V0_7;
+
+    /// The level of its formats.
+    pub const fn feature_level(self) -> u32 {
+        match self {
+            Version::V0_7 => VERSION_0_7,
+        }
+    }
+}

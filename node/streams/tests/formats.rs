@@ -9,6 +9,7 @@
 
 mod backlogs;
 mod expectations;
+mod upgrade;
 
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
@@ -958,6 +959,7 @@ fn the_stories_are_complete() {
         story_of_imports(),
         story_of_queues(),
         expectations::story(),
+        upgrade::story(),
         backlogs::story(),
         story_of_holds(),
     ]

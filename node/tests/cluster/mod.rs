@@ -13,3 +13,4 @@ mod recovery;
 mod snapshots;
 mod timers;
 mod unreachable;
+mod upgrade;

@@ -125,6 +125,7 @@ pub(super) fn of_command(command: &Command) -> Option<String> {
         | Command::SetTimeOffset(_)
         | Command::SetHold(_)
         | Command::SetExpectations(_)
+        | Command::FinishUpgrade(_)
         | Command::RecordRefusal(_)
         | Command::Import(_)
         | Command::Offload(_)

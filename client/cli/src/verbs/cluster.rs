@@ -1,4 +1,4 @@
-//! `cluster status|health|accept|add|promote|remove|keep|release|switch|transfer`.
+//! `cluster status|health|accept|finish-upgrade|add|promote|remove|keep|release|switch|transfer`.
 
 use std::time::Duration;
 
@@ -25,6 +25,9 @@ pub(crate) enum Cluster {
     Status,
     Health(Health),
     Accept(Accept),
+    /// Turns on the formats and features of the new version, if the nodes have --manual-upgrade. Afterwards no node can go back to the
+    /// previous version
+    FinishUpgrade,
     /// Adds a node that was started with --join as a learner: it receives the log and has no vote
     Add {
         /// The node's id, which must never have been used in this cluster
@@ -85,6 +88,11 @@ impl Cluster {
             Self::Status => status(&View::of(client, reach).await, out),
             Self::Health(health) => health.run(&View::of(client, reach).await, out),
             Self::Accept(accept) => accept.run(client, out).await,
+            Self::FinishUpgrade => {
+                let changed = client.finish_upgrade().await?;
+                let text = if changed { "the upgrade is finished" } else { "there is no unfinished upgrade" };
+                Ok(out.result(text, json!({ "changed": changed }))?)
+            }
             Self::Add { node_id, peer_address } => members(client.add_learner(node_id, peer_address).await?, out),
             Self::Promote { node_id, wait } => members(client.change_voters([node_id], [], wait).await?, out),
             Self::Remove { node_id, yes } => {

@@ -6,7 +6,7 @@ use millstream_client::proto::admin::AcceptableProblem;
 use millstream_health::LAG_MAX;
 use serde_json::json;
 
-use crate::dangers::dangers;
+use crate::dangers::{dangers, facts};
 use crate::error::CliError;
 use crate::output::Output;
 use crate::view::View;
@@ -106,6 +106,10 @@ impl Health {
         text.extend(lag_ms.map(|ms| format!("; archive lag: {ms} ms")));
         text.extend(problems.iter().map(|problem| format!("\n  {problem}")));
         let mut json = json!({ "health": name, "leader_id": leader_id, "members": members, "problems": problems });
+        if let Some(reminder) = millstream_health::unfinished_upgrade(&facts(view)) {
+            text.push_str(&format!("\n  note: {reminder}"));
+            json["unfinished_upgrade"] = json!(reminder);
+        }
         if lag_ms.is_some() {
             json["archive_lag_ms"] = json!(lag_ms);
             json["standby"] = json!(!standbys.is_empty());

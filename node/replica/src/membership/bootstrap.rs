@@ -2,6 +2,7 @@
 //! membership, and ends the node if Raft has ended.
 
 use std::collections::BTreeSet;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use millstream_node_access as access;
@@ -90,8 +91,17 @@ async fn register_as_leader(replica: &Replica) {
         let random = &shared.world.random;
         let cluster_id = format!("{:016x}{:016x}", random.next_u64(), random.next_u64());
         // Two leaders may both propose an id; the state keeps the first.
-        if replica.writes().propose(None, Command::CreateCluster(CreateCluster { cluster_id })).await.is_err() {
+        if replica
+            .writes()
+            .propose(None, Command::CreateCluster(CreateCluster { cluster_id: cluster_id.clone() }))
+            .await
+            .is_err()
+        {
             return;
+        }
+        if replica.with_state(|state| state.cluster_id() == Some(&cluster_id)) {
+            shared.feature_levels.is_new_cluster.store(true, Ordering::Relaxed);
+            replica.members().finish_upgrade_if_automatic().await;
         }
     }
     let register = RegisterNode {

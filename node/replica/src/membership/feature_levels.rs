@@ -1,11 +1,13 @@
 //! The feature level of the cluster, for upgrades of one node at a time.
 //!
-//! Each node sends the level that its program supports in every envelope. The level of the cluster is the lowest of its
-//! members. The leader writes nothing to the log that a member of this level could not read, or would apply differently:
+//! Each node sends the level that its program supports in every envelope. Up to 0.6.0, the level of the cluster is the
+//! lowest of its members; a later level needs a [finished upgrade](super::upgrade).
+//!
+//! The leader writes nothing to the log that a member of this level could not read, or would apply differently:
 //! it omits the fields of commands that are newer, and refuses commands that are newer.
 
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 
 use millstream_node_types::NodeId;
 use millstream_streams::Command;
@@ -30,19 +32,37 @@ pub(crate) fn without_newer_fields(command: &Command, level: impl FnOnce() -> u3
     }
 }
 
+/// What a node says about upgrades in each message.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Support {
+    pub(crate) level: u32,
+    /// It has `--manual-upgrade`.
+    pub(crate) is_manual: bool,
+}
+
 /// The levels that other nodes support.
 #[derive(Debug, Default)]
 pub(crate) struct FeatureLevels {
     /// According to their last message.
-    known: Mutex<BTreeMap<NodeId, u32>>,
+    known: Mutex<BTreeMap<NodeId, Support>>,
     /// The highest level of the whole cluster that this node has heard of.
     cluster: AtomicU32,
+    /// This process has created the cluster, and has met no earlier version since. So there is no version to go back to.
+    pub(super) is_new_cluster: AtomicBool,
 }
 
 impl FeatureLevels {
     /// Notes the level of another node.
-    pub(crate) fn note(&self, node_id: NodeId, level: u32) {
-        self.known().insert(node_id, level);
+    pub(crate) fn note(&self, node_id: NodeId, support: Support) {
+        if support.level < FEATURE_LEVEL {
+            self.is_new_cluster.store(false, Ordering::Relaxed);
+        }
+        self.known().insert(node_id, support);
+    }
+
+    /// `None` if that node has sent no message yet.
+    pub(crate) fn of(&self, node_id: NodeId) -> Option<Support> {
+        self.known().get(&node_id).copied()
     }
 
     /// Notes that all members have supported this level.
@@ -59,10 +79,10 @@ impl FeatureLevels {
     /// apply the log later.
     pub(crate) fn lowest(&self, others: impl Iterator<Item = NodeId>) -> u32 {
         let known = self.known();
-        others.map(|id| known.get(&id).copied().unwrap_or(0)).fold(FEATURE_LEVEL, u32::min)
+        others.map(|id| known.get(&id).map_or(0, |support| support.level)).fold(FEATURE_LEVEL, u32::min)
     }
 
-    fn known(&self) -> MutexGuard<'_, BTreeMap<NodeId, u32>> {
+    fn known(&self) -> MutexGuard<'_, BTreeMap<NodeId, Support>> {
         self.known.lock()
     }
 }
@@ -154,10 +174,11 @@ mod tests {
         let levels = FeatureLevels::default();
         let lowest = |others: &[NodeId]| levels.lowest(others.iter().copied());
         assert_eq!(lowest(&[]), FEATURE_LEVEL, "there is no other member");
-        levels.note(2, WITH_ALL_FIELDS);
-        levels.note(3, FEATURE_LEVEL + 1);
+        let note = |node_id, level| levels.note(node_id, Support { level, is_manual: false });
+        note(2, WITH_ALL_FIELDS);
+        note(3, FEATURE_LEVEL + 1);
         assert_eq!([lowest(&[3]), lowest(&[3, 2]), lowest(&[3, 4])], [FEATURE_LEVEL, WITH_ALL_FIELDS, 0]);
-        levels.note(3, 0);
+        note(3, 0);
         assert_eq!(lowest(&[2, 3]), 0, "it was downgraded");
     }
 }

@@ -8,6 +8,7 @@ use millstream_node_types::{LeaderId, NodeId};
 use millstream_proto::internal::v1 as pb;
 use millstream_streams::levels::{FEATURE_LEVEL, VERSION_0_4};
 
+use super::feature_levels::Support;
 use crate::leader::contact::LOST_ENTRIES;
 use crate::subsystems::Subsystems;
 
@@ -122,7 +123,8 @@ impl PeerContext for Identity {
                 if envelope.busy && is_leader {
                     self.0.busy.note_leader();
                 }
-                self.0.feature_levels.note(envelope.from, envelope.feature_level);
+                let support = Support { level: envelope.feature_level, is_manual: envelope.manual_upgrade };
+                self.0.feature_levels.note(envelope.from, support);
                 self.0.feature_levels.note_cluster(envelope.cluster_feature_level);
                 if let Some(clocks) = &envelope.clocks {
                     self.0.clock.note(envelope.from, clocks, is_leader);

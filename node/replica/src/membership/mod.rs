@@ -9,3 +9,4 @@ pub(super) mod join;
 pub(super) mod other_clusters;
 pub(super) mod removed;
 mod supported;
+pub(super) mod upgrade;

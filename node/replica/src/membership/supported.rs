@@ -1,9 +1,11 @@
 //! Decides which commands the members of the cluster support, from their [feature levels](super::feature_levels).
 
+use std::collections::BTreeSet;
+
 use millstream_node_types::NodeId;
-use millstream_streams::levels::{FEATURE_LEVEL, FIRST_RELEASE, VERSION_0_4};
+use millstream_streams::levels::{FEATURE_LEVEL, FIRST_RELEASE, VERSION_0_4, VERSION_0_6};
 use millstream_streams::limits::COMMAND_BYTES_MAX;
-use millstream_streams::{Command, Refusal, State};
+use millstream_streams::{Command, Refusal};
 use openraft::async_runtime::WatchReceiver;
 
 use crate::handle::Members;
@@ -12,7 +14,41 @@ use crate::outcome::Leadership;
 impl Members<'_> {
     /// Refuses a command that a member could not decode. Only the leader knows that.
     pub fn check_supported(self, command: &Command) -> Result<(), Refusal> {
+        if let Command::FinishUpgrade(_) = command {
+            return self.check_upgraded().map_err(|problem| Refusal::invalid("upgrade", problem));
+        }
         check_level(command, || self.feature_level())
+    }
+
+    /// Succeeds if all members run this version now. A member that has stopped may be on its way back to the previous one.
+    pub(super) fn check_upgraded(self) -> Result<(), String> {
+        let shared = &self.replica.inner.shared;
+        let mut earlier = BTreeSet::new();
+        let mut silent = BTreeSet::new();
+        for id in self.others() {
+            if !shared.contact.hears(id, shared.config.raft.lease()) {
+                silent.insert(id);
+            } else if shared.feature_levels.of(id).is_none_or(|support| support.level < FEATURE_LEVEL) {
+                earlier.insert(id);
+            }
+        }
+        if !earlier.is_empty() {
+            return Err(format!("an earlier version still runs on {}", millstream_health::nodes(&earlier)));
+        }
+        if !silent.is_empty() {
+            return Err(format!(
+                "all members must run, but there is no answer from {}",
+                millstream_health::nodes(&silent)
+            ));
+        }
+        Ok(())
+    }
+
+    /// The other voters and learners.
+    fn others(self) -> Vec<NodeId> {
+        let receiver = self.replica.inner.raft.metrics();
+        let metrics = receiver.borrow_watched();
+        metrics.membership_config.nodes().map(|(id, _)| *id).filter(|id| *id != metrics.id).collect()
     }
 
     /// Refuses to send a command to a leader that could not decode or receive it.
@@ -27,14 +63,12 @@ impl Members<'_> {
     /// The feature level of the cluster, as known to this node.
     pub fn feature_level(self) -> u32 {
         let shared = &self.replica.inner.shared;
-        let reported = {
-            let receiver = self.replica.inner.raft.metrics();
-            let metrics = receiver.borrow_watched();
-            let others = metrics.membership_config.nodes().map(|(id, _)| *id).filter(|id| *id != shared.node_id());
-            shared.feature_levels.lowest(others)
-        };
+        let recorded = shared.feature_level();
+        if VERSION_0_6 <= recorded {
+            return recorded;
+        }
         // A member that has not answered yet supports at least what the log already contains.
-        if reported < FEATURE_LEVEL { reported.max(self.replica.with_state(State::feature_level)) } else { reported }
+        shared.feature_levels.lowest(self.others().into_iter()).clamp(recorded, VERSION_0_6)
     }
 
     /// The highest feature level that the cluster is known to have reached. A leader determines it, and the others

@@ -5,6 +5,7 @@
 
 mod accept;
 mod redis_address;
+mod upgrade;
 
 use millstream_node_access::{Caller, Denied};
 use millstream_node_network::{

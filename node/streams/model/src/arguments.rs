@@ -197,6 +197,7 @@ fn may_be_in_batch(command: &Command) -> bool {
             | Command::SetTimeOffset(_)
             | Command::SetHold(_)
             | Command::SetExpectations(_)
+            | Command::FinishUpgrade(_)
             | Command::RecordRefusal(_)
             | Command::Import(_)
             | Command::Offload(_)

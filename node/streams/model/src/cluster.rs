@@ -168,6 +168,7 @@ impl Cluster {
             }
             Command::CreateCluster(CreateCluster { cluster_id }) => self.create(cluster_id).map(Reply::from),
             Command::RegisterNode(command) => self.register(command).map(Reply::from),
+            Command::FinishUpgrade(_) => Ok(UpgradeFinished {}.into()),
             Command::SetExpectations(SetExpectations { from, to }) => {
                 let is_set = self.expectations == **from;
                 if is_set {

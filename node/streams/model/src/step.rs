@@ -130,6 +130,7 @@ impl Model {
             | Command::RegisterRedisAddress(_)
             | Command::SetHold(_)
             | Command::SetExpectations(_)
+            | Command::FinishUpgrade(_)
             | Command::RecordRefusal(_)
             | Command::SetDefaults(_)
             | Command::ApplyDefaults(_)

@@ -36,6 +36,7 @@ mod delete_entries;
 mod delete_group;
 mod delete_stream;
 mod enforce_retention;
+mod finish_upgrade;
 mod fire_timers;
 pub(crate) mod import;
 pub(crate) mod merge;
@@ -400,6 +401,8 @@ macro_rules! command_table {
             49 "set_expectations" set_expectations::SetExpectations => ExpectationsSet, Node, None, VERSION_0_6 []
             /// Records that a full stream has refused a request.
             50 "record_refusal" record_refusal::RecordRefusal => RefusalRecorded, Node, None, VERSION_0_6 []
+            /// Lets the cluster use the formats of a new version.
+            51 "finish_upgrade" finish_upgrade::FinishUpgrade => UpgradeFinished, Node, None, VERSION_0_7 []
         }
         queries {
             /// The entries between two ids. Answered with [`Answer::Entries`].

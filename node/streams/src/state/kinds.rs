@@ -8,7 +8,7 @@ use bytes::Bytes;
 
 use super::State;
 use super::garbage::ObsoleteBlocksKey;
-use super::meta::{MetaKey, RulesKey};
+use super::meta::{MetaKey, RulesKey, VersionKey};
 use crate::cluster::expectations::ExpectationsKey;
 use crate::cluster::nodes::NodeKey;
 use crate::cluster::origin::OriginKey;
@@ -119,6 +119,10 @@ kinds! {
     };
     FinishedKey => |builder, key, row| builder.keyspace.add_finished(key, &row);
     DeferredIdsKey => |builder, key, row| builder.keyspace.add_deferred_ids(key, &row);
+    VersionKey => |builder, _, row| {
+        builder.state.version = Some(VersionKey::decode_value(&row)?.version);
+        Ok(())
+    };
     BodyKey => |_, _, _| Ok(());
 }
 

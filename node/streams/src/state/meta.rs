@@ -5,6 +5,7 @@ use minicbor::{Decode, Encode};
 use crate::cluster::hold::ClusterHold;
 use crate::encoding::codec;
 use crate::encoding::row::row_kind;
+use crate::levels::Version;
 use crate::types::rules::Rules;
 
 row_kind! {
@@ -21,6 +22,17 @@ row_kind! {
 pub(crate) struct RulesRow {
     #[n(0)]
     pub(crate) rules: Rules,
+}
+
+row_kind! {
+    /// The version of the last finished upgrade. Earlier versions refuse this row.
+    34 "Version" VersionKey {} => VersionRow, ["version"]
+}
+
+#[derive(Debug, Clone, Copy, Encode, Decode)]
+pub(crate) struct VersionRow {
+    #[n(0)]
+    pub(crate) version: Version,
 }
 
 #[derive(Debug, Clone, Default, Encode, Decode)]

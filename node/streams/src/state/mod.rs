@@ -12,7 +12,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use self::meta::{Meta, MetaKey, RulesKey, RulesRow};
+use self::meta::{Meta, MetaKey, RulesKey, RulesRow, VersionKey, VersionRow};
 use crate::cluster::expectations::{Expectations, ExpectationsKey};
 use crate::cluster::hold::{ClusterHold, Switch};
 use crate::cluster::nodes::{NodeRecord, Nodes};
@@ -49,6 +49,8 @@ pub struct State {
     pub(crate) expectations: Option<Arc<Expectations>>,
     /// `None` before [`Rules::V0_5`]. Version 0.4.0 has marked its rules only by storing the limits.
     pub(crate) stored_rules: Option<Rules>,
+    /// `None` until the first [`FinishUpgrade`](crate::FinishUpgrade).
+    pub(crate) version: Option<levels::Version>,
     /// What the commands since the last freeze add to [`State::dirty_bytes`]. It is 0 only if there were none.
     pub(crate) command_bytes: u64,
     /// The sum of the memory of all flushed values, copied streams and notifications for single fields, which the limit on values does
@@ -342,6 +344,9 @@ impl State {
     fn put_meta(&self, frozen: &mut Piece) {
         if let Some(rules) = self.stored_rules {
             frozen.put(RulesKey {}, RulesRow { rules });
+        }
+        if let Some(version) = self.version {
+            frozen.put(VersionKey {}, VersionRow { version });
         }
         if let Some(expectations) = &self.expectations {
             frozen.put(ExpectationsKey {}, Expectations::clone(expectations));

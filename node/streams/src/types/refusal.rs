@@ -366,7 +366,7 @@ impl Refusal {
         d.array().and_then(|_| d.u32()).unwrap_or(u32::MAX)
     }
 
-    pub(crate) fn invalid(field: &str, problem: impl Into<String>) -> Refusal {
+    pub fn invalid(field: &str, problem: impl Into<String>) -> Refusal {
         Refusal::InvalidArgument { field: field.to_owned(), problem: problem.into() }
     }
 

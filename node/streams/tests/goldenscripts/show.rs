@@ -82,6 +82,7 @@ fn reply(reply: &Reply) -> String {
         | Reply::Imported(_)
         | Reply::HoldSet(_)
         | Reply::ExpectationsSet(_)
+        | Reply::UpgradeFinished(_)
         | Reply::RefusalRecorded(_)
         | Reply::Offloaded(_) => unreachable!("no script has these commands"),
         Reply::TimeOffsetSet(TimeOffsetSet { step_ms }) => format!("time moved by {step_ms} ms"),

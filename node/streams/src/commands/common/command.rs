@@ -369,6 +369,7 @@ impl Command {
             Command::ChangeUsers(change) if change.set.iter().any(|it| it.channels.is_some()) => levels::WITH_VALUES,
             Command::WriteValues(write) => write.operation.feature_level(),
             Command::RegisterRedisAddress(register) => register.feature_level(),
+            Command::FinishUpgrade(finish) => finish.version.feature_level(),
             Command::RunScript(run) if run.is_call() => levels::VERSION_0_4,
             Command::SetPolicy(set) if set.has_tenant_limit() => levels::VERSION_0_5,
             Command::SetPolicy(set) if set.has_newer_fields() => levels::VERSION_0_4,

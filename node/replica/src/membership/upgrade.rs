@@ -1,0 +1,75 @@
+//! Finishes an upgrade: the leader proposes [`FinishUpgrade`] once all members run this version.
+//!
+//! Before that log entry, nothing is stored that the previous version cannot read. If any member has `--manual-upgrade`, the entry
+//! waits for an operator. That setting is a flag and no part of the state, because version 0.6.0 could not store it.
+
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use millstream_node_types::NodeId;
+use millstream_streams::FinishUpgrade;
+use millstream_streams::levels::{FEATURE_LEVEL, Version};
+
+use crate::handle::{Members, Replica};
+
+/// Time between two attempts. A new cluster lacks the newest features for this time.
+const INTERVAL: Duration = Duration::from_millis(100);
+
+/// Runs until the upgrade is finished.
+pub(crate) fn finish_upgrade_when_possible(replica: &Replica) {
+    replica.spawn_until_stopping(|replica| async move {
+        while !replica.members().is_upgrade_finished() {
+            tokio::time::sleep(INTERVAL).await;
+            replica.members().finish_upgrade_if_automatic().await;
+        }
+        tracing::info!(feature_level = FEATURE_LEVEL, "the cluster uses the formats of this version");
+    });
+}
+
+impl Members<'_> {
+    /// Whether the state of this node has the formats of this version.
+    pub fn is_upgrade_finished(self) -> bool {
+        self.replica.inner.shared.feature_level() == FEATURE_LEVEL
+    }
+
+    /// Finishes the upgrade if this node leads, and needs no operator for that. The next call repeats what fails.
+    pub(super) async fn finish_upgrade_if_automatic(self) {
+        // The flags are checked last, because they arrive together with the versions.
+        if self.replica.leader().leads_for().is_some()
+            && self.has_upgrade_to_finish()
+            && self.check_upgraded().is_ok()
+            && !self.is_upgrade_manual()
+        {
+            let _ = self.replica.writes().propose(None, FinishUpgrade { version: Version::NEWEST }.into()).await;
+        }
+    }
+
+    /// Why the upgrade is not finished, for the operator. `None` if it is, or if it is about to finish by itself.
+    pub fn unfinished_upgrade(self) -> Option<String> {
+        if !self.has_upgrade_to_finish() {
+            return None;
+        }
+        match self.check_upgraded() {
+            Err(problem) => Some(format!("the upgrade is not finished: {problem}")),
+            Ok(()) if self.is_upgrade_manual() => Some(
+                "the upgrade is not finished, so the new features are off; run `millstream cluster finish-upgrade`, after which \
+                 the nodes cannot go back to the previous version"
+                    .to_owned(),
+            ),
+            Ok(()) => None,
+        }
+    }
+
+    /// A held cluster finishes after its release, and a standby with the cluster that it follows.
+    fn has_upgrade_to_finish(self) -> bool {
+        let has_cluster = !self.replica.inner.shared.identities().cluster_id.is_empty();
+        has_cluster && self.replica.hold().is_none() && !self.is_upgrade_finished()
+    }
+
+    fn is_upgrade_manual(self) -> bool {
+        let shared = &self.replica.inner.shared;
+        let has_flag = |id: &NodeId| shared.feature_levels.of(*id).is_some_and(|support| support.is_manual);
+        !shared.feature_levels.is_new_cluster.load(Ordering::Relaxed)
+            && (shared.config.manual_upgrade || self.ids().iter().any(has_flag))
+    }
+}

@@ -1,0 +1,31 @@
+//! An operator finishes an upgrade.
+
+use millstream_node_replica::Freshness;
+use millstream_streams::levels::{FEATURE_LEVEL, Version};
+use millstream_streams::{FinishUpgrade, Refusal};
+
+use crate::audit::log::{Action, Effect};
+use crate::{Caller, Error, Result, Service, Unavailable};
+
+impl Service {
+    /// Lets the cluster use the formats of this version. Returns false if it does so already. The leader refuses this unless all
+    /// members run that version.
+    pub async fn finish_upgrade(&self, caller: &Caller) -> Result<bool> {
+        if self.is_standby() {
+            let problem = "this node is a standby; finish the upgrade of the cluster that it follows";
+            return Err(Refusal::invalid("upgrade", problem).into());
+        }
+        self.replica.reads().barrier(Freshness::Linearizable).await?;
+        if self.replica.members().is_upgrade_finished() {
+            return Ok(false);
+        }
+        let action = Action::administrative("cluster|finish-upgrade", format!("feature level {FEATURE_LEVEL}"));
+        let committed = self.execute_for_node(&FinishUpgrade { version: Version::NEWEST }.into()).await;
+        if let Err(Error::Unavailable(Unavailable::CommitUnknown(_))) = committed {
+            self.audit_as(caller.name(), caller.origin, action.clone(), Effect::Unknown);
+        }
+        committed?.outcome?;
+        self.audit(caller, action);
+        Ok(true)
+    }
+}

@@ -1,0 +1,39 @@
+use minicbor::{Decode, Encode};
+
+use super::common::apply::{Apply, Context, Stop};
+use crate::levels::Version;
+use crate::types::names::Key;
+use crate::types::refusal::Refusal;
+
+/// Raises the [feature level](crate::levels) of the cluster to that of a version.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub struct FinishUpgrade {
+    #[n(0)]
+    pub version: Version,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub struct UpgradeFinished {}
+
+impl Apply for FinishUpgrade {
+    type Reply = UpgradeFinished;
+
+    fn keys(&self) -> Vec<&Key> {
+        Vec::new()
+    }
+
+    fn byte_len(&self) -> usize {
+        0
+    }
+
+    fn check(&self) -> Result<(), Refusal> {
+        Ok(())
+    }
+
+    fn apply(&self, context: &mut Context<'_>) -> Result<UpgradeFinished, Stop> {
+        let state = &mut *context.state;
+        state.version = state.version.max(Some(self.version));
+        state.require_level(self.version.feature_level());
+        Ok(UpgradeFinished {})
+    }
+}

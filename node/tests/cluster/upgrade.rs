@@ -1,0 +1,76 @@
+//! The end of an upgrade. `hosts --go-back` tests the way back with the real previous version.
+
+use std::time::Duration;
+
+use millstream_streams::levels::{FEATURE_LEVEL, VERSION_0_6};
+
+use super::problems::wait_for_problems;
+use crate::support::{Cluster, run};
+
+/// A cluster as after an upgrade: the processes that have created it are gone, and node 3 has never run this version.
+fn unfinished() -> Cluster {
+    let mut cluster = Cluster::prepare(3, |config| config.manual_upgrade = config.node_id == 3);
+    for id in [1, 2] {
+        cluster.boot(id).expect("it starts");
+    }
+    cluster.eventually("a cluster", || (!cluster.status(2).cluster_id.is_empty()).then_some(()));
+    for id in [1, 2] {
+        cluster.stop(id);
+        cluster.boot(id).expect("it starts");
+    }
+    cluster
+}
+
+fn wait_for_reminder(cluster: &Cluster, part: &str) {
+    for id in cluster.running() {
+        let members = cluster.server(id).replica().members();
+        cluster.eventually(part, || members.unfinished_upgrade().filter(|text| text.contains(part)));
+    }
+}
+
+fn wait_until_finished(cluster: &Cluster) {
+    for id in cluster.running() {
+        let members = cluster.server(id).replica().members();
+        cluster.eventually("the new level", || (members.feature_level() == FEATURE_LEVEL).then_some(()));
+        assert_eq!(members.unfinished_upgrade(), None);
+    }
+}
+
+#[test]
+fn the_flag_of_one_member_makes_the_upgrade_wait_for_the_operator() {
+    let mut cluster = unfinished();
+    wait_for_reminder(&cluster, "no answer from node 3");
+    let refusal = run(cluster.client([1]).finish_upgrade()).expect_err("refused").to_string();
+    assert!(refusal.contains("no answer from node 3"), "{refusal}");
+
+    cluster.boot(3).expect("it starts");
+    wait_for_reminder(&cluster, "run `millstream cluster finish-upgrade`");
+    wait_for_problems(&cluster, &[1, 2, 3], &[]);
+    std::thread::sleep(Duration::from_secs(1));
+    let leader = cluster.leader();
+    assert_eq!(cluster.server(leader).replica().members().feature_level(), VERSION_0_6);
+
+    let follower = leader % 3 + 1;
+    cluster.eventually("the finish", || run(cluster.client([follower]).finish_upgrade()).ok());
+    wait_until_finished(&cluster);
+    cluster.stop(3);
+    cluster.boot(3).expect("it starts");
+    assert!(cluster.server(3).replica().members().is_upgrade_finished());
+    assert!(!run(cluster.client([3]).finish_upgrade()).expect("nothing to do"));
+}
+
+#[test]
+fn without_the_flag_an_upgrade_finishes_with_the_last_member() {
+    let mut cluster = unfinished();
+    cluster.configs.get_mut(&3).expect("a member").manual_upgrade = false;
+    cluster.boot(3).expect("it starts");
+    wait_until_finished(&cluster);
+}
+
+#[test]
+fn a_new_cluster_has_the_newest_formats_despite_the_flag() {
+    wait_until_finished(&Cluster::start(3, |config| {
+        crate::support::with_stable_leader(config);
+        config.manual_upgrade = true;
+    }));
+}
