@@ -122,6 +122,7 @@ suite without-proc full --needs=programs .ci/platforms without-proc
 suite kubernetes full --needs=old-node "${nodes[@]}" deploy/helm/test.sh
 # The other suites run nodes with the default number of threads, which is one on a machine with two cores.
 suite upgrade full --needs=old-node "${nodes[@]}" env MILLSTREAM_THREADS=3 .ci/hosts --upgrade --minutes 1 "${node[@]}"
+suite go-back full --needs=old-node "${nodes[@]}" .ci/hosts --upgrade --go-back --minutes 2 "${node[@]}"
 
 # Not in the background, where they could last until the measurements below.
 simulation=(--needs=programs "$built/sim")

@@ -230,6 +230,13 @@ impl Cluster {
         Ok(())
     }
 
+    /// Gives all nodes `--manual-upgrade` from their next start on. Older programs ignore its variable.
+    pub(crate) fn upgrade_manually(&mut self) {
+        for host in self.hosts.values_mut() {
+            host.spec.launcher.push("MILLSTREAM_MANUAL_UPGRADE=true".to_owned());
+        }
+    }
+
     /// Lets a host run another program from its next start on.
     pub(crate) fn install(&mut self, number: usize, program: &Path) -> Outcome<()> {
         self.host(number)?.spec.program = program.to_owned();

@@ -6,7 +6,7 @@
 //! those of the simulation. At the end all hosts lose their power, and the nodes must have the same data afterwards.
 //!
 //! With `--upgrade-from`, all nodes start with an older program, and the new one replaces it node by node: in one run the
-//! leader first, in a second one the leader last.
+//! leader first, in a second one the leader last. With `--go-back`, all nodes return to the older program in between.
 //!
 //! `hosts power` only cuts the power, with clients that write much more and a comparison after each cut: see [`power`].
 //!
@@ -54,6 +54,9 @@ struct Cli {
     /// Make only one of the two runs, in which the leader is upgraded first or last
     #[arg(long, value_name = "TURN", requires = "upgrade_from")]
     upgrade_leader: Option<Turn>,
+    /// Make one run with --manual-upgrade: upgrade all nodes, take all back, upgrade them again, and finish
+    #[arg(long, requires = "upgrade_from", conflicts_with = "upgrade_leader")]
+    go_back: bool,
     /// Directory for the disks
     #[arg(long, global = true, value_name = "DIRECTORY", default_value_os_t = std::env::temp_dir())]
     dir: PathBuf,
@@ -106,7 +109,7 @@ fn start(cli: &Cli, faketime: Option<&Path>) -> Outcome<bool> {
         return power::run(cli, options);
     }
     let runs = match cli.upgrade_leader {
-        None if cli.upgrade_from.is_some() => vec![Some(Turn::First), Some(Turn::Last)],
+        None if cli.upgrade_from.is_some() && !cli.go_back => vec![Some(Turn::First), Some(Turn::Last)],
         turn => vec![turn],
     };
     let mut passed = true;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use millstream_client::TcpConnector;
-use millstream_process_tests::node::{agreed, program};
+use millstream_process_tests::node::{agreed, client, program};
 use millstream_process_tests::{Outcome, Scratch, wait_for};
 use millstream_workload::checks::{self, Violation};
 use millstream_workload::clients::Workload;
@@ -101,6 +101,8 @@ impl Run {
         let total = Duration::from_secs_f64(60.0 * cli.minutes);
         if let Some(turn) = turn {
             self.upgrade(turn, new, start, total).await?;
+        } else if cli.go_back {
+            self.go_back(new, start, total).await?;
         }
         self.faults_until(start + total).await?;
         println!("no more faults; clients consume the rest");
@@ -148,6 +150,27 @@ impl Run {
             let role = if host == leader { Role::Leader } else { Role::Follower };
             self.recover(kind, Struck { role, what: format!("host {host}") }, from).await?;
         }
+        Ok(())
+    }
+
+    /// Moves all nodes to the new program, to the old one and to the new one, with faults after each round. Then finishes the upgrade.
+    async fn go_back(&mut self, new: &Path, start: Duration, total: Duration) -> Outcome<()> {
+        let old = self.cluster.spec(1).program.clone();
+        self.cluster.upgrade_manually();
+        for (round, (kind, program)) in (1..).zip([("upgrade", new), ("downgrade", &*old), ("upgrade", new)]) {
+            for host in self.cluster.members() {
+                let role = if host == self.cluster.leader().await? { Role::Leader } else { Role::Follower };
+                let from = self.time.elapsed();
+                self.cluster.install(host, program)?;
+                restart(&mut self.cluster, host).await?;
+                self.recover(kind, Struck { role, what: format!("host {host}") }, from).await?;
+            }
+            self.faults_until(start + total * round / 4).await?;
+        }
+        if !client(&self.cluster.member_endpoints(), RECOVERY)?.finish_upgrade().await? {
+            return Err("the upgrade has finished by itself".into());
+        }
+        println!("the upgrade is finished");
         Ok(())
     }
 
