@@ -80,6 +80,7 @@ impl Replica {
         }
         let backpressure = &shared.checkpoints.backpressure;
         shared.free_space.check(&shared);
+        shared.sync_latency.test_at_start(&shared).await;
         let context: Arc<dyn PeerContext> = Arc::new(Identity(shared.clone()));
         let peers = Peers::new(world, context, options);
         let network = NetworkFactory(peers.clone());

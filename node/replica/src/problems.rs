@@ -131,6 +131,12 @@ impl Health<'_> {
             let reverted = ids().filter(|id| shared.contact.has_lost_entries(*id));
             facts.node_problems.extend(reverted.map(|id| format!("its follower {id} {LOST_ENTRIES}")));
         }
+        if let Some(time) = shared.sync_latency.slow() {
+            facts.slow_disk = true;
+            facts.node_problems.push(format!(
+                "its disk is slow: a sync in {} takes {} ms; stop no other node, because writes would then wait for this disk",
+shared.config.data_dir.display(), time.as_millis()));
+        }
         // A nearly full disk is a problem by itself.
         facts
             .node_problems

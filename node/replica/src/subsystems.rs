@@ -16,6 +16,7 @@ use parking_lot::Mutex;
 
 use super::archive::{ArchivedIndex, Observations};
 use super::checkpoint::write::Checkpoints;
+use super::disk::latency::SyncLatency;
 use super::disk::space::FreeSpace;
 use super::integrity::digests::Digests;
 use super::integrity::scrub::Scrub;
@@ -39,6 +40,7 @@ pub(crate) struct Subsystems {
     pub(crate) free_space: Arc<FreeSpace>,
     /// No sync of the log has returned for several seconds.
     pub(crate) disk_hangs: AtomicBool,
+    pub(crate) sync_latency: SyncLatency,
     pub(crate) outgoing: Arc<Outgoing>,
     pub(crate) incoming: Incoming,
     pub(crate) busy: Busy,
@@ -68,6 +70,7 @@ impl Subsystems {
             checkpoints,
             free_space,
             disk_hangs: AtomicBool::new(false),
+            sync_latency: SyncLatency::default(),
             incoming: Incoming::default(),
             busy: Busy::default(),
             contact: Contact::default(),

@@ -1,6 +1,7 @@
 //! Clusters of several nodes: failures, membership and load.
 
 mod compare;
+mod disks;
 mod dismissal;
 mod failover;
 mod health;

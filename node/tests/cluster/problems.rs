@@ -8,7 +8,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use crate::resp::support::{Redis, with_resp};
 use crate::support::{Cluster, client_address, run, with_stable_leader};
 
-fn problems(cluster: &Cluster, node: u64) -> Vec<String> {
+pub(super) fn problems(cluster: &Cluster, node: u64) -> Vec<String> {
     cluster.server(node).replica().health().problems().into_iter().map(|problem| problem.text).collect()
 }
 
@@ -21,7 +21,7 @@ pub(super) fn wait_for_problems(cluster: &Cluster, nodes: &[u64], expected: &[&s
     }
 }
 
-fn get(cluster: &Cluster, address: &str, path: &str) -> String {
+pub(super) fn get(cluster: &Cluster, address: &str, path: &str) -> String {
     run(async {
         let mut io = cluster.network.connect(address).expect("it listens");
         let request = format!("GET {path} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n");

@@ -14,7 +14,7 @@ use crate::view::View;
 const AFTER_HELP: &str = "\
 Exit codes:
   0  healthy: the cluster has a leader, and there is no problem
-  1  degraded: it serves, but a member is down, behind, short of disk space or has another state,
+  1  degraded: it serves, but a member is down, behind, short of disk space, has a slow disk or another state,
      or it has three or more members and would not survive the loss of a voter,
      or it has fewer voters than before, or a standby lacks a node,
      or a node's clock or the cluster's time is more than 2 s off,
