@@ -18,7 +18,7 @@ use super::handle::{ArchiverCalls, Inner, Remote, Replica};
 use super::integrity::recover::{self, Recovered};
 use super::integrity::{compare, scrub};
 use super::leader::leadership::{watch_leadership, watch_server};
-use super::leader::{loss, transfer, unreachable};
+use super::leader::{loss, placement, transfer};
 use super::membership::bootstrap;
 use super::membership::identity::Identity;
 use super::membership::join;
@@ -133,7 +133,7 @@ impl Replica {
         bootstrap::maintain_membership(self);
         loss::watch_leader(self);
         probes::probe_members(self);
-        unreachable::hand_over_when_unreachable(self);
+        placement::move_leadership(self);
         removed::detect_removal(self);
         other_clusters::detect_other_clusters(self);
         steps::follow_wall_clocks(self);

@@ -15,7 +15,7 @@ use super::subsystems::AddFacts;
 /// The leader's report that a member is silent reaches the other members and their next probes within this time.
 const REPORT_TIME: Duration = Duration::from_secs(1);
 /// How long a probe waits for the state. Without any wait, the facts of a node under steady load would often be outdated.
-const LOCK_WAIT_MAX: Duration = Duration::from_millis(5);
+pub(crate) const LOCK_WAIT_MAX: Duration = Duration::from_millis(5);
 
 impl Health<'_> {
     /// The problems that `millstream cluster health` reports. Those of other members arrive within about a second.
@@ -108,6 +108,7 @@ impl Health<'_> {
         facts.nodes_without_room.clone_from(&status.nodes_without_room);
         facts.states_disputed = status.comparison.disputed.clone().unwrap_or_default();
         facts.removed = status.removed;
+        facts.preferred_leader = shared.config.preferred_leader;
         facts.members_of_other_clusters.clone_from(&status.members_of_other_clusters);
         facts.clock_offset_ms = status.clock_offset_ms;
         facts.cluster_time_offset_ms = status.cluster_time_offset_ms;

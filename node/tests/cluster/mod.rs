@@ -9,6 +9,7 @@ mod large_commands;
 mod membership;
 mod no_majority;
 mod overload;
+mod preferred;
 mod problems;
 mod recovery;
 mod snapshots;

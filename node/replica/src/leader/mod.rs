@@ -5,6 +5,6 @@ pub(super) mod contact;
 pub(super) mod leadership;
 pub(super) mod loss;
 mod observe;
+pub(super) mod placement;
 pub(super) mod reach;
 pub(super) mod transfer;
-pub(super) mod unreachable;

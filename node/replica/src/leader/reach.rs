@@ -73,6 +73,13 @@ impl Reach {
         own.any(|facts| facts.leader_id == facts.node_id && facts.unreachable_members.contains(&id))
     }
 
+    /// The members with `--preferred-leader` that have answered the last probe.
+    pub(crate) fn preferred_leaders(&self) -> Vec<NodeId> {
+        let members = self.0.lock();
+        let own = members.values().filter_map(|member| member.facts.as_ref()?.first());
+        own.filter(|facts| facts.preferred_leader).map(|facts| facts.node_id).collect()
+    }
+
     /// The facts of the members by their ids. The answer of `leader` fills in for those that have not answered. Facts are passed
     /// on only once, so that outdated ones cannot circulate.
     pub(crate) fn facts(&self, leader: Option<NodeId>) -> BTreeMap<NodeId, HealthFacts> {
