@@ -93,7 +93,7 @@ suite node full "${own[@]}" client/node/test.sh
 interop=(--lane=interop "${nodes[@]}")
 suite redis-clients-short default "${interop[@]}" sim-tests/interop/redis/run.sh --quick
 suite redis-compare-short default "${interop[@]}" sim-tests/interop/redis/differential/run.sh --seconds 20 --seed 1
-suite archive-short default "${interop[@]}" sim-tests/interop/archive/run.sh -k ArchiveTest -k store_is_down -k its_filter
+suite archive-short default "${interop[@]}" sim-tests/interop/archive/run.sh -k ArchiveTest -k store_is_down -k its_filter -k BugReportTest
 suite lab-short default "${interop[@]}" sim-tests/interop/lab/run.sh -k test_scenario -k test_restart -k gets_the_addresses
 suite console-short default "${interop[@]}" sim-tests/interop/console/run.sh --grep 'shared link|live tail|stays text'
 suite prometheus full "${interop[@]}" deploy/prometheus/test.sh

@@ -213,6 +213,7 @@ def members(cli: Recorder, leader: Node, flags: str) -> None:
     cli.run(f"cluster add 3 {third.peer}")
     third.process.kill()
     third.process.wait()
+    cli.run("bug-report bug-report.txt", exit_codes=(1,))
     cli.run("append orders item=pen")
     cli.repeat("cluster status", ".error", ".lag")
     cli.repeat("cluster health --max-lag=0", ".problems[]", ".leader_id", ".archive_lag_ms")

@@ -2,6 +2,7 @@
 //!
 //! The crates that the program, the tests and the simulation use are exported under short names.
 
+mod bug_report;
 mod http;
 mod rotation;
 pub mod server;

@@ -17,6 +17,8 @@ use tracing_subscriber::layer::{Context, Filter, SubscriberExt};
 use tracing_subscriber::util::SubscriberInitExt;
 use tracing_subscriber::{EnvFilter, Layer, Registry, reload};
 
+use crate::recent_log::RecentLog;
+
 /// How often one place in the code may log within [`PERIOD`].
 const REPEATS_MAX: u64 = 10;
 const PERIOD: Duration = Duration::from_secs(60);
@@ -42,6 +44,8 @@ pub(crate) fn start(format: LogFormat) -> Arc<dyn Logging> {
         }
         LogFormat::Json => lines.json().flatten_event(true).boxed(),
     };
+    let recent = RecentLog::default();
+    let lines = lines.and_then(recent.clone());
     let audit = Targets::new().with_target(AUDIT_TARGET, Level::INFO);
     tracing_subscriber::registry().with(lines.with_filter(filter.or(audit).and(Omitting(repeats.clone())))).init();
     tokio::spawn(async move {
@@ -52,7 +56,7 @@ pub(crate) fn start(format: LogFormat) -> Arc<dyn Logging> {
             }
         }
     });
-    Arc::new(Program { handle, filter: Mutex::new(text) })
+    Arc::new(Program { handle, filter: Mutex::new(text), recent })
 }
 
 /// Parses a filter. Up to version 0.4.0 the node was one crate, so `millstream_node::replica` also means `millstream_node_replica`.
@@ -66,9 +70,14 @@ fn parse(text: &str) -> Result<EnvFilter, String> {
 struct Program {
     handle: reload::Handle<EnvFilter, Registry>,
     filter: Mutex<String>,
+    recent: RecentLog,
 }
 
 impl Logging for Program {
+    fn recent(&self) -> String {
+        self.recent.text()
+    }
+
     fn filter(&self) -> String {
         self.filter.lock().clone()
     }

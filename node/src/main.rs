@@ -8,6 +8,7 @@ mod full_disk;
 mod health_check;
 mod logging;
 mod memory;
+mod recent_log;
 mod service_access;
 mod systemd;
 

@@ -269,6 +269,7 @@ impl Server {
         let sender = config.traces.map(|options| {
             crate::http::send_traces(service.clone(), world.clone(), options.collector, stopping.clone())
         });
+        let bug_report = crate::bug_report::collector(service.clone(), world.logging.clone());
         let clients_stopping = until_removed(&replica, stopping.clone());
         let resp = resp.map(|incoming| {
             let service = service.clone().with_sessions(resp_options.wait);
@@ -289,7 +290,8 @@ impl Server {
             http1::serve(answer, millstream_node_console::CONNECTIONS_MAX, incoming, clients_stopping.clone())
         });
         let dismissal = millstream_node_api::dismissal(service.clone());
-        let api = millstream_node_api::handler(service, clients_stopping.clone()).map_err(StartError::Services)?;
+        let api = millstream_node_api::handler(service, bug_report, clients_stopping.clone())
+            .map_err(StartError::Services)?;
         let mut listeners = vec![
             grpc::serve(server_builder(&options), grpc::handler(raft), peers, stopping),
             grpc::serve_with_dismissal(client_builder(), api, dismissal, clients, clients_stopping),

@@ -24,7 +24,7 @@ const SECTIONS: &[(&str, &[&str])] = &[
     ),
     ("Groups", &["group", "policy", "pause", "resume", "redrive"]),
     ("Consumers", &["consume", "read-group", "ack", "nack", "pending", "claim", "autoclaim"]),
-    ("Diagnosis", &["top", "report", "explain", "bench"]),
+    ("Diagnosis", &["top", "report", "explain", "bug-report", "bench"]),
     ("Backup and migration", &["backup", "archive", "history", "recover", "migrate"]),
     ("Cluster and security", &["cluster", "users", "audit", "certs"]),
     ("Testing", &["dev"]),

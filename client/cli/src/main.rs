@@ -47,8 +47,8 @@ use crate::output::{Format, Output, say};
 use crate::reach::Reach;
 use crate::verbs::profile::Target;
 use crate::verbs::{
-    archive, audit, backup, batch, bench, capacity, certs, cluster, consume, defaults, dev, explain, history, migrate,
-    offload, operation, policy, profile, read, recover, report, schedule, streams, top, users,
+    archive, audit, backup, batch, bench, bug_report, capacity, certs, cluster, consume, defaults, dev, explain,
+    history, migrate, offload, operation, policy, profile, read, recover, report, schedule, streams, top, users,
 };
 
 const AFTER_HELP: &str = "\
@@ -107,6 +107,7 @@ enum Verb {
     Report(report::Report),
     Top(top::Top),
     Explain(explain::Explain),
+    BugReport(bug_report::BugReport),
     #[command(flatten)]
     Policy(policy::PolicyVerb),
     /// Manages entries that are appended later
@@ -234,6 +235,7 @@ async fn run(cli: Cli, matches: &ArgMatches) -> Result<(), CliError> {
             Verb::Report(verb) => verb.run(&client, &mut out).await,
             Verb::Top(verb) => verb.run(&client, &options, &login, &reach, output, &mut out).await,
             Verb::Explain(verb) => verb.run(&client, &mut out).await,
+            Verb::BugReport(verb) => verb.run(&client, &reach, &mut out).await,
             Verb::Policy(verb) => verb.run(&client, &mut out).await,
             Verb::Schedule(verb) => verb.run(&client, &mut out).await,
             Verb::Consume(verb) => verb.run(&client).await,

@@ -14,6 +14,7 @@ mod archive;
 mod archive_call;
 mod audit;
 mod batch;
+mod bug_report;
 mod call;
 mod capacity;
 mod cluster;
@@ -39,6 +40,7 @@ mod users;
 
 use std::sync::Arc;
 
+pub use bug_report::BugReport;
 use call::Api;
 use millstream_node_service::{CONNECTION_AGE_MIN, Service};
 use millstream_node_transport::grpc::{Dismissal, Handler};
@@ -60,7 +62,7 @@ const REQUEST_OVERHEAD_BYTES: usize = 2 << 20;
 const REQUEST_BYTES_MIN: usize = 4 << 20;
 
 /// The services for clients, with health and reflection. Streaming calls of consumers end when `stopping` is set.
-pub fn handler(service: Service, stopping: watch::Receiver<bool>) -> Result<Handler, String> {
+pub fn handler(service: Service, bug_report: BugReport, stopping: watch::Receiver<bool>) -> Result<Handler, String> {
     let request_bytes_max = REQUEST_BYTES_MIN.max(service.limits.entry_bytes_max + REQUEST_OVERHEAD_BYTES);
     let (health, reporter) = health::service();
     let services = public_services()?;
@@ -95,6 +97,7 @@ pub fn handler(service: Service, stopping: watch::Receiver<bool>) -> Result<Hand
         .rpcs(batch_service_server::SERVICE_NAME, batch::RPCS)
         .rpcs(session_service_server::SERVICE_NAME, sessions::RPCS)
         .method(cluster::BACKUP, cluster::backups(api.service.clone()))
+        .method(bug_report::PATH, bug_report::handler(bug_report))
         .rpcs(cluster_service_server::SERVICE_NAME, cluster::RPCS)
         .method(archive_service_server::SERVICE_NAME, archive::handler(&api.service))
         .server(UserServiceServer::from_arc(api).accept_compressed(Gzip))

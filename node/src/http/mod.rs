@@ -62,6 +62,11 @@ async fn answer<B>(service: &Service, request: &Request<B>) -> Response<Full<Byt
     }
 }
 
+/// The content of `/metrics`.
+pub(crate) async fn metrics_text(service: &Service) -> String {
+    text::encode(page::read(service).await, "").1
+}
+
 fn respond(status: StatusCode, body: impl Into<Bytes>) -> Response<Full<Bytes>> {
     let mut response = Response::new(Full::new(body.into()));
     *response.status_mut() = status;

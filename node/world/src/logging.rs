@@ -10,6 +10,11 @@ pub trait Logging: Send + Sync + 'static {
 
     /// Replaces the filter, or returns why the new one is not valid.
     fn set_filter(&self, filter: &str) -> Result<(), String>;
+
+    /// The last messages of this process, one in each line, without what clients have sent.
+    fn recent(&self) -> String {
+        String::new()
+    }
 }
 
 /// For programs that decide themselves what they log.

@@ -6,6 +6,7 @@ pub(crate) mod audit;
 pub(crate) mod backup;
 pub(crate) mod batch;
 pub(crate) mod bench;
+pub(crate) mod bug_report;
 pub(crate) mod capacity;
 pub(crate) mod certs;
 pub(crate) mod cluster;

@@ -56,6 +56,11 @@ impl Service {
         self.scripts.info.get_or_init(|| info);
     }
 
+    /// These sections of INFO; `None` if the node serves no Redis clients.
+    pub fn redis_info(&self, sections: &[bytes::Bytes]) -> Option<String> {
+        self.scripts.info.get()?(sections)
+    }
+
     /// Executes a script, a batch or a pipeline in a round, if this node leads.
     pub(super) async fn run_scripts(&self, call: Execute<'_>) -> Result<Committed> {
         let Execute { request: id, command, users_at, is_first_attempt, .. } = call;
