@@ -43,7 +43,7 @@ const NODES_MAX: usize = 100;
 
 /// The unary RPCs. The generated server cannot be used, because its status lacks the fields of [`pb::StatusExtension`].
 pub(super) const RPCS: Rpcs = &[
-    ("GetStatus", |api, _, request| Box::pin(ready(api.get_status(request)))),
+    ("GetStatus", |api, caller, request| Box::pin(api.get_status(caller, request))),
     ("AddLearner", |api, caller, request| Box::pin(api.add_learner(caller, request))),
     ("ChangeVoters", |api, caller, request| Box::pin(api.change_voters(caller, request))),
     ("TransferLeader", |api, caller, request| Box::pin(api.transfer_leader(caller, request))),
@@ -55,9 +55,20 @@ pub(super) const RPCS: Rpcs = &[
 pub(super) const BACKUP: &str = "/millstream.admin.v1.ClusterService/Backup";
 
 impl Api {
-    fn get_status(&self, request: Bytes) -> RpcResult<Encoded> {
+    async fn get_status(&self, caller: &Caller, request: Bytes) -> RpcResult<Encoded> {
         let pb::GetStatusRequest {} = decode(request)?;
-        let (status, extension) = status(self.service.node());
+        let (status, mut extension) = status(self.service.node());
+        if !status.nodes_without_room.is_empty()
+            && let Some(facts) = extension.health_facts.first_mut()
+        {
+            for (stream, bytes) in self.service.largest_streams(caller).await {
+                let mut size = pb::StreamSize::default();
+                size.stream = millstream_text::escape::bytes_as_text(stream.as_bytes());
+                size.db = stream.db().into();
+                size.bytes = bytes;
+                facts.largest_streams.push(size);
+            }
+        }
         // Protobuf reads two messages in a row as one with the fields of both.
         Ok(Response::new([status.encode_to_vec(), extension.encode_to_vec()].concat()))
     }

@@ -8,9 +8,9 @@ mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use millstream_proto::admin::v1::{HealthFacts, Member};
+use millstream_proto::admin::v1::{HealthFacts, Member, StreamSize};
 use millstream_proto::status::{CLOCK_OFFSET_MS_MAX, lag};
-use millstream_text::duration;
+use millstream_text::{duration, size};
 
 /// Log entries by which a healthy member may lag, unless an option says otherwise.
 pub const LAG_MAX: u64 = 2_000;
@@ -25,6 +25,8 @@ const CLOCKS: &str = "see docs/operations/clocks.md";
 pub enum Kind {
     /// No node knows a leader.
     Leader,
+    /// Writes that add data are refused, because too few voters have disk space.
+    Writes,
     /// A member is down, behind, short of disk space or memory, or in another cluster; or a node of a standby is missing.
     Member,
     /// A member cannot connect to another one that runs.
@@ -49,8 +51,9 @@ pub enum Kind {
 
 impl Kind {
     /// All kinds in the order of their problems, each with its name in the metrics.
-    pub const ALL: [(Self, &str); 11] = [
+    pub const ALL: [(Self, &str); 12] = [
         (Self::Leader, "leader"),
+        (Self::Writes, "writes"),
         (Self::Member, "member"),
         (Self::Connection, "connection"),
         (Self::State, "state"),
@@ -81,6 +84,7 @@ pub fn problems(facts: &[HealthFacts], lag_max: u64) -> Vec<Problem> {
     for (kind, _) in Kind::ALL {
         let texts = match kind {
             Kind::Leader => only_if(cluster.leader_id.is_none(), "no node that answers knows a leader"),
+            Kind::Writes => Vec::from_iter(cluster.refused_writes()),
             Kind::Member => {
                 let members = cluster.members.iter().filter_map(|member| cluster.member(member, lag_max));
                 members.chain(cluster.node_problems()).chain(cluster.missing_standby_nodes()).collect()
@@ -176,7 +180,10 @@ impl<'a> Cluster<'a> {
             // In a restored cluster, the lag of such a member is unknown.
             lag if has_no_entry && lag.is_none_or(|lag| lag_max < lag) => "has confirmed no log entry yet".to_owned(),
             Some(lag) if lag_max < lag => format!("is {lag} log entries behind"),
-            _ if self.lacks_room(id) => "has a nearly full disk".to_owned(),
+            _ if self.lacks_room(id) => match self.missing_bytes(id) {
+                Some(bytes) => format!("has a nearly full disk, and lacks {}", rounded_up(bytes)),
+                None => "has a nearly full disk".to_owned(),
+            },
             _ => return None,
         };
         Some(format!("node {id} {problem}"))
@@ -188,6 +195,35 @@ impl<'a> Cluster<'a> {
 
     fn lacks_room(&self, id: u64) -> bool {
         self.nodes.values().any(|node| node.nodes_without_room.contains(&id))
+    }
+
+    /// `None` if the node does not say it.
+    fn missing_bytes(&self, id: u64) -> Option<u64> {
+        Some(self.nodes.get(&id)?.disk_missing_bytes).filter(|bytes| 0 < *bytes)
+    }
+
+    /// The leader accepts new data while a majority of the voters runs and has room.
+    fn refused_writes(&self) -> Option<String> {
+        let voters: Vec<&Member> = self.members.iter().filter(|member| member.voter).collect();
+        let running = voters.iter().filter(|voter| self.runs(voter)).map(|voter| voter.node_id);
+        let (full, with_room): (BTreeSet<u64>, BTreeSet<u64>) = running.partition(|id| self.lacks_room(*id));
+        let voters_needed = (voters.len() / 2 + 1).saturating_sub(with_room.len());
+        if full.is_empty() || voters_needed == 0 {
+            return None;
+        }
+        let mut missing: Vec<u64> = full.iter().filter_map(|id| self.missing_bytes(*id)).collect();
+        missing.sort_unstable();
+        let amount =
+            missing.get(voters_needed - 1).map(|bytes| format!("{} of ", rounded_up(*bytes))).unwrap_or_default();
+        let mut text = format!(
+            "WRITES THAT ADD DATA ARE REFUSED for lack of disk space on {}; add {amount}space, or delete {amount}data",
+            nodes(&full)
+        );
+        if let Some(node) = self.nodes.values().find(|node| !node.largest_streams.is_empty()) {
+            let streams: Vec<String> = node.largest_streams.iter().map(describe_size).collect();
+            text += &format!("; the largest streams are {}", streams.join(", "));
+        }
+        Some(text)
     }
 
     fn connections(&self) -> Vec<String> {
@@ -340,6 +376,16 @@ impl<'a> Cluster<'a> {
         };
         found.into_iter().map(problem).collect()
     }
+}
+
+/// An amount to free, which must not be too small.
+fn rounded_up(bytes: u64) -> String {
+    format!("{} MiB", bytes.div_ceil(1 << 20))
+}
+
+fn describe_size(stream: &StreamSize) -> String {
+    let database = if stream.db == 0 { String::new() } else { format!(" in database {}", stream.db) };
+    format!("{}{database} ({})", stream.stream, size::format(stream.bytes))
 }
 
 /// Every node measures the lag of the archive, with slightly different results.

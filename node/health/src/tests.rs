@@ -144,3 +144,20 @@ fn a_hold_has_the_reason_that_one_node_knows() {
     let found = texts(&facts);
     assert!(matches!(&found[..], [only] if only.starts_with("the node is held") && only.ends_with("because it is so")));
 }
+
+#[test]
+fn refused_writes_name_the_amount_that_gives_a_majority_room() {
+    let refusal = |down: &[u64], missing_mib: [u64; 3]| {
+        let mut facts = cluster(3, 3, down);
+        for (node, mib) in facts.iter_mut().zip(missing_mib).filter(|(_, mib)| 0 < *mib) {
+            (node.nodes_without_room, node.disk_missing_bytes) = (vec![node.node_id], (mib << 20) - 1);
+        }
+        let text = problems(&facts, LAG_MAX).into_iter().find(|problem| problem.kind == Kind::Writes)?.text;
+        Some(text.replace("WRITES THAT ADD DATA ARE REFUSED for lack of disk space on ", ""))
+    };
+    let expected = |nodes, mib| Some(format!("{nodes}; add {mib} MiB of space, or delete {mib} MiB of data"));
+    assert_eq!([refusal(&[], [0, 9, 0]), refusal(&[2, 3], [0; 3])], [None, None]);
+    assert_eq!(refusal(&[3], [0, 9, 0]), expected("node 2", 9));
+    assert_eq!(refusal(&[], [0, 900, 7]), expected("nodes 2, 3", 7));
+    assert_eq!(refusal(&[], [8, 900, 7]), expected("nodes 1, 2, 3", 8));
+}

@@ -106,6 +106,7 @@ impl Health<'_> {
         facts.state_digest = format!("{:032x}", status.state_digest);
         facts.members = status.members.iter().map(member).collect();
         facts.nodes_without_room.clone_from(&status.nodes_without_room);
+        facts.disk_missing_bytes = shared.free_space.missing_bytes();
         facts.states_disputed = status.comparison.disputed.clone().unwrap_or_default();
         facts.removed = status.removed;
         facts.preferred_leader = shared.config.preferred_leader;
@@ -136,7 +137,9 @@ impl Health<'_> {
             facts.slow_disk = true;
             facts.node_problems.push(format!(
                 "its disk is slow: a sync in {} takes {} ms; stop no other node, because writes would then wait for this disk",
-shared.config.data_dir.display(), time.as_millis()));
+                shared.config.data_dir.display(),
+                time.as_millis()
+            ));
         }
         // A nearly full disk is a problem by itself.
         facts

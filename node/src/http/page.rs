@@ -115,6 +115,8 @@ fn replica(service: &Service, status: &Status) -> Vec<Family> {
         Family::histogram("log_sync_seconds", "Duration of the syncs of the log").record(service.node().sync_times()),
         Family::gauge("disk_slow", "Whether the syncs of the node's disk are slow")
             .value(f64::from(facts.first().is_some_and(|own| own.slow_disk))),
+        Family::gauge("writes_refused", "Whether the cluster refuses new data for lack of disk space")
+            .value(count(Kind::Writes)),
         Family::gauge("disk_free_bytes", "Free space for data").value(service.node().free_bytes() as f64),
         Family::gauge("snapshot_missing_bytes", "Free space that the node lacks to catch up from a snapshot")
             .value(status.snapshot_missing_bytes as f64),

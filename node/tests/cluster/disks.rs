@@ -11,8 +11,9 @@ use millstream_node::config::Config;
 use millstream_node::world::{File, Fs, OpenMode, RealFs};
 
 use super::problems::{get, problems, wait_for_problems};
+use crate::resp::support::{Redis, with_resp};
 use crate::support::fs::delegate_to_real_fs;
-use crate::support::{Cluster, run, with_stable_leader};
+use crate::support::{Cluster, client_address, run, with_stable_leader};
 
 #[derive(Clone, Default)]
 struct Disk {
@@ -58,6 +59,7 @@ impl File for DiskFile {
 fn start(disks: &[Disk]) -> Cluster {
     let adjust = |config: &mut Config| {
         with_stable_leader(config);
+        with_resp(config);
         config.http_listen = Some(format!("n{}:7480", config.node_id));
     };
     Cluster::start_on(disks.len() as u64, adjust, |id| Arc::new(disks[id as usize - 1].clone()))
@@ -86,4 +88,25 @@ fn a_slow_disk_behind_a_fast_majority_is_named_until_it_is_fast() {
 
     is_slow.store(false, Ordering::SeqCst);
     wait_for_problems(&cluster, &[1, 2, 3], &[]);
+}
+
+#[test]
+fn a_full_disk_names_the_largest_streams_that_the_user_may_read() {
+    let disks = [Disk::default()];
+    let cluster = start(&disks);
+    let ask = |line: &str| run(async { Redis::connect(&cluster, 1).ask(line).await });
+    for (stream, bytes) in [("shop:small", 10), ("shop:large", 5_000), ("other", 9_000)] {
+        ask(&format!("XADD {stream} * text {}", "x".repeat(bytes)));
+    }
+    assert_eq!(ask("ACL SETUSER default resetkeys ~shop:*"), "+OK");
+    assert!(!is_set(&cluster, 1, "writes_refused"));
+    disks[0].is_short.store(true, Ordering::SeqCst);
+    cluster.eventually("refused writes", || is_set(&cluster, 1, "writes_refused").then_some(()));
+    assert!(ask("XADD shop:small * a b").starts_with("-OOM"));
+
+    let facts = run(cluster.client([1]).status_report(&client_address(1))).expect("a status").health_facts;
+    let names: Vec<_> = facts[0].largest_streams.iter().map(|size| &size.stream).collect();
+    assert_eq!(names, ["shop:large", "shop:small"]);
+    let text = &millstream_health::problems(&facts, 0)[0].text;
+    assert!(text.contains(" MiB of data; the largest streams are shop:large ("), "{text}");
 }

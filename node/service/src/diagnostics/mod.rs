@@ -18,6 +18,7 @@ mod explanation;
 mod extremes;
 mod filter;
 mod group;
+mod largest;
 mod letter_counts;
 mod nodes;
 mod report;

@@ -29,6 +29,7 @@ use crate::levels;
 use crate::timers::{Timer, Timers};
 use crate::types::cluster_limits::{ClusterLimit, ClusterLimits};
 use crate::types::events::KeyspaceEvents;
+use crate::types::names::StreamName;
 use crate::types::rules::Rules;
 use crate::types::time_offset::TimeOffset;
 
@@ -284,6 +285,11 @@ impl State {
     /// the object store. Visits each stream.
     pub fn local_entry_bytes(&self) -> u64 {
         self.keyspace.streams_from(Bound::Unbounded).map(|(_, stream)| stream.entries.local_bytes()).sum()
+    }
+
+    /// Those bytes for each stream of all databases.
+    pub fn local_bytes_by_stream(&self) -> impl Iterator<Item = (&StreamName, u64)> {
+        self.keyspace.streams_from(Bound::Unbounded).map(|(key, stream)| (key, stream.entries.local_bytes()))
     }
 
     /// Starts to take all changes since the last freeze, as of now; later commands do not affect them. It takes the values
