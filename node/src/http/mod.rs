@@ -1,12 +1,16 @@
 //! HTTP for orchestrators and Prometheus: `/livez`, `/readyz`, `/writez` and `/metrics`.
 //!
 //! - [`page`]: the metrics, read from the node for each request.
+//! - [`rollout`]: what `/readyz?rollout` also waits for.
 //! - [`text`]: their two text formats.
 //! - [`traces`]: what the node sends to a collector by itself.
 
 mod page;
+mod rollout;
 mod text;
 mod traces;
+
+use std::sync::Arc;
 
 use bytes::Bytes;
 use http::header::{ACCEPT, ALLOW, CONTENT_TYPE};
@@ -15,6 +19,7 @@ use http_body_util::Full;
 use millstream_node_service::Service;
 use millstream_node_transport::http1;
 use millstream_node_world::Incoming;
+use rollout::Rollout;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 pub(crate) use traces::send_traces;
@@ -24,14 +29,15 @@ const CONNECTIONS_MAX: usize = 100;
 
 /// Serves until `stop` is set.
 pub(crate) fn serve(service: Service, incoming: Incoming, stop: watch::Receiver<bool>) -> JoinHandle<()> {
+    let rollout = Arc::new(Rollout::default());
     let answer = move |request| {
-        let service = service.clone();
-        async move { answer(&service, &request).await }
+        let (service, rollout) = (service.clone(), rollout.clone());
+        async move { answer(&service, &rollout, &request).await }
     };
     http1::serve(answer, CONNECTIONS_MAX, incoming, stop)
 }
 
-async fn answer<B>(service: &Service, request: &Request<B>) -> Response<Full<Bytes>> {
+async fn answer<B>(service: &Service, rollout: &Rollout, request: &Request<B>) -> Response<Full<Bytes>> {
     if request.method() != Method::GET && request.method() != Method::HEAD {
         let mut response = respond(StatusCode::METHOD_NOT_ALLOWED, "only GET is possible\n");
         response.headers_mut().insert(ALLOW, HeaderValue::from_static("GET, HEAD"));
@@ -43,6 +49,12 @@ async fn answer<B>(service: &Service, request: &Request<B>) -> Response<Full<Byt
         "/livez" if node.is_ready() => respond(StatusCode::OK, "ok\n"),
         "/livez" => respond(StatusCode::SERVICE_UNAVAILABLE, "the node stops\n"),
         "/readyz" => match node.health().check() {
+            Ok(()) if request.uri().query() == Some("rollout") => {
+                match rollout.check(|| node.health().facts(&node.status())) {
+                    Ok(()) => respond(StatusCode::OK, "ok\n"),
+                    Err(reason) => respond(StatusCode::SERVICE_UNAVAILABLE, format!("{reason}\n")),
+                }
+            }
             Ok(()) => respond(StatusCode::OK, "ok\n"),
             Err(reason) => respond(StatusCode::SERVICE_UNAVAILABLE, format!("{reason}\n")),
         },
