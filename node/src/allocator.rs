@@ -2,7 +2,7 @@
 
 use std::ffi::c_long;
 
-use libmimalloc_sys::{mi_option_set_default, mi_option_t};
+use libmimalloc_sys::{mi_option_purge_delay, mi_option_set_default};
 
 /// Much of a node's CPU time goes into memory that one thread allocates and another one frees. With the allocator of
 /// the C library the benchmark `bounds` took 1.6 times the CPU per entry, and freed memory stayed resident. This is set
@@ -10,15 +10,13 @@ use libmimalloc_sys::{mi_option_set_default, mi_option_t};
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-/// `mi_option_purge_delay`, which the bindings lack.
-const PURGE_DELAY: mi_option_t = 15;
 const PURGE_DELAY_MS: c_long = 10_000;
 
 /// Keeps freed memory for longer than a busy node takes between two checkpoints. The node would otherwise return it to the system
 /// after each, and fault it in again. `MIMALLOC_PURGE_DELAY` overrides this. Call it before any thread starts.
 pub(crate) fn keep_freed_memory() {
     // SAFETY: No other thread reads the options yet.
-    unsafe { mi_option_set_default(PURGE_DELAY, PURGE_DELAY_MS) };
+    unsafe { mi_option_set_default(mi_option_purge_delay, PURGE_DELAY_MS) };
 }
 
 /// Switches off transparent huge pages for this process, as Redis does. With them, Linux gradually fills up each range of 2 MiB of
@@ -30,14 +28,5 @@ pub(crate) fn refuse_huge_pages() {
     unsafe {
         let (on, unused): (libc::c_ulong, libc::c_ulong) = (1, 0);
         libc::prctl(libc::PR_SET_THP_DISABLE, on, unused, unused, unused);
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    #[test]
-    fn the_option_is_the_one_whose_default_is_a_second() {
-        // SAFETY: No test changes an option.
-        assert_eq!(unsafe { libmimalloc_sys::mi_option_get(super::PURGE_DELAY) }, 1_000);
     }
 }
