@@ -113,6 +113,7 @@ suite bounds default "${nodes[@]}" "$built/bounds" "${node[@]}" --entries 200000
 suite small-streams full "${nodes[@]}" "$built/bounds" "${node[@]}" --small-streams 100000
 # At this size the node catches up from the log, without a snapshot.
 suite catch-up full "${nodes[@]}" "$built/bounds" "${node[@]}" --catch-up --entries 200000
+suite full-disks full "${nodes[@]}" sim-tests/interop/disks/run.sh
 suite failover full "${nodes[@]}" sim-tests/interop/failover/run.sh --quick
 suite languages full "${nodes[@]}" sim-tests/interop/languages/run.sh
 suite systemd full "${nodes[@]}" deploy/tests/systemd.sh
@@ -151,6 +152,7 @@ suite long-queues release --needs=test-build env MILLSTREAM_BACKLOG=1000000 MILL
 suite lab-planted-bugs release --needs=programs sim-tests/interop/lab/run.sh --planted-bugs
 suite lab-mistakes release "${nodes[@]}" sim-tests/interop/lab/run.sh --mistakes
 suite backlogs release "${nodes[@]}" sim-tests/interop/frameworks/run.sh --backlogs --size 200000
+suite large-trim release "${nodes[@]}" sim-tests/interop/disks/run.sh --size 8000 --test deletions
 suite small-disks release "${nodes[@]}" sim-tests/interop/archive/run.sh -k small_disks
 suite all-redis-clients release "${nodes[@]}" sim-tests/interop/redis/run.sh
 suite all-redis-secure release "${nodes[@]}" sim-tests/interop/redis/run.sh --secure

@@ -182,10 +182,11 @@ case_lost_majority() {
 }
 
 case_cluster_secret() {
-  local before
+  local before pod
   serve
   before=$(secret cluster-secret)
   manual kubernetes.md "A new cluster secret"
+  for pod in 0 1 2; do wait_for has_logged "$pod" "all nodes have the new cluster secret"; done
   upgrade
   [[ $(secret cluster-secret) != "$before" ]] || cluster_fail "an upgrade should keep the new secret"
 }
