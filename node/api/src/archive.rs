@@ -37,17 +37,27 @@ const RPCS: &[(&str, Rpc)] = &[
     ("GetArchive", |call| until_revoked(call, get_archive)),
     ("VerifyArchive", |call| until_revoked(call, verify_archive)),
     ("GetHistory", |call| until_revoked(call, undo::get_history)),
-    ("RecoverKey", |call| until_revoked(call, undo::recover_key)),
-    ("Undo", |call| until_revoked(call, undo::undo)),
+    ("RecoverKey", |call| write_until_revoked(call, undo::recover_key)),
+    ("Undo", |call| write_until_revoked(call, undo::undo)),
     ("ListAuditRecords", |call| until_revoked(call, audit::list)),
     // These two return no data, and an interruption could leave both sites without writes.
     ("Release", |call| Box::pin(release(call))),
     ("SwitchSite", |call| Box::pin(switch_site(call))),
-    ("ConfigureOffload", |call| until_revoked(call, configure_offload)),
+    ("ConfigureOffload", |call| write_until_revoked(call, configure_offload)),
 ];
 
-/// Runs a method as long as the login of its call is valid.
-fn until_revoked<F>(mut call: Call, method: fn(Call) -> F) -> BoxFuture<'static, Result<Encoded>>
+/// Runs a method that only reads, as long as the login of its call is valid.
+fn until_revoked<F>(call: Call, method: fn(Call) -> F) -> BoxFuture<'static, Result<Encoded>>
+where
+    F: Future<Output = Result<Encoded>> + Send + 'static,
+{
+    let (service, caller) = (call.service.clone(), call.caller.clone());
+    let work = Box::pin(method(call));
+    Box::pin(async move { credentials::until_revoked(&service, &caller, work).await })
+}
+
+/// The same for a method that writes. Its error must not claim that nothing was done.
+fn write_until_revoked<F>(mut call: Call, method: fn(Call) -> F) -> BoxFuture<'static, Result<Encoded>>
 where
     F: Future<Output = Result<Encoded>> + Send + 'static,
 {
@@ -55,7 +65,16 @@ where
     // Cancelled work must still be able to delete its temporary keys.
     call.caller.password = None;
     let work = Box::pin(method(call));
-    Box::pin(async move { credentials::until_revoked(&service, &caller, work).await })
+    Box::pin(async move {
+        tokio::select! {
+            biased;
+            _ = credentials::revoked(&service, &caller) => {
+                let problem = "the login of this call is no longer valid; a part of its work may have been done";
+                Err(Unavailable::CommitUnknown(problem.into()).into())
+            }
+            result = work => result,
+        }
+    })
 }
 
 /// The handler of all methods.
