@@ -141,8 +141,7 @@ refuses_rollback() {
   if output=$(helm rollback streams 2>&1) || [[ $output != *"would stop all nodes"* ]]; then
     cluster_fail "the rollback should be refused: $output"
   fi
-  echo "$output"; helm history streams # DEBUG
-  helm rollback streams >/dev/null
+  helm rollback streams "$(helm history streams --output json | jq '.[] | select(.status == "deployed").revision')" >/dev/null
   wait_for has_nodes 3
   [[ $(pods) == "$before" ]] || cluster_fail "no node should restart"
 }

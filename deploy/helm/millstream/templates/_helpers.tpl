@@ -239,7 +239,7 @@ it. The argument is a list of the context and the number of the first pod whose 
 {{- range $ordinal := untilStep (index . 1) 9 1 }}
 {{- $claim := printf "data-%s-%d" $fullname $ordinal }}
 {{- if lookup "v1" "PersistentVolumeClaim" $top.Release.Namespace $claim }}
-{{- fail (printf "the volume %s exists, and may have newer data than the backup: clear the values under restore to continue with it, or see docs/operations/kubernetes-backup.md#restore" $claim) }}
+{{- fail (printf "the volume %s exists, and may have newer data than the backup: if nodes have run on it, clear the values under restore to continue with it; otherwise see docs/operations/kubernetes-backup.md#restore" $claim) }}
 {{- end }}
 {{- end }}
 {{- end }}

@@ -25,6 +25,6 @@ spec:
           command: [/usr/bin/millstream]
           args:
             - >-
-              Revision {{ .Release.Revision }} would stop all nodes, so nothing was changed. Now roll back to a revision that
-              runs nodes; see docs/kubernetes.md#rollbacks
+              Revision {{ .Release.Revision }} would stop all nodes, so nothing was changed. Now roll back to the revision that
+              helm history shows as deployed; see docs/kubernetes.md#rollbacks
 {{- end }}
