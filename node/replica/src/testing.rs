@@ -4,7 +4,7 @@
 use std::io;
 use std::path::Path;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -105,10 +105,16 @@ impl StoredState {
 /// The real file system, with the free space that the test sets.
 pub(super) struct Disk {
     pub(super) free: AtomicU64,
+    /// Writing a file of the state store fails for lack of space.
+    pub(super) refuses_files: AtomicBool,
 }
 
 impl Fs for Disk {
     fn open(&self, path: &Path, mode: OpenMode) -> io::Result<Arc<dyn File>> {
+        let writes_state = !matches!(mode, OpenMode::Read) && path.iter().any(|name| name == "state");
+        if writes_state && self.refuses_files.load(Ordering::SeqCst) {
+            return Err(io::ErrorKind::StorageFull.into());
+        }
         RealFs.open(path, mode)
     }
     fn create_dir_all(&self, path: &Path) -> io::Result<()> {
@@ -173,7 +179,10 @@ impl SingleNode {
 
     pub(super) async fn start_with(adjust: impl FnOnce(&mut Config)) -> Self {
         let directory = tempfile::tempdir().unwrap();
-        let (aborts, disk) = (Arc::<Aborts>::default(), Arc::new(Disk { free: AtomicU64::new(1 << 40) }));
+        let (aborts, disk) = (
+            Arc::<Aborts>::default(),
+            Arc::new(Disk { refuses_files: AtomicBool::new(false), free: AtomicU64::new(1 << 40) }),
+        );
         let world = World { fs: disk.clone(), abort: aborts.clone(), ..World::real() };
         let mut config = Config::single_node();
         config.data_dir = directory.path().join("data");

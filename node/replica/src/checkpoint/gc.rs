@@ -30,7 +30,7 @@ const PAUSE: Duration = Duration::from_millis(20);
 /// Pause while bodies are held.
 const HELD_PAUSE: Duration = Duration::from_secs(1);
 /// The most that a step of reclaiming writes, in bytes. It writes less in a small store.
-const RECLAIM_BYTES: u64 = 16 << 20;
+const RECLAIM_BYTES: u64 = 24 << 20;
 
 /// Collects garbage while the replica runs.
 pub(crate) fn collect_garbage(checkpoints: &Arc<Checkpoints>, mut ready: watch::Receiver<bool>) {

@@ -19,7 +19,7 @@ use millstream_node_types::{LogId, NodeId, SnapshotMeta};
 use millstream_node_world::spawn;
 use millstream_streams::rows::Garbage;
 use millstream_streams::{FrozenBody, FrozenRows, RowKey, State};
-use tokio::sync::Notify;
+use tokio::sync::{Notify, OwnedMutexGuard};
 
 use super::backpressure::Backpressure;
 use super::blocks::Uncached;
@@ -50,6 +50,8 @@ const THAW_CHUNK: usize = 128;
 const UNPACKED_SLED_LIMITS: (u64, usize) = (24 << 20, 250);
 /// Free disk space that a step of a migration may need: its packs, and two segments of sled.
 const MIGRATION_BYTES: u64 = 32 << 20;
+/// Time between two checks whether the holder of the lock waits for disk space.
+const FULL_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Writes checkpoints, and coordinates the tasks that write to the state store.
 pub(crate) struct Checkpoints {
@@ -68,7 +70,7 @@ pub(crate) struct Checkpoints {
     pub(crate) writer: Arc<tokio::sync::Mutex<()>>,
     /// The rows for which the disk had no space. Used only while `writer` is held.
     unwritten: parking_lot::Mutex<Option<Unwritten>>,
-    /// The copy that a compaction is making. Changed only while `writer` is held.
+    /// The copy that a compaction is making. Set only while `writer` is held.
     pub(crate) successor: Arc<parking_lot::Mutex<Option<Successor>>>,
     /// Set from the creation of that copy until the space of one of the two stores is free again.
     pub(crate) has_second_store: AtomicBool,
@@ -97,6 +99,18 @@ impl Checkpoints {
             has_second_store: AtomicBool::new(false),
             applying_us: AtomicU64::new(0),
         })
+    }
+
+    /// Takes `writer` for a task that has a second generation of the store. Fails with `StorageFull` while a write waits for disk
+    /// space, which only the removal of that generation may free.
+    pub(crate) async fn lock_writer_unless_full(&self) -> io::Result<OwnedMutexGuard<()>> {
+        let mut lock = std::pin::pin!(self.writer.clone().lock_owned());
+        while !self.shared.blocks.store().waits_for_space() {
+            if let Ok(writer) = tokio::time::timeout(FULL_CHECK_INTERVAL, &mut lock).await {
+                return Ok(writer);
+            }
+        }
+        Err(io::ErrorKind::StorageFull.into())
     }
 
     /// Whether a compaction is copying the store. Never waits.
@@ -266,7 +280,7 @@ impl Checkpoints {
         let needed = for_rows + space::rewritten_bytes(shared) + log.segment_bytes.min(log.reserve_bytes / LOG_SHARE);
         let free = self.free_bytes();
         // The rows are written to unused parts of the store's files first.
-        needed <= free || needed - for_rows.min(space::reusable_bytes(shared)) <= free
+        needed <= free || (needed - for_rows <= free && needed <= self.room_bytes())
     }
 
     /// If the free space is unknown, the write itself shows it.
@@ -345,12 +359,16 @@ impl Checkpoints {
             let successor = self.successor.clone();
             let commit = move || {
                 let batch = batch(rows, &covers, deletions_max, held);
-                if let Some(successor) = successor.lock().as_mut().filter(|successor| successor.is_of(&store)) {
-                    store.commit(batch.clone())?;
-                    successor.follow(batch);
-                    return Ok(());
+                let is_copied = successor.lock().as_ref().is_some_and(|successor| successor.is_of(&store));
+                if !is_copied {
+                    return store.commit(batch);
                 }
-                store.commit(batch)
+                store.commit(batch.clone())?;
+                // The copy is gone if the commit had to wait for its space.
+                if let Some(successor) = successor.lock().as_mut() {
+                    successor.follow(batch);
+                }
+                Ok(())
             };
             shared.world.blocking(move || Ok(commit())).await??;
         }

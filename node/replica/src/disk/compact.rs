@@ -163,7 +163,7 @@ impl Compactor {
         let mut next = Some(self.blocking(|shared| shared.state_dir.create_next()).await?);
         let switched = self.copy_and_switch(&mut next, before).await;
         let successor = {
-            let _writer = shared.checkpoints.writer.lock().await;
+            let _writer = shared.checkpoints.lock_writer_unless_full().await;
             shared.checkpoints.successor.lock().take()
         };
         let is_overrun = successor.as_ref().is_some_and(Successor::is_overrun);
@@ -214,12 +214,12 @@ impl Compactor {
         let Subsystems { checkpoints, .. } = &*self.shared;
         let Some(target) = next.as_ref().map(|next| next.store.clone()) else { return Ok(None) };
         {
-            let _writer = checkpoints.writer.lock().await;
+            let _writer = checkpoints.lock_writer_unless_full().await?;
             let successor = self.blocking(|shared| Successor::new(shared.blocks.store(), target)).await?;
             *checkpoints.successor.lock() = successor;
         }
         loop {
-            let writer = checkpoints.writer.lock().await;
+            let writer = checkpoints.lock_writer_unless_full().await?;
             let mut progress = Progress::Behind;
             while progress == Progress::Behind && self.may_continue() {
                 progress = self.blocking(move |shared| step(shared, free_min)).await?;
@@ -333,6 +333,26 @@ mod tests {
         let store = shared.blocks.store();
         let stored = restore_state(&*store).unwrap().all_rows(&StoredBlocks::new(store)).unwrap();
         assert_eq!(stored, shared.machine().state.all_rows(&*shared.blocks).unwrap());
+    }
+
+    #[tokio::test]
+    async fn a_copy_is_given_up_while_a_checkpoint_waits_for_space() {
+        let node = SingleNode::start_with(|config| config.engine = Engine::Memory).await;
+        let shared = node.shared().clone();
+        node.append("orders", 10).await;
+        let mut next = Some(shared.state_dir.create_next().unwrap());
+        node.disk.refuses_files.store(true, Ordering::SeqCst);
+        let checkpoints = shared.checkpoints.clone();
+        let checkpoint = spawn(async move { checkpoints.write().await });
+        node.until(|_| shared.blocks.store().waits_for_space()).await;
+
+        let compactor = Compactor { shared, ready: node.replica.inner.ready.subscribe(), excess_bytes: 0 };
+        let result = compactor.copy_and_switch(&mut next, Sizes { store: MIB, copy: 0, free: MIB }).await;
+        node.disk.refuses_files.store(false, Ordering::SeqCst);
+        assert!(matches!(result, Err(StoreError::Io(error)) if is_disk_full(&error)));
+        assert!(checkpoint.await.unwrap().unwrap());
+        assert_stored(&node).await;
+        node.stop().await;
     }
 
     #[tokio::test]

@@ -394,7 +394,7 @@ pub(crate) fn rewritten_bytes(shared: &Shared) -> u64 {
 }
 
 /// The bytes in the store's files that count as free.
-pub(crate) fn reusable_bytes(shared: &Shared) -> u64 {
+fn reusable_bytes(shared: &Shared) -> u64 {
     // Other users of the store report its errors.
     let Reusable { now, later } = shared.blocks.store().reusable().unwrap_or_default();
     match shared.config.engine {

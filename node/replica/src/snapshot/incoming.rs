@@ -120,7 +120,13 @@ pub(crate) async fn install_built(
     // are held no checkpoint is written, so apply must not wait for one.
     let checkpoints = &shared.checkpoints;
     let _suspended = checkpoints.backpressure.suspend();
-    let writer = checkpoints.writer.clone().lock_owned().await;
+    let writer = match checkpoints.lock_writer_unless_full().await {
+        Ok(writer) => writer,
+        Err(error) => {
+            shared.world.spawn.blocking(Box::new(move || drop((next, state)))).await;
+            return Err(error.to_string());
+        }
+    };
     let turn = checkpoints.pins.write().await;
     let ready = ReadySnapshot { next, state, _writer: writer, _turn: turn };
     let snapshot = Snapshot { meta, snapshot: Box::new(ready) as SnapshotData };

@@ -37,6 +37,8 @@ const PACK_OVERHEAD: u64 = 256;
 const OVERHEAD_SHARE: u64 = 128;
 /// Holes are punched only after the removal of this many bytes.
 const PUNCH_BYTES_MIN: u64 = 2 << 20;
+/// They must also be 1/N of the existing holes, all of which a step passes.
+const HOLES_SHARE: u64 = 64;
 /// One step ends when it has freed this many bytes.
 const PUNCH_BYTES_MAX: u64 = 512 << 20;
 
@@ -61,7 +63,9 @@ impl RedbStore {
         file.sync()?;
         let damage = Arc::new(OnceLock::new());
         let checked = CheckedFile::new(Arc::new(IncrementalSync::new(Arc::clone(&file))), Arc::clone(&damage))?;
-        let mut store = Self { db: None, file, damage, removed_bytes: AtomicU64::new(PUNCH_BYTES_MIN) };
+        // It is not known what was removed before.
+        let removed_bytes = AtomicU64::new(file.len()?);
+        let mut store = Self { db: None, file, damage, removed_bytes };
         let db = store.call(|| {
             let db = Database::builder().set_cache_size(CACHE_BYTES).create_with_backend(checked)?;
             if let Err(TableError::TableDoesNotExist(_)) = db.begin_read()?.open_table(TABLE) {
@@ -245,11 +249,12 @@ impl RawStore for RedbStore {
     }
 
     fn reclaim(&self) -> Result<bool, StoreError> {
-        if self.removed_bytes.load(Ordering::Relaxed) < PUNCH_BYTES_MIN {
+        let len = self.file.len()?;
+        let hole_bytes = len.saturating_sub(self.file.disk_bytes()?);
+        if self.removed_bytes.load(Ordering::Relaxed) < PUNCH_BYTES_MIN.max(hole_bytes / HOLES_SHARE) {
             return Ok(false);
         }
         // Without holes, the zeros would fill the disk.
-        let len = self.file.len()?;
         if !self.file.punch_hole(len..len + PAGE_BYTES)? {
             return Ok(false);
         }
