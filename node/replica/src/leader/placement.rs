@@ -150,7 +150,7 @@ fn successor(replica: &Replica) -> Option<NodeId> {
 struct Candidate {
     /// How many more members would serve under it than under this node.
     members_gained: i64,
-    /// It has the flag, and no slow disk.
+    /// See [`is_preferred`].
     is_preferred: bool,
     matched_index: u64,
     id: NodeId,
@@ -175,10 +175,15 @@ fn candidates(replica: &Replica) -> Vec<Candidate> {
             && status.committed_index.saturating_sub(matched_index) <= LAG_MAX
             && voters < 2 * serving.iter().filter(|member| member.voter).count();
         let members_gained = serving.len() as i64 - serving_now as i64;
-        let is_preferred = own_facts.preferred_leader && !own_facts.slow_disk;
+        let is_preferred = is_preferred(own_facts);
         is_fit.then_some(Candidate { members_gained, is_preferred, matched_index, id })
     };
     status.members.iter().filter(|member| member.voter && member.is_connected).filter_map(candidate).collect()
+}
+
+/// Whether a node has the flag, and writes would wait neither for its disk nor for entries that it has yet to apply.
+fn is_preferred(node: &HealthFacts) -> bool {
+    node.preferred_leader && !node.slow_disk && node.last_log_index.saturating_sub(node.applied_index) <= LAG_MAX
 }
 
 /// The members that would serve clients if `leader` led. A member of an earlier version has no facts, and is assumed to reach all.
@@ -194,6 +199,16 @@ fn serving_under<'a>(
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_node_is_preferred_only_when_it_has_applied_its_log() {
+        let mut node = HealthFacts::default();
+        node.preferred_leader = true;
+        node.last_log_index = LAG_MAX + 1;
+        assert!(!is_preferred(&node));
+        node.applied_index = 1;
+        assert!(is_preferred(&node));
+    }
 
     #[tokio::test(start_paused = true)]
     async fn the_wait_doubles_while_a_preferred_node_soon_loses_the_leadership() {
