@@ -215,10 +215,14 @@ impl<'a> Cluster<'a> {
         missing.sort_unstable();
         let amount =
             missing.get(voters_needed - 1).map(|bytes| format!("{} of ", rounded_up(*bytes))).unwrap_or_default();
-        let mut text = format!(
-            "WRITES THAT ADD DATA ARE REFUSED for lack of disk space on {}; add {amount}space, or delete {amount}data",
-            nodes(&full)
-        );
+        let mut text =
+            format!("WRITES THAT ADD DATA ARE REFUSED for lack of disk space on {}; add {amount}space", nodes(&full));
+        let exhausted = full.iter().filter(|id| self.nodes.get(id).is_some_and(|node| node.disk_exhausted)).count();
+        if 0 < exhausted && full.len() - exhausted < voters_needed {
+            text += ", or remove other files; the reserve is used up, so deleting data may not help";
+        } else {
+            text += &format!(", or delete {amount}data");
+        }
         if let Some(node) = self.nodes.values().find(|node| !node.largest_streams.is_empty()) {
             let streams: Vec<String> = node.largest_streams.iter().map(describe_size).collect();
             text += &format!("; the largest streams are {}", streams.join(", "));

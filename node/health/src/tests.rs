@@ -161,3 +161,12 @@ fn refused_writes_name_the_amount_that_gives_a_majority_room() {
     assert_eq!(refusal(&[], [0, 900, 7]), expected("nodes 2, 3", 7));
     assert_eq!(refusal(&[], [8, 900, 7]), expected("nodes 1, 2, 3", 8));
 }
+
+#[test]
+fn no_deletion_is_advised_when_the_reserve_is_used_up() {
+    let mut facts = cluster(1, 1, &[]);
+    (facts[0].nodes_without_room, facts[0].disk_exhausted) = (vec![1], true);
+    let problem = problems(&facts, LAG_MAX).into_iter().find(|problem| problem.kind == Kind::Writes);
+    let advice = "add space, or remove other files; the reserve is used up, so deleting data may not help";
+    assert!(problem.is_some_and(|problem| problem.text.ends_with(advice)));
+}

@@ -207,6 +207,9 @@ pub struct HealthFacts {
     /// Why the cluster does not use the formats of this node's version yet, as a sentence for people. Empty if it does.
     #[prost(string, tag = "31")]
     pub unfinished_upgrade: ::prost::alloc::string::String,
+    /// Even the log or the next checkpoint lacks disk space, so deleting data may not make room.
+    #[prost(bool, tag = "32")]
+    pub disk_exhausted: bool,
 }
 /// The size of a stream on the disks of the nodes.
 #[non_exhaustive]
