@@ -76,7 +76,7 @@ pub use millstream_node_replica::{
 use millstream_node_transport::Tls;
 use millstream_node_watch::Full;
 use millstream_streams::{BlockError, ClusterLimit, Refusal};
-use named_clients::NamedClients;
+use named_clients::{ListOwn, NamedClients};
 pub use obstacle::{CONNECTION_AGE_MIN, Obstacle};
 use pipeline::coalesce_queue::CoalesceQueue;
 pub use query::Answered;
@@ -333,6 +333,16 @@ impl Service {
                 () = tokio::time::sleep_until(pause) => {}
             }
         }
+    }
+
+    /// Lets other nodes list the named Redis connections of this node.
+    pub fn offer_named_clients(&self, list_own: ListOwn) {
+        self.named_clients.offer(list_own);
+    }
+
+    /// The lines of CLIENT LIST for the named connections of the other members that answer.
+    pub async fn named_clients_of_others(&self) -> Arc<str> {
+        self.named_clients.of_others(&self.replica).await
     }
 }
 

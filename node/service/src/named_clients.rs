@@ -6,10 +6,9 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use futures::future::join_all;
+use millstream_node_replica::Replica;
 use tokio::sync::Mutex;
 use tokio::time::Instant;
-
-use crate::Service;
 
 /// How long a member may take to send its list. Some clients wait only 2 s for a reply.
 const ANSWER_TIME_MAX: Duration = Duration::from_secs(1);
@@ -17,7 +16,7 @@ const ANSWER_TIME_MAX: Duration = Duration::from_secs(1);
 const LIST_AGE_MAX: Duration = Duration::from_secs(1);
 
 /// Returns the lines with which other nodes show the named connections of this node.
-type ListOwn = Box<dyn Fn() -> String + Send + Sync>;
+pub(crate) type ListOwn = Box<dyn Fn() -> String + Send + Sync>;
 
 #[derive(Default)]
 pub(crate) struct NamedClients {
@@ -31,30 +30,28 @@ impl NamedClients {
     pub(crate) fn own(&self) -> String {
         self.list_own.get().map(|list| list()).unwrap_or_default()
     }
-}
 
-impl Service {
-    /// Lets other nodes list the named Redis connections of this node. Only the first call has an effect.
-    pub fn offer_named_clients(&self, list_own: ListOwn) {
-        self.named_clients.list_own.get_or_init(|| list_own);
+    /// Only the first call has an effect.
+    pub(crate) fn offer(&self, list_own: ListOwn) {
+        self.list_own.get_or_init(|| list_own);
     }
 
     /// The lines of CLIENT LIST for the named connections of the other members. A member is left out if it does not answer in time,
     /// or has a version before 0.7.0.
-    pub async fn named_clients_of_others(&self) -> Arc<str> {
-        let mut cached = self.named_clients.of_others.lock().await;
+    pub(crate) async fn of_others(&self, replica: &Replica) -> Arc<str> {
+        let mut cached = self.of_others.lock().await;
         if let Some((at, lines)) = &*cached
             && at.elapsed() < LIST_AGE_MAX
         {
             return lines.clone();
         }
-        let status = self.replica.status();
+        let status = replica.status();
         // A member that the leader reports as silent would delay every list. Without a leader, no member counts as connected.
         let has_report = status.members.iter().any(|member| member.is_connected);
         let mut calls = Vec::new();
         for member in &status.members {
             if member.node_id != status.node_id && (member.is_connected || !has_report) {
-                calls.push(self.replica.remote().named_clients(member.node_id, ANSWER_TIME_MAX));
+                calls.push(replica.remote().named_clients(member.node_id, ANSWER_TIME_MAX));
             }
         }
         let lines: Arc<str> = join_all(calls).await.into_iter().flatten().collect::<String>().into();

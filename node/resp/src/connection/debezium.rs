@@ -13,11 +13,9 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use millstream_streams::redis::Resp;
 use millstream_streams::redis::encode::OUT_OF_MEMORY;
-use millstream_streams::redis::{CommandSpec, Resp};
 use tokio::time::Instant;
-
-use super::Connection;
 
 /// The sink gives its connection this name, which its users cannot change.
 const CLIENT_NAME: &[u8] = b"debezium:redis:sink";
@@ -40,31 +38,25 @@ impl DebeziumSink {
     pub(crate) fn begin_batch(&mut self) {
         self.has_failed = false;
     }
-}
 
-impl Connection {
-    /// Recognises the sink by CLIENT SETNAME. A request that is denied counts too, because the sink continues after that error.
-    pub(super) fn detect_debezium(&mut self, found: &CommandSpec, request: &[Bytes]) {
-        if found.name == "client|setname" {
-            let is_sink = request.last().is_some_and(|name| name == CLIENT_NAME);
-            self.debezium = is_sink.then(DebeziumSink::default);
-        }
+    /// Recognises the sink by its request CLIENT SETNAME.
+    pub(super) fn detect(request: &[Bytes]) -> Option<Self> {
+        request.last().is_some_and(|name| name == CLIENT_NAME).then(Self::default)
     }
 
-    /// Returns true if the writes of this connection must be refused until its next batch.
-    pub(super) fn has_debezium_batch_failed(&self) -> bool {
-        self.debezium.as_ref().is_some_and(|sink| sink.has_failed)
+    /// Returns true if writes must be refused until the next batch.
+    pub(super) fn has_failed(&self) -> bool {
+        self.has_failed
     }
 
-    /// Ends the sink's batch, and returns the error in a form that makes the sink repeat the change. `None` for other clients.
-    pub(super) fn fail_debezium_batch(&mut self, error: &Resp) -> Option<Resp> {
-        let (Some(sink), Resp::Error(text)) = (&mut self.debezium, error) else { return None };
+    /// Ends the batch, and returns the error in a form that makes the sink repeat the change. `client` is its address, for the log.
+    pub(super) fn fail_batch(&mut self, error: &str, client: &str) -> Resp {
         // The sink's own log never has the error.
-        if !sink.has_failed && sink.warned_at.is_none_or(|at| WARNING_INTERVAL <= at.elapsed()) {
-            sink.warned_at = Some(Instant::now());
-            tracing::warn!(client = self.client.address(), error = ?text, "a request of Debezium has failed");
+        if !self.has_failed && self.warned_at.is_none_or(|at| WARNING_INTERVAL <= at.elapsed()) {
+            self.warned_at = Some(Instant::now());
+            tracing::warn!(client, error, "a request of Debezium has failed");
         }
-        sink.has_failed = true;
-        Some(Resp::Error(format!("{text} (the next sentence only makes Debezium try again: {OUT_OF_MEMORY})")))
+        self.has_failed = true;
+        Resp::Error(format!("{error} (the next sentence only makes Debezium try again: {OUT_OF_MEMORY})"))
     }
 }

@@ -305,7 +305,9 @@ impl Connection {
         if reply.is_error() {
             self.count_error(reply);
             advised = self.note_hold(reply);
-            advised = self.fail_debezium_batch(advised.as_ref().unwrap_or(reply)).or(advised);
+            if let (Some(sink), Resp::Error(error)) = (&mut self.debezium, advised.as_ref().unwrap_or(reply)) {
+                advised = Some(sink.fail_batch(error, &self.client.address()));
+            }
         }
         match self.replies {
             Replies::On => {

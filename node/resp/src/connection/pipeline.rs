@@ -16,7 +16,7 @@ use millstream_streams::redis::Resp;
 use millstream_streams::redis::call::{Access, Call};
 use tokio::time::Instant;
 
-use super::debezium::EARLIER_CHANGE_FAILED;
+use super::debezium::{DebeziumSink, EARLIER_CHANGE_FAILED};
 use super::transactions::Transaction;
 use super::{ARGUMENT_BYTES, Connection};
 
@@ -177,7 +177,7 @@ impl Connection {
         // small.
         let mut count_max = usize::MAX;
         loop {
-            let refuses_writes = self.has_debezium_batch_failed();
+            let refuses_writes = self.debezium.as_ref().is_some_and(DebeziumSink::has_failed);
             let commands = if refuses_writes { Vec::new() } else { pipeline.next_entry(count_max) };
             if !commands.is_empty() {
                 count_max = self.execute_shared(pipeline, commands).await?;

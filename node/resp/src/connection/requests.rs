@@ -13,6 +13,7 @@ use millstream_streams::redis::{Resp, Version};
 use millstream_streams::{ClusterLimit, Command};
 use tokio::time::Instant;
 
+use super::debezium::DebeziumSink;
 use super::pipeline::{Pipeline, Request, Work};
 use super::{Connection, unauthenticated_bounds};
 use crate::errors;
@@ -113,7 +114,10 @@ impl Connection {
             Ok(found) => found,
             Err(ErrorReply { text, .. }) => return self.reject(dispatch::lookup(&arguments).ok(), &arguments, text),
         };
-        self.detect_debezium(found, &arguments);
+        // Before the check of permissions, because the sink continues after that error.
+        if found.name == "client|setname" {
+            self.debezium = DebeziumSink::detect(&arguments);
+        }
         let names = (found.command, found.subcommand);
         let began = Instant::now();
         self.client.with_info(|info| (info.command, info.last_used) = (names, Some(began)));
