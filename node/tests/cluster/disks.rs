@@ -98,7 +98,7 @@ fn a_full_disk_names_the_largest_streams_that_the_user_may_read() {
     for (stream, bytes) in [("shop:small", 10), ("shop:large", 5_000), ("other", 9_000)] {
         ask(&format!("XADD {stream} * text {}", "x".repeat(bytes)));
     }
-    assert_eq!(ask("ACL SETUSER default resetkeys ~shop:*"), "+OK");
+    assert_eq!(ask("ACL SETUSER default resetkeys ~shop:*"), "OK");
     assert!(!is_set(&cluster, 1, "writes_refused"));
     disks[0].is_short.store(true, Ordering::SeqCst);
     cluster.eventually("refused writes", || is_set(&cluster, 1, "writes_refused").then_some(()));

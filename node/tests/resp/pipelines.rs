@@ -80,12 +80,8 @@ fn a_request_with_a_large_reply_is_completed_before_the_next_one() {
 
 #[test]
 fn pipelines_are_not_written_to_the_log_while_a_member_may_lack_them() {
-    // With three voters, the log would have a record of their number, which proves that all members know pipelines.
-    let mut cluster = Cluster::start(2, with_resp);
-    cluster.join(3, with_resp).expect("started");
-    run(async { cluster.client([1, 2]).add_learner(3, crate::support::peer(3)).await }).expect("added");
-    (1..=3).for_each(|id| cluster.stop(id));
-    // These nodes have not heard from the third one since their start.
+    // The third member has never run, so its version is unknown.
+    let mut cluster = Cluster::prepare(3, with_resp);
     (1..=2).for_each(|id| cluster.boot(id).expect("started"));
     let leader = cluster.leader();
     assert!(200 < run(entries_of_pipeline(&cluster, 3 - leader, leader)), "most writes have their own entries");

@@ -123,6 +123,7 @@ mod tests {
         let nodes = Nodes::of(&view);
         assert_eq!(nodes.leader_id, Some(1));
         let problems = [
+            "WRITES THAT ADD DATA ARE REFUSED for lack of disk space on node 2; add space, or delete data",
             "node 2 has a nearly full disk",
             "node 3 does not answer the leader",
             "the cluster would not survive the loss of a voter: 2 of 4 members vote and answer",
