@@ -340,6 +340,11 @@ mod tests {
         };
         let before = used(&rows);
         rows.remove((0..6_400).step_by(80).map(|first| (key(first), key(first + 8))).collect()).expect("removes");
+        rows.reclaim().expect("removes the emptied keys");
+        let (slow_reader, disk_bytes) = (sled::crossbeam_pin(), rows.disk_bytes().expect("is known"));
+        assert!((0..30).all(|_| rows.reclaim().expect("waits")));
+        assert!(rows.disk_bytes().expect("is known") <= disk_bytes + SEGMENT);
+        drop(slow_reader);
         let after = used(&rows);
         assert!(after + 640 * 12_000 * 2 / 3 < before, "{before} bytes in use before, and {after} after");
 

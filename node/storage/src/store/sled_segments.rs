@@ -8,6 +8,7 @@
 //! rewritten until sled empties their segment. It changes no row, so a wrong conclusion only costs time.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use parking_lot::Mutex;
 use sled::{DiskPtr, IVec, Log, LogKind, LogOffset, Lsn, PageId, Serialize, Tree};
@@ -29,6 +30,8 @@ const READS_PER_STEP: usize = 4;
 const ATTEMPTS_MAX: u8 = 3;
 /// A segment without pages that is not free after this many further segments no longer counts as reusable.
 const DELAY_SEGMENTS_MAX: Lsn = 6;
+/// How often a step lets sled run its deferred work.
+const COLLECTIONS_MAX: usize = 1_000;
 /// Pages 0 and 1 are not part of a tree.
 const FIRST_TREE_PAGE: PageId = 2;
 /// No piece has a key that ends with this many zeros.
@@ -103,6 +106,9 @@ impl Segments {
 
     /// Reads some segments, or empties one. Returns false if nothing is left to do. No commit may run meanwhile.
     pub(super) fn step(&self, database: &Database) -> sled::Result<bool> {
+        if !finish_deferred_work() {
+            return Ok(true);
+        }
         let (log, segment_bytes) = (database.log(), database.segment_bytes());
         let (in_use, end) = (in_use(log), log.stable_offset());
         let mut known = self.known.lock();
@@ -142,6 +148,18 @@ impl Segments {
             draining.insert(*start, Draining { unused_bytes: segment_bytes - segment.used_bytes(), empty_since });
         }
     }
+}
+
+/// sled frees no segment until all earlier operations of this process have ended, also those on other databases. Returns false if
+/// one still runs. Emptying further segments would then only make the file grow.
+fn finish_deferred_work() -> bool {
+    let marker = Arc::new(());
+    let deferred = marker.clone();
+    sled::crossbeam_pin().defer(move || drop(deferred));
+    (0..COLLECTIONS_MAX).any(|_| {
+        sled::crossbeam_pin().flush();
+        Arc::strong_count(&marker) == 1
+    })
 }
 
 /// The offsets in the file of the segments that are not free.
