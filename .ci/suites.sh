@@ -114,6 +114,7 @@ suite small-streams full "${nodes[@]}" "$built/bounds" "${node[@]}" --small-stre
 # At this size the node catches up from the log, without a snapshot.
 suite catch-up full "${nodes[@]}" "$built/bounds" "${node[@]}" --catch-up --entries 200000
 suite full-disks full "${nodes[@]}" sim-tests/interop/disks/run.sh
+suite small-full-disks full "${nodes[@]}" sim-tests/interop/disks/run.sh --size 700 --test deletions
 suite failover full "${nodes[@]}" sim-tests/interop/failover/run.sh --quick
 suite languages full "${nodes[@]}" sim-tests/interop/languages/run.sh
 suite systemd full "${nodes[@]}" deploy/tests/systemd.sh

@@ -301,6 +301,9 @@ impl FreeSpace {
 
     /// Checks the disks. Blocks.
     pub(crate) fn check(&self, shared: &Shared) {
+        if self.is_short() {
+            shared.log.remove_spares();
+        }
         self.unused_bytes.store(free_bytes(shared), Ordering::Relaxed);
         let deletion_bytes = shared.machine().state.value_deletion_bytes();
         let store = shared.blocks.store();

@@ -120,6 +120,16 @@ impl Housekeeping {
         }
     }
 
+    /// Removes the spare files. Blocks. A start removes any that a power failure has brought back.
+    pub(super) fn remove_spares(&self) {
+        let spares = std::mem::take(&mut self.lock().spares);
+        for path in spares {
+            if let Err(error) = self.world.fs.remove_file(&path) {
+                tracing::warn!(path = %path.display(), %error, "an old log file could not be removed");
+            }
+        }
+    }
+
     /// Whether a sync of the directory has failed. Then it is not known which file names are durable, and nothing may be
     /// acknowledged.
     pub(super) fn is_broken(&self) -> bool {

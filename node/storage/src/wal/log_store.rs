@@ -40,6 +40,11 @@ impl LogStore {
         self.log.scrub(from, bytes_max).await
     }
 
+    /// Frees the disk space of the files that are kept for later segments. Blocks.
+    pub fn remove_spares(&self) {
+        self.log.remove_spares();
+    }
+
     /// Whether the log waits for free disk space. Until there is some, nothing becomes durable.
     pub fn waits_for_disk_space(&self) -> bool {
         self.log.waits_for_disk_space()

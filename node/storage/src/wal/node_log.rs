@@ -44,7 +44,16 @@ impl Wal {
         };
         world.spawn.spawn_flusher(Box::new(flusher)).map_err(io)?;
         let groups = Mutex::new(groups);
-        let shared = Shared { world: world.clone(), options, queue, groups, counters, registry, stopped: is_stopped };
+        let shared = Shared {
+            world: world.clone(),
+            options,
+            queue,
+            groups,
+            counters,
+            housekeeping,
+            registry,
+            stopped: is_stopped,
+        };
         Ok(Self { shared: Arc::new(shared) })
     }
 

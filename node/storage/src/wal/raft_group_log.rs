@@ -13,6 +13,7 @@ use parking_lot::Mutex;
 use tokio::sync::{oneshot, watch};
 
 use super::counters::{Counters, LogCounts};
+use super::janitor::Housekeeping;
 use super::options::WalOptions;
 use super::queue::{Done, Queue};
 use super::raft_group::RaftGroup;
@@ -26,6 +27,7 @@ pub(super) struct Shared {
     pub(super) queue: Arc<Queue>,
     pub(super) groups: Mutex<BTreeMap<u32, Arc<RaftGroup>>>,
     pub(super) counters: Arc<Counters>,
+    pub(super) housekeeping: Arc<Housekeeping>,
     pub(super) registry: Arc<Registry>,
     pub(super) stopped: watch::Receiver<bool>,
 }
@@ -78,6 +80,10 @@ impl RaftGroupLog {
 
     pub(super) fn sync_times(&self) -> Recorded {
         self.shared.counters.sync_times.read()
+    }
+
+    pub(super) fn remove_spares(&self) {
+        self.shared.housekeeping.remove_spares();
     }
 
     /// Whether the log waits for free disk space.
