@@ -178,7 +178,9 @@ impl<'a> Cluster<'a> {
             _ if self.nodes.get(&id).is_some_and(|node| node.leader_id == 0) => "knows no leader".to_owned(),
             _ if !self.runs(member) => "does not answer".to_owned(),
             // In a restored cluster, the lag of such a member is unknown.
-            lag if has_no_entry && lag.is_none_or(|lag| lag_max < lag) => "has confirmed no log entry yet".to_owned(),
+            lag if has_no_entry && !self.lacks_room(id) && lag.is_none_or(|lag| lag_max < lag) => {
+                "has confirmed no log entry yet".to_owned()
+            }
             Some(lag) if lag_max < lag => format!("is {lag} log entries behind"),
             _ if self.lacks_room(id) => match self.missing_bytes(id) {
                 Some(bytes) => format!("has a nearly full disk, and lacks {}", rounded_up(bytes)),

@@ -142,6 +142,9 @@ impl Health<'_> {
                 time.as_millis()
             ));
         }
+        if shared.free_space.is_short() && !facts.disk_exhausted && shared.checkpoints.is_freeing_space() {
+            facts.node_problems.push("it is still freeing disk space; wait before you delete more".to_owned());
+        }
         // A nearly full disk is a problem by itself.
         facts
             .node_problems

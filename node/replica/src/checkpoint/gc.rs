@@ -11,6 +11,7 @@
 //! deletions, unless they have used up too much of the reserve.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use millstream_node_config::Engine;
@@ -49,6 +50,7 @@ pub(crate) fn collect_garbage(checkpoints: &Arc<Checkpoints>, mut ready: watch::
                     return;
                 }
             };
+            checkpoints.is_collecting.store(collected == Collected::Some, Ordering::Relaxed);
             let next = async {
                 match collected {
                     // Only a checkpoint or a snapshot can add garbage, but the disk can fill up without one.

@@ -46,6 +46,11 @@ pub(crate) enum Progress {
 }
 
 impl Successor {
+    /// The disk space that the copy takes so far, or 0 if that is unknown. Blocks.
+    pub(crate) fn disk_bytes(&self) -> u64 {
+        self.target.disk_bytes().unwrap_or(0)
+    }
+
     /// Begins a copy to an empty store. `None`: there is too much garbage. Blocks.
     pub(crate) fn new(source: Arc<dyn StateStore>, target: Arc<dyn StateStore>) -> Result<Option<Self>, StoreError> {
         let garbage_rows = count_garbage_rows(&*source);

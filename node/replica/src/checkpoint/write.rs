@@ -74,6 +74,8 @@ pub(crate) struct Checkpoints {
     pub(crate) successor: Arc<parking_lot::Mutex<Option<Successor>>>,
     /// Set from the creation of that copy until the space of one of the two stores is free again.
     pub(crate) has_second_store: AtomicBool,
+    /// The last round of garbage collection has deleted rows or reclaimed space.
+    pub(super) is_collecting: AtomicBool,
     /// The time that applying has taken since the last checkpoint began, in microseconds.
     applying_us: AtomicU64,
 }
@@ -97,6 +99,7 @@ impl Checkpoints {
             unwritten: parking_lot::Mutex::default(),
             successor: Arc::default(),
             has_second_store: AtomicBool::new(false),
+            is_collecting: AtomicBool::new(false),
             applying_us: AtomicU64::new(0),
         })
     }
@@ -111,6 +114,11 @@ impl Checkpoints {
             }
         }
         Err(io::ErrorKind::StorageFull.into())
+    }
+
+    /// Whether garbage collection or a compaction is at work.
+    pub(crate) fn is_freeing_space(&self) -> bool {
+        self.is_collecting.load(Ordering::Relaxed) || self.has_second_store.load(Ordering::Acquire)
     }
 
     /// Whether a compaction is copying the store. Never waits.

@@ -18,6 +18,7 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 
 use super::data_size::{data_bytes, store_bytes_for};
+use super::space::SLED_DELAY_BYTES;
 use crate::checkpoint::successor::{Progress, STEP_BYTES, Successor};
 use crate::shared::Shared;
 use crate::subsystems::Subsystems;
@@ -129,8 +130,10 @@ impl Sizes {
 
     /// Whether most of the store is unused, and the copy leaves half of the free space or twice the reserve. A fifth is enough if
     /// a copy would soon not fit any more, because a snapshot would then not fit either.
-    fn is_due(self, reserve_bytes: u64, is_short: bool) -> bool {
-        let gain_min = if is_short { reserve_bytes / SHORT_GAIN_SHARE } else { GAIN_BYTES_MIN };
+    fn is_due(self, engine: Engine, reserve_bytes: u64, is_short: bool) -> bool {
+        // Reclaiming lets a new file of sled grow by this much, which must not cause the next compaction.
+        let growth = if engine == Engine::Sled { self.copy.min(SLED_DELAY_BYTES) } else { 0 };
+        let gain_min = if is_short { growth.max(reserve_bytes / SHORT_GAIN_SHARE) } else { GAIN_BYTES_MIN };
         let left = (self.free / 2).min(reserve_bytes.saturating_mul(2).max(GAIN_BYTES_MIN));
         let room = self.free - left;
         let copy_max = if room < self.copy + self.copy / 2 { self.store / 5 * 4 } else { self.store / 2 };
@@ -146,13 +149,14 @@ impl Compactor {
         }
         let before = self.blocking(|shared| Sizes::read(shared)).await?;
         let expected = Sizes { copy: before.copy + self.excess_bytes, ..before };
-        if !expected.is_due(shared.config.log.reserve_bytes, shared.free_space.is_short_of_disk())
+        if !expected.is_due(shared.config.engine, shared.config.log.reserve_bytes, shared.free_space.is_short_of_disk())
             || self.blocking(|shared| Ok(Successor::has_too_much_garbage(&*shared.blocks.store()))).await?
         {
             return Ok(Outcome::NotDue);
         }
         shared.checkpoints.has_second_store.store(true, Ordering::Release);
         let outcome = self.compact(before).await;
+        shared.free_space.copy_bytes.store(0, Ordering::Relaxed);
         shared.checkpoints.has_second_store.store(false, Ordering::Release);
         outcome
     }
@@ -260,7 +264,11 @@ fn step(shared: &Subsystems, free_min: u64) -> Result<Progress, StoreError> {
     match shared.checkpoints.successor.lock().as_mut().filter(|successor| successor.is_of(&store)) {
         None => Ok(Progress::GivenUp),
         Some(_) if free_bytes(shared) < free_min => Err(io::Error::from(io::ErrorKind::StorageFull).into()),
-        Some(successor) => successor.step(STEP_BYTES),
+        Some(successor) => {
+            let progress = successor.step(STEP_BYTES);
+            shared.free_space.copy_bytes.store(successor.disk_bytes(), Ordering::Relaxed);
+            progress
+        }
     }
 }
 
@@ -314,6 +322,7 @@ mod tests {
             (200, 10, 50_000, false),
             (200, 10, 400, true),
             (20, 10, 400, false),
+            (112, 79, 232, false),
             (3_600, 201, 400, false),
             (3_600, 1_500, 2_012, true),
             (3_600, 1_500, 2_011, false),
@@ -322,7 +331,7 @@ mod tests {
             (3_600, 2_800, 5_000, false),
         ] {
             let sizes = Sizes { store: store * MIB, copy: copy * MIB, free: free * MIB };
-            assert_eq!(sizes.is_due(256 * MIB, free < 512), is_due, "{sizes:?}");
+            assert_eq!(sizes.is_due(Engine::Sled, 256 * MIB, free < 512), is_due, "{sizes:?}");
         }
     }
 

@@ -40,7 +40,7 @@ const SMALL_SLACK_SHARE: u64 = 64;
 /// Up to 1/N of the store can be deleted without becoming reusable, if the deleted rows are spread over all of it.
 const SCATTERED_SHARE: u64 = 14;
 /// sled's file grows by up to six segments before the space of deleted rows is free, and reclaiming needs two more.
-const SLED_DELAY_BYTES: u64 = 64 << 20;
+pub(super) const SLED_DELAY_BYTES: u64 = 64 << 20;
 /// The free space is checked whenever the changed state has grown by 1/N of the reserve.
 const CHECK_SHARE: u64 = 16;
 /// Rows take up to this many times their size on the disk while a commit writes them.
@@ -85,6 +85,8 @@ pub(crate) struct FreeSpace {
     frozen_bytes: AtomicU64,
     /// The sum of all [`Reservation`]s.
     reserved_bytes: AtomicU64,
+    /// The disk space of a compaction's copy. At least that much is free again at its end.
+    pub(super) copy_bytes: AtomicU64,
     /// New data is refused below this many bytes: the reserve, or more.
     mark_bytes: AtomicU64,
     /// See [`Self::missing_bytes`]; as of the last check.
@@ -125,6 +127,7 @@ impl FreeSpace {
             dirty_bytes: AtomicU64::new(0),
             frozen_bytes: AtomicU64::new(0),
             reserved_bytes: AtomicU64::new(0),
+            copy_bytes: AtomicU64::new(0),
             mark_bytes: AtomicU64::new(reserve_bytes),
             missing_bytes: AtomicU64::new(0),
             missing_for_snapshot: AtomicU64::new(0),
@@ -317,7 +320,7 @@ impl FreeSpace {
             store: store_bytes,
             waits: shared.log.waits_for_disk_space() || store.waits_for_space(),
         };
-        self.judge(measured, || returnable_bytes(shared));
+        self.judge(measured, || returnable_bytes(shared) + self.copy_bytes.load(Ordering::Relaxed));
     }
 
     /// Derives the level. `returnable_bytes` are the reusable bytes of the store and those of the log that can be purged; they
