@@ -19,6 +19,7 @@ use crate::support::{Cluster, client_address, run, with_stable_leader};
 struct Disk {
     is_slow: Arc<AtomicBool>,
     is_short: Arc<AtomicBool>,
+    is_full: Arc<AtomicBool>,
 }
 
 impl Fs for Disk {
@@ -29,6 +30,9 @@ impl Fs for Disk {
     }
 
     fn free_bytes(&self, _: &Path) -> io::Result<u64> {
+        if self.is_full.load(Ordering::SeqCst) {
+            return Ok(50 << 20);
+        }
         Ok(if self.is_short.load(Ordering::SeqCst) { 200 << 20 } else { 1 << 40 })
     }
 }
@@ -109,4 +113,22 @@ fn a_full_disk_names_the_largest_streams_that_the_user_may_read() {
     assert_eq!(names, ["shop:large", "shop:small"]);
     let text = &millstream_health::problems(&facts, 0)[0].text;
     assert!(text.contains(" MiB of data; the largest streams are shop:large ("), "{text}");
+}
+
+#[test]
+fn a_full_leader_does_not_hand_over_to_a_node_that_is_down() {
+    let disks: [Disk; 3] = Default::default();
+    let mut cluster = start(&disks);
+    let leader = cluster.leader();
+    let down = leader % 3 + 1;
+    cluster.kill(down);
+    disks.iter().for_each(|disk| disk.is_short.store(true, Ordering::SeqCst));
+    let silent = format!("node {down} does not answer");
+    cluster.eventually(&silent, || problems(&cluster, leader).into_iter().find(|it| it.starts_with(&silent)));
+    cluster.eventually("two full disks", || (cluster.status(leader).nodes_without_room.len() == 2).then_some(()));
+    let term = cluster.status(leader).term;
+    disks[leader as usize - 1].is_full.store(true, Ordering::SeqCst);
+    std::thread::sleep(Duration::from_secs(3));
+    assert_eq!(run(async { Redis::connect(&cluster, leader).ask("DEL orders").await }), ":0");
+    assert_eq!(cluster.status(leader).term, term);
 }

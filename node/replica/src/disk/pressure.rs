@@ -132,6 +132,8 @@ async fn hand_over(shared: &Subsystems, raft: &Raft) {
         let others = metrics.replication.iter().flatten();
         others
             .filter(|(id, _)| **id != shared.node_id() && voters.contains(id) && !without.contains(id))
+            // A node that is down has not reported a lack of space. A transfer to it would also stop deletions.
+            .filter(|(id, _)| shared.contact.answers(&metrics, **id, shared.config.raft.lease()) == Some(true))
             .max_by_key(|(_, matched)| matched.as_ref().map_or(0, |id| id.index))
             .map(|(id, _)| *id)
     };
