@@ -14,7 +14,8 @@ class BugReportTest(unittest.TestCase):
         stack = self.enterContext(contextlib.ExitStack())
         folder = temporary_folder(stack)
         (folder / "secret").write_text("CONFIDENTIAL-secret-of-the-cluster")
-        self.enterContext(mock.patch.dict(os.environ, AWS_ACCESS_KEY_ID="CONFIDENTIAL-id", AWS_SECRET_ACCESS_KEY="CONFIDENTIAL-key"))
+        keys = {"AWS_ACCESS_KEY_ID": "CONFIDENTIAL-id", "AWS_SECRET_ACCESS_KEY": "CONFIDENTIAL-key"}
+        self.enterContext(mock.patch.dict(os.environ, keys))
         archive = ["--archive=s3://bucket", f"--archive-endpoint=http://{launcher.HOST}:{launcher.free_port()}"]
         nodes = Nodes(stack, 3, f"--cluster-secret-file={folder}/secret", *archive).start_all("degraded")
         nodes.call("XADD", "orders", "*", "CONFIDENTIAL-field", "CONFIDENTIAL-value")

@@ -20,7 +20,10 @@ impl Service {
             return Ok(false);
         }
         let action = Action::administrative("cluster|finish-upgrade", format!("feature level {FEATURE_LEVEL}"));
-        let committed = self.execute_for_node(&FinishUpgrade { version: Version::NEWEST }.into()).await;
+        let command = FinishUpgrade { version: Version::NEWEST }.into();
+        // The leader checks that too, but one of an earlier version would not name the node.
+        self.replica.members().check_supported(&command)?;
+        let committed = self.execute_for_node(&command).await;
         if let Err(Error::Unavailable(Unavailable::CommitUnknown(_))) = committed {
             self.audit_as(caller.name(), caller.origin, action.clone(), Effect::Unknown);
         }
