@@ -131,6 +131,7 @@ impl Backoff {
 
     fn double(&mut self) {
         self.wait = (2 * self.wait).min(PAUSE_MAX);
+        tracing::info!(wait_s = self.wait.as_secs(), "a preferred node has failed to lead, so its return is delayed");
     }
 }
 
