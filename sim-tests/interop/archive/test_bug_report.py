@@ -1,7 +1,6 @@
 """What `millstream bug-report` collects, and what it must leave out."""
 
 import contextlib
-import os
 import unittest
 from unittest import mock
 
@@ -15,7 +14,7 @@ class BugReportTest(unittest.TestCase):
         folder = temporary_folder(stack)
         (folder / "secret").write_text("CONFIDENTIAL-secret-of-the-cluster")
         keys = {"AWS_ACCESS_KEY_ID": "CONFIDENTIAL-id", "AWS_SECRET_ACCESS_KEY": "CONFIDENTIAL-key"}
-        self.enterContext(mock.patch.dict(os.environ, keys))
+        self.enterContext(mock.patch.dict(launcher.ENVIRONMENT, keys))
         archive = ["--archive=s3://bucket", f"--archive-endpoint=http://{launcher.HOST}:{launcher.free_port()}"]
         nodes = Nodes(stack, 3, f"--cluster-secret-file={folder}/secret", *archive).start_all("degraded")
         nodes.call("XADD", "orders", "*", "CONFIDENTIAL-field", "CONFIDENTIAL-value")
