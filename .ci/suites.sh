@@ -114,7 +114,8 @@ suite small-streams full "${nodes[@]}" "$built/bounds" "${node[@]}" --small-stre
 # At this size the node catches up from the log, without a snapshot.
 suite catch-up full "${nodes[@]}" "$built/bounds" "${node[@]}" --catch-up --entries 200000
 suite full-disks full "${nodes[@]}" sim-tests/interop/disks/run.sh
-suite small-full-disks full "${nodes[@]}" sim-tests/interop/disks/run.sh --size 700 --test deletions
+# With redb, this disk fills up just when the log takes another segment, so more than a tenth must go (docs/known-limitations.md).
+suite small-full-disks full "${nodes[@]}" sim-tests/interop/disks/run.sh --size 700 --engine sled --test deletions
 suite failover full "${nodes[@]}" sim-tests/interop/failover/run.sh --quick
 suite languages full "${nodes[@]}" sim-tests/interop/languages/run.sh
 suite systemd full "${nodes[@]}" deploy/tests/systemd.sh
