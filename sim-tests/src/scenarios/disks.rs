@@ -119,8 +119,8 @@ fn full(cluster: &mut Cluster, all: bool) -> Result<(), Failure> {
         let refused = marks(cluster, "disk_full_refused");
         for node in &nodes {
             // Writes stop when a majority has less than the reserve. A leader alone continues until less than a quarter
-            // of it is left.
-            let least = if all { 3 << 20 } else { 1 << 20 };
+            // of it is left. A node frees more than 1 MiB by itself, which must not take it above the reserve.
+            let least = if all { 2 << 20 } else { 1 << 20 };
             let bytes_left = least + cluster.rng.below(512 << 10);
             cluster.nemesis(format_args!("{node} has room for {bytes_left} bytes"));
             cluster.disk(node).inject(DiskFault::Full { bytes_left });
