@@ -131,7 +131,9 @@ async fn watch_memory(server: &Server) -> Infallible {
     loop {
         if let Some(maxmemory) = replica.health().maxmemory() {
             let warning = replica.config().memory_warning(maxmemory);
-            if let Some(problem) = warning.as_ref().filter(|_| warning != last) {
+            if warning != last
+                && let Some(problem) = &warning
+            {
                 tracing::warn!(problem, "the node needs more memory than its limit allows");
             }
             last = warning;

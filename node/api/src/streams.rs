@@ -439,7 +439,7 @@ impl Api {
         let fitting = found.iter().take_while(fits).count().max(1);
         let more = more || fitting < found.len();
         found.truncate(fitting);
-        let next_page_token = found.last().filter(|_| more).map(|(last, _)| last.to_string()).unwrap_or_default();
+        let next_page_token = if more && let Some((last, _)) = found.last() { last.to_string() } else { String::new() };
         let streams = found.into_iter().map(|(stream, info)| pb::StreamSummary {
             stream: stream.to_string(),
             length: info.length,

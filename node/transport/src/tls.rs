@@ -217,7 +217,7 @@ impl Tls {
         self.current().expiries(&self.files).map(|expiry| expiry.not_after).min()
     }
 
-    /// The flag and a summary of the CAs with which this port checks the other end; `None` if it checks nobody.
+    /// The flag and a summary of the CAs with which this port checks the other end; `None` if it requires no certificate.
     pub fn trusted_cas(&self) -> Option<(&'static str, String)> {
         let flag = match self.role {
             Role::Clients(ClientCertificates::None) => return None,

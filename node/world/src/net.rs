@@ -184,7 +184,7 @@ async fn bind(address: &str) -> io::Result<tokio::net::TcpListener> {
     }
 }
 
-/// A listener at `[::]` sees the IPv4 client 10.0.0.1 as ::ffff:10.0.0.1, which nobody would look for in a log or in CLIENT LIST.
+/// A listener at `[::]` sees the IPv4 client 10.0.0.1 as ::ffff:10.0.0.1. Logs and CLIENT LIST show the IPv4 form.
 fn unmapped(mut address: SocketAddr) -> SocketAddr {
     address.set_ip(address.ip().to_canonical());
     address

@@ -213,7 +213,9 @@ fn empty(database: &Database, segment: &Segment, offset: LogOffset) -> sled::Res
         if used_bytes <= segment_bytes / 2 {
             // sled now moves one page whenever another is replaced, and the empty tree has the smallest.
             rewrite_leaf(database.empty_tree(), &[])?;
-        } else if let Some(position) = page.replaced_at.filter(|_| FIRST_TREE_PAGE <= page.id) {
+        } else if FIRST_TREE_PAGE <= page.id
+            && let Some(position) = page.replaced_at
+        {
             let place = DiskPtr::Inline(offset + position as u64 % segment_bytes);
             // The message of a free page is empty.
             if let Some(node) = database.log().read(page.id, position, place)?.into_data().filter(|it| !it.is_empty()) {
