@@ -149,6 +149,7 @@ suite upgrade-from-0.4 release "${nodes[@]}" .ci/hosts --upgrade=a1b26087 --minu
 suite upgrade-from-0.5 release "${nodes[@]}" .ci/hosts --upgrade=d0dfd138 --minutes 2 "${node[@]}"
 suite tests-threads release --needs=test-build env MILLSTREAM_THREADS=3 cargo test --workspace --test integration
 suite long-model release --needs=test-build env MILLSTREAM_MODEL_COMMANDS=5000000 cargo test --workspace --test integration model::
+suite earlier-logs release node/streams/tests/earlier_logs/record.sh "$seed" 200
 suite long-queues release --needs=test-build env MILLSTREAM_BACKLOG=1000000 MILLSTREAM_PAIR_ROUNDS=5 \
   cargo test --workspace --test integration queues::
 suite lab-planted-bugs release --needs=programs sim-tests/interop/lab/run.sh --planted-bugs

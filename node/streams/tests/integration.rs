@@ -2,6 +2,7 @@
 
 mod bounds;
 mod checkpoint_sizes;
+mod earlier_logs;
 mod formats;
 mod goldenscripts;
 mod jobs;

@@ -10,9 +10,9 @@ use crate::support::{Store, redis_command, upgrade};
 
 pub(crate) struct Node {
     pub(crate) log: Vec<Proposal>,
-    pub(super) state: State,
-    pub(super) now_ms: u64,
-    store: Store,
+    pub(crate) state: State,
+    pub(crate) now_ms: u64,
+    pub(crate) store: Store,
     is_freezing: bool,
     /// What the last [`Node::undo`] could not restore.
     pub(super) problems: Vec<String>,
@@ -37,16 +37,24 @@ impl Node {
         Node::following(Rules::NEWEST)
     }
 
-    pub(super) fn following(rules: Rules) -> Node {
+    pub(crate) fn empty() -> Node {
         let (log, store, problems) = Default::default();
-        let mut node = Node { log, state: State::new(), now_ms: 1_000, store, is_freezing: false, problems };
+        Node { log, state: State::new(), now_ms: 1_000, store, is_freezing: false, problems }
+    }
+
+    pub(super) fn following(rules: Rules) -> Node {
+        let mut node = Node::empty();
         node.apply(upgrade()).outcome.unwrap();
         node.apply(WriteValues::switch_to(rules).into()).outcome.unwrap();
         node
     }
 
-    pub(super) fn apply(&mut self, command: Command) -> Applied {
-        let proposal = Proposal { at_ms: self.now_ms, request: None, command, bytes_max: 0, users_at: 0 };
+    pub(crate) fn apply(&mut self, command: Command) -> Applied {
+        self.apply_request(None, command)
+    }
+
+    pub(crate) fn apply_request(&mut self, request: Option<RequestId>, command: Command) -> Applied {
+        let proposal = Proposal { at_ms: self.now_ms, request, command, bytes_max: 0, users_at: 0 };
         let bytes = proposal.encode();
         self.log.push(proposal);
         self.state.apply(self.log.len() as u64, &bytes, &self.store, true).unwrap()
@@ -75,7 +83,7 @@ impl Node {
     }
 
     /// Lets time pass, and fires the timers that are due then.
-    pub(super) fn wait(&mut self, ms: u64) {
+    pub(crate) fn wait(&mut self, ms: u64) {
         self.now_ms += ms;
         let due = self.state.timers().take_while(|(at_ms, _)| *at_ms <= self.now_ms);
         let timers: Vec<_> = due.map(|(_, timer)| timer.clone()).collect();
@@ -131,7 +139,7 @@ pub(super) struct Undo {
     id: u64,
     replayed: State,
     /// It keeps the rows of deleted blocks.
-    store: Store,
+    pub(crate) store: Store,
     losses: Losses,
     steps: VecDeque<Import>,
     missed: Vec<Command>,
