@@ -15,7 +15,7 @@ const CORE_LAYERS: [&[&str]; 10] = [
     &["state"],
     &["queries"],
     &["commands"],
-    &["redis", "undo"],
+    &["redis", "undo", "earlier"],
     &["lib"],
 ];
 

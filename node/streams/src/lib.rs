@@ -14,7 +14,7 @@
 //!    through [`Blocks`].
 //! 6. [`queries`] read the state, and [`commands`] change it. The command table is in [`commands`].
 //! 7. [`redis`]: converts requests of Redis clients to commands, and their outcomes to replies. [`undo`] plans the way back
-//!    from a mistake.
+//!    from a mistake. `earlier` applies the logs of earlier releases, as far as their rules differ from today's.
 //!
 //! This crate has no I/O, no clock, no randomness, no threads and no hash maps: time is part of the proposal. A command
 //! is either answered or refused. Only a log or store that cannot be read is an error ([`ApplyError`]), and stops the
@@ -30,6 +30,7 @@ pub mod redis;
 pub mod undo;
 
 mod cluster;
+mod earlier;
 mod encoding;
 mod keyspace;
 mod state;

@@ -61,6 +61,8 @@ pub const PIPELINE_LARGE_WORK: u64 = 1_000;
 pub const PIPELINE_UNCOUNTED_BYTES_MAX: u64 = 16 << 20;
 /// From the rules of 0.4.0 on, a pipeline ends when its commands have examined this many elements of values. That takes some milliseconds.
 pub const PIPELINE_ELEMENTS_MAX: u64 = 20_000;
+/// Redis scans a collection in one step while none of its few items is longer than this.
+pub const SHORT_ITEM_BYTES_MAX: usize = 64;
 /// Streams in one enforcement of retention.
 pub const RETENTION_STREAMS_MAX: usize = 1_000;
 /// Entries that one enforcement of retention deletes from all its streams together: limits the time for which it blocks

@@ -22,7 +22,6 @@ use crate::limits::{
 };
 use crate::timers::{Timer, Timers, next_tick};
 use crate::types::refusal::Refusal;
-use crate::types::rules::Rules;
 
 /// What a changed session adds to the dirty bytes. More than its rows need: this limits how many sessions a freeze
 /// processes in one step.
@@ -77,8 +76,8 @@ impl RequestId {
         (self.session, self.sequence)
     }
 
-    fn owner(&self, rules: Rules) -> Owner {
-        NonZeroU32::new(self.completed_below as u32).filter(|_| Rules::V0_6 <= rules)
+    fn owner(&self) -> Owner {
+        NonZeroU32::new(self.completed_below as u32)
     }
 }
 
@@ -305,7 +304,6 @@ pub(crate) struct KeyLimit {
     pub(crate) bytes_max: u64,
     /// The cluster has other users than the default one.
     pub(crate) is_shared: bool,
-    pub(crate) rules: Rules,
 }
 
 /// Requests with keys.
@@ -321,7 +319,7 @@ impl Sessions {
         now_ms: u64,
         limit: KeyLimit,
     ) -> Admission {
-        let owner = request.owner(limit.rules).filter(|_| limit.is_shared);
+        let owner = request.owner().filter(|_| limit.is_shared);
         self.keys.expire(now_ms, KEY_PAGES_PER_REQUEST);
         match self.keys.get(request.key()) {
             None if self.keys.is_full(limit.bytes_max, owner) => Admission::Refused(Refusal::TooManyRequestKeys),
@@ -340,10 +338,9 @@ impl Sessions {
         outcome: &[u8],
         index: u64,
         now_ms: u64,
-        rules: Rules,
     ) -> bool {
         let is_first = self.keys.next_expiry_ms().is_none();
-        self.keys.insert(request.key(), request.owner(rules), fingerprint, outcome, index, now_ms);
+        self.keys.insert(request.key(), request.owner(), fingerprint, outcome, index, now_ms);
         is_first
     }
 

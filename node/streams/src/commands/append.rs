@@ -1,6 +1,7 @@
 use minicbor::{Decode, Encode};
 
 use super::common::apply::{Apply, Context, Stop};
+use super::common::rule_set::RuleSet;
 use crate::encoding::block::BlockError;
 use crate::encoding::digest::Summary;
 use crate::limits::{APPEND_EXPIRES_MAX, APPEND_SCAN_MAX, TRIM_SCAN_MAX};
@@ -96,7 +97,8 @@ impl Apply for Append {
 
     fn apply(&self, context: &mut Context<'_>) -> Result<Appended, Stop> {
         let index = context.index;
-        let trimming @ Trimming { rules, unix_ms: now_ms, blocks } = context.trimming();
+        let rules = context.state.rule_set();
+        let trimming @ Trimming { unix_ms: now_ms, blocks } = context.trimming();
         let keyspace = &mut context.state.keyspace;
         let key = self.idempotency.as_ref().map(|given| (&given.producer, given.key_for(&self.fields)));
         let (id, mut stream) = match keyspace.stream_mut(&self.stream) {
@@ -127,19 +129,19 @@ impl Apply for Append {
         let is_too_large = full.is_some_and(|(limit, _)| limit != CapacityLimit::Unfinished);
         let trim = if is_too_large { self.trim.map(TrimPolicy::in_single_entries) } else { self.trim };
         if let Some((limit, value)) = full.filter(|_| context.full_streams.is_none()) {
-            if !is_too_large || !self.makes_room(&stream, id, &mut passes, trimming)? {
+            if !is_too_large || !self.makes_room(&stream, id, &mut passes, trimming, rules)? {
                 context.budget.spend_work(given - passes);
                 return Err(Refusal::StreamFull { stream: self.stream.clone(), limit, value }.into());
             }
             passes = given;
         }
-        stream.append(id, &self.fields, false, rules);
+        (rules.append)(&mut stream, id, &self.fields, false);
         if let Some((producer, key)) = &key {
             stream.expire_keys(now_ms, APPEND_EXPIRES_MAX);
             let keys_max = stream.config().idempotency_keys_max;
             stream.producers_mut().record(producer, key, id, keys_max);
         }
-        let trimmed = trim.map_or(Ok(0), |policy| stream.trim(&policy, true, &mut passes, trimming))?;
+        let trimmed = trim.map_or(Ok(0), |policy| (rules.trim)(&mut stream, &policy, true, &mut passes, trimming))?;
         context.budget.spend_work(given - passes);
         stream.touch(index);
         context.changes.push(Change::Appended { stream: self.stream.clone(), entries: 1 });
@@ -156,11 +158,12 @@ impl Append {
         id: EntryId,
         passes: &mut u64,
         trimming: Trimming<'_>,
+        rules: &RuleSet,
     ) -> Result<bool, BlockError> {
         let Some(policy) = &self.trim else { return Ok(false) };
         let mut copy = stream.clone();
-        copy.append(id, &self.fields, false, trimming.rules);
-        Ok(0 < copy.trim(&policy.in_single_entries(), true, passes, trimming)?)
+        (rules.append)(&mut copy, id, &self.fields, false);
+        Ok(0 < (rules.trim)(&mut copy, &policy.in_single_entries(), true, passes, trimming)?)
     }
 }
 

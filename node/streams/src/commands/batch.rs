@@ -12,7 +12,6 @@ use crate::limits::{BATCH_GUARDS_MAX, BATCH_IDS_MAX, BATCH_OPERATIONS_MAX};
 use crate::types::entry_id::EntryId;
 use crate::types::names::StreamName;
 use crate::types::refusal::Refusal;
-use crate::types::rules::Rules;
 
 /// Applies several commands and queries as one log entry, without other commands between them (MULTI, EXEC, WATCH).
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -246,7 +245,10 @@ impl Batch {
             // A write that adds no values, such as HEXPIRE, can still publish a notification for each field.
             let has_published = matches!(each, Command::WriteValues(write) if !write.may_grow)
                 && context.state.uncounted_bytes != uncounted_before;
-            if has_published && Rules::V0_5 <= context.state.rules() && start.memory.is_exhausted(context.state) {
+            if has_published
+                && context.state.rule_set().counts_notifications
+                && start.memory.is_exhausted(context.state)
+            {
                 return Err(Refusal::OutOfMemory.of_operation(operation).into());
             }
             let wants_more = wants_more.binary_search(&operation).is_ok();

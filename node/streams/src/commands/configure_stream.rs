@@ -4,7 +4,6 @@ use super::common::apply::{Apply, Context, Stop};
 use crate::stream::config::{Retention, StreamConfig, check_idempotency};
 use crate::types::names::StreamName;
 use crate::types::refusal::Refusal;
-use crate::types::rules::Rules;
 
 /// Changes a stream's settings (XCFGSET). Settings that are `None` are unchanged; at least one is required.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
@@ -53,7 +52,21 @@ impl Apply for ConfigureStream {
     }
 
     fn apply(&self, context: &mut Context<'_>) -> Result<StreamConfigured, Stop> {
-        let rules = context.state.rules();
+        // A dead letter would otherwise take this retention for a default, and remove it.
+        let defaults = &context.state.keyspace.defaults;
+        let is_like_default =
+            self.retention.map(|retention| defaults.for_stream(&self.stream, None).retention == Some(retention));
+        self.configure(is_like_default, context)
+    }
+}
+
+impl ConfigureStream {
+    /// `is_like_default`: whether the new retention equals the default one; `None` leaves that mark as it is.
+    pub(crate) fn configure(
+        &self,
+        is_like_default: Option<bool>,
+        context: &mut Context<'_>,
+    ) -> Result<StreamConfigured, Stop> {
         let keyspace = &mut context.state.keyspace;
         let is_missing = keyspace.stream(&self.stream).is_none();
         if let Some(retention) = &self.retention {
@@ -63,11 +76,6 @@ impl Apply for ConfigureStream {
             own.or_else(by_default).unwrap_or_default().check(retention)?;
             context.state.streams_depend_on_rules = true;
         }
-        // A dead letter would otherwise take this retention for a default, and remove it.
-        let is_like_default = self
-            .retention
-            .filter(|_| Rules::V0_6 <= rules)
-            .map(|retention| keyspace.defaults.for_stream(&self.stream, None).retention == Some(retention));
         let mut stream = match is_missing && self.create_stream {
             true => keyspace.stream_or_create_with_defaults(&self.stream, None, None),
             false => keyspace.find_stream_mut(&self.stream)?,

@@ -59,7 +59,7 @@ impl Apply for CreateGroup {
     }
 
     fn apply(&self, context: &mut Context<'_>) -> Result<GroupCreated, Stop> {
-        let (first_token, rules) = (context.state.first_token(), context.state.rules());
+        let (first_token, rules) = (context.state.first_token(), context.state.rule_set());
         let unix_ms = context.unix_ms();
         let keyspace = &mut context.state.keyspace;
         match keyspace.stream(&self.stream) {
@@ -88,7 +88,7 @@ impl Apply for CreateGroup {
         let mut group =
             Group::new(incarnation, self.position.resolve(counters), entries_read).with_tokens_from(first_token);
         // A group without entries refuses no policy.
-        group.set_policy(policy.as_ref(), rules, context.now_ms)?;
+        (rules.set_policy)(&mut group, policy.as_ref(), context.now_ms)?;
         stream.add_group(self.group.clone(), group);
         if policy.is_some() {
             stream.note_policy(&self.group);

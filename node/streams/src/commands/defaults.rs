@@ -239,7 +239,8 @@ impl ApplyDefaults {
         let (policy, mut commands) = (new.policy.take(), Vec::new());
         for (group, found) in stream.groups.iter().filter(|(_, it)| policy.is_some() && it.policy() != policy.as_ref())
         {
-            let refusal = Group::clone(found).set_policy(policy.as_ref(), context.state.rules(), context.now_ms).err();
+            let set_policy = context.state.rule_set().set_policy;
+            let refusal = set_policy(&mut Group::clone(found), policy.as_ref(), context.now_ms).err();
             note(Setting::Policy(group.clone()), found.policy().is_some(), refusal.as_ref());
             commands.push(SetPolicy {
                 stream: name.clone(),

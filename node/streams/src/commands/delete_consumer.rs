@@ -2,10 +2,8 @@ use minicbor::{Decode, Encode};
 
 use super::common::apply::{Apply, Context, Stop};
 use crate::encoding::digest::Summary;
-use crate::limits::FIRED_ENTRIES_MAX;
 use crate::types::names::{ConsumerName, GroupName, StreamName};
 use crate::types::refusal::Refusal;
-use crate::types::rules::Rules;
 
 /// Deletes a consumer and discards its pending entries, which are not delivered again (XGROUP DELCONSUMER). In a
 /// group with a [policy](crate::Policy), their deliveries fail instead.
@@ -17,7 +15,7 @@ pub struct DeleteConsumer {
     pub group: GroupName,
     #[n(2)]
     pub consumer: ConsumerName,
-    /// `Some(true)`: a consumer with pending entries stays. Only for a state that follows [`Rules::V0_6`].
+    /// `Some(true)`: a consumer with pending entries stays. Only for a state that follows the rules of 0.6.0 or later.
     #[n(3)]
     pub if_empty: Option<bool>,
 }
@@ -45,7 +43,7 @@ impl Apply for DeleteConsumer {
     }
 
     fn apply(&self, context: &mut Context<'_>) -> Result<ConsumerDeleted, Stop> {
-        let rules = context.state.rules();
+        let rules = context.state.rule_set();
         let mut stream = context.state.keyspace.find_stream_mut(&self.stream)?;
         let (_, group) =
             stream.with_group(&self.group).ok_or_else(|| Refusal::group_not_found(&self.stream, &self.group))?;
@@ -58,8 +56,8 @@ impl Apply for DeleteConsumer {
         let deleted = match number.filter(|_| group.policy().is_some()) {
             Some(number) => {
                 let pending = group.consumer(number).map(|consumer| consumer.pending().len() as u64);
-                let limit = if rules < Rules::V0_5 { u64::MAX } else { FIRED_ENTRIES_MAX };
-                group.fail_deliveries_of(number, group.next_token(), limit, rules, context.now_ms);
+                let limit = rules.failed_at_once_max;
+                group.fail_deliveries_of(number, group.next_token(), limit, rules.retry_of_lost, context.now_ms);
                 pending
             }
             None => group.delete_consumer(&self.consumer),

@@ -4,7 +4,6 @@ use super::common::apply::{Apply, Context, Stop};
 use crate::stream::references::References;
 use crate::types::change::Change;
 use crate::types::names::{GroupName, StreamName};
-use crate::types::rules::Rules;
 
 /// Deletes a group with its consumers and pending entries (XGROUP DESTROY).
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
@@ -33,15 +32,11 @@ impl Apply for DeleteGroup {
     }
 
     fn apply(&self, context: &mut Context<'_>) -> Result<GroupDeleted, Stop> {
-        let rules = context.state.rules();
         let mut stream = context.state.keyspace.find_stream_mut(&self.stream)?;
         let existed = stream.delete_group(&self.group);
         if existed {
             // Operators delete a group to create it again, and the retention would take its backlog meanwhile.
-            if Rules::V0_6 <= rules
-                && stream.groups.is_empty()
-                && stream.config().retention.references == References::Acked
-            {
+            if stream.groups.is_empty() && stream.config().retention.references == References::Acked {
                 stream.change_extensions(|it| (it.waits_for_group, it.has_lost_group) = (true, Some(true)));
             }
             stream.touch(context.index);

@@ -4,14 +4,13 @@ use super::common::apply::{Apply, Context, Stop};
 use crate::encoding::block::BlockError;
 use crate::encoding::digest::Summary;
 use crate::keyspace::deadlines::Progress;
-use crate::limits::{RETENTION_ENTRIES_MAX, RETENTION_STREAMS_MAX, RETENTION_WORK_FACTOR};
+use crate::limits::{RETENTION_ENTRIES_MAX, RETENTION_STREAMS_MAX, RETENTION_WORK_FACTOR, SKIPS_PER_WORK};
 use crate::state::State;
 use crate::stream::Stream;
 use crate::stream::removal::Trimming;
 use crate::types::events::EventFlag;
 use crate::types::names::StreamName;
 use crate::types::refusal::Refusal;
-use crate::types::rules::Rules;
 
 /// Trims streams by their retention and removes expired idempotency keys. The leader proposes it instead of
 /// [`FireTimers`](crate::FireTimers) while a member may not support that command.
@@ -59,7 +58,7 @@ impl Apply for EnforceRetention {
     fn apply(&self, context: &mut Context<'_>) -> Result<RetentionEnforced, Stop> {
         let mut enforced = RetentionEnforced { trimmed: 0, expired: 0 };
         for stream in &self.streams {
-            enforce(stream, context, &mut enforced)?;
+            (context.state.rule_set().enforce_retention)(stream, context, &mut enforced)?;
         }
         Ok(enforced)
     }
@@ -73,9 +72,9 @@ pub(super) fn enforce(
 ) -> Result<(), BlockError> {
     let Context { index, now_ms, .. } = *context;
     let offset = context.state.time_offset();
-    let trimming @ Trimming { rules, unix_ms, .. } = context.trimming();
+    let trimming @ Trimming { unix_ms, .. } = context.trimming();
     // The timer stays due, so that the first streams of a command cannot use up the work of the others each time.
-    if Rules::V0_5 <= rules && context.budget.is_exhausted() {
+    if context.budget.is_exhausted() {
         return Ok(());
     }
     let State { keyspace, timers, .. } = &mut *context.state;
@@ -86,15 +85,13 @@ pub(super) fn enforce(
         && let Some(mut stream) = keyspace.stream_mut(name)
     {
         let work_left = context.budget.available_work(u64::MAX);
-        let (trimmed, expired) = context.budget.skipping(rules, |passes| {
+        let (trimmed, expired) = context.budget.skipping(SKIPS_PER_WORK, |passes| {
             let enforced = stream.enforce_retention(limit, passes, trimming);
-            is_unfinished = Rules::V0_6 <= rules && *passes == 0;
+            is_unfinished = *passes == 0;
             enforced
         })?;
-        if Rules::V0_6 <= rules {
-            let work = work_left - context.budget.available_work(u64::MAX);
-            context.budget.spend_work(work * (RETENTION_WORK_FACTOR - 1));
-        }
+        let work = work_left - context.budget.available_work(u64::MAX);
+        context.budget.spend_work(work * (RETENTION_WORK_FACTOR - 1));
         total.trimmed += trimmed;
         total.expired += expired;
         removed = trimmed + expired;

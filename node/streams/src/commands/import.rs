@@ -196,14 +196,11 @@ impl Import {
         if context.state.value_type(&target).is_some() {
             return Err(Refusal::invalid("target", "the key was created meanwhile; choose another name").into());
         }
-        let rules = context.state.rules();
+        let rules = context.state.rule_set();
         for (name, policy) in policies {
             policy.check_options(&target)?;
-            context.state.keyspace.find_group_mut(&self.key, name)?.1.set_policy(
-                Some(policy),
-                rules,
-                context.now_ms,
-            )?;
+            let (_, group) = context.state.keyspace.find_group_mut(&self.key, name)?;
+            (rules.set_policy)(group, Some(policy), context.now_ms)?;
             context.state.streams_depend_on_rules = true;
         }
         context.state.keyspace.set_expiry(&self.key, None, context.index);

@@ -301,7 +301,7 @@ impl GroupMerge {
         let mut source = keyspace.find_stream_mut(temporary)?;
         if self.incarnation.is_none() {
             let mut lost = source.take_group(name).ok_or_else(changed)?;
-            lost.set_policy(self.policy.as_ref(), Rules::V0_5, context.now_ms)?;
+            lost.change_policy(self.policy.as_ref(), context.now_ms)?;
             keyspace.find_stream_mut(target)?.add_group(name.clone(), lost);
         } else {
             let lost = source.groups.get(name).cloned().ok_or_else(changed)?;

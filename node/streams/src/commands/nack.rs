@@ -8,14 +8,12 @@ use crate::types::change::Change;
 use crate::types::entry_id::EntryId;
 use crate::types::names::{ConsumerName, GroupName, StreamName};
 use crate::types::refusal::Refusal;
-use crate::types::rules::Rules;
 
 /// Releases pending entries (XNACK): they have no consumer until a group read with CLAIM, a claim or an auto-claim
 /// takes them, whatever their idle time. A group with a [policy](crate::Policy) retries them itself.
 ///
 /// In such a group, the command may come from a consumer whose lease has expired. So without `force` it ignores an entry that has no
-/// consumer, unless the mode is `Fatal`, and one that a consumer other than `consumer` has got after that lease. Before
-/// [`Rules::V0_5`], it also ignores the latter if `consumer` is missing.
+/// consumer, unless the mode is `Fatal`, and one that a consumer other than `consumer` has got after that lease.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct Nack {
     #[n(0)]
@@ -95,8 +93,8 @@ impl Apply for Nack {
     }
 
     fn apply(&self, context: &mut Context<'_>) -> Result<Nacked, Stop> {
-        let rules = context.state.rules();
-        let ignores_late = Rules::V0_4 <= rules && !self.force && !crate::mutant!(LateReleaseAccepted);
+        let rules = context.state.rule_set();
+        let ignores_late = !self.force && !crate::mutant!(LateReleaseAccepted);
         let (entries, group) = context.state.keyspace.find_group_mut(&self.stream, &self.group)?;
         let mut cursor = entries.cursor(context.blocks);
         let is_unordered = group.policy().is_none_or(|policy| policy.ordering_key.is_none());
@@ -105,13 +103,15 @@ impl Apply for Nack {
             let count_before = match group.pending().get(id) {
                 Some(pending) if pending.consumer.is_none() && self.skip_released == Some(true) => continue,
                 Some(pending) if pending.consumer.is_none() && self.mode == NackMode::Fatal => pending.delivery_count,
-                Some(pending) if ignores_late && group.may_be_late(pending, self.consumer.as_ref(), rules) => continue,
+                Some(pending) if ignores_late && (rules.may_be_late)(group, pending, self.consumer.as_ref()) => {
+                    continue;
+                }
                 Some(pending) => pending.delivery_count,
                 None if self.force && is_unordered && group.waiting(id).is_none() && cursor.contains(id)? => 0,
                 None => continue,
             };
             let count = self.delivery_count.unwrap_or_else(|| self.mode.count(count_before));
-            group.fail_by_report(id, count, RELEASED, self.mode.retry(), context.now_ms, rules);
+            (rules.fail_by_report)(group, id, count, RELEASED, self.mode.retry(), context.now_ms);
             if crate::mutant!(NackForgets) {
                 group.remove_pending(id);
             }

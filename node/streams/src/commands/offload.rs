@@ -12,7 +12,6 @@ use crate::types::blob::Blob;
 use crate::types::key_info::KeyInfo;
 use crate::types::names::{GroupName, StreamName};
 use crate::types::refusal::Refusal;
-use crate::types::rules::Rules;
 use crate::types::segment::{LocalLimits, SegmentId, SegmentRef};
 
 /// Only nodes make this command. It is refused as [`Refusal::Outdated`] if it no longer fits the stream, so it can be repeated.
@@ -95,7 +94,7 @@ impl Apply for Offload {
         let rules = context.state.rules();
         let keyspace = &mut context.state.keyspace;
         let object = match self {
-            Offload::LookAhead(name, _) => keyspace.get(name).filter(|_| Rules::V0_6 <= rules).ok_or(Refusal::Outdated),
+            Offload::LookAhead(name, _) => keyspace.get(name).ok_or(Refusal::Outdated),
             Offload::Configure(name, _) => {
                 keyspace.get(name).ok_or_else(|| Refusal::StreamNotFound { stream: name.clone() })
             }

@@ -5,14 +5,10 @@ use super::common::apply::{Apply, Context, Stop};
 use super::common::nesting::{decode_request_results, decode_requests};
 use super::{Command, batch};
 use crate::encoding::digest::Summary;
-use crate::limits::{
-    BATCH_IDS_MAX, BATCH_OPERATIONS_MAX, PIPELINE_ELEMENTS_MAX, PIPELINE_LARGE_WORK, PIPELINE_UNCOUNTED_BYTES_MAX,
-    WORK_MAX,
-};
+use crate::limits::{BATCH_IDS_MAX, BATCH_OPERATIONS_MAX, PIPELINE_LARGE_WORK, PIPELINE_UNCOUNTED_BYTES_MAX, WORK_MAX};
 use crate::types::entry_id::EntryId;
 use crate::types::names::StreamName;
 use crate::types::refusal::Refusal;
-use crate::types::rules::Rules;
 
 /// Applies independent requests as one log entry. Each has the limits and the outcome that it would have in an entry of
 /// its own.
@@ -101,7 +97,7 @@ impl Apply for Pipeline {
                 break;
             }
             elements += used.elements;
-            if PIPELINE_ELEMENTS_MAX <= elements && Rules::V0_4 <= context.state.rules() {
+            if context.state.rule_set().pipeline_elements_max <= elements {
                 break;
             }
             if let (Some(scripts), Some(effects)) = (&mut context.scripts, &context.effects)

@@ -6,14 +6,13 @@ use super::common::apply::{Apply, Context, Stop};
 use super::subscribers;
 use crate::encoding::digest::Summary;
 use crate::levels;
-use crate::limits::{MESSAGE_BYTES_MAX, NAME_BYTES_MAX};
+use crate::limits::NAME_BYTES_MAX;
 use crate::types::blob::Blob;
 use crate::types::change::Change;
 use crate::types::channel::{Message, SubscriptionKind};
 use crate::types::cluster_limits::ClusterLimit;
 use crate::types::names::Key;
 use crate::types::refusal::Refusal;
-use crate::types::rules::Rules;
 
 /// Publishes a message (PUBLISH, SPUBLISH). The state does not keep it: each node passes the [`Change::Published`] to its own
 /// subscribers.
@@ -56,10 +55,14 @@ impl Apply for Publish {
     }
 
     fn apply(&self, context: &mut Context<'_>) -> Result<Published, Stop> {
-        match Rules::V0_4 <= context.state.rules() {
-            true => context.state.limits().check(ClusterLimit::String, self.payload.len() as u64)?,
-            false => Refusal::check_limit("message", self.payload.len() as u64, MESSAGE_BYTES_MAX as u64)?,
-        }
+        context.state.limits().check(ClusterLimit::String, self.payload.len() as u64)?;
+        Ok(self.publish(context))
+    }
+}
+
+impl Publish {
+    /// Publishes the message, whatever its size.
+    pub(crate) fn publish(&self, context: &mut Context<'_>) -> Published {
         let Publish { channel, is_sharded, payload } = self.clone();
         let of_kind = |kind| subscribers::counts(context.state, kind);
         let mut receivers = of_kind(SubscriptionKind::of_channel(is_sharded)).of_name(&channel);
@@ -70,6 +73,6 @@ impl Apply for Publish {
         let message = Message { index: context.index, channel, is_sharded, payload };
         context.changes.push(Change::Published(Arc::new(message)));
         context.state.require_level(levels::WITH_VALUES);
-        Ok(Published { receivers })
+        Published { receivers }
     }
 }

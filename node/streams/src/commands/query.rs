@@ -10,7 +10,7 @@ use super::common::apply::{Apply, Context, Stop};
 use super::values::{KeyRead, ReadValues, ValuePlan, ValueRead, encoded_len};
 use crate::encoding::block::{BlockError, Blocks, EntryRef};
 use crate::levels;
-use crate::limits::{COUNT_MAX, ENTRY_REPLY_BYTES_MAX, READ_STREAMS_MAX};
+use crate::limits::{COUNT_MAX, ENTRY_REPLY_BYTES_MAX, READ_STREAMS_MAX, REPLY_ELEMENT_BYTES};
 use crate::queries::{
     CapacityInfo, ConsumerInfo, DefaultsPage, EntryPlan, GroupInfo, PendingPage, PendingQuery, PendingSummary,
     PolicyInfo, RangeQuery, ReadQuery, ScheduledPage, StreamDetails, StreamInfo,
@@ -24,7 +24,6 @@ use crate::types::entry::Entry;
 use crate::types::entry_id::EntryId;
 use crate::types::names::{ConsumerName, GroupName, StreamName};
 use crate::types::refusal::{Refusal, ValueError};
-use crate::types::rules::Rules;
 
 macro_rules! queries {
     (
@@ -322,7 +321,7 @@ impl QueryPlan {
     /// Computes the answer to a query on values. Call it before [`QueryPlan::run`].
     pub fn read_values(&mut self) -> Result<(), Refusal> {
         let Some(&(_, limits)) = self.values.as_ref() else { return Ok(()) };
-        self.read_values_within(&mut Budget::for_command(0, &limits, Rules::NEWEST))
+        self.read_values_within(&mut Budget::for_command(0, &limits, REPLY_ELEMENT_BYTES))
             .map_err(|refusal| with_limit(refusal, &limits))
     }
 
@@ -427,7 +426,7 @@ impl State {
     /// Does not check the arguments: see [`Command::check`](crate::Command::check).
     pub fn plan_query(&self, query: &Query, now_ms: u64, bytes_max: u64) -> Result<QueryPlan, Refusal> {
         // No replica repeats this query, so it need not count as earlier versions did.
-        let budget = &mut Budget::for_command(bytes_max, self.limits(), Rules::NEWEST);
+        let budget = &mut Budget::for_command(bytes_max, self.limits(), REPLY_ELEMENT_BYTES);
         let planned = self.plan_query_within(query, now_ms, budget);
         planned.map_err(|refusal| with_limit(refusal, self.limits()))
     }

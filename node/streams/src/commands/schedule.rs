@@ -210,7 +210,7 @@ impl Apply for RunScheduled {
     }
 
     fn apply(&self, context: &mut Context<'_>) -> Result<ScheduledRun, Stop> {
-        let (now_ms, rules) = (context.unix_ms(), context.state.rules());
+        let (now_ms, rules) = (context.unix_ms(), context.state.rule_set());
         let Some(mut stream) = context.state.keyspace.stream_mut(&self.stream) else {
             return Ok(ScheduledRun { ids: Vec::new() });
         };
@@ -227,7 +227,7 @@ impl Apply for RunScheduled {
         Refusal::check_limit("bytes of the scheduled entries", bytes, RUN_SCHEDULED_BYTES_MAX)?;
         for (ticket, id, fields) in &found {
             stream.schedule_mut().set(*ticket, None);
-            stream.append(*id, fields, true, rules);
+            (rules.append)(&mut stream, *id, fields, true);
         }
         if !found.is_empty() {
             stream.touch(context.index);

@@ -8,7 +8,6 @@ use crate::stream::group::policy::{Policy, PolicyOption};
 use crate::types::change::Change;
 use crate::types::names::{GroupName, StreamName};
 use crate::types::refusal::Refusal;
-use crate::types::rules::Rules;
 
 /// More than there are options.
 const UPDATED_OPTIONS_MAX: u64 = 100;
@@ -85,20 +84,20 @@ impl Apply for SetPolicy {
     }
 
     fn apply(&self, context: &mut Context<'_>) -> Result<PolicySet, Stop> {
-        let rules = context.state.rules();
+        let rules = context.state.rule_set();
         let mut stream = context.state.keyspace.find_stream_mut(&self.stream)?;
         let (_, group) =
             stream.with_group(&self.group).ok_or_else(|| Refusal::group_not_found(&self.stream, &self.group))?;
         let policy = self.resolve(group.policy())?;
         if group.policy() != policy.as_ref() {
-            group.set_policy(policy.as_ref(), rules, context.now_ms)?;
+            (rules.set_policy)(group, policy.as_ref(), context.now_ms)?;
             stream.note_policy(&self.group);
             stream.touch(context.index);
             context.changes.push(wake_all(&self.stream, &self.group));
         }
         context.state.streams_depend_on_rules = true;
         context.state.require_level(levels::WITH_POLICIES);
-        let lacks_backoff = Rules::V0_6 <= rules && policy.is_some_and(|policy| policy.lacks_backoff());
+        let lacks_backoff = policy.is_some_and(|policy| policy.lacks_backoff());
         Ok(PolicySet { lacks_backoff: lacks_backoff.then_some(true) })
     }
 }

@@ -122,7 +122,7 @@ impl Apply for Settle {
     }
 
     fn apply(&self, context: &mut Context<'_>) -> Result<Settled, Stop> {
-        let (now_ms, rules) = (context.now_ms, context.state.rules());
+        let (now_ms, rules) = (context.now_ms, context.state.rule_set());
         let (_, group) = context.state.keyspace.find_group_mut(&self.stream, &self.group)?;
         if group.policy().is_none() && self.has_delay() {
             return Err(Refusal::invalid("settlements.delay_ms", "needs a group with a policy").into());
@@ -140,7 +140,7 @@ impl Apply for Settle {
             let mode = match action {
                 SettleAction::Ack => return group.remove_pending(*id),
                 SettleAction::Extend => {
-                    group.extend_lease(pending, now_ms, rules);
+                    (rules.extend_lease)(group, pending, now_ms);
                     return true;
                 }
                 SettleAction::Release => NackMode::Silent,
@@ -148,7 +148,7 @@ impl Apply for Settle {
                 SettleAction::Reject(_) => NackMode::Fatal,
             };
             let retry = delay_ms.map_or(mode.retry(), Retry::After);
-            group.fail_by_report(*id, mode.count(pending.delivery_count), action.reason(), retry, now_ms, rules);
+            (rules.fail_by_report)(group, *id, mode.count(pending.delivery_count), action.reason(), retry, now_ms);
             released += 1;
             true
         };

@@ -42,12 +42,13 @@ impl Apply for Trim {
     }
 
     fn apply(&self, context: &mut Context<'_>) -> Result<Trimmed, Stop> {
-        let trimming = context.trimming();
+        let (rules, trimming) = (context.state.rule_set(), context.trimming());
         let Some(mut stream) = context.state.keyspace.stream_mut(&self.stream) else {
             return Ok(Trimmed { trimmed: 0 });
         };
-        let trimmed =
-            context.budget.skipping(trimming.rules, |passes| stream.trim(&self.policy, false, passes, trimming))?;
+        let trimmed = context.budget.skipping(rules.skips_per_work, |passes| {
+            (rules.trim)(&mut stream, &self.policy, false, passes, trimming)
+        })?;
         if trimmed > 0 {
             stream.touch(context.index);
         }

@@ -66,7 +66,7 @@ pub(crate) struct Extensions {
     pub(crate) waits_for_group: bool,
     /// Where the last trim of acknowledged entries has stopped. Only the rules of 0.5.0 use it.
     #[n(2)]
-    pub(super) trim_after: Option<EntryId>,
+    pub(crate) trim_after: Option<EntryId>,
     /// The last group was deleted under a retention of acknowledged entries. This and the next field are never `Some(false)`, so that
     /// the rows of earlier rules keep their bytes.
     #[n(3)]

@@ -5,23 +5,23 @@ use super::Stream;
 use super::group::Group;
 use crate::types::entry::Fields;
 use crate::types::entry_id::EntryId;
-use crate::types::rules::Rules;
 
 impl Stream {
     /// Appends an entry for a producer. `is_copy`: see [`Entries::append_copy`](super::entries::Entries::append_copy).
-    #[inline]
-    pub(crate) fn append(&mut self, id: EntryId, fields: &Fields, is_copy: bool, rules: Rules) {
+    pub(crate) fn append(&mut self, id: EntryId, fields: &Fields, is_copy: bool) {
         let has_filters = self.tracking.as_ref().is_some_and(|tracking| !tracking.filtering.is_empty());
-        let previous = (has_filters && self.has_timers() && Rules::V0_5 <= rules)
-            .then(|| self.entries.last_live().unwrap_or_default());
-        if is_copy {
-            self.entries.append_copy(id, fields)
-        } else {
-            self.entries.append(id, fields)
+        if !(has_filters && self.has_timers()) {
+            return self.store_entry(id, fields, is_copy);
         }
-        if let Some(previous) = previous {
-            self.skip_filtered(previous, id, fields);
-        }
+        let previous = self.entries.last_live().unwrap_or_default();
+        self.store_entry(id, fields, is_copy);
+        self.skip_filtered(previous, id, fields);
+    }
+
+    /// The same without an effect on the groups.
+    #[inline]
+    pub(crate) fn store_entry(&mut self, id: EntryId, fields: &Fields, is_copy: bool) {
+        if is_copy { self.entries.append_copy(id, fields) } else { self.entries.append(id, fields) }
     }
 
     /// A group without consumers, or a paused one, skips nothing, so that a wrong filter can still be corrected.

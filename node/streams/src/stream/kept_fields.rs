@@ -8,7 +8,6 @@ use super::trim::Bound;
 use crate::encoding::block::{BlockError, Blocks};
 use crate::types::entry_id::EntryId;
 use crate::types::names::GroupName;
-use crate::types::rules::Rules;
 
 impl Stream {
     /// The groups with a policy that have a pending entry of the stream up to the id `last`.
@@ -20,18 +19,15 @@ impl Stream {
         self.groups.iter().filter(move |(_, group)| keeps(group)).map(|(name, _)| name)
     }
 
-    /// Calls `trim`, which deletes at most `limit` of the oldest entries until `bound` holds. Under the rules of 0.3.0, the groups
-    /// keep nothing.
+    /// Calls `trim`, which deletes at most `limit` of the oldest entries until `bound` holds.
     pub(super) fn trim_and_keep(
         &mut self,
         (bound, limit): (Bound, Option<u64>),
-        rules: Rules,
         blocks: &dyn Blocks,
         trim: impl FnOnce(&mut Entries) -> Result<u64, BlockError>,
     ) -> Result<u64, BlockError> {
         let mut names: Vec<GroupName> = Vec::new();
-        if Rules::V0_4 <= rules
-            && self.has_timers()
+        if self.has_timers()
             && let Some(last) = self.entries.last_trimmable(bound, limit)
         {
             names.extend(self.groups_that_keep(last).cloned());

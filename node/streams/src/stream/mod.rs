@@ -1,6 +1,5 @@
 //! A stream: its entries, groups, idempotency keys and settings.
 
-mod acked_trim;
 mod capacity;
 pub(crate) mod config;
 pub(crate) mod counters;

@@ -9,13 +9,11 @@ use super::trim::{Bound, TrimPolicy, TrimThreshold, Verdict};
 use crate::encoding::block::{BlockError, BlockKey, Blocks};
 use crate::types::entry_id::EntryId;
 use crate::types::names::GroupName;
-use crate::types::rules::Rules;
 use crate::types::segment::SegmentRef;
 
 /// The environment of a trim.
 #[derive(Clone, Copy)]
 pub(crate) struct Trimming<'a> {
-    pub(crate) rules: Rules,
     pub(crate) unix_ms: u64,
     pub(crate) blocks: &'a dyn Blocks,
 }
@@ -77,23 +75,23 @@ impl Stream {
             trimming,
             |stream, limit, passes| {
                 let policy = TrimPolicy { limit: limit.or(policy.limit), ..*policy };
-                let mut trim = |stream: &mut Stream| stream.trim_by(&policy, passes, trimming.rules, trimming.blocks);
+                let mut trim = |stream: &mut Stream| stream.trim_by(&policy, passes, trimming.blocks);
                 if is_local { stream.trim_locally(bound, policy.references, trim) } else { trim(stream) }
             },
         )
     }
 
-    /// Adds what the rules of 0.5.0 do for groups to `trim`, which gets what is left of the limit and of `passes`.
+    /// Calls `trim` with the limit and `passes`, and counts what the groups lose by it.
     #[inline]
-    pub(super) fn trim_for_groups(
+    pub(crate) fn trim_for_groups(
         &mut self,
         (bounds, limit): (&[Bound], Option<u64>),
         references: References,
         passes: &mut u64,
-        Trimming { rules, unix_ms, blocks }: Trimming<'_>,
+        Trimming { unix_ms, blocks }: Trimming<'_>,
         mut trim: impl FnMut(&mut Stream, Option<u64>, &mut u64) -> Result<u64, BlockError>,
     ) -> Result<u64, BlockError> {
-        if rules < Rules::V0_5 || self.groups.is_empty() {
+        if self.groups.is_empty() {
             return trim(self, limit, passes);
         }
         // A segment is deleted as a whole, also beyond the limit. With ACKED it only matters whether the bounds hold.
@@ -101,31 +99,29 @@ impl Stream {
             if references == References::Acked { Some(1) } else { limit.map(|limit| limit.saturating_add(1)) };
         match bounds.iter().filter_map(|bound| self.entries.last_trimmable(*bound, examined)).max() {
             None => Ok(0),
-            Some(_) if references == References::Acked && Rules::V0_6 <= rules => trim(self, limit, passes),
-            Some(_) if references == References::Acked => self.continue_acked_trim(limit, passes, trim),
+            Some(_) if references == References::Acked => trim(self, limit, passes),
             Some(last) => self.count_trimmed_unread(last, unix_ms, blocks, |stream| trim(stream, limit, passes)),
         }
     }
 
-    fn trim_by(
+    pub(crate) fn trim_by(
         &mut self,
         policy: &TrimPolicy,
         passes: &mut u64,
-        rules: Rules,
         blocks: &dyn Blocks,
     ) -> Result<u64, BlockError> {
         let bound = policy.threshold.into();
         let limit = policy.limit();
         if let Some(size) = policy.node_size.filter(|_| policy.approximate) {
             let limit = self.limit_in_nodes(policy, size, blocks)?;
-            return self.trim_to(bound, Some(limit), policy.references, passes, rules, blocks);
+            return self.trim_to(bound, Some(limit), policy.references, passes, blocks);
         }
         match policy.references {
-            References::Keep if policy.approximate => self.trim_and_keep((bound, limit), rules, blocks, |entries| {
+            References::Keep if policy.approximate => self.trim_and_keep((bound, limit), blocks, |entries| {
                 let trimmed = entries.trim_blocks(bound, limit);
                 entries.check_trimmed(bound).map(|()| trimmed)
             }),
-            references => self.trim_to(bound, limit, references, passes, rules, blocks),
+            references => self.trim_to(bound, limit, references, passes, blocks),
         }
     }
 
@@ -159,7 +155,12 @@ impl Stream {
     }
 
     /// The most entries that an approximate trim may delete if the stream consists of nodes of this size.
-    fn limit_in_nodes(&self, policy: &TrimPolicy, size: NodeSize, blocks: &dyn Blocks) -> Result<u64, BlockError> {
+    pub(crate) fn limit_in_nodes(
+        &self,
+        policy: &TrimPolicy,
+        size: NodeSize,
+        blocks: &dyn Blocks,
+    ) -> Result<u64, BlockError> {
         let counters = self.entries.counters();
         let limit = policy.limit().unwrap_or(u64::MAX);
         let max = match (policy.references, policy.threshold) {
@@ -180,7 +181,6 @@ impl Stream {
         limit: Option<u64>,
         references: References,
         passes: &mut u64,
-        rules: Rules,
         blocks: &dyn Blocks,
     ) -> Result<u64, BlockError> {
         let length = self.entries.counters().length;
@@ -190,13 +190,10 @@ impl Stream {
             let limit = left(self);
             let trimmed = match references {
                 References::Keep => {
-                    self.trim_and_keep((bound, limit), rules, blocks, |entries| entries.trim(bound, limit, blocks))
+                    self.trim_and_keep((bound, limit), blocks, |entries| entries.trim(bound, limit, blocks))
                 }
                 References::Delete => self.trim_and_forget(bound, limit, blocks),
-                References::Acked if Rules::V0_6 <= rules => {
-                    self.trim_finished((bound, limit), passes, Charge::Kept, blocks)
-                }
-                References::Acked => self.trim_acked(bound, limit, passes, rules, blocks),
+                References::Acked => self.trim_finished((bound, limit), passes, Charge::Kept, blocks),
             };
             match trimmed {
                 Err(BlockError::Offloaded(segment)) if self.trim_segment(segment, bound, left(self), references) => {}
@@ -225,7 +222,13 @@ impl Stream {
     }
 
     /// Deletes the segment that a trim has reached, if it is known without its entries that the trim deletes all of them.
-    fn trim_segment(&mut self, segment: SegmentRef, bound: Bound, limit: Option<u64>, references: References) -> bool {
+    pub(crate) fn trim_segment(
+        &mut self,
+        segment: SegmentRef,
+        bound: Bound,
+        limit: Option<u64>,
+        references: References,
+    ) -> bool {
         let Some(last) = self.entries.record_of(segment).map(|record| record.last) else { return false };
         let is_unread = references == References::Acked && self.may_be_unread(segment.first, last);
         let is_referenced = is_unread || references != References::Keep && self.has_pending(segment.first, last);
@@ -259,6 +262,11 @@ impl Stream {
             self.forget(id);
         }
         removed
+    }
+
+    /// The groups refer to all entries after this id; `None` if there is no group.
+    pub(crate) fn referenced_after(&self) -> Option<EntryId> {
+        self.groups.values().map(|group| group.refers_after()).min()
     }
 
     /// Whether the entry is pending in any group.

@@ -12,7 +12,6 @@ use crate::encoding::block::{BlockError, BlockKey};
 use crate::limits::{FEW_GROUPS, RETENTION_INTERVAL_MS, URGENT_FINISHED_RANGES, URGENT_RETENTION_INTERVAL_MS};
 use crate::stream::Stream;
 use crate::types::entry_id::EntryId;
-use crate::types::rules::Rules;
 
 impl StreamConfig {
     /// Idempotency keys of entries up to this millisecond have expired at `now_ms`; `None`: none has.
@@ -29,7 +28,7 @@ impl Retention {
     }
 
     /// The limits that are set, as of `now_ms`.
-    fn bounds(&self, now_ms: u64) -> impl Iterator<Item = Bound> + use<> {
+    pub(crate) fn bounds(&self, now_ms: u64) -> impl Iterator<Item = Bound> + use<> {
         let Retention { max_length, min_id, max_age_ms, max_bytes, references: _ } = *self;
         let young = max_age_ms.and_then(|age_ms| now_ms.checked_sub(age_ms)).map(|ms| EntryId::new(ms, 0));
         [
@@ -97,7 +96,7 @@ impl Stream {
         let is_urgent = is_behind
             || is_half_used(length, retention.max_length, capacity.max_length)
             || is_half_used(bytes, retention.max_bytes, capacity.max_bytes);
-        // Under earlier rules, each run with ACKED reads the backlog.
+        // Under earlier each run with ACKED reads the backlog.
         let is_cheap = retention.references != References::Acked || self.finished().is_some();
         match is_urgent && is_cheap && retention.has_limit() {
             true if retention.max_age_ms.is_none() && capacity.reached(length, bytes, 0).is_some() => 1,
@@ -148,7 +147,7 @@ impl Stream {
         passes: &mut u64,
         trimming: Trimming<'_>,
     ) -> Result<(u64, u64), BlockError> {
-        let Trimming { rules, unix_ms: now_ms, blocks } = trimming;
+        let Trimming { unix_ms: now_ms, blocks } = trimming;
         let references = self.config.retention.references;
         let bounds: Vec<_> = self.config.retention.bounds(now_ms).filter(|_| !self.waits_for_group()).collect();
         let trimmed =
@@ -156,9 +155,9 @@ impl Stream {
                 let mut trimmed = 0;
                 for &bound in &bounds {
                     let left = limit.map(|limit| limit.saturating_sub(trimmed));
-                    let trim = |stream: &mut Stream| match references == References::Acked && Rules::V0_6 <= rules {
+                    let trim = |stream: &mut Stream| match references == References::Acked {
                         true => stream.trim_finished((bound, left), passes, Charge::Read, blocks),
-                        false => stream.trim_to(bound, left, references, passes, rules, blocks),
+                        false => stream.trim_to(bound, left, references, passes, blocks),
                     };
                     trimmed += stream.trim_locally(bound, references, trim)?;
                 }

@@ -4,13 +4,10 @@
 //! The arguments of a command do not determine its cost: with a count of one, it may have to skip 100,000 entries. So
 //! the actual work is counted, in the same way on every replica.
 
-use crate::limits::{
-    RECORDED_BYTES_MAX, REPLY_ELEMENT_BYTES, REPLY_ITEM_BYTES, SKIPS_PER_WORK, TRIM_SCAN_MAX, WORK_MAX,
-};
+use crate::limits::{RECORDED_BYTES_MAX, REPLY_ELEMENT_BYTES, TRIM_SCAN_MAX, WORK_MAX};
 use crate::types::cluster_limits::{ClusterLimit, ClusterLimits};
 use crate::types::datum::Size;
 use crate::types::refusal::{Refusal, ValueError};
-use crate::types::rules::Rules;
 
 /// Bytes of a row in an answer besides its name: approximately its size in a response.
 const ROW_BYTES: u64 = 64;
@@ -92,10 +89,10 @@ impl Budget {
         }
     }
 
-    /// For a command that may return values: [`Budget::shared`] with the limit of a reply.
+    /// For a command that may return values: [`Budget::shared`] with the limit of a reply, in which each element counts
+    /// `element_bytes`.
     #[inline]
-    pub(crate) fn for_command(bytes_max: u64, limits: &ClusterLimits, rules: Rules) -> Budget {
-        let element_bytes = if rules < Rules::V0_5 { REPLY_ITEM_BYTES } else { REPLY_ELEMENT_BYTES };
+    pub(crate) fn for_command(bytes_max: u64, limits: &ClusterLimits, element_bytes: u64) -> Budget {
         Budget { value_bytes_left: limits.get(ClusterLimit::Reply), element_bytes, ..Budget::shared(bytes_max) }
     }
 
@@ -233,8 +230,8 @@ impl Budget {
     }
 
     /// Calls the trim of XTRIM or of a retention with the number of entries that it may skip, and counts those that it has skipped.
-    pub(crate) fn skipping<R>(&mut self, rules: Rules, trim: impl FnOnce(&mut u64) -> R) -> R {
-        let per_unit = if rules < Rules::V0_5 { 1 } else { SKIPS_PER_WORK };
+    /// `per_unit` of them cost one work unit.
+    pub(crate) fn skipping<R>(&mut self, per_unit: u64, trim: impl FnOnce(&mut u64) -> R) -> R {
         let given = self.available_work(TRIM_SCAN_MAX) * per_unit;
         let mut passes = given;
         let result = trim(&mut passes);

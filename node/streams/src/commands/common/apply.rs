@@ -93,7 +93,7 @@ impl<'a> Context<'a> {
         changes: &'a mut Vec<Change>,
         bytes_max: u64,
     ) -> Self {
-        let budget = Budget::for_command(bytes_max, state.limits_in_log(), state.rules());
+        let budget = Budget::for_command(bytes_max, state.limits_in_log(), state.rule_set().reply_element_bytes);
         Context {
             state,
             index,
@@ -120,7 +120,7 @@ impl<'a> Context<'a> {
 
     #[inline]
     pub(crate) fn trimming(&self) -> Trimming<'a> {
-        Trimming { rules: self.state.rules(), unix_ms: self.unix_ms(), blocks: self.blocks }
+        Trimming { unix_ms: self.unix_ms(), blocks: self.blocks }
     }
 
     /// Runs a transaction or a script, and refuses it if it has added to a [full stream](super::full_streams). The caller undoes it.

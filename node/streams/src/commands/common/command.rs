@@ -170,11 +170,12 @@ impl Command {
         }
         let changes = context.state.keyspace.change_count();
         let observed = context.notifies().then(|| self.observe(context.state));
-        let reply = match self.apply(context) {
+        let rules = context.state.rule_set();
+        let reply = match (rules.apply)(self, context) {
             Ok(reply) => reply,
             Err(Stop::Refused(refusal)) => {
                 context.budget.note_refusal(&refusal);
-                return Ok(Err(self.naming_limit(refusal, context.state)));
+                return Ok(Err((rules.naming_limit)(self, refusal, context.state)));
             }
             Err(Stop::Failed(error)) => return Err(error),
         };

@@ -3,20 +3,17 @@
 use bytes::Bytes;
 
 use super::apply::Context;
-use super::proposal::{Proposal, decode_outcome, decode_proposal, encode_outcome};
-use crate::cluster::sessions::{Admission, KeyLimit};
-use crate::commands::{Answer, Batched, Command, Outcome, Pipelined, Reply, ValuesWritten};
+use super::proposal::{Proposal, decode_outcome, decode_proposal};
+use crate::cluster::sessions::Admission;
+use crate::commands::Outcome;
 use crate::encoding::block::{BlockError, Blocks};
 use crate::encoding::codec::DecodeError;
 use crate::encoding::digest::{self, Summary};
-use crate::limits::RECORDED_BYTES_MAX;
 use crate::state::State;
 use crate::types::change::Change;
-use crate::types::cluster_limits::ClusterLimit;
 use crate::types::datum::Measured;
 use crate::types::entry::Entry;
 use crate::types::refusal::Refusal;
-use crate::types::rules::Rules;
 
 /// Bytes of rows that a checkpoint writes per command, besides those of the command and its outcome: heads, keys and
 /// others.
@@ -87,40 +84,6 @@ pub enum ApplyError {
     Block(#[from] BlockError),
 }
 
-/// Returns true if a repeated request is applied again instead of returning this outcome. A command that has found nothing has
-/// changed nothing, and a caller that continues to wait with the same request must not get that outcome.
-fn is_recorded_later(command: &Command, outcome: &Outcome) -> bool {
-    command.found_nothing(outcome)
-        || matches!(outcome, Err(Refusal::Offloaded(_)))
-        || matches!(outcome, Ok(Reply::Delivered(_))) && crate::mutant!(DeliveriesNotRecorded)
-}
-
-/// Returns true if a full stream has refused a command, or a batch has changed nothing for that reason. The client repeats such a request
-/// with the same key.
-fn only_lacked_room(outcome: &Outcome, rules: Rules) -> bool {
-    let is_full = |outcome: &Outcome| matches!(outcome, Err(Refusal::StreamFull { .. }));
-    match outcome {
-        Ok(Reply::Batched(Batched { results })) if Rules::V0_6 <= rules => {
-            results.iter().all(|result| matches!(result, Err(_) | Ok(Reply::Answer(_)))) && results.iter().any(is_full)
-        }
-        outcome => is_full(outcome),
-    }
-}
-
-/// The values and the replies of scripts in an outcome have at least this many bytes when they are encoded.
-fn encoded_bytes_min(outcome: &Outcome) -> usize {
-    match outcome {
-        Ok(Reply::ScriptRun(run)) => run.reply.len(),
-        Ok(Reply::ValuesWritten(ValuesWritten(result)) | Reply::Answer(Answer::Values(result))) => {
-            result.size().encoded_bytes_min as usize
-        }
-        Ok(Reply::Batched(Batched { results }) | Reply::Pipelined(Pipelined { results })) => {
-            results.iter().map(encoded_bytes_min).sum()
-        }
-        _ => 0,
-    }
-}
-
 impl State {
     /// Applies the proposal at log index `index`, which must be greater than the previous one. If `serve` is set, also
     /// returns the payloads of the reply ([`Applied::entries`]), which only a node with a waiting client needs.
@@ -134,16 +97,6 @@ impl State {
         serve: bool,
     ) -> Result<Applied, ApplyError> {
         self.apply_decoded(index, Decoded::new(proposal)?, blocks, serve)
-    }
-
-    /// An outcome as a session records it. From the rules of 0.4.0 on, one of more than `bytes_max` bytes is replaced by a refusal.
-    #[inline]
-    pub(crate) fn recorded(&self, outcome: &Outcome, bytes_max: usize) -> Bytes {
-        let is_too_large = |bytes: usize| bytes_max < bytes && Rules::V0_4 <= self.rules();
-        // An outcome with an omitted result never passes the first check.
-        let encoded = (!is_too_large(encoded_bytes_min(outcome))).then(|| encode_outcome(outcome));
-        let encoded = encoded.filter(|encoded| !is_too_large(encoded.len()));
-        encoded.unwrap_or_else(|| encode_outcome(&Err(Refusal::ReplyNotKept)))
     }
 
     /// Applies a proposal that is decoded already. See [`State::apply`].
@@ -165,12 +118,7 @@ impl State {
         self.meta.clock_ms = self.meta.clock_ms.max(at_ms);
 
         let mut admission = match request {
-            Some(request) if request.is_key() && Rules::V0_5 <= self.rules() => {
-                let bytes_max = self.limits().get(ClusterLimit::RequestKeys);
-                let limit = KeyLimit { bytes_max, is_shared: self.users.has_named_users(), rules: self.rules() };
-                self.sessions.admit_key(request, fingerprint, self.meta.clock_ms, limit)
-            }
-            Some(request) => self.sessions.admit(request, fingerprint, self.meta.clock_ms),
+            Some(request) => self.admit_request(request, fingerprint),
             None => Admission::New,
         };
         self.peak_value_bytes = self.peak_value_memory();
@@ -195,8 +143,7 @@ impl State {
                 let changes = &mut changes;
                 let mut context = Context::new(self, index, now_ms, blocks, changes, bytes_max);
                 context.payloads = collects.then_some(&mut entries);
-                // Under earlier rules, sessions record every outcome.
-                if !serve && Rules::V0_4 <= context.state.rules() {
+                if !serve && context.state.rule_set().limits_records {
                     context.budget.omit_large_results();
                 }
                 let outcome = command.run_request(&mut context)?;
@@ -206,16 +153,8 @@ impl State {
                     // A key that has expired is deleted even so.
                     changes.retain(|change| matches!(change, Change::StreamDeleted { .. } | Change::Published(_)));
                 }
-                if let Some(request) = request
-                    && !is_recorded_later(&command, &outcome)
-                    && !(request.is_key() && only_lacked_room(&outcome, self.rules()))
-                {
-                    let recorded = self.recorded(&outcome, RECORDED_BYTES_MAX);
-                    if !request.is_key() {
-                        self.sessions.record(request, fingerprint, recorded);
-                    } else if self.sessions.record_key(request, fingerprint, &recorded, index, now_ms, self.rules()) {
-                        self.sessions.schedule(&mut self.timers, now_ms);
-                    }
+                if let Some(request) = request {
+                    self.record_request(request, fingerprint, &command, &outcome, index);
                 }
                 (outcome, false)
             }

@@ -3,11 +3,12 @@
 //! - [`apply`]: the trait that a command implements. [`command`]: the enums of all commands and replies.
 //! - [`proposal`], [`parts`], [`nesting`] and [`earlier_versions`]: the encoding of commands in the log.
 //! - [`log`] applies a log entry, and [`read_ahead`] finds the blocks that it will need.
+//! - [`requests`] applies each request once. [`rule_set`] lists the steps and limits that earlier releases replace.
 //! - [`effects`]: the writes of scripts.
 //! - [`expiry`] deletes what has expired. [`notify`] and [`stream_events`] publish keyspace notifications.
 //! - [`transaction_limits`] and [`transaction_memory`]: the limits that the commands of a transaction share.
 
-pub(super) mod apply;
+pub(crate) mod apply;
 pub(super) mod command;
 mod earlier_versions;
 pub(super) mod effects;
@@ -22,6 +23,8 @@ pub(super) mod parts;
 pub(super) mod proposal;
 pub(super) mod read_ahead;
 pub(super) mod removal;
+mod requests;
+pub(crate) mod rule_set;
 mod stream_events;
 mod transaction_limits;
 pub(super) mod transaction_memory;

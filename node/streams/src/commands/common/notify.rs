@@ -13,7 +13,6 @@ use crate::types::change::Change;
 use crate::types::channel::Message;
 use crate::types::events::EventFlag;
 use crate::types::names::Key;
-use crate::types::rules::Rules;
 
 /// The memory of a message besides its channel, in bytes.
 const MESSAGE_BYTES: u64 = 160;
@@ -67,7 +66,7 @@ impl Context<'_> {
             if events.has(flag) {
                 let channel = [format!("__{prefix}@{}__:", key.db()).into_bytes(), channel.concat()].concat();
                 // Each field repeats the name of the key, so these messages can be much larger than their command.
-                if matches!(flag, EventFlag::SubkeyspaceItem) && Rules::V0_5 <= self.state.rules() {
+                if matches!(flag, EventFlag::SubkeyspaceItem) && self.state.rule_set().counts_notifications {
                     let bytes = MESSAGE_BYTES + channel.len() as u64;
                     self.state.uncounted_bytes = self.state.uncounted_bytes.wrapping_add(bytes);
                 }

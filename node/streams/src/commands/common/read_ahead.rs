@@ -19,7 +19,6 @@ use crate::stream::trim::TrimPolicy;
 use crate::timers::Timer;
 use crate::types::entry_id::EntryId;
 use crate::types::names::{GroupName, StreamName};
-use crate::types::rules::Rules;
 
 /// The entries that are loaded for a read that may skip many.
 const SKIPPED_ENTRIES: u32 = 10_000;
@@ -49,11 +48,8 @@ impl ReadAhead {
         let mut left = RETENTION_ENTRIES_MAX;
         let mut passes = TRIM_SCAN_MAX * SKIPS_PER_WORK;
         for (stream, unix_ms) in &self.retained {
-            let (trimmed, expired) = stream.clone().enforce_retention(
-                left,
-                &mut passes,
-                Trimming { rules: Rules::NEWEST, unix_ms: *unix_ms, blocks },
-            )?;
+            let (trimmed, expired) =
+                stream.clone().enforce_retention(left, &mut passes, Trimming { unix_ms: *unix_ms, blocks })?;
             left = left.saturating_sub(trimmed + expired);
         }
         Ok(())

@@ -10,7 +10,6 @@ use crate::state::State;
 use crate::stream::references::References;
 use crate::types::cluster_limits::ClusterLimit;
 use crate::types::refusal::{Refusal, ValueError};
-use crate::types::rules::Rules;
 
 /// The longest string that Redis accepts by default: 512 MiB.
 const REDIS_STRING_BYTES_MAX: u64 = 512 << 20;
@@ -42,11 +41,10 @@ impl Command {
         }
     }
 
-    /// Replaces a refusal of 0.3.0 by one that names its limit, unless the state follows the rules of that version.
+    /// Replaces the refusal of a large string or reply by one that names its limit.
     #[cold]
     pub(super) fn naming_limit(&self, refusal: Refusal, state: &State) -> Refusal {
         match refusal {
-            _ if state.rules() < Rules::V0_4 => refusal,
             Refusal::Value(ValueError::ReplyTooLarge) => state.limits().refusal(ClusterLimit::Reply),
             Refusal::Value(ValueError::StringTooLong) if !self.exceeds_string_limit_of_redis() => {
                 state.limits().refusal(ClusterLimit::String)

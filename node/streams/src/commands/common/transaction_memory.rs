@@ -4,10 +4,7 @@
 //! used until the transaction ends. Otherwise a short transaction could exhaust the memory of every replica, and again after each
 //! restart.
 
-use crate::limits::VALUE_GROWTH_BYTES_MAX;
 use crate::state::State;
-use crate::types::cluster_limits::ClusterLimit;
-use crate::types::rules::Rules;
 
 /// The memory at the start of a transaction or a script.
 #[derive(Debug, Clone, Copy)]
@@ -27,11 +24,7 @@ impl TransactionMemory {
 
     /// Returns true if the transaction has added more than its limit.
     pub(crate) fn has_grown_too_much(&self, state: &State) -> bool {
-        let bytes_max = if Rules::V0_4 <= state.rules() {
-            state.limits().get(ClusterLimit::Transaction)
-        } else {
-            VALUE_GROWTH_BYTES_MAX
-        };
+        let bytes_max = (state.rule_set().transaction_bytes_max)(state);
         self.used_bytes + bytes_max < self.used_now(state)
     }
 

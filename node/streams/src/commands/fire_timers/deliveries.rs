@@ -50,9 +50,9 @@ impl Firing {
 
     /// Ends the backoffs and the leases of a group that are over.
     pub(super) fn retry(&mut self, stream: &StreamName, group: &GroupName, context: &mut Context<'_>) {
-        let rules = context.state.rules();
+        let rules = context.state.rule_set();
         let Ok((_, found)) = context.state.keyspace.find_group_mut(stream, group) else { return };
-        let (backoffs, leases) = found.fire_retries(context.now_ms, self.entries_left(), rules);
+        let (backoffs, leases) = found.fire_retries(context.now_ms, self.entries_left(), rules.retry_of_lost);
         self.fired.backoffs += backoffs;
         self.fired.leases += leases;
         if 0 < backoffs + leases {
@@ -133,9 +133,9 @@ impl Firing {
             context.notify(EventFlag::New, "new", name);
         }
         context.notify(EventFlag::Stream, "xadd", name);
-        let rules = context.state.rules();
+        let rules = context.state.rule_set();
         let mut stream = context.state.keyspace.stream_or_create_with_defaults(name, None, source);
-        stream.append(id, fields, true, rules);
+        (rules.append)(&mut stream, id, fields, true);
         stream.touch(context.index);
         context.changes.push(Change::Appended { stream: name.clone(), entries: 1 });
         self.appended_bytes += fields.packed_len() as u64;

@@ -5,7 +5,7 @@ use minicbor::{Decode, Encode};
 pub use self::deliveries::DeliveriesFired;
 use self::deliveries::Firing;
 use super::common::apply::{Apply, Context, Stop};
-use super::enforce_retention::{RetentionEnforced, enforce};
+use super::enforce_retention::RetentionEnforced;
 use crate::encoding::digest::Summary;
 use crate::limits::{EXPIRIES_MAX, SESSION_EXPIRIES_MAX, TIMERS_MAX};
 use crate::timers::Timer;
@@ -95,7 +95,7 @@ impl Apply for FireTimers {
 fn fire_key(key: &Key, context: &mut Context<'_>, fired: &mut TimersFired) -> Result<(), Stop> {
     match context.expire_key(key) {
         true => fired.keys += 1,
-        false => enforce(key, context, &mut fired.retention)?,
+        false => (context.state.rule_set().enforce_retention)(key, context, &mut fired.retention)?,
     }
     Ok(())
 }

@@ -10,6 +10,7 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::limit::{Limit, spend_on};
 use crate::commands::common::apply::Context;
+use crate::commands::common::rule_set::RuleSet;
 use crate::state::State;
 use crate::types::blob::Blob;
 use crate::types::budget::Budget;
@@ -19,18 +20,12 @@ use crate::types::events::EventFlag;
 use crate::types::glob;
 use crate::types::names::Key;
 use crate::types::refusal::{Refusal, ValueError};
-use crate::types::rules::Rules;
 use crate::types::value_type::ValueType;
 use crate::value::collection::Collection;
 use crate::value::pages::Item;
 use crate::value::record::{Record, Value};
 use crate::value::string::Text;
 
-/// Under the rules of 0.3.0, more distinct random items than this are chosen in one pass over the collection.
-const SINGLE_CHOICES_MAX: usize = 256;
-
-/// Redis scans a collection in one step while none of its few items is longer than this.
-const SHORT_ITEM_BYTES_MAX: usize = 64;
 /// Copying this many bytes counts as much as examining one element.
 pub(super) const ELEMENT_BYTES: u64 = 1_024;
 
@@ -86,7 +81,7 @@ impl Scan {
         reader: &mut Reader<'_>,
         show: fn(&[u8]) -> Option<Blob>,
     ) -> Checked<Datum> {
-        let short_bytes_max = if Rules::V0_4 <= reader.random.rules { SHORT_ITEM_BYTES_MAX } else { usize::MAX };
+        let short_bytes_max = reader.random.rules.short_item_bytes_max;
         let (items, next) = collection.scan(self.cursor, self.count as usize, short_bytes_max);
         reader.elements += items.len() as u64;
         let limit = &mut reader.limit;
@@ -147,8 +142,7 @@ impl Found {
 /// Pseudo-random numbers from a seed.
 pub(super) struct Random {
     seed: u64,
-    /// See [`State::rules`].
-    rules: Rules,
+    rules: &'static RuleSet,
 }
 
 impl Random {
@@ -177,7 +171,7 @@ impl Random {
         if count < 0 {
             return Box::new((0..wanted).map(move |_| from.items.get(self.below(len)).unwrap_or_default()));
         }
-        if SINGLE_CHOICES_MAX < wanted && self.rules < Rules::V0_4 || len < wanted.saturating_mul(64) {
+        if self.rules.single_choices_max < wanted || len < wanted.saturating_mul(64) {
             // Selection sampling: one pass, in which each item has the same chance.
             let mut missing = wanted.min(len);
             let is_chosen = move |(left, _): &(usize, Item<'_>)| {
@@ -213,7 +207,7 @@ pub(super) struct Reader<'a> {
 }
 
 impl<'a> Reader<'a> {
-    pub(super) fn new(found: &'a [Found], seed: u64, rules: Rules, budget: &Budget) -> Self {
+    pub(super) fn new(found: &'a [Found], seed: u64, rules: &'static RuleSet, budget: &Budget) -> Self {
         Reader { found, limit: Limit::of(budget), random: Random { seed, rules }, elements: 0 }
     }
 
@@ -283,7 +277,7 @@ impl<'a, 'c> Writer<'a, 'c> {
     /// Random numbers that are equal on all replicas, and in a script's run on the leader.
     pub(super) fn random(&self, key: &Key, len: usize) -> Random {
         let seed = self.context.state.digest() as u64 ^ self.context.now_ms.rotate_left(32) ^ len as u64;
-        Random { seed: xxh3_64_with_seed(key.as_bytes(), seed), rules: self.context.state.rules() }
+        Random { seed: xxh3_64_with_seed(key.as_bytes(), seed), rules: self.context.state.rule_set() }
     }
 
     /// Changes a collection, and publishes `event` if that has an effect. A missing one starts empty, and an empty one is deleted.

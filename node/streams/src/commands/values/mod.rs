@@ -37,6 +37,7 @@ pub use self::sorted_sets::{
 pub use self::strings::{Comparison, NewExpiry, SetIf, StringRead, StringWrite};
 use super::common::apply::{Apply, Context, Stop};
 use super::subscribers::{self, Counts};
+use crate::commands::common::rule_set::RuleSet;
 use crate::encoding::digest::Summary;
 use crate::levels;
 use crate::state::State;
@@ -254,7 +255,7 @@ pub(super) struct ValuePlan {
     /// Only for a read of channels.
     subscribers: Counts,
     seed: u64,
-    rules: Rules,
+    rules: &'static RuleSet,
 }
 
 impl ReadValues {
@@ -267,7 +268,7 @@ impl ReadValues {
     ) -> Result<(Datum, Option<ValuePlan>), Refusal> {
         let seed = self.seed.unwrap_or_default();
         if let ValueRead::Key(operation) = &self.operation {
-            let reader = &mut Reader::new(&[], seed, state.rules(), budget);
+            let reader = &mut Reader::new(&[], seed, state.rule_set(), budget);
             let result = operation.answer(state, self.keys.first(), now_ms, reader)?;
             return Ok((reader.settle(result, budget), None));
         }
@@ -278,7 +279,7 @@ impl ReadValues {
         };
         Ok((
             Datum::Null,
-            Some(ValuePlan { operation: self.operation.clone(), found, subscribers, seed, rules: state.rules() }),
+            Some(ValuePlan { operation: self.operation.clone(), found, subscribers, seed, rules: state.rule_set() }),
         ))
     }
 }

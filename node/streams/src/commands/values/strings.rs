@@ -12,7 +12,6 @@ use crate::types::events::EventFlag;
 use crate::types::names::Key;
 use crate::types::number::{add_floats, parse_float, parse_integer};
 use crate::types::refusal::ValueError;
-use crate::types::rules::Rules;
 use crate::types::value_type::ValueType;
 use crate::value::record::Value;
 use crate::value::string::{EDITED_WHOLE_BYTES_MAX, Text, WHOLE_BYTES_MAX};
@@ -185,7 +184,7 @@ pub(super) fn check_length(writer: &Writer<'_, '_>, length: u64) -> Checked<()> 
 
 /// A string in the form for its length. `whole_bytes_max` is the longest that stays in one piece.
 fn value_of(bytes: Blob, whole_bytes_max: usize, writer: &Writer<'_, '_>) -> Option<Value> {
-    let is_chunked = whole_bytes_max < bytes.len() && Rules::V0_4 <= writer.context.state.rules();
+    let is_chunked = whole_bytes_max < bytes.len() && writer.context.state.rule_set().has_chunks;
     Some(if is_chunked { Value::chunked(&bytes) } else { Value::String(bytes) })
 }
 

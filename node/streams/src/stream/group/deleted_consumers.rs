@@ -3,8 +3,7 @@
 
 use super::Group;
 use super::queue::Queue;
-use super::retries::{CONSUMER_DELETED, Retry};
-use crate::types::rules::Rules;
+use super::retries::{CONSUMER_DELETED, Retry, RetryOfLost};
 
 impl Group {
     /// The number of a consumer whose deletion is incomplete, and the first token after that command.
@@ -15,12 +14,19 @@ impl Group {
 
     /// Fails at most `limit` of a consumer's deliveries before `token`, and returns their number. If more are left, a timer continues.
     /// The consumer is deleted with its last entry, so it stays if it has read again meanwhile.
-    pub(crate) fn fail_deliveries_of(&mut self, number: u64, token: u64, limit: u64, rules: Rules, now_ms: u64) -> u64 {
+    pub(crate) fn fail_deliveries_of(
+        &mut self,
+        number: u64,
+        token: u64,
+        limit: u64,
+        retry_of_lost: RetryOfLost,
+        now_ms: u64,
+    ) -> u64 {
         let ids = self.consumer(number).into_iter().flat_map(|consumer| consumer.pending().iter());
         let mut earlier = ids.filter_map(|id| self.pending.get(*id).copied()).filter(|it| it.put_number < token);
         let failed: Vec<_> = earlier.by_ref().take(usize::try_from(limit).unwrap_or(usize::MAX)).collect();
         let has_more = earlier.take(1).count() == 1;
-        let retry = Retry::of_lost(self.consumer(number).map(|consumer| consumer.name()), !token, rules);
+        let retry = self.consumer(number).map_or(Retry::AfterBackoff, |it| retry_of_lost(it.name(), !token));
         failed.iter().for_each(|it| self.fail(it.id, it.delivery_count, CONSUMER_DELETED, retry, now_ms));
         if (has_more || self.first_deleted_consumer().is_some())
             && let Some(flow) = self.queue_mut().and_then(Queue::flow_mut)

@@ -39,7 +39,7 @@ impl Queue {
     }
 
     /// Forgets what the group and its values have used of the rate limit.
-    pub(super) fn clear_buckets(&mut self) {
+    pub(crate) fn clear_buckets(&mut self) {
         self.index.turns.clear_buckets();
         if self.flow().is_some()
             && let Some(flow) = self.flow_mut()

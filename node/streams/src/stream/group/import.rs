@@ -14,7 +14,6 @@ use crate::types::entry_id::EntryId;
 use crate::types::id_ranges::IdRanges;
 use crate::types::names::ConsumerName;
 use crate::types::refusal::Refusal;
-use crate::types::rules::Rules;
 
 /// A group without its consumers and pending entries.
 #[derive(Debug, Encode, Decode)]
@@ -120,7 +119,7 @@ impl Group {
         self.set_paused(self.is_paused() || earlier.is_paused());
         if let Some(policy) = policy.filter(|_| self.policy().is_none()) {
             // The entries in flight were delivered without an order, and hold no other entry back.
-            self.set_policy(Some(&Policy { ordering_key: None, ..policy.clone() }), Rules::V0_5, now_ms)?;
+            self.change_policy(Some(&Policy { ordering_key: None, ..policy.clone() }), now_ms)?;
             self.keep_partitions(policy);
             if let Some(row) = self.queue_mut().and_then(|queue| queue.row_mut().as_mut()) {
                 row.policy = policy.clone();

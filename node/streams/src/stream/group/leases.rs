@@ -21,12 +21,17 @@ impl Group {
         self.pending.in_order_from(Some(0)).take(1).chain(extended).min_by_key(|pending| self.began_ms(pending))
     }
 
-    /// Restarts the lease of a delivered entry. Its token stays valid.
-    pub(crate) fn extend_lease(&mut self, pending: Pending, now_ms: u64, rules: Rules) {
+    /// Restarts the lease of a delivered entry, and remembers when the delivery began.
+    pub(crate) fn extend_lease(&mut self, pending: Pending, now_ms: u64) {
         if !crate::mutant!(ExtensionIgnored) {
-            self.keep_beginning(pending.id, self.began_ms(&pending), rules);
-            self.pending.put(Pending { delivered_ms: now_ms, ..pending });
+            self.keep_beginning(pending.id, self.began_ms(&pending));
+            self.restart_lease(pending, now_ms);
         }
+    }
+
+    /// The token of the delivery stays valid.
+    pub(crate) fn restart_lease(&mut self, pending: Pending, now_ms: u64) {
+        self.pending.put(Pending { delivered_ms: now_ms, ..pending });
     }
 
     /// [Gives](Group::give) a claimed entry to a consumer. `counts`: the claim is a delivery. Otherwise a claim of the consumer's own
@@ -43,13 +48,13 @@ impl Group {
         let own = self.queue().filter(|_| !counts).and_then(|_| self.pending.get(id));
         let began_ms = own.filter(|own| own.consumer == Some(consumer)).map(|own| self.began_ms(own));
         self.give(id, consumer, delivered_ms, delivery_count);
-        if let Some(began_ms) = began_ms.filter(|began_ms| *began_ms < delivered_ms) {
-            self.keep_beginning(id, began_ms, rules);
+        if let Some(began_ms) = began_ms.filter(|began_ms| *began_ms < delivered_ms && Rules::V0_6 <= rules) {
+            self.keep_beginning(id, began_ms);
         }
     }
 
-    fn keep_beginning(&mut self, id: EntryId, began_ms: u64, rules: Rules) {
-        if let Some(queue) = self.queue_mut().filter(|_| Rules::V0_6 <= rules)
+    fn keep_beginning(&mut self, id: EntryId, began_ms: u64) {
+        if let Some(queue) = self.queue_mut()
             && queue.note(id).is_none_or(|note| note.began_ms.is_none())
         {
             let note = queue.note(id).cloned().unwrap_or_default();

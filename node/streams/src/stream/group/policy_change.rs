@@ -8,16 +8,45 @@ use crate::encoding::block::EntryRef;
 use crate::limits::WORK_MAX;
 use crate::types::entry_id::EntryId;
 use crate::types::refusal::Refusal;
-use crate::types::rules::Rules;
 
 impl Group {
     /// Refuses a change that would lose the order of entries, or the entries themselves. `now_ms` is the state's clock.
-    pub(crate) fn set_policy(&mut self, policy: Option<&Policy>, rules: Rules, now_ms: u64) -> Result<(), Refusal> {
+    pub(crate) fn set_policy(&mut self, policy: Option<&Policy>, now_ms: u64) -> Result<(), Refusal> {
+        let old = self.policy().cloned().unwrap_or_default();
+        self.change_policy(policy, now_ms)?;
+        self.postpone_shorter_leases(old.lease_ms, now_ms);
+        Ok(())
+    }
+
+    /// Consumers need time to learn of a shorter lease, so it counts from the change.
+    pub(crate) fn postpone_shorter_leases(&mut self, old_lease_ms: Option<u64>, now_ms: u64) {
+        if let Some(lease_ms) = self.policy().and_then(|policy| policy.lease_ms)
+            && Some(lease_ms) < old_lease_ms
+            && let Some(flow) = self.queue_mut().and_then(Queue::flow_mut)
+        {
+            flow.leases_last_until_ms = Some(now_ms.saturating_add(lease_ms));
+        }
+    }
+
+    /// Stores a policy, and keeps what the group has used of its rate limit.
+    pub(crate) fn change_policy(&mut self, policy: Option<&Policy>, now_ms: u64) -> Result<(), Refusal> {
+        let old_limit = self.policy().and_then(|old| old.rate_limit.clone());
+        self.store_policy(policy)?;
+        let (Some(policy), Some(queue)) = (policy, self.queue_mut()) else { return Ok(()) };
+        match (&old_limit, &policy.rate_limit) {
+            (old, new) if old == new => {}
+            (Some(old), Some(new)) if old.field == new.field => queue.convert_buckets(old, new, now_ms),
+            _ => queue.clear_buckets(),
+        }
+        Ok(())
+    }
+
+    pub(crate) fn store_policy(&mut self, policy: Option<&Policy>) -> Result<(), Refusal> {
         let has_new_filter =
             self.policy().and_then(|it| it.filter.as_ref()) != policy.and_then(|it| it.filter.as_ref());
         match policy {
-            Some(policy) => self.replace_policy(policy, rules, now_ms)?,
-            None => self.remove_policy(rules)?,
+            Some(policy) => self.replace_policy(policy)?,
+            None => self.remove_policy()?,
         }
         // The filter decides which entries of a range are deferred.
         if has_new_filter && self.has_deferred() {
@@ -27,7 +56,7 @@ impl Group {
         Ok(())
     }
 
-    fn replace_policy(&mut self, policy: &Policy, rules: Rules, now_ms: u64) -> Result<(), Refusal> {
+    fn replace_policy(&mut self, policy: &Policy) -> Result<(), Refusal> {
         let old = self.policy().cloned().unwrap_or_default();
         let has_entries = 0 < self.pending.len() || self.has_deferred() || self.unread().is_some();
         if old.ordering_key != policy.ordering_key && has_entries {
@@ -48,21 +77,8 @@ impl Group {
         let (counters, flow) = queue.row_mut().take().map(|row| (row.counters, row.flow)).unwrap_or_default();
         *queue.row_mut() = Some(PolicyRow { policy: policy.clone(), counters, flow });
         queue.update_tenant_limit();
-        if let Some(lease_ms) = policy.lease_ms.filter(|new| old.lease_ms.is_some_and(|old| *new < old))
-            && Rules::V0_6 <= rules
-            && let Some(flow) = queue.flow_mut()
-        {
-            flow.leases_last_until_ms = Some(now_ms.saturating_add(lease_ms));
-        }
         if old.circuit_breaker != policy.circuit_breaker {
             queue.close_circuit();
-        }
-        match (&old.rate_limit, &policy.rate_limit) {
-            (old, new) if old == new => {}
-            (Some(old), Some(new)) if old.field == new.field && Rules::V0_5 <= rules => {
-                queue.convert_buckets(old, new, now_ms)
-            }
-            _ => queue.clear_buckets(),
         }
         if is_first {
             let released = self.pending.in_order().take_while(|pending| pending.consumer.is_none());
@@ -132,12 +148,9 @@ impl Group {
     }
 
     /// Entries that wait for a retry become unread, because a worker that has relied on the policy claims none.
-    fn remove_policy(&mut self, rules: Rules) -> Result<(), Refusal> {
+    fn remove_policy(&mut self) -> Result<(), Refusal> {
         let Some(queue) = self.queue() else { return Ok(()) };
-        let is_needed = match rules < Rules::V0_5 {
-            true => queue.has_dependent_notes(),
-            false => self.first_dead_letter().is_some() || self.first_deleted_consumer().is_some(),
-        };
+        let is_needed = self.first_dead_letter().is_some() || self.first_deleted_consumer().is_some();
         if is_needed || self.deferred().next().is_some() {
             return Err(Refusal::invalid("policy", "cannot be removed while pending entries depend on it"));
         }

@@ -280,7 +280,7 @@ impl Queue {
     }
 
     /// Returns true if a pending entry waits, or has an ordering key or a copy.
-    pub(super) fn has_dependent_notes(&self) -> bool {
+    pub(crate) fn has_dependent_notes(&self) -> bool {
         0 < self.index.dependent
     }
 

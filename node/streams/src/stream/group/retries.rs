@@ -1,7 +1,5 @@
 //! The rules of a group with a policy: what may be delivered, and what happens to an entry whose delivery fails.
 
-use xxhash_rust::xxh3::xxh3_64_with_seed;
-
 use super::Group;
 use super::pending::Pending;
 use super::policy::{Class, Policy};
@@ -32,23 +30,15 @@ pub(crate) enum Retry {
     AfterBackoff,
     /// After this many milliseconds.
     After(u64),
-    /// After the backoff. All deliveries with this number were lost together, and count as one failure for the circuit breaker.
+    /// Only for the rules of 0.5.0: after the backoff. All deliveries with this number count as one failure for the circuit breaker.
     WithBatch(u64),
-    /// After the backoff. This replaces `WithBatch` from [`Rules::V0_6`] on; see [`Group::is_new_loss`].
+    /// After the backoff. The consumer has not reported the failure; see [`Group::is_new_loss`].
     Lost,
     Never,
 }
 
-impl Retry {
-    /// For the deliveries that a consumer has lost without a report. `batch` distinguishes them from its others.
-    pub(super) fn of_lost(consumer: Option<&ConsumerName>, batch: u64, rules: Rules) -> Retry {
-        match consumer.filter(|_| Rules::V0_5 <= rules) {
-            Some(_) if Rules::V0_6 <= rules => Retry::Lost,
-            Some(name) => Retry::WithBatch(xxh3_64_with_seed(name.as_bytes(), batch)),
-            None => Retry::AfterBackoff,
-        }
-    }
-}
+/// Gives the retry of a delivery that a consumer has lost without a report. The number is equal for those that it has lost together.
+pub(crate) type RetryOfLost = fn(&ConsumerName, u64) -> Retry;
 
 impl Group {
     pub(crate) fn policy(&self) -> Option<&Policy> {
@@ -60,7 +50,7 @@ impl Group {
         self.queue.as_deref().filter(|queue| queue.row().is_some())
     }
 
-    pub(super) fn queue_mut(&mut self) -> Option<&mut Queue> {
+    pub(crate) fn queue_mut(&mut self) -> Option<&mut Queue> {
         self.queue.as_deref_mut().filter(|queue| queue.row().is_some())
     }
 
@@ -87,7 +77,7 @@ impl Group {
     }
 
     /// The last failure of an entry, if its consumer did not report it. The entry may then have crashed that consumer.
-    fn silent_failure(&self, id: EntryId) -> Option<&Failure> {
+    pub(crate) fn silent_failure(&self, id: EntryId) -> Option<&Failure> {
         let failure = self.queue()?.note(id)?.failure.as_deref();
         failure.filter(|failure| [LEASE_EXPIRED, CONSUMER_DELETED].contains(&failure.reason.as_str()))
     }
@@ -120,10 +110,10 @@ impl Group {
     }
 
     /// Returns true if a release may be meant for a delivery that has ended. `sender` is the consumer that has sent it, if known.
-    pub(crate) fn may_be_late(&self, pending: &Pending, sender: Option<&ConsumerName>, rules: Rules) -> bool {
+    pub(crate) fn may_be_late(&self, pending: &Pending, sender: Option<&ConsumerName>) -> bool {
         match self.owner_name(pending) {
             None => self.policy().is_some(),
-            Some(_) if sender.is_none() && Rules::V0_5 <= rules => false,
+            Some(_) if sender.is_none() => false,
             owner => sender != owner && self.silent_failure(pending.id).is_some_and(|it| it.consumer.as_ref() != owner),
         }
     }
@@ -327,16 +317,8 @@ impl Group {
 
     /// As [`Group::fail`] for a consumer's report. An entry that the consumer has not tried stays what it was: a suspect that waits behind
     /// a slow handler is still delivered alone.
-    pub(crate) fn fail_by_report(
-        &mut self,
-        id: EntryId,
-        delivery_count: u64,
-        reason: &str,
-        retry: Retry,
-        now_ms: u64,
-        rules: Rules,
-    ) {
-        let loss = self.silent_failure(id).filter(|_| retry == Retry::Now && Rules::V0_6 <= rules).cloned();
+    pub(crate) fn fail_by_report(&mut self, id: EntryId, delivery_count: u64, reason: &str, retry: Retry, now_ms: u64) {
+        let loss = if retry == Retry::Now { self.silent_failure(id).cloned() } else { None };
         self.fail(id, delivery_count, reason, retry, now_ms);
         if let Some((loss, queue)) = loss.zip(self.queue_mut())
             && let Some(note) = queue.note(id).filter(|note| note.stage == Stage::Ready).cloned()
@@ -411,7 +393,7 @@ impl Group {
 
     /// Ends at most `limit` backoffs and leases that are over at `now_ms`. Returns the numbers of both. A wait for the circuit
     /// breaker or a rate limit counts as a backoff, and a delivery of a deleted consumer as a lease.
-    pub(crate) fn fire_retries(&mut self, now_ms: u64, limit: u64, rules: Rules) -> (u64, u64) {
+    pub(crate) fn fire_retries(&mut self, now_ms: u64, limit: u64, retry_of_lost: RetryOfLost) -> (u64, u64) {
         let mut backoffs = 0;
         let mut leases = 0;
         while backoffs < limit && self.queue_mut().is_some_and(|queue| queue.end_flow_wait(now_ms)) {
@@ -427,7 +409,8 @@ impl Group {
         while backoffs + leases < limit
             && let Some((_, pending)) = self.first_lease().filter(|(end_ms, _)| *end_ms <= now_ms)
         {
-            let retry = Retry::of_lost(self.owner_name(&pending), pending.delivered_ms, rules);
+            let retry =
+                self.owner_name(&pending).map_or(Retry::AfterBackoff, |name| retry_of_lost(name, pending.delivered_ms));
             self.fail(pending.id, pending.delivery_count, LEASE_EXPIRED, retry, now_ms);
             if let Some(queue) = self.queue_mut() {
                 queue.count(|counters| &mut counters.leases_expired);
@@ -437,7 +420,7 @@ impl Group {
         while backoffs + leases < limit
             && let Some((number, token)) = self.first_deleted_consumer()
         {
-            leases += self.fail_deliveries_of(number, token, limit - backoffs - leases, rules, now_ms).max(1);
+            leases += self.fail_deliveries_of(number, token, limit - backoffs - leases, retry_of_lost, now_ms).max(1);
         }
         (backoffs, leases)
     }

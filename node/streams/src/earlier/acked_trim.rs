@@ -1,21 +1,16 @@
-//! Trims with ACKED before the rules of 0.6.0, which [replace them](super::finished_trim).
+//! Trims with ACKED before the rules of 0.6.0.
 //!
 //! One trim skips a limited number of entries that groups refer to. The stream remembers where it has stopped, and the next one
 //! continues there.
 
-use super::Stream;
-use super::trim::{Bound, Verdict};
 use crate::encoding::block::{BlockError, Blocks};
 use crate::limits::BLOCK_ENTRIES;
+use crate::stream::Stream;
+use crate::stream::trim::{Bound, Verdict};
 use crate::types::entry_id::EntryId;
 use crate::types::rules::Rules;
 
 impl Stream {
-    /// The groups refer to all entries after this id; `None` if there is no group.
-    pub(super) fn referenced_after(&self) -> Option<EntryId> {
-        self.groups.values().map(|group| group.refers_after()).min()
-    }
-
     fn set_trim_after(&mut self, after: Option<EntryId>) {
         self.change_extensions(|extensions| extensions.trim_after = after);
     }

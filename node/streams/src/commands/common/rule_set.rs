@@ -1,0 +1,93 @@
+//! The steps and limits in which releases differ.
+//!
+//! Today's code does not ask which [`Rules`](crate::Rules) apply. It takes these items from `State::rule_set`, which returns
+//! [`RuleSet::CURRENT`] unless the log is that of an earlier release.
+
+use super::apply::{Context, Stop};
+use crate::cluster::sessions::{Admission, RequestId};
+use crate::commands::{Command, Outcome, Reply, RetentionEnforced, enforce_retention};
+use crate::encoding::block::BlockError;
+use crate::limits::{
+    FIRED_ENTRIES_MAX, PIPELINE_ELEMENTS_MAX, REPLY_ELEMENT_BYTES, SHORT_ITEM_BYTES_MAX, SKIPS_PER_WORK,
+};
+use crate::state::State;
+use crate::stream::Stream;
+use crate::stream::group::Group;
+use crate::stream::group::pending::Pending;
+use crate::stream::group::policy::Policy;
+use crate::stream::group::retries::{Retry, RetryOfLost};
+use crate::stream::removal::Trimming;
+use crate::stream::trim::TrimPolicy;
+use crate::types::cluster_limits::ClusterLimit;
+use crate::types::entry::Fields;
+use crate::types::entry_id::EntryId;
+use crate::types::names::{ConsumerName, StreamName};
+use crate::types::refusal::Refusal;
+
+type Trim = fn(&mut Stream, &TrimPolicy, bool, &mut u64, Trimming<'_>) -> Result<u64, BlockError>;
+
+/// The functions and constants in [`RuleSet::CURRENT`] document their items.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct RuleSet {
+    pub(crate) apply: fn(&Command, &mut Context<'_>) -> Result<Reply, Stop>,
+    pub(crate) naming_limit: fn(&Command, Refusal, &State) -> Refusal,
+    pub(crate) admit_key: fn(&mut State, RequestId, u64) -> Admission,
+    pub(crate) record_key: fn(&mut State, RequestId, u64, &Outcome, u64),
+
+    pub(crate) append: fn(&mut Stream, EntryId, &Fields, bool),
+    pub(crate) trim: Trim,
+    pub(crate) enforce_retention: fn(&StreamName, &mut Context<'_>, &mut RetentionEnforced) -> Result<(), BlockError>,
+    pub(crate) skips_per_work: u64,
+
+    pub(crate) set_policy: fn(&mut Group, Option<&Policy>, u64) -> Result<(), Refusal>,
+    pub(crate) extend_lease: fn(&mut Group, Pending, u64),
+    pub(crate) may_be_late: fn(&Group, &Pending, Option<&ConsumerName>) -> bool,
+    pub(crate) fail_by_report: fn(&mut Group, EntryId, u64, &str, Retry, u64),
+    pub(crate) retry_of_lost: RetryOfLost,
+    /// The deliveries that the deletion of a consumer fails at once.
+    pub(crate) failed_at_once_max: u64,
+
+    /// The memory that one transaction may add.
+    pub(crate) transaction_bytes_max: fn(&State) -> u64,
+    /// Notifications for single fields count in that memory.
+    pub(crate) counts_notifications: bool,
+    /// Sessions record only outcomes of a limited size.
+    pub(crate) limits_records: bool,
+    pub(crate) reply_element_bytes: u64,
+    pub(crate) pipeline_elements_max: u64,
+    pub(crate) short_item_bytes_max: usize,
+    /// More distinct random items than this are always chosen in one pass over their collection.
+    pub(crate) single_choices_max: usize,
+    /// Long strings are stored in chunks.
+    pub(crate) has_chunks: bool,
+}
+
+impl RuleSet {
+    pub(crate) const CURRENT: RuleSet = RuleSet {
+        apply: Command::apply,
+        naming_limit: Command::naming_limit,
+        admit_key: State::admit_key,
+        record_key: State::record_key,
+
+        append: Stream::append,
+        trim: Stream::trim,
+        enforce_retention: enforce_retention::enforce,
+        skips_per_work: SKIPS_PER_WORK,
+
+        set_policy: Group::set_policy,
+        extend_lease: Group::extend_lease,
+        may_be_late: Group::may_be_late,
+        fail_by_report: Group::fail_by_report,
+        retry_of_lost: |_, _| Retry::Lost,
+        failed_at_once_max: FIRED_ENTRIES_MAX,
+
+        transaction_bytes_max: |state| state.limits().get(ClusterLimit::Transaction),
+        counts_notifications: true,
+        limits_records: true,
+        reply_element_bytes: REPLY_ELEMENT_BYTES,
+        pipeline_elements_max: PIPELINE_ELEMENTS_MAX,
+        short_item_bytes_max: SHORT_ITEM_BYTES_MAX,
+        single_choices_max: usize::MAX,
+        has_chunks: true,
+    };
+}

@@ -1,0 +1,37 @@
+//! Policies and failures of deliveries.
+
+use xxhash_rust::xxh3::xxh3_64_with_seed;
+
+use crate::stream::group::Group;
+use crate::stream::group::pending::Pending;
+use crate::stream::group::policy::Policy;
+use crate::stream::group::retries::Retry;
+use crate::types::names::ConsumerName;
+use crate::types::refusal::Refusal;
+
+/// A policy could not be removed while entries waited, and each new rate limit started with empty buckets.
+pub(super) fn set_policy_of_0_4(group: &mut Group, policy: Option<&Policy>, _now_ms: u64) -> Result<(), Refusal> {
+    if policy.is_none() && group.queue().is_some_and(|queue| queue.has_dependent_notes()) {
+        return Err(Refusal::invalid("policy", "cannot be removed while pending entries depend on it"));
+    }
+    let has_new_limit =
+        group.policy().and_then(|it| it.rate_limit.as_ref()) != policy.and_then(|it| it.rate_limit.as_ref());
+    group.store_policy(policy)?;
+    if has_new_limit && let Some(queue) = group.queue_mut() {
+        queue.clear_buckets();
+    }
+    Ok(())
+}
+
+/// 0.4.0 took a release without a consumer for that of another consumer.
+pub(super) fn may_be_late_without_sender(group: &Group, pending: &Pending, sender: Option<&ConsumerName>) -> bool {
+    match group.owner_name(pending) {
+        None => group.policy().is_some(),
+        owner => sender != owner && group.silent_failure(pending.id).is_some_and(|it| it.consumer.as_ref() != owner),
+    }
+}
+
+/// In 0.5.0, the circuit breaker counted each lost read.
+pub(super) fn retry_with_batch(consumer: &ConsumerName, batch: u64) -> Retry {
+    Retry::WithBatch(xxh3_64_with_seed(consumer.as_bytes(), batch))
+}

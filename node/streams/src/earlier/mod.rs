@@ -1,0 +1,80 @@
+//! What only the rules of earlier releases do. A log must replay as it was applied, including the faults of its release.
+//!
+//! Each constant below lists how a release differs from the next one. To change the outcome of a command, add a variant to [`Rules`],
+//! move the present code here, and name it in the constant of the last release. `tests/earlier_logs` checks the result.
+//!
+//! No other module imports this one. They call only [`State::rule_set`], and the conversion of old rows.
+
+mod acked_trim;
+mod commands;
+mod groups;
+mod request_keys;
+mod trims;
+
+use crate::commands::common::rule_set::RuleSet;
+use crate::limits::{REPLY_ITEM_BYTES, VALUE_GROWTH_BYTES_MAX};
+use crate::state::State;
+use crate::stream::Stream;
+use crate::stream::group::Group;
+use crate::stream::group::retries::Retry;
+use crate::types::rules::Rules;
+
+impl State {
+    /// The steps and limits by which the next command is applied.
+    #[inline]
+    pub(crate) fn rule_set(&self) -> &'static RuleSet {
+        match self.rules() {
+            Rules::V0_6 => &V0_6,
+            Rules::V0_5 => &V0_5,
+            Rules::V0_4 => &V0_4,
+            Rules::V0_3 => &V0_3,
+        }
+    }
+}
+
+const V0_6: RuleSet = RuleSet { apply: commands::apply, ..RuleSet::CURRENT };
+
+const V0_5: RuleSet = RuleSet {
+    admit_key: request_keys::admit_without_user,
+    record_key: request_keys::record_without_user,
+    trim: |stream, policy, is_local, passes, trimming| {
+        trims::trim(stream, policy, is_local, passes, trimming, Rules::V0_5)
+    },
+    enforce_retention: trims::enforce_retention,
+    set_policy: Group::change_policy,
+    extend_lease: Group::restart_lease,
+    fail_by_report: Group::fail,
+    retry_of_lost: groups::retry_with_batch,
+    ..V0_6
+};
+
+const V0_4: RuleSet = RuleSet {
+    admit_key: request_keys::admit_as_session,
+    append: Stream::store_entry,
+    trim: |stream, policy, is_local, passes, trimming| {
+        trims::trim(stream, policy, is_local, passes, trimming, Rules::V0_4)
+    },
+    skips_per_work: 1,
+    set_policy: groups::set_policy_of_0_4,
+    may_be_late: groups::may_be_late_without_sender,
+    retry_of_lost: |_, _| Retry::AfterBackoff,
+    failed_at_once_max: u64::MAX,
+    counts_notifications: false,
+    reply_element_bytes: REPLY_ITEM_BYTES,
+    ..V0_5
+};
+
+const V0_3: RuleSet = RuleSet {
+    naming_limit: |_, refusal, _| refusal,
+    trim: |stream, policy, is_local, passes, trimming| {
+        trims::trim(stream, policy, is_local, passes, trimming, Rules::V0_3)
+    },
+    may_be_late: |_, _, _| false,
+    transaction_bytes_max: |_| VALUE_GROWTH_BYTES_MAX,
+    limits_records: false,
+    pipeline_elements_max: u64::MAX,
+    short_item_bytes_max: usize::MAX,
+    single_choices_max: 256,
+    has_chunks: false,
+    ..V0_4
+};
