@@ -118,8 +118,6 @@ pub const WAITING_ENTRIES_MAX: u64 = 500_000;
 pub const SHARED_WAITING: u64 = 20_000;
 /// The encoded ids in one page of deferred ids. That is room for about 400.
 pub const DEFERRED_PAGE_BYTES: usize = 1_024;
-/// A group that has not caught up with this many rewinds does not look ahead again after another change of its policy.
-pub const REWINDS_MAX: usize = 16;
 /// After a group has got another field for tenants, this many entries of its backlog may wait, whatever their partitions are.
 pub const RECLASSIFIED_ENTRIES_MAX: u64 = 400_000;
 /// From this number of waiting entries on, each partition and each tenant gets only its least share.

@@ -518,6 +518,7 @@ impl Reader<'_, '_> {
 
     /// "`>` (new messages)".
     fn deliver(&mut self, count: usize, no_ack: bool, delivery: &mut Delivery) {
+        self.group.rebuild_lists(self.stream, self.corners);
         // What a removed policy has left comes first.
         while delivery.ids.len() < count {
             self.group.read_ranges(self.stream, self.corners);

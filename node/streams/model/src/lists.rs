@@ -1,7 +1,8 @@
-//! Deferred entries under the rules of 0.6.0: the lists of their ids, and the new start of a look-ahead.
+//! Deferred entries from the rules of 0.6.0 on: the lists of their ids, and the new start of a look-ahead.
 
 use millstream_streams::*;
 
+use crate::flow::looks_ahead;
 use crate::flow_state::{Range, Rewind, TenantPart};
 use crate::state::{Corners, Group, Pending, Stream};
 use crate::unread::part_of;
@@ -25,6 +26,46 @@ impl Group {
             self.store(part, Range { last: entry.id, ..range });
             self.add_to_list(part, entry.id);
         }
+    }
+
+    /// Makes missing lists, and counts their entries.
+    pub(crate) fn rebuild_lists(&mut self, stream: &Stream, corners: &mut Corners) {
+        if self.rules < Rules::V0_7 || self.lists.is_some() || self.ranges.is_empty() {
+            return;
+        }
+        corners.reach("unread: the lists were rebuilt");
+        self.lists = Some(Default::default());
+        for (part, range) in self.ranges.clone() {
+            let range = Range { last: self.last_id.min(stream.last_id).max(range.last), ..range };
+            let in_range =
+                stream.entries.iter().filter(|it| range.after < it.id && it.id <= range.last && !self.was_read(it));
+            let ids: Vec<_> =
+                in_range.filter_map(|it| self.to_waiting(it)).filter(|it| it.part == part).map(|it| it.id).collect();
+            let entries = ids.iter().filter(|id| self.find(**id).is_none()).count() as u64;
+            self.store(part, Range { entries, ..range });
+            self.lists.as_mut().unwrap().insert(part, ids);
+        }
+    }
+
+    /// Starts the look-ahead again after a new field, or for deferred entries of 0.4.0, and returns true then.
+    pub(crate) fn rewind_if_needed(&mut self, stream: &Stream, corners: &mut Corners) -> bool {
+        let policy = self.policy.clone().unwrap();
+        if !self.convert(corners) {
+            let (after, last) = (self.unread_after(), self.last_id);
+            let mut unread: Vec<_> = stream.entries.iter().filter(|it| self.will_read(it)).map(|it| it.id).collect();
+            self.flow.deferred.clear();
+            self.convert(corners);
+            unread.extend(self.waiting.keys());
+            let after = after.min(self.read_up_to());
+            self.rewinds.push(Rewind { after, last, unread, policy, ranges: Default::default() });
+            self.forget_unread();
+            (self.last_id, self.entries_read) = (after, None);
+        } else if self.deferred_by.is_some() && (self.is_ordered() || looks_ahead(&policy)) {
+            self.rewound_from = Some((self.last_id, self.entries_read));
+            self.restart_look_ahead(stream, corners);
+        }
+        (self.rewound_from.is_some() || self.rewinds.iter().any(|rewind| self.last_id < rewind.last))
+            && self.is_ordered()
     }
 
     /// Fills the partitions that are half empty.

@@ -328,6 +328,7 @@ impl Model {
         }
         if group.policy.as_ref().and_then(|it| it.filter.as_ref()) != new.filter.as_ref() {
             group.lists = None;
+            group.flow.must_reclassify |= Rules::V0_7 <= self.rules && policy.is_some() && !group.waiting.is_empty();
         }
         group.policy.clone_from(policy);
         if group.count_max() == usize::MAX {

@@ -27,7 +27,8 @@ impl Selected {
 impl Reader<'_, '_> {
     /// The entries that wait for a reader, then idle ones if requested, then new ones.
     pub(crate) fn deliver_by_policy(&mut self, wanted: usize, min_idle_ms: Option<u64>, no_ack: bool) -> Delivery {
-        let keeps_unread = Rules::V0_5 <= self.group.rules && self.group.convert(self.corners);
+        let is_current = Rules::V0_7 <= self.group.rules;
+        let keeps_unread = is_current || Rules::V0_5 <= self.group.rules && self.group.convert(self.corners);
         let capacity = self.group.capacity(self.consumer).min(wanted as u64);
         self.corners.reach_if(capacity == 0, "policy: a read reached a limit in flight");
         if capacity == 0 {
@@ -35,23 +36,25 @@ impl Reader<'_, '_> {
         }
         let count = self.group.allowance(None, capacity) as usize;
         self.corners.reach_if((count as u64) < capacity, "policy: a read reached the rate limit");
-        let looks_ahead = looks_ahead(self.group.policy.as_ref().unwrap());
+        let mut looks_ahead = looks_ahead(self.group.policy.as_ref().unwrap());
         let is_probe = self.group.is_circuit_open();
         let mut new = Vec::new();
         if 0 < count {
-            if Rules::V0_6 <= self.group.rules && keeps_unread && looks_ahead {
+            if is_current {
+                looks_ahead |= self.group.rewind_if_needed(self.stream, self.corners);
+            } else if Rules::V0_6 <= self.group.rules && keeps_unread && looks_ahead {
                 self.group.restart_look_ahead(self.stream, self.corners);
             }
             self.group.reclassify(self.stream);
             self.group.refill(self.stream, self.corners);
             self.group.read_ranges(self.stream, self.corners);
             if looks_ahead || is_probe {
-                new = self.select_new(count, keeps_unread);
+                new = self.select_new(count, keeps_unread, looks_ahead);
             }
         }
         let again = self.select_pending(count - new.len(), is_probe, min_idle_ms);
         if !looks_ahead && !is_probe {
-            new = self.select_new(again.free(), keeps_unread);
+            new = self.select_new(again.free(), keeps_unread, false);
         }
         let mut delivery = Delivery::default();
         let previous =
@@ -162,9 +165,9 @@ impl Reader<'_, '_> {
 
     /// Selects new entries and moves the position. An entry waits if its ordering key is in use, or
     /// if it must wait for its turn.
-    fn select_new(&mut self, count: usize, keeps_unread: bool) -> Vec<Pending> {
-        let keeps_unread =
-            keeps_unread && (self.group.is_ordered() || looks_ahead(self.group.policy.as_ref().unwrap()));
+    fn select_new(&mut self, count: usize, keeps_unread: bool, all_wait: bool) -> Vec<Pending> {
+        let keeps_unread = Rules::V0_7 <= self.group.rules
+            || keeps_unread && (self.group.is_ordered() || looks_ahead(self.group.policy.as_ref().unwrap()));
         let mut selected = Vec::<Pending>::new();
         let after = self.group.last_id;
         if keeps_unread {
@@ -191,7 +194,7 @@ impl Reader<'_, '_> {
             } else if !passes(self.group.policy.as_ref().unwrap(), fields) {
                 self.corners.reach("policy: an entry was filtered");
                 *self.group.counters.filtered.get_or_insert(0) += 1;
-            } else if keeps_unread && (entry.place.is_some() || is_held || self.group.has_range_for(&entry)) {
+            } else if keeps_unread && (all_wait || is_held || self.group.has_range_for(&entry)) {
                 self.group.wait_or_defer(entry, is_held, self.corners);
             } else if !keeps_unread && self.group.defer(&entry) {
                 self.corners.reach("policy: an entry was deferred");
@@ -211,6 +214,12 @@ impl Reader<'_, '_> {
             }
             self.group.entries_read = entries_read_after(self.stream, self.group, id);
             self.group.last_id = id;
+            if let Some((position, read)) = self.group.rewound_from.take_if(|(position, _)| *position <= id) {
+                self.group.entries_read = if position == id { read } else { None };
+            }
+        }
+        if let Some(before) = self.group.rewound_from.take() {
+            (self.group.last_id, self.group.entries_read) = before;
         }
         selected
     }

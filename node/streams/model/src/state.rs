@@ -139,6 +139,8 @@ pub struct Group {
     /// The ids that were deferred in `ranges`, if the group has all of them.
     pub lists: Option<BTreeMap<TenantPart, Vec<EntryId>>>,
     pub rewinds: Vec<Rewind>,
+    /// During a read that starts again: the position before, with its `entries_read`.
+    pub rewound_from: Option<(EntryId, Option<u64>)>,
     /// Entries that were trimmed before a consumer received them.
     pub trimmed_unread: u64,
     /// A copy of [`Model::rules`], made before each command.

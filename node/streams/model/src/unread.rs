@@ -54,6 +54,13 @@ impl Group {
     pub(crate) fn reclassify(&mut self, stream: &Stream) {
         if std::mem::take(&mut self.flow.must_reclassify) {
             for Entry { id, fields } in &stream.entries {
+                if Rules::V0_7 <= self.rules
+                    && !passes(self.policy.as_ref().unwrap(), fields)
+                    && let Some(waiting) = self.waiting.remove(id)
+                {
+                    self.pass_on_key(&waiting);
+                    *self.counters.filtered.get_or_insert(0) += 1;
+                }
                 let place = self.classify(*id, fields).place;
                 self.waiting.entry(*id).and_modify(|waiting| waiting.place = place);
             }
@@ -129,6 +136,7 @@ impl Group {
 
     /// Reads the oldest of those ranges until its partition is full, and the later ones on the way. Repeats that while there are any.
     pub(crate) fn read_ranges(&mut self, stream: &Stream, corners: &mut Corners) {
+        self.rebuild_lists(stream, corners);
         if self.lists.is_some() {
             return self.read_lists(stream, corners);
         }

@@ -1,6 +1,5 @@
 use minicbor::{Decode, Encode};
 
-use super::claim::must_stay_apart;
 use super::common::apply::{Apply, Context, Stop};
 use crate::encoding::digest::Summary;
 use crate::limits::{AUTOCLAIM_SCAN_FACTOR, COUNT_MAX, DELIVERY_COUNT_MAX};
@@ -8,7 +7,6 @@ use crate::stream::group::pending::Pending;
 use crate::types::entry_id::EntryId;
 use crate::types::names::{ConsumerName, GroupName, StreamName};
 use crate::types::refusal::Refusal;
-use crate::types::rules::Rules;
 
 /// Transfers pending entries that have been idle for a minimum time to a consumer (XAUTOCLAIM).
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
@@ -73,7 +71,6 @@ impl Apply for AutoClaim {
 
     fn apply(&self, context: &mut Context<'_>) -> Result<AutoClaimed, Stop> {
         let now_ms = context.now_ms;
-        let rules = context.state.rules();
         let (entries, group) = context.state.keyspace.find_group_mut(&self.stream, &self.group)?;
         // Even if nothing is claimed.
         let consumer = group.seen(&self.consumer, now_ms);
@@ -110,28 +107,27 @@ impl Apply for AutoClaim {
         for id in &deleted {
             group.discard_deleted(*id, now_ms);
         }
-        let (mut has_any, mut has_suspect, mut has_ended) = (false, false, false);
-        claimed.retain(|&Pending { id, delivery_count, .. }| {
-            let is_suspect = Rules::V0_4 <= rules && !self.ids_only && group.is_suspect(id, rules);
-            let stays_apart = has_any && must_stay_apart(is_suspect, has_suspect, rules);
-            if stays_apart && !has_ended && Rules::V0_5 <= rules {
-                (next, has_ended) = (id, true);
+        let mut ids = Vec::with_capacity(claimed.len());
+        let mut has_suspect = false;
+        for Pending { id, delivery_count, .. } in claimed {
+            let is_suspect = !self.ids_only && group.is_suspect(id);
+            if has_suspect || is_suspect && !ids.is_empty() {
+                next = id;
+                break;
             }
-            if stays_apart || has_ended || !group.admit_claim(id, consumer, !self.ids_only, now_ms) {
-                return false;
+            if group.admit_claim(id, consumer, !self.ids_only, now_ms) {
+                let delivery_count = delivery_count.saturating_add(u64::from(!self.ids_only)).min(DELIVERY_COUNT_MAX);
+                group.give_claimed(id, consumer, now_ms, delivery_count, !self.ids_only);
+                ids.push(id);
+                has_suspect = is_suspect;
             }
-            has_any = true;
-            has_suspect |= is_suspect;
-            let delivery_count = delivery_count.saturating_add(u64::from(!self.ids_only)).min(DELIVERY_COUNT_MAX);
-            group.give_claimed(id, consumer, now_ms, delivery_count, !self.ids_only, rules);
-            true
-        });
-        if !claimed.is_empty() {
+        }
+        if !ids.is_empty() {
             group.active(consumer, now_ms);
         }
         context.budget.settle(&budget);
         context.state.keyspace.touch(&self.stream, context.index);
-        Ok(AutoClaimed { cursor: next, ids: claimed.iter().map(|pending| pending.id).collect(), deleted })
+        Ok(AutoClaimed { cursor: next, ids, deleted })
     }
 
     fn delivered<'a>(&'a self, reply: &'a AutoClaimed) -> Vec<(&'a StreamName, &'a [EntryId])> {

@@ -6,7 +6,6 @@ use crate::limits::DELIVERY_COUNT_MAX;
 use crate::types::entry_id::EntryId;
 use crate::types::names::{ConsumerName, GroupName, StreamName};
 use crate::types::refusal::Refusal;
-use crate::types::rules::Rules;
 use crate::types::time_offset::TimeOffset;
 
 /// Transfers pending entries to a consumer (XCLAIM).
@@ -95,13 +94,13 @@ impl Apply for Claim {
     fn apply(&self, context: &mut Context<'_>) -> Result<Claimed, Stop> {
         let now_ms = context.now_ms;
         let offset = context.state.time_offset();
-        let rules = context.state.rules();
         let (entries, group) = context.state.keyspace.find_group_mut(&self.stream, &self.group)?;
         if let Some(last_id) = self.last_id
             && group.last_id() < last_id
         {
             group.note_finished(group.last_id(), last_id);
             // The next deferred entry extends its range over the skipped ones.
+            group.keep_rewinds();
             group.forget_deferred_ids();
             group.set_position(last_id, group.entries_read());
         }
@@ -126,8 +125,8 @@ impl Apply for Claim {
                 None if self.force && group.waiting(id).is_none() => 1,
                 None => continue,
             };
-            let is_suspect = Rules::V0_4 <= rules && !self.ids_only && group.is_suspect(id, rules);
-            if !ids.is_empty() && must_stay_apart(is_suspect, has_suspect, rules)
+            let is_suspect = !self.ids_only && group.is_suspect(id);
+            if !ids.is_empty() && (is_suspect || has_suspect)
                 || !group.admit_claim(id, consumer, !self.ids_only, now_ms)
             {
                 continue;
@@ -137,7 +136,7 @@ impl Apply for Claim {
             }
             let counted = count_before.saturating_add(u64::from(!self.ids_only)).min(DELIVERY_COUNT_MAX);
             let delivery_count = self.delivery_count.unwrap_or(counted);
-            group.give_claimed(id, consumer, delivered_ms, delivery_count, !self.ids_only, rules);
+            group.give_claimed(id, consumer, delivered_ms, delivery_count, !self.ids_only);
             ids.push(id);
             has_suspect |= is_suspect;
         }
@@ -154,14 +153,9 @@ impl Apply for Claim {
     }
 }
 
-/// Returns true if a claim that has taken entries must not take the next one, because one of them may crash the consumer.
-pub(super) fn must_stay_apart(is_suspect: bool, has_suspect: bool, rules: Rules) -> bool {
-    if rules < Rules::V0_5 { is_suspect && has_suspect } else { is_suspect || has_suspect }
-}
-
 impl DeliveryTime {
     /// A time before the epoch or in the future becomes now, as in Redis.
-    fn resolve(self, now_ms: u64, offset: TimeOffset) -> u64 {
+    pub(crate) fn resolve(self, now_ms: u64, offset: TimeOffset) -> u64 {
         match self {
             DeliveryTime::Now => now_ms,
             DeliveryTime::IdleMs(idle_ms) => now_ms.checked_sub(idle_ms).unwrap_or(now_ms),

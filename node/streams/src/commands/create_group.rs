@@ -100,7 +100,7 @@ impl Apply for CreateGroup {
 
 impl GroupPosition {
     /// The position as an id in the stream.
-    pub(super) fn resolve(self, stream: &Counters) -> EntryId {
+    pub(crate) fn resolve(self, stream: &Counters) -> EntryId {
         match self {
             GroupPosition::After(id) => id,
             GroupPosition::End => stream.last_id,

@@ -46,7 +46,7 @@ mod open_session;
 mod pipeline;
 mod publish;
 mod query;
-mod read_group;
+pub(crate) mod read_group;
 mod record_idempotency;
 mod record_refusal;
 mod redrive;

@@ -3,7 +3,7 @@
 use minicbor::{Decode, Encode};
 
 use super::common::apply::{Apply, Context, Stop};
-use super::read_group::look_ahead;
+use super::read_group::scan::Scan;
 use crate::encoding::block::Block;
 use crate::levels;
 use crate::stream::Stream;
@@ -91,7 +91,6 @@ impl Apply for Offload {
     }
 
     fn apply(&self, context: &mut Context<'_>) -> Result<Offloaded, Stop> {
-        let rules = context.state.rules();
         let keyspace = &mut context.state.keyspace;
         let object = match self {
             Offload::LookAhead(name, _) => keyspace.get(name).ok_or(Refusal::Outdated),
@@ -108,7 +107,7 @@ impl Apply for Offload {
         if let Offload::LookAhead(_, name) = self {
             stream.prepare_acked_retention();
             let (entries, group) = stream.with_group(name).ok_or(Refusal::Outdated)?;
-            look_ahead(entries, group, context.blocks, rules, &mut context.budget)?;
+            Scan::new(entries, context.blocks, &context.budget).look_ahead(group, &mut context.budget)?;
         }
         // WATCH and guards must not take this for a change.
         stream.touch(last_change_index);

@@ -1,7 +1,10 @@
 //! The commands that an earlier release has applied in another way.
 
+use super::{claims, read_group};
 use crate::commands::common::apply::{Context, Stop};
-use crate::commands::{Command, DeleteGroup, GroupDeleted, Offload, PolicySet, Reply};
+use crate::commands::{
+    Command, DeleteGroup, GroupDeleted, GroupPosition, GroupPositionSet, Offload, PolicySet, Reply, SetGroupPosition,
+};
 use crate::limits::MESSAGE_BYTES_MAX;
 use crate::types::change::Change;
 use crate::types::refusal::Refusal;
@@ -10,6 +13,10 @@ use crate::types::rules::Rules;
 pub(super) fn apply(command: &Command, context: &mut Context<'_>) -> Result<Reply, Stop> {
     let rules = context.state.rules();
     Ok(match command {
+        Command::ReadGroup(read) => read_group::apply(read, context)?.into(),
+        Command::Claim(claim) => claims::claim(claim, context)?.into(),
+        Command::AutoClaim(claim) => claims::auto_claim(claim, context)?.into(),
+        Command::SetGroupPosition(set) => set_group_position(set, context)?.into(),
         Command::DeleteGroup(delete) if rules < Rules::V0_6 => delete_group(delete, context)?.into(),
         Command::ConfigureStream(configure) if rules < Rules::V0_6 => configure.configure(None, context)?.into(),
         Command::Offload(Offload::LookAhead(..)) if rules < Rules::V0_6 => return Err(Refusal::Outdated.into()),
@@ -34,4 +41,34 @@ fn delete_group(command: &DeleteGroup, context: &mut Context<'_>) -> Result<Grou
         context.changes.push(Change::GroupDeleted { stream: command.stream.clone(), group: command.group.clone() });
     }
     Ok(GroupDeleted { existed })
+}
+
+/// Pending entries stayed as they were, and `0-0` could count as the present position.
+fn set_group_position(command: &SetGroupPosition, context: &mut Context<'_>) -> Result<GroupPositionSet, Stop> {
+    let rules = context.state.rules();
+    let mut stream = context.state.keyspace.find_stream_mut(&command.stream)?;
+    let (entries, group) =
+        stream.with_group(&command.group).ok_or_else(|| Refusal::group_not_found(&command.stream, &command.group))?;
+    let counters = entries.counters();
+    let position = (command.position.resolve(counters), counters.cap_entries_read(command.entries_read));
+    // The id from XINFO GROUPS must neither skip the entries that wait, nor repeat those that have overtaken them.
+    let is_unchanged =
+        group.unread().is_some() && command.position == GroupPosition::After(group.last_delivered_id(rules));
+    if is_unchanged && Rules::V0_6 <= rules {
+        group.set_position(group.last_id(), position.1);
+        stream.touch(context.index);
+        return Ok(GroupPositionSet {});
+    }
+    if position.0 < group.last_id() {
+        context.changes.push(Change::GroupMovedBack { stream: command.stream.clone(), group: command.group.clone() });
+    }
+    if group.forget_read_ranges() || group.unread().is_some() || position != (group.last_id(), group.entries_read()) {
+        group.note_finished(group.unread_after(), position.0);
+        if !is_unchanged {
+            group.forget_unread();
+        }
+        group.set_position(position.0, position.1);
+        stream.touch(context.index);
+    }
+    Ok(GroupPositionSet {})
 }

@@ -6,8 +6,18 @@ use crate::stream::group::Group;
 use crate::stream::group::pending::Pending;
 use crate::stream::group::policy::Policy;
 use crate::stream::group::retries::Retry;
+use crate::types::entry_id::EntryId;
 use crate::types::names::ConsumerName;
 use crate::types::refusal::Refusal;
+use crate::types::rules::Rules;
+
+/// A new filter did not apply to the waiting entries.
+pub(super) fn set_policy_of_0_6(group: &mut Group, policy: Option<&Policy>, now_ms: u64) -> Result<(), Refusal> {
+    let old_lease_ms = group.policy().and_then(|old| old.lease_ms);
+    group.change_policy(policy, now_ms)?;
+    group.postpone_shorter_leases(old_lease_ms, now_ms);
+    Ok(())
+}
 
 /// A policy could not be removed while entries waited, and each new rate limit started with empty buckets.
 pub(super) fn set_policy_of_0_4(group: &mut Group, policy: Option<&Policy>, _now_ms: u64) -> Result<(), Refusal> {
@@ -34,4 +44,13 @@ pub(super) fn may_be_late_without_sender(group: &Group, pending: &Pending, sende
 /// In 0.5.0, the circuit breaker counted each lost read.
 pub(super) fn retry_with_batch(consumer: &ConsumerName, batch: u64) -> Retry {
     Retry::WithBatch(xxh3_64_with_seed(consumer.as_bytes(), batch))
+}
+
+/// 0.3.0 had no suspects. In 0.4.0 and 0.5.0, one loss made an entry a suspect.
+pub(super) fn is_suspect(group: &Group, id: EntryId, rules: Rules) -> bool {
+    match rules {
+        Rules::V0_3 => false,
+        Rules::V0_4 | Rules::V0_5 => group.silent_failure(id).is_some(),
+        _ => group.is_suspect(id),
+    }
 }

@@ -3,12 +3,18 @@
 //! Each constant below lists how a release differs from the next one. To change the outcome of a command, add a variant to [`Rules`],
 //! move the present code here, and name it in the constant of the last release. `tests/earlier_logs` checks the result.
 //!
-//! No other module imports this one. They call only [`State::rule_set`], and the conversion of old rows.
+//! No other module imports this one. They call only [`State::rule_set`], and [`Group::convert_rows_of_0_4`].
 
 mod acked_trim;
+mod claims;
 mod commands;
 mod groups;
+mod look_ahead_0_4;
+mod look_ahead_0_5;
+mod read_group;
 mod request_keys;
+mod rows;
+mod selection;
 mod trims;
 
 use crate::commands::common::rule_set::RuleSet;
@@ -24,6 +30,7 @@ impl State {
     #[inline]
     pub(crate) fn rule_set(&self) -> &'static RuleSet {
         match self.rules() {
+            Rules::V0_7 => &RuleSet::CURRENT,
             Rules::V0_6 => &V0_6,
             Rules::V0_5 => &V0_5,
             Rules::V0_4 => &V0_4,
@@ -32,7 +39,7 @@ impl State {
     }
 }
 
-const V0_6: RuleSet = RuleSet { apply: commands::apply, ..RuleSet::CURRENT };
+const V0_6: RuleSet = RuleSet { apply: commands::apply, set_policy: groups::set_policy_of_0_6, ..RuleSet::CURRENT };
 
 const V0_5: RuleSet = RuleSet {
     admit_key: request_keys::admit_without_user,

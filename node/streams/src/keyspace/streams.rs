@@ -13,7 +13,6 @@ use crate::stream::group::Group;
 use crate::types::key_info::KeyInfo;
 use crate::types::names::{GroupName, StreamName};
 use crate::types::refusal::Refusal;
-use crate::types::rules::Rules;
 use crate::types::segment::LocalLimits;
 
 /// A stream that a command may change.
@@ -151,12 +150,9 @@ impl Keyspace {
         &mut self,
         stream: &StreamName,
         group: &GroupName,
-        rules: Rules,
     ) -> Result<(&Entries, &mut Group), Refusal> {
         let found = self.stream_mut(stream).and_then(|StreamMut { object, .. }| {
-            if Rules::V0_6 <= rules {
-                object.stream.prepare_acked_retention();
-            }
+            object.stream.prepare_acked_retention();
             object.stream.with_group(group)
         });
         found.ok_or_else(|| Refusal::group_not_found(stream, group))

@@ -56,17 +56,14 @@ pub struct ConsumerInfo {
 
 impl GroupInfo {
     pub(super) fn of(stream: &Stream, name: &GroupName, group: &Group, rules: Rules) -> GroupInfo {
+        let (position, entries_read) = group.lag_position();
         GroupInfo {
             group: name.clone(),
             consumers: group.consumer_count() as u64,
             pending: group.pending().len(),
             last_delivered_id: group.last_delivered_id(rules),
             entries_read: group.entries_read(),
-            lag: stream
-                .entries
-                .counters()
-                .lag(group.entries_read(), group.last_id())
-                .map(|lag| lag + group.unread_count()),
+            lag: stream.entries.counters().lag(entries_read, position).map(|lag| lag + group.unread_count()),
             released: group.pending().released(),
         }
     }
@@ -79,7 +76,8 @@ fn may_be_live(entries: &Entries, id: EntryId) -> bool {
 
 /// Estimates the number of entries after the position of a group, up to the id `end`. See [`State::estimate_lag`].
 pub(super) fn estimate_count(stream: &Stream, group: &Group, end: EntryId) -> u64 {
-    let Some(start) = group.last_id().next() else { return 0 };
+    let (position, entries_read) = group.lag_position();
+    let Some(start) = position.next() else { return 0 };
     let mut blocks = stream.entries.plan(start, end, false);
     let mut count = blocks.next().map_or(0, |first| match (&first.stored, &first.held) {
         (None, Some(held)) => {
@@ -92,7 +90,7 @@ pub(super) fn estimate_count(stream: &Stream, group: &Group, end: EntryId) -> u6
         count += block.live;
         if COUNTED_MAX < count {
             let counters = stream.entries.counters();
-            let unread = counters.entries_added.saturating_sub(group.entries_read().unwrap_or(0));
+            let unread = counters.entries_added.saturating_sub(entries_read.unwrap_or(0));
             return unread.min(counters.length).max(count);
         }
     }

@@ -234,6 +234,8 @@ impl Planner<'_> {
         segments.truncate(GROUP_SEGMENTS_MAX);
         segments
             .extend(after(group.last_id()).filter(|_| !group.is_stalled()).and_then(|id| self.segments.containing(id)));
+        let repaired_after = if group.must_rewind() { Some(group.unread_after()) } else { group.rebuild_after() };
+        segments.extend(repaired_after.and_then(after).and_then(|id| self.segments.containing(id)));
         segments
     }
 

@@ -262,7 +262,8 @@ impl State {
         let clock_ms = self.time_offset().to_clock(now_ms);
         let counters = stream.entries.counters();
         let pending = group.pending();
-        let lag = counters.lag(group.entries_read(), group.last_id()).unwrap_or_else(|| {
+        let (lag_position, entries_read) = group.lag_position();
+        let lag = counters.lag(entries_read, lag_position).unwrap_or_else(|| {
             let lag = estimate_count(stream, group, EntryId::MAX);
             *work += lag / BLOCK_ENTRIES as u64;
             lag

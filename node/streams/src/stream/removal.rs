@@ -53,6 +53,7 @@ impl Stream {
                 return Ok(Removal::Referenced);
             }
             let _ = group.forget_waiting(id) || group.uncount_deferred(entry);
+            group.uncount_rewound(id, 1);
         }
         let deleted = self.entries.delete(id, blocks)?;
         Ok(if deleted { Removal::Deleted } else { Removal::NotFound })

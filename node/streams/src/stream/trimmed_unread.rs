@@ -71,6 +71,9 @@ fn count_lost(
                 || group.uncount_deferred(entry)
                 || !group.has_read_packed(id, entry.packed()) && is_wanted(group);
             lost += u64::from(is_lost);
+            if is_lost && !group.stays_pending(id) {
+                group.uncount_rewound(id, 1);
+            }
             true
         });
         match scanned {
@@ -84,7 +87,10 @@ fn count_lost(
             lost += group.uncount_deferred_in(counted, end, before.estimate_up_to());
         }
         if group.last_id() < end {
-            lost += before.count_after(counted.max(group.last_id()), blocks)?.saturating_sub(length);
+            let after = counted.max(group.last_id());
+            let new = before.count_after(after, blocks)?.saturating_sub(length);
+            group.uncount_rewound(after.next().unwrap_or(end), new);
+            lost += new;
         }
     }
     Ok(lost)

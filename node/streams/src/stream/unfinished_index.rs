@@ -36,19 +36,20 @@ impl UnfinishedIndex {
         let old = self.bounds.remove(name);
         old.into_iter().for_each(|old| _ = self.ordered.remove(&(old.unfinished, name.clone())));
         let Some(group) = group else { return };
+        let (position, entries_read) = group.lag_position();
         let added = i128::from(entries.counters().entries_added);
         // The lag comes either from the group's counter, which clients can set, or from the entries.
-        let by_counter = group.entries_read().map(|read| -i128::from(read));
+        let by_counter = entries_read.map(|read| -i128::from(read));
         let passed = i128::from(group.unread_count()) + i128::from(group.pending().len());
         let bound = |later: i128, position| UpperBound {
             later,
             position,
             unfinished: by_counter.map_or(later, |it| it.max(later)) + passed,
         };
-        let kept = old.filter(|old| old.position <= group.last_id()).map(|old| bound(old.later, old.position));
+        let kept = old.filter(|old| old.position <= position).map(|old| bound(old.later, old.position));
         let new = kept
             .filter(|kept| kept.unfinished + added < i128::from(max))
-            .unwrap_or_else(|| bound(i128::from(entries.estimate_after(group.last_id())) - added, group.last_id()));
+            .unwrap_or_else(|| bound(i128::from(entries.estimate_after(position)) - added, position));
         self.ordered.insert((new.unfinished, name.clone()));
         self.bounds.insert(name.clone(), new);
     }

@@ -28,13 +28,17 @@ pub enum Rules {
     /// delivery began, a shorter lease counts from its change, and new groups repeat no tokens. Users share the memory for request keys.
     #[n(3)]
     V0_6,
+    /// A suspect is alone among all streams of a read. A paused group returns a consumer's own entries, and refuses claims. A group that
+    /// is moved back replays each ordering key in order. Missing pages of deferred ids are rebuilt.
+    #[n(4)]
+    V0_7,
 }
 
 impl Rules {
     /// In ascending order.
-    pub const ALL: [Rules; 4] = [Rules::V0_3, Rules::V0_4, Rules::V0_5, Rules::V0_6];
+    pub const ALL: [Rules; 5] = [Rules::V0_3, Rules::V0_4, Rules::V0_5, Rules::V0_6, Rules::V0_7];
     /// The rules of this version.
-    pub const NEWEST: Rules = Rules::V0_6;
+    pub const NEWEST: Rules = Rules::V0_7;
 
     /// The feature level that all members need for these rules.
     pub fn feature_level(self) -> u32 {
@@ -43,6 +47,7 @@ impl Rules {
             Rules::V0_4 => levels::VERSION_0_4,
             Rules::V0_5 => levels::VERSION_0_5,
             Rules::V0_6 => levels::VERSION_0_6,
+            Rules::V0_7 => levels::VERSION_0_7,
         }
     }
 

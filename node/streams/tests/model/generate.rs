@@ -184,8 +184,8 @@ impl Generator {
             && self.random.once_in(10)
         {
             crate::support::upgrade()
-        } else if model.rules == Rules::V0_4 && self.random.once_in(100) {
-            WriteValues::switch_to(Rules::NEWEST).into()
+        } else if (Rules::V0_4..Rules::NEWEST).contains(&model.rules) && self.random.once_in(50) {
+            WriteValues::switch_to(self.random.pick(&[Rules::V0_5, Rules::V0_6, Rules::NEWEST, Rules::NEWEST])).into()
         } else {
             self.command(model)
         };

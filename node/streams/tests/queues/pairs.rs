@@ -140,7 +140,7 @@ impl Run {
         let is_estimate = self.jobs.lag().is_none() && report.position.ms < self.jobs.added;
         let excess_max = if is_estimate { (BLOCK_BYTES / FILLER_BYTES) as u64 } else { 0 };
         let (reported, expected) = (report.lag + report.pending, self.unfinished.len() as u64);
-        assert!((expected..=expected + excess_max).contains(&reported), "{reported} instead of {expected}");
+        assert!((expected..=expected + excess_max).contains(&reported), "{reported} instead of {expected}: {report:?}");
         assert_eq!(report.trimmed_unread, self.lost);
         assert!(self.policy().lookahead.is_none() || report.waiting <= 2 * TENANTS * KEYS * LOOKAHEAD);
     }

@@ -11,7 +11,6 @@ use crate::encoding::codec::DecodeError;
 use crate::encoding::digest::{self, Summary};
 use crate::state::State;
 use crate::types::change::Change;
-use crate::types::datum::Measured;
 use crate::types::entry::Entry;
 use crate::types::refusal::Refusal;
 

@@ -133,8 +133,7 @@ impl State {
             // A filter skips entries, and a group with priorities or fairness reads all that it can.
             let reads_more = group.policy().is_some_and(|policy| policy.filter.is_some() || policy.looks_ahead());
             let new = (group.last_id(), if reads_more { count.max(SKIPPED_ENTRIES) } else { count });
-            let deferred =
-                group.refill_after().filter(|_| !group.lists_deferred()).map(|after| (after, SKIPPED_ENTRIES));
+            let deferred = group.rebuild_after().map(|after| (after, SKIPPED_ENTRIES));
             for (after, count) in deferred.into_iter().chain([new]) {
                 let plan = self.read(&ReadQuery { stream: stream.clone(), after, count });
                 ahead.add(plan.parts.iter().filter_map(|part| part.stored));

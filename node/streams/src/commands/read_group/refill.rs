@@ -1,6 +1,6 @@
 //! Lets deferred entries wait, by the [lists of their ids](crate::stream::group::deferred_ids).
 
-use super::look_ahead::Ranges;
+use super::ranges::Ranges;
 use super::scan::Scan;
 use crate::encoding::block::BlockError;
 use crate::limits::{BLOCK_BYTES, SCAN_BYTES_PER_WORK};
@@ -11,10 +11,27 @@ use crate::stream::group::unread::{DeferredRange, Partition};
 use crate::types::entry_id::EntryId;
 
 impl Scan<'_> {
+    /// Fills the partitions that are half empty.
+    pub(super) fn refill(&mut self, group: &mut Group) -> Result<(), BlockError> {
+        let mut from = EntryId::MIN;
+        while !self.is_spent()
+            && let Some((start, partition)) = group.unread().and_then(|unread| unread.to_refill(from).next())
+            && start < group.listed_up_to()
+        {
+            self.work += 1;
+            let refilled = self.refill_from_list(group, partition);
+            if let Err(BlockError::Offloaded(segment)) = refilled {
+                from = self.entries.record_of(segment).map_or(EntryId::MAX, |record| record.last);
+            }
+            self.up_to_segment(refilled)?;
+        }
+        Ok(())
+    }
+
     /// Takes entries out of the range of a partition until that is full. The range then begins directly before its next entry.
-    pub(super) fn refill_from_list(&mut self, group: &mut Group, owner: Partition) -> Result<(), BlockError> {
+    pub(crate) fn refill_from_list(&mut self, group: &mut Group, owner: Partition) -> Result<(), BlockError> {
         let Some(mut range) = group.deferred_range(owner) else { return Ok(()) };
-        let mut ranges = Ranges::new(true);
+        let mut ranges = Ranges::new(group.listed_up_to());
         let taken = self.take_listed(group, owner, &mut range, &mut ranges);
         ranges.set(owner, range);
         ranges.store(group);
@@ -48,19 +65,19 @@ impl Scan<'_> {
                 range.after = id;
                 let Some((class, partition)) = classified.filter(|_| !group.skips(id)) else { continue };
                 // A redrive or a forced claim has been faster, or the group was moved back.
-                if group.pending().get(id).is_some() || group.waiting(id).is_some() {
+                if group.stays_pending(id) || group.waiting(id).is_some() {
                     if owner.is_whole_tenant() {
                         ranges.include(group, id, partition);
                     }
                     continue;
                 }
-                range.entries = range.entries.saturating_sub(1);
+                range.uncount(1);
                 if !(owner.is_whole_tenant() && ranges.defer(group, id, partition)) {
                     self.add_waiting(group, id, class, partition);
                 }
             }
         }
-        range.after = range.last;
+        range.after = range.after.max(group.listed_up_to()).min(range.last);
         Ok(())
     }
 

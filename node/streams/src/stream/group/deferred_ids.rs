@@ -50,12 +50,15 @@ pub(crate) struct DeferredIdsHead {
     is_complete: bool,
     #[n(1)]
     counters: Counters,
+    /// Set while the lists are rebuilt.
+    #[n(2)]
+    listed_up_to: Option<EntryId>,
 }
 
 #[derive(Debug, Clone)]
 pub(crate) struct DeferredIds {
-    /// The lists have all deferred entries. Otherwise they are empty.
-    pub(super) is_complete: bool,
+    /// The lists have all deferred entries up to this id, and no later ones.
+    pub(super) listed_up_to: EntryId,
     /// By their first ids.
     pages: TrackedMap<(Partition, EntryId), IdPage>,
     pub(crate) stored: Entries,
@@ -80,7 +83,7 @@ impl DeferredIds {
     /// `group` is the group's incarnation.
     pub(super) fn new(group: u64) -> DeferredIds {
         let (pages, numbers) = Default::default();
-        DeferredIds { is_complete: false, pages, stored: Entries::new(group), numbers, group }
+        DeferredIds { listed_up_to: EntryId::MIN, pages, stored: Entries::new(group), numbers, group }
     }
 
     fn pages_of(&self, partition: Partition) -> impl DoubleEndedIterator<Item = (EntryId, &IdPage)> {
@@ -177,14 +180,19 @@ impl DeferredIds {
 
     /// Empties all lists.
     pub(super) fn clear(&mut self) {
-        self.is_complete = false;
+        self.listed_up_to = EntryId::MIN;
         while let Some((&(partition, _), _)) = self.pages.items().first_key_value() {
             self.remove_up_to(partition, EntryId::MAX);
         }
     }
 
     pub(super) fn head(&self) -> DeferredIdsHead {
-        DeferredIdsHead { is_complete: self.is_complete, counters: *self.stored.counters() }
+        let listed_up_to = Some(self.listed_up_to).filter(|id| ![EntryId::MIN, EntryId::MAX].contains(id));
+        DeferredIdsHead {
+            listed_up_to,
+            is_complete: self.listed_up_to == EntryId::MAX,
+            counters: *self.stored.counters(),
+        }
     }
 
     /// The approximate size of the rows that the next freeze takes.
@@ -209,8 +217,9 @@ impl DeferredIds {
     }
 
     /// Starts to restore with the head. Blocks and then pages are added later.
-    pub(super) fn restore(group: u64, DeferredIdsHead { is_complete, counters }: DeferredIdsHead) -> DeferredIds {
-        DeferredIds { is_complete, stored: Entries::restore(group, counters), ..DeferredIds::new(group) }
+    pub(super) fn restore(group: u64, head: DeferredIdsHead) -> DeferredIds {
+        let listed_up_to = if head.is_complete { EntryId::MAX } else { head.listed_up_to.unwrap_or(EntryId::MIN) };
+        DeferredIds { listed_up_to, stored: Entries::restore(group, head.counters), ..DeferredIds::new(group) }
     }
 
     pub(crate) fn restore_page(&mut self, key: DeferredIdsKey, page: IdPage) -> Result<(), DecodeError> {

@@ -7,7 +7,6 @@ use super::Group;
 use super::pending::Pending;
 use super::queue::Note;
 use crate::types::entry_id::EntryId;
-use crate::types::rules::Rules;
 
 impl Group {
     /// When a delivery began, in milliseconds of the state's clock.
@@ -43,12 +42,11 @@ impl Group {
         delivered_ms: u64,
         delivery_count: u64,
         counts: bool,
-        rules: Rules,
     ) {
         let own = self.queue().filter(|_| !counts).and_then(|_| self.pending.get(id));
         let began_ms = own.filter(|own| own.consumer == Some(consumer)).map(|own| self.began_ms(own));
         self.give(id, consumer, delivered_ms, delivery_count);
-        if let Some(began_ms) = began_ms.filter(|began_ms| *began_ms < delivered_ms && Rules::V0_6 <= rules) {
+        if let Some(began_ms) = began_ms.filter(|began_ms| *began_ms < delivered_ms) {
             self.keep_beginning(id, began_ms);
         }
     }

@@ -9,6 +9,7 @@ use crate::encoding::codec::DecodeError;
 use crate::encoding::row::RowKind;
 use crate::limits::{LOOKAHEAD_MAX, RECLASSIFIED_ENTRIES_MAX};
 use crate::types::entry_id::EntryId;
+use crate::types::rules::Rules;
 
 impl Group {
     /// `None` if there are none. They outlast the removal of the policy.
@@ -25,9 +26,55 @@ impl Group {
         self.unread().map_or(0, |unread| unread.waiting().len() as u64)
     }
 
-    /// The waiting and the deferred entries, which are the part of the lag that is before the position.
+    /// The part of the lag that is before [`Group::lag_position`].
     pub(crate) fn unread_count(&self) -> u64 {
-        self.deferred_entries() + if crate::mutant!(LagOmitsWaiting) { 0 } else { self.waiting_count() }
+        let waiting = if crate::mutant!(LagOmitsWaiting) { 0 } else { self.waiting_count() };
+        waiting + self.deferred_entries() + self.head.rewound_lag.as_ref().map_or(0, |lag| lag.unread)
+    }
+
+    /// The number of deferred entries. They are a part of the lag.
+    pub(crate) fn deferred_entries(&self) -> u64 {
+        self.deferred().map(|(_, deferred)| deferred.entries).sum::<u64>()
+            + self.unread().map_or(0, Unread::deferred_entries)
+    }
+
+    /// The group has read all entries up to this id. It is the position, unless entries wait or are deferred.
+    pub(crate) fn unread_after(&self) -> EntryId {
+        if let Some(unread) = self.unread() {
+            return unread.after().min(self.last_id());
+        }
+        self.deferred().map(|(_, deferred)| deferred.after).fold(self.last_id(), EntryId::min)
+    }
+
+    /// The id that clients get as the last delivered one. No entry up to it is unread, so they may trim up to it.
+    pub(crate) fn last_delivered_id(&self, rules: Rules) -> EntryId {
+        match self.unread_after() {
+            id if rules < Rules::V0_6 || id == self.last_id() => self.last_id(),
+            // The id before `5-0`, which many client libraries could not parse.
+            EntryId { ms, seq: u64::MAX } => EntryId::new(ms, 0),
+            id => id,
+        }
+    }
+
+    /// The smallest id after which the group should read deferred entries.
+    pub(crate) fn refill_after(&self) -> Option<EntryId> {
+        if let Some(unread) = self.unread() {
+            return unread.to_refill(EntryId::MIN).next().map(|(after, _)| after);
+        }
+        self.to_refill().map(|(_, after)| after).min()
+    }
+
+    /// Turns a pending entry without a consumer into a waiting one.
+    pub(crate) fn make_waiting(&mut self, id: EntryId, waiting: Waiting) {
+        self.pending.remove(id);
+        let queue = self.queue.get_or_insert_default();
+        queue.set_note(id, None);
+        queue.set_waiting(id, Some(waiting));
+    }
+
+    /// Returns true if the next entry of this class is a deferred one.
+    pub(crate) fn has_only_deferred(&self, class: Class) -> bool {
+        self.unread().is_some_and(|unread| unread.has_only_deferred(Partition::of(class)))
     }
 
     pub(crate) fn deferred_range(&self, partition: Partition) -> Option<DeferredRange> {
@@ -44,18 +91,50 @@ impl Group {
         self.head.deferred_by.is_some()
     }
 
-    /// Returns true if the group has the ids of its deferred entries. It lacks those that it has deferred under earlier rules, with another
-    /// filter, or before it was copied. It then reads their ranges of the stream.
-    pub(crate) fn lists_deferred(&self) -> bool {
-        self.deferred_ids.as_ref().is_some_and(|ids| ids.is_complete)
+    /// The pages of ids have all deferred entries up to this id. That is [`EntryId::MAX`], unless the group was copied or imported, has a
+    /// new filter, or has deferred entries before 0.6.0. Its reads then rebuild the pages.
+    pub(crate) fn listed_up_to(&self) -> EntryId {
+        match &self.deferred_ids {
+            _ if self.unread().is_none_or(|unread| unread.deferred().is_empty()) => EntryId::MAX,
+            Some(ids) => ids.listed_up_to,
+            None => EntryId::MIN,
+        }
     }
 
-    /// Adds ascending ids to the list of a partition. All other deferred entries must be in lists.
-    pub(crate) fn list_deferred(&mut self, partition: Partition, ids: &[EntryId]) {
+    /// Returns true if the group has begun to list its deferred entries.
+    pub(crate) fn lists_deferred(&self) -> bool {
+        self.deferred_ids.as_ref().is_some_and(|ids| ids.listed_up_to != EntryId::MIN)
+    }
+
+    /// The id after which the next read continues to rebuild the pages; `None` if they are complete.
+    pub(crate) fn rebuild_after(&self) -> Option<EntryId> {
+        let listed_up_to = Some(self.listed_up_to()).filter(|id| *id != EntryId::MAX)?;
+        let (_, first) = self.unread()?.ranges().next()?;
+        Some(listed_up_to.max(first.after))
+    }
+
+    /// Extends each range as far as its next entry would, so that the pages get all entries in it. With a wider filter, there are some
+    /// after its present end. `last_id` is that of the stream.
+    pub(crate) fn begin_rebuild(&mut self, last_id: EntryId) {
+        for (partition, range) in self.unread().into_iter().flat_map(Unread::ranges).collect::<Vec<_>>() {
+            let end = match self.deferred_range(partition.whole_tenant()) {
+                Some(of_tenant) if !partition.is_whole_tenant() => of_tenant.after,
+                _ => self.last_id().min(last_id),
+            };
+            self.set_deferred_range(partition, DeferredRange { last: end.max(range.last), recounted: None, ..range });
+        }
+    }
+
+    pub(crate) fn set_listed_up_to(&mut self, id: EntryId) -> &mut DeferredIds {
         let group = self.head.incarnation;
         let lists = self.deferred_ids.get_or_insert_with(|| Box::new(DeferredIds::new(group)));
-        self.dirty_head |= !std::mem::replace(&mut lists.is_complete, true);
-        lists.extend(partition, ids);
+        self.dirty_head |= std::mem::replace(&mut lists.listed_up_to, id) != id;
+        lists
+    }
+
+    /// Adds ascending ids to the list of a partition.
+    pub(crate) fn list_deferred(&mut self, partition: Partition, ids: &[EntryId], listed_up_to: EntryId) {
+        self.set_listed_up_to(listed_up_to).extend(partition, ids);
     }
 
     /// See [`DeferredIds::next_ids`].
@@ -88,6 +167,13 @@ impl Group {
             .class_in(partition.tenant, partition.part)
     }
 
+    /// Returns true if all new entries must wait, because a later one may have the next turn. A group with only ordering keys does so
+    /// after a rewind, until it is back at its position.
+    pub(crate) fn must_look_ahead(&self) -> bool {
+        let is_behind = self.head.rewound_lag.is_some() || self.is_rewound() && self.last_id() < self.last_passed();
+        self.policy().is_some_and(|policy| policy.looks_ahead() || is_behind && policy.reorders())
+    }
+
     /// Returns true if the group can look ahead without a reader. It must not filter entries while a wrong filter could still be corrected.
     pub(crate) fn may_look_ahead_alone(&self) -> bool {
         let may_filter = 0 < self.consumer_count() && !self.is_paused();
@@ -104,11 +190,13 @@ impl Group {
         Some((class, Partition::of(deferred_as)))
     }
 
-    /// The range in which an entry is deferred, if it is.
-    fn range_of(&self, id: EntryId, packed: &[u8]) -> Option<(Partition, DeferredRange)> {
+    /// The range that includes an entry. The entry is deferred there, unless it is pending.
+    pub(crate) fn range_with(&self, id: EntryId, packed: &[u8]) -> Option<(Partition, DeferredRange)> {
         self.unread()?.deferred().first_key_value()?;
-        let is_known = self.skips(id) || self.pending.get(id).is_some() || self.has_read_before_rewind(id, packed);
-        let (_, partition) = self.classify(packed).filter(|_| !is_known)?;
+        if self.skips(id) || self.has_read_before_rewind(id, packed) {
+            return None;
+        }
+        let (_, partition) = self.classify(packed)?;
         let mut ranges =
             [partition.whole_tenant(), partition].into_iter().filter_map(|it| Some((it, self.deferred_range(it)?)));
         ranges.find(|(_, range)| range.contains(id))
@@ -116,7 +204,7 @@ impl Group {
 
     /// Returns true if an entry waits or is deferred.
     pub(crate) fn is_unread(&self, id: EntryId, packed: &[u8]) -> bool {
-        self.waiting(id).is_some() || self.range_of(id, packed).is_some()
+        self.waiting(id).is_some() || self.range_with(id, packed).is_some() && !self.stays_pending(id)
     }
 
     /// The next ready entry of each tenant, and the first one that needs no turn.
@@ -160,6 +248,14 @@ impl Group {
         }
     }
 
+    /// Changes all ranges, and stores them again.
+    pub(crate) fn change_ranges(&mut self, change: impl Fn(&mut DeferredRange)) {
+        for (partition, mut range) in self.unread().into_iter().flat_map(Unread::ranges).collect::<Vec<_>>() {
+            change(&mut range);
+            self.set_deferred_range(partition, range);
+        }
+    }
+
     /// Ends the wait of an entry, which keeps its key and its place. The caller delivers it in the same command.
     pub(crate) fn take_waiting(&mut self, id: EntryId) {
         self.queue.iter_mut().for_each(|queue| queue.take_waiting(id));
@@ -186,8 +282,16 @@ impl Group {
 
     /// Takes an entry that leaves the stream out of the lag. Returns false if it was not deferred.
     pub(crate) fn uncount_deferred(&mut self, entry: EntryRef<'_>) -> bool {
-        let Some((partition, range)) = self.range_of(entry.id(), entry.packed()) else { return false };
-        self.set_deferred_range(partition, DeferredRange { entries: range.entries.saturating_sub(1), ..range });
+        let Some((partition, mut range)) = self.range_with(entry.id(), entry.packed()) else { return false };
+        if self.stays_pending(entry.id()) {
+            return false;
+        }
+        if entry.id() <= self.listed_up_to() {
+            range.uncount(1);
+        } else {
+            range.entries = range.entries.saturating_sub(1);
+        }
+        self.set_deferred_range(partition, range);
         true
     }
 
@@ -196,7 +300,7 @@ impl Group {
     pub(crate) fn uncount_deferred_in(&mut self, after: EntryId, last: EntryId, up_to: impl Fn(EntryId) -> u64) -> u64 {
         let ranges = self.unread().into_iter().flat_map(Unread::ranges).take_while(|(_, range)| range.after < last);
         let mut total = 0;
-        for (partition, range) in ranges.collect::<Vec<_>>() {
+        for (partition, mut range) in ranges.collect::<Vec<_>>() {
             let start = up_to(range.after.max(after));
             let [part, all] = [last, range.last].map(|end| u128::from(up_to(end).saturating_sub(start)));
             let removed = match range.last <= last {
@@ -204,10 +308,8 @@ impl Group {
                 false => (u128::from(range.entries) * part / all.max(1)) as u64,
             };
             total += removed;
-            self.set_deferred_range(
-                partition,
-                DeferredRange { after: last, entries: range.entries - removed, ..range },
-            );
+            range.uncount(removed);
+            self.set_deferred_range(partition, DeferredRange { after: last, ..range });
         }
         total
     }

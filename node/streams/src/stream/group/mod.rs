@@ -9,7 +9,7 @@ pub(crate) mod deferred_ids;
 mod deleted_consumers;
 pub(crate) mod filter;
 mod flow;
-mod flow_state;
+pub(crate) mod flow_state;
 pub(crate) mod import;
 mod leases;
 mod look_ahead;
@@ -21,7 +21,7 @@ pub(crate) mod rate;
 mod read_ranges;
 pub(crate) mod retries;
 mod rewind;
-mod rewind_state;
+pub(crate) mod rewind_state;
 #[cfg(test)]
 mod tests;
 pub(crate) mod turns;
@@ -35,7 +35,7 @@ use self::deferred_ids::{DeferredIds, DeferredIdsHead};
 use self::pending::{Pending, PendingList};
 use self::policy::Policy;
 use self::queue::{Note, Queue, Stage};
-use self::rewind_state::Rewinds;
+use self::rewind_state::{Rewinds, RewoundLag};
 use crate::encoding::block::{BlockError, Blocks};
 use crate::encoding::codec::DecodeError;
 use crate::encoding::freeze::{Piece, Rows};
@@ -54,7 +54,8 @@ row_kind! {
     5 "Group" GroupKey { stream: u64, name: GroupName } => GroupHead,
     [
         "incarnation", "last_id", "entries_read", "next_consumer", "next_put", "paused", "read_ranges", "deferred_by", "trimmed_unread",
-        "rewinds", "deferred_ids", "deferred_ids.is_complete", "deferred_ids.counters",
+        "rewinds", "deferred_ids", "deferred_ids.is_complete", "deferred_ids.counters", "deferred_ids.listed_up_to",
+        "rewound_lag",
     ]
 }
 
@@ -118,6 +119,8 @@ pub(crate) struct GroupHead {
     /// Only set in the row.
     #[n(10)]
     deferred_ids: Option<Box<DeferredIdsHead>>,
+    #[n(11)]
+    rewound_lag: Option<Box<RewoundLag>>,
 }
 
 impl GroupHead {
@@ -142,6 +145,7 @@ impl Group {
                 trimmed_unread: None,
                 rewinds: None,
                 deferred_ids: None,
+                rewound_lag: None,
             },
             numbers: CowMap::default(),
             consumers: CowMap::default(),
@@ -170,6 +174,7 @@ impl Group {
         let mut copy = Group::new(incarnation, position, entries_read).with_tokens_from(first_token);
         copy.head.read_ranges = self.head.read_ranges.clone();
         copy.head.rewinds = self.head.rewinds.clone();
+        copy.head.rewound_lag = self.head.rewound_lag.clone();
         copy.copy_unread_of(self);
         for consumer in self.consumers.values() {
             let (number, _) = copy.create_consumer(consumer.name(), consumer.seen_ms());
@@ -207,6 +212,9 @@ impl Group {
         self.dirty_head = true;
         if self.head.read_ranges.is_some() {
             self.skip_read_range();
+        }
+        if let Some(lag) = self.head.rewound_lag.take_if(|lag| lag.position <= self.head.last_id) {
+            self.head.entries_read = if lag.position == self.head.last_id { lag.entries_read } else { None };
         }
     }
 

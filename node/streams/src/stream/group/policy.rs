@@ -303,7 +303,7 @@ impl Policy {
         self.ordering_key.is_some() || self.looks_ahead()
     }
 
-    pub(super) fn lookahead(&self) -> u64 {
+    pub(crate) fn lookahead(&self) -> u64 {
         self.lookahead.unwrap_or(LOOKAHEAD_MAX)
     }
 

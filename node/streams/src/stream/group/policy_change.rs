@@ -3,7 +3,7 @@
 use super::Group;
 use super::policy::{Class, Policy};
 use super::queue::{PolicyRow, Queue, Stage};
-use super::unread::{Partition, Unread, Waiting};
+use super::unread::{Partition, Waiting};
 use crate::encoding::block::EntryRef;
 use crate::limits::WORK_MAX;
 use crate::types::entry_id::EntryId;
@@ -15,6 +15,9 @@ impl Group {
         let old = self.policy().cloned().unwrap_or_default();
         self.change_policy(policy, now_ms)?;
         self.postpone_shorter_leases(old.lease_ms, now_ms);
+        if policy.is_some_and(|new| new.filter != old.filter) && 0 < self.waiting_count() {
+            self.set_reclassify_after(Some(EntryId::MIN));
+        }
         Ok(())
     }
 
@@ -88,20 +91,20 @@ impl Group {
             self.set_reclassify_after(Some(EntryId::MIN));
         }
         if self.reads_whole_backlog() {
-            let ranges: Vec<_> = self.unread().into_iter().flat_map(Unread::ranges).collect();
-            ranges.into_iter().for_each(|(partition, range)| self.set_deferred_range(partition, range));
+            // That changes when they are refilled.
+            self.change_ranges(|_| {});
         }
         Ok(())
     }
 
-    /// Returns true if the waiting entries have a limit only for the whole group. New entries wait for the ranges of an earlier
-    /// policy, so the backlog of one tenant or ordering key would otherwise stop all others.
+    /// Returns true if the waiting entries have a limit only for the whole group. A group that waits for a segment before it rewinds
+    /// passes no new entries, and the backlog of one tenant or ordering key would otherwise stop all others.
     pub(super) fn reads_whole_backlog(&self) -> bool {
         self.has_earlier_partitions()
             && self.policy().is_some_and(|policy| policy.reorders() && policy.lookahead.is_none())
     }
 
-    /// The id after which the waiting entries have their tenants and priorities from an earlier policy.
+    /// The id after which the waiting entries were classified by an earlier policy.
     pub(crate) fn reclassify_after(&self) -> Option<EntryId> {
         self.queue()?.flow()?.reclassify_after
     }
@@ -118,8 +121,25 @@ impl Group {
         }
     }
 
-    /// Gives a waiting entry the tenant and the priority that it has by the present policy.
+    /// Applies the present policy to a waiting entry.
     pub(crate) fn reclassify(&mut self, entry: EntryRef<'_>) {
+        if !self.filter_waiting(entry) {
+            self.update_place(entry);
+        }
+    }
+
+    /// Skips a waiting entry if it does not pass the filter, and returns true then.
+    pub(crate) fn filter_waiting(&mut self, entry: EntryRef<'_>) -> bool {
+        let is_filtered = self.policy().is_some_and(|policy| policy.admit(entry.packed()).is_none());
+        if is_filtered {
+            self.forget_waiting(entry.id());
+            self.count_filtered(entry.id());
+        }
+        is_filtered
+    }
+
+    /// Gives a waiting entry the tenant and the priority that it has by the present policy.
+    pub(crate) fn update_place(&mut self, entry: EntryRef<'_>) {
         let place = self.policy().and_then(|policy| policy.classify(entry.packed()).place);
         if let Some((waiting, queue)) = self.waiting(entry.id()).zip(self.queue_mut()) {
             queue.set_waiting(entry.id(), Some(Waiting { place, ..waiting }));

@@ -146,7 +146,7 @@ pub(crate) struct Index {
     /// The number of entries whose notes need a policy.
     dependent: u64,
     /// See [`Note::is_undelivered`].
-    pub(super) undelivered: u64,
+    pub(crate) undelivered: u64,
     by_key: CowSet<(u64, EntryId)>,
     /// The size of the copies, as [`REDRIVEN_BYTES_MAX`](crate::limits::REDRIVEN_BYTES_MAX) counts it.
     pub(crate) copied_bytes: u64,
@@ -218,7 +218,7 @@ impl Note {
     }
 
     /// Returns true if the rules before 0.5.0 have made the entry pending ahead of its first delivery.
-    pub(super) fn is_undelivered(&self) -> bool {
+    pub(crate) fn is_undelivered(&self) -> bool {
         matches!(self.stage, Stage::Ready | Stage::Held)
             && (self.failure.is_none() && self.copy.is_none())
             && (self.key.is_some() || self.place.is_some())

@@ -23,7 +23,8 @@ impl Group {
     /// The ranges after the position that the group will skip, the newest first. The start of each is exclusive.
     pub(crate) fn ranges_to_skip(&self) -> impl Iterator<Item = (EntryId, EntryId)> {
         let ranges = self.head.read_ranges.iter().flat_map(|ranges| ranges.iter().rev());
-        ranges.take_while(|(_, last)| self.last_id() < *last).map(|(after, last)| (after.max(self.last_id()), last))
+        let (position, _) = self.lag_position();
+        ranges.take_while(move |(_, last)| position < *last).map(move |(after, last)| (after.max(position), last))
     }
 
     /// Whether the group will not take an entry for a new one.
@@ -96,6 +97,7 @@ impl Group {
 
     /// Returns true if there were any. The caller then sets the position.
     pub(crate) fn forget_read_ranges(&mut self) -> bool {
+        self.forget_rewound_lag();
         self.head.read_ranges.take().is_some() | self.head.rewinds.take().is_some()
     }
 
@@ -123,6 +125,7 @@ impl Group {
 
     /// Makes the group skip `read`, and deliver `unread`, which [`Group::can_deliver`] must accept.
     pub(crate) fn mark(&mut self, read: &IdRanges, unread: &IdRanges) {
+        self.forget_rewound_lag();
         read.iter().for_each(|(after, last)| _ = self.forget_waiting_in(after, last));
         self.reopen_rewinds(unread);
         let has_deferred = self.has_deferred();

@@ -13,7 +13,6 @@ use crate::stream::entries::{Cursor, Entries};
 use crate::types::entry::Fields;
 use crate::types::entry_id::EntryId;
 use crate::types::names::ConsumerName;
-use crate::types::rules::Rules;
 
 /// The reasons for failures that the server detects. They are stored in dead letters.
 pub(crate) const LEASE_EXPIRED: &str = "lease expired";
@@ -67,6 +66,11 @@ impl Group {
         Some(self.queue()?.note(id)?.stage)
     }
 
+    /// Returns true if a look-ahead must skip an entry because it is pending.
+    pub(crate) fn stays_pending(&self, id: EntryId) -> bool {
+        self.pending.get(id).is_some()
+    }
+
     /// Returns true if a pending entry must not be claimed, because it waits for something other than a reader.
     pub(crate) fn is_waiting(&self, id: EntryId) -> bool {
         self.queue().and_then(|queue| queue.note(id)).is_some_and(|note| match note.stage {
@@ -85,13 +89,12 @@ impl Group {
     /// Returns true if an entry may have crashed its last consumer. It is delivered alone, so that another crash affects no other entry.
     ///
     /// That is slow, and most crashes have other causes. So one loss suffices only if another one would make the entry a dead letter.
-    pub(crate) fn is_suspect(&self, id: EntryId, rules: Rules) -> bool {
+    pub(crate) fn is_suspect(&self, id: EntryId) -> bool {
         let is_last = |pending: &Pending| {
             self.policy().is_some_and(|policy| policy.is_exhausted(pending.delivery_count.saturating_add(1)))
         };
-        self.silent_failure(id).is_some_and(|failure| {
-            rules < Rules::V0_6 || failure.is_repeated_loss.is_some() || self.pending.get(id).is_some_and(is_last)
-        })
+        self.silent_failure(id)
+            .is_some_and(|failure| failure.is_repeated_loss.is_some() || self.pending.get(id).is_some_and(is_last))
     }
 
     /// Returns true if the loss of this delivery counts for the circuit breaker. The other deliveries that its consumer has at that

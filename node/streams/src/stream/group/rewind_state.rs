@@ -14,16 +14,34 @@ use crate::types::id_ranges::IdRanges;
 pub(crate) struct Rewinds(pub(super) Arc<Vec<Rewind>>);
 
 #[derive(Debug, Clone, Encode, Decode)]
-pub(super) struct Rewind {
+pub(crate) struct Rewind {
     /// The group has read the entries with these ids, except those in `deferred`.
     #[n(0)]
-    pub(super) passed: IdRanges,
+    pub(crate) passed: IdRanges,
     /// The policy that gives an entry its partition.
     #[n(1)]
-    pub(super) deferred_by: Policy,
+    pub(crate) deferred_by: Policy,
     /// Ordered by partition. The first id of each range is exclusive.
     #[n(2)]
-    pub(super) deferred: Vec<(Partition, EntryId, EntryId)>,
+    pub(crate) deferred: Vec<(Partition, EntryId, EntryId)>,
+    /// `Some(false)`: since the group has last started again, a newer rewind has known each entry that this one knows as read.
+    #[n(3)]
+    pub(crate) is_needed: Option<bool>,
+    /// `Some(true)`: the partitions come from [`Partition::of_hash`].
+    #[n(4)]
+    pub(crate) has_hashes: Option<bool>,
+}
+
+/// Keeps the lag of a group known until it has returned to the position that it had before a rewind.
+#[derive(Debug, Clone, Encode, Decode)]
+pub(super) struct RewoundLag {
+    #[n(0)]
+    pub(super) position: EntryId,
+    #[n(1)]
+    pub(super) entries_read: Option<u64>,
+    /// The unread entries up to there that the group has not found again.
+    #[n(2)]
+    pub(super) unread: u64,
 }
 
 impl Rewind {
@@ -32,7 +50,14 @@ impl Rewind {
             let position = self.deferred.binary_search_by_key(&partition, |(partition, ..)| *partition).ok();
             position.and_then(|it| self.deferred.get(it)).is_some_and(|&(_, after, last)| after < id && id <= last)
         };
-        let partition = || self.deferred_by.admit(packed).map(Partition::of);
+        let partition = || {
+            let class = self.deferred_by.admit(packed)?;
+            if self.has_hashes.is_some() {
+                class.partition().map(Partition::of_hash)
+            } else {
+                Some(Partition::of(class))
+            }
+        };
         self.passed.contains(id) && !partition().is_some_and(|it| is_deferred(it) || is_deferred(it.whole_tenant()))
     }
 }

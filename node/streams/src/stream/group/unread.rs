@@ -21,7 +21,7 @@ row_kind! {
 }
 
 row_kind! {
-    29 "Deferred" DeferredKey { group: u64, tenant: u64, part: u64 } => DeferredRange, ["after", "last", "entries", "refill_at"]
+    29 "Deferred" DeferredKey { group: u64, tenant: u64, part: u64 } => DeferredRange, ["after", "last", "entries", "refill_at", "recounted"]
 }
 
 /// The entries of one tenant with one ordering key, or else with one priority. They are delivered in the order of their ids.
@@ -41,6 +41,11 @@ impl Partition {
     pub(crate) fn of(Class { key, place }: Class) -> Partition {
         let part = key.or(place.map(|place| place.rank)).unwrap_or(1).max(1);
         Partition { tenant: place.map_or(0, |place| place.value), part }
+    }
+
+    /// Stands for [`Class::partition`] in a converted row of 0.4.0.
+    pub(crate) fn of_hash(hash: u64) -> Partition {
+        Partition { tenant: 0, part: hash }
     }
 
     pub(crate) fn whole_tenant(self) -> Partition {
@@ -74,15 +79,28 @@ pub(crate) struct DeferredRange {
     pub(crate) after: EntryId,
     #[n(1)]
     pub(crate) last: EntryId,
-    /// Only for the lag. It is an estimate after a change of the filter, or a trim of very many entries.
+    /// Only for the lag. It is an estimate while the pages of ids are rebuilt, and after a trim of very many entries.
     #[n(2)]
     pub(crate) entries: u64,
     /// The group reads the range when [`Unread::count`] has fallen to this number.
     #[n(3)]
     pub(crate) refill_at: u64,
+    /// While the pages of ids are rebuilt: the entries in them. That number replaces `entries` at the end.
+    #[n(4)]
+    pub(crate) recounted: Option<u64>,
 }
 
 impl DeferredRange {
+    pub(crate) fn recount(&mut self) {
+        *self.recounted.get_or_insert(0) += 1;
+    }
+
+    /// Subtracts entries that were in the pages of ids.
+    pub(crate) fn uncount(&mut self, entries: u64) {
+        self.entries = self.entries.saturating_sub(entries);
+        self.recounted = self.recounted.map(|count| count.saturating_sub(entries));
+    }
+
     pub(crate) fn contains(&self, id: EntryId) -> bool {
         self.after < id && id <= self.last
     }
@@ -146,7 +164,7 @@ impl Unread {
     }
 
     /// Returns true if a partition has deferred entries, and none that wait.
-    pub(super) fn has_only_deferred(&self, partition: Partition) -> bool {
+    pub(crate) fn has_only_deferred(&self, partition: Partition) -> bool {
         !self.to_refill.is_empty() && self.count(partition) == 0 && self.deferred().contains_key(&partition)
     }
 

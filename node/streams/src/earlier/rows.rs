@@ -1,0 +1,68 @@
+//! Converts what 0.3.0 and 0.4.0 have made pending or deferred into waiting and deferred entries.
+
+use crate::stream::group::Group;
+use crate::stream::group::flow_state::Deferred;
+use crate::stream::group::policy::Class;
+use crate::stream::group::queue::Stage;
+use crate::stream::group::rewind_state::Rewind;
+use crate::stream::group::unread::{DeferredRange, Partition, Waiting};
+use crate::types::id_ranges::IdRanges;
+
+impl Group {
+    /// Does nothing if the group has no such rows. If they cannot be converted, the group looks ahead again.
+    #[inline]
+    pub(crate) fn convert_rows_of_0_4(&mut self) {
+        if self.convert_to_unread() {
+            return;
+        }
+        let last = self.last_id();
+        let rewind = Rewind {
+            passed: IdRanges::from_iter([(self.unread_after(), last)]),
+            deferred_by: self.policy().cloned().unwrap_or_default(),
+            deferred: self.deferred().map(|(hash, it)| (Partition::of_hash(hash), it.after, last)).collect(),
+            is_needed: None,
+            has_hashes: Some(true),
+        };
+        self.forget_deferred();
+        self.convert_to_unread();
+        self.start_again(rewind);
+    }
+
+    /// Returns false, and changes nothing, if the deferred entries cannot be converted. For example,
+    /// an ordering key may have entries of several tenants, and so has no partition.
+    pub(super) fn convert_to_unread(&mut self) -> bool {
+        let Some(queue) = self.queue().filter(|queue| 0 < queue.index.undelivered || self.deferred().next().is_some())
+        else {
+            return true;
+        };
+        if self.deferred().next().is_some()
+            && self.policy().is_some_and(|it| it.ordering_key.is_some() && it.turn_field().is_some())
+        {
+            return false;
+        }
+        let notes = queue.notes().filter(|(_, note)| note.is_undelivered());
+        let entries: Vec<_> = notes.map(|(id, note)| (*id, note.class(), note.stage == Stage::Held)).collect();
+        let convert = |(hash, Deferred { after, entries: count })| {
+            let (_, class, _) = entries.iter().rfind(|(_, class, _)| class.partition() == Some(hash))?;
+            // The place of an entry with a key may come from an earlier policy.
+            let class = Class { place: class.place.filter(|_| class.key.is_none()), ..*class };
+            Some((
+                Partition::of(class),
+                DeferredRange { after, last: self.last_id(), entries: count, refill_at: 0, recounted: None },
+            ))
+        };
+        let Some(ranges) = self.deferred().map(convert).collect::<Option<Vec<_>>>() else { return false };
+        self.forget_deferred();
+        for &(id, class @ Class { key, place }, is_held) in &entries {
+            self.make_waiting(id, Waiting { partition: Partition::of(class), key, place, is_held });
+        }
+        // The group was moved back, and will reach these again.
+        for &(id, ..) in entries.iter().rev() {
+            if !self.has_passed(id) {
+                self.forget_waiting(id);
+            }
+        }
+        ranges.into_iter().for_each(|(partition, range)| self.set_deferred_range(partition, range));
+        true
+    }
+}
