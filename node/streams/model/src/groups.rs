@@ -59,7 +59,8 @@ impl Model {
         let stream = self.named_stream(name)?;
         let (last_id, entries_read) = stream.place(*position, *entries_read);
         let group = stream.groups.get_mut(group_name).ok_or_else(|| group_not_found(name, group_name))?;
-        let is_unchanged = *position == GroupPosition::After(group.last_delivered_id());
+        let is_unchanged = *position == GroupPosition::After(group.last_delivered_id())
+            && (group.rules < Rules::V0_7 || !last_id.is_zero());
         if is_unchanged && group.has_unread() && Rules::V0_6 <= group.rules {
             group.entries_read = entries_read;
             stream.last_change_index = index;
@@ -73,6 +74,19 @@ impl Model {
             }
             (group.last_id, group.entries_read) = (last_id, entries_read);
             group.flow.deferred.clear();
+            group.pending.iter_mut().for_each(|pending| pending.replay = None);
+            let is_replayed = |it: &&Pending| {
+                Rules::V0_7 <= group.rules
+                    && last_id < it.id
+                    && it.key.is_some()
+                    && (it.copy.is_none() || stream.entries.iter().any(|entry| entry.id == it.id))
+            };
+            for pending in group.by_id().into_iter().rev().filter(is_replayed).cloned().collect::<Vec<_>>() {
+                match pending.consumer {
+                    Some(_) => group.find_mut(pending.id).unwrap().replay = Some(false),
+                    None => drop(group.take_without_result(pending.id)),
+                }
+            }
             stream.last_change_index = index;
         }
         if backwards {
@@ -306,7 +320,10 @@ impl Model {
         stream.last_change_index = index;
 
         self.corners.reach_if(last_id.is_some_and(|id| id > group.last_id), "4.16 LASTID moved the group");
-        group.lists.take_if(|_| Some(group.last_id) < *last_id);
+        if Some(group.last_id) < *last_id {
+            group.lists = None;
+            group.pending.iter_mut().for_each(|pending| pending.replay = None);
+        }
         group.last_id = group.last_id.max(last_id.unwrap_or_default());
         // As in XCLAIM, a delivery time in the future or before 1970 is replaced by the current time.
         let delivered_ms = match *delivery_time {

@@ -41,7 +41,7 @@ impl Group {
                 stream.entries.iter().filter(|it| range.after < it.id && it.id <= range.last && !self.was_read(it));
             let ids: Vec<_> =
                 in_range.filter_map(|it| self.to_waiting(it)).filter(|it| it.part == part).map(|it| it.id).collect();
-            let entries = ids.iter().filter(|id| self.find(**id).is_none()).count() as u64;
+            let entries = ids.iter().filter(|id| !self.stays_pending(**id)).count() as u64;
             self.store(part, Range { entries, ..range });
             self.lists.as_mut().unwrap().insert(part, ids);
         }
@@ -80,7 +80,7 @@ impl Group {
                 && let Some(id) = ids.next()
             {
                 if let Some(waiting) = stream.entry(id).and_then(|entry| self.to_waiting(entry))
-                    && self.known().all(|it| it.id != id)
+                    && self.known().all(|it| it.id != id || it.replay.is_some())
                 {
                     corners.reach("unread: a listed entry was read");
                     range.entries = range.entries.saturating_sub(1);
@@ -119,6 +119,12 @@ impl Group {
         self.rewinds.iter_mut().for_each(|rewind| rewind.unread.extend(self.waiting.keys()));
         self.forget_unread();
         (self.last_id, self.entries_read, self.flow.must_reclassify) = (after, None, false);
+        for pending in self.pending.iter_mut().filter(|pending| pending.replay.is_some()) {
+            pending.replay = Some(false);
+            self.last_id = self.last_id.min(pending.id.prev().unwrap());
+            self.rewinds.iter_mut().for_each(|rewind| rewind.unread.push(pending.id));
+        }
+        self.rewinds.last_mut().unwrap().after = self.last_id;
     }
 
     /// Returns true if the group had read an entry before it started again.

@@ -134,6 +134,10 @@ impl Group {
         Failure { mode, reason, delay_ms, lost_batch }: Failure<'_>,
     ) {
         let before = self.find(id).cloned().unwrap_or_default();
+        if before.replay.is_some() {
+            self.take_without_result(id);
+            return;
+        }
         let is_excused = before.consumer.is_some() && mode == NackMode::Fail && self.is_circuit_open();
         let count = count.saturating_sub(is_excused.into());
         let is_loss = lost_batch.is_some() && Rules::V0_6 <= self.rules;

@@ -183,7 +183,7 @@ impl Reader<'_, '_> {
             let is_held = self.group.has_key(key) || (key.is_some() && selected.iter().any(|it| it.key == entry.key));
             if self.group.was_read(whole) {
                 self.corners.reach("unread: an entry was read before the new start");
-            } else if self.group.find(id).is_some() {
+            } else if self.group.stays_pending(id) {
                 if is_ended {
                     break;
                 }

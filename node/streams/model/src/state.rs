@@ -168,6 +168,8 @@ pub struct Pending {
     pub failure: Option<[String; 3]>,
     /// Neither that failure nor the one before it was reported.
     pub is_repeated_loss: bool,
+    /// Set if the group was moved back during this delivery: whether the look-ahead has reached the entry again.
+    pub replay: Option<bool>,
     /// The fields of a redriven or trimmed entry.
     pub copy: Option<Fields>,
     pub place: Option<Place>,
@@ -250,16 +252,17 @@ impl Stream {
     /// Deletes the entry at a position, as a trim does. Groups with a policy keep its fields if it is pending.
     pub(crate) fn trim_at(&mut self, at: usize, corners: &mut Corners) {
         let entry = self.entries.remove(at);
-        for group in self.groups.values_mut().filter(|group| Rules::V0_5 <= group.rules) {
-            let is_lost = group.forget(&entry) || group.will_read(&entry);
-            corners.reach_if(is_lost, "unread: an entry was trimmed");
-            group.trimmed_unread += u64::from(is_lost);
-        }
-        let Entry { id, fields } = entry;
+        let Entry { id, fields } = entry.clone();
         let keeping = self.groups.values_mut().filter(|group| group.policy.is_some() && Rules::V0_4 <= group.rules);
         for pending in keeping.filter_map(|group| group.find_mut(id)) {
             corners.reach("policy: the fields of a trimmed entry were kept");
             pending.copy.get_or_insert(fields.clone());
+            pending.replay = None;
+        }
+        for group in self.groups.values_mut().filter(|group| Rules::V0_5 <= group.rules) {
+            let is_lost = group.forget(&entry) || group.will_read(&entry);
+            corners.reach_if(is_lost, "unread: an entry was trimmed");
+            group.trimmed_unread += u64::from(is_lost);
         }
     }
 
@@ -289,10 +292,23 @@ impl Group {
 
     /// Removes the pending entry with this id. If it has blocked its ordering key, the first entry with that key is next.
     pub fn take(&mut self, id: EntryId) -> Option<Pending> {
+        if self.find(id)?.wait != Some(Wait::DeadLetter) {
+            self.flow.close_circuit();
+        }
+        self.take_without_result(id)
+    }
+
+    /// Returns true if a look-ahead skips the entry.
+    pub(crate) fn stays_pending(&self, id: EntryId) -> bool {
+        self.find(id).is_some_and(|pending| pending.replay.is_none())
+    }
+
+    pub(crate) fn take_without_result(&mut self, id: EntryId) -> Option<Pending> {
         let at = self.pending.iter().position(|pending| pending.id == id)?;
         let taken = self.pending.remove(at);
-        if taken.wait != Some(Wait::DeadLetter) {
-            self.flow.close_circuit();
+        if taken.replay == Some(true) {
+            let Pending { key, place, part, .. } = taken.clone();
+            self.waiting.insert(id, Pending { id, key, place, part, wait: Some(Wait::Key), ..Pending::default() });
         }
         self.pass_on_key(&taken);
         Some(taken)

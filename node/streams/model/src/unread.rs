@@ -35,7 +35,7 @@ impl Group {
 
     /// The partition in whose range an entry is deferred.
     fn deferred_in(&self, entry: &Entry) -> Option<TenantPart> {
-        let part = self.to_waiting(entry).filter(|_| self.find(entry.id).is_none() && !self.was_read(entry))?.part;
+        let part = self.to_waiting(entry).filter(|_| !self.stays_pending(entry.id) && !self.was_read(entry))?.part;
         self.ranges.get(&part).filter(|range| range.after < entry.id && entry.id <= range.last).and(Some(part))
     }
 
@@ -88,6 +88,10 @@ impl Group {
     }
 
     pub(crate) fn wait(&mut self, entry: Pending, is_held: bool) {
+        if let Some(pending) = self.find_mut(entry.id).filter(|pending| pending.replay.is_some()) {
+            (pending.replay, pending.part) = (Some(true), part_of(pending));
+            return;
+        }
         let wait = Some(if is_held || self.has_key(entry.key.as_ref()) { Wait::Key } else { Wait::Reader });
         self.waiting.insert(entry.id, Pending { wait, ..entry });
     }
@@ -220,6 +224,7 @@ impl Group {
         }
         for pending in &mut self.pending {
             (pending.failure, pending.place, pending.key, pending.wait) = (None, None, None, None);
+            pending.replay = None;
         }
     }
 }

@@ -99,9 +99,10 @@ impl Apply for Claim {
             && group.last_id() < last_id
         {
             group.note_finished(group.last_id(), last_id);
-            // The next deferred entry extends its range over the skipped ones.
             group.keep_rewinds();
+            // The next deferred entry extends its range over the skipped ones.
             group.forget_deferred_ids();
+            group.set_replays(None);
             group.set_position(last_id, group.entries_read());
         }
         // Even if nothing is claimed.

@@ -2,13 +2,13 @@ use minicbor::{Decode, Encode};
 
 use super::GroupPosition;
 use super::common::apply::{Apply, Context, Stop};
+use crate::limits::WAITING_ENTRIES_MAX;
 use crate::types::change::Change;
 use crate::types::names::{GroupName, StreamName};
 use crate::types::refusal::Refusal;
-use crate::types::rules::Rules;
 
-/// Moves a group's position forwards or backwards (XGROUP SETID). Pending entries are unchanged. Waiting and deferred
-/// ones count as read.
+/// Moves a group's position forwards or backwards (XGROUP SETID). Waiting and deferred entries up to there count as
+/// read. Pending entries are unchanged, except that those with an ordering key after the position are delivered again in order.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct SetGroupPosition {
     #[n(0)]
@@ -37,30 +37,32 @@ impl Apply for SetGroupPosition {
     }
 
     fn apply(&self, context: &mut Context<'_>) -> Result<GroupPositionSet, Stop> {
-        let rules = context.state.rules();
         let mut stream = context.state.keyspace.find_stream_mut(&self.stream)?;
         let (entries, group) =
             stream.with_group(&self.group).ok_or_else(|| Refusal::group_not_found(&self.stream, &self.group))?;
         let counters = entries.counters();
         let position = (self.position.resolve(counters), counters.cap_entries_read(self.entries_read));
         // The id from XINFO GROUPS must neither skip the entries that wait, nor repeat those that have overtaken them.
-        let is_unchanged =
-            group.unread().is_some() && self.position == GroupPosition::After(group.last_delivered_id(rules));
-        if is_unchanged && Rules::V0_6 <= rules {
+        // But 0 always asks for the whole stream.
+        let is_unchanged = self.position == GroupPosition::After(group.last_delivered_id()) && !position.0.is_zero();
+        if is_unchanged && group.unread().is_some() {
             group.set_position(group.last_id(), position.1);
             stream.touch(context.index);
             return Ok(GroupPositionSet {});
         }
+        let replayed = group.ordered_after(position.0).take(WAITING_ENTRIES_MAX as usize + 1).count();
+        Refusal::check_limit("pending entries after the position", replayed as u64, WAITING_ENTRIES_MAX)?;
         if position.0 < group.last_id() {
             context.changes.push(Change::GroupMovedBack { stream: self.stream.clone(), group: self.group.clone() });
         }
         if group.forget_read_ranges() || group.unread().is_some() || position != (group.last_id(), group.entries_read())
         {
             group.note_finished(group.unread_after(), position.0);
-            if !is_unchanged {
-                group.forget_unread();
-            }
+            group.forget_unread();
             group.set_position(position.0, position.1);
+            if !crate::mutant!(MoveKeepsRetries) {
+                group.replay_pending(&mut entries.cursor(context.blocks))?;
+            }
             stream.touch(context.index);
         }
         Ok(GroupPositionSet {})

@@ -52,8 +52,7 @@ fn set_group_position(command: &SetGroupPosition, context: &mut Context<'_>) -> 
     let counters = entries.counters();
     let position = (command.position.resolve(counters), counters.cap_entries_read(command.entries_read));
     // The id from XINFO GROUPS must neither skip the entries that wait, nor repeat those that have overtaken them.
-    let is_unchanged =
-        group.unread().is_some() && command.position == GroupPosition::After(group.last_delivered_id(rules));
+    let is_unchanged = group.unread().is_some() && command.position == GroupPosition::After(group.reported_id(rules));
     if is_unchanged && Rules::V0_6 <= rules {
         group.set_position(group.last_id(), position.1);
         stream.touch(context.index);

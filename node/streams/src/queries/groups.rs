@@ -61,7 +61,7 @@ impl GroupInfo {
             group: name.clone(),
             consumers: group.consumer_count() as u64,
             pending: group.pending().len(),
-            last_delivered_id: group.last_delivered_id(rules),
+            last_delivered_id: group.reported_id(rules),
             entries_read: group.entries_read(),
             lag: stream.entries.counters().lag(entries_read, position).map(|lag| lag + group.unread_count()),
             released: group.pending().released(),

@@ -138,6 +138,7 @@ impl Group {
         let owner = other.owner_name(pending).cloned();
         let plain = || Note { stage: if owner.is_some() { Stage::Delivered } else { Stage::Ready }, ..Note::default() };
         let mut note = other.queue().and_then(|queue| queue.note(pending.id)).cloned().unwrap_or_else(plain);
+        note.replay = None;
         // Exactly one entry of each ordering key is not held.
         match (note.key.is_some_and(|key| self.has_key(key)), note.stage) {
             (true, Stage::Delivered | Stage::Dead) => note.key = None,

@@ -3,6 +3,7 @@
 use super::Group;
 use super::deferred_ids::DeferredIds;
 use super::policy::{Class, Policy};
+use super::queue::Replay;
 use super::unread::{DeferredKey, DeferredRange, Partition, Unread, Waiting, WaitingKey};
 use crate::encoding::block::{BlockError, Blocks, EntryRef};
 use crate::encoding::codec::DecodeError;
@@ -47,13 +48,18 @@ impl Group {
     }
 
     /// The id that clients get as the last delivered one. No entry up to it is unread, so they may trim up to it.
-    pub(crate) fn last_delivered_id(&self, rules: Rules) -> EntryId {
+    pub(crate) fn last_delivered_id(&self) -> EntryId {
         match self.unread_after() {
-            id if rules < Rules::V0_6 || id == self.last_id() => self.last_id(),
+            id if id == self.last_id() => self.last_id(),
             // The id before `5-0`, which many client libraries could not parse.
             EntryId { ms, seq: u64::MAX } => EntryId::new(ms, 0),
             id => id,
         }
+    }
+
+    /// The same in the answer to a query, which can be a part of the log.
+    pub(crate) fn reported_id(&self, rules: Rules) -> EntryId {
+        if rules < Rules::V0_6 { self.last_id() } else { self.last_delivered_id() }
     }
 
     /// The smallest id after which the group should read deferred entries.
@@ -228,6 +234,9 @@ impl Group {
 
     /// Lets an entry wait for its delivery. It is held if another entry has its key.
     pub(crate) fn add_waiting(&mut self, id: EntryId, Class { key, place }: Class, partition: Partition) {
+        if self.replays(id) {
+            return self.set_replay(id, Some(Replay::Reached));
+        }
         let is_held = key.is_some_and(|key| self.has_key(key));
         self.queue.get_or_insert_default().set_waiting(id, Some(Waiting { partition, key, place, is_held }));
     }

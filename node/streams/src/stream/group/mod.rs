@@ -19,6 +19,7 @@ mod policy_change;
 pub(crate) mod queue;
 pub(crate) mod rate;
 mod read_ranges;
+mod replay;
 pub(crate) mod retries;
 mod rewind;
 pub(crate) mod rewind_state;
@@ -382,14 +383,21 @@ impl Group {
         self.own(&pending);
     }
 
-    /// Removes a pending entry; false if it does not exist.
+    /// Finishes a pending entry; false if it does not exist.
     pub(crate) fn remove_pending(&mut self, id: EntryId) -> bool {
+        let existed = self.unlist_pending(id);
+        if existed && let Some(queue) = &mut self.queue {
+            queue.remove(id);
+        }
+        existed
+    }
+
+    /// The same without its note.
+    #[inline]
+    fn unlist_pending(&mut self, id: EntryId) -> bool {
         let Some(old) = self.pending.remove(id) else { return false };
         self.disown(&old);
         self.note_finished(id, id);
-        if let Some(queue) = &mut self.queue {
-            queue.remove(id);
-        }
         true
     }
 

@@ -9,7 +9,7 @@ use minicbor::{Decode, Encode};
 use super::flow_state::Flow;
 use super::policy::{Class, Policy, PolicyCounters};
 use super::turns::{Place, Turns};
-use super::unread::{Unread, Waiting};
+use super::unread::{Partition, Unread, Waiting};
 use crate::encoding::freeze::Piece;
 use crate::encoding::row::row_kind;
 use crate::encoding::tracked::{RowValue, TrackedMap};
@@ -43,7 +43,7 @@ row_kind! {
     15 "Note" NoteKey { group: u64, id: EntryId } => Note,
     [
         "stage", "key", "failure", "failure.consumer", "failure.reason", "failure.deliveries", "failure.is_repeated_loss", "copy", "place",
-        "is_kept", "began_ms",
+        "is_kept", "began_ms", "replay",
     ]
 }
 
@@ -80,6 +80,20 @@ pub(crate) struct Note {
     /// When the present delivery began, in milliseconds of the state's clock, if its lease was extended.
     #[n(6)]
     pub(crate) began_ms: Option<u64>,
+    #[n(7)]
+    pub(crate) replay: Option<Replay>,
+}
+
+/// The group was [moved back](super::replay) before an entry that is in flight.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
+#[cbor(index_only)]
+pub(crate) enum Replay {
+    /// The entry is after the position, or deferred.
+    #[n(0)]
+    Ahead,
+    /// It waits as soon as its delivery ends.
+    #[n(1)]
+    Reached,
 }
 
 /// Of the pending entries with one ordering key, exactly one is not [`Stage::Held`].
@@ -141,6 +155,8 @@ pub(crate) struct Index {
     pub(crate) dead: CowSet<EntryId>,
     /// The deliveries whose leases were extended, by [`Note::began_ms`].
     pub(super) extended: CowSet<(u64, EntryId)>,
+    /// The entries with a [`Replay`].
+    pub(super) replays: CowSet<EntryId>,
     /// The number of held entries.
     pub(crate) held: u64,
     /// The number of entries whose notes need a policy.
@@ -196,6 +212,9 @@ impl Index {
         }
         if let Some(began_ms) = note.began_ms {
             _ = if is_added { self.extended.insert((began_ms, id)) } else { self.extended.remove(&(began_ms, id)) };
+        }
+        if note.replay.is_some() {
+            _ = if is_added { self.replays.insert(id) } else { self.replays.remove(&id) };
         }
         add(&mut self.undelivered, note.is_undelivered().into());
         add(&mut self.dependent, note.needs_policy().into());
@@ -405,6 +424,10 @@ impl Queue {
     /// As [`Queue::set_note`] with a note that has no ordering key. The next entry with the previous key becomes ready.
     pub(super) fn replace_note(&mut self, id: EntryId, note: Option<Note>) -> Option<Note> {
         let old = self.set_note(id, note);
+        if let Some(Note { replay: Some(Replay::Reached), key, place, .. }) = old {
+            let partition = Partition::of(Class { key, place });
+            self.set_waiting(id, Some(Waiting { partition, key, place, is_held: true }));
+        }
         if let Some(Note { stage, key: Some(key), .. }) = old
             && stage != Stage::Held
         {

@@ -66,11 +66,6 @@ impl Group {
         Some(self.queue()?.note(id)?.stage)
     }
 
-    /// Returns true if a look-ahead must skip an entry because it is pending.
-    pub(crate) fn stays_pending(&self, id: EntryId) -> bool {
-        self.pending.get(id).is_some()
-    }
-
     /// Returns true if a pending entry must not be claimed, because it waits for something other than a reader.
     pub(crate) fn is_waiting(&self, id: EntryId) -> bool {
         self.queue().and_then(|queue| queue.note(id)).is_some_and(|note| match note.stage {
@@ -133,6 +128,9 @@ impl Group {
 
     /// Copies the fields of a pending entry that is being trimmed. Returns false if the copies have reached their limit.
     pub(crate) fn keep_fields(&mut self, id: EntryId, entry: EntryRef<'_>) -> bool {
+        if self.replays(id) {
+            self.set_replay(id, None);
+        }
         let Some(queue) = self.queue_mut() else { return false };
         let note = queue.note(id).cloned().unwrap_or_default();
         if note.copy.is_some() {
@@ -283,6 +281,9 @@ impl Group {
     /// its next delivery or for the dead-letter stream.
     pub(crate) fn fail(&mut self, id: EntryId, delivery_count: u64, reason: &str, retry: Retry, now_ms: u64) {
         let Some(policy) = self.policy() else { return self.release(id, delivery_count) };
+        if self.replays(id) {
+            return self.make_unread(id);
+        }
         let before = self.pending.get(id).copied();
         let owner = before.and_then(|pending| self.owner_name(&pending)).cloned();
         // While everything fails, a failure says nothing about the entry.

@@ -12,6 +12,7 @@ use std::sync::Arc;
 
 use super::Group;
 use super::policy::Policy;
+use super::queue::Replay;
 use super::rewind_state::{Rewind, Rewinds, RewoundLag};
 use crate::stream::entries::Entries;
 use crate::types::entry_id::EntryId;
@@ -145,7 +146,8 @@ impl Group {
 
     /// Moves the group before its waiting entries, and before the deferred ones that `rewind` describes.
     pub(crate) fn start_again(&mut self, rewind: Rewind) {
-        let waiting = self.unread().into_iter().flat_map(|unread| unread.waiting().keys().copied());
+        let replayed = self.set_replays(Some(Replay::Ahead));
+        let waiting = self.unread().into_iter().flat_map(|unread| unread.waiting().keys().copied()).chain(replayed);
         let waiting: IdRanges = waiting.map(|id| (id.prev().unwrap_or_default(), id)).collect();
         self.forget_unread();
         let before = IdRanges::from_iter([(EntryId::MIN, self.last_id())]).difference(&rewind.passed);
