@@ -148,7 +148,8 @@ impl Api {
         let Command::Batch(batch) = &command else { return Err(ApiError::mismatched().into()) };
         for ((command, (_, respond)), outcome) in batch.operations.iter().zip(operations).zip(batched.results) {
             let mut result = match outcome {
-                Ok(reply) => respond(command, reply, &mut payloads)?,
+                // The batch was applied, so the client needs the other results.
+                Ok(reply) => respond(command, reply, &mut payloads).unwrap_or_else(|error| Kind::Error(error.into())),
                 Err(refusal) => Kind::Error(ApiError::from(refusal).into()),
             };
             if let (Command::ReadGroup(read), Kind::ReadGroup(response)) = (command, &mut result) {

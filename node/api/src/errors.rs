@@ -11,7 +11,7 @@ use millstream_node_service::{BackupError, Error, HoldKind, LeaderHint, Membersh
 use millstream_proto::reasons;
 use millstream_proto::v1::{ErrorReason, OperationError};
 use millstream_streams::limits::{PRODUCER_BYTES_MAX, REQUEST_KEYS_BYTES_MAX};
-use millstream_streams::{BlockError, LastIdBound, NameError, Refusal, RequestId, levels};
+use millstream_streams::{BlockError, DeliveryLost, LastIdBound, NameError, Refusal, RequestId, levels};
 use prost::Message;
 use tonic::metadata::AsciiMetadataValue;
 use tonic::{Code, Status};
@@ -239,6 +239,7 @@ impl From<Refusal> for ApiError {
             // No public call registers nodes.
             Refusal::NodeIncarnationMismatch { .. } => Self::invalid("node_id", message),
             Refusal::Offloaded(_) | Refusal::Held => Self::new(ErrorReason::NotReady, message),
+            Refusal::GroupPaused { .. } => Self::invalid("group", message).with("paused", true),
             Refusal::WrongType { .. } => Self::invalid("stream", message),
             // Only commands of Redis clients get these.
             Refusal::OutOfMemory | Refusal::Value(_) | Refusal::Outdated | Refusal::ReplyNotKept => {
@@ -247,6 +248,13 @@ impl From<Refusal> for ApiError {
             // The service checks the permission again.
             Refusal::UsersChanged { .. } => Self::new(ErrorReason::PermissionDenied, message),
         }
+    }
+}
+
+/// COMMIT_UNKNOWN would make a client repeat the request forever.
+impl From<DeliveryLost> for ApiError {
+    fn from(lost: DeliveryLost) -> Self {
+        Self::new(ErrorReason::EntryNotFound, lost.to_string()).with("stream", lost.stream).with("id", lost.id)
     }
 }
 

@@ -10,8 +10,8 @@ use millstream_proto::v1 as pb;
 use millstream_streams::limits::GROUP_READ_STREAMS_MAX;
 use millstream_streams::{
     Ack, AckAndDelete, Answer, AutoClaim, Claim, Command, ConsumerName, ConsumerPending, CreateConsumer, CreateGroup,
-    DeleteConsumer, DeleteGroup, Delivery, DeliveryTime, EntryId, GroupName, GroupRead, GroupReadFrom, Nack, NackMode,
-    PendingEntry, PendingQuery, Query, ReadGroup, Redelivery, Reply, SetGroupPosition,
+    DeleteConsumer, DeleteGroup, DeliveredEntry, Delivery, DeliveryTime, EntryId, GroupName, GroupRead, GroupReadFrom,
+    Nack, NackMode, PendingEntry, PendingQuery, Query, ReadGroup, Redelivery, Reply, SetGroupPosition,
 };
 use prost::Message;
 use tokio::time::Instant;
@@ -146,6 +146,7 @@ impl Call for pb::ReadGroupRequest {
             bytes_max: self.max_bytes,
             total_max,
             claim_min_idle_ms: self.claim_min_idle_ms,
+            is_continuation: None,
         };
         Ok(read.into())
     }
@@ -154,11 +155,14 @@ impl Call for pb::ReadGroupRequest {
         let (Command::ReadGroup(call), Reply::Delivered(delivered)) = (command, reply) else {
             return Err(ApiError::mismatched());
         };
+        let checked = call.check_payloads(&delivered, payloads.0.as_slice());
         let delivery = |(read, delivery): (&GroupRead, &Delivery)| {
-            let entries = delivered_entries(call, read, delivery, payloads)?;
-            Ok(pb::StreamDelivery { stream: read.stream.to_string(), entries })
+            let entries = delivered_entries(call, read, delivery, payloads);
+            pb::StreamDelivery { stream: read.stream.to_string(), entries }
         };
-        let streams = call.streams.iter().zip(&delivered.streams).map(delivery).collect::<Result<_>>()?;
+        let streams = call.streams.iter().zip(&delivered.streams).map(delivery).collect();
+        // Only now, because the next operation of a batch needs the payloads after these.
+        checked?;
         Ok(pb::ReadGroupResponse { streams, more: delivered.more, ..Default::default() })
     }
 }
@@ -184,24 +188,18 @@ fn delivered_entries(
     read: &GroupRead,
     delivery: &Delivery,
     payloads: &mut Payloads,
-) -> Result<Vec<pb::DeliveredEntry>> {
+) -> Vec<pb::DeliveredEntry> {
     let is_new = read.from == GroupReadFrom::New;
     let claims = is_new && call.claim_min_idle_ms.is_some();
-    // Claimed entries come first. The others are new.
-    let new = Redelivery { idle_ms: 0, delivery_count: 0 };
-    let before = delivery.claimed.iter().copied().chain(std::iter::repeat(new));
-    let delivered = |((id, before), i): ((&EntryId, Redelivery), u64)| {
-        let payload = payloads.next()?;
-        let Redelivery { idle_ms, delivery_count } = before;
-        Ok(pb::DeliveredEntry {
-            entry: Some(payload.as_ref().map_or_else(|| bare_entry(*id), response::entry)),
-            deleted: payload.is_none(),
+    let convert =
+        |DeliveredEntry { id, entry, before: Redelivery { idle_ms, delivery_count }, token }| pb::DeliveredEntry {
+            entry: Some(entry.as_ref().map_or_else(|| bare_entry(id), response::entry)),
+            deleted: entry.is_none(),
             redelivery: claims.then_some(pb::Redelivery { idle_ms, delivery_count }),
-            token: public_token(delivery.first_token.map(|first| first + i)),
+            token: public_token(token),
             delivery_count: if is_new { delivery_count.saturating_add(1) } else { 0 },
-        })
-    };
-    delivery.ids.iter().zip(before).zip(0..).map(delivered).collect()
+        };
+    delivery.entries(read.from, &mut payloads.0).map(convert).collect()
 }
 
 impl Call for pb::AckRequest {
@@ -279,6 +277,7 @@ impl Call for pb::ClaimRequest {
             force: self.force,
             ids_only: self.ids_only,
             last_id: self.last_id.map(id),
+            is_continuation: None,
         };
         Ok(claim.into())
     }

@@ -62,7 +62,7 @@ pub(super) fn removals(removals: &[Removal]) -> Vec<i32> {
 }
 
 /// The entries that come with a reply, in the order in which the reply names their ids.
-pub(super) struct Payloads(std::vec::IntoIter<Option<Entry>>);
+pub(super) struct Payloads(pub(super) std::vec::IntoIter<Option<Entry>>);
 
 impl Payloads {
     pub(super) fn new(entries: Vec<Option<Entry>>) -> Self {

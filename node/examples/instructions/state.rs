@@ -103,6 +103,7 @@ pub(crate) fn read_command(count: u64, claim_min_idle_ms: Option<u64>) -> ReadGr
         bytes_max: 0,
         total_max: 0,
         claim_min_idle_ms,
+        is_continuation: None,
     }
 }
 

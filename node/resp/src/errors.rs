@@ -61,6 +61,7 @@ pub(crate) fn failed(error: &Error) -> Resp {
             | Refusal::OutOfMemory
             | Refusal::Held
             | Refusal::ReplyNotKept
+            | Refusal::GroupPaused { .. }
             | Refusal::StreamFull { .. }),
         ) => {
             return encode::refused(refusal);

@@ -7,7 +7,7 @@
 //! | [`Service::execute`] | one command in a log entry of its own |
 //! | [`Service::execute_coalesced`] | one command that may share its entry with those of other callers |
 //! | [`Service::execute_pipeline`] | several commands of one caller in one entry |
-//! | [`Service::execute_waiting`] | a group read or a pop that waits until it finds something |
+//! | [`Service::execute_waiting`] | any group read, or a pop that waits until it finds something |
 //!
 //! - [`local_node`] is all that a protocol sees of the replica.
 //! - [`routing`] runs a command on the leader, wherever that is. The request id of the client, or for clients of Redis one from a

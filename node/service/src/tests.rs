@@ -143,6 +143,7 @@ async fn reads_under_a_policy_share_an_entry() {
         bytes_max: 0,
         total_max: 0,
         claim_min_idle_ms: None,
+        is_continuation: None,
     };
     let results = together(&service, &["ada", "bob"].map(|consumer| (&caller, read(consumer).into()))).await;
     let ids: Vec<_> = results.iter().flatten().flat_map(|it| it.entries.iter().flatten()).map(|it| it.id.ms).collect();

@@ -63,6 +63,8 @@ pub const PIPELINE_UNCOUNTED_BYTES_MAX: u64 = 16 << 20;
 pub const PIPELINE_ELEMENTS_MAX: u64 = 20_000;
 /// Redis scans a collection in one step while none of its few items is longer than this.
 pub const SHORT_ITEM_BYTES_MAX: usize = 64;
+/// Group reads of different clients in one log entry. Each has its own limits, so this bounds the time for which the entry blocks the log.
+pub const SHARED_READS_MAX: usize = 32;
 /// Streams in one enforcement of retention.
 pub const RETENTION_STREAMS_MAX: usize = 1_000;
 /// Entries that one enforcement of retention deletes from all its streams together: limits the time for which it blocks

@@ -135,6 +135,7 @@ table! {
     ConsumerLimitIgnored: "The limit in flight for one consumer has no effect.";
     RepetitionCounts: "A consumer that reads its own pending entries uses up their deliveries.";
     SuspectsDeliveredTogether: "Entries whose leases have expired are delivered in one batch again.";
+    SuspectJoinsOtherStream: "A suspect is delivered with the entries of another stream.";
     MoveKeepsRetries: "A group that is moved back delivers its retries before the earlier entries of their keys.";
     LateReleaseAccepted: "A release ends the delivery to a later consumer, or a backoff.";
     RetryDelayIgnored: "The delay of a failure has no effect.";

@@ -48,6 +48,7 @@ impl Log {
             bytes_max: 0,
             total_max: 0,
             claim_min_idle_ms: None,
+            is_continuation: None,
         };
         let Reply::Delivered(mut delivered) = self.run(read) else { panic!("not delivered") };
         (delivered.streams.remove(0).ids, delivered.more)
@@ -77,6 +78,7 @@ impl Log {
             bytes_max: 0,
             total_max: 0,
             claim_min_idle_ms: None,
+            is_continuation: None,
         });
         let (stream, group) = (orders(), billing());
         self.run(SetGroupPosition { stream, group, position: GroupPosition::End, entries_read: None });
@@ -111,7 +113,7 @@ fn found(result: &Outcome) -> (usize, bool) {
 #[test]
 fn a_pipeline_ends_at_a_large_request_and_at_the_limits_of_one_command() {
     let mut log = Log::with(2_000);
-    let mut applied = |requests: Vec<Command>| match log.run(Pipeline { requests }) {
+    let mut applied = |requests: Vec<Command>| match log.run(Pipeline { requests, request_ids: None }) {
         Reply::Pipelined(pipelined) => pipelined.results,
         other => panic!("{other:?}"),
     };
@@ -132,7 +134,7 @@ fn only_batches_can_be_nested_and_only_in_a_pipeline() {
     let batch = |operation: Command| -> Command {
         Batch { operations: vec![operation], guards: Vec::new(), mode: BatchMode::ContinueOnError }.into()
     };
-    let pipeline = |request: Command| -> Command { Pipeline { requests: vec![request] }.into() };
+    let pipeline = |request: Command| -> Command { Pipeline { requests: vec![request], request_ids: None }.into() };
     let decodes = |command: Command| {
         Proposal::decode(&Proposal { at_ms: 0, request: None, command, bytes_max: 0, users_at: 0 }.encode()).is_ok()
     };

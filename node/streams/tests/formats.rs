@@ -793,6 +793,7 @@ fn story_of_policies() -> Vec<Proposal> {
         bytes_max: 0,
         total_max: 0,
         claim_min_idle_ms: None,
+        is_continuation: None,
     };
     let settle = |settlements: &[(u64, Option<u64>, SettleAction)]| {
         let settlement = |(ms, token, action)| Settlement { id: id(ms, 0), token, action, delay_ms: None };
@@ -893,7 +894,7 @@ fn story_of_pipelines() -> Vec<Proposal> {
     let proposal = |requests| Proposal {
         at_ms: 1_000,
         request: None,
-        command: Pipeline { requests }.into(),
+        command: Pipeline { requests, request_ids: None }.into(),
         bytes_max: 10,
         users_at: 0,
     };
@@ -1145,6 +1146,7 @@ fn story() -> Vec<Proposal> {
         bytes_max: 0,
         total_max: 0,
         claim_min_idle_ms: None,
+        is_continuation: None,
     };
     say(request(4, 2), read.clone().into());
     let ids: Vec<EntryId> = (11..14).map(|seq| id(2_000, seq)).collect();
@@ -1178,6 +1180,7 @@ fn story() -> Vec<Proposal> {
             force: true,
             ids_only: false,
             last_id,
+            is_continuation: None,
         };
         say(None, claim.into());
     }
@@ -1297,6 +1300,7 @@ fn rest(say: &mut impl FnMut(Option<RequestId>, Command)) {
         bytes_max: 0,
         total_max: 0,
         claim_min_idle_ms: None,
+        is_continuation: None,
     };
     say(None, read.into());
     let ids = vec![id(1_204, 0), id(1_206, 0)];

@@ -109,7 +109,18 @@ fn read_group() -> impl Strategy<Value = Command> {
     let bounds = (0u32..20, select(vec![0u64, 0, 9000]), select(vec![0u32, 0, 25]), prop::option::of(0u64..40));
     (group(), consumer(), reads, any::<bool>(), bounds).prop_map(
         |(group, consumer, streams, no_ack, (count, bytes_max, total_max, claim_min_idle_ms))| {
-            ReadGroup { group, consumer, streams, count, no_ack, bytes_max, total_max, claim_min_idle_ms }.into()
+            ReadGroup {
+                group,
+                consumer,
+                streams,
+                count,
+                no_ack,
+                bytes_max,
+                total_max,
+                claim_min_idle_ms,
+                is_continuation: None,
+            }
+            .into()
         },
     )
 }
@@ -124,8 +135,20 @@ fn claim() -> impl Strategy<Value = Command> {
     (stream(), group(), consumer(), ids(), delivery_time, any::<(bool, bool)>(), counts).prop_map(
         |(stream, group, consumer, ids, delivery_time, (force, ids_only), counts)| {
             let (min_idle_ms, delivery_count, last_id) = counts;
-            Claim { stream, group, consumer, min_idle_ms, ids, delivery_time, delivery_count, force, ids_only, last_id }
-                .into()
+            Claim {
+                stream,
+                group,
+                consumer,
+                min_idle_ms,
+                ids,
+                delivery_time,
+                delivery_count,
+                force,
+                ids_only,
+                last_id,
+                is_continuation: None,
+            }
+            .into()
         },
     )
 }
@@ -219,8 +242,18 @@ fn job_command(state: &State, (kind, number, consumer, action): (u8, u64, Consum
         6..12 => {
             let from = if kind == 6 { GroupReadFrom::PendingAfter(EntryId::MIN) } else { GroupReadFrom::New };
             let (streams, claim_min_idle_ms) = (vec![GroupRead { stream, from }], (kind == 7).then_some(5));
-            ReadGroup { group, consumer, streams, count, no_ack: false, bytes_max: 0, total_max: 0, claim_min_idle_ms }
-                .into()
+            ReadGroup {
+                group,
+                consumer,
+                streams,
+                count,
+                no_ack: false,
+                bytes_max: 0,
+                total_max: 0,
+                claim_min_idle_ms,
+                is_continuation: None,
+            }
+            .into()
         }
         12..17 => Settle {
             stream,

@@ -47,6 +47,11 @@ impl Watch {
         self.waiting().queues.queues.get(key).is_some_and(|queues| queues.keys().any(GroupName::is_of_type))
     }
 
+    /// Returns true if a waiter was woken, and has neither asked for a delivery nor found nothing.
+    pub fn has_woken(&self) -> bool {
+        self.has_queues() && !self.waiting().queues.undecided.is_empty()
+    }
+
     /// Resolves when the waiters of these keys that were woken before the call have asked for a delivery or found nothing. `None`: the
     /// waiters for any element.
     pub async fn woken_served(&self, keys: Option<&[&Key]>) {

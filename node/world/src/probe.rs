@@ -43,7 +43,7 @@ pub struct NoProbe;
 impl Probe for NoProbe {}
 
 /// The names of all marks, with their meaning.
-pub const MARKS: [(&str, &str); 60] = [
+pub const MARKS: [(&str, &str); 61] = [
     ("archive_base_deleted", "a base has left the window of the archive"),
     ("archive_base_uploaded", "a base was uploaded to the archive"),
     ("archive_gap", "the archive was found to lack log entries"),
@@ -57,6 +57,7 @@ pub const MARKS: [(&str, &str); 60] = [
     ("cluster_formed", "this node formed the cluster"),
     ("command_in_parts", "a large command was written to the log in parts"),
     ("commands_batched", "commands of several Redis clients shared a log entry"),
+    ("reads_shared_entry", "group reads with their own request ids shared a log entry"),
     ("commit_unknown", "a proposal was answered COMMIT_UNKNOWN"),
     ("dead_swept", "garbage collection removed rows of deleted data"),
     ("disk_full_refused", "a command was refused with DISK_FULL"),

@@ -3875,7 +3875,8 @@ pub mod consumer_group_service_client {
                 );
             self.inner.unary(req, path, codec).await
         }
-        /// Sets the position from which a group reads new entries (XGROUP SETID). Pending entries are unchanged.
+        /// Sets the position from which a group reads new entries (XGROUP SETID). Pending entries are unchanged, except
+        /// that those with an ordering key after the position are delivered again in their order.
         /// Errors: STREAM_NOT_FOUND, GROUP_NOT_FOUND.
         pub async fn set_group_position(
             &mut self,
@@ -3998,8 +3999,9 @@ pub mod consumer_group_service_client {
             self.inner.unary(req, path, codec).await
         }
         /// Delivers new entries to a consumer, or returns its own pending entries again (XREADGROUP). Can wait for the first
-        /// new entry.
-        /// Errors: GROUP_NOT_FOUND, also if the stream or group is deleted during the wait.
+        /// new entry. A repeated call leaves out the new entries that were deleted since the first one.
+        /// Errors: GROUP_NOT_FOUND, also if the stream or group is deleted during the wait; ENTRY_NOT_FOUND if a repeated call
+        /// with no_ack lacks such an entry. The first call has then taken all its entries.
         pub async fn read_group(
             &mut self,
             request: impl tonic::IntoRequest<super::ReadGroupRequest>,
@@ -4102,7 +4104,7 @@ pub mod consumer_group_service_client {
             self.inner.unary(req, path, codec).await
         }
         /// Transfers given pending entries to a consumer (XCLAIM).
-        /// Errors: GROUP_NOT_FOUND.
+        /// Errors: GROUP_NOT_FOUND; INVALID_ARGUMENT with the metadata "paused" for idle entries of a paused group.
         pub async fn claim(
             &mut self,
             request: impl tonic::IntoRequest<super::ClaimRequest>,
@@ -4125,7 +4127,7 @@ pub mod consumer_group_service_client {
             self.inner.unary(req, path, codec).await
         }
         /// Transfers pending entries that have been idle for a minimum time to a consumer (XAUTOCLAIM).
-        /// Errors: GROUP_NOT_FOUND.
+        /// Errors: GROUP_NOT_FOUND; INVALID_ARGUMENT with the metadata "paused" for idle entries of a paused group.
         pub async fn auto_claim(
             &mut self,
             request: impl tonic::IntoRequest<super::AutoClaimRequest>,
@@ -4293,7 +4295,8 @@ pub mod consumer_group_service_server {
             tonic::Response<super::CreateGroupResponse>,
             tonic::Status,
         >;
-        /// Sets the position from which a group reads new entries (XGROUP SETID). Pending entries are unchanged.
+        /// Sets the position from which a group reads new entries (XGROUP SETID). Pending entries are unchanged, except
+        /// that those with an ordering key after the position are delivered again in their order.
         /// Errors: STREAM_NOT_FOUND, GROUP_NOT_FOUND.
         async fn set_group_position(
             &self,
@@ -4331,8 +4334,9 @@ pub mod consumer_group_service_server {
             tonic::Status,
         >;
         /// Delivers new entries to a consumer, or returns its own pending entries again (XREADGROUP). Can wait for the first
-        /// new entry.
-        /// Errors: GROUP_NOT_FOUND, also if the stream or group is deleted during the wait.
+        /// new entry. A repeated call leaves out the new entries that were deleted since the first one.
+        /// Errors: GROUP_NOT_FOUND, also if the stream or group is deleted during the wait; ENTRY_NOT_FOUND if a repeated call
+        /// with no_ack lacks such an entry. The first call has then taken all its entries.
         async fn read_group(
             &self,
             request: tonic::Request<super::ReadGroupRequest>,
@@ -4363,13 +4367,13 @@ pub mod consumer_group_service_server {
             request: tonic::Request<super::NackRequest>,
         ) -> std::result::Result<tonic::Response<super::NackResponse>, tonic::Status>;
         /// Transfers given pending entries to a consumer (XCLAIM).
-        /// Errors: GROUP_NOT_FOUND.
+        /// Errors: GROUP_NOT_FOUND; INVALID_ARGUMENT with the metadata "paused" for idle entries of a paused group.
         async fn claim(
             &self,
             request: tonic::Request<super::ClaimRequest>,
         ) -> std::result::Result<tonic::Response<super::ClaimResponse>, tonic::Status>;
         /// Transfers pending entries that have been idle for a minimum time to a consumer (XAUTOCLAIM).
-        /// Errors: GROUP_NOT_FOUND.
+        /// Errors: GROUP_NOT_FOUND; INVALID_ARGUMENT with the metadata "paused" for idle entries of a paused group.
         async fn auto_claim(
             &self,
             request: tonic::Request<super::AutoClaimRequest>,
@@ -7381,7 +7385,7 @@ pub struct BatchRequest {
     #[prost(enumeration = "BatchMode", tag = "3")]
     pub mode: i32,
     /// Makes the call safe to retry: a repeated call returns the first results. Entries that were deleted since are
-    /// returned without fields. Absent: a repeated call is applied again.
+    /// returned without fields, except new entries of a group; see ReadGroup. Absent: a repeated call is applied again.
     #[prost(message, optional, tag = "4")]
     pub request: ::core::option::Option<RequestIdentity>,
 }

@@ -298,6 +298,7 @@ impl<'a> Consumer<'a> {
             bytes_max,
             total_max: 0,
             claim_min_idle_ms: None,
+            is_continuation: None,
         }
     }
 
@@ -441,11 +442,10 @@ impl<'a> Consumer<'a> {
                 // The confirmations of its extensions wait too, and its first extension follows after a third of the lease.
                 window.extend_all_until(now + transfer + lease / 2);
             }
-            for (i, entry) in committed.entries.iter().enumerate() {
-                // Only a repeated read can return an entry that was deleted. The end of its lease disposes of it.
-                let Some(entry) = entry else { continue };
-                let token = delivery::public_token(token(i));
-                let delivery_count = read.claimed.get(i).map_or(0, |before| before.delivery_count).saturating_add(1);
+            for delivered in read.entries(GroupReadFrom::New, committed.entries.into_iter()) {
+                let Some(entry) = &delivered.entry else { continue };
+                let token = delivery::public_token(delivered.token);
+                let delivery_count = delivered.before.delivery_count.saturating_add(1);
                 let unsettled = Unsettled {
                     id: entry.id,
                     log_index: committed.log_index,

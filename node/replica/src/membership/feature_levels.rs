@@ -11,7 +11,7 @@ use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 
 use millstream_node_types::NodeId;
 use millstream_streams::Command;
-use millstream_streams::levels::{FEATURE_LEVEL, VERSION_0_4, WITH_ALL_FIELDS, WITH_NODE_SETTINGS};
+use millstream_streams::levels::{FEATURE_LEVEL, VERSION_0_4, VERSION_0_7, WITH_ALL_FIELDS, WITH_NODE_SETTINGS};
 use parking_lot::{Mutex, MutexGuard};
 
 /// The command without the fields that a member would ignore; `None` if it has no such fields. `level` returns the level of the
@@ -28,6 +28,7 @@ pub(crate) fn without_newer_fields(command: &Command, level: impl FnOnce() -> u3
         WITH_ALL_FIELDS..VERSION_0_4 if command.has_transaction_mode() => {
             Some(command.clone().without_transaction_mode())
         }
+        WITH_ALL_FIELDS..VERSION_0_7 if command.is_continuation() => Some(command.clone().without_continuation()),
         _ => None,
     }
 }
@@ -161,7 +162,8 @@ mod tests {
         let older = batch(None, false);
         let Command::Batch(inner) = older.clone() else { panic!("not a batch") };
         let transaction = Command::from(Batch { mode: BatchMode::Transaction { wants_more: vec![1] }, ..inner });
-        let pipeline = |request: &Command| Command::from(Pipeline { requests: vec![request.clone()] });
+        let pipeline =
+            |request: &Command| Command::from(Pipeline { requests: vec![request.clone()], request_ids: None });
         for level in 0..VERSION_0_4 {
             assert_eq!(without_newer_fields(&transaction, || level), Some(older.clone()));
             assert_eq!(without_newer_fields(&pipeline(&transaction), || level), Some(pipeline(&older)));

@@ -12,5 +12,6 @@ pub(super) mod proposed;
 pub(super) mod proposer;
 pub(super) mod queues;
 pub(super) mod sandbox;
+mod shared_reads;
 pub(super) mod timers;
 mod upgrade;

@@ -16,6 +16,7 @@ use futures::future::BoxFuture;
 use futures::stream::{FuturesUnordered, StreamExt};
 use millstream_node_network::Execute;
 use millstream_node_world::spawn;
+use millstream_streams::limits::SHARED_READS_MAX;
 use millstream_streams::{Command, Key, RequestId, Takes};
 use tokio::sync::{mpsc, oneshot};
 
@@ -80,7 +81,7 @@ pub(crate) fn order_proposals(replica: &Replica, Receivers { mut requests, pops 
     spawn(async move {
         let mut ready = replica.inner.ready.subscribe();
         let mut stopping = pin!(async { drop(ready.wait_for(|ready| !ready).await) });
-        let mut order = Order { replica: &replica, pops, in_progress: FuturesUnordered::new() };
+        let mut order = Order { replica: &replica, pops, reads: Vec::new(), in_progress: FuturesUnordered::new() };
         loop {
             let next = async {
                 tokio::select! {
@@ -91,12 +92,22 @@ pub(crate) fn order_proposals(replica: &Replica, Receivers { mut requests, pops 
             };
             let Some(request) = order.wait(next, Pops::Pass).await else { break };
             order.serve(request).await;
+            if !order.reads.is_empty() {
+                if requests.is_empty() && replica.watch().has_woken() {
+                    // Lets the other woken readers submit their commands.
+                    tokio::task::yield_now().await;
+                }
+                if requests.is_empty() {
+                    order.start_reads();
+                }
+            }
         }
         requests.close();
         order.pops.close();
         while let Some(request) = requests.recv().await {
             order.serve(request).await;
         }
+        order.start_reads();
         order.start_pops(Pops::Pass);
         order.drain().await;
     });
@@ -114,6 +125,8 @@ enum Pops {
 struct Order<'a> {
     replica: &'a Replica,
     pops: mpsc::UnboundedReceiver<Job>,
+    /// The last commands, if they are group reads that may [share an entry](super::shared_reads) with the next one.
+    reads: Vec<Job>,
     /// They are first polled in the order of their arrival, and end when they are applied or their callers give up.
     in_progress: FuturesUnordered<BoxFuture<'a, ()>>,
 }
@@ -123,6 +136,10 @@ impl Order<'_> {
         let mut job = match request {
             Request::Command(waiting) => {
                 let Some(job) = waiting.upgrade().and_then(|job| job.lock().take()) else { return };
+                if job.0.is_small_read() {
+                    return self.add_read(job);
+                }
+                self.start_reads();
                 if self.replica.writes().takes_from_waiters(&job.0.command) == Takes::Nothing {
                     return self.start(job, None);
                 }
@@ -130,6 +147,7 @@ impl Order<'_> {
                 job
             }
             Request::Turn(caller) => {
+                self.start_reads();
                 self.begin_turn().await;
                 let (turn, used) = oneshot::channel();
                 // If the caller has given up, that drops the turn.
@@ -147,6 +165,23 @@ impl Order<'_> {
             let (on_queued, queued) = oneshot::channel();
             self.start(job, Some(on_queued));
             let _ = self.wait(queued, Pops::Wait).await;
+        }
+    }
+
+    fn add_read(&mut self, job: Job) {
+        let differs =
+            self.reads.first().is_some_and(|(first, _)| !self.replica.writes().may_share_entry(first, &job.0));
+        if differs || self.reads.len() == SHARED_READS_MAX {
+            self.start_reads();
+        }
+        self.reads.push(job);
+    }
+
+    fn start_reads(&mut self) {
+        if 1 < self.reads.len() {
+            self.in_progress.push(Box::pin(self.replica.writes().propose_together(std::mem::take(&mut self.reads))));
+        } else if let Some(read) = self.reads.pop() {
+            self.start(read, None);
         }
     }
 
@@ -192,16 +227,7 @@ impl Order<'_> {
     }
 
     /// Drops `on_queued` when the place of the command in the log is certain, or when it has failed.
-    fn start(&mut self, (submitted, mut caller): Job, on_queued: Option<oneshot::Sender<()>>) {
-        let replica = self.replica;
-        self.in_progress.push(Box::pin(async move {
-            if !caller.is_closed() {
-                tokio::select! {
-                    biased;
-                    result = replica.writes().propose_now(submitted, on_queued) => drop(caller.send(result)),
-                    () = caller.closed() => {}
-                }
-            }
-        }));
+    fn start(&mut self, job: Job, on_queued: Option<oneshot::Sender<()>>) {
+        self.in_progress.push(Box::pin(self.replica.writes().propose_job(job, on_queued)));
     }
 }

@@ -10,7 +10,7 @@ use openraft::errors::RaftError;
 use tokio::sync::oneshot;
 
 use super::admission::Admitted;
-use super::queues::Submitted;
+use super::queues::{Job, Submitted};
 use crate::disk::pressure;
 use crate::handle::Writes;
 use crate::leader::leadership::{is_alone, not_written};
@@ -30,6 +30,17 @@ const SILENCE_MAX_ALONE: Duration = Duration::from_secs(10);
 const QUEUE_TIME_LONG: Duration = Duration::from_secs(1);
 
 impl<'a> Writes<'a> {
+    /// [Proposes](Self::propose_now) a command and sends its caller the result, unless that gives up.
+    pub(super) async fn propose_job(self, (submitted, mut caller): Job, on_queued: Option<oneshot::Sender<()>>) {
+        if !caller.is_closed() {
+            tokio::select! {
+                biased;
+                result = self.propose_now(submitted, on_queued) => drop(caller.send(result)),
+                () = caller.closed() => {}
+            }
+        }
+    }
+
     /// Proposes a command whose [order](super::order) is decided. Drops `on_queued` when its place in the log is certain.
     pub(crate) async fn propose_now(
         self,

@@ -1,7 +1,6 @@
 //! Switches the state to the newest [`Rules`] that all members support.
 //!
-//! The leader does that before the first command that may depend on them. So a cluster that has only streams without policies and trims
-//! keeps the rules of 0.3.0.
+//! A finished upgrade includes that switch. Until then, the leader switches before the first command that may depend on the rules.
 
 use millstream_streams::{ClusterLimits, Command, RequestId, Rules, WriteValues};
 

@@ -40,7 +40,7 @@ impl Connection {
             Work::Call(Call::Read { read, count, wait: Some(wait) }) => {
                 Box::pin(self.wait_and_read(read, count, wait)).await
             }
-            Work::Call(Call::ReadGroup { read, count, wait }) => self.read_group(read, count, wait).await,
+            Work::Call(Call::ReadGroup { read, count, wait }) => Box::pin(self.read_group(read, count, wait)).await,
             Work::Call(Call::Pop { write, wait }) => Box::pin(self.wait_and_pop(write, wait)).await,
             Work::Call(Call::Local(local)) => Box::pin(self.execute_local(local, found, &arguments, true)).await,
             Work::Transaction(transaction) => Some(Box::pin(self.execute_transaction(transaction)).await),

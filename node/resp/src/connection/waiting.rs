@@ -91,27 +91,6 @@ impl Connection {
 
     /// XREADGROUP. `None`: the connection ends; entries of a delivery in progress stay pending, as in Redis.
     pub(crate) async fn read_group(&mut self, read: ReadGroup, count: Option<u64>, wait: Option<Wait>) -> Option<Resp> {
-        if self.server.service.coalesces_read(&read, wait.is_some()) {
-            let command = Command::from(read.clone());
-            match self.write(&command).await {
-                // Another consumer was faster.
-                Ok((outcome, _)) if wait.is_some() && command.found_nothing(&outcome) => {}
-                // A policy has only filtered or deferred entries. Others may follow them.
-                Ok((Ok(Reply::Delivered(delivered)), _)) if delivered.is_empty() && delivered.more => {}
-                Ok((Err(Refusal::Held), _)) if wait.is_some() => return self.close_without_reply(),
-                Ok(executed) => {
-                    return Some(
-                        Box::pin(self.write_completely(reads::xreadgroup_operation(read, count), Some(executed))).await,
-                    );
-                }
-                Err(error) if wait.is_some() && self.disconnects_after(&error) => return None,
-                Err(error) => return Some(self.failed(&error)),
-            }
-        }
-        Box::pin(self.wait_and_read_group(read, count, wait)).await
-    }
-
-    async fn wait_and_read_group(&mut self, read: ReadGroup, count: Option<u64>, wait: Option<Wait>) -> Option<Resp> {
         let began = match self.begin_write().await {
             Ok(began) => began,
             Err(error) => return Some(self.failed(&error)),
@@ -126,14 +105,19 @@ impl Connection {
             until_unblocked(&client, &blocked).await;
         };
         let deadline = wait.map_or_else(Instant::now, deadline);
-        let mut last_write = self.last_write;
+        let arrivals = self.wire.arrivals();
         let caller = match &self.caller {
             Ok(caller) => caller.clone(),
             Err(why) => return Some(self.failed(&Error::Denied(why.clone()))),
         };
-        let reading = parts::read_group(&server, &caller, &read, deadline, cancel, &on_blocked, &mut last_write);
+        let blocking = Blocking { on_blocked: &on_blocked, ..Blocking::until(deadline, cancel) };
+        let reading = parts::read_group(&server, &caller, &read, blocking);
         let done = self.while_there(reading).await?;
-        self.last_write = last_write;
+        if let Ok(gathered) = &done
+            && 0 < gathered.log_index
+        {
+            self.end_write(arrivals, gathered.log_index);
+        }
         self.deadline.note(&done, began, server.options.wait);
         let ended = blocked.get().and_then(Blocked::ended);
         // It no longer waits.
@@ -142,7 +126,8 @@ impl Connection {
             Ok(gathered) if gathered.is_empty() && ended == Some(Unblock::Error) => unblocked(),
             Ok(gathered) if gathered.is_empty() && ended == Some(Unblock::Close) => return self.close_without_reply(),
             Ok(gathered) => {
-                self.write_completely(reads::xreadgroup_operation(read, count), Some(gathered.into_executed())).await
+                let operation = reads::xreadgroup_operation(read, count);
+                Box::pin(self.write_completely(operation, Some(gathered.into_executed()))).await
             }
             Err(error) if wait.is_some() && self.disconnects_after(&error) => return None,
             Err(Error::Refused(refusal)) => {

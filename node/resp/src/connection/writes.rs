@@ -1,6 +1,6 @@
 //! Executes the commands of a connection on the leader.
 
-use millstream_node_service::{self as service, Committed, Error};
+use millstream_node_service::{self as service, Committed, Error, Unavailable};
 use millstream_streams::redis::Resp;
 use millstream_streams::redis::call::{Executed, Operation};
 use millstream_streams::redis::complete::{Progress, Recipient};
@@ -42,6 +42,11 @@ impl Connection {
                 None => match Box::pin(self.write(&command)).await {
                     Ok(executed) => executed,
                     Err(error) if !has_begun => return self.failed(&error),
+                    // Entries may be gone that are pending nowhere.
+                    Err(error @ Error::Unavailable(Unavailable::CommitUnknown(_))) if matches!(&*command, Command::ReadGroup(read) if read.no_ack) =>
+                    {
+                        return self.failed(&error);
+                    }
                     // The reply has the entries that were delivered before the error.
                     Err(_) if matches!(*command, Command::ReadGroup(_)) => break,
                     Err(_) => return Resp::Error("UNKNOWN the first of the ids were done, perhaps all of them".into()),
@@ -114,7 +119,7 @@ impl Connection {
 
     /// Records a write as the read barrier for the input of the first `arrivals` reads from the socket. The write was
     /// proposed after that input arrived, so it follows all writes that were acknowledged before.
-    fn end_write(&mut self, arrivals: u64, log_index: u64) {
+    pub(super) fn end_write(&mut self, arrivals: u64, log_index: u64) {
         self.last_write = self.last_write.max(log_index);
         self.hold_messages_from(log_index);
         self.barrier = (0 < log_index).then_some(Barrier { arrivals, unapplied: Some(log_index) });

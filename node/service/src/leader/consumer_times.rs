@@ -57,7 +57,7 @@ impl Service {
         let Ok(reply) = outcome else { return };
         match (command, reply) {
             (Command::Batch(Batch { operations: commands, .. }), Reply::Batched(Batched { results }))
-            | (Command::Pipeline(Pipeline { requests: commands }), Reply::Pipelined(Pipelined { results })) => {
+            | (Command::Pipeline(Pipeline { requests: commands, .. }), Reply::Pipelined(Pipelined { results })) => {
                 for (command, result) in commands.iter().zip(results) {
                     self.update_outcome(command, result);
                 }

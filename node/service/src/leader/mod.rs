@@ -13,7 +13,7 @@ use millstream_node_network::{
 };
 use millstream_node_replica::{Freshness, Leadership, Unavailable};
 use millstream_node_types::NodeId;
-use millstream_streams::{Command, Query, Takes};
+use millstream_streams::{Command, Query, Refusal, Takes, levels};
 use tokio::time::Instant;
 
 use crate::{Answered, Error, Result, Service};
@@ -71,6 +71,13 @@ impl Service {
         if self.replica.writes().needs_upgrade(request, command) {
             Box::pin(self.replica.writes().upgrade()).await?;
         }
+        if matches!(command, Command::Claim(_) | Command::AutoClaim(_)) && self.refusal_by_pause(call).is_some() {
+            // Another leader may have ended the pause.
+            Box::pin(self.replica.reads().barrier(Freshness::Linearizable)).await?;
+            if let Some(refusal) = self.refusal_by_pause(call) {
+                return Ok(Some(Committed::refused(refusal)));
+            }
+        }
         let presence = || self.presence(from.filter(|_| !wait.is_zero()));
         let mut executed = match command {
             // Boxed, as the future of every command would otherwise be as large as these.
@@ -99,6 +106,16 @@ impl Service {
             self.update_outcome(command, &mut committed.outcome);
         }
         to_executed(executed)
+    }
+
+    /// Keeps a claim that a worker repeats during a pause out of the log, unless an earlier attempt may have an outcome.
+    fn refusal_by_pause(&self, call: Execute<'_>) -> Option<Refusal> {
+        let now_ms = self.replica.time().stamp_ms();
+        self.replica.with_state(|state| {
+            let refusal = state.refusal_by_pause(call.command, now_ms)?;
+            let is_new = call.is_first_attempt && call.request.is_none_or(|request| !state.request_recorded(&request));
+            (is_new && levels::VERSION_0_7 <= state.feature_level()).then_some(refusal)
+        })
     }
 
     /// Answers a query of a follower from the state of the leader, without the log.

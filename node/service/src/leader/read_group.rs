@@ -113,27 +113,27 @@ impl Service {
             }
             if has_effect {
                 let command = call.clone().into();
-                let mut proposing =
-                    std::pin::pin!(self.replica.writes().submit(Execute::new(identity, &command, users_at)));
-                // The first poll fixes its order. The next call in the queue may propose its read after that.
-                let made = futures::poll!(proposing.as_mut());
-                if let Some(waiter) = &waiter {
-                    waiter.passed();
-                }
-                let done = match made {
-                    Poll::Ready(done) => done?,
-                    Poll::Pending => proposing.await?,
-                };
+                let done = self.propose_in_turn(Execute::new(identity, &command, users_at), waiter.as_ref()).await?;
                 let is_empty = match &done.outcome {
                     // The read has only filtered, deferred or held back entries. Others may follow them.
                     Ok(Reply::Delivered(delivered)) if delivered.is_empty() && delivered.more && found.has_policy => {
                         continue;
                     }
+                    // The entries of the other streams are left for the next readers.
+                    Ok(Reply::Delivered(delivered))
+                        if delivered.has_suspect()
+                            && let Some(waiter) = &waiter =>
+                    {
+                        call.streams.iter().for_each(|read| waiter.wake_next(&read.stream));
+                        false
+                    }
                     Ok(Reply::Delivered(delivered)) => delivered.is_empty(),
                     Ok(_) => return Err(Error::Internal("the reply does not fit the command")),
                     Err(_) => false,
                 };
-                if !is_empty || !may_wait {
+                // A continuation that has met a suspect would meet it again.
+                let is_blocked = call.is_continuation.is_some() && found.has_policy;
+                if !is_empty || !may_wait || is_blocked {
                     if let Some(attempt) = &attempt {
                         attempt.record();
                     }
@@ -159,18 +159,6 @@ impl Service {
                 }
             }
             on_blocked();
-            let claimable = async {
-                match call.claim_min_idle_ms {
-                    Some(min_idle_ms) => {
-                        // Without a pending entry, one that is delivered now is the earliest that can become due.
-                        let due_ms = found.due_ms.unwrap_or(now_ms.saturating_add(min_idle_ms));
-                        let stagger_ms = (waiter.claims_before() as u64 * CLAIM_STAGGER_MS).min(CLAIM_STAGGER_MS_MAX);
-                        let sleep_ms = due_ms.saturating_sub(now_ms).saturating_add(stagger_ms);
-                        tokio::time::sleep(Duration::from_millis(sleep_ms)).await;
-                    }
-                    None => std::future::pending().await,
-                }
-            };
             tokio::select! {
                 // The deadline first: wake-ups without an entry must not postpone it.
                 biased;
@@ -182,9 +170,22 @@ impl Service {
                 // Entries that were released meanwhile are due at once.
                 () = waiter.woken() => claimed_until_ms = None,
                 () = leadership_changed => self.require_leader()?,
-                () = claimable => {}
+                () = until_claimable(call, found.due_ms, waiter, now_ms) => {}
             }
         }
+    }
+
+    async fn propose_in_turn(&self, read: Execute<'_>, waiter: Option<&GroupWaiter>) -> Result<Committed> {
+        let mut proposing = std::pin::pin!(self.replica.writes().submit(read));
+        // The first poll fixes its order. The next call in the queue may propose its read after that.
+        let made = futures::poll!(proposing.as_mut());
+        if let Some(waiter) = waiter {
+            waiter.passed();
+        }
+        Ok(match made {
+            Poll::Ready(done) => done?,
+            Poll::Pending => proposing.await?,
+        })
     }
 
     pub(crate) fn require_leader(&self) -> Result<()> {
@@ -197,6 +198,15 @@ impl Service {
             Leadership::NoLeader => Err(Unavailable::NoLeader.into()),
         }
     }
+}
+
+/// Resolves when the next pending entry may be idle for long enough, and never if the call claims none. `due_ms`: see [`Found`].
+async fn until_claimable(call: &ReadGroup, due_ms: Option<u64>, waiter: &GroupWaiter, now_ms: u64) {
+    let Some(min_idle_ms) = call.claim_min_idle_ms else { return std::future::pending().await };
+    // Without a pending entry, one that is delivered now is the earliest that can become due.
+    let due_ms = due_ms.unwrap_or(now_ms.saturating_add(min_idle_ms));
+    let stagger_ms = (waiter.claims_before() as u64 * CLAIM_STAGGER_MS).min(CLAIM_STAGGER_MS_MAX);
+    tokio::time::sleep(Duration::from_millis(due_ms.saturating_sub(now_ms).saturating_add(stagger_ms))).await;
 }
 
 /// What a group read would find.

@@ -3,7 +3,7 @@
 //! They need one request id, one call to the leader and one pass through openraft. Each client gets the outcome that its command
 //! would have had alone.
 //!
-//! gRPC calls share commits but no entries. Their receipts contain the log index, and a guard with that index must fail after
+//! gRPC calls share no entries with writes. Their receipts contain the log index, and a guard with that index must fail after
 //! any later change of the stream.
 
 use futures::FutureExt;
@@ -11,7 +11,7 @@ use futures::future::join_all;
 use millstream_node_access::Caller;
 use millstream_node_replica::{Committed, Leadership, SMALL_BYTES_MAX, Unavailable};
 use millstream_node_world::spawn;
-use millstream_streams::{Availability, BatchMode, Command, GroupRead, GroupReadFrom, ReadGroup};
+use millstream_streams::{Availability, BatchMode, Command, GroupRead, GroupReadFrom, ReadGroup, Reply};
 use tokio::sync::oneshot;
 
 use crate::pipeline::coalesce_queue::Queued;
@@ -21,12 +21,30 @@ use crate::{Error, Result, Service};
 const READ_COUNT_MAX: u32 = 100;
 
 impl Service {
-    /// Returns true if a group read should be [coalesced](Self::execute_coalesced) like a write, because it is small and will
+    /// Executes a group read without a request id like a write, if that is likely to pay off. `None`: it has delivered nothing, and must
+    /// go to the leader alone.
+    pub(crate) async fn try_coalesced_read(
+        &self,
+        caller: &Caller,
+        command: &Command,
+        may_wait: bool,
+    ) -> Option<Result<Committed>> {
+        if !matches!(command, Command::ReadGroup(read) if self.coalesces_read(read, may_wait)) {
+            return None;
+        }
+        match self.coalesce(caller, command).await {
+            // Another consumer was faster, or entries may follow those that a policy has skipped.
+            Ok(Committed { outcome: Ok(Reply::Delivered(it)), .. }) if it.is_empty() && (may_wait || it.more) => None,
+            result => Some(result),
+        }
+    }
+
+    /// Returns true if a group read should be coalesced like a write, because it is small and will
     /// probably deliver entries. Other reads avoid the log if they find nothing. `may_wait`: it must not overtake waiting clients,
     /// which only the leader knows.
-    pub fn coalesces_read(&self, read: &ReadGroup, may_wait: bool) -> bool {
+    fn coalesces_read(&self, read: &ReadGroup, may_wait: bool) -> bool {
         let [GroupRead { stream, from: GroupReadFrom::New }] = &read.streams[..] else { return false };
-        if READ_COUNT_MAX < read.count {
+        if READ_COUNT_MAX < read.count || self.clients_fail_over() {
             return false;
         }
         let is_leader = || matches!(self.replica.leader().current(), Leadership::Leader { .. });
@@ -55,7 +73,8 @@ impl Service {
         // Boxed, so that the future of a command that shares an entry stays small.
         let alone = || self.execute_alone(caller, command).boxed();
         let Some(bytes) = bytes_in_shared_entry(command) else { return alone().await };
-        if matches!(command, Command::ReadGroup(read) if !self.coalesces_read(read, false)) {
+        // The leader may have to remove that mark.
+        if command.is_continuation() {
             return alone().await;
         }
         // Beside a command that succeeds, its refused fields would enter the log.

@@ -42,9 +42,9 @@ impl Service {
         let independent = commands.iter().take_while(|command| is_independent(command)).count();
         let is_batch = independent == commands.len();
         let requests = std::mem::take(commands);
-        let all = if is_batch { batch(requests) } else { Pipeline { requests }.into() };
+        let all = if is_batch { batch(requests) } else { Pipeline { requests, request_ids: None }.into() };
         let result = self.execute_split(caller, &all).await;
-        if let Command::Batch(Batch { operations: requests, .. }) | Command::Pipeline(Pipeline { requests }) = all {
+        if let Command::Batch(Batch { operations: requests, .. }) | Command::Pipeline(Pipeline { requests, .. }) = all {
             *commands = requests;
         }
         match result {
@@ -71,7 +71,7 @@ impl Service {
         let executed = self.execute_permitted(None, caller, all).await;
         let Committed { log_index, term, outcome, entries, repeated } = executed.map_err(unknown_if_applied)?;
         let reply = outcome.map_err(|refusal| unknown_if_applied(Error::Refused(refusal)))?;
-        let ((Command::Pipeline(Pipeline { requests: commands }), Reply::Pipelined(Pipelined { results }))
+        let ((Command::Pipeline(Pipeline { requests: commands, .. }), Reply::Pipelined(Pipelined { results }))
         | (Command::Batch(Batch { operations: commands, .. }), Reply::Batched(Batched { results }))) = (all, reply)
         else {
             return Err(Error::Internal("the reply does not fit the command"));

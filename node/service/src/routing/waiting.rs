@@ -1,4 +1,8 @@
 //! Routes the commands that can wait: group reads and blocking pops.
+//!
+//! XREADGROUP, `ReadGroup` and `Consume` all begin at [`Service::execute_waiting`]. A read that is likely to find entries joins the
+//! [writes of other Redis clients](crate::pipeline::coalesce). Any other goes to the [leader](crate::leader), which lets it wait, and whose
+//! queue puts concurrent reads into one log entry.
 
 use std::ops::ControlFlow;
 use std::pin::{Pin, pin};
@@ -64,6 +68,11 @@ impl Service {
             on_blocked();
         };
         let now = Instant::now();
+        if request.is_none()
+            && let Some(result) = self.try_coalesced_read(caller, command, now < deadline).await
+        {
+            return measured.end(result.map(Some));
+        }
         let needs_permit = now < deadline && permit.is_none();
         let permit = needs_permit.then(|| self.replica.watch().permits().acquire(command.keys())).transpose();
         let cancel = pin!(cancel);
@@ -71,7 +80,7 @@ impl Service {
             Ok(_) => Wait::new(deadline, cancel, &on_blocked),
             Err(_) => Wait::new(now, cancel, &|| {}),
         };
-        let result = self.route(request, caller, command, Some(wait)).await;
+        let result = Box::pin(self.route(request, caller, command, Some(wait))).await;
         measured.end(match (result, permit) {
             (Ok(committed), Err(full)) if delivers_nothing(&committed) => Err(full.into()),
             (result, _) => result,

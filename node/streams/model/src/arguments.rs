@@ -139,7 +139,7 @@ pub(crate) fn check(command: &Command) -> Vec<Refusal> {
                 }
             }
         }
-        Command::Pipeline(Pipeline { requests }) => {
+        Command::Pipeline(Pipeline { requests, .. }) => {
             require(!requests.is_empty(), invalid());
             require(requests.len() <= BATCH_OPERATIONS_MAX, too_large(BATCH_OPERATIONS_MAX as u64));
             require(requests.iter().all(|it| matches!(it, Command::Batch(_)) || may_be_in_batch(it)), invalid());

@@ -3,7 +3,7 @@
 //! The audit does not use the model, so it also finds a rule that is wrong in both implementations. It supports the commands of
 //! producers and workers, redrives and pauses. It does not support commands with which an operator overrides
 //! the guarantees: deletions, trims, changed policies, moved positions, forced claims and given delivery counts. In a batch
-//! or pipeline, it supports only appends and settlements.
+//! or pipeline, it supports only appends and settlements, or only reads.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -75,9 +75,12 @@ impl Audit {
         if own.is_empty() && !matches!(reply, Reply::TimersFired(TimersFired { deliveries: Some(_), .. })) {
             return Ok(());
         }
-        let is_repetition =
-            matches!(command, Command::ReadGroup(read) if read.streams.iter().all(|it| it.from != GroupReadFrom::New));
-        let delivered: Vec<_> = own.into_iter().flat_map(|(part, reply)| self.record(part, reply)).collect();
+        let mut delivered = Vec::new();
+        for (part, reply) in own {
+            let is_repetition =
+                matches!(part, Command::ReadGroup(read) if read.streams.iter().all(|it| it.from != GroupReadFrom::New));
+            delivered.extend(self.record(part, reply).into_iter().map(|id| (id, is_repetition)));
+        }
         let entries = entries(state, &self.stream);
         self.check_schedule(&entries, state)?;
         let Ok(PolicyInfo { policy: Some(policy), paused, .. }) = state.policy_info(&self.stream, &self.group) else {
@@ -87,8 +90,8 @@ impl Audit {
         let query = PendingQuery { stream, group, start, end, count: u32::MAX, consumer: None, min_idle_ms: 0 };
         let pending = state.pending_list(&query, state.clock_ms()).unwrap().entries;
         self.pending = pending.iter().map(|pending| pending.id).collect();
-        require(!paused || delivered.is_empty(), || format!("the paused group delivered {delivered:?}"))?;
-        for id in &delivered {
+        for &(ref id, is_repetition) in &delivered {
+            require(!paused || is_repetition, || format!("the paused group delivered {id}"))?;
             require(!self.acknowledged.contains(id), || format!("{id} was delivered after its acknowledgement"))?;
             let is_filtered = entries.iter().any(|entry| entry.id == *id && !passes(&policy, &entry.fields));
             require(!is_filtered, || format!("{id} was delivered although it does not pass the filter"))?;

@@ -168,7 +168,13 @@ impl Cluster {
             }
             Command::CreateCluster(CreateCluster { cluster_id }) => self.create(cluster_id).map(Reply::from),
             Command::RegisterNode(command) => self.register(command).map(Reply::from),
-            Command::FinishUpgrade(_) => Ok(UpgradeFinished {}.into()),
+            Command::FinishUpgrade(_) => {
+                self.model.raise_rules(Rules::V0_7);
+                Ok(UpgradeFinished {}.into())
+            }
+            Command::Pipeline(Pipeline { requests, request_ids: Some(ids) }) => {
+                return self.share(index, proposal, requests, ids, observed);
+            }
             Command::SetExpectations(SetExpectations { from, to }) => {
                 let is_set = self.expectations == **from;
                 if is_set {
@@ -202,6 +208,32 @@ impl Cluster {
             _ => expected == *observed,
         };
         if is_same { Ok(()) } else { Err(format!("expected: {expected:?}\nobserved: {observed:?}")) }
+    }
+
+    /// Each read has the outcome that it would have alone, unless it is left for an entry of its own.
+    fn share(
+        &mut self,
+        index: u64,
+        proposal: &Proposal,
+        reads: &[Command],
+        ids: &[Option<RequestId>],
+        observed: &Outcome,
+    ) -> Result<(), String> {
+        let results = match observed {
+            Ok(Reply::Pipelined(Pipelined { results })) if results.len() == reads.len() => results,
+            _ => return Err(format!("each read needs an outcome: {observed:?}")),
+        };
+        let mut payloads = Vec::new();
+        for ((read, &request), result) in reads.iter().zip(ids).zip(results) {
+            if *result == Err(Refusal::Outdated) {
+                request.and_then(|request| self.admit(request, read));
+                continue;
+            }
+            self.step(index, &Proposal { request, command: read.clone(), ..*proposal }, result, false)?;
+            payloads.append(&mut self.model.payloads);
+        }
+        self.model.payloads = payloads;
+        Ok(())
     }
 
     /// Closes the oldest expired sessions, and returns their number.

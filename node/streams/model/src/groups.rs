@@ -155,8 +155,17 @@ impl Model {
 
     /// XREADGROUP.
     pub(crate) fn read_group(&mut self, index: u64, command: &ReadGroup) -> Step<Delivered> {
-        let ReadGroup { group: group_name, consumer, streams, count, no_ack, bytes_max, total_max, claim_min_idle_ms } =
-            command;
+        let ReadGroup {
+            group: group_name,
+            consumer,
+            streams,
+            count,
+            no_ack,
+            bytes_max,
+            total_max,
+            claim_min_idle_ms,
+            ..
+        } = command;
         // An invalid stream refuses the whole command before anything is delivered.
         for GroupRead { stream, .. } in streams {
             if self.group_mut(stream, group_name).is_none() {
@@ -166,8 +175,20 @@ impl Model {
         let now_ms = self.clock_ms;
         let count = if *count == 0 { COUNT_MAX as usize } else { *count as usize };
         let mut budget = Budget::new((*total_max).into(), *bytes_max, &mut self.shared);
-        let mut deliveries: Vec<Delivery> = Vec::new();
-        for GroupRead { stream, from } in streams {
+        let mut deliveries = vec![Delivery::default(); streams.len()];
+        let is_current = Rules::V0_7 <= self.rules;
+        let group_of = |read: &GroupRead| &self.streams[&read.stream].groups[group_name];
+        let has_history = streams.iter().any(|read| {
+            matches!(read.from, GroupReadFrom::PendingAfter(after) if group_of(read).pending.iter().any(|it| after < it.id && it.consumer.as_ref() == Some(consumer)))
+        });
+        let is_first = |read: &GroupRead| {
+            is_current && read.from == GroupReadFrom::New && group_of(read).has_suspect_next(*claim_min_idle_ms)
+        };
+        let mut order: Vec<_> = streams.iter().enumerate().collect();
+        order.sort_by_key(|(_, read)| !is_first(read));
+        for (position, GroupRead { stream, from }) in order {
+            let has_others =
+                has_history || command.is_continuation.is_some() || deliveries.iter().any(|it| !it.ids.is_empty());
             let stream = self.streams.get_mut(stream).unwrap();
             stream.last_change_index = index;
             // The group is removed from the stream during the read, so that both can be borrowed.
@@ -176,17 +197,18 @@ impl Model {
             let mut reader =
                 Reader { stream, group: &mut group, consumer, now_ms, budget: &mut budget, corners: &mut self.corners };
             let delivery = match from {
-                _ if reader.group.paused => {
+                _ if reader.group.paused && (!is_current || *from == GroupReadFrom::New) => {
                     reader.corners.reach("policy: a paused group was read");
                     Delivery::default()
                 }
                 GroupReadFrom::New
-                    if reader.group.policy.is_some() && deliveries.iter().any(|it| it.is_suspect.is_some()) =>
+                    if (is_current || reader.group.policy.is_some())
+                        && deliveries.iter().any(|it| it.is_suspect.is_some()) =>
                 {
                     Delivery::default()
                 }
                 GroupReadFrom::New if reader.group.policy.is_some() => {
-                    reader.deliver_by_policy(count, *claim_min_idle_ms, *no_ack)
+                    reader.deliver_by_policy(count, *claim_min_idle_ms, *no_ack, is_current && has_others)
                 }
                 GroupReadFrom::PendingAfter(after) => reader.repeat(*after, count),
                 GroupReadFrom::New => {
@@ -202,7 +224,7 @@ impl Model {
                 self.tokens = self.tokens.max(group.next_token);
             }
             stream.groups.insert(group_name.clone(), group);
-            deliveries.push(delivery);
+            deliveries[position] = delivery;
         }
         Ok(Delivered { streams: deliveries, more: budget.cut })
     }
@@ -312,7 +334,19 @@ impl Model {
             force,
             ids_only,
             last_id,
+            is_continuation,
         } = command;
+        let is_continuation = is_continuation.is_some() && Rules::V0_7 <= self.rules;
+        if let Ok(group) = self.group(name, group_name)
+            && !is_continuation
+            && group.refuses_claim(
+                ids.iter().filter_map(|id| group.find(*id)),
+                *min_idle_ms,
+                ids_only.then_some(consumer),
+            )
+        {
+            return Err(Refusal::GroupPaused { stream: name.clone(), group: group_name.clone() }.into());
+        }
         let now_ms = self.clock_ms;
         let missing = || group_not_found(name, group_name);
         let stream = self.streams.get_mut(name).ok_or_else(missing)?;
@@ -361,7 +395,7 @@ impl Model {
                 }
                 None => continue,
             };
-            if !ids_only && group.keeps_apart(*id, &suspects) {
+            if !ids_only && (group.keeps_apart(*id, &suspects) || is_continuation && group.is_suspect(*id)) {
                 continue;
             }
             if !group.may_claim(*id, consumer, !ids_only, &mut self.corners) {
@@ -379,12 +413,20 @@ impl Model {
             claimed.push(*id);
         }
         stream.groups.insert(group_name.clone(), group);
-        Ok(Claimed { ids: claimed, more: budget.cut })
+        let is_suspect = (Rules::V0_7 <= self.rules && !ids_only && suspects.contains(&true)).then_some(true);
+        Ok(Claimed { ids: claimed, more: budget.cut, is_suspect })
     }
 
     /// XAUTOCLAIM.
     pub(crate) fn auto_claim(&mut self, index: u64, command: &AutoClaim) -> Step<AutoClaimed> {
         let AutoClaim { stream: name, group: group_name, consumer, min_idle_ms, start, count, ids_only } = command;
+        if let Ok(group) = self.group(name, group_name) {
+            let examined =
+                group.by_id().into_iter().filter(|it| *start <= it.id).take(AUTOCLAIM_SCAN_FACTOR * *count as usize);
+            if group.refuses_claim(examined, *min_idle_ms, ids_only.then_some(consumer)) {
+                return Err(Refusal::GroupPaused { stream: name.clone(), group: group_name.clone() }.into());
+            }
+        }
         let now_ms = self.clock_ms;
         let missing = || group_not_found(name, group_name);
         let stream = self.streams.get_mut(name).ok_or_else(missing)?;
@@ -479,7 +521,8 @@ impl Reader<'_, '_> {
         let own: Vec<Pending> = self.group.by_id().into_iter().filter(own).cloned().collect();
         let mut delivery = Delivery::default();
         let mut live = Vec::new();
-        let counted: Vec<_> = own.iter().map(|pending| self.group.counts_repetition(pending)).collect();
+        let counted: Vec<_> =
+            own.iter().map(|pending| !self.group.paused && self.group.counts_repetition(pending)).collect();
         for (pending, counts) in own.into_iter().zip(counted) {
             if delivery.ids.len() == count || self.budget.cut {
                 break;

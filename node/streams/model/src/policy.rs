@@ -72,6 +72,28 @@ impl Group {
         taken.iter().any(|other| suspects(other) >= if self.rules < Rules::V0_5 { 2 } else { 1 })
     }
 
+    /// Returns true if the entry that a read would consider first is a suspect.
+    pub(crate) fn has_suspect_next(&self, min_idle_ms: Option<u64>) -> bool {
+        let probe = if self.is_circuit_open() { self.deliverable().next().map(|it| it.id) } else { None };
+        let ready = self.deliverable().filter(|it| it.place.is_none()).map(|it| it.id).min();
+        let oldest = self.pending.iter().find(|it| it.consumer.is_some());
+        let idle = oldest.filter(|it| min_idle_ms.is_some_and(|ms| ms <= self.now_ms - it.delivered_ms));
+        probe.or(ready).or(self.next_in_turn()).or(idle.map(|it| it.id)).is_some_and(|id| self.is_suspect(id))
+    }
+
+    /// Returns true if a pause refuses a claim of these entries. `extending` is its consumer, if it has JUSTID.
+    pub(crate) fn refuses_claim<'a>(
+        &self,
+        examined: impl Iterator<Item = &'a Pending>,
+        min_idle_ms: u64,
+        extending: Option<&ConsumerName>,
+    ) -> bool {
+        let idle: Vec<_> =
+            examined.filter(|it| it.consumer.is_none() || min_idle_ms <= self.now_ms - it.delivered_ms).collect();
+        let extends = extending.is_some() && idle.iter().any(|it| it.consumer.as_ref() == extending);
+        Rules::V0_7 <= self.rules && self.paused && !idle.is_empty() && !extends
+    }
+
     /// Returns true if an XNACK has no effect on an entry, because it may be meant for an earlier delivery.
     pub(crate) fn ignores(&self, nack: &Nack, id: EntryId) -> bool {
         let Some(pending) = self.find(id).filter(|_| Rules::V0_4 <= self.rules && self.policy.is_some() && !nack.force)

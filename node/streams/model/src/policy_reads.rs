@@ -12,6 +12,8 @@ struct Selected {
     entries: Vec<Pending>,
     /// The most that the reply may have.
     count: usize,
+    /// The reply has entries of other streams or commands.
+    has_others: bool,
 }
 
 impl Selected {
@@ -26,7 +28,13 @@ impl Selected {
 
 impl Reader<'_, '_> {
     /// The entries that wait for a reader, then idle ones if requested, then new ones.
-    pub(crate) fn deliver_by_policy(&mut self, wanted: usize, min_idle_ms: Option<u64>, no_ack: bool) -> Delivery {
+    pub(crate) fn deliver_by_policy(
+        &mut self,
+        wanted: usize,
+        min_idle_ms: Option<u64>,
+        no_ack: bool,
+        has_others: bool,
+    ) -> Delivery {
         let is_current = Rules::V0_7 <= self.group.rules;
         let keeps_unread = is_current || Rules::V0_5 <= self.group.rules && self.group.convert(self.corners);
         let capacity = self.group.capacity(self.consumer).min(wanted as u64);
@@ -52,7 +60,7 @@ impl Reader<'_, '_> {
                 new = self.select_new(count, keeps_unread, looks_ahead);
             }
         }
-        let again = self.select_pending(count - new.len(), is_probe, min_idle_ms);
+        let again = self.select_pending(count - new.len(), is_probe, min_idle_ms, has_others);
         if !looks_ahead && !is_probe {
             new = self.select_new(again.free(), keeps_unread, false);
         }
@@ -81,8 +89,8 @@ impl Reader<'_, '_> {
     }
 
     /// A probe, then ready entries by their ids, then those that wait for their turns, then idle ones.
-    fn select_pending(&mut self, count: usize, is_probe: bool, min_idle_ms: Option<u64>) -> Selected {
-        let mut selected = Selected { entries: Vec::new(), count };
+    fn select_pending(&mut self, count: usize, is_probe: bool, min_idle_ms: Option<u64>, has_others: bool) -> Selected {
+        let mut selected = Selected { entries: Vec::new(), count, has_others };
         let oldest = self.group.deliverable().next().map(|it| it.id);
         if let Some(id) = oldest.filter(|_| is_probe && 0 < count) {
             self.select_in_turn(id, &mut selected);
@@ -146,7 +154,7 @@ impl Reader<'_, '_> {
             return true;
         }
         let is_suspect = self.group.is_suspect(id);
-        if is_suspect && !selected.entries.is_empty() {
+        if is_suspect && (selected.has_others || !selected.entries.is_empty()) {
             selected.close();
             return false;
         }

@@ -27,6 +27,11 @@ impl Model {
         self.judge(index, &proposal.command, observed)
     }
 
+    pub(crate) fn raise_rules(&mut self, rules: Rules) {
+        self.rules = self.rules.max(rules);
+        self.streams.values_mut().flat_map(|it| it.groups.values_mut()).for_each(|it| it.rules = self.rules);
+    }
+
     /// Prepares the model for a command.
     pub(crate) fn begin(&mut self, proposal: &Proposal) {
         // The clock never goes back.
@@ -57,8 +62,7 @@ impl Model {
         if let (Command::WriteValues(write), Some(Ok(reply))) = (command, observed)
             && let Some(rules) = rules_set_by(write)
         {
-            self.rules = self.rules.max(rules);
-            self.streams.values_mut().flat_map(|it| it.groups.values_mut()).for_each(|it| it.rules = self.rules);
+            self.raise_rules(rules);
             return Ok(reply.clone());
         }
         for group in self.streams.values_mut().flat_map(|stream| stream.groups.values_mut()) {

@@ -38,6 +38,9 @@ pub struct Claim {
     /// Move the group's position forward to this id if it is smaller (LASTID).
     #[n(9)]
     pub last_id: Option<EntryId>,
+    /// See [`ReadGroup::is_continuation`](crate::ReadGroup::is_continuation).
+    #[n(10)]
+    pub is_continuation: Option<bool>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
@@ -48,6 +51,9 @@ pub struct Claimed {
     /// An entry did not fit: it and the ids after it are unchanged.
     #[n(1)]
     pub more: bool,
+    /// See [`Delivery::is_suspect`](crate::Delivery::is_suspect).
+    #[n(2)]
+    pub is_suspect: Option<bool>,
 }
 
 /// The new delivery time of a claimed entry. A time in the future is replaced by now.
@@ -95,6 +101,7 @@ impl Apply for Claim {
         let now_ms = context.now_ms;
         let offset = context.state.time_offset();
         let (entries, group) = context.state.keyspace.find_group_mut(&self.stream, &self.group)?;
+        self.check_pause(group, now_ms)?;
         if let Some(last_id) = self.last_id
             && group.last_id() < last_id
         {
@@ -127,9 +134,8 @@ impl Apply for Claim {
                 None => continue,
             };
             let is_suspect = !self.ids_only && group.is_suspect(id);
-            if !ids.is_empty() && (is_suspect || has_suspect)
-                || !group.admit_claim(id, consumer, !self.ids_only, now_ms)
-            {
+            let is_alone = ids.is_empty() && self.is_continuation.is_none();
+            if has_suspect || is_suspect && !is_alone || !group.admit_claim(id, consumer, !self.ids_only, now_ms) {
                 continue;
             }
             if !self.ids_only && !budget.admit(packed_len) {
@@ -146,7 +152,7 @@ impl Apply for Claim {
         }
         context.budget.settle(&budget);
         context.state.keyspace.touch(&self.stream, context.index);
-        Ok(Claimed { ids, more: budget.is_cut() })
+        Ok(Claimed { ids, more: budget.is_cut(), is_suspect: has_suspect.then_some(true) })
     }
 
     fn delivered<'a>(&'a self, reply: &'a Claimed) -> Vec<(&'a StreamName, &'a [EntryId])> {

@@ -85,6 +85,7 @@ pub use fire_timers::DeliveriesFired;
 pub use import::ImportStep;
 pub use nack::NackMode;
 pub use query::{Found, QueryPlan, ReadFrom, ReadStreams, StreamRead};
+pub use read_group::payloads::{DeliveredEntry, DeliveryLost};
 pub use read_group::{Delivery, GroupRead, GroupReadFrom, Redelivery};
 pub use schedule::Due;
 pub use scripts::ScriptOutcome;

@@ -4,8 +4,11 @@ use super::Outcome;
 use super::common::apply::{Apply, Context, Stop};
 use super::common::nesting::{decode_request_results, decode_requests};
 use super::{Command, batch};
+use crate::cluster::sessions::{Admission, RequestId};
 use crate::encoding::digest::Summary;
-use crate::limits::{BATCH_IDS_MAX, BATCH_OPERATIONS_MAX, PIPELINE_LARGE_WORK, PIPELINE_UNCOUNTED_BYTES_MAX, WORK_MAX};
+use crate::limits::{
+    BATCH_IDS_MAX, BATCH_OPERATIONS_MAX, PIPELINE_LARGE_WORK, PIPELINE_UNCOUNTED_BYTES_MAX, SHARED_READS_MAX, WORK_MAX,
+};
 use crate::types::entry_id::EntryId;
 use crate::types::names::StreamName;
 use crate::types::refusal::Refusal;
@@ -27,6 +30,10 @@ pub struct Pipeline {
     #[n(0)]
     #[cbor(decode_with = "decode_requests")]
     pub requests: Vec<Command>,
+    /// Set if the requests are at most [`SHARED_READS_MAX`] group reads of different clients: the id of each. Such a pipeline never ends
+    /// early. A read that is not new, or may need a segment, is refused as `Outdated`, and must be proposed alone.
+    #[n(1)]
+    pub request_ids: Option<Vec<Option<RequestId>>>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
@@ -52,6 +59,12 @@ impl Apply for Pipeline {
         if self.requests.is_empty() {
             return Err(Refusal::invalid("requests", "at least one request is needed"));
         }
+        if let Some(ids) = &self.request_ids {
+            Refusal::check_limit("request_ids", ids.len() as u64, SHARED_READS_MAX as u64)?;
+            if ids.len() != self.requests.len() || !self.requests.iter().all(|it| matches!(it, Command::ReadGroup(_))) {
+                return Err(Refusal::invalid("request_ids", "each needs one group read"));
+            }
+        }
         let is_allowed = |request: &Command| matches!(request, Command::Batch(_)) || request.is_operation();
         if let Some(request) = self.requests.iter().find(|request| !is_allowed(request)) {
             return Err(Refusal::invalid("requests", format!("{} cannot stand in a pipeline", request.name())));
@@ -72,6 +85,9 @@ impl Apply for Pipeline {
     }
 
     fn apply(&self, context: &mut Context<'_>) -> Result<Pipelined, Stop> {
+        if let Some(ids) = &self.request_ids {
+            return self.apply_shared(ids, context);
+        }
         let full_budget = context.budget;
         let uncounted_before = context.state.uncounted_bytes;
         let mut work = 0;
@@ -114,5 +130,29 @@ impl Apply for Pipeline {
 
     fn delivered<'a>(&'a self, reply: &'a Pipelined) -> Vec<(&'a StreamName, &'a [EntryId])> {
         batch::delivered(&self.requests, &reply.results)
+    }
+}
+
+impl Pipeline {
+    fn apply_shared(&self, ids: &[Option<RequestId>], context: &mut Context<'_>) -> Result<Pipelined, Stop> {
+        let full_budget = context.budget;
+        let mut results = Vec::with_capacity(ids.len());
+        for (read, id) in self.requests.iter().zip(ids) {
+            let request = id.map(|id| (id, read.fingerprint()));
+            let is_new =
+                request.is_none_or(|(id, hash)| matches!(context.state.admit_request(id, hash), Admission::New));
+            // A missing segment would undo the whole entry, but not its records.
+            if !is_new || read.may_need_segments(context.state) {
+                results.push(Err(Refusal::Outdated));
+                continue;
+            }
+            context.budget = full_budget;
+            let outcome = read.run(context)?;
+            if let Some((id, hash)) = request {
+                context.state.record_request(id, hash, read, &outcome, context.index);
+            }
+            results.push(outcome);
+        }
+        Ok(Pipelined { results })
     }
 }

@@ -3,25 +3,31 @@
 //! - [`history`] returns the consumer's own pending entries;
 //! - [`without_policy`] delivers new entries as Redis does;
 //! - [`by_policy`] has the steps of a group with a policy: [`rebuild`], [`refill`], [`look_ahead`] and [`selection`].
+//!
+//! [`suspects`] keeps a suspect alone among all streams, and [`payloads`] joins the reply with the fields of its entries.
 
 mod by_policy;
 mod history;
 mod look_ahead;
+pub(super) mod payloads;
 pub(crate) mod ranges;
 mod rebuild;
 mod refill;
 pub(crate) mod scan;
 mod selection;
+mod suspects;
 mod without_policy;
 
 use minicbor::{Decode, Encode};
 
+use self::suspects::Suspects;
 use super::common::apply::{Apply, Context, Stop};
 use crate::encoding::block::{BlockError, Blocks};
 use crate::encoding::digest::Summary;
 use crate::limits::{COUNT_MAX, DELIVERY_COUNT_MAX, GROUP_READ_STREAMS_MAX};
 use crate::stream::entries::Entries;
 use crate::stream::group::Group;
+use crate::types::budget::Budget;
 use crate::types::entry_id::EntryId;
 use crate::types::names::{ConsumerName, GroupName, StreamName};
 use crate::types::refusal::Refusal;
@@ -61,6 +67,9 @@ pub struct ReadGroup {
     /// [`GroupReadFrom::New`].
     #[n(7)]
     pub claim_min_idle_ms: Option<u64>,
+    /// `Some(true)`: the client gets these entries together with those of other commands, so none may be a suspect.
+    #[n(8)]
+    pub is_continuation: Option<bool>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
@@ -102,6 +111,11 @@ pub struct Redelivery {
 }
 
 impl Delivered {
+    /// Returns true if the only entry is a suspect. Nothing may be added to such a reply.
+    pub fn has_suspect(&self) -> bool {
+        self.streams.iter().any(|delivery| delivery.is_suspect.is_some())
+    }
+
     /// Whether no stream had an entry to deliver.
     pub fn is_empty(&self) -> bool {
         self.streams.iter().all(|delivery| delivery.ids.is_empty())
@@ -130,15 +144,24 @@ pub enum GroupReadFrom {
 #[derive(Default)]
 pub(crate) struct Obstacles {
     /// It has ended in a long run of entries that it does not deliver, so it must be repeated.
-    pub(crate) is_unfinished: bool,
+    is_unfinished: bool,
     /// It needs this segment.
-    pub(crate) missing: Option<SegmentRef>,
+    missing: Option<SegmentRef>,
 }
 
 impl Obstacles {
     pub(crate) fn add(&mut self, is_unfinished: bool, missing: Option<SegmentRef>) {
         self.is_unfinished |= is_unfinished;
         self.missing = self.missing.or(missing);
+    }
+
+    /// The reply of a read, or the segment without which it can make no progress.
+    pub(crate) fn finish(self, streams: Vec<Delivery>, budget: &Budget) -> Result<Delivered, Stop> {
+        let delivered = Delivered { streams, more: budget.is_cut() || self.is_unfinished };
+        match self.missing {
+            Some(segment) if delivered.is_empty() && !self.is_unfinished => Err(BlockError::Offloaded(segment).into()),
+            _ => Ok(delivered),
+        }
     }
 }
 
@@ -170,46 +193,41 @@ impl Apply for ReadGroup {
     }
 
     fn apply(&self, context: &mut Context<'_>) -> Result<Delivered, Stop> {
+        let keyspace = &mut context.state.keyspace;
         // Before any delivery: one missing group refuses the whole read.
-        for GroupRead { stream, .. } in &self.streams {
-            context.state.keyspace.find_group(stream, &self.group)?;
-        }
+        let mut suspects = Suspects::before(self, keyspace, context.now_ms)?;
         let mut budget = context.budget.narrowed(self.bytes_max, self.total_max);
-        let mut streams: Vec<Delivery> = Vec::with_capacity(self.streams.len());
-        let mut has_suspect = false;
         let mut obstacles = Obstacles::default();
-        for GroupRead { stream, from } in &self.streams {
-            let (entries, group) = context.state.keyspace.group_to_read(stream, &self.group)?;
+        let mut streams = vec![Delivery::default(); self.streams.len()];
+        for position in suspects.order(self.streams.len()) {
+            let (Some(GroupRead { stream, from }), Some(delivery)) =
+                (self.streams.get(position), streams.get_mut(position))
+            else {
+                continue;
+            };
+            let (entries, group) = keyspace.group_to_read(stream, &self.group)?;
             // Even if nothing is delivered.
             let consumer = group.seen(&self.consumer, context.now_ms);
+            let is_paused = group.is_paused() && !crate::mutant!(PauseIgnored);
             let reader = Reader { entries, group, consumer, now_ms: context.now_ms, blocks: context.blocks };
-            streams.push(match from {
-                _ if reader.group.is_paused() && !crate::mutant!(PauseIgnored) => Delivery::default(),
-                GroupReadFrom::New if reader.group.policy().is_some() && has_suspect => Delivery::default(),
-                GroupReadFrom::New if reader.group.policy().is_some() => {
-                    let delivery = reader.deliver_by_policy(self, true, &mut budget, &mut obstacles)?;
-                    has_suspect = delivery.is_suspect.is_some();
-                    delivery
-                }
-                GroupReadFrom::New => reader.deliver_without_policy(self, &mut budget, &mut obstacles)?,
+            match from {
+                // Also during a pause. A worker that starts would take an empty reply for the end of its entries.
                 GroupReadFrom::PendingAfter(after) => {
-                    let ids = reader.repeat_pending(*after, self.count(), &mut budget, Group::counts_repetition)?;
-                    Delivery { ids, ..Delivery::default() }
+                    delivery.ids =
+                        reader.repeat_pending(*after, self.count(), &mut budget, Group::counts_repetition)?;
                 }
-            });
-            let next_token = group.next_token();
-            let keyspace = &mut context.state.keyspace;
-            keyspace.tokens = keyspace.tokens.max(next_token);
+                GroupReadFrom::New if is_paused || suspects.is_delivered => {}
+                GroupReadFrom::New if reader.group.policy().is_some() => {
+                    *delivery = reader.deliver_by_policy(self, suspects.is_allowed, &mut budget, &mut obstacles)?;
+                }
+                GroupReadFrom::New => *delivery = reader.deliver_without_policy(self, &mut budget, &mut obstacles)?,
+            }
+            suspects.note(delivery);
+            keyspace.tokens = group.next_token().max(keyspace.tokens);
             keyspace.touch(stream, context.index);
         }
         context.budget.settle(&budget);
-        let delivered = Delivered { streams, more: budget.is_cut() || obstacles.is_unfinished };
-        match obstacles.missing {
-            Some(segment) if delivered.is_empty() && !obstacles.is_unfinished => {
-                Err(BlockError::Offloaded(segment).into())
-            }
-            _ => Ok(delivered),
-        }
+        obstacles.finish(streams, &budget)
     }
 
     fn delivered<'a>(&'a self, reply: &'a Delivered) -> Vec<(&'a StreamName, &'a [EntryId])> {

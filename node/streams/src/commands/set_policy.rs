@@ -102,7 +102,8 @@ impl Apply for SetPolicy {
     }
 }
 
-/// Pauses or resumes a group, with or without a policy (XGROUP PAUSE, XGROUP RESUME). A paused group delivers nothing.
+/// Pauses or resumes a group, with or without a policy (XGROUP PAUSE, XGROUP RESUME). A paused group gives no consumer
+/// another entry.
 /// Acknowledgements and leases continue. Resuming also closes an open circuit breaker.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct PauseGroup {

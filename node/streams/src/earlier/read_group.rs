@@ -56,11 +56,7 @@ pub(super) fn apply(command: &ReadGroup, context: &mut Context<'_>) -> Result<De
         keyspace.touch(stream, context.index);
     }
     context.budget.settle(&budget);
-    let delivered = Delivered { streams, more: budget.is_cut() || obstacles.is_unfinished };
-    match obstacles.missing {
-        Some(segment) if delivered.is_empty() && !obstacles.is_unfinished => Err(BlockError::Offloaded(segment).into()),
-        _ => Ok(delivered),
-    }
+    obstacles.finish(streams, &budget)
 }
 
 impl Reader<'_> {

@@ -138,7 +138,9 @@ impl State {
         let (stream, group) = self.keyspace.find_group(stream, group)?;
         let has_capacity = group.number(consumer).is_none_or(|consumer| 0 < group.capacity_for(consumer));
         Ok(match (0 < group.available(&stream.entries), has_capacity) {
-            (true, true) => Availability::Entries { has_policy: group.policy().is_some() || group.unread().is_some() },
+            (true, true) => Availability::Entries {
+                has_policy: group.policy().is_some() || group.unread().is_some() || group.is_rewound(),
+            },
             (true, false) => Availability::OnlyForOthers,
             (false, may_claim) => Availability::Nothing { may_claim },
         })

@@ -110,10 +110,20 @@ impl Progress {
         match (self.operation.commands.get(position)?, self.results.last()?.0.as_ref().ok()?) {
             (Command::Query(query), Reply::Answer(answer)) => return pages::rest(query, answer).map(Command::from),
             (Command::ReadGroup(_), _) => return self.rest_of_group_read(false),
-            (Command::Claim(_), _) if self.has_enough_entries() => self.operation.commands.truncate(position + 1),
-            (Command::Claim(claim), Reply::Claimed(claimed)) => {
-                let rest = rest_of_claim(claim, claimed)?;
-                self.operation.commands.insert(position + 1, rest.into());
+            (Command::Claim(_), Reply::Claimed(claimed))
+                if claimed.is_suspect.is_some() || self.has_enough_entries() =>
+            {
+                self.operation.commands.truncate(position + 1);
+            }
+            (Command::Claim(claim), Reply::Claimed(claimed)) if !claimed.ids.is_empty() => {
+                if let Some(rest) = rest_of_claim(claim, claimed) {
+                    self.operation.commands.insert(position + 1, rest.into());
+                }
+                for later in self.operation.commands.iter_mut().skip(position + 1) {
+                    if let Command::Claim(claim) = later {
+                        claim.is_continuation = Some(true);
+                    }
+                }
             }
             _ => {}
         }
@@ -137,6 +147,7 @@ impl Progress {
                 all_entries.splice(end..end, entries);
                 let delivery = all.streams.get_mut(self.stream)?;
                 delivery.ids.extend(new.ids);
+                // Earlier rules ignore that the command is a continuation.
                 delivery.is_suspect = new.is_suspect;
                 self.stream += usize::from(!has_more);
                 self.rest_of_group_read(has_more)
@@ -154,9 +165,7 @@ impl Progress {
             return None;
         };
         let wanted = self.operation.wanted_entries()??;
-        // No entries are added after one that may crash the client.
-        let has_suspect = all.streams.iter().any(|delivery| delivery.is_suspect.is_some());
-        if has_suspect
+        if all.has_suspect()
             || read.claim_min_idle_ms.is_some()
             || read.bytes_max != 0
             || self.has_enough_entries()
@@ -175,8 +184,15 @@ impl Progress {
                 };
                 let streams = vec![GroupRead { stream: stream.clone(), from }];
                 return Some(
-                    ReadGroup { streams, count, group: read.group.clone(), consumer: read.consumer.clone(), ..*read }
-                        .into(),
+                    ReadGroup {
+                        streams,
+                        count,
+                        group: read.group.clone(),
+                        consumer: read.consumer.clone(),
+                        is_continuation: Some(true),
+                        ..*read
+                    }
+                    .into(),
                 );
             }
             has_more = false;

@@ -144,6 +144,7 @@ pub fn refused(refusal: &Refusal) -> Resp {
         Refusal::OutOfMemory => OUT_OF_MEMORY.into(),
         Refusal::Offloaded(_) => format!("TRYAGAIN {refusal}"),
         Refusal::StreamFull { .. } => format!("FULL {refusal}"),
+        Refusal::GroupPaused { .. } => format!("PAUSED {refusal}"),
         Refusal::Held => format!("READONLY {refusal}"),
         Refusal::ReplyNotKept => format!("UNKNOWN {refusal}"),
         other => format!("ERR {other}"),

@@ -341,6 +341,7 @@ mod tests {
                         bytes_max: 0,
                         total_max: 0,
                         claim_min_idle_ms: None,
+                        is_continuation: None,
                     });
                 }
                 if !acked.is_empty() {

@@ -247,6 +247,15 @@ pub enum Refusal {
         #[n(2)]
         value: u64,
     },
+    /// A claim has found idle entries in a paused group.
+    #[n(31)]
+    #[error("the group {group:?} of stream {stream:?} is paused; claim its entries after XGROUP RESUME")]
+    GroupPaused {
+        #[n(0)]
+        stream: StreamName,
+        #[n(1)]
+        group: GroupName,
+    },
 }
 
 impl ClusterLimits {

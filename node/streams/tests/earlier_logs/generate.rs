@@ -235,7 +235,7 @@ impl Log {
         let members: Vec<_> = (0..1_000).map(|n| n.to_string()).collect();
         self.run(&format!("SADD set {}; SPOP set 300; SPOP set 2; PUBLISH channel text", members.join(" ")));
         self.run(&format!("HSET hash a {} b 1 c 2; HSCAN hash 0 COUNT 1", "x".repeat(70)));
-        self.apply(Pipeline { requests: vec![redis_command(0, "SMEMBERS set"); 40] }.into());
+        self.apply(Pipeline { requests: vec![redis_command(0, "SMEMBERS set"); 40], request_ids: None }.into());
         self.run("SETRANGE text 7000000 x; SETRANGE text 300000000 x; MGET text text text; DEL text");
         let events = KeyWrite::SetEvents(KeyspaceEvents::parse(b"KEAI").unwrap());
         self.apply(WriteValues::internal(Vec::new(), events).into());

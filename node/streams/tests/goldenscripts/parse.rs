@@ -205,6 +205,7 @@ fn of_group(
             ids_only: flag("ids_only"),
             last_id: key(args, "last_id")?,
             ids: ids(args)?,
+            is_continuation: None,
         }
         .into(),
         _ => AutoClaim {
@@ -282,7 +283,17 @@ fn read_group(
         };
         streams.push(GroupRead { stream: StreamName::new(stream)?, from });
     }
-    Ok(ReadGroup { group, consumer, streams, count, no_ack: flag("no_ack"), bytes_max, total_max, claim_min_idle_ms })
+    Ok(ReadGroup {
+        group,
+        consumer,
+        streams,
+        count,
+        no_ack: flag("no_ack"),
+        bytes_max,
+        total_max,
+        claim_min_idle_ms,
+        is_continuation: None,
+    })
 }
 
 fn query(args: &mut ArgumentConsumer<'_>, flag: &dyn Fn(&str) -> bool) -> Result<Query> {

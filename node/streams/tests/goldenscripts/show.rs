@@ -69,7 +69,7 @@ fn reply(reply: &Reply) -> String {
             format!("delivered {}{}", streams.join(" and "), and_more(*more))
         }
         Reply::Acked(Acked { acknowledged }) => format!("acknowledged {acknowledged}"),
-        Reply::Claimed(Claimed { ids, more }) => format!("claimed {}{}", self::ids(ids), and_more(*more)),
+        Reply::Claimed(Claimed { ids, more, .. }) => format!("claimed {}{}", self::ids(ids), and_more(*more)),
         Reply::AutoClaimed(AutoClaimed { cursor, ids, deleted }) => {
             format!("claimed {}, deleted {}, cursor {cursor}", self::ids(ids), self::ids(deleted))
         }

@@ -69,7 +69,11 @@ impl Application {
     /// Several requests are a pipeline.
     pub(super) fn send(&mut self, requests: &[String]) -> Applied {
         let mut commands: Vec<_> = requests.iter().map(|request| redis_command(0, request)).collect();
-        let command = if commands.len() == 1 { commands.remove(0) } else { Pipeline { requests: commands }.into() };
+        let command = if commands.len() == 1 {
+            commands.remove(0)
+        } else {
+            Pipeline { requests: commands, request_ids: None }.into()
+        };
         let applied = self.node.apply(command);
         let jobs: Vec<_> = applied.entries.iter().flatten().map(job_of).collect();
         let refused = if applied.outcome.is_ok() { "" } else { "refused" };

@@ -153,6 +153,7 @@ fn kind(refusal: &Refusal) -> &'static str {
         | Refusal::LimitReached { .. }
         | Refusal::TooManyRequestKeys
         | Refusal::ReplyNotKept
+        | Refusal::GroupPaused { .. }
         | Refusal::Held
         | Refusal::Offloaded(_)
         | Refusal::UsersChanged { .. } => "not of the model",

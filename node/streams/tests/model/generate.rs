@@ -292,6 +292,7 @@ impl Generator {
                 force: self.random.once_in(3),
                 ids_only: self.random.once_in(3),
                 last_id: self.random.once_in(5).then(|| self.id(stream)),
+                is_continuation: None,
             }
             .into(),
             Kind::AutoClaim => AutoClaim {
@@ -605,6 +606,7 @@ impl Generator {
             bytes_max: self.bytes_max(),
             total_max: self.total_max(count),
             claim_min_idle_ms,
+            is_continuation: None,
         }
     }
 
@@ -732,7 +734,7 @@ impl Generator {
             Kind::Append if self.random.once_in(2) => self.simple(Kind::Query, model),
             kind => self.simple(kind, model),
         };
-        Pipeline { requests: (0..count).map(request).collect() }
+        Pipeline { requests: (0..count).map(request).collect(), request_ids: None }
     }
 
     fn batch(&mut self, model: &Model) -> Batch {

@@ -212,6 +212,7 @@ fn tell(text: &mut String, command: &Command) {
             bytes_max,
             total_max,
             claim_min_idle_ms,
+            ..
         }) => {
             who = Some(consumer);
             let mut line = Line::new("read").word(group);
@@ -254,6 +255,7 @@ fn tell(text: &mut String, command: &Command) {
             force,
             ids_only,
             last_id,
+            ..
         }) => {
             who = Some(consumer);
             let line = Line::new("claim").word(stream).word(group).ids(ids).unless_zero("min_idle", *min_idle_ms);
@@ -381,7 +383,7 @@ fn tell(text: &mut String, command: &Command) {
             }
             line.tag(*mode != BatchMode::AllOrNothing, "continue")
         }
-        Command::Pipeline(Pipeline { requests }) => {
+        Command::Pipeline(Pipeline { requests, .. }) => {
             writeln!(text, "# The next {} requests were one pipeline.", requests.len()).unwrap();
             return requests.iter().for_each(|request| tell(text, request));
         }

@@ -278,7 +278,9 @@ fn a_pipeline_ends_when_only_a_checkpoint_can_free_its_memory() {
         let mut machine = Machine::new();
         machine.ask(&format!("XADD s 1 f {}", "x".repeat(STRING_BYTES_MAX)));
         let requests = lines.repeat(5).into_iter().map(|line| parse(line).expect("valid").to_command()).collect();
-        let Ok(Reply::Pipelined(pipelined)) = machine.apply(Pipeline { requests }.into()).0 else { panic!("refused") };
+        let Ok(Reply::Pipelined(pipelined)) = machine.apply(Pipeline { requests, request_ids: None }.into()).0 else {
+            panic!("refused")
+        };
         assert_eq!(pipelined.results.len(), applied, "{lines:?}");
     }
 }
@@ -290,7 +292,9 @@ fn a_pipeline_ends_after_much_work_on_values() {
     machine.ask(&(0..9_000).fold("SADD s".to_owned(), |request, member| format!("{request} {member}")));
     for (line, applied) in [("SUNIONSTORE t s", 2), ("SISMEMBER s 1", 50)] {
         let requests = vec![parse(line).expect("valid").to_command(); 50];
-        let Ok(Reply::Pipelined(pipelined)) = machine.apply(Pipeline { requests }.into()).0 else { panic!("refused") };
+        let Ok(Reply::Pipelined(pipelined)) = machine.apply(Pipeline { requests, request_ids: None }.into()).0 else {
+            panic!("refused")
+        };
         assert_eq!(pipelined.results.len(), applied, "{line}");
     }
 }

@@ -123,7 +123,8 @@ class ConsumerGroupServiceServicer(object):
         raise NotImplementedError('Method not implemented!')
 
     def SetGroupPosition(self, request, context):
-        """Sets the position from which a group reads new entries (XGROUP SETID). Pending entries are unchanged.
+        """Sets the position from which a group reads new entries (XGROUP SETID). Pending entries are unchanged, except
+        that those with an ordering key after the position are delivered again in their order.
         Errors: STREAM_NOT_FOUND, GROUP_NOT_FOUND.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
@@ -157,8 +158,9 @@ class ConsumerGroupServiceServicer(object):
 
     def ReadGroup(self, request, context):
         """Delivers new entries to a consumer, or returns its own pending entries again (XREADGROUP). Can wait for the first
-        new entry.
-        Errors: GROUP_NOT_FOUND, also if the stream or group is deleted during the wait.
+        new entry. A repeated call leaves out the new entries that were deleted since the first one.
+        Errors: GROUP_NOT_FOUND, also if the stream or group is deleted during the wait; ENTRY_NOT_FOUND if a repeated call
+        with no_ack lacks such an entry. The first call has then taken all its entries.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -191,7 +193,7 @@ class ConsumerGroupServiceServicer(object):
 
     def Claim(self, request, context):
         """Transfers given pending entries to a consumer (XCLAIM).
-        Errors: GROUP_NOT_FOUND.
+        Errors: GROUP_NOT_FOUND; INVALID_ARGUMENT with the metadata "paused" for idle entries of a paused group.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -199,7 +201,7 @@ class ConsumerGroupServiceServicer(object):
 
     def AutoClaim(self, request, context):
         """Transfers pending entries that have been idle for a minimum time to a consumer (XAUTOCLAIM).
-        Errors: GROUP_NOT_FOUND.
+        Errors: GROUP_NOT_FOUND; INVALID_ARGUMENT with the metadata "paused" for idle entries of a paused group.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')

@@ -225,7 +225,7 @@ impl Command {
 
     /// Returns false if the command certainly reads no offloaded entry. The effects of scripts have run on the same state before.
     #[inline]
-    pub(crate) fn may_need_segments(&self, state: &State) -> bool {
+    pub fn may_need_segments(&self, state: &State) -> bool {
         let is_offloaded = |key| state.offload_info(key).is_some_and(|info| 0 < info.offloaded_entries);
         !state.keyspace.offloading.is_empty()
             && self.operations().any(|operation| match operation {
@@ -299,7 +299,7 @@ impl Command {
     ) -> Result<(), BlockError> {
         // These are recorded replies. Each operation has its own group.
         if let (Command::Batch(Batch { operations: commands, .. }), Reply::Batched(Batched { results }))
-        | (Command::Pipeline(Pipeline { requests: commands }), Reply::Pipelined(Pipelined { results })) =
+        | (Command::Pipeline(Pipeline { requests: commands, .. }), Reply::Pipelined(Pipelined { results })) =
             (self, reply)
         {
             let mut replies =
@@ -380,6 +380,9 @@ impl Command {
             Command::Import(import) if import.step.is_of_0_5() => levels::VERSION_0_5,
             operation => operation.level_in_table(),
         };
+        if let Command::Pipeline(Pipeline { request_ids: Some(_), .. }) = self {
+            return levels::VERSION_0_7;
+        }
         if self.has_batch_of_0_5() {
             return levels::VERSION_0_5;
         }

@@ -46,7 +46,8 @@ impl Command {
     /// Returns true if the command has a name that is not text or not in the default database, or empties such a database.
     pub(super) fn has_extended_names(&self) -> bool {
         let (group, consumer) = match self {
-            Command::Batch(Batch { operations: commands, .. }) | Command::Pipeline(Pipeline { requests: commands })
+            Command::Batch(Batch { operations: commands, .. })
+            | Command::Pipeline(Pipeline { requests: commands, .. })
                 if commands.iter().any(Command::has_extended_names) =>
             {
                 return true;
@@ -85,6 +86,7 @@ impl Command {
     /// Returns true if the command has fields that the first release ignores.
     pub fn is_newer_than_first_release(&self) -> bool {
         match self {
+            command if command.is_continuation() => true,
             Command::Nack(nack) => nack.skip_released.is_some() || nack.consumer.is_some(),
             Command::OpenSession(open) => open.owner.is_some(),
             command if command.has_transaction_mode() => true,
@@ -96,7 +98,7 @@ impl Command {
     /// Removes the fields that the first release ignores, so that replicas of all versions apply the command in the
     /// same way.
     pub fn for_first_release(self) -> Command {
-        match self.without_transaction_mode() {
+        match self.without_transaction_mode().without_continuation() {
             Command::Nack(nack) => Nack { skip_released: None, consumer: None, ..nack }.into(),
             Command::OpenSession(_) => OpenSession::default().into(),
             Command::Batch(batch) => {
@@ -105,6 +107,25 @@ impl Command {
             }
             command => command.without_node_settings(),
         }
+    }
+
+    /// Returns true if the command is marked as a continuation, which versions before 0.7.0 ignore.
+    pub fn is_continuation(&self) -> bool {
+        matches!(
+            self,
+            Command::ReadGroup(ReadGroup { is_continuation: Some(_), .. })
+                | Command::Claim(Claim { is_continuation: Some(_), .. })
+        )
+    }
+
+    /// Removes that mark.
+    pub fn without_continuation(mut self) -> Command {
+        if let Command::ReadGroup(ReadGroup { is_continuation, .. }) | Command::Claim(Claim { is_continuation, .. }) =
+            &mut self
+        {
+            *is_continuation = None;
+        }
+        self
     }
 
     /// Returns true if the command is or contains a batch in the mode `Transaction`, which versions before 0.4.0 ignore.
@@ -134,9 +155,11 @@ impl Command {
             Command::Batch(batch @ Batch { mode: BatchMode::Transaction { .. }, .. }) => {
                 Batch { mode: BatchMode::ContinueOnError, ..batch }.into()
             }
-            Command::Pipeline(Pipeline { requests }) => {
-                Pipeline { requests: requests.into_iter().map(Command::without_transaction_mode).collect() }.into()
+            Command::Pipeline(Pipeline { requests, request_ids }) => Pipeline {
+                requests: requests.into_iter().map(Command::without_transaction_mode).collect(),
+                request_ids,
             }
+            .into(),
             command => command,
         }
     }
@@ -156,7 +179,8 @@ impl Command {
     fn remove_script_settings(&mut self) {
         match self {
             Command::RunScript(run) => run.settings = None,
-            Command::Batch(Batch { operations: commands, .. }) | Command::Pipeline(Pipeline { requests: commands }) => {
+            Command::Batch(Batch { operations: commands, .. })
+            | Command::Pipeline(Pipeline { requests: commands, .. }) => {
                 commands.iter_mut().for_each(Command::remove_script_settings);
             }
             _ => {}

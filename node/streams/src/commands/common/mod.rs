@@ -20,6 +20,7 @@ pub(super) mod log;
 pub(super) mod nesting;
 mod notify;
 pub(super) mod parts;
+mod pause;
 pub(super) mod proposal;
 pub(super) mod read_ahead;
 pub(super) mod removal;

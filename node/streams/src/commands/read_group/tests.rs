@@ -86,6 +86,7 @@ impl Shop {
             bytes_max: 0,
             total_max: 0,
             claim_min_idle_ms: None,
+            is_continuation: None,
         };
         change(&mut read);
         let Ok(Reply::Delivered(mut delivered)) = self.run(read) else { panic!("not delivered") };
@@ -123,6 +124,7 @@ impl Shop {
             force: false,
             ids_only: false,
             last_id: None,
+            is_continuation: None,
         };
         change(&mut claim);
         let Ok(Reply::Claimed(Claimed { ids, .. })) = self.run(claim) else { panic!("not claimed") };
@@ -252,7 +254,17 @@ fn a_total_below_the_count_is_refused() {
     let (bytes_max, claim_min_idle_ms) = (0, None);
     let read = |count, total_max| {
         let (group, consumer, streams) = (billing(), name("alice"), streams.clone());
-        ReadGroup { group, consumer, streams, count, no_ack: false, bytes_max, total_max, claim_min_idle_ms }
+        ReadGroup {
+            group,
+            consumer,
+            streams,
+            count,
+            no_ack: false,
+            bytes_max,
+            total_max,
+            claim_min_idle_ms,
+            is_continuation: None,
+        }
     };
     assert!(matches!(shop.run(read(3, 2)), Err(Refusal::InvalidArgument { field, .. }) if field == "total_max"));
     for (count, total_max) in [(3, 3), (0, 2), (3, 0), (3, u32::MAX)] {

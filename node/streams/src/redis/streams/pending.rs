@@ -122,6 +122,7 @@ fn claim(arguments: &mut Arguments<'_>, stream: &StreamName, group: &GroupName) 
         force: false,
         ids_only: false,
         last_id: None,
+        is_continuation: None,
     };
     while let Some(word) = arguments.peek() {
         if arguments.take_word("FORCE") {

@@ -5,8 +5,8 @@ use std::time::Duration;
 use bytes::Bytes;
 
 use crate::commands::{
-    Answer, Command, Delivered, GroupRead, GroupReadFrom, Outcome, Query, ReadFrom, ReadGroup, ReadStreams, Redelivery,
-    Reply, StreamRead,
+    Answer, Command, Delivered, DeliveredEntry, GroupRead, GroupReadFrom, Outcome, Query, ReadFrom, ReadGroup,
+    ReadStreams, Reply, StreamRead,
 };
 use crate::limits::COUNT_MAX;
 use crate::queries::RangeQuery;
@@ -141,7 +141,17 @@ pub(crate) fn xreadgroup(arguments: &mut Arguments<'_>, _: Encoder) -> Parsed<Ca
     let (count, total_max, bytes_max) = options.bounds()?;
     let wanted = options.wanted();
     let Options { no_ack, claim_min_idle_ms, wait, .. } = options;
-    let read = ReadGroup { group, consumer, streams, count, no_ack, bytes_max, total_max, claim_min_idle_ms };
+    let read = ReadGroup {
+        group,
+        consumer,
+        streams,
+        count,
+        no_ack,
+        bytes_max,
+        total_max,
+        claim_min_idle_ms,
+        is_continuation: None,
+    };
     Ok(Call::ReadGroup { read, count: wanted, wait })
 }
 
@@ -158,29 +168,28 @@ pub(crate) fn xreadgroup_reply(command: &Command, outcome: &Outcome, payloads: &
 
 /// The streams that have entries, and all those whose history was read.
 fn deliveries(read: &ReadGroup, delivered: &Delivered, payloads: &mut Payloads) -> Resp {
+    let checked = read.check_payloads(delivered, payloads.as_slice());
     let mut streams = Vec::new();
     for (GroupRead { stream, from }, delivery) in read.streams.iter().zip(&delivered.streams) {
         let is_new = *from == GroupReadFrom::New;
-        let claims = is_new && read.claim_min_idle_ms.is_some();
-        // Claimed entries come first. The others are new.
-        let new = Redelivery { idle_ms: 0, delivery_count: 0 };
-        let before = delivery.claimed.iter().copied().chain(std::iter::repeat(new));
-        let entries = delivery.ids.iter().zip(before).map(|(wanted, before)| {
-            let (id, fields) = match payloads.next().flatten() {
-                Some(found) => (encode::id(found.id), encode::fields(&found)),
-                None => (encode::id(*wanted), Resp::NullArray),
-            };
-            match claims {
-                true => Resp::Array(vec![id, fields, integer(before.idle_ms), integer(before.delivery_count)]),
-                false => Resp::Array(vec![id, fields]),
-            }
-        });
-        let entries: Vec<_> = entries.collect();
+        let mut entries = Vec::with_capacity(delivery.ids.len());
+        for DeliveredEntry { id, entry, before, .. } in delivery.entries(*from, &mut *payloads) {
+            let (id, fields) = (encode::id(id), entry.as_ref().map_or(Resp::NullArray, encode::fields));
+            entries.push(if is_new && read.claim_min_idle_ms.is_some() {
+                Resp::Array(vec![id, fields, integer(before.idle_ms), integer(before.delivery_count)])
+            } else {
+                Resp::Array(vec![id, fields])
+            });
+        }
         if !is_new || !entries.is_empty() {
             streams.push((bulk(stream.as_bytes()), Resp::Array(entries)));
         }
     }
-    if streams.is_empty() { Resp::NullArray } else { Resp::Pairs(streams) }
+    match checked {
+        Err(lost) => Resp::Error(format!("UNKNOWN {lost}")),
+        Ok(()) if streams.is_empty() => Resp::NullArray,
+        Ok(()) => Resp::Pairs(streams),
+    }
 }
 
 fn no_group(stream: &StreamName, group: &GroupName) -> Resp {

@@ -116,14 +116,15 @@ impl Group {
         }
     }
 
-    /// Returns true if it counts as a delivery when a consumer reads its own pending entry again. With a lease it does not, and
-    /// without one only after the backoff, so that a loop of such reads cannot use up the deliveries at once.
+    /// Returns true if it counts as a delivery when a consumer reads its own pending entry again. With a lease or during a pause it
+    /// does not, and otherwise only after the backoff, so that a loop of such reads cannot use up the deliveries at once.
     pub(crate) fn counts_repetition(&self, pending: &Pending, now_ms: u64) -> bool {
-        self.policy().is_none_or(|policy| {
-            policy.lease_ms.is_none()
-                && !self.is_circuit_open()
-                && policy.backoff_ms(pending.delivery_count).unwrap_or(0) <= pending.idle_ms(now_ms)
-        })
+        !self.is_paused()
+            && self.policy().is_none_or(|policy| {
+                policy.lease_ms.is_none()
+                    && !self.is_circuit_open()
+                    && policy.backoff_ms(pending.delivery_count).unwrap_or(0) <= pending.idle_ms(now_ms)
+            })
     }
 
     /// Copies the fields of a pending entry that is being trimmed. Returns false if the copies have reached their limit.

@@ -1,0 +1,74 @@
+//! Keeps a [suspect](Group::is_suspect) alone in the reply to a read, whatever streams that has.
+
+use std::ops::Bound::{Excluded, Unbounded};
+
+use super::{Delivery, GroupRead, GroupReadFrom, ReadGroup};
+use crate::keyspace::Keyspace;
+use crate::state::State;
+use crate::stream::group::Group;
+use crate::types::refusal::Refusal;
+
+pub(super) struct Suspects {
+    /// The positions of the streams that would probably deliver a suspect next.
+    next_in: Vec<usize>,
+    /// The reply has no other entries.
+    pub(super) is_allowed: bool,
+    /// The reply has a suspect, and is complete.
+    pub(super) is_delivered: bool,
+}
+
+impl Suspects {
+    /// Refuses a read of several streams if one lacks the group.
+    #[inline]
+    pub(super) fn before(read: &ReadGroup, keyspace: &Keyspace, now_ms: u64) -> Result<Suspects, Refusal> {
+        let mut suspects =
+            Suspects { next_in: Vec::new(), is_allowed: read.is_continuation.is_none(), is_delivered: false };
+        if read.streams.len() == 1 {
+            return Ok(suspects);
+        }
+        for (position, GroupRead { stream, from }) in read.streams.iter().enumerate() {
+            let (_, group) = keyspace.find_group(stream, &read.group)?;
+            match from {
+                GroupReadFrom::New if has_suspect_next(group, read, now_ms) => suspects.next_in.push(position),
+                GroupReadFrom::New => {}
+                GroupReadFrom::PendingAfter(after) => {
+                    let consumer = group.number(&read.consumer).and_then(|number| group.consumer(number));
+                    suspects.is_allowed &=
+                        consumer.is_none_or(|it| it.pending().range((Excluded(*after), Unbounded)).next().is_none());
+                }
+            }
+        }
+        Ok(suspects)
+    }
+
+    /// The order in which the streams are read. Those with a suspect are first, or a busy stream before them would block them forever.
+    #[inline]
+    pub(super) fn order(&self, streams: usize) -> impl Iterator<Item = usize> + use<> {
+        let first = self.next_in.clone();
+        first.clone().into_iter().chain((0..streams).filter(move |position| first.binary_search(position).is_err()))
+    }
+
+    pub(super) fn note(&mut self, delivery: &Delivery) {
+        self.is_allowed &= delivery.ids.is_empty() || crate::mutant!(SuspectJoinsOtherStream);
+        self.is_delivered |= delivery.is_suspect.is_some() && !crate::mutant!(SuspectJoinsOtherStream);
+    }
+}
+
+fn has_suspect_next(group: &Group, read: &ReadGroup, now_ms: u64) -> bool {
+    let Some(queue) = group.queue() else { return false };
+    let probe = if group.is_circuit_open() { group.next_probe() } else { None };
+    let ready = queue.index.ready.first().copied();
+    let in_turn = group.next_in_turn().map(|(id, _)| id);
+    let idle = read.claim_min_idle_ms.and_then(|min_idle_ms| {
+        group.pending().in_order_from(Some(0)).next().filter(|pending| pending.is_claimable(min_idle_ms, now_ms))
+    });
+    probe.or(ready).or(in_turn).or(idle.map(|pending| pending.id)).is_some_and(|id| group.is_suspect(id))
+}
+
+impl State {
+    /// Returns true if a read would probably deliver a suspect.
+    pub fn has_suspect_for(&self, read: &ReadGroup) -> bool {
+        let mut groups = read.streams.iter().filter_map(|it| self.keyspace.find_group(&it.stream, &read.group).ok());
+        groups.any(|(_, group)| has_suspect_next(group, read, self.clock_ms()))
+    }
+}
