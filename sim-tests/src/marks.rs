@@ -54,6 +54,7 @@ pub const EXPECTED: &[&str] = &[
     "resp_clusterdown",
     "resp_outcome_unknown",
     "commands_batched",
+    "reads_shared_entry",
     "pipeline_applied",
     "backoff_ended",
     "dead_letter_appended",

@@ -135,6 +135,7 @@ table! {
     TrimmedUnreadNotCounted: QueuesKeepGuarantees, ["pairs_of_options"];
     LagOmitsWaiting: QueuesKeepGuarantees, ["pairs_of_options"];
     FullStreamAccepts: OutcomesMatchModel, ["pairs_of_options"];
+    SuspectJoinsOtherStream: QueuesKeepGuarantees, ["pairs_of_options"];
     MoveKeepsRetries: QueuesKeepGuarantees, ["pairs_of_options"];
     PauseIgnored: PolicyIsKept, ["leader_fails_with_leases_and_dead_letters"];
     StaleTokenAccepted: OutcomesMatchModel, ["leader_fails_with_leases_and_dead_letters"];

@@ -13,6 +13,7 @@ use millstream_streams::{
 
 use crate::history::{Action, After, GroupName, Guard, Id, JOBS, Keep, Mode, Put, Trim};
 use crate::trace::fingerprint;
+use crate::workload::projection;
 use crate::workload::{Order, queues};
 
 /// The field that holds an entry's content.
@@ -96,7 +97,10 @@ pub(super) fn is_queue(stream: &StreamName) -> bool {
 /// Returns true for a command on a stream with a policy, outside a batch. Such calls are not in the history.
 pub(super) fn is_about_jobs(command: &Command) -> bool {
     !matches!(command, Command::Batch(_) | Command::Pipeline(_))
-        && command.keys().iter().any(|key| key.as_str() == JOBS.0 || is_queue(key))
+        && command
+            .keys()
+            .iter()
+            .any(|key| key.as_str() == JOBS.0 || is_queue(key) || key.as_str().starts_with(projection::PREFIX))
 }
 
 /// Returns true for a command of the clients of values, which use another database. They have a history of their own.

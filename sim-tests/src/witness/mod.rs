@@ -22,6 +22,7 @@ mod order;
 mod permissions;
 mod pops;
 mod probe;
+mod projection;
 mod queries;
 mod queues;
 mod replay;

@@ -65,7 +65,7 @@ fn tenant_of(fields: &Fields) -> Option<u64> {
 }
 
 /// The operations that were executed, in their order.
-fn operations<'a>(command: &'a Command, outcome: &'a Outcome) -> Vec<(&'a Command, &'a Outcome)> {
+pub(super) fn operations<'a>(command: &'a Command, outcome: &'a Outcome) -> Vec<(&'a Command, &'a Outcome)> {
     match command {
         Command::Batch(_) | Command::Pipeline(_) => {
             parts(command, outcome).flat_map(|(part, outcome)| operations(part, outcome)).collect()

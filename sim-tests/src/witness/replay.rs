@@ -10,6 +10,7 @@ use millstream_streams_model::{Audit, Cluster, Done};
 use super::finding::{Finding, Place};
 use super::log::Committed;
 use super::permissions;
+use super::projection::Projection;
 use super::queues::Ledgers;
 use super::replayed::Replayed;
 use super::states::States;
@@ -94,6 +95,7 @@ pub(super) fn replay(log: &Committed, states: &States, mut audit: Option<&mut Au
     let mut replay = Replay::default();
     let (mut fresh, mut cluster) = (State::new(), Cluster::default());
     cluster.model.ignores_other_databases = true;
+    let mut projection = Projection::default();
     let mut seen = states.indexes().peekable();
     for (index, applied) in log.entries() {
         let here = |problem| Place::Entry(index).finding(problem);
@@ -105,6 +107,12 @@ pub(super) fn replay(log: &Committed, states: &States, mut audit: Option<&mut Au
             {
                 let audited = audit.step(&proposal.command, reply, &fresh);
                 replay.policy = audited.err().map(|problem| here(format!("entry {index}: {problem}")));
+            }
+            if let (Some(outcome), None, false) = (&applied.outcome, &replay.queues, applied.repeated)
+                && let Ok(proposal) = Proposal::decode(&applied.proposal)
+            {
+                let checked = projection.step(&proposal.command, outcome, &fresh);
+                replay.queues = checked.err().map(|problem| here(format!("entry {index}: {problem}")));
             }
             match stepped {
                 Ok(done) => {

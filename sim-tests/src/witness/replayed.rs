@@ -1,6 +1,6 @@
 //! A command of the log with its outcome, as the checks examine it.
 
-use millstream_streams::{Command, Entry, Outcome, Reply, RequestId};
+use millstream_streams::{Command, Entry, Outcome, Pipeline, Refusal, Reply, RequestId};
 use millstream_streams_model::Done;
 
 /// A command of the log after the replay.
@@ -20,6 +20,21 @@ pub struct Replayed {
 }
 
 impl Replayed {
+    /// The group reads that have shared this entry, each as if it had been alone. `None` for any other entry.
+    pub(super) fn shared_reads(&self) -> Option<Vec<Replayed>> {
+        let Command::Pipeline(Pipeline { request_ids: Some(ids), .. }) = &self.command else { return None };
+        let mut payloads = self.payloads.iter().cloned();
+        let reads = parts(&self.command, &self.outcome).zip(ids).map(|((command, outcome), &request)| Replayed {
+            command: command.clone(),
+            request,
+            outcome: outcome.clone(),
+            done: if *outcome == Err(Refusal::Outdated) { Done::NotTaken } else { Done::Now },
+            payloads: payloads.by_ref().take(outcome.as_ref().map_or(0, |reply| command.payloads(reply))).collect(),
+            effects: Vec::new(),
+        });
+        Some(reads.collect())
+    }
+
     /// The effects of scripts with their outcomes.
     pub(super) fn effects(&self) -> impl Iterator<Item = (&Command, &Outcome)> {
         let effects = if let Command::CommitScripts(commit) = &self.command { &commit.effects[..] } else { &[] };

@@ -58,13 +58,25 @@ fn part(replayed: &Replayed, position: Option<usize>) -> Option<Cow<'_, Replayed
     Some(Cow::Owned(Replayed { command, outcome, payloads: Vec::new(), effects: Vec::new(), ..*replayed }))
 }
 
+/// The requests of an entry that have their own ids, each with its position if there are several.
+fn with_own_ids(replayed: &Replayed) -> Vec<(Option<usize>, Cow<'_, Replayed>)> {
+    match replayed.shared_reads() {
+        Some(reads) => {
+            reads.into_iter().enumerate().map(|(position, read)| (Some(position), Cow::Owned(read))).collect()
+        }
+        None => vec![(None, Cow::Borrowed(replayed))],
+    }
+}
+
 impl Requests {
     /// Groups the commands of clients into requests. Fails if a request took effect twice, or if its repeats differ.
     pub(super) fn of(commands: &Commands, calls: &[Call]) -> Result<Self, Finding> {
         let sent: BTreeSet<_> = calls.iter().filter_map(|call| canonical::of_action(&call.action)).collect();
         let mut all = Self::default();
         let mut first = BTreeMap::new();
-        for (index, replayed) in commands {
+        let requests =
+            commands.iter().flat_map(|(index, entry)| with_own_ids(entry).into_iter().map(move |it| (index, it)));
+        for (index, (shared_at, replayed)) in requests {
             // Ignores requests that their session refused. The client opens another session and sends the command
             // again.
             let Some(description) =
@@ -73,9 +85,9 @@ impl Requests {
                 continue;
             };
             let key = replayed.request.map(|request| (request.session, request.sequence));
-            let (at, first_description) = match key {
-                Some(key) => first.entry(key).or_insert_with(|| (*index, description.clone())).clone(),
-                None => (*index, description.clone()),
+            let (at, first_shared_at, first_description) = match key {
+                Some(key) => first.entry(key).or_insert_with(|| (*index, shared_at, description.clone())).clone(),
+                None => (*index, shared_at, description.clone()),
             };
             if first_description != description {
                 return Err(Place::Entry(*index).finding(format!(
@@ -105,15 +117,16 @@ impl Requests {
                 _ => vec![None],
             };
             for position in positions {
-                let part = part(replayed, position).ok_or_else(|| format!("entry {index} lacks an outcome"))?;
+                let part = part(&replayed, position).ok_or_else(|| format!("entry {index} lacks an outcome"))?;
                 if canonical::is_about_jobs(&part.command) || canonical::is_about_values(&part.command) {
                     continue;
                 }
                 let description = canonical::of_command(&part.command).unwrap_or_else(|| description.clone());
                 let new = Request { description, first: at, position, effects: Vec::new() };
-                let request = all.requests.entry((at, position)).or_insert(new);
+                let request = all.requests.entry((at, position.or(first_shared_at))).or_insert(new);
                 if is_effect(&part) {
                     request.effects.push(*index);
+                    request.position = position.or(shared_at);
                 }
                 if 1 < request.effects.len() {
                     return Err(Place::Entry(*index).finding(format!(
@@ -122,7 +135,7 @@ impl Requests {
                     )));
                 }
             }
-            all.of.insert(*index, at);
+            all.of.insert(*index, if shared_at.is_some() { *index } else { at });
         }
         Ok(all)
     }
@@ -133,6 +146,13 @@ pub(super) fn fit(calls: &[Call], commands: &Commands) -> Result<(), Finding> {
     let mut named = BTreeMap::new();
     for call in calls.iter().filter(|call| !call.action.is_query()) {
         let Some(response) = &call.response else { continue };
+        if let (Action::ReadGroup { .. }, Outcome::Delivered { deleted, .. }) = (&call.action, &response.outcome)
+            && !deleted.is_empty()
+        {
+            return Err(
+                Place::of(call).finding(format!("{} received the new entries {deleted:?} without fields", call.client))
+            );
+        }
         let Some(index) = response.index else { continue };
         let about = || format!("{} (call {}, answered at {})", call.client, call.made, response.moment);
         let Some(replayed) = commands.get(&index) else {
@@ -140,12 +160,17 @@ pub(super) fn fit(calls: &[Call], commands: &Commands) -> Result<(), Finding> {
                 Place::of(call).finding(format!("{} received the index {index}, which no node applied", about()))
             );
         };
-        let (asked, done) = (canonical::of_action(&call.action), canonical::of_command(&replayed.command));
+        let (asked, requests) = (canonical::of_action(&call.action), with_own_ids(replayed));
+        let own = requests
+            .iter()
+            .find(|(_, it)| canonical::of_command(&it.command) == asked && agrees(&call.action, &response.outcome, it));
+        let (position, replayed) = own.map_or((None, replayed), |(position, it)| (*position, &**it));
+        let done = canonical::of_command(&replayed.command);
         if asked != done {
             return Err(Place::of(call)
                 .finding(format!("{} sent {asked:?} and received the index {index}, which is {done:?}", about())));
         }
-        if let Some(other) = named.insert(index, call) {
+        if let Some(other) = named.insert((index, position), call) {
             return Err(Place::of(call).finding(format!(
                 "{} and {} (call {}) received the same index {index}",
                 about(),
@@ -226,7 +251,7 @@ fn agrees(action: &Action, received: &Outcome, replayed: &Replayed) -> bool {
         }
         (Outcome::Trimmed(count), Reply::Trimmed(trimmed)) => *count == trimmed.trimmed,
         (Outcome::Delivered { entries: received, deleted }, Reply::Delivered(_)) => {
-            (received, deleted) == (&entries, &gone)
+            *received == entries && (*deleted == gone || matches!(action, Action::ReadGroup { .. }))
         }
         (Outcome::Delivered { entries: received, .. }, Reply::Claimed(_)) => *received == entries,
         (Outcome::Delivered { entries: received, deleted }, Reply::AutoClaimed(claimed)) => {

@@ -143,6 +143,7 @@ impl Generator {
                     bytes_max: 0,
                     total_max: 0,
                     claim_min_idle_ms: None,
+                    is_continuation: None,
                 };
                 let action = Action::ReadGroup { group: group_name(), consumer: client.into(), count: 3, wait_ms: 0 };
                 (action, Some(command.into()))

@@ -16,6 +16,7 @@ mod observer;
 mod perform;
 mod pipeliners;
 mod producers;
+pub mod projection;
 pub mod queues;
 mod readers;
 pub mod resp;

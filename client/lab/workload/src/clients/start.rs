@@ -7,7 +7,7 @@ use tokio::task::JoinSet;
 use super::worker::Worker;
 use super::{
     Stage, Workload, changers, consumers, deleters, drain, guarded, impatient, jobs, keyed, pipeliners, producers,
-    queues, readers, tailers, trimmers, values,
+    projection, queues, readers, tailers, trimmers, values,
 };
 
 /// Smallest number of initial nodes.
@@ -60,6 +60,7 @@ impl Workload {
             workers.spawn(jobs::run(self.clone()));
         }
         if let Some(kind) = self.load.queues {
+            workers.spawn(projection::run(self.clone()).map(Ok));
             for number in 0..queues::COUNT {
                 workers.spawn(queues::run(self.clone(), kind, number).map(Ok));
             }
