@@ -3,7 +3,7 @@ use minicbor::{Decode, Encode};
 use super::common::apply::{Apply, Context, Stop, check_ids};
 use crate::encoding::digest::Summary;
 use crate::limits::DELIVERY_COUNT_MAX;
-use crate::stream::group::retries::{RELEASED, Retry};
+use crate::stream::group::pending::retries::{RELEASED, Retry};
 use crate::types::change::Change;
 use crate::types::entry_id::EntryId;
 use crate::types::names::{ConsumerName, GroupName, StreamName};

@@ -4,7 +4,7 @@ use super::common::apply::{Apply, Context, Stop};
 use super::nack::NackMode;
 use crate::encoding::digest::Summary;
 use crate::limits::{IDS_MAX, POLICY_MS_MAX, REASON_BYTES_MAX};
-use crate::stream::group::retries::{RELEASED, Retry};
+use crate::stream::group::pending::retries::{RELEASED, Retry};
 use crate::types::change::Change;
 use crate::types::entry_id::EntryId;
 use crate::types::names::{ConsumerName, GroupName, StreamName};

@@ -4,8 +4,8 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use crate::stream::group::Group;
 use crate::stream::group::pending::Pending;
+use crate::stream::group::pending::retries::Retry;
 use crate::stream::group::policy::Policy;
-use crate::stream::group::retries::Retry;
 use crate::types::entry_id::EntryId;
 use crate::types::names::ConsumerName;
 use crate::types::refusal::Refusal;

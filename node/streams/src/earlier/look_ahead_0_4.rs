@@ -10,7 +10,7 @@ use crate::commands::read_group::scan::Scan;
 use crate::encoding::block::{BlockError, EntryRef};
 use crate::limits::{DEFERRED_PARTITIONS_MAX, HOLD_WORK, LOOKAHEAD_WORK};
 use crate::stream::group::Group;
-use crate::stream::group::flow_state::Deferred;
+use crate::stream::group::flow::state::Deferred;
 use crate::stream::group::policy::Class;
 use crate::stream::group::unread::Partition;
 use crate::types::budget::Budget;

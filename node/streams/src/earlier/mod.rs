@@ -22,7 +22,7 @@ use crate::limits::{REPLY_ITEM_BYTES, VALUE_GROWTH_BYTES_MAX};
 use crate::state::State;
 use crate::stream::Stream;
 use crate::stream::group::Group;
-use crate::stream::group::retries::Retry;
+use crate::stream::group::pending::retries::Retry;
 use crate::types::rules::Rules;
 
 impl State {

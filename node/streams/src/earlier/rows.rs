@@ -1,10 +1,10 @@
 //! Converts what 0.3.0 and 0.4.0 have made pending or deferred into waiting and deferred entries.
 
 use crate::stream::group::Group;
-use crate::stream::group::flow_state::Deferred;
+use crate::stream::group::flow::state::Deferred;
 use crate::stream::group::policy::Class;
 use crate::stream::group::queue::Stage;
-use crate::stream::group::rewind_state::Rewind;
+use crate::stream::group::unread::rewind_state::Rewind;
 use crate::stream::group::unread::{DeferredRange, Partition, Waiting};
 use crate::types::id_ranges::IdRanges;
 

@@ -1,4 +1,4 @@
-//! Lets deferred entries wait, by the [lists of their ids](crate::stream::group::deferred_ids).
+//! Lets deferred entries wait, by the [lists of their ids](crate::stream::group::unread::deferred_ids).
 
 use super::ranges::Ranges;
 use super::scan::Scan;

@@ -8,8 +8,8 @@ use crate::redis::arguments::{Arguments, ErrorReply, Parsed, interval_end, inter
 use crate::redis::call::{Call, Encoder};
 use crate::redis::encode::{self, Payloads, integer};
 use crate::redis::resp::Resp;
-use crate::stream::group::filter::{FieldCondition, FieldTest};
 use crate::stream::group::policy::Policy;
+use crate::stream::group::policy::filter::{FieldCondition, FieldTest};
 use crate::types::entry_id::EntryId;
 use crate::types::names::{ConsumerName, GroupName, StreamName};
 use crate::types::refusal::Refusal;

@@ -5,9 +5,9 @@ use crate::commands::SetPolicy;
 use crate::limits::FILTER_VALUES_MAX;
 use crate::redis::arguments::{Arguments, ErrorReply, Parsed};
 use crate::redis::call::{Call, Encoder};
-use crate::stream::group::filter::{FieldCondition, FieldTest};
+use crate::stream::group::policy::filter::{FieldCondition, FieldTest};
+use crate::stream::group::policy::rate::RateLimit;
 use crate::stream::group::policy::{Backoff, CircuitBreaker, Policy, PolicyOption};
-use crate::stream::group::rate::RateLimit;
 use crate::types::blob::Blob;
 
 /// The word of each option, and the least number of arguments after it.

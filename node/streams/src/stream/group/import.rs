@@ -2,11 +2,11 @@
 
 use minicbor::{Decode, Encode};
 
-use super::flow_state::Flow;
+use super::flow::state::Flow;
 use super::pending::Pending;
 use super::policy::Policy;
 use super::queue::{Note, PolicyRow, Stage};
-use super::rewind_state::Rewinds;
+use super::unread::rewind_state::Rewinds;
 use super::unread::{DeferredRange, Partition, Waiting};
 use super::{ConsumerRow, Group};
 use crate::encoding::tracked::RowValue;

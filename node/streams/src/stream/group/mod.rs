@@ -1,55 +1,61 @@
-//! Consumer groups: their positions, consumers and pending entries.
+//! Consumer groups: the states of an entry, and the moves between them.
+//!
+//! ```text
+//!              unread/                          pending/
+//!
+//!   new ─────────────────────────── read ──▶ in flight ──── acknowledgement ────▶ finished
+//!    │                                        ▲     │                               ▲
+//!    │ look-ahead                             │     │ failure, or end of the lease  │
+//!    ├──────────▶ waiting ───────── read ─────┤     ├──────────▶ dead ── timer ─────┘
+//!    │               ▲                        │     ▼
+//!    │ no room       │ refill               ready ◀── timer ── in backoff
+//!    └──────────▶ deferred
+//! ```
+//!
+//! A group without a policy uses only the first line. A filter finishes an entry without a delivery. A waiting or ready entry is *held*
+//! while another one has its ordering key. A rewind, or a move of the position, makes entries new again.
+//!
+//! | part | job |
+//! |---|---|
+//! | [`unread`] | waiting and deferred entries, and rewinds |
+//! | [`pending`] | deliveries, leases and retries |
+//! | [`flow`] | which waiting or ready entry is next, and when: turns, limits and the circuit breaker |
+//! | [`policy`] | the options, and their changes |
+//! | [`queue`] | one index of the waiting and the pending entries, by their stages and keys |
+//!
+//! `commands::read_group` makes the moves of a read.
 //!
 //! The group has one list of its pending entries; each consumer has the set of its own ids, so that its history and
 //! count are available at once. Only the list is stored: everything derived from it is rebuilt after a restart.
 
 mod consumer;
-mod deferred;
-pub(crate) mod deferred_ids;
-mod deleted_consumers;
-pub(crate) mod filter;
-mod flow;
-pub(crate) mod flow_state;
+pub(crate) mod flow;
 pub(crate) mod import;
-mod leases;
-mod look_ahead;
 pub(crate) mod pending;
 pub(crate) mod policy;
-mod policy_change;
 pub(crate) mod queue;
-pub(crate) mod rate;
-mod read_ranges;
-mod replay;
-pub(crate) mod retries;
-mod rewind;
-pub(crate) mod rewind_state;
+mod rows;
 #[cfg(test)]
 mod tests;
-pub(crate) mod turns;
 pub(crate) mod unread;
 
 use std::ops::Bound::{Excluded, Unbounded};
 
 use minicbor::{Decode, Encode};
 
-use self::deferred_ids::{DeferredIds, DeferredIdsHead};
 use self::pending::{Pending, PendingList};
 use self::policy::Policy;
 use self::queue::{Note, Queue, Stage};
-use self::rewind_state::{Rewinds, RewoundLag};
-use crate::encoding::block::{BlockError, Blocks};
-use crate::encoding::codec::DecodeError;
-use crate::encoding::freeze::{Piece, Rows};
-use crate::encoding::row::{DeletedKey, DeletedRow, RowKind, row_kind};
+use self::unread::deferred_ids::{DeferredIds, DeferredIdsHead};
+use self::unread::rewind_state::{Rewinds, RewoundLag};
+use crate::encoding::block::Blocks;
+use crate::encoding::row::row_kind;
 use crate::types::cow_map::{CowMap, CowSet};
 use crate::types::entry_id::EntryId;
 use crate::types::id_ranges::IdRanges;
 use crate::types::names::{ConsumerName, GroupName};
 
 pub(crate) use consumer::{Consumer, ConsumerKey, ConsumerRow};
-
-/// The approximate size of the row of a consumer besides its name.
-const CONSUMER_BYTES: u64 = 40;
 
 row_kind! {
     5 "Group" GroupKey { stream: u64, name: GroupName } => GroupHead,
@@ -105,7 +111,7 @@ pub(crate) struct GroupHead {
     /// `Some(true)`: the group delivers nothing.
     #[n(5)]
     paused: Option<bool>,
-    /// See [`read_ranges`].
+    /// See `unread::read_ranges`.
     #[n(6)]
     read_ranges: Option<IdRanges>,
     /// See [`Group::has_earlier_partitions`].
@@ -114,7 +120,7 @@ pub(crate) struct GroupHead {
     /// See [`Group::trimmed_unread`].
     #[n(8)]
     trimmed_unread: Option<(u64, u64)>,
-    /// See [`rewind`].
+    /// See `unread::rewind`.
     #[n(9)]
     rewinds: Option<Rewinds>,
     /// Only set in the row.
@@ -417,122 +423,5 @@ impl Group {
             let was_listed = owner.pending.remove(&pending.id);
             debug_assert!(was_listed, "a consumer does not list its pending entry {}", pending.id);
         }
-    }
-}
-
-/// Rows: a head, consumers by number, pages of pending entries.
-impl Group {
-    /// Takes the changes since the last freeze.
-    pub(crate) fn freeze(&mut self, stream: u64, name: &GroupName, frozen: &mut Piece) {
-        let group = self.head.incarnation;
-        self.stored = true;
-        self.dirty_name_bytes = 0;
-        self.counted_bytes = 0;
-        debug_assert!(self.newly_finished.iter().all(Vec::is_empty), "a command has not touched the stream");
-        if let Some(ids) = &mut self.deferred_ids {
-            self.dirty_head |= ids.stored.take_dirty_head();
-            let earlier = frozen.bodies.len();
-            ids.freeze(frozen);
-            frozen.bodies.iter_mut().skip(earlier).for_each(|it| it.group = Some(Box::new((stream, name.clone()))));
-        }
-        if std::mem::take(&mut self.dirty_head) {
-            let mut head = self.head_row();
-            if crate::mutant!(GroupPositionNotStored) {
-                head.last_id = EntryId::MIN;
-            }
-            frozen.put(GroupKey { stream, name: name.clone() }, head);
-        }
-        for &number in std::mem::take(&mut self.dirty_consumers).iter() {
-            let row = self.consumers.get(&number).map(|consumer| consumer.row.clone());
-            frozen.set(ConsumerKey { group, consumer: number }, row);
-        }
-        self.pending.freeze(group, frozen);
-        if let Some(queue) = &mut self.queue {
-            queue.freeze(group, frozen);
-        }
-    }
-
-    fn head_row(&self) -> GroupHead {
-        GroupHead { deferred_ids: self.deferred_ids.as_ref().map(|ids| Box::new(ids.head())), ..self.head.clone() }
-    }
-
-    pub(crate) fn all_rows(
-        &self,
-        stream: u64,
-        name: &GroupName,
-        blocks: &dyn Blocks,
-        frozen: &mut Piece,
-    ) -> Result<(), BlockError> {
-        let group = self.head.incarnation;
-        frozen.put(GroupKey { stream, name: name.clone() }, self.head_row());
-        for (&consumer, Consumer { row, .. }) in &self.consumers {
-            frozen.put(ConsumerKey { group, consumer }, row.clone());
-        }
-        self.pending.all_rows(group, frozen);
-        if let Some(queue) = &self.queue {
-            queue.all_rows(group, frozen);
-        }
-        self.deferred_ids.iter().try_for_each(|ids| ids.all_rows(blocks, frozen))
-    }
-
-    /// Deletes the head of a deleted group, and marks its other rows as garbage.
-    pub(crate) fn delete_rows(&self, key: &GroupKey, rows: &mut Rows) {
-        if self.stored {
-            rows.delete(key.encode());
-        }
-        self.mark_as_garbage(rows);
-    }
-
-    /// Marks the consumers and pending entries of a deleted group as garbage.
-    pub(crate) fn mark_as_garbage(&self, rows: &mut Rows) {
-        if self.stored {
-            rows.put(&DeletedKey { incarnation: self.incarnation() }, &DeletedRow {});
-        }
-    }
-
-    /// The approximate size of the rows that the next freeze takes, without the head.
-    pub(crate) fn dirty_bytes(&self) -> u64 {
-        let consumers = CONSUMER_BYTES * self.dirty_consumers.len() as u64 + self.dirty_name_bytes;
-        let ids = self.deferred_ids.as_ref().map_or(0, |ids| ids.dirty_bytes());
-        consumers + ids + self.pending.dirty_bytes() + self.queue.as_ref().map_or(0, |queue| queue.dirty_bytes())
-    }
-
-    /// Starts to restore with the head row; consumers and then pages are added later.
-    pub(crate) fn restore(head: &[u8]) -> Result<Group, DecodeError> {
-        let mut head = GroupKey::decode_value(head)?;
-        let mut group = Group::new(head.incarnation, head.last_id, head.entries_read);
-        group.deferred_ids = head.deferred_ids.take().map(|ids| Box::new(DeferredIds::restore(head.incarnation, *ids)));
-        group.head = head;
-        group.dirty_head = false;
-        group.stored = true;
-        Ok(group)
-    }
-
-    pub(crate) fn restore_consumer(&mut self, number: u64, row: &[u8]) -> Result<(), DecodeError> {
-        let row = ConsumerKey::decode_value(row)?;
-        let is_new = self.numbers.insert(row.name.clone(), number).is_none();
-        if !is_new || number >= self.head.next_consumer {
-            return Err(DecodeError::Malformed {
-                problem: "the consumer's name or number is a duplicate, or its number was never given".to_owned(),
-            });
-        }
-        self.consumers.insert(number, Consumer::new(row));
-        Ok(())
-    }
-
-    /// Adds a page of pending entries from its row. All consumers must have been added before.
-    pub(crate) fn restore_page(&mut self, from: EntryId, row: &[u8]) -> Result<(), DecodeError> {
-        for pending in self.pending.restore_page(from, row)? {
-            let problem = if pending.put_number >= self.head.next_put {
-                "with a number that was never given"
-            } else if pending.consumer.is_some() && self.owner(&pending).is_none() {
-                "for a consumer that does not exist"
-            } else {
-                self.own(&pending);
-                continue;
-            };
-            return Err(DecodeError::Malformed { problem: format!("{} is pending {problem}", pending.id) });
-        }
-        Ok(())
     }
 }

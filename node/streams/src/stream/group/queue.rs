@@ -6,9 +6,9 @@
 
 use minicbor::{Decode, Encode};
 
-use super::flow_state::Flow;
+use super::flow::state::Flow;
+use super::flow::turns::{Place, Turns};
 use super::policy::{Class, Policy, PolicyCounters};
-use super::turns::{Place, Turns};
 use super::unread::{Partition, Unread, Waiting};
 use crate::encoding::freeze::Piece;
 use crate::encoding::row::row_kind;
@@ -84,7 +84,7 @@ pub(crate) struct Note {
     pub(crate) replay: Option<Replay>,
 }
 
-/// The group was [moved back](super::replay) before an entry that is in flight.
+/// The group was [moved back](super::pending::replay) before an entry that is in flight.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
 #[cbor(index_only)]
 pub(crate) enum Replay {

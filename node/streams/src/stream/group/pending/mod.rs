@@ -3,7 +3,11 @@
 //! Only the list by id is stored. Each pending entry contains the number of its last change, so that the exact order
 //! can be rebuilt from the rows.
 
+mod deleted_consumers;
+mod leases;
 mod pages;
+mod replay;
+pub(crate) mod retries;
 
 use minicbor::{Decode, Encode};
 

@@ -1,11 +1,11 @@
 //! Replaces or removes the policy of a group that has entries.
 
-use super::Group;
-use super::policy::{Class, Policy};
-use super::queue::{PolicyRow, Queue, Stage};
-use super::unread::{Partition, Waiting};
+use super::{Class, Policy};
 use crate::encoding::block::EntryRef;
 use crate::limits::WORK_MAX;
+use crate::stream::group::Group;
+use crate::stream::group::queue::{PolicyRow, Queue, Stage};
+use crate::stream::group::unread::{Partition, Waiting};
 use crate::types::entry_id::EntryId;
 use crate::types::refusal::Refusal;
 
@@ -99,7 +99,7 @@ impl Group {
 
     /// Returns true if the waiting entries have a limit only for the whole group. A group that waits for a segment before it rewinds
     /// passes no new entries, and the backlog of one tenant or ordering key would otherwise stop all others.
-    pub(super) fn reads_whole_backlog(&self) -> bool {
+    pub(crate) fn reads_whole_backlog(&self) -> bool {
         self.has_earlier_partitions()
             && self.policy().is_some_and(|policy| policy.reorders() && policy.lookahead.is_none())
     }
@@ -147,7 +147,7 @@ impl Group {
     }
 
     /// Remembers the policy by which entries were deferred, unless the `next` one finds them too.
-    pub(super) fn keep_partitions(&mut self, next: &Policy) {
+    pub(crate) fn keep_partitions(&mut self, next: &Policy) {
         if self.unread().is_some() && self.has_deferred() && !crate::mutant!(ChangedPolicyLosesDeferred) {
             let earlier = self.head.deferred_by.take().or_else(|| self.policy().cloned().map(Box::new));
             self.head.deferred_by = earlier.filter(|earlier| earlier.partition_fields() != next.partition_fields());
@@ -156,7 +156,7 @@ impl Group {
     }
 
     /// Gives a new group the unread entries of another, as if its policy had been removed.
-    pub(super) fn copy_unread_of(&mut self, source: &Group) {
+    pub(crate) fn copy_unread_of(&mut self, source: &Group) {
         let Some(unread) = source.unread() else { return };
         for (&id, &waiting) in unread.waiting() {
             self.make_waiting(id, Waiting { key: None, place: None, is_held: false, ..waiting });

@@ -3,9 +3,9 @@
 //! A merge puts lost entries before those that the group has read since the mistake. The position then moves back, and the group
 //! remembers which ranges it must skip. So a restored backlog takes no memory, and plain group reads deliver it.
 
-use super::Group;
 use crate::encoding::block::{BlockError, Blocks, EntryRef};
 use crate::stream::entries::Entries;
+use crate::stream::group::Group;
 use crate::types::entry::Entry;
 use crate::types::entry_id::EntryId;
 use crate::types::id_ranges::IdRanges;
@@ -85,7 +85,7 @@ impl Group {
 
     /// Must follow each change of the position. The number of entries in the ranges is unknown.
     #[cold]
-    pub(super) fn skip_read_range(&mut self) {
+    pub(crate) fn skip_read_range(&mut self) {
         let Some(ranges) = self.head.read_ranges.take() else { return };
         self.head.last_id = ranges.skip(self.head.last_id);
         self.head.entries_read = None;
@@ -137,7 +137,7 @@ impl Group {
     }
 
     /// Moves the group before the first id that `read` lacks, unless it has deferred entries.
-    pub(super) fn set_read_ranges(&mut self, read: IdRanges) {
+    pub(crate) fn set_read_ranges(&mut self, read: IdRanges) {
         let position = if self.has_deferred() { self.last_id() } else { read.skip(EntryId::MIN) };
         self.head.read_ranges = Some(read).filter(|_| !crate::mutant!(MergeForgetsReadEntries));
         self.set_position(position, None);

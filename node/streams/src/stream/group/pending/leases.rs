@@ -3,9 +3,9 @@
 //! An extension resets the time in the pending entry, which orders the leases, and which XPENDING shows as the idle time. A group with a
 //! policy keeps the first time in the entry's note, so that a handler that hangs can be noticed.
 
-use super::Group;
-use super::pending::Pending;
-use super::queue::Note;
+use super::Pending;
+use crate::stream::group::Group;
+use crate::stream::group::queue::Note;
 use crate::types::entry_id::EntryId;
 
 impl Group {
@@ -67,7 +67,7 @@ impl Group {
     }
 
     /// The delivery whose lease ends first, and that time.
-    pub(super) fn first_lease(&self) -> Option<(u64, Pending)> {
+    pub(crate) fn first_lease(&self) -> Option<(u64, Pending)> {
         self.policy()?.lease_ms?;
         let first = self.pending.in_order_from(Some(0)).next()?;
         Some((self.lease_end_ms(first)?, *first))

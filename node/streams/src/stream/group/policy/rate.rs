@@ -32,10 +32,10 @@ pub struct RateLimit {
 pub(crate) struct Bucket {
     /// The time of the next delivery, in nanoseconds of the state's clock.
     #[n(0)]
-    pub(super) next_ns: u64,
+    pub(crate) next_ns: u64,
     /// Entries wait for that time, so a timer is set, and readers do not ask until it has fired.
     #[n(1)]
-    pub(super) is_blocked: bool,
+    pub(crate) is_blocked: bool,
 }
 
 impl RowValue for Bucket {
@@ -46,7 +46,7 @@ impl RowValue for Bucket {
 
 impl Bucket {
     /// When the bucket stops being blocked, in milliseconds of the state's clock.
-    pub(super) fn blocked_until_ms(&self) -> Option<u64> {
+    pub(crate) fn blocked_until_ms(&self) -> Option<u64> {
         self.is_blocked.then(|| self.next_ns.div_ceil(NANOS_PER_MILLI))
     }
 }
@@ -58,7 +58,7 @@ impl RateLimit {
     }
 
     /// Deliveries that were due before this time are lost. Without a tolerance, the delay of each timer would lower the rate.
-    pub(super) fn earliest_ns(&self, now_ms: u64) -> u64 {
+    pub(crate) fn earliest_ns(&self, now_ms: u64) -> u64 {
         let interval_ns = self.interval_ns();
         let least_ns = RATE_TOLERANCE_MS * NANOS_PER_MILLI;
         let tolerance_ns = match self.burst {
@@ -69,7 +69,7 @@ impl RateLimit {
     }
 
     /// The number of deliveries that are due.
-    pub(super) fn allowance(&self, bucket: Bucket, now_ms: u64) -> u64 {
+    pub(crate) fn allowance(&self, bucket: Bucket, now_ms: u64) -> u64 {
         let next_ns = bucket.next_ns.max(self.earliest_ns(now_ms));
         let late_ns = now_ms.saturating_mul(NANOS_PER_MILLI).checked_sub(next_ns);
         late_ns.map_or(0, |late_ns| late_ns / self.interval_ns() + 1)
@@ -77,7 +77,7 @@ impl RateLimit {
 
     /// A bucket that has used as many deliveries of this limit as `bucket` has of an earlier one. The next delivery waits for at most
     /// one period, so that the burst of a much higher limit does not stop the group for hours.
-    pub(super) fn take_over(&self, earlier: &RateLimit, bucket: Bucket, now_ms: u64) -> Bucket {
+    pub(crate) fn take_over(&self, earlier: &RateLimit, bucket: Bucket, now_ms: u64) -> Bucket {
         let used_ns = u128::from(bucket.next_ns.saturating_sub(earlier.earliest_ns(now_ms)));
         let used_ns = used_ns * u128::from(self.interval_ns()) / u128::from(earlier.interval_ns());
         let latest_ns = now_ms.saturating_add(self.period_ms).saturating_mul(NANOS_PER_MILLI);
@@ -86,7 +86,7 @@ impl RateLimit {
     }
 
     /// The bucket after some deliveries. `has_more`: further entries wait.
-    pub(super) fn spend(&self, bucket: Bucket, deliveries: u64, has_more: bool, now_ms: u64) -> Bucket {
+    pub(crate) fn spend(&self, bucket: Bucket, deliveries: u64, has_more: bool, now_ms: u64) -> Bucket {
         let deliveries = if crate::mutant!(RateCountsReads) { deliveries.min(1) } else { deliveries };
         let spent_ns = self.interval_ns().saturating_mul(deliveries);
         let next_ns = bucket.next_ns.max(self.earliest_ns(now_ms)).saturating_add(spent_ns);

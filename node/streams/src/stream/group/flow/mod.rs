@@ -1,10 +1,14 @@
 //! What slows the deliveries of a group with a policy: its circuit breaker, its rate limit, and the turns of its values.
 
+mod limits;
+pub(crate) mod state;
+pub(crate) mod turns;
+
+use self::state::{Circuit, Flow};
 use super::Group;
-use super::flow_state::{Circuit, Flow};
 use super::policy::Class;
+use super::policy::rate::{Bucket, RateLimit};
 use super::queue::{Queue, Stage};
-use super::rate::{Bucket, RateLimit};
 use super::unread::Partition;
 use crate::limits::{LONG_ROUND_VALUES, NEW_VALUES_MAX, WORK_MAX};
 use crate::types::entry_id::EntryId;
@@ -195,7 +199,7 @@ impl Group {
         }
     }
 
-    /// The ready entry whose turn it is, among those with a [`Place`](super::turns::Place), and its value.
+    /// The ready entry whose turn it is, among those with a [`Place`](self::turns::Place), and its value.
     pub(crate) fn next_in_turn(&self) -> Option<(EntryId, u64)> {
         let queue = self.queue()?;
         let (turns, flow) = (&queue.index.turns, queue.flow());

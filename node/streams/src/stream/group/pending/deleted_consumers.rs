@@ -1,13 +1,13 @@
 //! Deletes a consumer of a group with a policy. Failing a delivery costs much more than discarding it, so a consumer with very many
 //! entries leaves in several steps.
 
-use super::Group;
-use super::queue::Queue;
 use super::retries::{CONSUMER_DELETED, Retry, RetryOfLost};
+use crate::stream::group::Group;
+use crate::stream::group::queue::Queue;
 
 impl Group {
     /// The number of a consumer whose deletion is incomplete, and the first token after that command.
-    pub(super) fn first_deleted_consumer(&self) -> Option<(u64, u64)> {
+    pub(crate) fn first_deleted_consumer(&self) -> Option<(u64, u64)> {
         let (number, token) = self.queue()?.flow()?.deleted_consumers.as_ref()?.first_key_value()?;
         Some((*number, *token))
     }

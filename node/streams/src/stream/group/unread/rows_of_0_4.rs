@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use super::Group;
-use super::flow_state::Deferred;
-use super::queue::Queue;
+use crate::stream::group::Group;
+use crate::stream::group::flow::state::Deferred;
+use crate::stream::group::queue::Queue;
 use crate::types::entry_id::EntryId;
 
 impl Group {

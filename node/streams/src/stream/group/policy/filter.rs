@@ -32,7 +32,7 @@ pub enum FieldTest {
 }
 
 impl FieldCondition {
-    pub(super) fn is_met_by(&self, packed: &[u8]) -> bool {
+    pub(crate) fn is_met_by(&self, packed: &[u8]) -> bool {
         Fields::find_packed(packed, &self.field).is_some_and(|value| match &self.test {
             FieldTest::OneOf(values) => values.contains(value),
             FieldTest::Prefix(prefix) => value.starts_with(prefix) || crate::mutant!(FilterIgnoresPrefix),
@@ -41,7 +41,7 @@ impl FieldCondition {
     }
 
     /// The bytes of its name and values.
-    pub(super) fn byte_len(&self) -> usize {
+    pub(crate) fn byte_len(&self) -> usize {
         let values = match &self.test {
             FieldTest::OneOf(values) => values.iter().map(|value| value.len()).sum(),
             FieldTest::Prefix(prefix) => prefix.len(),
@@ -52,7 +52,7 @@ impl FieldCondition {
 }
 
 /// Refuses a filter that is empty or too large. The caller checks the names of the fields.
-pub(super) fn check(filter: &[FieldCondition]) -> Result<(), Refusal> {
+pub(crate) fn check(filter: &[FieldCondition]) -> Result<(), Refusal> {
     if filter.is_empty() {
         return Err(Refusal::invalid("policy.filter", "needs at least one condition"));
     }

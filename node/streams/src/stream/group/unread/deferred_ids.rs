@@ -2,11 +2,11 @@
 //!
 //! Each partition has a list of pages with a few hundred ids. Only its first and its last page are in memory. The others are the
 //! entries of a second [`Entries`], which has the incarnation of the group, so the node stores, verifies and deletes them like any blocks.
-//! The [ranges](super::unread::DeferredRange) decide what is deferred: a list may still have ids that were deleted, or lie before its range.
+//! The [ranges](super::DeferredRange) decide what is deferred: a list may still have ids that were deleted, or lie before its range.
 
 use minicbor::{Decode, Encode};
 
-use super::unread::Partition;
+use super::Partition;
 use crate::encoding::block::{BlockError, BlockKey, Blocks};
 use crate::encoding::codec::DecodeError;
 use crate::encoding::freeze::Piece;
@@ -58,7 +58,7 @@ pub(crate) struct DeferredIdsHead {
 #[derive(Debug, Clone)]
 pub(crate) struct DeferredIds {
     /// The lists have all deferred entries up to this id, and no later ones.
-    pub(super) listed_up_to: EntryId,
+    pub(crate) listed_up_to: EntryId,
     /// By their first ids.
     pages: TrackedMap<(Partition, EntryId), IdPage>,
     pub(crate) stored: Entries,
@@ -81,7 +81,7 @@ fn decode_ids(first: EntryId, mut rest: &[u8]) -> impl Iterator<Item = EntryId> 
 
 impl DeferredIds {
     /// `group` is the group's incarnation.
-    pub(super) fn new(group: u64) -> DeferredIds {
+    pub(crate) fn new(group: u64) -> DeferredIds {
         let (pages, numbers) = Default::default();
         DeferredIds { listed_up_to: EntryId::MIN, pages, stored: Entries::new(group), numbers, group }
     }
@@ -92,7 +92,7 @@ impl DeferredIds {
     }
 
     /// Adds ascending ids to the end of a list.
-    pub(super) fn extend(&mut self, partition: Partition, ids: &[EntryId]) {
+    pub(crate) fn extend(&mut self, partition: Partition, ids: &[EntryId]) {
         let tail = self.pages_of(partition).next_back();
         let mut last = tail.map_or(EntryId::MIN, |(_, page)| page.last);
         let mut open = tail.filter(|(_, page)| page.number.is_none()).map(|(first, page)| (first, page.ids.to_vec()));
@@ -140,7 +140,7 @@ impl DeferredIds {
     }
 
     /// Removes the pages of a partition that have no id after this one.
-    pub(super) fn remove_up_to(&mut self, partition: Partition, id: EntryId) {
+    pub(crate) fn remove_up_to(&mut self, partition: Partition, id: EntryId) {
         loop {
             let page = self.pages_of(partition).next().filter(|(_, page)| page.last <= id);
             let Some((first, number)) = page.map(|(first, page)| (first, page.number)) else { return };
@@ -150,7 +150,7 @@ impl DeferredIds {
     }
 
     /// The ids of a partition after an id, up to the end of their page. It removes the earlier pages.
-    pub(super) fn next_ids(
+    pub(crate) fn next_ids(
         &mut self,
         partition: Partition,
         after: EntryId,
@@ -179,14 +179,14 @@ impl DeferredIds {
     }
 
     /// Empties all lists.
-    pub(super) fn clear(&mut self) {
+    pub(crate) fn clear(&mut self) {
         self.listed_up_to = EntryId::MIN;
         while let Some((&(partition, _), _)) = self.pages.items().first_key_value() {
             self.remove_up_to(partition, EntryId::MAX);
         }
     }
 
-    pub(super) fn head(&self) -> DeferredIdsHead {
+    pub(crate) fn head(&self) -> DeferredIdsHead {
         let listed_up_to = Some(self.listed_up_to).filter(|id| ![EntryId::MIN, EntryId::MAX].contains(id));
         DeferredIdsHead {
             listed_up_to,
@@ -196,12 +196,12 @@ impl DeferredIds {
     }
 
     /// The approximate size of the rows that the next freeze takes.
-    pub(super) fn dirty_bytes(&self) -> u64 {
+    pub(crate) fn dirty_bytes(&self) -> u64 {
         self.pages.dirty_bytes() + self.stored.dirty_bytes()
     }
 
     /// Takes the changes since the last freeze, except those of the head.
-    pub(super) fn freeze(&mut self, frozen: &mut Piece) {
+    pub(crate) fn freeze(&mut self, frozen: &mut Piece) {
         let group = self.group;
         self.stored.freeze(frozen);
         self.pages.freeze(|(Partition { tenant, part }, first), page| {
@@ -209,7 +209,7 @@ impl DeferredIds {
         });
     }
 
-    pub(super) fn all_rows(&self, blocks: &dyn Blocks, frozen: &mut Piece) -> Result<(), BlockError> {
+    pub(crate) fn all_rows(&self, blocks: &dyn Blocks, frozen: &mut Piece) -> Result<(), BlockError> {
         for (&(Partition { tenant, part }, first), page) in self.pages.items() {
             frozen.put(DeferredIdsKey { group: self.group, tenant, part, first }, page.clone());
         }
@@ -217,7 +217,7 @@ impl DeferredIds {
     }
 
     /// Starts to restore with the head. Blocks and then pages are added later.
-    pub(super) fn restore(group: u64, head: DeferredIdsHead) -> DeferredIds {
+    pub(crate) fn restore(group: u64, head: DeferredIdsHead) -> DeferredIds {
         let listed_up_to = if head.is_complete { EntryId::MAX } else { head.listed_up_to.unwrap_or(EntryId::MIN) };
         DeferredIds { listed_up_to, stored: Entries::restore(group, head.counters), ..DeferredIds::new(group) }
     }

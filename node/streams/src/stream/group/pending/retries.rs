@@ -1,15 +1,12 @@
-//! The rules of a group with a policy: what may be delivered, and what happens to an entry whose delivery fails.
+//! What happens to an entry whose delivery fails, and when it may be claimed.
 
-use super::Group;
-use super::pending::Pending;
-use super::policy::{Class, Policy};
-use super::queue::{Failure, Note, NoteKey, PolicyKey, Queue, Stage};
-use super::turns::BucketKey;
+use super::Pending;
 use crate::encoding::block::{BlockError, EntryRef};
-use crate::encoding::codec::DecodeError;
-use crate::encoding::row::RowKind;
-use crate::limits::{HELD_ENTRIES_MAX, KEPT_ENTRY_BYTES, REDRIVEN_BYTES_MAX, WAITING_ENTRIES_MAX};
-use crate::stream::entries::{Cursor, Entries};
+use crate::limits::{KEPT_ENTRY_BYTES, REDRIVEN_BYTES_MAX};
+use crate::stream::entries::Cursor;
+use crate::stream::group::Group;
+use crate::stream::group::policy::{Class, Policy};
+use crate::stream::group::queue::{Failure, Note, Queue, Stage};
 use crate::types::entry::Fields;
 use crate::types::entry_id::EntryId;
 use crate::types::names::ConsumerName;
@@ -53,16 +50,7 @@ impl Group {
         self.queue.as_deref_mut().filter(|queue| queue.row().is_some())
     }
 
-    pub(crate) fn is_paused(&self) -> bool {
-        self.head.paused == Some(true)
-    }
-
-    pub(crate) fn set_paused(&mut self, is_paused: bool) {
-        self.head.paused = is_paused.then_some(true);
-        self.dirty_head = true;
-    }
-
-    pub(super) fn stage(&self, id: EntryId) -> Option<Stage> {
+    pub(crate) fn stage(&self, id: EntryId) -> Option<Stage> {
         Some(self.queue()?.note(id)?.stage)
     }
 
@@ -155,67 +143,6 @@ impl Group {
             Some(fields) => Some(fields.packed_len() as u64),
             None => cursor.get(id)?.map(|entry| entry.packed_len() as u64),
         })
-    }
-
-    /// The number of entries that consumers have.
-    pub(crate) fn in_flight(&self) -> u64 {
-        self.pending.len() - self.pending.released()
-    }
-
-    /// How many more entries the group may deliver.
-    fn capacity(&self) -> u64 {
-        let limit = self.policy().and_then(|policy| policy.max_in_flight).unwrap_or(u64::MAX);
-        if self.is_paused() && !crate::mutant!(PauseIgnored) {
-            return 0;
-        }
-        limit.saturating_sub(self.in_flight()).min(self.flow_capacity())
-    }
-
-    /// How many more entries the consumer with this number may have, whatever the limit of the group.
-    pub(crate) fn capacity_of(&self, consumer: u64) -> u64 {
-        let Some(limit) = self
-            .policy()
-            .and_then(|policy| policy.max_in_flight_per_consumer)
-            .filter(|_| !crate::mutant!(ConsumerLimitIgnored))
-        else {
-            return u64::MAX;
-        };
-        limit.saturating_sub(self.consumer(consumer).map_or(0, |consumer| consumer.pending().len() as u64))
-    }
-
-    /// How many more entries the group may deliver to the consumer with this number.
-    pub(crate) fn capacity_for(&self, consumer: u64) -> u64 {
-        self.capacity().min(self.capacity_of(consumer))
-    }
-
-    /// Returns true if the group holds back as many entries as it can, so that it reads no new ones.
-    pub(crate) fn is_stalled(&self) -> bool {
-        let Some(queue) = &self.queue else { return false };
-        let count = queue.index.held + queue.index.turns.len() + queue.unread.deferred().len() as u64;
-        let has_tenants =
-            || self.unread().is_some() && self.policy().is_some_and(|policy| policy.turn_field().is_some());
-        self.has_earlier_partitions() || WAITING_ENTRIES_MAX <= count || HELD_ENTRIES_MAX <= count && !has_tenants()
-    }
-
-    /// Estimates how many entries a read of new entries would deliver. It is 0 only if the read would change nothing.
-    pub(crate) fn available(&self, entries: &Entries) -> u64 {
-        match self.capacity() {
-            0 => 0,
-            capacity => self.backlog(entries).min(capacity),
-        }
-    }
-
-    /// The same without the limits of the whole group.
-    pub(crate) fn backlog(&self, entries: &Entries) -> u64 {
-        let has_new = entries.last_live().is_some_and(|last| self.last_id() < last) && !self.is_stalled();
-        let ready =
-            self.queue.as_ref().map_or(0, |queue| queue.index.ready.len() as u64 + queue.index.turns.available());
-        ready + u64::from(has_new || ready == 0 && self.refill_after().or(self.reclassify_after()).is_some())
-    }
-
-    /// The number of entries in the stage [`Stage::Ready`].
-    pub(crate) fn ready_count(&self) -> u64 {
-        self.queue().map_or(0, |queue| queue.index.ready.len() as u64 + queue.index.turns.len())
     }
 
     /// Decides whether a consumer may claim an entry. `counts`: the claim is a delivery.
@@ -428,28 +355,5 @@ impl Group {
             leases += self.fail_deliveries_of(number, token, limit - backoffs - leases, retry_of_lost, now_ms).max(1);
         }
         (backoffs, leases)
-    }
-
-    pub(crate) fn restore_policy(&mut self, row: &[u8]) -> Result<(), DecodeError> {
-        self.queue = Some(Box::new(Queue::restore(PolicyKey::decode_value(row)?)));
-        Ok(())
-    }
-
-    /// Adds a note from its row, after the pending entries and the policy.
-    pub(crate) fn restore_note(&mut self, id: EntryId, row: &[u8]) -> Result<(), DecodeError> {
-        let note = NoteKey::decode_value(row)?;
-        let fits = self.pending.get(id).is_some_and(|it| it.consumer.is_some() == (note.stage == Stage::Delivered));
-        let queue = self.queue_mut().filter(|_| fits);
-        queue
-            .ok_or_else(|| DecodeError::malformed(format!("the note of {id} contradicts the pending entries")))?
-            .restore_note(id, note);
-        Ok(())
-    }
-
-    /// Adds the bucket of a value from its row, after the policy.
-    pub(crate) fn restore_bucket(&mut self, value: u64, row: &[u8]) -> Result<(), DecodeError> {
-        let queue = self.queue_mut().ok_or_else(|| DecodeError::malformed("a bucket without a policy"))?;
-        queue.index.turns.restore_bucket(value, BucketKey::decode_value(row)?);
-        Ok(())
     }
 }

@@ -1,7 +1,7 @@
 //! Lets a group with waiting and deferred entries start again before them.
 //!
 //! A merge puts lost entries before those that wait, and a new field for tenants divides the backlog in another way. So the group forgets its
-//! [`Unread`](super::unread::Unread) entries, moves back, and looks ahead again. It must then skip the entries that it has delivered
+//! [`Unread`](super::Unread) entries, moves back, and looks ahead again. It must then skip the entries that it has delivered
 //! out of order. Behind the backlog of one tenant, those can be millions, each in a range of its own. So the group keeps the deferred
 //! ranges instead, which tell from the fields of an entry whether it was read.
 //!
@@ -10,11 +10,11 @@
 
 use std::sync::Arc;
 
-use super::Group;
-use super::policy::Policy;
-use super::queue::Replay;
 use super::rewind_state::{Rewind, Rewinds, RewoundLag};
 use crate::stream::entries::Entries;
+use crate::stream::group::Group;
+use crate::stream::group::policy::Policy;
+use crate::stream::group::queue::Replay;
 use crate::types::entry_id::EntryId;
 use crate::types::id_ranges::IdRanges;
 
@@ -27,7 +27,7 @@ impl Group {
     }
 
     /// The ids that the group had passed before its rewinds. Their entries are read or were deferred.
-    pub(super) fn passed_before_rewinds(&self) -> impl Iterator<Item = &IdRanges> {
+    pub(crate) fn passed_before_rewinds(&self) -> impl Iterator<Item = &IdRanges> {
         self.rewinds().iter().map(|rewind| &rewind.passed)
     }
 
@@ -158,7 +158,7 @@ impl Group {
     }
 
     /// Makes these ids count as unread, whatever the group had read before its rewinds.
-    pub(super) fn reopen_rewinds(&mut self, unread: &IdRanges) {
+    pub(crate) fn reopen_rewinds(&mut self, unread: &IdRanges) {
         if let Some(rewinds) = &mut self.head.rewinds {
             Arc::make_mut(&mut rewinds.0).iter_mut().for_each(|it| it.passed = it.passed.difference(unread));
             self.mark_head();
@@ -167,7 +167,7 @@ impl Group {
 
     /// Must not be called during a scan, which stores the ranges that it defers only at its end.
     #[cold]
-    pub(super) fn forget_finished_rewinds(&mut self) {
+    pub(crate) fn forget_finished_rewinds(&mut self) {
         let unread_after = self.unread_after();
         let is_needed = |rewind: &Rewind| rewind.passed.last().is_some_and(|last| unread_after < last);
         if !self.rewinds().iter().all(is_needed) {

@@ -5,11 +5,11 @@
 
 use minicbor::{Decode, Encode};
 
-use super::rate::{Bucket, RateLimit};
 use crate::encoding::freeze::Piece;
 use crate::encoding::row::row_kind;
 use crate::encoding::tracked::TrackedMap;
 use crate::limits::RATE_VALUES_MAX;
+use crate::stream::group::policy::rate::{Bucket, RateLimit};
 use crate::types::cow_map::{CowMap, CowSet};
 use crate::types::entry_id::EntryId;
 
@@ -53,12 +53,12 @@ impl Turns {
     }
 
     /// Estimates how many entries can be delivered now. It is 0 only if none can.
-    pub(super) fn available(&self) -> u64 {
+    pub(crate) fn available(&self) -> u64 {
         if self.blocked.is_empty() && self.in_flight_max.is_none() { self.len() } else { self.open.len() as u64 }
     }
 
     /// Adds a ready entry, or removes it.
-    pub(super) fn update(&mut self, id: EntryId, place: Place, is_added: bool) {
+    pub(crate) fn update(&mut self, id: EntryId, place: Place, is_added: bool) {
         if is_added {
             self.ready.insert((place, id));
         } else {
@@ -80,7 +80,7 @@ impl Turns {
         }
     }
 
-    pub(super) fn is_open(&self, value: u64) -> bool {
+    pub(crate) fn is_open(&self, value: u64) -> bool {
         self.open.ceiling(&value) == Some(&value)
     }
 
@@ -101,7 +101,7 @@ impl Turns {
             as u64
     }
 
-    pub(super) fn count_in_flight(&mut self, value: u64, is_added: bool) {
+    pub(crate) fn count_in_flight(&mut self, value: u64, is_added: bool) {
         if self.in_flight_max.is_none() {
             return;
         }
@@ -115,7 +115,7 @@ impl Turns {
     }
 
     /// `in_flight` has the value of each entry in flight.
-    pub(super) fn set_in_flight_max(&mut self, max: Option<u64>, in_flight: impl Iterator<Item = u64>) {
+    pub(crate) fn set_in_flight_max(&mut self, max: Option<u64>, in_flight: impl Iterator<Item = u64>) {
         if std::mem::replace(&mut self.in_flight_max, max) == max {
             return;
         }
@@ -131,20 +131,20 @@ impl Turns {
         std::iter::successors(first(0), move |(place, _)| first(place.value.checked_add(1)?)).map(|(_, id)| *id)
     }
 
-    pub(super) fn first_of(&self, value: u64) -> Option<EntryId> {
+    pub(crate) fn first_of(&self, value: u64) -> Option<EntryId> {
         let first = self.ready.ceiling(&(Place { value, rank: 0 }, EntryId::MIN));
         first.filter(|(place, _)| place.value == value).map(|(_, id)| *id)
     }
 
     /// The value that is next, if `last` has had the last turn.
-    pub(super) fn next_after(&self, last: u64) -> Option<u64> {
+    pub(crate) fn next_after(&self, last: u64) -> Option<u64> {
         let later = last.checked_add(1).filter(|_| !crate::mutant!(FirstValueKeepsTurn));
         let later = later.and_then(|from| self.open.ceiling(&from));
         later.or_else(|| self.open.first()).copied()
     }
 
     /// The first ready entries of each value, at most `count` in all. A read will probably deliver them.
-    pub(super) fn first_ids(&self, last: u64, count: usize) -> impl Iterator<Item = EntryId> {
+    pub(crate) fn first_ids(&self, last: u64, count: usize) -> impl Iterator<Item = EntryId> {
         let each = count.div_ceil(self.open.len().max(1));
         let values = self.open.range(last.saturating_add(1)..).chain(self.open.range(..=last));
         let of_value =
@@ -152,7 +152,7 @@ impl Turns {
         values.flat_map(of_value).map(|(_, id)| *id).take(count)
     }
 
-    pub(super) fn bucket(&self, value: u64) -> Bucket {
+    pub(crate) fn bucket(&self, value: u64) -> Bucket {
         self.buckets.items().get(&value).copied().unwrap_or_default()
     }
 
@@ -178,7 +178,7 @@ impl Turns {
 
     /// Counts deliveries of a value, and blocks it if its other entries must wait. Unused buckets are removed here and not by a
     /// timer, so that an idle group writes nothing.
-    pub(super) fn spend(&mut self, limit: &RateLimit, value: u64, deliveries: u64, now_ms: u64) {
+    pub(crate) fn spend(&mut self, limit: &RateLimit, value: u64, deliveries: u64, now_ms: u64) {
         let mut bucket = limit.spend(self.bucket(value), deliveries, true, now_ms);
         bucket.is_blocked = bucket.is_blocked && self.first_of(value).is_some();
         self.set_bucket(value, Some(bucket));
@@ -193,46 +193,46 @@ impl Turns {
     }
 
     /// When the first blocked value may deliver again, in milliseconds of the state's clock.
-    pub(super) fn deadline_ms(&self) -> Option<u64> {
+    pub(crate) fn deadline_ms(&self) -> Option<u64> {
         self.blocked.first().map(|(until_ms, _)| *until_ms)
     }
 
     /// Unblocks the first value if its time has come, and returns true then.
-    pub(super) fn unblock_first(&mut self, now_ms: u64) -> bool {
+    pub(crate) fn unblock_first(&mut self, now_ms: u64) -> bool {
         let Some(&(_, value)) = self.blocked.first().filter(|(until_ms, _)| *until_ms <= now_ms) else { return false };
         self.set_bucket(value, Some(Bucket { is_blocked: false, ..self.bucket(value) }));
         true
     }
 
-    pub(super) fn change_buckets(&mut self, change: impl Fn(Bucket) -> Bucket) {
+    pub(crate) fn change_buckets(&mut self, change: impl Fn(Bucket) -> Bucket) {
         for (&value, &bucket) in &self.buckets.items().clone() {
             self.set_bucket(value, Some(change(bucket)));
         }
     }
 
-    pub(super) fn clear_buckets(&mut self) {
+    pub(crate) fn clear_buckets(&mut self) {
         while let Some(&(_, value)) = self.by_time.first() {
             self.set_bucket(value, None);
         }
     }
 
     /// The approximate size of the rows that the next freeze takes.
-    pub(super) fn dirty_bytes(&self) -> u64 {
+    pub(crate) fn dirty_bytes(&self) -> u64 {
         self.buckets.dirty_bytes()
     }
 
     /// Takes the changes since the last freeze. `group` is the group's incarnation.
-    pub(super) fn freeze(&mut self, group: u64, frozen: &mut Piece) {
+    pub(crate) fn freeze(&mut self, group: u64, frozen: &mut Piece) {
         self.buckets.freeze(|value, bucket| frozen.set(BucketKey { group, value }, bucket));
     }
 
-    pub(super) fn all_rows(&self, group: u64, frozen: &mut Piece) {
+    pub(crate) fn all_rows(&self, group: u64, frozen: &mut Piece) {
         for (&value, &bucket) in self.buckets.items() {
             frozen.put(BucketKey { group, value }, bucket);
         }
     }
 
-    pub(super) fn restore_bucket(&mut self, value: u64, bucket: Bucket) {
+    pub(crate) fn restore_bucket(&mut self, value: u64, bucket: Bucket) {
         self.buckets.restore(value, bucket);
         self.index_bucket(value, None, Some(bucket));
     }

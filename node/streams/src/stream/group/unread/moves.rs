@@ -1,14 +1,11 @@
-//! How a group uses its [`Unread`] entries.
+//! Lets entries wait or defers them, counts them, and takes them out again.
 
-use super::Group;
-use super::deferred_ids::DeferredIds;
-use super::policy::{Class, Policy};
-use super::queue::Replay;
-use super::unread::{DeferredKey, DeferredRange, Partition, Unread, Waiting, WaitingKey};
-use crate::encoding::block::{BlockError, Blocks, EntryRef};
-use crate::encoding::codec::DecodeError;
-use crate::encoding::row::RowKind;
+use super::{DeferredRange, Partition, Unread, Waiting};
+use crate::encoding::block::{Blocks, EntryRef};
 use crate::limits::{LOOKAHEAD_MAX, RECLASSIFIED_ENTRIES_MAX};
+use crate::stream::group::Group;
+use crate::stream::group::policy::{Class, Policy};
+use crate::stream::group::queue::Replay;
 use crate::types::entry_id::EntryId;
 use crate::types::rules::Rules;
 
@@ -95,75 +92,6 @@ impl Group {
     /// Returns true if the deferred entries were divided by other fields than the policy now has. New entries then wait for them.
     pub(crate) fn has_earlier_partitions(&self) -> bool {
         self.head.deferred_by.is_some()
-    }
-
-    /// The pages of ids have all deferred entries up to this id. That is [`EntryId::MAX`], unless the group was copied or imported, has a
-    /// new filter, or has deferred entries before 0.6.0. Its reads then rebuild the pages.
-    pub(crate) fn listed_up_to(&self) -> EntryId {
-        match &self.deferred_ids {
-            _ if self.unread().is_none_or(|unread| unread.deferred().is_empty()) => EntryId::MAX,
-            Some(ids) => ids.listed_up_to,
-            None => EntryId::MIN,
-        }
-    }
-
-    /// Returns true if the group has begun to list its deferred entries.
-    pub(crate) fn lists_deferred(&self) -> bool {
-        self.deferred_ids.as_ref().is_some_and(|ids| ids.listed_up_to != EntryId::MIN)
-    }
-
-    /// The id after which the next read continues to rebuild the pages; `None` if they are complete.
-    pub(crate) fn rebuild_after(&self) -> Option<EntryId> {
-        let listed_up_to = Some(self.listed_up_to()).filter(|id| *id != EntryId::MAX)?;
-        let (_, first) = self.unread()?.ranges().next()?;
-        Some(listed_up_to.max(first.after))
-    }
-
-    /// Extends each range as far as its next entry would, so that the pages get all entries in it. With a wider filter, there are some
-    /// after its present end. `last_id` is that of the stream.
-    pub(crate) fn begin_rebuild(&mut self, last_id: EntryId) {
-        for (partition, range) in self.unread().into_iter().flat_map(Unread::ranges).collect::<Vec<_>>() {
-            let end = match self.deferred_range(partition.whole_tenant()) {
-                Some(of_tenant) if !partition.is_whole_tenant() => of_tenant.after,
-                _ => self.last_id().min(last_id),
-            };
-            self.set_deferred_range(partition, DeferredRange { last: end.max(range.last), recounted: None, ..range });
-        }
-    }
-
-    pub(crate) fn set_listed_up_to(&mut self, id: EntryId) -> &mut DeferredIds {
-        let group = self.head.incarnation;
-        let lists = self.deferred_ids.get_or_insert_with(|| Box::new(DeferredIds::new(group)));
-        self.dirty_head |= std::mem::replace(&mut lists.listed_up_to, id) != id;
-        lists
-    }
-
-    /// Adds ascending ids to the list of a partition.
-    pub(crate) fn list_deferred(&mut self, partition: Partition, ids: &[EntryId], listed_up_to: EntryId) {
-        self.set_listed_up_to(listed_up_to).extend(partition, ids);
-    }
-
-    /// See [`DeferredIds::next_ids`].
-    pub(crate) fn next_deferred_ids(
-        &mut self,
-        partition: Partition,
-        after: EntryId,
-        blocks: &dyn Blocks,
-    ) -> Result<Vec<EntryId>, BlockError> {
-        self.deferred_ids.as_mut().map_or(Ok(Vec::new()), |ids| ids.next_ids(partition, after, blocks))
-    }
-
-    /// Must be called if the ranges may have got other entries than those in the lists.
-    pub(crate) fn forget_deferred_ids(&mut self) {
-        if let Some(ids) = &mut self.deferred_ids {
-            ids.clear();
-            self.dirty_head = true;
-        }
-    }
-
-    /// The lists, for a checkpoint or a restart. `None` if the group has another incarnation.
-    pub(crate) fn deferred_ids_mut(&mut self, incarnation: u64) -> Option<&mut DeferredIds> {
-        self.deferred_ids.as_deref_mut().filter(|_| self.head.incarnation == incarnation)
     }
 
     /// The class of all entries of a partition; `None` if it depends on their fields.
@@ -328,27 +256,5 @@ impl Group {
         self.forget_deferred();
         self.forget_waiting_in(EntryId::MIN, EntryId::MAX);
         self.uncount_deferred_in(EntryId::MIN, EntryId::MAX, |_| 0);
-    }
-
-    /// Adds a waiting entry from its row, after the pending entries and the policy.
-    pub(crate) fn restore_waiting(&mut self, id: EntryId, row: &[u8]) -> Result<(), DecodeError> {
-        if self.pending.get(id).is_some() {
-            return Err(DecodeError::malformed(format!("{id} is both waiting and pending")));
-        }
-        self.queue.get_or_insert_default().restore_waiting(id, WaitingKey::decode_value(row)?);
-        Ok(())
-    }
-
-    /// Adds a range from its row, after the waiting entries.
-    pub(crate) fn restore_deferred(
-        &mut self,
-        DeferredKey { tenant, part, .. }: DeferredKey,
-        row: &[u8],
-    ) -> Result<(), DecodeError> {
-        self.queue
-            .get_or_insert_default()
-            .unread
-            .restore_deferred(Partition { tenant, part }, DeferredKey::decode_value(row)?);
-        Ok(())
     }
 }

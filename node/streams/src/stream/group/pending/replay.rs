@@ -5,16 +5,16 @@
 //! - If 3 waits for a retry, it becomes unread, because it must not precede 1.
 //! - If 3 is in flight, it holds its key until the delivery ends, and then becomes unread. Its [`Replay`] notes that.
 
-use super::Group;
-use super::queue::{Note, Replay, Stage};
 use crate::encoding::block::BlockError;
 use crate::stream::entries::Cursor;
+use crate::stream::group::Group;
+use crate::stream::group::queue::{Note, Replay, Stage};
 use crate::types::entry_id::EntryId;
 
 impl Group {
     /// Returns true if an entry is in flight, and will be delivered again in its order whatever the result.
     #[inline]
-    pub(super) fn replays(&self, id: EntryId) -> bool {
+    pub(crate) fn replays(&self, id: EntryId) -> bool {
         self.queue.as_ref().is_some_and(|queue| {
             !queue.index.replays.is_empty() && queue.note(id).is_some_and(|note| note.replay.is_some())
         })
@@ -52,7 +52,7 @@ impl Group {
     }
 
     /// Removes a pending entry that the look-ahead finds again. That is neither a success nor a failure.
-    pub(super) fn make_unread(&mut self, id: EntryId) {
+    pub(crate) fn make_unread(&mut self, id: EntryId) {
         if self.unlist_pending(id)
             && let Some(queue) = self.queue_mut()
         {
@@ -60,7 +60,7 @@ impl Group {
         }
     }
 
-    pub(super) fn set_replay(&mut self, id: EntryId, replay: Option<Replay>) {
+    pub(crate) fn set_replay(&mut self, id: EntryId, replay: Option<Replay>) {
         if let Some(queue) = self.queue_mut()
             && let Some(note) = queue.note(id).cloned()
         {

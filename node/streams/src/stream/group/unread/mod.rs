@@ -2,13 +2,21 @@
 //!
 //! A group with ordering keys, priorities or turns delivers entries in another order than that of the stream. It remembers the ids
 //! of the next few entries of each [`Partition`], which *wait*. The further ones are *deferred*: the group keeps only their range
-//! and their number in memory, and takes their [ids](super::deferred_ids) from the store when there is room. Neither kind is pending, so both count in the lag, and neither
+//! and their number in memory, and takes their [ids](self::deferred_ids) from the store when there is room. Neither kind is pending, so both count in the lag, and neither
 //! keeps a segment on the nodes.
+
+pub(crate) mod deferred_ids;
+mod lists;
+mod moves;
+mod read_ranges;
+mod rewind;
+pub(crate) mod rewind_state;
+mod rows_of_0_4;
 
 use minicbor::{Decode, Encode};
 
+use super::flow::turns::Place;
 use super::policy::Class;
-use super::turns::Place;
 use crate::encoding::freeze::Piece;
 use crate::encoding::row::row_kind;
 use crate::encoding::tracked::{RowValue, TrackedMap};

@@ -4,14 +4,14 @@ use std::sync::Arc;
 
 use minicbor::{Decode, Decoder, Encode, Encoder, decode, encode};
 
-use super::policy::Policy;
-use super::unread::Partition;
+use super::Partition;
+use crate::stream::group::policy::Policy;
 use crate::types::entry_id::EntryId;
 use crate::types::id_ranges::IdRanges;
 
 /// What a group had read among its unread entries, at each rewind that it has not caught up with. Cheap to clone.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Rewinds(pub(super) Arc<Vec<Rewind>>);
+pub(crate) struct Rewinds(pub(crate) Arc<Vec<Rewind>>);
 
 #[derive(Debug, Clone, Encode, Decode)]
 pub(crate) struct Rewind {
@@ -34,18 +34,18 @@ pub(crate) struct Rewind {
 
 /// Keeps the lag of a group known until it has returned to the position that it had before a rewind.
 #[derive(Debug, Clone, Encode, Decode)]
-pub(super) struct RewoundLag {
+pub(crate) struct RewoundLag {
     #[n(0)]
-    pub(super) position: EntryId,
+    pub(crate) position: EntryId,
     #[n(1)]
-    pub(super) entries_read: Option<u64>,
+    pub(crate) entries_read: Option<u64>,
     /// The unread entries up to there that the group has not found again.
     #[n(2)]
-    pub(super) unread: u64,
+    pub(crate) unread: u64,
 }
 
 impl Rewind {
-    pub(super) fn has_read(&self, id: EntryId, packed: &[u8]) -> bool {
+    pub(crate) fn has_read(&self, id: EntryId, packed: &[u8]) -> bool {
         let is_deferred = |partition: Partition| {
             let position = self.deferred.binary_search_by_key(&partition, |(partition, ..)| *partition).ok();
             position.and_then(|it| self.deferred.get(it)).is_some_and(|&(_, after, last)| after < id && id <= last)
