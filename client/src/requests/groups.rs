@@ -170,7 +170,8 @@ impl Client {
         self.send(create.0).await
     }
 
-    /// Sets a group's position (XGROUP SETID). Pending entries stay. `entries_read` is the number of entries that the
+    /// Sets a group's position (XGROUP SETID). Pending entries stay, except that those with an ordering key after
+    /// the position are delivered again in their order. `entries_read` is the number of entries that the
     /// group counts as read; `None` if unknown.
     pub async fn set_group_position(
         &self,

@@ -251,10 +251,10 @@ impl From<Refusal> for ApiError {
     }
 }
 
-/// COMMIT_UNKNOWN would make a client repeat the request forever.
+/// Any refusal would tell the client that its call has had no effect.
 impl From<DeliveryLost> for ApiError {
     fn from(lost: DeliveryLost) -> Self {
-        Self::new(ErrorReason::EntryNotFound, lost.to_string()).with("stream", lost.stream).with("id", lost.id)
+        Self::new(ErrorReason::CommitUnknown, lost.to_string()).with("stream", lost.stream).with("id", lost.id)
     }
 }
 

@@ -181,6 +181,8 @@ pub struct Service {
     obstacle: watch::Receiver<Option<Obstacle>>,
     /// For commands without a request id. `None`: such a command is sent only once, so its outcome may remain unknown.
     sessions: Option<Sessions>,
+    /// Its group reads may join the writes of Redis clients, which use the sessions and the timeouts of one of their callers.
+    coalesces_reads: bool,
     coalesce_queue: Arc<CoalesceQueue<Result<Committed>>>,
     /// One permit for each command that waits for another node.
     remote_calls: Arc<Semaphore>,
@@ -226,6 +228,7 @@ impl Service {
             metrics: None,
             timeouts,
             sessions: None,
+            coalesces_reads: false,
             coalesce_queue: Arc::new(CoalesceQueue::new()),
             remote_calls,
             followers: Arc::default(),
@@ -258,13 +261,13 @@ impl Service {
     /// For clients that do neither: the service numbers their commands, and repeats them until `timeout`.
     pub fn with_sessions(self, timeout: Duration) -> Self {
         let timeouts = Timeouts { leader: timeout, answer: timeout, outcome: timeout, blocked: timeout };
-        Self { timeouts, sessions: Some(Sessions::default()), ..self }
+        Self { timeouts, sessions: Some(Sessions::default()), coalesces_reads: true, ..self }
     }
 
     /// For streaming calls and the console, whose commands have no request ids. They wait for a leader as long as a blocked read does.
     pub fn for_streaming_calls(self) -> Self {
         let timeout = self.timeouts.blocked;
-        self.with_sessions(timeout)
+        Self { coalesces_reads: false, ..self.with_sessions(timeout) }
     }
 
     /// The leader, if it is another node.

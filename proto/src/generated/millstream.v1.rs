@@ -4000,8 +4000,9 @@ pub mod consumer_group_service_client {
         }
         /// Delivers new entries to a consumer, or returns its own pending entries again (XREADGROUP). Can wait for the first
         /// new entry. A repeated call leaves out the new entries that were deleted since the first one.
-        /// Errors: GROUP_NOT_FOUND, also if the stream or group is deleted during the wait; ENTRY_NOT_FOUND if a repeated call
-        /// with no_ack lacks such an entry. The first call has then taken all its entries.
+        /// Errors: GROUP_NOT_FOUND, also if the stream or group is deleted during the wait; COMMIT_UNKNOWN with the metadata
+        /// "id" if a repeated call with no_ack lacks such an entry. Further repetitions fail too. In a batch of any mode, that
+        /// error is the result of the operation.
         pub async fn read_group(
             &mut self,
             request: impl tonic::IntoRequest<super::ReadGroupRequest>,
@@ -4127,7 +4128,7 @@ pub mod consumer_group_service_client {
             self.inner.unary(req, path, codec).await
         }
         /// Transfers pending entries that have been idle for a minimum time to a consumer (XAUTOCLAIM).
-        /// Errors: GROUP_NOT_FOUND; INVALID_ARGUMENT with the metadata "paused" for idle entries of a paused group.
+        /// Errors: GROUP_NOT_FOUND.
         pub async fn auto_claim(
             &mut self,
             request: impl tonic::IntoRequest<super::AutoClaimRequest>,
@@ -4335,8 +4336,9 @@ pub mod consumer_group_service_server {
         >;
         /// Delivers new entries to a consumer, or returns its own pending entries again (XREADGROUP). Can wait for the first
         /// new entry. A repeated call leaves out the new entries that were deleted since the first one.
-        /// Errors: GROUP_NOT_FOUND, also if the stream or group is deleted during the wait; ENTRY_NOT_FOUND if a repeated call
-        /// with no_ack lacks such an entry. The first call has then taken all its entries.
+        /// Errors: GROUP_NOT_FOUND, also if the stream or group is deleted during the wait; COMMIT_UNKNOWN with the metadata
+        /// "id" if a repeated call with no_ack lacks such an entry. Further repetitions fail too. In a batch of any mode, that
+        /// error is the result of the operation.
         async fn read_group(
             &self,
             request: tonic::Request<super::ReadGroupRequest>,
@@ -4373,7 +4375,7 @@ pub mod consumer_group_service_server {
             request: tonic::Request<super::ClaimRequest>,
         ) -> std::result::Result<tonic::Response<super::ClaimResponse>, tonic::Status>;
         /// Transfers pending entries that have been idle for a minimum time to a consumer (XAUTOCLAIM).
-        /// Errors: GROUP_NOT_FOUND; INVALID_ARGUMENT with the metadata "paused" for idle entries of a paused group.
+        /// Errors: GROUP_NOT_FOUND.
         async fn auto_claim(
             &self,
             request: tonic::Request<super::AutoClaimRequest>,

@@ -122,7 +122,8 @@ pub(super) async fn form(visit: &Visit, action: Action) -> Result<Form> {
             Form {
                 title: "Move this group?",
                 effect: "The group continues with the entry at this place. Moving back delivers entries again, and moving ahead \
-                         skips entries. Pending entries stay pending.",
+                         skips entries. Pending entries stay pending, but those with an ordering key after the new place \
+                         are delivered again in their order.",
                 controls: vec![choice("to", "Move to", places), input("place", "Time or id", PLACE, None)],
                 needs_review: true,
                 button: "Move the group",

@@ -19,7 +19,7 @@ use crate::outcome::{Committed, Freshness, Leadership, Unavailable};
 
 /// How long a command waits to be proposed if its caller sets no timeout: 2 s. Clients usually wait longer for an
 /// answer.
-const ADMISSION_TIME: Duration = Duration::from_secs(2);
+pub(super) const ADMISSION_TIME: Duration = Duration::from_secs(2);
 
 /// A leader that makes progress commits something more often than this: 2 s.
 const SILENCE_MAX: Duration = Duration::from_secs(2);

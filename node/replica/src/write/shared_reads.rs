@@ -5,6 +5,7 @@
 use futures::future::join_all;
 use millstream_streams::{Command, Pipeline, Pipelined, Refusal, Reply, levels};
 
+use super::propose::ADMISSION_TIME;
 use super::queues::{Job, Submitted};
 use crate::handle::Writes;
 use crate::outcome::Committed;
@@ -36,7 +37,7 @@ impl Writes<'_> {
         self.replica.mark("reads_shared_entry");
         let (requests, ids) = reads.iter().map(|(read, _)| (read.command.clone(), read.request)).unzip();
         let mut all = Submitted::new(Pipeline { requests, request_ids: Some(ids) }.into(), first.users_at);
-        all.queue_timeout = reads.iter().filter_map(|(read, _)| read.queue_timeout).min();
+        all.queue_timeout = reads.iter().map(|(read, _)| read.queue_timeout.unwrap_or(ADMISSION_TIME)).min();
         let result = tokio::select! {
             biased;
             result = self.propose_now(all, None) => result,

@@ -4,7 +4,7 @@ use std::future::Future;
 
 use millstream_node_access::Caller;
 use millstream_node_network::Committed;
-use millstream_node_service::{self as service, Blocking, Error, Freshness};
+use millstream_node_service::{self as service, Blocking, Error, Freshness, Unavailable};
 use millstream_streams::limits::{ENTRY_REPLY_BYTES_MAX, GROUP_READ_STREAMS_MAX};
 use millstream_streams::redis::call::Executed;
 use millstream_streams::redis::encode;
@@ -46,15 +46,18 @@ impl Gathered {
         Ok(())
     }
 
-    /// Entries that were delivered before an error are returned.
     fn of(parts: &[ReadGroup], results: Vec<PartResult>) -> service::Result<Gathered> {
         let mut gathered = Gathered::default();
         let mut failure = None;
         for (part, result) in parts.iter().zip(results) {
-            let committed = result.unwrap_or_else(|error| {
-                failure.get_or_insert(error);
-                None
-            });
+            let committed = match result {
+                Ok(committed) => committed,
+                Err(error) if must_fail(part, &error) => return Err(error),
+                Err(error) => {
+                    failure.get_or_insert(error);
+                    None
+                }
+            };
             gathered.add(part.streams.len(), committed)?;
         }
         match failure {
@@ -170,6 +173,12 @@ async fn read_at_once(server: &Server, caller: &Caller, parts: &[ReadGroup]) -> 
         }
     }
     results
+}
+
+/// If one of its commands fails, a read returns the entries of the others. That would hide a loss if the command may have taken entries that
+/// are not pending.
+pub(super) fn must_fail(read: &ReadGroup, error: &Error) -> bool {
+    read.no_ack && matches!(error, Error::Unavailable(Unavailable::CommitUnknown(_)))
 }
 
 fn has_history(read: &ReadGroup) -> bool {

@@ -1,6 +1,6 @@
 //! Executes the commands of a connection on the leader.
 
-use millstream_node_service::{self as service, Committed, Error, Unavailable};
+use millstream_node_service::{self as service, Committed, Error};
 use millstream_streams::redis::Resp;
 use millstream_streams::redis::call::{Executed, Operation};
 use millstream_streams::redis::complete::{Progress, Recipient};
@@ -8,6 +8,7 @@ use millstream_streams::{BatchMode, ClusterLimit, Command};
 use tokio::time::Instant;
 
 use super::large_replies::is_large_read;
+use super::parts::must_fail;
 use super::{Barrier, Connection};
 
 impl Connection {
@@ -42,13 +43,12 @@ impl Connection {
                 None => match Box::pin(self.write(&command)).await {
                     Ok(executed) => executed,
                     Err(error) if !has_begun => return self.failed(&error),
-                    // Entries may be gone that are pending nowhere.
-                    Err(error @ Error::Unavailable(Unavailable::CommitUnknown(_))) if matches!(&*command, Command::ReadGroup(read) if read.no_ack) =>
-                    {
-                        return self.failed(&error);
+                    Err(error) if let Command::ReadGroup(read) = &*command => {
+                        if must_fail(read, &error) {
+                            return self.failed(&error);
+                        }
+                        break;
                     }
-                    // The reply has the entries that were delivered before the error.
-                    Err(_) if matches!(*command, Command::ReadGroup(_)) => break,
                     Err(_) => return Resp::Error("UNKNOWN the first of the ids were done, perhaps all of them".into()),
                 },
             };

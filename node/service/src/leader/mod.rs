@@ -71,7 +71,7 @@ impl Service {
         if self.replica.writes().needs_upgrade(request, command) {
             Box::pin(self.replica.writes().upgrade()).await?;
         }
-        if matches!(command, Command::Claim(_) | Command::AutoClaim(_)) && self.refusal_by_pause(call).is_some() {
+        if matches!(command, Command::Claim(_)) && self.refusal_by_pause(call).is_some() {
             // Another leader may have ended the pause.
             Box::pin(self.replica.reads().barrier(Freshness::Linearizable)).await?;
             if let Some(refusal) = self.refusal_by_pause(call) {

@@ -4,7 +4,7 @@
 //! would have had alone.
 //!
 //! gRPC calls share no entries with writes. Their receipts contain the log index, and a guard with that index must fail after
-//! any later change of the stream.
+//! any later change of the stream. Only concurrent group reads can have the same index.
 
 use futures::FutureExt;
 use futures::future::join_all;
@@ -44,7 +44,7 @@ impl Service {
     /// which only the leader knows.
     fn coalesces_read(&self, read: &ReadGroup, may_wait: bool) -> bool {
         let [GroupRead { stream, from: GroupReadFrom::New }] = &read.streams[..] else { return false };
-        if READ_COUNT_MAX < read.count || self.clients_fail_over() {
+        if READ_COUNT_MAX < read.count || !self.coalesces_reads {
             return false;
         }
         let is_leader = || matches!(self.replica.leader().current(), Leadership::Leader { .. });
@@ -73,8 +73,9 @@ impl Service {
         // Boxed, so that the future of a command that shares an entry stays small.
         let alone = || self.execute_alone(caller, command).boxed();
         let Some(bytes) = bytes_in_shared_entry(command) else { return alone().await };
-        // The leader may have to remove that mark.
-        if command.is_continuation() {
+        // The leader may have to remove the mark of a continuation, and keeps the claims of a paused group out of the log.
+        let is_paused = || self.replica.with_state(|state| state.refusal_by_pause(command, u64::MAX).is_some());
+        if command.is_continuation() || matches!(command, Command::Claim(_)) && is_paused() {
             return alone().await;
         }
         // Beside a command that succeeds, its refused fields would enter the log.

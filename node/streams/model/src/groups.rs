@@ -356,7 +356,11 @@ impl Model {
         self.corners.reach_if(last_id.is_some_and(|id| id > group.last_id), "4.16 LASTID moved the group");
         if Some(group.last_id) < *last_id {
             group.lists = None;
-            group.pending.iter_mut().for_each(|pending| pending.replay = None);
+            group
+                .pending
+                .iter_mut()
+                .filter(|it| group.last_id < it.id && Some(it.id) <= *last_id)
+                .for_each(|pending| pending.replay = None);
         }
         group.last_id = group.last_id.max(last_id.unwrap_or_default());
         // As in XCLAIM, a delivery time in the future or before 1970 is replaced by the current time.
@@ -420,13 +424,6 @@ impl Model {
     /// XAUTOCLAIM.
     pub(crate) fn auto_claim(&mut self, index: u64, command: &AutoClaim) -> Step<AutoClaimed> {
         let AutoClaim { stream: name, group: group_name, consumer, min_idle_ms, start, count, ids_only } = command;
-        if let Ok(group) = self.group(name, group_name) {
-            let examined =
-                group.by_id().into_iter().filter(|it| *start <= it.id).take(AUTOCLAIM_SCAN_FACTOR * *count as usize);
-            if group.refuses_claim(examined, *min_idle_ms, ids_only.then_some(consumer)) {
-                return Err(Refusal::GroupPaused { stream: name.clone(), group: group_name.clone() }.into());
-            }
-        }
         let now_ms = self.clock_ms;
         let missing = || group_not_found(name, group_name);
         let stream = self.streams.get_mut(name).ok_or_else(missing)?;

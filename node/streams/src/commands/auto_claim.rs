@@ -72,7 +72,6 @@ impl Apply for AutoClaim {
     fn apply(&self, context: &mut Context<'_>) -> Result<AutoClaimed, Stop> {
         let now_ms = context.now_ms;
         let (entries, group) = context.state.keyspace.find_group_mut(&self.stream, &self.group)?;
-        self.check_pause(group, now_ms)?;
         // Even if nothing is claimed.
         let consumer = group.seen(&self.consumer, now_ms);
 

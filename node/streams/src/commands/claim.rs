@@ -109,7 +109,7 @@ impl Apply for Claim {
             group.keep_rewinds();
             // The next deferred entry extends its range over the skipped ones.
             group.forget_deferred_ids();
-            group.set_replays(None);
+            group.skip_replays(last_id);
             group.set_position(last_id, group.entries_read());
         }
         // Even if nothing is claimed.

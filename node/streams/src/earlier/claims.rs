@@ -1,4 +1,4 @@
-//! XCLAIM and XAUTOCLAIM up to 0.6.0. In a paused group they succeeded without entries.
+//! XCLAIM and XAUTOCLAIM up to 0.6.0. XCLAIM ignored continuations, and succeeded without entries in a paused group.
 
 use super::groups::is_suspect;
 use crate::commands::common::apply::{Context, Stop};

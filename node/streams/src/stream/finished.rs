@@ -11,7 +11,7 @@ use super::references::References;
 use crate::types::entry_id::EntryId;
 
 impl Stream {
-    /// `None` until the first trim with ACKED under the rules of 0.6.0, so that other streams pay nothing.
+    /// `None` until the first trim with ACKED from the rules of 0.6.0 on, so that other streams pay nothing.
     pub(super) fn finished(&self) -> Option<&Finished> {
         self.tracking.as_ref()?.finished.as_ref()
     }
@@ -29,7 +29,7 @@ impl Stream {
         }
     }
 
-    /// Must precede a group read under the rules of 0.6.0, so that the retention never examines what that read only looks at.
+    /// Must precede a group read from the rules of 0.6.0 on, so that the retention never examines what that read only looks at.
     #[inline]
     pub(crate) fn prepare_acked_retention(&mut self) {
         if self.config.retention.references == References::Acked {

@@ -48,6 +48,10 @@ impl Stream {
             while let Some(id) =
                 from.and_then(|from| Some(group.pending().iter_from(from).next()?.id)).filter(is_trimmed)
             {
+                // It cannot be read again, so a failure must lead to a retry.
+                if group.replays(id) {
+                    group.set_replay(id, None);
+                }
                 if group.copy_of(id).is_none()
                     && let Some(entry) = cursor.get(id)?
                     && !group.keep_fields(id, entry)

@@ -96,7 +96,7 @@ impl Stream {
         let is_urgent = is_behind
             || is_half_used(length, retention.max_length, capacity.max_length)
             || is_half_used(bytes, retention.max_bytes, capacity.max_bytes);
-        // Under earlier each run with ACKED reads the backlog.
+        // Under earlier rules, each run with ACKED reads the backlog.
         let is_cheap = retention.references != References::Acked || self.finished().is_some();
         match is_urgent && is_cheap && retention.has_limit() {
             true if retention.max_age_ms.is_none() && capacity.reached(length, bytes, 0).is_some() => 1,

@@ -29,7 +29,7 @@ pub(super) struct GroupPlanner {
     /// The entries that the group gets only because of the merge, and those that it now skips.
     gained: u64,
     spared: u64,
-    /// Pending entries that return to the stream, in order. A claim may have dropped them from the live group.
+    /// Pending entries that return to the stream or are replayed, in order. The live group may drop them before the merge.
     returning: Vec<EntryId>,
     /// Lost pending entries that were never delivered, and that the live group will read from the stream, in order.
     upcoming: Vec<EntryId>,
@@ -107,11 +107,14 @@ impl GroupPlanner {
             None => false,
         };
         let is_finished = was_finished || since.acknowledged.contains(&id);
+        // A move backwards makes pending entries with an ordering key unread, at once or when their deliveries end.
+        let is_replayed = has_read == Some(false)
+            && live.is_some_and(|live| live.incarnation() == self.lost.incarnation() && !live.stays_pending(id));
         let is_upcoming = has_read == Some(false) && lost_pending.is_some_and(|it| it.delivery_count == 0);
         // Its consumer knows a renumbered entry only by the old id.
         let stays_pending = is_pending || !is_upcoming && lost_pending.is_some_and(|it| it.id == id);
         self.upcoming.extend(is_upcoming.then_some(id));
-        self.returning.extend((stays_pending && !is_finished && !is_live).then_some(id));
+        self.returning.extend((stays_pending && !is_finished && (!is_live || is_replayed)).then_some(id));
         let is_redriven =
             || live.and_then(|it| it.queue()?.note(id)).is_some_and(|it| it.copy.is_some() && it.is_kept.is_none());
         if is_finished && since.was_moved && (is_pending || has_read == Some(false)) && !is_redriven() {
@@ -167,8 +170,8 @@ impl GroupPlanner {
             lost.policy().filter(|_| !is_same && live.as_ref().is_none_or(|live| live.policy().is_none())).cloned();
         let mut changes = Vec::new();
         if let Some(live) = &live {
-            // A claim can drop these until the last step, because the live stream lacks their entries.
-            let endangered = returning.iter().filter(|id| live.copy_of(**id).is_none());
+            // A claim can drop these until the last step, if the live stream lacks their entries. So can the end of a replayed delivery.
+            let endangered = returning.iter().filter(|id| live.copy_of(**id).is_none() || !live.stays_pending(**id));
             endangered.filter_map(|id| live.pending().get(*id)).for_each(|it| restored.copy_pending(live, it));
             let has_unread = live.unread().is_some();
             if has_unread && rules < Rules::V0_6 && (0 < unread.len() || 0 < pending) {
@@ -195,6 +198,7 @@ impl GroupPlanner {
         } else {
             if 0 < read.len() + unread.len() {
                 restored.forget_unread();
+                restored.set_replays(None);
             }
             changes.push(format!("returns with {pending} pending entries"));
         }

@@ -159,8 +159,9 @@ class ConsumerGroupServiceServicer(object):
     def ReadGroup(self, request, context):
         """Delivers new entries to a consumer, or returns its own pending entries again (XREADGROUP). Can wait for the first
         new entry. A repeated call leaves out the new entries that were deleted since the first one.
-        Errors: GROUP_NOT_FOUND, also if the stream or group is deleted during the wait; ENTRY_NOT_FOUND if a repeated call
-        with no_ack lacks such an entry. The first call has then taken all its entries.
+        Errors: GROUP_NOT_FOUND, also if the stream or group is deleted during the wait; COMMIT_UNKNOWN with the metadata
+        "id" if a repeated call with no_ack lacks such an entry. Further repetitions fail too. In a batch of any mode, that
+        error is the result of the operation.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -201,7 +202,7 @@ class ConsumerGroupServiceServicer(object):
 
     def AutoClaim(self, request, context):
         """Transfers pending entries that have been idle for a minimum time to a consumer (XAUTOCLAIM).
-        Errors: GROUP_NOT_FOUND; INVALID_ARGUMENT with the metadata "paused" for idle entries of a paused group.
+        Errors: GROUP_NOT_FOUND.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')

@@ -58,7 +58,8 @@ impl Scan<'_> {
             if 0 < count
                 && !(was_read || is_pending)
                 && let Some((Class { key, place: None }, partition)) = classified
-                && key.is_none_or(|key| !group.has_key(key) && ranges.get(group, partition).is_none())
+                && key.is_none_or(|key| !group.has_key(key))
+                && ranges.get(group, partition).is_none()
             {
                 if !budget.admit(entry.packed_len() as u64) {
                     return false;

@@ -18,6 +18,7 @@ impl Ranges {
         Ranges { changed: BTreeMap::new(), listed_up_to }
     }
 
+    #[inline]
     pub(crate) fn get(&self, group: &Group, partition: Partition) -> Option<DeferredRange> {
         let changed = self.changed.get(&partition).map(|(range, _)| *range);
         changed.or_else(|| group.deferred_range(partition)).filter(|it| it.after < it.last)

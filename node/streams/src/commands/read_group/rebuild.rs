@@ -44,7 +44,7 @@ impl Scan<'_> {
     }
 
     /// Finds the ids of the deferred entries again, and counts them, if the group [lacks some](Group::listed_up_to). It reads each entry
-    /// once, and leaves half of the work for the other steps, so the group delivers meanwhile.
+    /// once, and leaves half of the work for the other steps, which deliver the entries that wait or are listed.
     pub(super) fn rebuild_pages(&mut self, group: &mut Group) -> Result<(), BlockError> {
         let Some(start) = group.rebuild_after() else { return Ok(()) };
         if group.listed_up_to() == EntryId::MIN {
@@ -61,6 +61,7 @@ impl Scan<'_> {
                 return false;
             }
             reached = entry.id();
+            self.work += group.rewind_work();
             if let Some((partition, range)) = group.range_with(reached, entry.packed()) {
                 let (range, ids) = found.entry(partition).or_insert((range, Vec::new()));
                 ids.push(reached);

@@ -48,7 +48,6 @@ use self::policy::Policy;
 use self::queue::{Note, Queue, Stage};
 use self::unread::deferred_ids::{DeferredIds, DeferredIdsHead};
 use self::unread::rewind_state::{Rewinds, RewoundLag};
-use crate::encoding::block::Blocks;
 use crate::encoding::row::row_kind;
 use crate::types::cow_map::{CowMap, CowSet};
 use crate::types::entry_id::EntryId;
@@ -76,7 +75,7 @@ pub(crate) struct Group {
     pending: PendingList,
     /// Exists once the group has had a policy.
     queue: Option<Box<Queue>>,
-    /// Exists once the group has deferred an entry under the rules of 0.6.0.
+    /// Exists once the group has deferred an entry from the rules of 0.6.0 on.
     deferred_ids: Option<Box<DeferredIds>>,
     /// The ranges in which the current command has ended references. `None` unless the stream [tracks](super::finished) those.
     pub(super) newly_finished: Option<Vec<(EntryId, EntryId)>>,
@@ -108,7 +107,7 @@ pub(crate) struct GroupHead {
     /// The number of the next change of a pending entry.
     #[n(4)]
     next_put: u64,
-    /// `Some(true)`: the group delivers nothing.
+    /// `Some(true)`: the group gives no consumer another entry.
     #[n(5)]
     paused: Option<bool>,
     /// See `unread::read_ranges`.

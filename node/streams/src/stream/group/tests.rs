@@ -7,8 +7,11 @@ use proptest::sample::select;
 use super::pending::PendingKey;
 use super::*;
 use crate::encoding::codec;
+use crate::encoding::codec::DecodeError;
 use crate::encoding::freeze::Frozen;
+use crate::encoding::freeze::Piece;
 use crate::encoding::row::RowKey;
+use crate::encoding::row::RowKind;
 
 const STREAM: u64 = 7;
 

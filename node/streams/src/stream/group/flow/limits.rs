@@ -54,7 +54,7 @@ impl Group {
         self.has_earlier_partitions() || WAITING_ENTRIES_MAX <= count || HELD_ENTRIES_MAX <= count && !has_tenants()
     }
 
-    /// Estimates how many entries a read of new entries would deliver. It is 0 only if the read would change nothing.
+    /// Estimates how many entries a read of new entries would deliver. It is 0 only if the read would deliver none.
     pub(crate) fn available(&self, entries: &Entries) -> u64 {
         match self.capacity() {
             0 => 0,

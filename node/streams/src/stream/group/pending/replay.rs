@@ -5,6 +5,8 @@
 //! - If 3 waits for a retry, it becomes unread, because it must not precede 1.
 //! - If 3 is in flight, it holds its key until the delivery ends, and then becomes unread. Its [`Replay`] notes that.
 
+use std::ops::Bound::{Excluded, Included};
+
 use crate::encoding::block::BlockError;
 use crate::stream::entries::Cursor;
 use crate::stream::group::Group;
@@ -65,6 +67,15 @@ impl Group {
             && let Some(note) = queue.note(id).cloned()
         {
             queue.set_note(id, Some(Note { replay, ..note }));
+        }
+    }
+
+    /// Must precede a move of the position to `last` that keeps the unread entries. No look-ahead will reach the entries in between.
+    pub(crate) fn skip_replays(&mut self, last: EntryId) {
+        let skipped =
+            self.queue.iter().flat_map(|queue| queue.index.replays.range((Excluded(self.last_id()), Included(last))));
+        for id in skipped.copied().collect::<Vec<_>>() {
+            self.set_replay(id, None);
         }
     }
 

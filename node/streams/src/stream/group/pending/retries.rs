@@ -117,9 +117,6 @@ impl Group {
 
     /// Copies the fields of a pending entry that is being trimmed. Returns false if the copies have reached their limit.
     pub(crate) fn keep_fields(&mut self, id: EntryId, entry: EntryRef<'_>) -> bool {
-        if self.replays(id) {
-            self.set_replay(id, None);
-        }
         let Some(queue) = self.queue_mut() else { return false };
         let note = queue.note(id).cloned().unwrap_or_default();
         if note.copy.is_some() {

@@ -1,8 +1,8 @@
 //! Lets entries wait or defers them, counts them, and takes them out again.
 
 use super::{DeferredRange, Partition, Unread, Waiting};
-use crate::encoding::block::{Blocks, EntryRef};
-use crate::limits::{LOOKAHEAD_MAX, RECLASSIFIED_ENTRIES_MAX};
+use crate::encoding::block::EntryRef;
+use crate::limits::{LOOKAHEAD_MAX, RECLASSIFIED_ENTRIES_MAX, SHARED_WAITING};
 use crate::stream::group::Group;
 use crate::stream::group::policy::{Class, Policy};
 use crate::stream::group::queue::Replay;
@@ -102,10 +102,12 @@ impl Group {
     }
 
     /// Returns true if all new entries must wait, because a later one may have the next turn. A group with only ordering keys does so
-    /// after a rewind, until it is back at its position.
+    /// after a rewind, until it is back at its position, or enough entries wait.
     pub(crate) fn must_look_ahead(&self) -> bool {
         let is_behind = self.head.rewound_lag.is_some() || self.is_rewound() && self.last_id() < self.last_passed();
-        self.policy().is_some_and(|policy| policy.looks_ahead() || is_behind && policy.reorders())
+        self.policy().is_some_and(|policy| {
+            policy.looks_ahead() || is_behind && policy.reorders() && self.waiting_count() < SHARED_WAITING
+        })
     }
 
     /// Returns true if the group can look ahead without a reader. It must not filter entries while a wrong filter could still be corrected.
