@@ -474,6 +474,55 @@ fn assert_imports_only_from_lower_layers(src: &str, layers: &[&[&str]]) {
     }
 }
 
+/// Today's code takes what differs between releases from a `RuleSet`.
+#[test]
+fn few_files_name_the_rules_of_a_release() {
+    const ALLOWED: [(&str, usize); 15] = [
+        // The switch of the rules.
+        ("replica/src/write/upgrade.rs", 1),
+        ("resp/src/connection/transactions.rs", 1),
+        ("streams/src/commands/values/mod.rs", 2),
+        ("streams/src/state/mod.rs", 3),
+        // A node must not propose what a member cannot apply.
+        ("api/src/consume/mod.rs", 1),
+        ("replica/src/shared.rs", 1),
+        ("service/src/archive/undo.rs", 1),
+        ("service/src/scripts/host.rs", 1),
+        ("streams/src/commands/common/guard.rs", 1),
+        ("streams/src/commands/record_refusal.rs", 1),
+        ("streams/src/queries/offload.rs", 1),
+        ("streams/src/undo/groups.rs", 1),
+        // The answers of two queries, and two steps of a merge.
+        ("streams/src/queries/settings.rs", 1),
+        ("streams/src/stream/group/unread/moves.rs", 1),
+        ("streams/src/commands/merge.rs", 2),
+    ];
+    let mut found = BTreeMap::new();
+    for folder in crates() {
+        for file in Crate::read(&format!("{folder}/src")).0.values() {
+            let is_release =
+                |path: &&Vec<String>| matches!(&path[..], [.., of, name] if of == "Rules" && name.starts_with("V0_"));
+            let (name, count) = (file.name(), paths(file).filter(is_release).count());
+            if 0 < count && !name.starts_with("streams/src/earlier/") && name != "streams/src/types/rules.rs" {
+                found.insert(name, count);
+            }
+        }
+    }
+    assert_eq!(found, ALLOWED.map(|(name, count)| (name.to_owned(), count)).into());
+}
+
+/// The layers forbid imports from that folder, but a method needs no import.
+#[test]
+fn earlier_rules_offer_only_their_choice_and_a_conversion() {
+    let mut files = Vec::new();
+    sources(&root().join("streams/src/earlier"), &mut files);
+    let code: String = files.iter().map(|path| fs::read_to_string(path).expect("UTF-8")).collect();
+    let public =
+        code.lines().filter_map(|line| line.trim().strip_prefix("pub(crate) ").or(line.trim().strip_prefix("pub ")));
+    let names: BTreeSet<_> = public.filter_map(|item| item.split('(').next()).collect();
+    assert_eq!(names, BTreeSet::from(["fn convert_rows_of_0_4", "fn rule_set"]));
+}
+
 #[test]
 fn the_state_machine_imports_only_from_lower_layers() {
     assert_imports_only_from_lower_layers("streams/src", &CORE_LAYERS);

@@ -9,6 +9,7 @@
 
 mod backlogs;
 mod expectations;
+mod group_reads;
 mod upgrade;
 
 use std::collections::BTreeSet;
@@ -527,7 +528,7 @@ fn workers_and_key_shares_of_version_12_stay_readable() {
 
 /// Merges a trim into a group that has deferred the entries of one tenant, and has delivered one of another tenant among them.
 fn story_of_rewinds() -> Vec<Proposal> {
-    let mut node = Node::new();
+    let mut node = Node::following(Rules::V0_6);
     node.run("XGROUP CREATE s g 0 MKSTREAM; XGROUP POLICY s g FAIRBY t LOOKAHEAD 1");
     node.run("XADD s 1 t a; XADD s 2 t a; XADD s 3 t a; XADD s 4 t b; XADD s 5 t a; XADD s 6 t a");
     let trim = node.run("XREADGROUP GROUP g c COUNT 1 NOACK STREAMS s >; XREADGROUP GROUP g c COUNT 1 NOACK STREAMS s >; XTRIM s MINID 3").index;
@@ -573,7 +574,7 @@ fn story_of_queues() -> Vec<Proposal> {
 
 /// Merges a flush, and then a move of the group, which has ranges by then.
 fn story_of_merges() -> Vec<Proposal> {
-    let mut node = Node::new();
+    let mut node = Node::following(Rules::V0_6);
     node.run(
         "XADD s 1 a b; XADD s 2 a b; XADD s 3 a b; XCFGSET s IDMP-MAXSIZE 5; XGROUP CREATE s g 0; XGROUP CREATE s h $",
     );
@@ -961,6 +962,7 @@ fn the_stories_are_complete() {
         story_of_queues(),
         expectations::story(),
         upgrade::story(),
+        group_reads::story(),
         backlogs::story(),
         story_of_holds(),
     ]

@@ -4,4 +4,5 @@ mod calls;
 mod capacity;
 mod consume;
 mod defaults;
+mod group_reads;
 mod redis;

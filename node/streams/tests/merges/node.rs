@@ -42,7 +42,7 @@ impl Node {
         Node { log, state: State::new(), now_ms: 1_000, store, is_freezing: false, problems }
     }
 
-    pub(super) fn following(rules: Rules) -> Node {
+    pub(crate) fn following(rules: Rules) -> Node {
         let mut node = Node::empty();
         node.apply(upgrade()).outcome.unwrap();
         node.apply(WriteValues::switch_to(rules).into()).outcome.unwrap();

@@ -3,9 +3,11 @@
 
 mod backlogs;
 mod capacity;
+mod changes;
 mod defaults;
 mod failures;
 mod pairs;
+mod repetitions;
 mod trims;
 mod work;
 mod workers;
