@@ -212,7 +212,7 @@ fn a_paused_group_returns_own_entries_and_refuses_claims() {
             let before = applied();
             for _ in 0..20 {
                 worker.ask("XCLAIM s g d 0 1").await;
-                let refused = worker.client.claim(Claim::new("s", "g", "d", [EntryId::new(1, 0)])).await;
+                let refused = worker.client.claim(Claim::new("s", "g", "d").ids([EntryId::new(1, 0)])).await;
                 assert_eq!(refused.unwrap_err().reason(), Some(ErrorReason::InvalidArgument));
             }
             assert!(applied() < before + 5);

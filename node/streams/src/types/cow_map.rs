@@ -45,6 +45,7 @@ impl<K, V> CowMap<K, V> {
 }
 
 /// The number of entries whose keys are less than `key`, or also equal to it.
+#[inline]
 fn count_before<K: Ord, T>(entries: &[(K, T)], key: &K, with_equal: bool) -> usize {
     if with_equal {
         partition_point(entries, |other| other <= key)
@@ -55,6 +56,7 @@ fn count_before<K: Ord, T>(entries: &[(K, T)], key: &K, with_equal: bool) -> usi
 
 /// Tests every fourth key, and then single ones. That needs about as many comparisons as a binary search, but the processor can load the
 /// keys in parallel. A binary search waits for one cache miss after the other.
+#[inline]
 fn partition_point<K, T>(entries: &[(K, T)], is_before: impl Fn(&K) -> bool) -> usize {
     let mut rest = entries;
     while let [_, _, _, (key, _), later @ ..] = rest
@@ -82,6 +84,7 @@ fn follows<K: Ord, T>(entries: &[(K, T)], key: &K) -> bool {
 }
 
 /// The index of the child to which a key belongs.
+#[inline]
 fn child_for<K: Ord, T>(children: &[(K, T)], key: &K) -> usize {
     count_before(children, key, true).saturating_sub(1)
 }
@@ -239,6 +242,7 @@ impl<K: Ord, V> CowMap<K, V> {
         self.len == 0
     }
 
+    #[inline]
     pub(crate) fn get_key_value(&self, key: &K) -> Option<(&K, &V)> {
         let mut node = &self.root;
         loop {
@@ -249,6 +253,7 @@ impl<K: Ord, V> CowMap<K, V> {
         }
     }
 
+    #[inline]
     pub(crate) fn get(&self, key: &K) -> Option<&V> {
         self.get_key_value(key).map(|(_, value)| value)
     }
@@ -290,6 +295,7 @@ impl<K: Ord, V> CowMap<K, V> {
 
 impl<K: Ord + Clone, V: Clone> CowMap<K, V> {
     /// See [`CowMap::floor`].
+    #[inline]
     pub(crate) fn floor_mut(&mut self, key: &K) -> Option<(&K, &mut V)> {
         let mut node = &mut self.root;
         loop {
@@ -307,6 +313,7 @@ impl<K: Ord + Clone, V: Clone> CowMap<K, V> {
         }
     }
 
+    #[inline]
     pub(crate) fn get_mut(&mut self, key: &K) -> Option<&mut V> {
         self.floor_mut(key).filter(|(found, _)| *found == key).map(|(_, value)| value)
     }

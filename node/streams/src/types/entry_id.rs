@@ -5,10 +5,12 @@ use std::str::FromStr;
 
 use minicbor::{Decode, Encode};
 
+use super::pair_order::order_by_pair;
+
 /// The id of an entry: unique in its stream, and greater than the ids of all entries before it.
 ///
 /// No entry has the id 0-0, the [`Default`]; as a position it means "before the first entry".
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Encode, Decode)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Default, Encode, Decode)]
 pub struct EntryId {
     /// Milliseconds since the Unix epoch, by the leader's clock or as given by the producer.
     #[n(0)]
@@ -17,6 +19,8 @@ pub struct EntryId {
     #[n(1)]
     pub seq: u64,
 }
+
+order_by_pair!(EntryId, ms, seq);
 
 impl EntryId {
     /// 0-0: before every entry.

@@ -16,6 +16,7 @@ pub(crate) mod id_ranges;
 pub(crate) mod key_info;
 pub(crate) mod names;
 pub(crate) mod number;
+pub(crate) mod pair_order;
 pub(crate) mod refusal;
 pub(crate) mod rules;
 pub(crate) mod segment;

@@ -14,6 +14,7 @@ pub(crate) fn put(out: &mut Vec<u8>, mut number: u64) {
 }
 
 /// Removes a number from the front. `None` if the bytes are incomplete or the number exceeds 2^64-1.
+#[inline]
 pub(crate) fn take(rest: &mut &[u8]) -> Option<u64> {
     let mut number = 0u64;
     for shift in (0..64).step_by(7) {

@@ -12,6 +12,7 @@ use crate::limits::RATE_VALUES_MAX;
 use crate::stream::group::policy::rate::{Bucket, RateLimit};
 use crate::types::cow_map::{CowMap, CowSet};
 use crate::types::entry_id::EntryId;
+use crate::types::pair_order::order_by_pair;
 
 /// Unused buckets that one delivery removes. More than one, so that removal keeps up with new values.
 const EXPIRIES_MAX: usize = 2;
@@ -21,7 +22,7 @@ row_kind! {
 }
 
 /// Determines when a ready entry is delivered. The numbers are stored, so their derivation must never change.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct Place {
     /// A hash of the value of the field for fairness; 0 without one.
     #[n(0)]
@@ -30,6 +31,8 @@ pub(crate) struct Place {
     #[n(1)]
     pub(crate) rank: u64,
 }
+
+order_by_pair!(Place, value, rank);
 
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Turns {

@@ -23,6 +23,7 @@ use crate::encoding::tracked::{RowValue, TrackedMap};
 use crate::limits::{LOOKAHEAD_MAX, PARTITION_ENTRIES_MIN, SHARED_WAITING, TENANT_PARTITIONS, WAITING_ENTRIES_HIGH};
 use crate::types::cow_map::{CowMap, CowSet};
 use crate::types::entry_id::EntryId;
+use crate::types::pair_order::order_by_pair;
 
 row_kind! {
     28 "Waiting" WaitingKey { group: u64, id: EntryId } => Waiting, ["partition", "key", "place", "is_held"]
@@ -33,7 +34,7 @@ row_kind! {
 }
 
 /// The entries of one tenant with one ordering key, or else with one priority. They are delivered in the order of their ids.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct Partition {
     /// See [`Place::value`].
     #[n(0)]
@@ -42,6 +43,8 @@ pub(crate) struct Partition {
     #[n(1)]
     pub(super) part: u64,
 }
+
+order_by_pair!(Partition, tenant, part);
 
 impl Partition {
     const MIN: Partition = Partition { tenant: 0, part: 0 };
