@@ -4,9 +4,7 @@
 
 use std::time::Duration;
 
-use super::support::{
-    Clients, Node, check_refused, delivered_ids, error_details, eventually, id, millis, new_entries, seconds,
-};
+use super::support::{Clients, Node, check_refused, delivered_ids, error_details, id, millis, new_entries, seconds};
 use millstream_proto::v1 as pb;
 use pb::read_position::Position;
 use tokio::task::JoinHandle;
@@ -107,10 +105,16 @@ async fn a_waiting_consumer_exists() {
     let waiters = [("ada", None), ("bob", Some(identity))].map(|(consumer, request)| {
         spawn_read_group(c, pb::ReadGroupRequest { request, ..waiting("billing", consumer, "orders") })
     });
-    let applied = node.trace().0;
-    eventually("two consumers", || node.trace().0 == applied + 2).await;
     let list = pb::ListConsumersRequest { stream: "orders".into(), group: "billing".into(), ..Default::default() };
-    let consumers = c.groups.clone().list_consumers(list).await.unwrap().into_inner().consumers;
+    let created = async {
+        loop {
+            let consumers = c.groups.clone().list_consumers(list.clone()).await.unwrap().into_inner().consumers;
+            if consumers.len() == 2 {
+                break consumers;
+            }
+        }
+    };
+    let consumers = tokio::time::timeout(Duration::from_secs(30), created).await.unwrap();
     assert_eq!(consumers.iter().map(|info| info.consumer.as_str()).collect::<Vec<_>>(), ["ada", "bob"]);
     // Creating the consumer did not complete the request: it still waits.
     let appended = [c.append("orders", "1").await, c.append("orders", "2").await];

@@ -94,13 +94,16 @@ pub(super) fn is_queue(stream: &StreamName) -> bool {
     stream.as_bytes().starts_with(queues::PREFIX.as_bytes())
 }
 
-/// Returns true for a command on a stream with a policy, outside a batch. Such calls are not in the history.
+/// Returns true for a command on a stream with a policy outside a batch, and for the projection. Such calls are not in the history.
 pub(super) fn is_about_jobs(command: &Command) -> bool {
-    !matches!(command, Command::Batch(_) | Command::Pipeline(_))
-        && command
-            .keys()
-            .iter()
-            .any(|key| key.as_str() == JOBS.0 || is_queue(key) || key.as_str().starts_with(projection::PREFIX))
+    is_about_projection(command)
+        || !matches!(command, Command::Batch(_) | Command::Pipeline(_))
+            && command.keys().iter().any(|key| key.as_str() == JOBS.0 || is_queue(key))
+}
+
+/// Its entries are not unique.
+pub(super) fn is_about_projection(command: &Command) -> bool {
+    command.operations().all(|it| it.keys().iter().any(|key| key.as_str().starts_with(projection::PREFIX)))
 }
 
 /// Returns true for a command of the clients of values, which use another database. They have a history of their own.

@@ -1,6 +1,6 @@
 //! A command of the log with its outcome, as the checks examine it.
 
-use millstream_streams::{Command, Entry, Outcome, Pipeline, Refusal, Reply, RequestId};
+use millstream_streams::{Command, DEFAULT_DB, Entry, Outcome, Pipeline, Refusal, Reply, RequestId};
 use millstream_streams_model::Done;
 
 /// A command of the log after the replay.
@@ -24,12 +24,17 @@ impl Replayed {
     pub(super) fn shared_reads(&self) -> Option<Vec<Replayed>> {
         let Command::Pipeline(Pipeline { request_ids: Some(ids), .. }) = &self.command else { return None };
         let mut payloads = self.payloads.iter().cloned();
+        // The model follows only the default database.
+        let count = |read: &Command, outcome: &Outcome| match outcome {
+            Ok(reply) if read.keys().iter().all(|key| key.db() == DEFAULT_DB) => read.payloads(reply),
+            _ => 0,
+        };
         let reads = parts(&self.command, &self.outcome).zip(ids).map(|((command, outcome), &request)| Replayed {
             command: command.clone(),
             request,
             outcome: outcome.clone(),
             done: if *outcome == Err(Refusal::Outdated) { Done::NotTaken } else { Done::Now },
-            payloads: payloads.by_ref().take(outcome.as_ref().map_or(0, |reply| command.payloads(reply))).collect(),
+            payloads: payloads.by_ref().take(count(command, outcome)).collect(),
             effects: Vec::new(),
         });
         Some(reads.collect())

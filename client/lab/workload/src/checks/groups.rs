@@ -1,7 +1,8 @@
 //! Collects the events of each group's entries: possible and certain deliveries, acknowledgements and releases.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
+use super::ledger::Stream;
 use super::{Evidence, Ledger, NEVER};
 use crate::history::{Action, Call, GroupName, Id, Outcome, Removed};
 
@@ -54,13 +55,15 @@ impl<'a> Event<'a> {
 /// The events of a group.
 #[derive(Default)]
 pub(crate) struct GroupEvents<'a> {
-    /// By entry, in the order of the calls.
+    /// By entry.
     pub entries: BTreeMap<Id, Vec<Event<'a>>>,
     /// Calls without a response that may have delivered any entry.
     pub open: Vec<Event<'a>>,
     /// Answered claims. The response to a repeat contains only those entries of the first attempt that are still in the
     /// stream.
     answered: Vec<Event<'a>>,
+    /// Answered reads of new entries.
+    answered_reads: Vec<&'a Call>,
 }
 
 impl<'a> GroupEvents<'a> {
@@ -73,7 +76,30 @@ impl<'a> GroupEvents<'a> {
             };
             books.entry(group).or_default().add(call);
         }
+        for (group, book) in &mut books {
+            if let Some(stream) = ledger.stream(&group.0) {
+                book.add_omitted(stream);
+            }
+        }
         books
+    }
+
+    /// A repeated read leaves out the entries that were deleted since. So an entry that no read has returned may have been delivered by
+    /// any read that was answered after its deletion.
+    fn add_omitted(&mut self, stream: &Stream<'_>) {
+        let mut reads = std::mem::take(&mut self.answered_reads);
+        reads.sort_by_key(|read| read.settled());
+        for &id in stream.entries.keys() {
+            if self.entries.get(&id).is_some_and(|events| events.iter().any(|event| event.kind == Kind::New)) {
+                continue;
+            }
+            let earlier = reads.partition_point(|read| !stream.may_be_gone(id, read.settled().unwrap_or(NEVER)));
+            // A consumer makes one call at a time, so its first such read allows the most.
+            let mut consumers = BTreeSet::new();
+            for read in reads.iter().skip(earlier).filter(|read| consumers.insert(read.action.consumer())) {
+                self.note(id, read, Kind::New, false);
+            }
+        }
     }
 
     fn add(&mut self, call: &'a Call) {
@@ -91,10 +117,13 @@ impl<'a> GroupEvents<'a> {
                     self.note(entry.id, call, kind, true);
                 }
                 for id in deleted {
-                    // A repeated read lists deleted entries and leaves them pending. A claim may remove them from the
+                    // A read of own entries lists deleted ones and leaves them pending. A claim may remove them from the
                     // pending entries.
                     let kind = if kind == Kind::Claimed { Kind::Dropped } else { kind };
                     self.note(*id, call, kind, kind == Kind::Dropped);
+                }
+                if kind == Kind::New {
+                    self.answered_reads.push(call);
                 }
                 if matches!(action, Action::Claim { .. } | Action::AutoClaim { .. }) {
                     self.answered.push(Event { call, kind: Kind::Claimed, is_certain: false });
