@@ -17,7 +17,7 @@ pub(super) struct Projection {
     finished: BTreeSet<EntryId>,
     in_flight: BTreeSet<EntryId>,
     is_paused: bool,
-    /// It has begun under earlier rules.
+    /// The earlier rules of a new cluster have made a difference.
     is_exempt: bool,
 }
 
@@ -28,9 +28,11 @@ impl Projection {
             if let Ok(reply) = outcome
                 && operation.keys().iter().any(|key| key.as_str() == EVENTS)
             {
-                self.is_exempt |= state.rules() < Rules::V0_7;
+                let followed = self.follow(operation, reply);
+                let is_move = matches!(operation, Command::SetGroupPosition(_));
+                self.is_exempt |= state.rules() < Rules::V0_7 && (is_move || followed.is_err());
                 if !self.is_exempt {
-                    self.follow(operation, reply)?;
+                    followed?;
                 }
             }
         }
