@@ -1,4 +1,4 @@
-//! The read of a group. `apply` below chooses one of three ways for each stream:
+//! The read of a group. [`apply`] chooses one of three ways for each stream:
 //!
 //! - [`history`] returns the consumer's own pending entries;
 //! - [`without_policy`] delivers new entries as Redis does;
@@ -6,6 +6,7 @@
 //!
 //! [`suspects`] keeps a suspect alone among all streams, and [`payloads`] joins the reply with the fields of its entries.
 
+mod apply;
 mod by_policy;
 mod history;
 mod look_ahead;
@@ -20,17 +21,14 @@ mod without_policy;
 
 use minicbor::{Decode, Encode};
 
-use self::suspects::Suspects;
-use super::common::apply::{Apply, Context, Stop};
+use super::common::apply::Stop;
 use crate::encoding::block::{BlockError, Blocks};
-use crate::encoding::digest::Summary;
-use crate::limits::{COUNT_MAX, DELIVERY_COUNT_MAX, GROUP_READ_STREAMS_MAX};
+use crate::limits::{COUNT_MAX, DELIVERY_COUNT_MAX};
 use crate::stream::entries::Entries;
 use crate::stream::group::Group;
 use crate::types::budget::Budget;
 use crate::types::entry_id::EntryId;
 use crate::types::names::{ConsumerName, GroupName, StreamName};
-use crate::types::refusal::Refusal;
 use crate::types::segment::SegmentRef;
 
 /// Delivers new entries to a consumer, or returns its own pending entries again (XREADGROUP).
@@ -42,7 +40,7 @@ pub struct ReadGroup {
     /// A missing consumer is created, even if nothing is delivered.
     #[n(1)]
     pub consumer: ConsumerName,
-    /// 1 to [`GROUP_READ_STREAMS_MAX`] streams; can contain the same one several times.
+    /// 1 to [`GROUP_READ_STREAMS_MAX`](crate::limits::GROUP_READ_STREAMS_MAX) streams; can contain the same one several times.
     #[n(2)]
     pub streams: Vec<GroupRead>,
     /// Maximum number of entries per stream, including claimed ones: 1 to [`COUNT_MAX`]. 0: [`COUNT_MAX`].
@@ -162,80 +160,6 @@ impl Obstacles {
             Some(segment) if delivered.is_empty() && !self.is_unfinished => Err(BlockError::Offloaded(segment).into()),
             _ => Ok(delivered),
         }
-    }
-}
-
-impl Apply for ReadGroup {
-    type Reply = Delivered;
-
-    fn keys(&self) -> Vec<&StreamName> {
-        self.streams.iter().map(|read| &read.stream).collect()
-    }
-
-    fn byte_len(&self) -> usize {
-        0
-    }
-
-    fn check(&self) -> Result<(), Refusal> {
-        if self.streams.is_empty() {
-            return Err(Refusal::invalid("streams", "at least one stream is needed"));
-        }
-        Refusal::check_limit("streams", self.streams.len() as u64, GROUP_READ_STREAMS_MAX as u64)?;
-        Refusal::check_limit("count", self.count.into(), COUNT_MAX.into())?;
-        if 0 < self.total_max && self.total_max < self.count {
-            return Err(Refusal::invalid("total_max", "must not be smaller than count"));
-        }
-        Ok(())
-    }
-
-    fn summarize(&self, reply: &Delivered, summary: &mut Summary) {
-        reply.streams.iter().for_each(|delivery| summary.ids(&delivery.ids));
-    }
-
-    fn apply(&self, context: &mut Context<'_>) -> Result<Delivered, Stop> {
-        let keyspace = &mut context.state.keyspace;
-        // Before any delivery: one missing group refuses the whole read.
-        let mut suspects = Suspects::before(self, keyspace, context.now_ms)?;
-        let mut budget = context.budget.narrowed(self.bytes_max, self.total_max);
-        let mut obstacles = Obstacles::default();
-        let mut streams = vec![Delivery::default(); self.streams.len()];
-        for position in suspects.order(self.streams.len()) {
-            let (Some(GroupRead { stream, from }), Some(delivery)) =
-                (self.streams.get(position), streams.get_mut(position))
-            else {
-                continue;
-            };
-            let (entries, group) = keyspace.group_to_read(stream, &self.group)?;
-            // Even if nothing is delivered.
-            let consumer = group.seen(&self.consumer, context.now_ms);
-            let is_paused = group.is_paused() && !crate::mutant!(PauseIgnored);
-            let reader = Reader { entries, group, consumer, now_ms: context.now_ms, blocks: context.blocks };
-            match from {
-                // Also during a pause. A worker that starts would take an empty reply for the end of its entries.
-                GroupReadFrom::PendingAfter(after) => {
-                    delivery.ids =
-                        reader.repeat_pending(*after, self.count(), &mut budget, Group::counts_repetition)?;
-                }
-                GroupReadFrom::New if is_paused || suspects.is_delivered => {}
-                GroupReadFrom::New if reader.group.policy().is_some() => {
-                    *delivery = reader.deliver_by_policy(self, suspects.is_allowed, &mut budget, &mut obstacles)?;
-                }
-                GroupReadFrom::New => *delivery = reader.deliver_without_policy(self, &mut budget, &mut obstacles)?,
-            }
-            suspects.note(delivery);
-            keyspace.tokens = group.next_token().max(keyspace.tokens);
-            keyspace.touch(stream, context.index);
-        }
-        context.budget.settle(&budget);
-        obstacles.finish(streams, &budget)
-    }
-
-    fn delivered<'a>(&'a self, reply: &'a Delivered) -> Vec<(&'a StreamName, &'a [EntryId])> {
-        self.streams
-            .iter()
-            .map(|read| &read.stream)
-            .zip(reply.streams.iter().map(|delivery| delivery.ids.as_slice()))
-            .collect()
     }
 }
 
