@@ -157,7 +157,7 @@ async fn read_at_once(server: &Server, caller: &Caller, parts: &[ReadGroup]) -> 
         if has_suspect && !has_history(part) {
             break;
         }
-        let part = ReadGroup { is_continuation: has_entries.then_some(true), ..part.clone() };
+        let part = ReadGroup { is_continuation: if has_entries { Some(true) } else { None }, ..part.clone() };
         let at_once = Blocking::until(Instant::now(), std::future::pending());
         *result = server.service.execute_waiting(None, caller, &part.into(), at_once).await;
         if let Ok(Some(Committed { outcome: Ok(Reply::Delivered(delivered)), entries, .. })) = result {

@@ -417,7 +417,8 @@ impl Model {
             claimed.push(*id);
         }
         stream.groups.insert(group_name.clone(), group);
-        let is_suspect = (Rules::V0_7 <= self.rules && !ids_only && suspects.contains(&true)).then_some(true);
+        let is_suspect =
+            if Rules::V0_7 <= self.rules && !ids_only && suspects.contains(&true) { Some(true) } else { None };
         Ok(Claimed { ids: claimed, more: budget.cut, is_suspect })
     }
 

@@ -35,7 +35,10 @@ impl Group {
 
     /// The partition in whose range an entry is deferred.
     fn deferred_in(&self, entry: &Entry) -> Option<TenantPart> {
-        let part = self.to_waiting(entry).filter(|_| !self.stays_pending(entry.id) && !self.was_read(entry))?.part;
+        if self.stays_pending(entry.id) || self.was_read(entry) {
+            return None;
+        }
+        let part = self.to_waiting(entry)?.part;
         self.ranges.get(&part).filter(|range| range.after < entry.id && entry.id <= range.last).and(Some(part))
     }
 

@@ -319,7 +319,7 @@ impl Sessions {
         now_ms: u64,
         limit: KeyLimit,
     ) -> Admission {
-        let owner = request.owner().filter(|_| limit.is_shared);
+        let owner = if limit.is_shared { request.owner() } else { None };
         self.keys.expire(now_ms, KEY_PAGES_PER_REQUEST);
         match self.keys.get(request.key()) {
             None if self.keys.is_full(limit.bytes_max, owner) => Admission::Refused(Refusal::TooManyRequestKeys),

@@ -152,7 +152,7 @@ impl Apply for Claim {
         }
         context.budget.settle(&budget);
         context.state.keyspace.touch(&self.stream, context.index);
-        Ok(Claimed { ids, more: budget.is_cut(), is_suspect: has_suspect.then_some(true) })
+        Ok(Claimed { ids, more: budget.is_cut(), is_suspect: if has_suspect { Some(true) } else { None } })
     }
 
     fn delivered<'a>(&'a self, reply: &'a Claimed) -> Vec<(&'a StreamName, &'a [EntryId])> {

@@ -68,7 +68,7 @@ impl Reader<'_> {
         if delivery.ids.is_empty() {
             obstacles.add(is_unfinished, missing);
         }
-        Ok(Delivery { is_suspect: selection.has_suspect.then_some(true), ..delivery })
+        Ok(Delivery { is_suspect: if selection.has_suspect { Some(true) } else { None }, ..delivery })
     }
 
     fn give(self, selected: &[Pending], new: Vec<EntryId>, no_ack: bool) -> Result<Delivery, BlockError> {
