@@ -399,7 +399,10 @@ impl Model {
                 }
                 None => continue,
             };
-            if !ids_only && (group.keeps_apart(*id, &suspects) || is_continuation && group.is_suspect(*id)) {
+            let is_own = group.find(*id).is_some_and(|it| it.consumer.as_ref() == Some(consumer));
+            let is_loss = !ids_only && (!is_own || 0 < *min_idle_ms);
+            let is_suspect = if is_loss { group.is_suspect_if_claimed(*id) } else { group.is_suspect(*id) };
+            if !ids_only && (group.keeps_apart(is_suspect, &suspects) || is_continuation && is_suspect) {
                 continue;
             }
             if !group.may_claim(*id, consumer, !ids_only, &mut self.corners) {
@@ -410,7 +413,10 @@ impl Model {
                 self.corners.reach("4.16 stopped by size");
                 break;
             }
-            suspects.push(group.is_suspect(*id));
+            suspects.push(is_suspect);
+            if is_loss {
+                group.lose_to_claim(*id);
+            }
             let by_claim = if *ids_only { before } else { one_more(before) };
             group.put(*id, Some(consumer), delivered_ms, delivery_count.unwrap_or(by_claim));
             group.activate(consumer, now_ms);
@@ -469,7 +475,8 @@ impl Model {
         }
         let mut suspects = Vec::new();
         for pending in found {
-            if !ids_only && group.keeps_apart(pending.id, &suspects) {
+            let is_suspect = group.is_suspect_if_claimed(pending.id);
+            if !ids_only && group.keeps_apart(is_suspect, &suspects) {
                 if Rules::V0_5 <= self.rules {
                     reply.cursor = pending.id;
                     break;
@@ -477,7 +484,10 @@ impl Model {
                 continue;
             }
             if group.may_claim(pending.id, consumer, !ids_only, &mut self.corners) {
-                suspects.push(group.is_suspect(pending.id));
+                suspects.push(is_suspect);
+                if !ids_only {
+                    group.lose_to_claim(pending.id);
+                }
                 let delivery_count = if *ids_only { pending.delivery_count } else { one_more(pending.delivery_count) };
                 group.put(pending.id, Some(consumer), now_ms, delivery_count);
                 group.activate(consumer, now_ms);

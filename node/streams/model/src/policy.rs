@@ -57,7 +57,30 @@ impl Group {
     /// The consumer of an entry's last failure, if that did not report it.
     fn silent_consumer(&self, id: EntryId) -> Option<&str> {
         let [consumer, _, reason] = self.find(id)?.failure.as_ref()?;
-        (Rules::V0_4 <= self.rules && (reason == "lease expired" || reason == "consumer deleted")).then_some(consumer)
+        let is_loss = ["lease expired", "consumer deleted", "claimed while in flight"].contains(&reason.as_str());
+        (Rules::V0_4 <= self.rules && is_loss).then_some(consumer)
+    }
+
+    /// Records that a claim takes an entry from its consumer, if it has one.
+    pub(crate) fn lose_to_claim(&mut self, id: EntryId) {
+        let is_repeated_loss = self.silent_consumer(id).is_some();
+        if Rules::V0_7 <= self.rules
+            && self.policy.is_some()
+            && let Some(pending) = self.find_mut(id)
+            && let Some(owner) = &pending.consumer
+        {
+            let reason = "claimed while in flight".to_owned();
+            pending.failure = Some([owner.to_string(), pending.delivery_count.to_string(), reason]);
+            pending.is_repeated_loss = is_repeated_loss;
+        }
+    }
+
+    /// Returns true if an entry would be a suspect after a claim.
+    pub(crate) fn is_suspect_if_claimed(&self, id: EntryId) -> bool {
+        let pending = self.find(id).cloned().into_iter().collect();
+        let mut after = Group { pending, policy: self.policy.clone(), rules: self.rules, ..Group::default() };
+        after.lose_to_claim(id);
+        after.is_suspect(id)
     }
 
     /// Returns true if an entry may have crashed its last consumer.
@@ -66,9 +89,9 @@ impl Group {
         self.silent_consumer(id).is_some() && (self.rules < Rules::V0_6 || self.find(id).is_some_and(is_risky))
     }
 
-    /// Returns true if a claim must not add an entry to those that it has taken. `taken`: whether each was a suspect before the claim.
-    pub(crate) fn keeps_apart(&self, id: EntryId, taken: &[bool]) -> bool {
-        let suspects = |other: &bool| usize::from(self.is_suspect(id)) + usize::from(*other);
+    /// Returns true if a claim must not add an entry to those that it has taken. `taken`: whether each was a suspect.
+    pub(crate) fn keeps_apart(&self, is_suspect: bool, taken: &[bool]) -> bool {
+        let suspects = |other: &bool| usize::from(is_suspect) + usize::from(*other);
         taken.iter().any(|other| suspects(other) >= if self.rules < Rules::V0_5 { 2 } else { 1 })
     }
 
@@ -78,7 +101,11 @@ impl Group {
         let ready = self.deliverable().filter(|it| it.place.is_none()).map(|it| it.id).min();
         let oldest = self.pending.iter().find(|it| it.consumer.is_some());
         let idle = oldest.filter(|it| min_idle_ms.is_some_and(|ms| ms <= self.now_ms - it.delivered_ms));
-        probe.or(ready).or(self.next_in_turn()).or(idle.map(|it| it.id)).is_some_and(|id| self.is_suspect(id))
+        probe
+            .or(ready)
+            .or(self.next_in_turn())
+            .or(idle.map(|it| it.id))
+            .is_some_and(|id| self.is_suspect_if_claimed(id))
     }
 
     /// Returns true if a pause refuses a claim of these entries. `extending` is its consumer, if it has JUSTID.

@@ -68,6 +68,7 @@ impl Reader<'_, '_> {
         let previous =
             |it: &Pending| Redelivery { idle_ms: self.now_ms - it.delivered_ms, delivery_count: it.delivery_count };
         delivery.claimed = again.entries.iter().map(previous).collect();
+        again.entries.iter().for_each(|it| self.group.lose_to_claim(it.id));
         delivery.is_suspect = again.entries.iter().any(|it| self.group.is_suspect(it.id)).then_some(true);
         for Pending { id, delivery_count, key, .. } in again.entries.into_iter().chain(new) {
             let pending = self.group.put(id, Some(self.consumer), self.now_ms, one_more(delivery_count));
@@ -153,7 +154,7 @@ impl Reader<'_, '_> {
         if self.group.give_up_if_exhausted(id, self.corners) {
             return true;
         }
-        let is_suspect = self.group.is_suspect(id);
+        let is_suspect = self.group.is_suspect_if_claimed(id);
         if is_suspect && (selected.has_others || !selected.entries.is_empty()) {
             selected.close();
             return false;

@@ -109,13 +109,16 @@ impl Apply for AutoClaim {
         }
         let mut ids = Vec::with_capacity(claimed.len());
         let mut has_suspect = false;
-        for Pending { id, delivery_count, .. } in claimed {
-            let is_suspect = !self.ids_only && group.is_suspect(id);
+        for pending @ Pending { id, delivery_count, .. } in claimed {
+            let is_suspect = !self.ids_only && group.is_suspect_if_claimed(id);
             if has_suspect || is_suspect && !ids.is_empty() {
                 next = id;
                 break;
             }
             if group.admit_claim(id, consumer, !self.ids_only, now_ms) {
+                if !self.ids_only {
+                    group.note_claim(&pending);
+                }
                 let delivery_count = delivery_count.saturating_add(u64::from(!self.ids_only)).min(DELIVERY_COUNT_MAX);
                 group.give_claimed(id, consumer, now_ms, delivery_count, !self.ids_only);
                 ids.push(id);

@@ -127,13 +127,17 @@ impl Apply for Claim {
                 group.discard_deleted(id, now_ms);
                 continue;
             };
-            let count_before = match group.pending().get(id) {
+            let pending = group.pending().get(id).copied();
+            let count_before = match pending {
                 Some(pending) if !pending.is_claimable(self.min_idle_ms, now_ms) => continue,
                 Some(pending) => pending.delivery_count,
                 None if self.force && group.waiting(id).is_none() => 1,
                 None => continue,
             };
-            let is_suspect = !self.ids_only && group.is_suspect(id);
+            // Workers also claim their own entries only to reset the idle time. They have lost no delivery then.
+            let is_renewal = self.min_idle_ms == 0 && pending.is_some_and(|it| it.consumer == Some(consumer));
+            let is_suspect =
+                !self.ids_only && if is_renewal { group.is_suspect(id) } else { group.is_suspect_if_claimed(id) };
             let is_alone = ids.is_empty() && self.is_continuation.is_none();
             if has_suspect || is_suspect && !is_alone || !group.admit_claim(id, consumer, !self.ids_only, now_ms) {
                 continue;
@@ -143,6 +147,12 @@ impl Apply for Claim {
             }
             let counted = count_before.saturating_add(u64::from(!self.ids_only)).min(DELIVERY_COUNT_MAX);
             let delivery_count = self.delivery_count.unwrap_or(counted);
+            if !self.ids_only
+                && !is_renewal
+                && let Some(pending) = &pending
+            {
+                group.note_claim(pending);
+            }
             group.give_claimed(id, consumer, delivered_ms, delivery_count, !self.ids_only);
             ids.push(id);
             has_suspect |= is_suspect;

@@ -1,4 +1,5 @@
-//! XCLAIM and XAUTOCLAIM up to 0.6.0. XCLAIM ignored continuations, and succeeded without entries in a paused group.
+//! XCLAIM and XAUTOCLAIM up to 0.6.0. A claim made no suspects. XCLAIM ignored continuations, and succeeded without entries in a
+//! paused group.
 
 use super::groups::is_suspect;
 use crate::commands::common::apply::{Context, Stop};

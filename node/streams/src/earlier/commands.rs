@@ -15,7 +15,7 @@ pub(super) fn apply(command: &Command, context: &mut Context<'_>) -> Result<Repl
     Ok(match command {
         Command::ReadGroup(read) => read_group::apply(read, context)?.into(),
         Command::Claim(claim) => claims::claim(claim, context)?.into(),
-        Command::AutoClaim(claim) if rules < Rules::V0_6 => claims::auto_claim(claim, context)?.into(),
+        Command::AutoClaim(claim) => claims::auto_claim(claim, context)?.into(),
         Command::SetGroupPosition(set) => set_group_position(set, context)?.into(),
         Command::DeleteGroup(delete) if rules < Rules::V0_6 => delete_group(delete, context)?.into(),
         Command::ConfigureStream(configure) if rules < Rules::V0_6 => configure.configure(None, context)?.into(),

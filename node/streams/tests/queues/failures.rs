@@ -2,6 +2,7 @@ use millstream_streams::limits::FIRED_ENTRIES_MAX;
 use millstream_streams::*;
 
 use crate::jobs::{Jobs, names};
+use crate::support::redis_command;
 
 #[test]
 fn one_lost_batch_counts_once_for_the_circuit_breaker() {
@@ -62,6 +63,46 @@ fn a_claim_returns_a_suspect_alone() {
     for (ids, expected) in [("1 2 3", &[1, 3][..]), ("2 3", &[2])] {
         let Reply::Claimed(claimed) = jobs.run(&format!("XCLAIM s g bob 0 {ids}")) else { panic!() };
         assert_eq!(ms(claimed.ids), expected);
+    }
+}
+
+/// A worker crashes whenever it has the entry 5, and its successor claims what it had.
+#[test]
+fn claims_make_a_dead_letter_only_of_the_entry_that_crashes() {
+    let claims = [
+        "XAUTOCLAIM s g WORKER 50 0",
+        "XCLAIM s g WORKER 50 1 2 3 4 5 6 7 8 9",
+        "XREADGROUP GROUP g WORKER CLAIM 50 STREAMS s >",
+    ];
+    for claim in claims {
+        for (deliveries, names) in [(2, 9), (3, 9), (5, 9), (3, 1)] {
+            let policy = format!("LEASE 3600000 MAXDELIVERIES {deliveries} DEADLETTER dead");
+            let mut jobs = Jobs::checked_by(Some(Default::default()), &policy);
+            jobs.add(9, "n 1");
+            assert_eq!(jobs.read("worker0", 9).len(), 9);
+            for round in 1..30 {
+                jobs.wait(50);
+                let request = claim.replace("WORKER", &format!("worker{}", round % names));
+                let claimed = jobs.apply(redis_command(0, &request)).entries;
+                let ids: Vec<_> = claimed.iter().flatten().map(|entry| entry.id.ms).collect();
+                if !ids.contains(&5) {
+                    jobs.ack(&ids);
+                }
+                jobs.restart();
+            }
+            let dead: Vec<_> = jobs.dead_letters().into_iter().map(|(id, ..)| id).collect();
+            assert_eq!((dead, jobs.report().pending), (vec![5], 0), "{policy}: {claim}");
+        }
+    }
+}
+
+#[test]
+fn a_worker_can_renew_all_its_entries_by_claims() {
+    let mut jobs = Jobs::checked_by(Some(Default::default()), "LEASE 9000");
+    jobs.add(3, "n 1");
+    jobs.read("ada", 3);
+    for _ in 0..4 {
+        assert_eq!(jobs.apply(redis_command(0, "XCLAIM s g ada 0 1 2 3")).entries.len(), 3);
     }
 }
 

@@ -168,7 +168,7 @@ impl<'a> Selection<'a> {
         if group.waiting(id).is_some() {
             return self.take_waiting(group, id, budget);
         }
-        let is_suspect = group.is_suspect(id) && !crate::mutant!(SuspectsDeliveredTogether);
+        let is_suspect = group.is_suspect_if_claimed(id) && !crate::mutant!(SuspectsDeliveredTogether);
         match group.packed_len(id, &mut self.cursor)? {
             None => {
                 group.discard_deleted(id, self.now_ms);

@@ -62,7 +62,7 @@ fn has_suspect_next(group: &Group, read: &ReadGroup, now_ms: u64) -> bool {
     let idle = read.claim_min_idle_ms.and_then(|min_idle_ms| {
         group.pending().in_order_from(Some(0)).next().filter(|pending| pending.is_claimable(min_idle_ms, now_ms))
     });
-    probe.or(ready).or(in_turn).or(idle.map(|pending| pending.id)).is_some_and(|id| group.is_suspect(id))
+    probe.or(ready).or(in_turn).or(idle.map(|pending| pending.id)).is_some_and(|id| group.is_suspect_if_claimed(id))
 }
 
 impl State {

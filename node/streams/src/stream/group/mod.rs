@@ -18,7 +18,7 @@
 //! | part | job |
 //! |---|---|
 //! | [`unread`] | waiting and deferred entries, and rewinds |
-//! | [`pending`] | deliveries, leases and retries |
+//! | [`pending`] | deliveries, leases, retries and suspects |
 //! | [`flow`] | which waiting or ready entry is next, and when: turns, limits and the circuit breaker |
 //! | [`policy`] | the options, and their changes |
 //! | [`queue`] | one index of the waiting and the pending entries, by their stages and keys |

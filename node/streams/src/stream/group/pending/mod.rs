@@ -8,6 +8,7 @@ mod leases;
 mod pages;
 mod replay;
 pub(crate) mod retries;
+mod suspects;
 
 use minicbor::{Decode, Encode};
 

@@ -15,6 +15,7 @@ use crate::types::names::ConsumerName;
 pub(crate) const LEASE_EXPIRED: &str = "lease expired";
 pub(crate) const RELEASED: &str = "released";
 pub(crate) const CONSUMER_DELETED: &str = "consumer deleted";
+pub(crate) const CLAIMED: &str = "claimed while in flight";
 pub(crate) const NO_DELIVERIES_LEFT: &str = "maximum deliveries reached";
 pub(crate) const ENTRY_DELETED: &str = "entry deleted";
 
@@ -61,23 +62,6 @@ impl Group {
             Stage::Ready => note.place.is_some(),
             Stage::Backoff(_) | Stage::Held | Stage::Dead => true,
         })
-    }
-
-    /// The last failure of an entry, if its consumer did not report it. The entry may then have crashed that consumer.
-    pub(crate) fn silent_failure(&self, id: EntryId) -> Option<&Failure> {
-        let failure = self.queue()?.note(id)?.failure.as_deref();
-        failure.filter(|failure| [LEASE_EXPIRED, CONSUMER_DELETED].contains(&failure.reason.as_str()))
-    }
-
-    /// Returns true if an entry may have crashed its last consumer. It is delivered alone, so that another crash affects no other entry.
-    ///
-    /// That is slow, and most crashes have other causes. So one loss suffices only if another one would make the entry a dead letter.
-    pub(crate) fn is_suspect(&self, id: EntryId) -> bool {
-        let is_last = |pending: &Pending| {
-            self.policy().is_some_and(|policy| policy.is_exhausted(pending.delivery_count.saturating_add(1)))
-        };
-        self.silent_failure(id)
-            .is_some_and(|failure| failure.is_repeated_loss.is_some() || self.pending.get(id).is_some_and(is_last))
     }
 
     /// Returns true if the loss of this delivery counts for the circuit breaker. The other deliveries that its consumer has at that

@@ -1,0 +1,55 @@
+//! Finds the entries that may crash their consumers.
+//!
+//! A delivery is *lost* if it ends without a report from its consumer: its lease expires, its consumer is deleted, or a claim takes the
+//! entry. One crash loses all entries of a consumer. A *suspect* is therefore delivered alone, so that its next crash affects no others.
+
+use super::Pending;
+use super::retries::{CLAIMED, CONSUMER_DELETED, LEASE_EXPIRED};
+use crate::stream::group::Group;
+use crate::stream::group::queue::{Failure, Note};
+use crate::types::entry_id::EntryId;
+
+impl Group {
+    /// The last failure of an entry, if that was a lost delivery.
+    pub(crate) fn silent_failure(&self, id: EntryId) -> Option<&Failure> {
+        let failure = self.queue()?.note(id)?.failure.as_deref();
+        failure.filter(|failure| [LEASE_EXPIRED, CONSUMER_DELETED, CLAIMED].contains(&failure.reason.as_str()))
+    }
+
+    /// Returns true after two lost deliveries in a row. Single deliveries are slow, and most crashes have other causes. So one loss
+    /// suffices only if another one would make the entry a dead letter.
+    pub(crate) fn is_suspect(&self, id: EntryId) -> bool {
+        self.silent_failure(id)
+            .is_some_and(|failure| failure.is_repeated_loss.is_some() || self.is_last_delivery_next(id))
+    }
+
+    /// Returns true if an entry is a suspect, or is in flight and would become one by [`Group::note_claim`].
+    pub(crate) fn is_suspect_if_claimed(&self, id: EntryId) -> bool {
+        if self.policy().is_some() && self.pending.get(id).is_some_and(|pending| pending.consumer.is_some()) {
+            return self.silent_failure(id).is_some() || self.is_last_delivery_next(id);
+        }
+        self.is_suspect(id)
+    }
+
+    fn is_last_delivery_next(&self, id: EntryId) -> bool {
+        let (Some(policy), Some(pending)) = (self.policy(), self.pending.get(id)) else { return false };
+        policy.is_exhausted(pending.delivery_count.saturating_add(1))
+    }
+
+    /// Records the loss of the present delivery, if there is one. Must precede the delivery of a claimed entry.
+    pub(crate) fn note_claim(&mut self, pending: &Pending) {
+        if self.policy().is_none() || pending.consumer.is_none() {
+            return;
+        }
+        let failure = Failure {
+            consumer: self.owner_name(pending).cloned(),
+            reason: CLAIMED.to_owned(),
+            deliveries: pending.delivery_count,
+            is_repeated_loss: if self.silent_failure(pending.id).is_some() { Some(true) } else { None },
+        };
+        if let Some(queue) = self.queue_mut() {
+            let note = queue.note(pending.id).cloned().unwrap_or_default();
+            queue.set_note(pending.id, Some(Note { failure: Some(Box::new(failure)), ..note }));
+        }
+    }
+}
