@@ -1,5 +1,6 @@
 //! `history` and `recover`.
 
+use millstream_streams::{Rules, State};
 use pb::recover_key_request::Before;
 
 use super::*;
@@ -243,4 +244,27 @@ fn the_history_joins_routine_trims_and_shows_the_others() {
     assert_eq!(recover(&cluster, "s", "s", expired).expect("recovered").length, 5);
     let refusal = recover(&cluster, "s", "t", Before::BeforeUnixMs(1)).expect_err("too early");
     assert!(refusal.contains("1970-01-01") && refusal.contains("is too early: the earliest point"), "{refusal}");
+}
+
+#[test]
+fn a_key_of_an_upgraded_cluster_is_refused_until_this_one_has_finished_its_upgrade() {
+    let (upgraded, store) = start(1);
+    let rules = || upgraded.server(1).replica().with_state(State::rules);
+    upgraded.eventually("a new cluster has the newest rules", || (rules() == Rules::NEWEST).then_some(()));
+    write(&upgraded, &["XADD s 1 n 1", "DEL s"]);
+    wait_until_restorable(&upgraded);
+    let request = pb::RecoverKeyRequest {
+        key: "s".into(),
+        before: Some(before_last_event(&upgraded, "s")),
+        source: Some(pb::ArchiveSource {
+            location: String::new(),
+            cluster_id: upgraded.status(1).cluster_id.to_string(),
+        }),
+        ..Default::default()
+    };
+    let cluster = crate::cluster::upgrade::unfinished_with(with_archive(&store));
+    wait_until_restorable(&cluster);
+    let refusal = call(&cluster, request).expect_err("the upgrade is not finished");
+    assert!(refusal.contains("finish-upgrade"), "{refusal}");
+    assert_eq!(ask(&cluster, "EXISTS s"), ":0");
 }

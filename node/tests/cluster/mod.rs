@@ -15,4 +15,4 @@ mod recovery;
 mod snapshots;
 mod timers;
 mod unreachable;
-mod upgrade;
+pub(crate) mod upgrade;

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use millstream_node::config::Config;
 use millstream_streams::levels::{FEATURE_LEVEL, VERSION_0_6};
 
 use super::problems::wait_for_problems;
@@ -9,7 +10,14 @@ use crate::support::{Cluster, run};
 
 /// A cluster as after an upgrade: the processes that have created it are gone, and node 3 has never run this version.
 fn unfinished() -> Cluster {
-    let mut cluster = Cluster::prepare(3, |config| config.manual_upgrade = config.node_id == 3);
+    unfinished_with(|_| {})
+}
+
+pub(crate) fn unfinished_with(configure: impl Fn(&mut Config)) -> Cluster {
+    let mut cluster = Cluster::prepare(3, |config| {
+        configure(config);
+        config.manual_upgrade = config.node_id == 3;
+    });
     for id in [1, 2] {
         cluster.boot(id).expect("it starts");
     }
