@@ -279,6 +279,43 @@ fn a_suspect_waits_for_the_other_entries_of_its_worker() {
 }
 
 #[test]
+fn a_call_gets_nothing_during_a_pause_and_continues_afterwards() {
+    let cluster = Cluster::start(1, with_resp);
+    run(async {
+        let mut redis = prepare(&cluster, 1, "LEASE 60000", 2).await;
+        let mut call = Call::start(&cluster, 1, 1, 0).await;
+        let entry = call.receive(1, 0).await.0.remove(0);
+        redis.ask("XGROUP PAUSE s g").await;
+        call.send(settle(&entry, Ack, ""));
+        assert_eq!(call.receive(0, 1).await.1, [true]);
+        assert!(call.is_silent().await);
+        redis.ask("XGROUP RESUME s g").await;
+        assert_eq!(summary(&call.receive(1, 0).await.0[0]), (2, 1));
+    });
+}
+
+#[test]
+fn a_call_gets_a_key_in_order_after_its_group_is_moved_back() {
+    let cluster = super::group_reads::start();
+    run(async {
+        let mut redis = prepare(&cluster, 1, "LEASE 60000 ORDERBY field", 3).await;
+        let mut call = Call::start(&cluster, 1, 5, 0).await;
+        let mut entry = call.receive(1, 0).await.0.remove(0);
+        let mut ids = vec![summary(&entry).0];
+        for _ in 0..4 {
+            // The entry 2 is in flight.
+            if ids == [1, 2] {
+                assert_eq!(redis.ask("XGROUP SETID s g 0").await, "OK");
+            }
+            call.send(settle(&entry, Ack, ""));
+            entry = call.receive(1, 1).await.0.remove(0);
+            ids.push(summary(&entry).0);
+        }
+        assert_eq!(ids, [1, 2, 1, 2, 3]);
+    });
+}
+
+#[test]
 fn a_temporary_consumer_is_deleted_only_if_it_has_no_entries() {
     let cluster = Cluster::start(1, with_resp);
     run(async {

@@ -30,7 +30,8 @@ struct Worker {
     reads: u64,
 }
 
-fn start() -> Cluster {
+/// Starts one node with the newest rules.
+pub(super) fn start() -> Cluster {
     let cluster = Cluster::start(1, with_resp);
     let rules = || cluster.server(1).replica().with_state(State::rules);
     cluster.eventually("a new cluster has the newest rules", || (rules() == Rules::NEWEST).then_some(()));
