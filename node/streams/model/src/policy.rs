@@ -496,7 +496,17 @@ impl Model {
                 continue;
             };
             self.corners.reach("policy: redriven");
-            group.enqueue(Pending { copy: Some(fields.clone()), ..group.classify(id, &fields) });
+            let entry = Pending { copy: Some(fields.clone()), ..group.classify(id, &fields) };
+            let of_key = group.pending.iter_mut().chain(group.waiting.values_mut());
+            let next = of_key.filter(|it| entry.key.is_some() && it.key == entry.key).min_by_key(|it| it.id);
+            let overtaken = next.filter(|it| {
+                Rules::V0_7 <= self.rules && id < it.id && it.wait == Some(Wait::Reader) && it.failure.is_none()
+            });
+            let is_first = overtaken.map(|it| it.wait = Some(Wait::Key)).is_some();
+            group.enqueue(entry);
+            if is_first {
+                group.find_mut(id).unwrap().wait = Some(Wait::Reader);
+            }
             group.counters.redriven += 1;
             reply.redriven += 1;
             self.streams.get_mut(dead_letter_stream).unwrap().delete(letter.id, References::Delete, &mut self.corners);

@@ -7,7 +7,7 @@ use crate::flow::passes;
 use crate::idempotency::{expire, is_expired, key_of};
 use crate::lag::entries_read_after;
 use crate::outcome::{Step, Stop, invalid};
-use crate::state::{Corners, Key, Model, Stream};
+use crate::state::{Corners, Key, Model, Pending, Stream, Wait};
 use crate::{capacity, trimming};
 
 impl Model {
@@ -292,7 +292,14 @@ impl Stream {
             return (Removal::NotFound, dropped);
         };
         let entry = self.entries.remove(at);
-        self.groups.values_mut().for_each(|group| _ = group.forget(&entry));
+        for group in self.groups.values_mut() {
+            group.forget(&entry);
+            if Rules::V0_7 <= group.rules
+                && let Some(pending @ Pending { wait: Some(Wait::Backoff(_)), copy: None, .. }) = group.find_mut(id)
+            {
+                pending.wait = Some(Wait::Reader);
+            }
+        }
         self.max_deleted_id = self.max_deleted_id.max(id);
         (Removal::Deleted, true)
     }

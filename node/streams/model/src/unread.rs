@@ -220,6 +220,9 @@ impl Group {
 
     /// Lets the retries wait like new entries, when the policy is removed.
     pub(crate) fn release_from_policy(&mut self) {
+        for id in self.pending.iter().filter(|it| it.replay.is_some()).map(|it| it.id).collect::<Vec<_>>() {
+            self.take_without_result(id);
+        }
         let is_retry = |it: &mut Pending| it.wait.is_some_and(|wait| wait != Wait::DeadLetter) && it.id <= self.last_id;
         self.waiting.extend(self.pending.extract_if(.., is_retry).map(|it| (it.id, Pending { part: (0, 1), ..it })));
         for waiting in self.waiting.values_mut() {
@@ -227,7 +230,6 @@ impl Group {
         }
         for pending in &mut self.pending {
             (pending.failure, pending.place, pending.key, pending.wait) = (None, None, None, None);
-            pending.replay = None;
         }
     }
 }

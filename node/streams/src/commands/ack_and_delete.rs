@@ -60,6 +60,7 @@ impl Apply for AckAndDelete {
 
     fn apply(&self, context: &mut Context<'_>) -> Result<AckedAndDeleted, Stop> {
         let mut results = vec![Removal::NotFound; self.ids.len()];
+        let rules = context.state.rule_set();
         let Some(mut stream) = context.state.keyspace.stream_mut(&self.stream) else {
             return Ok(AckedAndDeleted { results });
         };
@@ -76,8 +77,12 @@ impl Apply for AckAndDelete {
             }
             *result = match stream.remove_entry(*id, self.references, context.blocks)? {
                 Removal::Referenced => Removal::Referenced,
+                Removal::Deleted => {
+                    (rules.end_backoffs)(&mut stream, *id);
+                    Removal::Deleted
+                }
                 // It was pending, although the entry had already been deleted.
-                Removal::Deleted | Removal::NotFound => Removal::Deleted,
+                Removal::NotFound => Removal::Deleted,
             };
         }
         if acknowledged {

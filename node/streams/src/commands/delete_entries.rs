@@ -56,6 +56,7 @@ impl Apply for DeleteEntries {
 
     fn apply(&self, context: &mut Context<'_>) -> Result<EntriesDeleted, Stop> {
         let Context { index, blocks, .. } = *context;
+        let rules = context.state.rule_set();
         let Some(mut stream) = context.state.keyspace.stream_mut(&self.stream) else {
             return Ok(EntriesDeleted { results: vec![Removal::NotFound; self.ids.len()] });
         };
@@ -65,6 +66,9 @@ impl Apply for DeleteEntries {
             // This changes the stream even if the entry had already been deleted.
             let is_forgotten = self.references == References::Delete && stream.is_pending(id);
             let removal = stream.remove_entry(id, self.references, blocks)?;
+            if removal == Removal::Deleted {
+                (rules.end_backoffs)(&mut stream, id);
+            }
             changed |= is_forgotten || removal == Removal::Deleted;
             results.push(removal);
         }

@@ -307,8 +307,11 @@ impl GroupMerge {
             let lost = source.groups.get(name).cloned().ok_or_else(changed)?;
             source.delete_group(name);
             let (_, live) = keyspace.find_group_mut(target, name)?;
-            // The merge decides which entries are unread.
-            live.set_replays(None);
+            for id in live.replayed_ids() {
+                if self.read.contains(id) {
+                    live.set_replay(id, None);
+                }
+            }
             live.remove_pending_in(&self.finished);
             // Before the pending entries return, because they need the ordering keys that waiting entries have inherited.
             if may_rewind && (0 < self.unread.len() || 0 < lost.pending().len()) {

@@ -82,6 +82,7 @@ impl Apply for Redrive {
         if letters.is_empty() {
             return Ok(reply);
         }
+        let rules = context.state.rule_set();
         let (_, group) = context.state.keyspace.find_group_mut(&self.stream, &self.group)?;
         let mut returned = Vec::with_capacity(letters.len());
         for (letter, id, fields) in letters {
@@ -89,7 +90,8 @@ impl Apply for Redrive {
                 reply.skipped += 1;
                 continue;
             }
-            group.redrive(id, fields);
+            let class = group.policy().map(|policy| policy.classify(fields.packed())).unwrap_or_default();
+            (rules.redrive)(group, id, class, fields);
             returned.push(letter);
         }
         reply.redriven = returned.len() as u64;

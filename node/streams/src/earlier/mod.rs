@@ -39,7 +39,13 @@ impl State {
     }
 }
 
-const V0_6: RuleSet = RuleSet { apply: commands::apply, set_policy: groups::set_policy_of_0_6, ..RuleSet::CURRENT };
+const V0_6: RuleSet = RuleSet {
+    apply: commands::apply,
+    set_policy: groups::set_policy_of_0_6,
+    redrive: Group::enqueue_dead_letter,
+    end_backoffs: |_, _| {},
+    ..RuleSet::CURRENT
+};
 
 const V0_5: RuleSet = RuleSet {
     admit_key: request_keys::admit_without_user,

@@ -3,6 +3,7 @@
 use super::Stream;
 use super::finished_trim::Charge;
 use super::group::Group;
+use super::group::queue::Stage;
 use super::node_size::{NodeSize, Nodes};
 use super::references::{References, Removal};
 use super::trim::{Bound, TrimPolicy, TrimThreshold, Verdict};
@@ -57,6 +58,21 @@ impl Stream {
         }
         let deleted = self.entries.delete(id, blocks)?;
         Ok(if deleted { Removal::Deleted } else { Removal::NotFound })
+    }
+
+    /// Must follow the deletion of an entry. No retry can deliver it, so the next read of each group discards it, which frees its
+    /// ordering key.
+    pub(crate) fn end_backoffs(&mut self, id: EntryId) {
+        if !self.has_timers() {
+            return;
+        }
+        let is_in_backoff = |group: &Group| matches!(group.stage(id), Some(Stage::Backoff(_)));
+        let groups = self.groups.iter().filter(|(_, group)| is_in_backoff(group) && group.copy_of(id).is_none());
+        for name in groups.map(|(name, _)| name.clone()).collect::<Vec<_>>() {
+            if let Some((_, group)) = self.with_group(&name) {
+                group.end_backoff(id);
+            }
+        }
     }
 
     /// Trims the stream and returns the number of deleted entries. `passes`: see [`Stream::trim_to`]. `is_local`: see

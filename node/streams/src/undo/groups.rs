@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::entries::{EntryReader, Row};
-use super::losses::GroupSince;
+use super::losses::{GroupSince, Since};
 use crate::commands::merge::GroupMerge;
 use crate::stream::group::Group;
 use crate::stream::group::policy::Policy;
@@ -31,7 +31,7 @@ pub(super) struct GroupPlanner {
     spared: u64,
     /// Pending entries that return to the stream or are replayed, in order. The live group may drop them before the merge.
     returning: Vec<EntryId>,
-    /// Lost pending entries that were never delivered, and that the live group will read from the stream, in order.
+    /// Lost pending entries that the live group will read from the stream, in order. They were never delivered, or are replayed.
     upcoming: Vec<EntryId>,
     /// The ordering keys of the entries that the group gets only because of the merge.
     gained_keys: BTreeSet<Partition>,
@@ -89,15 +89,24 @@ impl GroupPlanner {
         previous: EntryId,
         Row { entry, lost_id, is_live }: &Row,
         since: &GroupSince,
-        reuses_ids: bool,
+        of_stream: &Since,
     ) {
-        if self.live.is_none() && !reuses_ids {
+        if self.live.is_none() && !of_stream.reuses_ids {
             // The group returns as it was, also with its deferred entries.
             return;
         }
         let id = entry.id;
         let live = self.live.as_deref();
-        let has_read = live.filter(|_| *is_live).map(|live| live.has_read(entry));
+        let has_read = live.filter(|_| *is_live).map(|live| live.has_read(entry) && !live.replays(id));
+        // The group was moved back before the mistake. So it must get this entry again, whatever the result of that delivery.
+        if lost_id.is_some_and(|old| self.lost.replays(old)) {
+            self.upcoming.push(id);
+            if has_read.is_none_or(|has_read| has_read && since.skipped.contains(id)) {
+                self.gained += 1;
+                self.unread.push(previous, id);
+            }
+            return;
+        }
         let is_pending = live.is_some_and(|live| live.pending().get(id).is_some());
         let lost_pending = lost_id.and_then(|old| self.lost.pending().get(old));
         let was_finished = match *lost_id {
@@ -106,7 +115,11 @@ impl GroupPlanner {
             Some(old) => self.lost.has_read(&Entry { id: old, fields: entry.fields.clone() }),
             None => false,
         };
-        let is_finished = was_finished || since.acknowledged.contains(&id);
+        // No consumer can have got an unread entry that the mistake has removed. An acknowledgement of its id means an entry of an
+        // earlier stream with the same name.
+        let is_removed = !is_live && lost_id.is_some_and(|old| old <= of_stream.removed_up_to);
+        let is_acknowledged = since.acknowledged.contains(&id) && (lost_pending.is_some() || !is_removed);
+        let is_finished = was_finished || is_acknowledged;
         // A move backwards makes pending entries with an ordering key unread, at once or when their deliveries end.
         let is_replayed = has_read == Some(false)
             && live.is_some_and(|live| live.incarnation() == self.lost.incarnation() && !live.stays_pending(id));

@@ -75,6 +75,8 @@ pub(super) struct Since {
     pub(super) deleted: BTreeSet<EntryId>,
     pub(super) cancelled: BTreeSet<EntryId>,
     is_xdel_wrong: bool,
+    /// The damage has left no entry up to this id.
+    pub(super) removed_up_to: EntryId,
     /// A new stream has got entries in the millisecond of the last lost one, and so may have given the same ids.
     pub(super) reuses_ids: bool,
     /// The trim of the last XADD, and the time of that by the state's clock.
@@ -210,7 +212,7 @@ impl Losses {
                     } else if is_wrong
                         && by_key.get(&damage.key).is_none_or(|loss| !is_final(loss) && is_worse(&damage, &loss.damage))
                     {
-                        let Some(mut loss) = Loss::new(damage, log_index, states[0]) else { continue };
+                        let Some(mut loss) = Loss::new(damage, log_index, states) else { continue };
                         if let Some(value) = &mut loss.value {
                             value.add(&loss.damage, operation, states, around);
                             damaged.extend((!is_flush(operation)).then(|| loss.damage.key.clone()));
@@ -435,14 +437,18 @@ fn note_late(
 }
 
 impl Loss {
-    fn new(damage: Damage, log_index: u64, before: &State) -> Option<Self> {
+    fn new(damage: Damage, log_index: u64, [before, after]: [&State; 2]) -> Option<Self> {
         let content = Content::of(before, &damage.key)?;
         let expires_at_ms =
             before.keyspace.properties(&damage.key)?.expires_at_ms.map(|ms| before.time_offset().to_unix(ms));
         let value = matches!(content, Content::Value(_)).then(Box::default);
         let groups = before.keyspace.stream(&damage.key).into_iter().flat_map(|stream| stream.groups.keys());
-        let since =
-            Since { groups: groups.map(|name| (name.clone(), GroupSince::default())).collect(), ..Since::default() };
+        let groups = groups.map(|name| (name.clone(), GroupSince::default())).collect();
+        let removed_up_to = match after.keyspace.stream(&damage.key).map(|stream| stream.entries.counters()) {
+            Some(kept) if 0 < kept.length => kept.first_id.prev().unwrap_or_default(),
+            _ => before.last_id(&damage.key),
+        };
+        let since = Since { groups, removed_up_to, ..Since::default() };
         Some(Self { damage, log_index, content, expires_at_ms, value, since, others: BTreeMap::new() })
     }
 

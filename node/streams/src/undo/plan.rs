@@ -102,9 +102,9 @@ impl Planner {
         let since = &self.loss.since;
         for (group, of_group) in self.groups.iter_mut().zip(since.groups.values()) {
             let mut previous = self.merged.last_id;
-            page.rows.iter().for_each(|row| {
-                group.examine(std::mem::replace(&mut previous, row.entry.id), row, of_group, since.reuses_ids)
-            });
+            page.rows
+                .iter()
+                .for_each(|row| group.examine(std::mem::replace(&mut previous, row.entry.id), row, of_group, since));
         }
         if RANGES_MAX < self.groups.iter().map(GroupPlanner::ranges).sum() {
             let name = self

@@ -9,6 +9,9 @@ use super::application::Application;
 use super::node::Undo;
 use crate::support::setting;
 
+/// Seeds that have found a fault.
+const REGRESSIONS: [u64; 1] = [537];
+
 fn stream() -> Key {
     "s".parse().unwrap()
 }
@@ -122,7 +125,7 @@ fn merges_lose_no_job_and_repeat_no_acknowledged_one() {
         let mut application = Application::new(seed);
         catch_unwind(AssertUnwindSafe(|| run(&mut application))).is_err().then_some((seed, application.trace))
     };
-    let mut failures: Vec<_> = (first..first + cases).filter_map(failure).collect();
+    let mut failures: Vec<_> = (first..first + cases).chain(REGRESSIONS).filter_map(failure).collect();
     failures.sort_by_key(|(_, trace)| trace.len());
     let seeds: Vec<_> = failures.iter().map(|(seed, _)| seed).collect();
     assert!(seeds.is_empty(), "the seeds {seeds:?} fail; the first one after:\n{}", failures[0].1.join("\n"));

@@ -107,3 +107,52 @@ fn a_group_that_is_newer_than_the_mistake_gets_the_entries_that_return_among_its
     assert_eq!(node.undo(mistake), Ok(true));
     assert_eq!(drain(&mut node, 10), Vec::from_iter(2..=20));
 }
+
+/// The entry 3 is in flight during the move.
+#[test]
+fn an_undo_does_not_end_the_replay_of_a_group() {
+    for mistake in ["XTRIM s MINID 2", "XTRIM s MAXLEN 0", "DEL s", "XGROUP DESTROY s g; XGROUP CREATE s g $"] {
+        for (has_looked_ahead, is_acknowledged) in [(false, false), (false, true), (true, false), (true, true)] {
+            let mut node = queue(Node::new(), "ORDERBY k", [7; 4]);
+            assert_eq!([work(&mut node, 1), work(&mut node, 1)], [[1], [2]]);
+            node.run("XREADGROUP GROUP g c COUNT 1 STREAMS s >; XGROUP SETID s g 0");
+            if has_looked_ahead {
+                assert!(work(&mut node, 1).is_empty());
+            }
+            let index = node.state.applied_index() + 1;
+            node.run(mistake);
+            if is_acknowledged {
+                node.run("XACK s g 3");
+            }
+            assert_eq!(node.undo(index), Ok(true));
+            node.run("XACK s g 3");
+            assert_eq!(drain(&mut node, 9), [1, 2, 3, 4], "{mistake}, {has_looked_ahead}, {is_acknowledged}");
+        }
+    }
+}
+
+#[test]
+fn the_undo_of_a_move_ends_its_replay() {
+    for has_looked_ahead in [false, true] {
+        let mut node = queue(Node::new(), "ORDERBY k", [7; 4]);
+        assert_eq!([work(&mut node, 1), work(&mut node, 1)], [[1], [2]]);
+        let mistake = node.run("XREADGROUP GROUP g c COUNT 1 STREAMS s >; XGROUP SETID s g 0").index;
+        if has_looked_ahead {
+            assert!(work(&mut node, 1).is_empty());
+        }
+        assert_eq!(node.undo(mistake), Ok(true));
+        node.run("XACK s g 3");
+        assert_eq!(drain(&mut node, 9), [4]);
+    }
+}
+
+#[test]
+fn an_acknowledgement_does_not_finish_an_unread_entry_that_the_mistake_has_removed() {
+    for mistake in ["XTRIM s MINID 3", "XTRIM s MAXLEN 0"] {
+        let mut node = queue(Node::new(), "MAXINFLIGHT 9", [7; 3]);
+        let index = node.run(mistake).index;
+        node.run("XACK s g 2");
+        assert_eq!(node.undo(index), Ok(true));
+        assert_eq!(drain(&mut node, 9), [1, 2, 3], "{mistake}");
+    }
+}

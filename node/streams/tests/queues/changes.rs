@@ -185,3 +185,60 @@ fn a_redriven_entry_that_is_trimmed_after_a_move_is_retried() {
     }
     assert_eq!(jobs.drain(9), [1]);
 }
+
+/// The entry 5 is in flight during the move. After a read, the group has reached it again, or has deferred it.
+#[test]
+fn a_replay_omits_nothing_after_the_removal_of_the_policy_or_a_copy() {
+    for change in ["XGROUP POLICY s g NONE", "COPY s t; RENAME t s"] {
+        for (policy, reads) in [("ORDERBY key", 0), ("ORDERBY key", 1), ("ORDERBY key LOOKAHEAD 2", 1)] {
+            let mut jobs = Jobs::newest(policy);
+            jobs.add(6, "key a");
+            (1..5).for_each(|id| assert_eq!(finish(&mut jobs, 1), [id]));
+            assert_eq!(jobs.read("ada", 1), [5]);
+            jobs.run("XGROUP SETID s g 0");
+            (0..reads).for_each(|_| assert!(jobs.read("bob", 1).is_empty()));
+            change.split("; ").for_each(|request| drop(jobs.run(request)));
+            jobs.ack(&[5]);
+            jobs.restart();
+            assert_eq!(jobs.lag(), Some(6), "{change}, {policy}, {reads}");
+            assert_eq!(jobs.drain(9), [1, 2, 3, 4, 5, 6], "{change}, {policy}, {reads}");
+        }
+    }
+}
+
+#[test]
+fn redriven_entries_precede_the_waiting_ones_of_their_key() {
+    for policy in ["ORDERBY key DEADLETTER dead", "ORDERBY key FAIRBY tenant DEADLETTER dead"] {
+        let mut jobs = Jobs::checked_by(Some(Default::default()), policy);
+        jobs.add(4, "key a");
+        for id in [1, 2] {
+            assert_eq!(jobs.read("ada", 9), [id]);
+            jobs.run(&format!("XFAIL s g ada bug FATAL {id}"));
+            jobs.wait(1_000);
+        }
+        // The second dead letter returns first.
+        let second = jobs.state.last_id(&"dead".parse().unwrap());
+        jobs.run(&format!("XREDRIVE dead s g START {second}"));
+        jobs.run("XREDRIVE dead s g");
+        jobs.restart();
+        assert_eq!(jobs.drain(9), [1, 2, 3, 4], "{policy}");
+    }
+}
+
+#[test]
+fn the_deletion_of_an_entry_in_backoff_frees_its_key() {
+    for deletion in ["XDEL s 1", "XACKDEL s other IDS 1 1"] {
+        let mut jobs =
+            Jobs::checked_by(Some(Default::default()), "ORDERBY key BACKOFF 3600000 3600000 DEADLETTER dead");
+        jobs.add(2, "key a");
+        assert_eq!(jobs.read("ada", 9), [1]);
+        for request in
+            ["XGROUP CREATE s other 0", "XREADGROUP GROUP other bob STREAMS s >", "XFAIL s g ada bug 1", deletion]
+        {
+            jobs.run(request);
+        }
+        assert_eq!(jobs.drain(9), [2], "{deletion}");
+        jobs.wait(1_000);
+        assert_eq!(jobs.dead_letters(), [(1, 0, "entry deleted".to_owned())]);
+    }
+}

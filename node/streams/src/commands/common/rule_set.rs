@@ -15,7 +15,7 @@ use crate::stream::Stream;
 use crate::stream::group::Group;
 use crate::stream::group::pending::Pending;
 use crate::stream::group::pending::retries::{Retry, RetryOfLost};
-use crate::stream::group::policy::Policy;
+use crate::stream::group::policy::{Class, Policy};
 use crate::stream::removal::Trimming;
 use crate::stream::trim::TrimPolicy;
 use crate::types::cluster_limits::ClusterLimit;
@@ -43,6 +43,8 @@ pub(crate) struct RuleSet {
     pub(crate) extend_lease: fn(&mut Group, Pending, u64),
     pub(crate) may_be_late: fn(&Group, &Pending, Option<&ConsumerName>) -> bool,
     pub(crate) fail_by_report: fn(&mut Group, EntryId, u64, &str, Retry, u64),
+    pub(crate) redrive: fn(&mut Group, EntryId, Class, Fields),
+    pub(crate) end_backoffs: fn(&mut Stream, EntryId),
     pub(crate) retry_of_lost: RetryOfLost,
     /// The deliveries that the deletion of a consumer fails at once.
     pub(crate) failed_at_once_max: u64,
@@ -78,6 +80,8 @@ impl RuleSet {
         extend_lease: Group::extend_lease,
         may_be_late: Group::may_be_late,
         fail_by_report: Group::fail_by_report,
+        redrive: Group::redrive,
+        end_backoffs: Stream::end_backoffs,
         retry_of_lost: |_, _| Retry::Lost,
         failed_at_once_max: FIRED_ENTRIES_MAX,
 

@@ -173,7 +173,8 @@ impl Group {
     }
 
     /// A new group with the same position, consumers and pending entries, but without a policy. Its position is before the
-    /// entries that the rules of 0.4.0 have deferred, so that it loses none.
+    /// entries that the rules of 0.4.0 have deferred, so that it loses none. The entries that this group [replays](Group::replays) are unread
+    /// in the copy.
     pub(crate) fn copy(&self, incarnation: u64, first_token: u64) -> Group {
         let position = if self.unread().is_some() { self.last_id() } else { self.unread_after() };
         let entries_read = self.entries_read().filter(|_| position == self.last_id());
@@ -188,7 +189,7 @@ impl Group {
                 copy.active(number, active_ms);
             }
         }
-        for pending in self.pending.in_order() {
+        for pending in self.pending.in_order().filter(|pending| !self.replays(pending.id)) {
             match self.owner_name(pending).and_then(|name| copy.number(name)) {
                 Some(owner) => copy.give(pending.id, owner, pending.delivered_ms, pending.delivery_count),
                 None => copy.release(pending.id, pending.delivery_count),

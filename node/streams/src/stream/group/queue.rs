@@ -369,6 +369,19 @@ impl Queue {
         }
     }
 
+    /// Holds a ready entry, unless it has had a delivery since its append or its redrive. Returns true if it does.
+    pub(super) fn hold_if_undelivered(&mut self, id: EntryId) -> bool {
+        if let Some(&waiting) = self.unread.waiting().get(&id) {
+            self.set_waiting(id, Some(Waiting { is_held: true, ..waiting }));
+            return !waiting.is_held;
+        }
+        let is_undelivered = self.note(id).is_some_and(|note| note.stage == Stage::Ready && note.failure.is_none());
+        if is_undelivered {
+            self.set_stage(id, Stage::Held);
+        }
+        is_undelivered
+    }
+
     /// Sets or removes the note of an entry, and returns the previous one. A note without information is not kept.
     pub(super) fn set_note(&mut self, id: EntryId, note: Option<Note>) -> Option<Note> {
         let note =

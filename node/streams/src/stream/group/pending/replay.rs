@@ -79,10 +79,15 @@ impl Group {
         }
     }
 
-    /// Changes all entries that the group [replays](Group::replays), and returns their ids.
-    pub(crate) fn set_replays(&mut self, replay: Option<Replay>) -> Vec<EntryId> {
-        let ids: Vec<_> = self.queue.iter().flat_map(|queue| queue.index.replays.iter().copied()).collect();
-        ids.iter().for_each(|id| self.set_replay(*id, replay));
-        ids
+    /// The entries that the group [replays](Group::replays).
+    pub(crate) fn replayed_ids(&self) -> Vec<EntryId> {
+        self.queue.iter().flat_map(|queue| queue.index.replays.iter().copied()).collect()
+    }
+
+    /// Changes all of them.
+    pub(crate) fn set_replays(&mut self, replay: Option<Replay>) {
+        for id in self.replayed_ids() {
+            self.set_replay(id, replay);
+        }
     }
 }

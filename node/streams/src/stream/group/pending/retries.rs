@@ -262,12 +262,31 @@ impl Group {
         }
     }
 
-    /// Returns a dead letter to the group.
-    pub(crate) fn redrive(&mut self, id: EntryId, fields: Fields) {
-        let class = self.policy().map(|policy| policy.classify(fields.packed())).unwrap_or_default();
+    /// Returns a dead letter to the group. It precedes the later entries of its ordering key that no consumer has received.
+    pub(crate) fn redrive(&mut self, id: EntryId, class: Class, fields: Fields) {
+        let next = class.key.and_then(|key| self.queue()?.index.first_with_key(key));
+        self.enqueue_dead_letter(id, class, fields);
+        if let Some(next) = next
+            && id < next
+            && let Some(queue) = self.queue_mut()
+            && queue.hold_if_undelivered(next)
+        {
+            queue.set_stage(id, Stage::Ready);
+        }
+    }
+
+    /// Makes a dead letter pending again, and counts it.
+    pub(crate) fn enqueue_dead_letter(&mut self, id: EntryId, class: Class, fields: Fields) {
         self.enqueue(id, class, Some(fields));
         if let Some(queue) = self.queue_mut() {
             queue.count(|counters| &mut counters.redriven);
+        }
+    }
+
+    /// Makes an entry in backoff ready.
+    pub(crate) fn end_backoff(&mut self, id: EntryId) {
+        if let Some(queue) = self.queue_mut() {
+            queue.set_stage(id, Stage::Ready);
         }
     }
 

@@ -4,7 +4,7 @@ use super::{Class, Policy};
 use crate::encoding::block::EntryRef;
 use crate::limits::WORK_MAX;
 use crate::stream::group::Group;
-use crate::stream::group::queue::{PolicyRow, Queue, Stage};
+use crate::stream::group::queue::{PolicyRow, Queue, Replay, Stage};
 use crate::stream::group::unread::{Partition, Waiting};
 use crate::types::entry_id::EntryId;
 use crate::types::refusal::Refusal;
@@ -157,6 +157,11 @@ impl Group {
 
     /// Gives a new group the unread entries of another, as if its policy had been removed.
     pub(crate) fn copy_unread_of(&mut self, source: &Group) {
+        for id in source.replayed_ids() {
+            if source.queue().and_then(|queue| queue.note(id)?.replay) == Some(Replay::Reached) {
+                self.add_waiting(id, Class::default(), Partition::of(Class::default()));
+            }
+        }
         let Some(unread) = source.unread() else { return };
         for (&id, &waiting) in unread.waiting() {
             self.make_waiting(id, Waiting { key: None, place: None, is_held: false, ..waiting });
@@ -181,7 +186,12 @@ impl Group {
         }
         let retries = queue.notes().filter(|(_, note)| !matches!(note.stage, Stage::Delivered | Stage::Dead));
         // The group will reach an entry after its position in any case.
-        for id in retries.map(|(id, _)| *id).filter(|id| self.has_passed(*id)).collect::<Vec<_>>() {
+        let retries: Vec<_> = retries.map(|(id, _)| *id).filter(|id| self.has_passed(*id)).collect();
+        // Only the notes record that these are to be delivered again.
+        for id in self.replayed_ids() {
+            self.make_unread(id);
+        }
+        for id in retries {
             let partition = Partition::of(Class::default());
             self.make_waiting(id, Waiting { partition, key: None, place: None, is_held: false });
         }

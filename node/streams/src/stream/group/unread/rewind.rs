@@ -146,7 +146,8 @@ impl Group {
 
     /// Moves the group before its waiting entries, and before the deferred ones that `rewind` describes.
     pub(crate) fn start_again(&mut self, rewind: Rewind) {
-        let replayed = self.set_replays(Some(Replay::Ahead));
+        self.set_replays(Some(Replay::Ahead));
+        let replayed = self.replayed_ids();
         let waiting = self.unread().into_iter().flat_map(|unread| unread.waiting().keys().copied()).chain(replayed);
         let waiting: IdRanges = waiting.map(|id| (id.prev().unwrap_or_default(), id)).collect();
         self.forget_unread();
