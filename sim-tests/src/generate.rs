@@ -20,8 +20,23 @@ use crate::rpc::{RESP_KINDS, RpcFault};
 const LANES_MAX: u64 = 4;
 /// Percentage of targets that are the leader.
 const LEADER_PERCENT: u64 = 60;
+/// One in this many plans with power cuts or faults of disks gives them up, and uses sled.
+const SLED_ONE_IN: u64 = 10;
 
+/// The plan of a seed. A third of the seeds use sled, the default engine of a node.
+///
+/// Its real files cannot lose power or fail. About a quarter of the plans have no such fault, and some others are drawn without them.
 pub fn plan(seed: u64) -> Plan {
+    let mut plan = plan_on_simulated_disk(seed);
+    let has_disk_faults = plan.steps.iter().any(|step| step.action.needs_simulated_disk());
+    if !has_disk_faults || Rng::stream(seed, "plan engine").one_in(SLED_ONE_IN) {
+        plan.set_engine(EnginePlan::Sled);
+    }
+    plan
+}
+
+/// The same with redb or the engine in memory, and with all faults.
+pub fn plan_on_simulated_disk(seed: u64) -> Plan {
     let mut setup = setup(&mut Rng::stream(seed, "plan setup"));
     let mut load = Load::draw(&mut Rng::stream(seed, "plan load"));
     let mut resp = Rng::stream(seed, "plan door");
@@ -351,11 +366,18 @@ mod tests {
     }
 
     #[test]
+    fn a_third_of_the_seeds_use_sled_also_among_those_of_the_gate() {
+        let on_sled = |last: u64| (1..=last).filter(|seed| plan(*seed).setup.engine == EnginePlan::Sled).count();
+        assert!((300..370).contains(&on_sled(1_000)), "{} of 1000", on_sled(1_000));
+        assert!((6..=8).contains(&on_sled(20)), "{} of 20", on_sled(20));
+    }
+
+    #[test]
     fn resp_clients_change_nothing_else_of_a_plan() {
         let mut with = 0;
         let mut faults = 0;
         for seed in 0..100 {
-            let mut plan = plan(seed);
+            let mut plan = plan_on_simulated_disk(seed);
             let load = Load::draw(&mut Rng::stream(seed, "plan load"));
             let setup = setup(&mut Rng::stream(seed, "plan setup"));
             let drawn = steps(&setup, &mut Rng::stream(seed, "plan faults"));

@@ -82,6 +82,7 @@ pub const EXPECTED: &[&str] = &[
     "store_migrated",
     "engine_memory",
     "engine_redb",
+    "engine_sled",
     "five_voters",
 ];
 
@@ -101,6 +102,7 @@ pub fn occurs_on(engine: EnginePlan, mark: &str) -> bool {
     match mark {
         "engine_memory" => engine == EnginePlan::Memory,
         "engine_redb" => engine == EnginePlan::Redb,
+        "engine_sled" => engine == EnginePlan::Sled,
         "disk" | "stopped_by_disk" | "name_lost" | "write_lost" | "write_torn" => engine != EnginePlan::Sled,
         _ => engine != EnginePlan::Sled || !mark.starts_with("power_cut"),
     }

@@ -4,10 +4,12 @@ use std::io::{self, Read};
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::time::{Duration, Instant};
 
+use millstream_node::config::Engine;
 use serde::Deserialize;
 
 use super::{FAREWELL, VARIABLE};
 use crate::checks::Check;
+use crate::generate;
 use crate::run::Problem;
 
 /// Limit of a child's real time, as a multiple of its limit of CPU time.
@@ -23,12 +25,15 @@ pub(super) enum Attempt {
 impl Attempt {
     /// Arguments of `sim`, which prints a report as JSON.
     fn arguments(&self) -> Vec<String> {
-        let (seed, scenario) = match self {
-            Self::Seed(seed) => (seed, None),
-            Self::Scenario(name, seed) => (seed, Some(["--scenario".to_owned(), name.clone()])),
+        let (seed, option, value) = match self {
+            // Many planted bugs show only after a power cut, which no plan on sled has.
+            Self::Seed(seed) => {
+                let engine = generate::plan_on_simulated_disk(*seed).setup.engine;
+                (seed, "--engine", Engine::from(engine).name())
+            }
+            Self::Scenario(name, seed) => (seed, "--scenario", name.as_str()),
         };
-        let always = ["run", "--json", "--seed", &seed.to_string()].map(str::to_owned);
-        always.into_iter().chain(scenario.into_iter().flatten()).collect()
+        ["run", "--json", "--seed", &seed.to_string(), option, value].map(str::to_owned).into()
     }
 
     pub(super) fn name(&self) -> String {
@@ -177,6 +182,8 @@ mod tests {
     fn a_scenario_has_a_seed() {
         let arguments = Attempt::Scenario("x".into(), 3).arguments();
         assert_eq!(arguments, ["run", "--json", "--seed", "3", "--scenario", "x"]);
-        assert_eq!(Attempt::Seed(4).arguments(), ["run", "--json", "--seed", "4"]);
+        let arguments = Attempt::Seed(4).arguments();
+        assert_eq!(arguments[..5], ["run", "--json", "--seed", "4", "--engine"]);
+        assert_ne!(arguments[5], "sled");
     }
 }

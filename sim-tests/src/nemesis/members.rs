@@ -220,7 +220,7 @@ mod tests {
             fault: DiskFault::FlipBits { count: 1, seed: 1, area },
         };
         let passing = Action::Disk { target: Target::Node(3), fault: DiskFault::Stall { ms: 5, area } };
-        let mut plan = generate::plan(1);
+        let mut plan = generate::plan_on_simulated_disk(1);
         plan.setup.nodes = 3;
         plan.steps = [damage(2), damage(4), passing].map(|action| Step { at_ms: 0, for_ms: 1, action }).into();
         let damageable: Vec<_> = Members::new(&plan).damageable.into_iter().collect();

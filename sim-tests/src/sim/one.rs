@@ -43,6 +43,7 @@ pub(crate) struct Output {
 pub(crate) fn plan(seed: u64, tick_ms: Option<u64>, engine: Option<EnginePlan>) -> Plan {
     let mut plan = generate::plan(seed);
     if let Some(engine) = engine {
+        plan = generate::plan_on_simulated_disk(seed);
         plan.set_engine(engine);
     }
     Plan { tick_ms: tick_ms.unwrap_or(plan.tick_ms), ..plan }
