@@ -96,6 +96,7 @@ impl User {
 #[allow(clippy::unwrap_used, reason = "in a test a panic is a failure")]
 mod tests {
     use std::fs::{self, Permissions};
+    use std::io::Write;
     use std::os::unix::fs::{PermissionsExt, chown};
 
     use super::*;
@@ -118,7 +119,8 @@ mod tests {
         let key = folder.path().join("key.pem");
         fs::write(&key, "key").unwrap();
         if chown(&key, Some(0), Some(further_group)).is_err() {
-            return eprintln!("skipped: needs root");
+            // The test harness hides the output of `eprintln!` in a test that passes. The gate looks for this line.
+            return io::stderr().write_all(b"\nskipped: the check of file permissions needs root\n").unwrap();
         }
         let service =
             Service { is_installed: false, user: Some(User { id: NOBODY, groups: vec![NOBODY, further_group] }) };

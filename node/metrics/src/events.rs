@@ -33,6 +33,10 @@ impl Probe for Counted {
         self.next.appended(index);
     }
 
+    fn members_appended(&self, index: u64) {
+        self.next.members_appended(index);
+    }
+
     fn synced(&self, first: u64, next: u64) {
         self.traces(|traces| traces.synced(first, next));
         self.next.synced(first, next);

@@ -16,6 +16,11 @@ pub trait Probe: Send + Sync + 'static {
         let _ = index;
     }
 
+    /// That entry changes the members. It applies from now on, although no disk has it yet.
+    fn members_appended(&self, index: u64) {
+        let _ = index;
+    }
+
     /// The entries from `first` to before `next` are on stable storage.
     fn synced(&self, first: u64, next: u64) {
         let _ = (first, next);

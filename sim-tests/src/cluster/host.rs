@@ -345,6 +345,10 @@ impl Probe for Probes {
         self.witness.applied_payload(index, term, payload);
     }
 
+    fn members_appended(&self, index: u64) {
+        self.events.members_appended(index);
+    }
+
     fn committed(&self, index: u64, term: u64) {
         self.events.committed(index, term);
         self.witness.committed(index, term);

@@ -27,6 +27,7 @@ impl super::Invariant for AppliedGrows {
                 (*known, *last) = (life, None);
             }
             match (*kind, *last) {
+                (EventKind::MembersAppended { .. }, _) => {}
                 (EventKind::Committed { index, .. }, _) => {
                     let committed = self.committed.entry(*node).or_default();
                     *committed = index.max(*committed);

@@ -1,13 +1,18 @@
 //! When a node reports an entry as committed, the entry is durable on a quorum of the voters.
 
+use std::collections::BTreeMap;
+
 use super::events::{Event, EventKind};
 use super::log::Voters;
 use super::seen::{NodeSeen, Seen};
 use crate::checks::Check;
 
-/// Keeps no state: an entry is checked when the first node reports it as committed.
+/// An entry is checked when the first node reports it as committed.
 #[derive(Default)]
-pub(super) struct CommittedIsDurable;
+pub(super) struct CommittedIsDurable {
+    /// The index of the last change of members that each node has appended, perhaps only in its memory.
+    changes: BTreeMap<u64, u64>,
+}
 
 impl super::Invariant for CommittedIsDurable {
     fn name(&self) -> Check {
@@ -17,8 +22,13 @@ impl super::Invariant for CommittedIsDurable {
     fn check(&mut self, seen: &Seen<'_>) -> Result<(), String> {
         let mut before = seen.committed.last_before;
         for Event { node, kind } in seen.events {
-            let (EventKind::Committed { index, term } | EventKind::Applied { index, term, .. }) = *kind else {
-                continue;
+            let (index, term) = match *kind {
+                EventKind::Committed { index, term } | EventKind::Applied { index, term, .. } => (index, term),
+                EventKind::MembersAppended { index } => {
+                    self.changes.insert(*node, index);
+                    continue;
+                }
+                EventKind::Restored { .. } => continue,
             };
             if Some(index) <= before {
                 continue;
@@ -29,11 +39,12 @@ impl super::Invariant for CommittedIsDurable {
             // Only the leader knows the current voters, so the logs of the holders are used, up to this entry or
             // further.
             let mut known = false;
+            let is_changing = self.changes.get(node).is_some_and(|change| index < *change);
             let enough = holders().any(|holder| {
                 [index, u64::MAX].into_iter().filter_map(|last| seen.members.by_log(holder.log, last)).any(|voters| {
                     known = true;
                     let holds = |node: &NodeSeen<'_>| leader.is_some_and(|leader| node.holds(index, leader));
-                    seen.has_quorum(voters, holds) || is_half(seen, voters, holds)
+                    seen.has_quorum(voters, holds) || is_changing && is_half(seen, voters, holds)
                 })
             });
             let unknown = leader.is_some() && !known;
@@ -49,7 +60,7 @@ impl super::Invariant for CommittedIsDurable {
     }
 }
 
-/// Whether the holders are half of the voters. A leader adds or removes a single voter with one entry, and counts by the new
+/// Whether the holders are half of the voters, which suffices only during a change. A leader adds or removes a single voter with one entry, and counts by the new
 /// voters while that entry is in its memory only: two of four voters are then a majority of the remaining three. Nothing can be
 /// lost, because each majority of the four contains one of the two.
 fn is_half(seen: &Seen<'_>, voters: &Voters, holds: impl Fn(&NodeSeen<'_>) -> bool) -> bool {
@@ -81,16 +92,20 @@ mod tests {
     }
 
     #[test]
-    fn each_majority_must_contain_a_holder() {
-        let durable_on = |holders: u64, voters: &[u64]| {
+    fn half_of_the_voters_suffice_only_while_the_leader_has_a_later_change() {
+        let durable_on = |holders: u64, voters: &[u64], change: Option<u64>| {
             let mut cluster = Cluster::<CommittedIsDurable>::new(voters);
             (1..=holders).for_each(|node| cluster.append(node, 1, 1, "a"));
+            change.into_iter().for_each(|index| cluster.members_appended(1, index));
             cluster.committed(1, 1, 1);
             cluster
         };
-        durable_on(2, &[1, 2, 3, 4]).holds();
-        durable_on(1, &[1, 2, 3, 4]).is_violated("only");
-        durable_on(2, &[1, 2, 3, 4, 5]).is_violated("only");
+        durable_on(2, &[1, 2, 3, 4], Some(2)).holds();
+        durable_on(2, &[1, 2, 3, 4], None).is_violated("only");
+        durable_on(2, &[1, 2, 3, 4], Some(0)).is_violated("only");
+        durable_on(1, &[1, 2], None).is_violated("only");
+        durable_on(1, &[1, 2, 3, 4], Some(2)).is_violated("only");
+        durable_on(2, &[1, 2, 3, 4, 5], Some(2)).is_violated("only");
     }
 
     #[test]

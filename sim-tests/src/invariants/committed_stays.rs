@@ -24,7 +24,7 @@ impl super::Invariant for CommittedStays {
             let (index, term, proposal) = match *kind {
                 EventKind::Committed { index, term } => (index, term, None),
                 EventKind::Applied { index, term, proposal } => (index, term, Some(proposal)),
-                EventKind::Restored { .. } => continue,
+                EventKind::Restored { .. } | EventKind::MembersAppended { .. } => continue,
             };
             let Some(entry) = seen.committed.entry(index) else { continue };
             if entry.leader.term != term || proposal.is_some_and(|proposal| entry.proposal != proposal) {

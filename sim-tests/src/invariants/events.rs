@@ -32,6 +32,8 @@ pub enum EventKind {
     },
     /// The node has restored or installed a state up to `index`.
     Restored { index: u64 },
+    /// The node uses the members in the entry at `index`, which need not be durable yet.
+    MembersAppended { index: u64 },
 }
 
 /// The events of all nodes, in order. Cheap to clone; shared by the [`Listener`] of each node and the driver.
@@ -69,6 +71,10 @@ impl StateProbe for Listener {
 impl Probe for Listener {
     fn applied_payload(&self, index: u64, term: u64, payload: &[u8]) {
         self.events.push(self.node, EventKind::Applied { index, term, proposal: fingerprint(payload) });
+    }
+
+    fn members_appended(&self, index: u64) {
+        self.events.push(self.node, EventKind::MembersAppended { index });
     }
 
     fn committed(&self, index: u64, term: u64) {

@@ -35,7 +35,7 @@ impl super::Invariant for IndexesInOrder {
             match *kind {
                 EventKind::Applied { index, .. } => remembered.applied = Some(index),
                 EventKind::Restored { index } => (remembered.applied, remembered.restored) = (None, Some(index)),
-                EventKind::Committed { .. } => {}
+                EventKind::Committed { .. } | EventKind::MembersAppended { .. } => {}
             }
         }
         for node in seen.sound().filter(|node| node.checkpoint_changed || !node.changes.is_empty()) {

@@ -122,7 +122,7 @@ impl Invariants {
             Box::new(leaders_are_elected::LeadersAreElected::default()),
             Box::new(leader_completeness::LeaderCompleteness::default()),
             Box::new(changes_are_completed::ChangesAreCompleted),
-            Box::new(committed_is_durable::CommittedIsDurable),
+            Box::new(committed_is_durable::CommittedIsDurable::default()),
             Box::new(committed_stays::CommittedStays::default()),
             Box::new(applied_grows::AppliedGrows::default()),
             Box::new(indexes_in_order::IndexesInOrder::default()),

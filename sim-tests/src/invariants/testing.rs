@@ -130,6 +130,10 @@ impl<I: Invariant + Default> Cluster<I> {
         self.node(node).damaged = true;
     }
 
+    pub(super) fn members_appended(&mut self, node: u64, index: u64) {
+        self.events.push(Event { node, kind: EventKind::MembersAppended { index } });
+    }
+
     pub(super) fn committed(&mut self, node: u64, index: u64, term: u64) {
         self.events.push(Event { node, kind: EventKind::Committed { index, term } });
     }

@@ -8,6 +8,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use millstream_node_metrics::Recorded;
 use millstream_node_types::{LogEntry, LogId, TypeConfig, Vote};
 use millstream_node_world::World;
+use openraft::EntryPayload;
 use openraft::storage::IOFlushed;
 use parking_lot::Mutex;
 use tokio::sync::{oneshot, watch};
@@ -129,7 +130,12 @@ impl RaftGroupLog {
     ) -> io::Result<()> {
         self.shared.queue.wait_for_capacity().await;
         let probe = &self.shared.world.probe;
-        let entries = entries.inspect(|entry| probe.appended(entry.log_id.index));
+        let entries = entries.inspect(|entry| {
+            probe.appended(entry.log_id.index);
+            if let EntryPayload::Membership(_) = entry.payload {
+                probe.members_appended(entry.log_id.index);
+            }
+        });
         self.group.append(&self.shared.queue, entries, Done::Raft(callback))
     }
 
