@@ -103,6 +103,11 @@ impl Importer<'_> {
 
     /// Returns the log index of the last step. `db` is the database of the target.
     pub(super) async fn import(&self, copy: &KeyCopy, db: u8) -> Result<u64> {
+        // The archive of another cluster can have rows that a member of an earlier version would misread.
+        if self.service.replica.with_state(|state| state.rules() < self.replay.state.rules()) {
+            let problem = "its cluster had finished an upgrade that this one has not; run `millstream cluster finish-upgrade` first";
+            return Err(refused("source", problem));
+        }
         let name = format!("{TEMPORARY_PREFIX}{:016x}", self.service.replica.world().random.next_u64());
         let temporary = Key::from_bytes(db, name.as_bytes()).map_err(|_| Error::Internal("an invalid name"))?;
         let mut unfinished = Unfinished { importer: self, key: Some(temporary.clone()) };

@@ -8,7 +8,7 @@ use millstream_node_replica::Freshness;
 use millstream_objects::Retries;
 use millstream_streams::redis::table;
 use millstream_streams::undo::{KeyCopy, describe_retention};
-use millstream_streams::{EntryId, Key, KeySummary, Query, RangeQuery, Refusal, State, Trial, ValueType};
+use millstream_streams::{EntryId, Key, KeySummary, Query, RangeQuery, Refusal, Trial, ValueType};
 
 use super::import::{Importer, refused, store_outage};
 use crate::archive::{BEHIND, Source, check_readable};
@@ -77,11 +77,6 @@ impl Importer<'_> {
             earlier.state().key_summary(&key).zip(KeyCopy::new(earlier.state(), &key, target)).ok_or_else(absent)?;
         let mut notes = self.replay.damaged_bases.clone();
         service.barrier(Freshness::Linearizable).await?;
-        // The archive of another cluster can have rows that a member of an earlier version would misread.
-        if service.replica.with_state(State::rules) < earlier.state().rules() {
-            let problem = "its cluster had finished an upgrade that this one has not; run `millstream cluster finish-upgrade` first";
-            return Err(refused("source", problem));
-        }
         if let Some(present) = service.replica.with_state(|state| state.value_type(target).map(|_| state.clone_keys()))
         {
             (self.on_progress)("comparing with the existing key".to_owned());
