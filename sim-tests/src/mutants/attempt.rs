@@ -22,15 +22,16 @@ pub(super) enum Attempt {
     Scenario(String, u64),
 }
 
+/// Never sled, because many planted bugs show only after a power cut.
+fn engine_of(seed: u64) -> &'static str {
+    Engine::from(generate::plan_on_simulated_disk(seed).setup.engine).name()
+}
+
 impl Attempt {
     /// Arguments of `sim`, which prints a report as JSON.
     fn arguments(&self) -> Vec<String> {
         let (seed, option, value) = match self {
-            // Many planted bugs show only after a power cut, which no plan on sled has.
-            Self::Seed(seed) => {
-                let engine = generate::plan_on_simulated_disk(*seed).setup.engine;
-                (seed, "--engine", Engine::from(engine).name())
-            }
+            Self::Seed(seed) => (seed, "--engine", engine_of(*seed)),
             Self::Scenario(name, seed) => (seed, "--scenario", name.as_str()),
         };
         ["run", "--json", "--seed", &seed.to_string(), option, value].map(str::to_owned).into()
@@ -38,7 +39,7 @@ impl Attempt {
 
     pub(super) fn name(&self) -> String {
         match self {
-            Self::Seed(seed) => format!("seed {seed}"),
+            Self::Seed(seed) => format!("seed {seed} on {}", engine_of(*seed)),
             Self::Scenario(name, seed) => format!("{name}, seed {seed}"),
         }
     }
