@@ -150,7 +150,7 @@ fn a_large_reply_does_not_end_with_a_suspect() {
             // The first command is full after two entries, and the next one would begin with the suspect.
             worker.create(TWO_DELIVERIES).await;
             for id in 1..=3 {
-                worker.ask(&format!("XADD s {id} n {large}; XREADGROUP GROUP g first STREAMS s >")).await;
+                worker.ask(&format!("XADD s {id} n {large}; XREADGROUP GROUP g c STREAMS s >")).await;
             }
             worker.add_suspect(4).await;
             assert_eq!(ids_in(&worker.ask_by(path, "XCLAIM s g c 0 1 2 4 3").await), [1, 2, 3], "{path:?}");

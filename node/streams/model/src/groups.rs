@@ -415,7 +415,7 @@ impl Model {
             }
             suspects.push(is_suspect);
             if is_loss {
-                group.lose_to_claim(*id);
+                group.lose_to_claim(*id, Some(consumer));
             }
             let by_claim = if *ids_only { before } else { one_more(before) };
             group.put(*id, Some(consumer), delivered_ms, delivery_count.unwrap_or(by_claim));
@@ -486,7 +486,7 @@ impl Model {
             if group.may_claim(pending.id, consumer, !ids_only, &mut self.corners) {
                 suspects.push(is_suspect);
                 if !ids_only {
-                    group.lose_to_claim(pending.id);
+                    group.lose_to_claim(pending.id, Some(consumer));
                 }
                 let delivery_count = if *ids_only { pending.delivery_count } else { one_more(pending.delivery_count) };
                 group.put(pending.id, Some(consumer), now_ms, delivery_count);

@@ -56,22 +56,27 @@ impl Group {
 
     /// The consumer of an entry's last failure, if that did not report it.
     fn silent_consumer(&self, id: EntryId) -> Option<&str> {
-        let [consumer, _, reason] = self.find(id)?.failure.as_ref()?;
-        let is_loss = ["lease expired", "consumer deleted", "claimed while in flight"].contains(&reason.as_str());
+        let pending = self.find(id)?;
+        let [consumer, _, reason] = pending.failure.as_ref()?;
+        let is_loss = pending.is_claim || reason == "lease expired" || reason == "consumer deleted";
         (Rules::V0_4 <= self.rules && is_loss).then_some(consumer)
     }
 
     /// Records that a claim takes an entry from its consumer, if it has one.
-    pub(crate) fn lose_to_claim(&mut self, id: EntryId) {
-        let is_repeated_loss = self.silent_consumer(id).is_some();
+    pub(crate) fn lose_to_claim(&mut self, id: EntryId, claimer: Option<&ConsumerName>) {
+        let earlier = self.silent_consumer(id).map(str::to_owned);
         if Rules::V0_7 <= self.rules
             && self.policy.is_some()
             && let Some(pending) = self.find_mut(id)
             && let Some(owner) = &pending.consumer
         {
             let reason = "claimed while in flight".to_owned();
-            pending.failure = Some([owner.to_string(), pending.delivery_count.to_string(), reason]);
-            pending.is_repeated_loss = is_repeated_loss;
+            (pending.is_repeated_loss, pending.is_claim) = (earlier.is_some(), true);
+            let consumer = match earlier {
+                Some(earlier) if claimer == Some(owner) => earlier,
+                _ => owner.to_string(),
+            };
+            pending.failure = Some([consumer, pending.delivery_count.to_string(), reason]);
         }
     }
 
@@ -79,7 +84,7 @@ impl Group {
     pub(crate) fn is_suspect_if_claimed(&self, id: EntryId) -> bool {
         let pending = self.find(id).cloned().into_iter().collect();
         let mut after = Group { pending, policy: self.policy.clone(), rules: self.rules, ..Group::default() };
-        after.lose_to_claim(id);
+        after.lose_to_claim(id, None);
         after.is_suspect(id)
     }
 
@@ -99,13 +104,15 @@ impl Group {
     pub(crate) fn has_suspect_next(&self, min_idle_ms: Option<u64>) -> bool {
         let probe = if self.is_circuit_open() { self.deliverable().next().map(|it| it.id) } else { None };
         let ready = self.deliverable().filter(|it| it.place.is_none()).map(|it| it.id).min();
-        let oldest = self.pending.iter().find(|it| it.consumer.is_some());
-        let idle = oldest.filter(|it| min_idle_ms.is_some_and(|ms| ms <= self.now_ms - it.delivered_ms));
-        probe
-            .or(ready)
-            .or(self.next_in_turn())
-            .or(idle.map(|it| it.id))
-            .is_some_and(|id| self.is_suspect_if_claimed(id))
+        let next = probe.or(self.idle_suspect(min_idle_ms)).or(ready).or(self.next_in_turn());
+        next.is_some_and(|id| self.is_suspect_if_claimed(id))
+    }
+
+    /// The oldest delivery, if a read with CLAIM takes it before all other entries.
+    pub(crate) fn idle_suspect(&self, min_idle_ms: Option<u64>) -> Option<EntryId> {
+        let oldest = self.pending.iter().find(|it| it.consumer.is_some())?;
+        let is_idle = min_idle_ms? <= self.now_ms - oldest.delivered_ms;
+        (Rules::V0_7 <= self.rules && is_idle && self.is_suspect_if_claimed(oldest.id)).then_some(oldest.id)
     }
 
     /// Returns true if a pause refuses a claim of these entries. `extending` is its consumer, if it has JUSTID.
@@ -212,7 +219,7 @@ impl Group {
         if keeps_loss && wait == Wait::Reader {
             return;
         }
-        pending.is_repeated_loss = is_repeated_loss;
+        (pending.is_repeated_loss, pending.is_claim) = (is_repeated_loss, false);
         let consumer = before.consumer.as_ref().map(ToString::to_string);
         let consumer = consumer.or(before.failure.map(|[consumer, ..]| consumer)).unwrap_or_default();
         pending.failure = Some([consumer, before.delivery_count.to_string(), reason.to_owned()]);

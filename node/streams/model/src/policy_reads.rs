@@ -68,7 +68,7 @@ impl Reader<'_, '_> {
         let previous =
             |it: &Pending| Redelivery { idle_ms: self.now_ms - it.delivered_ms, delivery_count: it.delivery_count };
         delivery.claimed = again.entries.iter().map(previous).collect();
-        again.entries.iter().for_each(|it| self.group.lose_to_claim(it.id));
+        again.entries.iter().for_each(|it| self.group.lose_to_claim(it.id, Some(self.consumer)));
         delivery.is_suspect = again.entries.iter().any(|it| self.group.is_suspect(it.id)).then_some(true);
         for Pending { id, delivery_count, key, .. } in again.entries.into_iter().chain(new) {
             let pending = self.group.put(id, Some(self.consumer), self.now_ms, one_more(delivery_count));
@@ -95,6 +95,11 @@ impl Reader<'_, '_> {
         let oldest = self.group.deliverable().next().map(|it| it.id);
         if let Some(id) = oldest.filter(|_| is_probe && 0 < count) {
             self.select_in_turn(id, &mut selected);
+        }
+        if 0 < selected.free()
+            && let Some(id) = self.group.idle_suspect(min_idle_ms)
+        {
+            self.select_again(id, &mut selected);
         }
         let mut last = None;
         // Discarding an entry can make the next one with its key ready.

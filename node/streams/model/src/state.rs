@@ -168,6 +168,8 @@ pub struct Pending {
     pub failure: Option<[String; 3]>,
     /// Neither that failure nor the one before it was reported.
     pub is_repeated_loss: bool,
+    /// That failure was a claim.
+    pub is_claim: bool,
     /// Set if the group was moved back during this delivery: whether the look-ahead has reached the entry again.
     pub replay: Option<bool>,
     /// The fields of a redriven or trimmed entry.

@@ -117,7 +117,7 @@ impl Apply for AutoClaim {
             }
             if group.admit_claim(id, consumer, !self.ids_only, now_ms) {
                 if !self.ids_only {
-                    group.note_claim(&pending);
+                    group.note_claim(&pending, consumer);
                 }
                 let delivery_count = delivery_count.saturating_add(u64::from(!self.ids_only)).min(DELIVERY_COUNT_MAX);
                 group.give_claimed(id, consumer, now_ms, delivery_count, !self.ids_only);

@@ -151,7 +151,7 @@ impl Apply for Claim {
                 && !is_renewal
                 && let Some(pending) = &pending
             {
-                group.note_claim(pending);
+                group.note_claim(pending, consumer);
             }
             group.give_claimed(id, consumer, delivered_ms, delivery_count, !self.ids_only);
             ids.push(id);

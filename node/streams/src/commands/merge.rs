@@ -12,6 +12,7 @@ use crate::encoding::block::BlockError;
 use crate::stream::Stream;
 use crate::stream::config::StreamConfig;
 use crate::stream::group::policy::Policy;
+use crate::stream::group::queue::Replay;
 use crate::types::change::Change;
 use crate::types::entry_id::EntryId;
 use crate::types::id_ranges::IdRanges;
@@ -100,6 +101,9 @@ pub(crate) struct GroupMerge {
     /// Acknowledged entries that may be pending again, because the group was moved back.
     #[n(5)]
     pub(crate) finished: IdRanges,
+    /// The part of `unread` that the lost group has [replayed](crate::stream::group::Group::replays). It may still be pending.
+    #[n(6)]
+    pub(crate) replayed: Option<IdRanges>,
 }
 
 fn changed(what: impl std::fmt::Display) -> Refusal {
@@ -299,6 +303,7 @@ impl GroupMerge {
             return Err(changed());
         }
         let mut source = keyspace.find_stream_mut(temporary)?;
+        let mut unread = self.unread.clone();
         if self.incarnation.is_none() {
             let mut lost = source.take_group(name).ok_or_else(changed)?;
             lost.change_policy(self.policy.as_ref(), context.now_ms)?;
@@ -312,18 +317,27 @@ impl GroupMerge {
                     live.set_replay(id, None);
                 }
             }
-            live.remove_pending_in(&self.finished);
+            for id in live.pending_in(&self.finished) {
+                live.remove_pending(id);
+            }
+            for id in self.replayed.as_ref().map(|ranges| live.pending_in(ranges)).unwrap_or_default() {
+                live.replay(id);
+            }
             // Before the pending entries return, because they need the ordering keys that waiting entries have inherited.
             if may_rewind && (0 < self.unread.len() || 0 < lost.pending().len()) {
                 live.rewind();
+                // The group must reach these again after the restored entries, even if it had nothing to rewind.
+                live.set_replays(Some(Replay::Ahead));
+                let replayed = live.replayed_ids().into_iter().map(|id| (id.prev().unwrap_or_default(), id));
+                unread = unread.iter().chain(replayed).collect();
             }
             live.absorb(&lost, self.policy.as_ref(), context.now_ms)?;
         }
         let (_, group) = keyspace.find_group_mut(target, name)?;
-        if !group.can_deliver(&self.unread) {
+        if !group.can_deliver(&unread) {
             return Err(changed());
         }
-        group.mark(&self.read, &self.unread);
+        group.mark(&self.read, &unread);
         context.state.streams_depend_on_rules |= self.policy.is_some();
         context.changes.push(Change::GroupMovedBack { stream: target.clone(), group: name.clone() });
         Ok(())

@@ -26,6 +26,7 @@ pub(super) struct GroupPlanner {
     read: IdRanges,
     unread: IdRanges,
     finished: IdRanges,
+    replayed: IdRanges,
     /// The entries that the group gets only because of the merge, and those that it now skips.
     gained: u64,
     spared: u64,
@@ -53,7 +54,7 @@ pub(super) struct GroupPlan {
 impl GroupPlanner {
     pub(super) fn new(name: &GroupName, lost: &Arc<Group>, reader: &EntryReader) -> Self {
         let live = reader.live.as_ref().and_then(|stream| stream.groups.get(name)).cloned();
-        let (read, unread, finished, returning, upcoming) = Default::default();
+        let (read, unread, finished, replayed, returning, upcoming) = Default::default();
         Self {
             name: name.clone(),
             lost: lost.clone(),
@@ -61,6 +62,7 @@ impl GroupPlanner {
             read,
             unread,
             finished,
+            replayed,
             gained: 0,
             spared: 0,
             returning,
@@ -80,7 +82,7 @@ impl GroupPlanner {
     }
 
     pub(super) fn ranges(&self) -> usize {
-        self.read.len() + self.unread.len() + self.finished.len()
+        self.read.len() + self.unread.len() + self.finished.len() + self.replayed.len()
     }
 
     /// Must be called for each entry in order. `previous` is the id of the one before it.
@@ -104,6 +106,7 @@ impl GroupPlanner {
             if has_read.is_none_or(|has_read| has_read && since.skipped.contains(id)) {
                 self.gained += 1;
                 self.unread.push(previous, id);
+                self.replayed.push(previous, id);
             }
             return;
         }
@@ -162,8 +165,21 @@ impl GroupPlanner {
 
     /// The error is a conflict.
     pub(super) fn finish(self, since: &GroupSince, reader: &EntryReader, rules: Rules) -> Result<GroupPlan, String> {
-        let Self { name, lost, live, read, unread, finished, gained, spared, returning, upcoming, overtaking, .. } =
-            self;
+        let Self {
+            name,
+            lost,
+            live,
+            read,
+            unread,
+            finished,
+            replayed,
+            gained,
+            spared,
+            returning,
+            upcoming,
+            overtaking,
+            ..
+        } = self;
         let is_same = live.as_ref().is_some_and(|live| live.incarnation() == lost.incarnation());
         let mut restored = Group::clone(&lost);
         for pending in lost.pending().iter_from(EntryId::MIN) {
@@ -219,8 +235,9 @@ impl GroupPlanner {
         let problem = (0 < overtaking).then(|| {
             format!("the group {name} has already received {overtaking} entries before older ones with the same ordering key")
         });
-        let merge =
-            GroupMerge { name, incarnation: live.map(|live| live.incarnation()), policy, read, unread, finished };
+        let incarnation = live.map(|live| live.incarnation());
+        let replayed = if 0 < replayed.len() { Some(replayed) } else { None };
+        let merge = GroupMerge { name, incarnation, policy, read, unread, finished, replayed };
         Ok(GroupPlan { restored, merge, note, problem })
     }
 }

@@ -40,3 +40,23 @@ fn group_reads_of_version_13_stay_readable() {
         assert!(rows.contains(field), "{field}: {rows}");
     }
 }
+
+/// A claim that counts as a loss, and the undo of a trim during a replay.
+fn story_of_claims() -> Vec<Proposal> {
+    let mut node = Node::following(Rules::V0_7);
+    node.run("XGROUP CREATE s g 0 MKSTREAM; XGROUP POLICY s g ORDERBY k; XADD s 1 k a; XADD s 2 k a");
+    node.run("XREADGROUP GROUP g ada STREAMS s >; XCLAIM s g bob 0 1; XGROUP SETID s g 0");
+    let mistake = node.run("XTRIM s MAXLEN 0").index;
+    assert_eq!(node.undo(mistake), Ok(true));
+    node.log
+}
+
+#[test]
+fn claims_of_version_13_stay_readable() {
+    let now = || Fixture::of(&story_of_claims());
+    let fixture = fixture("version-13-claims", now);
+    check(&fixture, &story_of_claims());
+    assert_eq!(fixture, now());
+    let rows: String = fixture.store().rows.iter().map(|(key, value)| describe(key, value).unwrap()).collect();
+    assert!(rows.contains("is_claim") && rows.contains("replay"), "{rows}");
+}

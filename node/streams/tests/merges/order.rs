@@ -111,22 +111,35 @@ fn a_group_that_is_newer_than_the_mistake_gets_the_entries_that_return_among_its
 /// The entry 3 is in flight during the move.
 #[test]
 fn an_undo_does_not_end_the_replay_of_a_group() {
-    for mistake in ["XTRIM s MINID 2", "XTRIM s MAXLEN 0", "DEL s", "XGROUP DESTROY s g; XGROUP CREATE s g $"] {
-        for (has_looked_ahead, is_acknowledged) in [(false, false), (false, true), (true, false), (true, true)] {
-            let mut node = queue(Node::new(), "ORDERBY k", [7; 4]);
+    let (nothing, read, ack) = ("XADD other * k 1", "XREADGROUP GROUP g c COUNT 1 STREAMS s >", "XACK s g 3");
+    let cases = [
+        (4, nothing, nothing),
+        (4, nothing, ack),
+        (4, read, nothing),
+        (4, read, ack),
+        (3, read, nothing),
+        (3, read, ack),
+    ];
+    for mistake in [
+        "XTRIM s MINID 2",
+        "XTRIM s MINID 3",
+        "XTRIM s MAXLEN 0",
+        "DEL s",
+        "XGROUP SETID s g $",
+        "XGROUP DESTROY s g; XGROUP CREATE s g $",
+    ] {
+        for (last, before, between) in cases {
+            let mut node = queue(Node::new(), "ORDERBY k", vec![7; last]);
             assert_eq!([work(&mut node, 1), work(&mut node, 1)], [[1], [2]]);
-            node.run("XREADGROUP GROUP g c COUNT 1 STREAMS s >; XGROUP SETID s g 0");
-            if has_looked_ahead {
-                assert!(work(&mut node, 1).is_empty());
-            }
+            node.run(&format!("XREADGROUP GROUP g c COUNT 1 STREAMS s >; XGROUP SETID s g 0; {before}"));
             let index = node.state.applied_index() + 1;
-            node.run(mistake);
-            if is_acknowledged {
-                node.run("XACK s g 3");
-            }
+            node.run(&format!("{mistake}; {between}"));
             assert_eq!(node.undo(index), Ok(true));
+            // A worker waits for entries while the other one finishes.
+            let mut read = work(&mut node, 1);
             node.run("XACK s g 3");
-            assert_eq!(drain(&mut node, 9), [1, 2, 3, 4], "{mistake}, {has_looked_ahead}, {is_acknowledged}");
+            read.extend(drain(&mut node, 9));
+            assert_eq!(read, Vec::from_iter(1..=last as u64), "{last}: {before}; {mistake}; {between}");
         }
     }
 }

@@ -121,3 +121,29 @@ fn a_consumer_with_many_entries_is_deleted_in_steps() {
         assert_eq!(found, (returns, returns, None, None));
     }
 }
+
+#[test]
+fn new_entries_do_not_keep_a_read_from_claiming_a_suspect() {
+    let mut jobs = Jobs::checked_by(Some(Default::default()), "FAIRBY t MAXDELIVERIES 2 DEADLETTER dead");
+    jobs.add(1, "t 1");
+    jobs.read("ada", 1);
+    jobs.wait(50);
+    jobs.add(1, "t 1");
+    for expected in [1, 2] {
+        let claimed = jobs.apply(redis_command(0, "XREADGROUP GROUP g bob CLAIM 50 STREAMS s >")).entries;
+        assert_eq!(claimed.iter().flatten().map(|entry| entry.id.ms).collect::<Vec<_>>(), [expected]);
+    }
+}
+
+#[test]
+fn a_late_release_is_ignored_after_the_next_consumer_has_claimed_its_own_entry() {
+    let mut jobs = Jobs::checked_by(Some(Default::default()), "LEASE 100");
+    jobs.add(1, "n 1");
+    jobs.read("ada", 1);
+    jobs.wait(100);
+    jobs.read("bob", 1);
+    jobs.run("XAUTOCLAIM s g bob 0 0");
+    let Command::Nack(nack) = redis_command(0, "XNACK s g FAIL IDS 1 1") else { panic!() };
+    let late = Nack { consumer: Some("ada".parse().unwrap()), ..nack };
+    assert_eq!(jobs.apply(late.into()).outcome, Ok(Nacked { released: 0 }.into()));
+}

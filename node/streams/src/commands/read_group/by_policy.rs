@@ -78,7 +78,7 @@ impl Reader<'_> {
         let mut claimed = Vec::with_capacity(selected.len());
         for pending in selected {
             claimed.push(Redelivery { idle_ms: pending.idle_ms(now_ms), delivery_count: pending.delivery_count });
-            group.note_claim(pending);
+            group.note_claim(pending, consumer);
             group.give(pending.id, consumer, now_ms, one_more(pending.delivery_count));
         }
         for &id in &new {

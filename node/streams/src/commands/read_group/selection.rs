@@ -55,6 +55,12 @@ impl<'a> Selection<'a> {
             let value = group.queue().and_then(|queue| Some(queue.stage(id)?.1.place?.value));
             self.take_in_turn(group, id, value, budget)?;
         }
+        // After another entry, it would never be alone.
+        if self.has_room()
+            && let Some(id) = min_idle_ms.and_then(|min_idle_ms| group.idle_suspect(min_idle_ms, self.now_ms))
+        {
+            self.take(group, id, budget)?;
+        }
         self.take_ready(group, budget)?;
         self.take_turns(group, budget)?;
         min_idle_ms.map_or(Ok(()), |min_idle_ms| self.take_idle(group, min_idle_ms, budget))

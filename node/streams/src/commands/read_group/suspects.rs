@@ -59,10 +59,8 @@ fn has_suspect_next(group: &Group, read: &ReadGroup, now_ms: u64) -> bool {
     let probe = if group.is_circuit_open() { group.next_probe() } else { None };
     let ready = queue.index.ready.first().copied();
     let in_turn = group.next_in_turn().map(|(id, _)| id);
-    let idle = read.claim_min_idle_ms.and_then(|min_idle_ms| {
-        group.pending().in_order_from(Some(0)).next().filter(|pending| pending.is_claimable(min_idle_ms, now_ms))
-    });
-    probe.or(ready).or(in_turn).or(idle.map(|pending| pending.id)).is_some_and(|id| group.is_suspect_if_claimed(id))
+    let idle = read.claim_min_idle_ms.and_then(|min_idle_ms| group.idle_suspect(min_idle_ms, now_ms));
+    probe.or(idle).or(ready).or(in_turn).is_some_and(|id| group.is_suspect_if_claimed(id))
 }
 
 impl State {

@@ -42,8 +42,8 @@ row_kind! {
 row_kind! {
     15 "Note" NoteKey { group: u64, id: EntryId } => Note,
     [
-        "stage", "key", "failure", "failure.consumer", "failure.reason", "failure.deliveries", "failure.is_repeated_loss", "copy", "place",
-        "is_kept", "began_ms", "replay",
+        "stage", "key", "failure", "failure.consumer", "failure.reason", "failure.deliveries", "failure.is_repeated_loss",
+        "failure.is_claim", "copy", "place", "is_kept", "began_ms", "replay",
     ]
 }
 
@@ -130,6 +130,9 @@ pub(crate) struct Failure {
     /// `Some(true)`: neither this failure nor the one before it was reported by its consumer.
     #[n(3)]
     pub(crate) is_repeated_loss: Option<bool>,
+    /// `Some(true)`: a claim has ended the delivery. A consumer could give the same reason.
+    #[n(4)]
+    pub(crate) is_claim: Option<bool>,
 }
 
 #[derive(Debug, Clone, Default)]

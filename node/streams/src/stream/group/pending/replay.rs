@@ -41,16 +41,21 @@ impl Group {
         for id in self.ordered_after(self.last_id()).collect::<Vec<_>>().into_iter().rev() {
             let Some(note) = self.queue().and_then(|queue| queue.note(id)) else { continue };
             // An entry that exists only as a copy cannot be read again.
-            if note.key.is_none() || note.copy.is_some() && !cursor.contains(id)? {
-                continue;
-            }
-            if note.stage == Stage::Delivered {
-                self.set_replay(id, Some(Replay::Ahead));
-            } else {
-                self.make_unread(id);
+            if note.key.is_some() && (note.copy.is_none() || cursor.contains(id)?) {
+                self.replay(id);
             }
         }
         Ok(())
+    }
+
+    /// Makes a pending entry unread: at once, or when its delivery ends if it is in flight and holds an ordering key.
+    pub(crate) fn replay(&mut self, id: EntryId) {
+        let note = self.queue().and_then(|queue| queue.note(id));
+        if note.is_some_and(|note| note.stage == Stage::Delivered && note.key.is_some()) {
+            self.set_replay(id, Some(Replay::Ahead));
+        } else {
+            self.make_unread(id);
+        }
     }
 
     /// Removes a pending entry that the look-ahead finds again. That is neither a success nor a failure.

@@ -224,7 +224,13 @@ impl Group {
         }
         let consumer = owner.or_else(|| note.failure.take()?.consumer);
         let deliveries = before.map_or(0, |pending| pending.delivery_count);
-        let failure = Some(Box::new(Failure { consumer, reason: reason.to_owned(), deliveries, is_repeated_loss }));
+        let failure = Some(Box::new(Failure {
+            consumer,
+            reason: reason.to_owned(),
+            deliveries,
+            is_repeated_loss,
+            is_claim: None,
+        }));
         queue.set_note(id, Some(Note { stage, failure, began_ms: None, ..note }));
     }
 

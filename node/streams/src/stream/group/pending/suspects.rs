@@ -13,7 +13,7 @@ impl Group {
     /// The last failure of an entry, if that was a lost delivery.
     pub(crate) fn silent_failure(&self, id: EntryId) -> Option<&Failure> {
         let failure = self.queue()?.note(id)?.failure.as_deref();
-        failure.filter(|failure| [LEASE_EXPIRED, CONSUMER_DELETED, CLAIMED].contains(&failure.reason.as_str()))
+        failure.filter(|it| it.is_claim.is_some() || [LEASE_EXPIRED, CONSUMER_DELETED].contains(&it.reason.as_str()))
     }
 
     /// Returns true after two lost deliveries in a row. Single deliveries are slow, and most crashes have other causes. So one loss
@@ -36,16 +36,32 @@ impl Group {
         policy.is_exhausted(pending.delivery_count.saturating_add(1))
     }
 
-    /// Records the loss of the present delivery, if there is one. Must precede the delivery of a claimed entry.
-    pub(crate) fn note_claim(&mut self, pending: &Pending) {
+    /// The delivery that has been idle longest, if a read with CLAIM may take it and must return it alone.
+    pub(crate) fn idle_suspect(&self, min_idle_ms: u64, now_ms: u64) -> Option<EntryId> {
+        let oldest = self.pending.in_order_from(Some(0)).next()?;
+        if oldest.is_claimable(min_idle_ms, now_ms) && self.is_suspect_if_claimed(oldest.id) {
+            Some(oldest.id)
+        } else {
+            None
+        }
+    }
+
+    /// Records the loss of the present delivery, if there is one. Must precede the delivery of a claimed entry to `consumer`.
+    pub(crate) fn note_claim(&mut self, pending: &Pending, consumer: u64) {
         if self.policy().is_none() || pending.consumer.is_none() {
             return;
         }
+        let earlier = self.silent_failure(pending.id);
         let failure = Failure {
-            consumer: self.owner_name(pending).cloned(),
+            consumer: match earlier {
+                // A late release of that consumer must still be recognised.
+                Some(earlier) if pending.consumer == Some(consumer) => earlier.consumer.clone(),
+                _ => self.owner_name(pending).cloned(),
+            },
             reason: CLAIMED.to_owned(),
             deliveries: pending.delivery_count,
-            is_repeated_loss: if self.silent_failure(pending.id).is_some() { Some(true) } else { None },
+            is_repeated_loss: if earlier.is_some() { Some(true) } else { None },
+            is_claim: Some(true),
         };
         if let Some(queue) = self.queue_mut() {
             let note = queue.note(pending.id).cloned().unwrap_or_default();

@@ -143,14 +143,12 @@ impl Group {
         self.set_position(position, None);
     }
 
-    /// Acknowledges the pending entries in these ranges.
-    pub(crate) fn remove_pending_in(&mut self, ranges: &IdRanges) {
+    /// The ids of the pending entries in these ranges.
+    pub(crate) fn pending_in(&self, ranges: &IdRanges) -> Vec<EntryId> {
         let of_range = |(after, last)| {
             let ids = self.pending.iter_from(after).map(|pending| pending.id);
             ids.filter(move |id| after < *id).take_while(move |id| *id <= last)
         };
-        for id in ranges.iter().flat_map(of_range).collect::<Vec<_>>() {
-            self.remove_pending(id);
-        }
+        ranges.iter().flat_map(of_range).collect()
     }
 }
