@@ -91,21 +91,21 @@ suite python full "${own[@]}" client/python/test.sh
 suite node full "${own[@]}" client/node/test.sh
 
 interop=(--lane=interop "${nodes[@]}")
-suite redis-clients-short default "${interop[@]}" sim-tests/interop/redis/run.sh --quick
-suite redis-compare-short default "${interop[@]}" sim-tests/interop/redis/differential/run.sh --seconds 20 --seed 1
-suite archive-short default "${interop[@]}" sim-tests/interop/archive/run.sh -k ArchiveTest -k store_is_down -k its_filter -k BugReportTest
-suite lab-short default "${interop[@]}" sim-tests/interop/lab/run.sh -k test_scenario -k test_restart -k gets_the_addresses
-suite console-short default "${interop[@]}" sim-tests/interop/console/run.sh --grep 'shared link|live tail|stays text'
+suite redis-clients-short default "${interop[@]}" node/interop/redis/run.sh --quick
+suite redis-compare-short default "${interop[@]}" node/interop/redis/differential/run.sh --seconds 20 --seed 1
+suite archive-short default "${interop[@]}" node/interop/archive/run.sh -k ArchiveTest -k store_is_down -k its_filter -k BugReportTest
+suite lab-short default "${interop[@]}" node/interop/lab/run.sh -k test_scenario -k test_restart -k gets_the_addresses
+suite console-short default "${interop[@]}" node/interop/console/run.sh --grep 'shared link|live tail|stays text'
 suite prometheus full "${interop[@]}" deploy/prometheus/test.sh
-suite redis-compare full "${interop[@]}" sim-tests/interop/redis/differential/run.sh --seconds 60 --seed "$seed"
-suite redis-secure full "${interop[@]}" sim-tests/interop/redis/run.sh --quick --secure
-suite undo-drills full "${interop[@]}" sim-tests/interop/archive/run.sh -k test_drill_undo
-suite site-drills full "${interop[@]}" sim-tests/interop/archive/run.sh -k test_drill_sites -k LocationsTest -k LostBucketDrill
-suite lab full "${interop[@]}" sim-tests/interop/lab/run.sh
-suite console full "${interop[@]}" sim-tests/interop/console/run.sh
-suite frameworks full "${interop[@]}" sim-tests/interop/frameworks/run.sh --quick
-suite fakeredis full "${interop[@]}" sim-tests/interop/redis/published/run.sh fakeredis
-suite migrate full "${interop[@]}" sim-tests/interop/migrate/run.sh --quick
+suite redis-compare full "${interop[@]}" node/interop/redis/differential/run.sh --seconds 60 --seed "$seed"
+suite redis-secure full "${interop[@]}" node/interop/redis/run.sh --quick --secure
+suite undo-drills full "${interop[@]}" node/interop/archive/run.sh -k test_drill_undo
+suite site-drills full "${interop[@]}" node/interop/archive/run.sh -k test_drill_sites -k LocationsTest -k LostBucketDrill
+suite lab full "${interop[@]}" node/interop/lab/run.sh
+suite console full "${interop[@]}" node/interop/console/run.sh
+suite frameworks full "${interop[@]}" node/interop/frameworks/run.sh --quick
+suite fakeredis full "${interop[@]}" node/interop/redis/published/run.sh fakeredis
+suite migrate full "${interop[@]}" node/interop/migrate/run.sh --quick
 
 suite no-mutants default --needs=test-build --needs=programs .ci/no-mutants "$built/sim"
 # These measure pauses, or need much CPU time.
@@ -113,11 +113,11 @@ suite bounds default "${nodes[@]}" "$built/bounds" "${node[@]}" --entries 200000
 suite small-streams full "${nodes[@]}" "$built/bounds" "${node[@]}" --small-streams 100000
 # At this size the node catches up from the log, without a snapshot.
 suite catch-up full "${nodes[@]}" "$built/bounds" "${node[@]}" --catch-up --entries 200000
-suite full-disks full "${nodes[@]}" sim-tests/interop/disks/run.sh
+suite full-disks full "${nodes[@]}" node/interop/disks/run.sh
 # With redb, this disk fills up just when the log takes another segment, so more than a tenth must go (docs/known-limitations.md).
-suite small-full-disks full "${nodes[@]}" sim-tests/interop/disks/run.sh --size 700 --engine sled --test deletions
-suite failover full "${nodes[@]}" sim-tests/interop/failover/run.sh --quick
-suite languages full "${nodes[@]}" sim-tests/interop/languages/run.sh
+suite small-full-disks full "${nodes[@]}" node/interop/disks/run.sh --size 700 --engine sled --test deletions
+suite failover full "${nodes[@]}" node/interop/failover/run.sh --quick
+suite languages full "${nodes[@]}" node/interop/languages/run.sh
 suite systemd full "${nodes[@]}" deploy/tests/systemd.sh
 suite containers full --needs=old-node "${nodes[@]}" deploy/tests/compose.sh
 suite dev-container full "${nodes[@]}" deploy/tests/dev.sh
@@ -152,20 +152,20 @@ suite long-model release --needs=test-build env MILLSTREAM_MODEL_COMMANDS=500000
 suite earlier-logs release node/streams/tests/earlier_logs/record.sh "$seed" 200
 suite long-queues release --needs=test-build env MILLSTREAM_BACKLOG=1000000 MILLSTREAM_PAIR_ROUNDS=5 \
   cargo test --workspace --test integration queues::
-suite lab-planted-bugs release --needs=programs sim-tests/interop/lab/run.sh --planted-bugs
-suite lab-mistakes release "${nodes[@]}" sim-tests/interop/lab/run.sh --mistakes
-suite backlogs release "${nodes[@]}" sim-tests/interop/frameworks/run.sh --backlogs --size 200000
-suite large-trim release "${nodes[@]}" sim-tests/interop/disks/run.sh --size 8000 --test deletions
-suite small-disks release "${nodes[@]}" sim-tests/interop/archive/run.sh -k small_disks
-suite all-redis-clients release "${nodes[@]}" sim-tests/interop/redis/run.sh
-suite all-redis-secure release "${nodes[@]}" sim-tests/interop/redis/run.sh --secure
-suite long-compare release "${nodes[@]}" sim-tests/interop/redis/differential/run.sh --seconds 600 --seed "$seed"
-suite compare-self-test release "${nodes[@]}" sim-tests/interop/redis/differential/run.sh --self-test
-suite redis-rs release "${nodes[@]}" sim-tests/interop/redis/published/run.sh redis-rs
-suite all-frameworks release "${nodes[@]}" sim-tests/interop/frameworks/run.sh
-suite all-failover release "${nodes[@]}" sim-tests/interop/failover/run.sh
-suite all-failover-secure release "${nodes[@]}" sim-tests/interop/failover/run.sh --secure
-suite all-migrations release "${nodes[@]}" sim-tests/interop/migrate/run.sh
+suite lab-planted-bugs release --needs=programs node/interop/lab/run.sh --planted-bugs
+suite lab-mistakes release "${nodes[@]}" node/interop/lab/run.sh --mistakes
+suite backlogs release "${nodes[@]}" node/interop/frameworks/run.sh --backlogs --size 200000
+suite large-trim release "${nodes[@]}" node/interop/disks/run.sh --size 8000 --test deletions
+suite small-disks release "${nodes[@]}" node/interop/archive/run.sh -k small_disks
+suite all-redis-clients release "${nodes[@]}" node/interop/redis/run.sh
+suite all-redis-secure release "${nodes[@]}" node/interop/redis/run.sh --secure
+suite long-compare release "${nodes[@]}" node/interop/redis/differential/run.sh --seconds 600 --seed "$seed"
+suite compare-self-test release "${nodes[@]}" node/interop/redis/differential/run.sh --self-test
+suite redis-rs release "${nodes[@]}" node/interop/redis/published/run.sh redis-rs
+suite all-frameworks release "${nodes[@]}" node/interop/frameworks/run.sh
+suite all-failover release "${nodes[@]}" node/interop/failover/run.sh
+suite all-failover-secure release "${nodes[@]}" node/interop/failover/run.sh --secure
+suite all-migrations release "${nodes[@]}" node/interop/migrate/run.sh
 suite python-oldest release "${nodes[@]}" client/python/test.sh --oldest
 
 # The bounds at full size. They are last, so that no simulation disturbs them.
@@ -183,7 +183,7 @@ suite scaling-streams release "${scaling[@]}" streams
 suite million-streams release "${bounds[@]}" --small-streams 1000000
 suite largest-requests release --needs=packaged deploy/bench/largest.py "$packaged/millstream-node" --nodes 1
 suite elections release "${packaged_nodes[@]}" deploy/bench/elections.sh
-suite soak release --needs=old-node "${packaged_nodes[@]}" sim-tests/interop/soak/run.sh
+suite soak release --needs=old-node "${packaged_nodes[@]}" node/interop/soak/run.sh
 
 # The last suite, because its build replaces that of `programs`.
 suite release-demo release env -u MILLSTREAM_NO_BUILD deploy/local/run.sh --release --demo

@@ -16,8 +16,8 @@ source "$here/local/cluster.sh"
 source "$here/../client/python/tools.sh"
 # shellcheck source=SCRIPTDIR/../client/node/tools.sh
 source "$here/../client/node/tools.sh"
-# shellcheck source=SCRIPTDIR/../sim-tests/interop/redis/install.sh
-source "$here/../sim-tests/interop/redis/install.sh"
+# shellcheck source=SCRIPTDIR/../node/interop/redis/install.sh
+source "$here/../node/interop/redis/install.sh"
 
 if (($# > 1)) || [[ ${1:-} == -* ]]; then
   cluster_fail "usage: deploy/package.sh [DIRECTORY]" || exit 2
@@ -78,7 +78,7 @@ python3 "$here/package/wheel.py" "$tree" "$version" "manylinux_${glibc/./_}_$mac
 unset MILLSTREAM_PACKAGES
 build_python_wheel "$work/packages"
 # find_node reads requirements-node.txt in that folder.
-here=$here/../sim-tests/interop/redis find_node
+here=$here/../node/interop/redis find_node
 build_node_package "$work/packages"
 
 # The default of some distributions is zstd, which older ones cannot read. Level 1 takes a quarter of the time of level 6.

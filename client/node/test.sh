@@ -8,8 +8,8 @@ set -euo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 # shellcheck source=SCRIPTDIR/../../deploy/local/cluster.sh
 source "$here/../../deploy/local/cluster.sh"
-# shellcheck source=SCRIPTDIR/../../sim-tests/interop/secure.sh
-source "$here/../../sim-tests/interop/secure.sh"
+# shellcheck source=SCRIPTDIR/../../node/interop/secure.sh
+source "$here/../../node/interop/secure.sh"
 # shellcheck source=SCRIPTDIR/tools.sh
 source "$here/tools.sh"
 

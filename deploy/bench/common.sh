@@ -4,8 +4,8 @@
 # The profile of the packages.
 : "${CLUSTER_PROFILE:=dist}"
 export CLUSTER_PROFILE
-# shellcheck source=SCRIPTDIR/../../sim-tests/interop/redis/differential/servers.sh
-source "$(dirname "${BASH_SOURCE[0]}")/../../sim-tests/interop/redis/differential/servers.sh"
+# shellcheck source=SCRIPTDIR/../../node/interop/redis/differential/servers.sh
+source "$(dirname "${BASH_SOURCE[0]}")/../../node/interop/redis/differential/servers.sh"
 
 # Redis syncs each write before it answers, as a node does.
 # shellcheck disable=SC2034 # for the callers

@@ -6,8 +6,8 @@ set -euo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 # shellcheck source=SCRIPTDIR/common.sh
 source "$here/common.sh"
-# shellcheck source=SCRIPTDIR/../../sim-tests/interop/lab/environment.sh
-source "$here/../../sim-tests/interop/lab/environment.sh"
+# shellcheck source=SCRIPTDIR/../../node/interop/lab/environment.sh
+source "$here/../../node/interop/lab/environment.sh"
 (($# == 0)) || servers_fail "usage: deploy/bench/partition.sh" || exit 2
 
 servers_find_redis

@@ -15,8 +15,8 @@ install_bullmq() {
   mkdir "$work"
   # shellcheck disable=SC2317,SC2329 # called by install.sh
   cluster_say() { servers_say "$@"; }
-  # shellcheck source=SCRIPTDIR/../../sim-tests/interop/frameworks/install.sh
-  source "$SERVERS_ROOT/sim-tests/interop/frameworks/install.sh"
+  # shellcheck source=SCRIPTDIR/../../node/interop/frameworks/install.sh
+  source "$SERVERS_ROOT/node/interop/frameworks/install.sh"
   install_node_packages bullmq
   cp "$here/bullmq.mjs" "$work/bullmq"
   bullmq=(node "$work/bullmq/bullmq.mjs")

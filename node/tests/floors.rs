@@ -422,7 +422,8 @@ fn module_of(src: &Path, path: &Path) -> Module {
 fn crates() -> Vec<String> {
     let entries = fs::read_dir(root()).expect("readable");
     let names = entries.map(|entry| entry.expect("readable").file_name().to_string_lossy().into_owned());
-    names.chain([".".to_owned()]).filter(|name| root().join(name).join("Cargo.toml").exists()).collect()
+    let is_crate = |name: &String| name != "process-tests" && root().join(name).join("Cargo.toml").exists();
+    names.chain([".".to_owned()]).filter(is_crate).collect()
 }
 
 /// The dependencies of the crate in a folder, without those of its tests.

@@ -1,4 +1,4 @@
-//! The Rust client in the suite for the contract of workers. `sim-tests/interop/languages/contract/trial.py` describes the arguments,
+//! The Rust client in the suite for the contract of workers. `node/interop/languages/contract/trial.py` describes the arguments,
 //! the jobs and the output.
 
 use std::env::var;

@@ -1,4 +1,4 @@
-//! The producer and the worker that `sim-tests/interop/languages` runs while nodes fail.
+//! The producer and the worker that `node/interop/languages` runs while nodes fail.
 //!
 //! ```text
 //! order_scenario produce HOST:PORT[,HOST:PORT...] STREAM    appends each line of the input, and prints its id

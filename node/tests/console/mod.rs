@@ -1,4 +1,4 @@
-//! The console over HTTP. `sim-tests/interop/console` tests it in a browser.
+//! The console over HTTP. `node/interop/console` tests it in a browser.
 
 mod actions;
 mod archive;

@@ -1,4 +1,4 @@
-//! `migrate` before it copies anything. `sim-tests/interop/migrate` tests it with real servers.
+//! `migrate` before it copies anything. `node/interop/migrate` tests it with real servers.
 
 use std::io::{Read, Write};
 use std::net::TcpListener;

@@ -19,7 +19,7 @@ use crate::cluster::{Cluster, POLL_INTERVAL};
 use crate::error::Error;
 use crate::fault::{Fault, Target, Targets};
 
-/// The checks of the history. `sim-tests/interop/lab` shows that each one fails with a planted bug.
+/// The checks of the history. `node/interop/lab` shows that each one fails with a planted bug.
 const CHECKS: [Check; 11] = [
     Check::AcknowledgedAppendsStay,
     Check::NothingIsInvented,

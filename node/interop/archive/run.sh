@@ -12,7 +12,7 @@ source "$here/install.sh"
 
 usage() {
   cat <<'TEXT'
-Usage: sim-tests/interop/archive/run.sh [-k TEXT]
+Usage: node/interop/archive/run.sh [-k TEXT]
 
 Runs nodes with an archive in SeaweedFS on loopback, and kills that server and the nodes under load. The drills follow the
 procedures of the manual while an application runs.

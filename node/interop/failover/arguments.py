@@ -15,7 +15,7 @@ MILLSTREAM_NO_BUILD=1 uses the release programs that exist. MILLSTREAM_NODE name
 def parse() -> argparse.Namespace:
     """Returns `quick` and the names of the `cases`. Exits with status 2 after a wrong argument."""
     names = [*CASES, MONITORING]
-    parser = argparse.ArgumentParser("sim-tests/interop/failover/run.sh", description=DESCRIPTION, epilog=EPILOG)
+    parser = argparse.ArgumentParser("node/interop/failover/run.sh", description=DESCRIPTION, epilog=EPILOG)
     parser.add_argument("cases", nargs="*", metavar="CASE", help=f"runs only these: {', '.join(names)}")
     parser.add_argument("--secure", action="store_true", help="runs the cases with TLS and a restricted user")
     parser.add_argument(

@@ -10,7 +10,7 @@ source "$here/environment.sh"
 
 if [[ ${1:-} == -h || ${1:-} == --help ]]; then
   cat <<'TEXT'
-Usage: sim-tests/interop/lab/run.sh [--planted-bugs | --mistakes] [-k TEXT]
+Usage: node/interop/lab/run.sh [--planted-bugs | --mistakes] [-k TEXT]
 
 Tests the clusters, faults and chaos runs of docs/chaos.md on loopback.
 

@@ -8,7 +8,7 @@ source "$here/../differential/servers.sh"
 
 usage() {
   cat <<'TEXT'
-Usage: sim-tests/interop/redis/published/run.sh [--redis] [redis-rs] [fakeredis]
+Usage: node/interop/redis/published/run.sh [--redis] [redis-rs] [fakeredis]
 
   redis-rs   the stream tests of the `redis` crate, in RESP2 and RESP3; each starts its own server
   fakeredis  the tests marked `real` of the fakeredis source package, in RESP2 and RESP3: those about streams, values,

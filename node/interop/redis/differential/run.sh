@@ -8,7 +8,7 @@ source "$here/servers.sh"
 
 usage() {
   cat <<'TEXT'
-Usage: sim-tests/interop/redis/differential/run.sh [--seconds N] [--against HOST:PORT | --self-test]
+Usage: node/interop/redis/differential/run.sh [--seconds N] [--against HOST:PORT | --self-test]
                                                 [--redis-server PROGRAM] [option of differential.py ...]
 
 Starts a redis-server and a node on loopback, sends both the same random commands for N seconds (60), and prints the

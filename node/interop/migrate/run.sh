@@ -8,7 +8,7 @@ source "$here/../../../deploy/local/cluster.sh"
 
 usage() {
   cat <<'TEXT'
-Usage: sim-tests/interop/migrate/run.sh [--quick | --measure] [TEST...]
+Usage: node/interop/migrate/run.sh [--quick | --measure] [TEST...]
 
 Migrates from Redis 6.2, 7.0 and 8.8, Valkey and a Redis Cluster to Millstream and back: under load, with TLS and users, with
 interruptions, and while nodes fail. The tests read both sides themselves and compare them.

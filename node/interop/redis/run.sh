@@ -15,7 +15,7 @@ source "$here/../secure.sh"
 
 usage() {
   cat <<'TEXT'
-Usage: sim-tests/interop/redis/run.sh [--quick | --all] [--secure] [--only NAME] [--no-build]
+Usage: node/interop/redis/run.sh [--quick | --all] [--secure] [--only NAME] [--no-build]
                                    [--address HOST:PORT | --redis-server BINARY]
 
 Runs redis-py (blocking, asyncio and a FastAPI service), node-redis (current, 3.x), ioredis, go-redis, Jedis and

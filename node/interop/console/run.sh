@@ -2,7 +2,7 @@
 # Tests the console in headless Chromium, against three nodes with TLS and users. It installs Playwright into the user's cache
 # folder, and Debian's chromium if no browser is found. Builds Millstream unless MILLSTREAM_NO_BUILD=1.
 #
-# Usage: sim-tests/interop/console/run.sh [OPTIONS OF `playwright test`]
+# Usage: node/interop/console/run.sh [OPTIONS OF `playwright test`]
 #
 #   MILLSTREAM_CHROMIUM=PROGRAM   the browser [default: chromium in the PATH]
 #   MILLSTREAM_SCREENSHOTS=DIR    keeps a screenshot of every page in both themes and at the width of a phone

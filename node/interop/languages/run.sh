@@ -3,7 +3,7 @@
 # replaced by a transfer, and stopped. Prints the longest append during each fault. The languages run at the same time, so select
 # one to measure it. Further tests put the programs behind one address, and switch them to another site.
 #
-# Usage: sim-tests/interop/languages/run.sh [PART...] [--clients=LIST] [--rows=LIST]     default: all parts
+# Usage: node/interop/languages/run.sh [PART...] [--clients=LIST] [--rows=LIST]     default: all parts
 #   rust, python, typescript    the libraries
 #   go, java, node              the examples with generated stubs and proto/service_config.json
 #   c-core                      the same with grpcio

@@ -14,7 +14,7 @@ source "$here/../archive/install.sh"
 
 usage() {
   cat <<'TEXT'
-Usage: sim-tests/interop/soak/run.sh [--minutes N]     [default: 90]
+Usage: node/interop/soak/run.sh [--minutes N]     [default: 90]
 
 Runs a cluster and its standby with TLS, users, an archive in SeaweedFS and Prometheus, under three applications. It begins with
 the last release, and takes the steps of plan.py. It ends with a table of figures, and with exit code 1 after any violation.

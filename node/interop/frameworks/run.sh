@@ -47,7 +47,7 @@ declare -A debian_versions=([php-symfony-messenger]=5.4 [php-illuminate-queue]=8
 
 usage() {
   cat <<TEXT
-Usage: sim-tests/interop/frameworks/run.sh [--quick] [--backlogs] [--size N] [--redis] [--no-build] [PROGRAM...]
+Usage: node/interop/frameworks/run.sh [--quick] [--backlogs] [--size N] [--redis] [--no-build] [PROGRAM...]
 
 Runs a program for each framework against three nodes. Each produces and consumes messages, retries where the framework
 can, and checks its counts. It is connected to a follower and runs twice: without a fault, and with a failover, for
