@@ -8,6 +8,7 @@ use futures::future::BoxFuture;
 use hyper::server::conn::http2::Builder;
 use hyper_util::rt::TokioExecutor;
 use millstream_node_access::Access;
+use millstream_node_admin::Admin;
 use millstream_node_archiver::{self as archiver, Archiver};
 use millstream_node_config::{self as config, ClientCertificates, Config, Security};
 use millstream_node_metrics::{Counted, Metrics, Traces};
@@ -22,6 +23,7 @@ use millstream_node_world::{Incoming, Net, World, spawn};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
+use crate::http::MetricsPage;
 use crate::rotation::Rotations;
 
 /// HTTP/2 keepalive: a connection without data is pinged after this time, and closed after the same time without an
@@ -233,29 +235,12 @@ impl Server {
             tls.follow_files(metrics.clone(), report, stopping.clone());
         }
         let options = NetworkOptions::default();
-        let service = Service::new(archiver.clone(), access).with_metrics(metrics).with_certificates(all_tls.clone());
+        let service = Service::new(archiver.clone(), access, metrics, all_tls.clone());
+        let admin = Admin::new(service.clone(), archiver.clone());
         let rotations =
             Rotations { replica: replica.clone(), fs: world.fs.clone(), peers: ports.secure_net(&world, Port::Peers) };
         rotations.follow(all_tls, service.access.clone(), stopping.clone());
-        if let Some(administrator) = config.security.administrator.clone() {
-            let (service, mut stopping) = (service.clone(), stopping.clone());
-            spawn(async move {
-                tokio::select! {
-                    biased;
-                    _ = stopping.wait_for(|stop| *stop) => {}
-                    () = service.check_administrator(&administrator) => {}
-                }
-            });
-        }
-        let (background, mut stopped) = (service.clone(), stopping.clone());
-        spawn(async move {
-            tokio::select! {
-                biased;
-                _ = stopped.wait_for(|stop| *stop) => {}
-                _ = background.register_redis_address() => {}
-            }
-        });
-        let audit_log = spawn(service.clone().run_audit_log(stopping.clone()));
+        let audit_log = service.start_tasks(&stopping);
         let commands = Arc::new(LeaderCalls(service.clone()));
         let raft = raft_service(
             world.clone(),
@@ -269,10 +254,11 @@ impl Server {
         let sender = config.traces.map(|options| {
             crate::http::send_traces(service.clone(), world.clone(), options.collector, stopping.clone())
         });
-        let bug_report = crate::bug_report::collector(service.clone(), world.logging.clone());
+        let metrics_page = MetricsPage { admin: admin.clone(), replica: replica.clone() };
+        let bug_report = crate::bug_report::collector(metrics_page.clone(), world.logging.clone());
         let clients_stopping = until_removed(&replica, stopping.clone());
         let resp = resp.map(|incoming| {
-            let service = service.clone().with_sessions(resp_options.wait);
+            let service = service.clone().for_redis_clients(resp_options.wait);
             millstream_node_resp::serve(
                 service,
                 world,
@@ -284,14 +270,14 @@ impl Server {
             )
         });
         let (resp_listener, subscribers) = resp.unzip();
-        let http_listener = http.map(|incoming| crate::http::serve(service.clone(), incoming, stopping.clone()));
+        let http_listener = http.map(|incoming| crate::http::serve(metrics_page, incoming, stopping.clone()));
         let console_listener = console.map(|incoming| {
-            let answer = millstream_node_console::handler(service.clone().for_streaming_calls(), console_options);
+            let answer = millstream_node_console::handler(admin.clone().for_streaming_calls(), console_options);
             http1::serve(answer, millstream_node_console::CONNECTIONS_MAX, incoming, clients_stopping.clone())
         });
-        let dismissal = millstream_node_api::dismissal(service.clone());
-        let api = millstream_node_api::handler(service, bug_report, clients_stopping.clone())
-            .map_err(StartError::Services)?;
+        let dismissal = millstream_node_api::dismissal(service);
+        let api =
+            millstream_node_api::handler(admin, bug_report, clients_stopping.clone()).map_err(StartError::Services)?;
         let mut listeners = vec![
             grpc::serve(server_builder(&options), grpc::handler(raft), peers, stopping),
             grpc::serve_with_dismissal(client_builder(), api, dismissal, clients, clients_stopping),

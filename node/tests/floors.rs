@@ -444,10 +444,11 @@ fn paths(file: &File) -> impl Iterator<Item = &Vec<String>> {
 }
 
 #[test]
-fn the_console_imports_only_from_the_service() {
+fn the_console_imports_only_from_the_service_and_the_calls_of_operators() {
     let mut used = dependencies("console");
     used.retain(|name| name.starts_with("millstream-node"));
-    assert_eq!(used, ["millstream-node-service"]);
+    used.sort();
+    assert_eq!(used, ["millstream-node-admin", "millstream-node-service"]);
 }
 
 #[test]
@@ -487,7 +488,7 @@ fn few_files_name_the_rules_of_a_release() {
         // A node must not propose what a member cannot apply.
         ("api/src/consume/mod.rs", 1),
         ("replica/src/shared.rs", 1),
-        ("service/src/archive/undo.rs", 1),
+        ("admin/src/archive/undo.rs", 1),
         ("service/src/scripts/host.rs", 1),
         ("streams/src/commands/common/guard.rs", 1),
         ("streams/src/commands/record_refusal.rs", 1),

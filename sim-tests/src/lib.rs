@@ -29,7 +29,7 @@
 //!
 //! The program `sim` uses this library. Only that program interposes the C library's clock and random source.
 //!
-//! The package in `process/` runs real processes, for what a simulation cannot show. It shares the clients and the checks,
+//! The package in `node/process-tests` runs real processes, for what a simulation cannot show. It shares the clients and the checks,
 //! which are in the package in `client/lab/workload`.
 
 // The flag belongs to tokio, so cargo does not know it.

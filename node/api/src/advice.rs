@@ -16,7 +16,7 @@ pub(super) fn complete(mut status: Status, service: &Service) -> Status {
         return status;
     }
     if is_refusal_by_hold(&status)
-        && let (Some(kind), Some(advice)) = (service.node().hold(), service.hold_advice())
+        && let (Some(kind), Some(advice)) = (service.node().hold(), service.node().hold_advice())
     {
         return ApiError::held(kind, advice).into();
     }
@@ -32,5 +32,5 @@ pub(super) fn members_header(service: &Service) -> Option<(HeaderName, HeaderVal
 }
 
 fn members(service: &Service) -> Option<String> {
-    Some(service.alternative_nodes().join(",")).filter(|members| !members.is_empty())
+    Some(service.node().alternative_nodes().join(",")).filter(|members| !members.is_empty())
 }

@@ -8,10 +8,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use futures::{Stream, StreamExt};
+use millstream_node_admin::{Admin, Released, Site, SwitchStep, Verification};
 use millstream_node_archive::Content;
-use millstream_node_service::{
-    Caller, Error, HoldKind, Released, Service, Site, SwitchStep, Unavailable, Verification,
-};
+use millstream_node_service::{Caller, Error, HoldKind, Service, Unavailable};
 use millstream_node_transport::grpc::Handler;
 use millstream_node_world::spawn;
 use millstream_proto::admin::v1 as pb;
@@ -51,7 +50,7 @@ fn until_revoked<F>(call: Call, method: fn(Call) -> F) -> BoxFuture<'static, Res
 where
     F: Future<Output = Result<Encoded>> + Send + 'static,
 {
-    let (service, caller) = (call.service.clone(), call.caller.clone());
+    let (service, caller) = (call.admin.service.clone(), call.caller.clone());
     let work = Box::pin(method(call));
     Box::pin(async move { credentials::until_revoked(&service, &caller, work).await })
 }
@@ -61,7 +60,7 @@ fn write_until_revoked<F>(mut call: Call, method: fn(Call) -> F) -> BoxFuture<'s
 where
     F: Future<Output = Result<Encoded>> + Send + 'static,
 {
-    let (service, caller) = (call.service.clone(), call.caller.clone());
+    let (service, caller) = (call.admin.service.clone(), call.caller.clone());
     // Cancelled work must still be able to delete its temporary keys.
     call.caller.password = None;
     let work = Box::pin(method(call));
@@ -78,14 +77,14 @@ where
 }
 
 /// The handler of all methods.
-pub(super) fn handler(service: &Service) -> Handler {
-    let service = service.clone().for_streaming_calls();
+pub(super) fn handler(admin: &Admin) -> Handler {
+    let admin = admin.clone().for_streaming_calls();
     Arc::new(move |request, _| {
-        let service = service.clone();
+        let admin = admin.clone();
         let rpc = RPCS.iter().find(|(name, _)| request.uri().path().rsplit('/').next() == Some(name)).map(|it| it.1);
         let begin = move |request: Request<Bytes>| {
             let rpc = rpc.ok_or_else(|| Status::unimplemented("this node has no such method"))?;
-            Ok(Response::new(messages(rpc, service.clone(), credentials::of(&request)?, request.into_inner()).boxed()))
+            Ok(Response::new(messages(rpc, admin.clone(), credentials::of(&request)?, request.into_inner()).boxed()))
         };
         let method = tower::service_fn(move |request| ready(begin(request)));
         Box::pin(async move { Ok::<_, Infallible>(codec::server().server_streaming(method, request).await) })
@@ -95,16 +94,16 @@ pub(super) fn handler(service: &Service) -> Handler {
 /// The work of a call ends when this stream is dropped.
 fn messages(
     rpc: Rpc,
-    service: Service,
+    admin: Admin,
     caller: Caller,
     request: Bytes,
 ) -> impl Stream<Item = std::result::Result<Encoded, Status>> {
     let text = Arc::new(Mutex::new("starting".to_owned()));
     let written = text.clone();
     let on_progress = Arc::new(move |text| *written.lock() = text);
-    let work = rpc(Call { service: service.clone(), caller, request, on_progress });
+    let work = rpc(Call { admin: admin.clone(), caller, request, on_progress });
     let work: BoxFuture<'static, _> =
-        Box::pin(async move { work.await.map_err(|error| final_status(error, &service)) });
+        Box::pin(async move { work.await.map_err(|error| final_status(error, &admin.service)) });
     futures::stream::unfold(Some((work, text)), |state| async {
         let (mut work, text) = state?;
         if let Ok(last) = tokio::time::timeout(INTERVAL, &mut work).await {
@@ -119,7 +118,7 @@ fn messages(
 /// An operator has chosen the site for these calls, so the client must not take a refused one to another site.
 fn final_status(error: ApiError, service: &Service) -> Status {
     let status = Status::from(error);
-    match service.hold_advice() {
+    match service.node().hold_advice() {
         Some(advice) if is_refusal_by_hold(&status) => ApiError::invalid("node", advice).into(),
         _ => status,
     }
@@ -128,7 +127,7 @@ fn final_status(error: ApiError, service: &Service) -> Status {
 async fn get_archive(call: Call) -> Result<Encoded> {
     let pb::GetArchiveRequest {} = decode(call.request)?;
     let Content { location, cluster_id, windows, bases, bytes, other_cluster_ids, problems } =
-        call.service.archive_content().await?;
+        call.admin.archive_content().await?;
     let windows = windows.into_iter().map(window).collect();
     let result = pb::ArchiveContent { location, cluster_id, windows, bases, bytes, other_cluster_ids, problems };
     Ok(pb::GetArchiveResponse { progress: None, result: Some(result) }.encode_to_vec())
@@ -137,7 +136,7 @@ async fn get_archive(call: Call) -> Result<Encoded> {
 async fn verify_archive(call: Call) -> Result<Encoded> {
     let pb::VerifyArchiveRequest { all } = decode(call.request)?;
     let Verification { window: verified, log_entries, digests_compared } =
-        call.service.verify_archive(all, call.on_progress).await?;
+        call.admin.verify_archive(all, call.on_progress).await?;
     let result = pb::Verification { window: Some(window(verified)), log_entries, digests_compared };
     Ok(pb::VerifyArchiveResponse { progress: None, result: Some(result) }.encode_to_vec())
 }
@@ -146,16 +145,16 @@ async fn configure_offload(call: Call) -> Result<Encoded> {
     let pb::ConfigureOffloadRequest { stream, database, limits } = decode(call.request)?;
     let limits = limits.map(|pb::LocalLimits { max_age_ms, max_bytes }| LocalLimits { max_age_ms, max_bytes });
     let OffloadInfo { limits, segments, offloaded_entries, offloaded_bytes, local_entries, local_bytes } =
-        call.service.configure_offload(&call.caller, &key("stream", database, &stream)?, limits).await?;
+        call.admin.configure_offload(&call.caller, &key("stream", database, &stream)?, limits).await?;
     let limits = Some(pb::LocalLimits { max_age_ms: limits.max_age_ms, max_bytes: limits.max_bytes });
     let result = pb::OffloadInfo { limits, local_entries, local_bytes, offloaded_entries, offloaded_bytes, segments };
     Ok(pb::ConfigureOffloadResponse { progress: None, result: Some(result) }.encode_to_vec())
 }
 
-async fn release(Call { service, caller, request, .. }: Call) -> Result<Encoded> {
+async fn release(Call { admin, caller, request, .. }: Call) -> Result<Encoded> {
     let pb::ReleaseRequest {} = decode(request)?;
     // In a task, so that a client that leaves cannot stop it between the file and the memory.
-    let released = spawn(async move { service.release(&caller).await }).await;
+    let released = spawn(async move { admin.release(&caller).await }).await;
     let Released { kind, at, problem } = released.unwrap_or(Err(Error::from(Unavailable::Stopped)))?;
     let result = pb::Released {
         was_held: kind.is_some(),
@@ -166,7 +165,7 @@ async fn release(Call { service, caller, request, .. }: Call) -> Result<Encoded>
     Ok(pb::ReleaseResponse { progress: None, result: Some(result) }.encode_to_vec())
 }
 
-async fn switch_site(Call { service, caller, request, .. }: Call) -> Result<Encoded> {
+async fn switch_site(Call { admin, caller, request, .. }: Call) -> Result<Encoded> {
     let pb::SwitchSiteRequest { step, cluster_id, site_switch } = decode(request)?;
     let step = match pb::SwitchStep::try_from(step).map_err(|_| ApiError::invalid("step", "is not known"))? {
         pb::SwitchStep::Unspecified => None,
@@ -180,9 +179,9 @@ async fn switch_site(Call { service, caller, request, .. }: Call) -> Result<Enco
     let pb::SiteSwitch { successor_id, standby, log_index, is_final } = site_switch.unwrap_or_default();
     let switch = Switch { successor_id, standby, stopped_at: log_index, is_final, found_by: None };
     let Site { cluster_id, standby, log_index, switch, source_seen } = match step {
-        None => service.site().await?,
+        None => admin.site().await?,
         // In a task, so that a step gets its audit record also if the client leaves.
-        Some(step) => spawn(async move { service.switch_site(&caller, step, &cluster_id, switch).await })
+        Some(step) => spawn(async move { admin.switch_site(&caller, step, &cluster_id, switch).await })
             .await
             .unwrap_or(Err(Error::from(Unavailable::Stopped)))?,
     };

@@ -1,8 +1,9 @@
 //! What the methods of `ArchiveService` share.
 
 use bytes::Bytes;
+use millstream_node_admin::{Admin, OnProgress};
 use millstream_node_archive::{Point, Window};
-use millstream_node_service::{Caller, OnProgress, Service};
+use millstream_node_service::Caller;
 use millstream_proto::admin::v1 as pb;
 use millstream_streams::Key;
 use millstream_streams::limits::DATABASES;
@@ -10,7 +11,7 @@ use millstream_streams::limits::DATABASES;
 use super::errors::{ApiError, Result};
 
 pub(super) struct Call {
-    pub(super) service: Service,
+    pub(super) admin: Admin,
     pub(super) caller: Caller,
     pub(super) request: Bytes,
     pub(super) on_progress: OnProgress,

@@ -1,6 +1,6 @@
 //! `ArchiveService.ListAuditRecords`.
 
-use millstream_node_service::{AuditRecord, AuditRecords};
+use millstream_node_admin::{AuditRecord, AuditRecords};
 use millstream_proto::admin::v1 as pb;
 use prost::Message;
 
@@ -24,7 +24,7 @@ pub(super) async fn list(call: Call) -> Result<Encoded> {
         return Err(ApiError::invalid("before_unix_ms", "must be later than since_unix_ms"));
     }
     let AuditRecords { records, more_before_ms } =
-        call.service.audit_records(&call.caller, period, count as usize).await?;
+        call.admin.audit_records(&call.caller, period, count as usize).await?;
     let result =
         pb::AuditRecords { records: records.into_iter().map(record).collect(), more: more_before_ms.is_some() };
     Ok(pb::ListAuditRecordsResponse { progress: None, result: Some(result) }.encode_to_vec())

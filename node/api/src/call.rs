@@ -7,10 +7,11 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use millstream_node_access::Caller;
+use millstream_node_admin::Admin;
 use millstream_node_config::Limits;
-use millstream_node_service::{Answered, Error, Freshness, Service};
+use millstream_node_service::{Answered, Error, Freshness, Leadership, Service};
 use millstream_proto::v1 as pb;
-use millstream_streams::{ClusterLimit, Command, Query, Refusal, Reply, RequestId, State};
+use millstream_streams::{ClusterLimit, Command, Query, Refusal, Reply, RequestId};
 use prost::Message;
 use tonic::metadata::AsciiMetadataValue;
 use tonic::{Response, Status};
@@ -41,6 +42,7 @@ pub(super) type Rpcs = &'static [(&'static str, Rpc)];
 /// The handlers of all services.
 pub(crate) struct Api {
     pub(super) service: Service,
+    pub(super) admin: Admin,
 }
 
 /// The fields that a request has only outside of a batch.
@@ -176,8 +178,8 @@ impl Api {
     pub(super) fn failed(&self, caller: &Caller, error: Error) -> ApiError {
         let Error::Refused(refusal @ Refusal::TooManyRequestKeys) = error else { return error.into() };
         self.service.note_refusal(ClusterLimit::RequestKeys, caller.name(), &refusal.to_string());
-        let memory = self.service.node().with_state(State::request_key_memory);
-        let wait_ms = memory.next_expiry_ms.unwrap_or(0).saturating_sub(self.service.now_ms());
+        let memory = self.service.node().request_key_memory();
+        let wait_ms = memory.next_expiry_ms.unwrap_or(0).saturating_sub(self.admin.now_ms());
         ApiError::too_many_request_keys(memory.bytes_max, Duration::from_millis(wait_ms))
     }
 
@@ -210,18 +212,18 @@ impl Api {
 
     /// Refuses the session of another user, as if it did not exist: its id is a log index, which is easy to guess.
     pub(super) async fn permit_session(&self, caller: &Caller, session: Option<u64>) -> Result<()> {
-        let Some(session) = session.filter(|_| !caller.is_unrestricted()) else { return Ok(()) };
-        let is_own = |state: &State| state.session_owner(session).map(|owner| owner == caller.name());
-        if self.service.node().with_state(is_own) == Some(true) {
+        let Some(session) = session else { return Ok(()) };
+        let is_own = || self.service.node().is_session_of(session, caller.name());
+        if caller.is_unrestricted() || is_own() == Some(true) {
             return Ok(());
         }
         // This node may not have applied the command that opened it.
         let opened = self.service.barrier(Freshness::Local { min_applied_index: session });
         let is_known = matches!(tokio::time::timeout(SESSION_WAIT, opened).await, Ok(Ok(())));
-        match is_known && self.service.node().with_state(is_own) != Some(false) {
-            true => Ok(()),
-            false => Err(ApiError::session_not_found(session)),
+        if !is_known || is_own() == Some(false) {
+            return Err(ApiError::session_not_found(session));
         }
+        Ok(())
     }
 
     /// Checks the permission again after a read, whose state may be newer than the first check.
@@ -248,7 +250,10 @@ impl Api {
         encode: impl FnOnce(pb::ResponseHeader) -> Result<Encoded>,
     ) -> RpcResult<Encoded> {
         let mut header = self.header();
-        let leader = self.service.remote_leader();
+        let leader = match self.service.node().leadership() {
+            Leadership::Follower { leader } => Some(leader),
+            Leadership::Leader { .. } | Leadership::NoLeader => None,
+        };
         if let Some(leader) = &leader {
             // The leader has applied the command; how much more, this node does not know.
             let log_index = receipt.as_ref().map_or(0, |receipt| receipt.log_index);

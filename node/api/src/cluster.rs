@@ -10,10 +10,11 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::StreamExt;
 use millstream_node_access::Caller;
+use millstream_node_admin::Admin;
 use millstream_node_network::{MemberChange, MembersChanged, VOTERS_WAIT_MAX};
+use millstream_node_service::audit::{Action, Effect};
 use millstream_node_service::{
-    AcceptableProblem, Action, BackupError, Error, HoldKind, LocalNode, Role, Service, Status as NodeStatus,
-    Unavailable,
+    AcceptableProblem, BackupError, Error, HoldKind, LocalNode, Role, Status as NodeStatus, Unavailable,
 };
 use millstream_node_transport::grpc::Handler;
 use millstream_node_world::spawn;
@@ -61,7 +62,7 @@ impl Api {
         if !status.nodes_without_room.is_empty()
             && let Some(facts) = extension.health_facts.first_mut()
         {
-            for (stream, bytes) in self.service.largest_streams(caller).await {
+            for (stream, bytes) in self.admin.largest_streams(caller).await {
                 let mut size = pb::StreamSize::default();
                 size.stream = millstream_text::escape::bytes_as_text(stream.as_bytes());
                 size.db = stream.db().into();
@@ -121,9 +122,9 @@ impl Api {
             pb::AcceptableProblem::EmptyStart => AcceptableProblem::EmptyStart,
             _ => return Err(ApiError::invalid("problem", "is not known").into()),
         };
-        let (service, caller) = (self.service.clone(), caller.clone());
+        let (admin, caller) = (self.admin.clone(), caller.clone());
         // In a task, so that it gets its audit record also if the client leaves.
-        let accepted = spawn(async move { service.accept_problem(&caller, problem).await }).await;
+        let accepted = spawn(async move { admin.accept_problem(&caller, problem).await }).await;
         let mut response = pb::AcceptProblemResponse::default();
         response.accepted = accepted.unwrap_or(Err(Error::from(Unavailable::Stopped))).map_err(ApiError::from)?;
         Ok(Response::new(response.encode_to_vec()))
@@ -131,9 +132,9 @@ impl Api {
 
     async fn finish_upgrade(&self, caller: &Caller, request: Bytes) -> RpcResult<Encoded> {
         decode::<pb::FinishUpgradeRequest>(request)?;
-        let (service, caller) = (self.service.clone(), caller.clone());
+        let (admin, caller) = (self.admin.clone(), caller.clone());
         // In a task, so that it gets its audit record also if the client leaves.
-        let changed = spawn(async move { service.finish_upgrade(&caller).await }).await;
+        let changed = spawn(async move { admin.finish_upgrade(&caller).await }).await;
         let mut response = pb::FinishUpgradeResponse::default();
         response.changed = changed.unwrap_or(Err(Error::from(Unavailable::Stopped))).map_err(ApiError::from)?;
         Ok(Response::new(response.encode_to_vec()))
@@ -151,14 +152,14 @@ impl Api {
 }
 
 /// The handler of [`BACKUP`].
-pub(super) fn backups(service: Service) -> Handler {
+pub(super) fn backups(admin: Admin) -> Handler {
     Arc::new(move |request, _| {
-        let service = service.clone();
+        let admin = admin.clone();
         let backup = tower::service_fn(move |request: Request<Bytes>| {
             ready(credentials::of(&request).and_then(|caller| {
-                service.audit(&caller, Action::administrative("cluster|backup", ""));
+                admin.service.audit(&caller, Action::administrative("cluster|backup", ""), Effect::Done(None));
                 let pb::BackupRequest {} = decode(request.into_inner())?;
-                let parts = begin_backup(service.clone(), caller);
+                let parts = begin_backup(admin.clone(), caller);
                 Ok(Response::new(parts.map(|part| part.map(|part| part.encode_to_vec()))))
             }))
         });
@@ -166,10 +167,10 @@ pub(super) fn backups(service: Service) -> Handler {
     })
 }
 
-fn begin_backup(service: Service, caller: Caller) -> ReceiverStream<Result<pb::BackupResponse, Status>> {
+fn begin_backup(admin: Admin, caller: Caller) -> ReceiverStream<Result<pb::BackupResponse, Status>> {
     let (parts, sent) = mpsc::channel(BACKUP_AHEAD);
     spawn(async move {
-        if let Err(failure) = credentials::until_revoked(&service, &caller, send_backup(service.node(), &parts)).await {
+        if let Err(failure) = credentials::until_revoked(&admin.service, &caller, send_backup(&admin, &parts)).await {
             // The client may be gone.
             let _ = parts.send(Err(failure.into())).await;
         }
@@ -178,15 +179,12 @@ fn begin_backup(service: Service, caller: Caller) -> ReceiverStream<Result<pb::B
 }
 
 /// Sends a backup until it is complete or the client stops reading.
-async fn send_backup(
-    node: LocalNode<'_>,
-    parts: &mpsc::Sender<Result<pb::BackupResponse, Status>>,
-) -> Result<(), ApiError> {
+async fn send_backup(admin: &Admin, parts: &mpsc::Sender<Result<pb::BackupResponse, Status>>) -> Result<(), ApiError> {
     let send = async |part| {
         let sending = parts.send(Ok(pb::BackupResponse { part: Some(part) }));
         matches!(tokio::time::timeout(BACKUP_IDLE, sending).await, Ok(Ok(())))
     };
-    let preparing = node.backup();
+    let preparing = admin.backup();
     tokio::pin!(preparing);
     let backup = loop {
         tokio::select! {

@@ -37,7 +37,7 @@ impl Api {
                 credentials::permit_again(&self.service, &caller, "explain", check).await.map_err(ApiError::from)?
             }
         };
-        let explained = self.service.explain(&caller, (&stream, &group), id.map(parse::id), true).await;
+        let explained = self.admin.explain(&caller, (&stream, &group), id.map(parse::id), true).await;
         let explained = explained.map_err(ApiError::from)?;
         let response = pb::ExplainResponse {
             header: Some(self.header()),
@@ -60,9 +60,9 @@ impl Api {
         let count = parse::count("count", count, PAGE_DEFAULT)? as usize;
         let by_name = by_name.map(cursor).transpose()?;
         let caller = self.after_barrier(caller, parse::freshness(options)?).await?;
-        let mut response = pb::ReportResponse { time_ms: self.service.now_ms(), ..Default::default() };
+        let mut response = pb::ReportResponse { time_ms: self.admin.now_ms(), ..Default::default() };
         if let Some(after) = by_name {
-            let page = self.service.report_by_name(&caller, prefix.as_ref(), after, count).await;
+            let page = self.admin.report_by_name(&caller, prefix.as_ref(), after, count).await;
             let (groups, mut next) = page.map_err(ApiError::from)?;
             let fitting = self.fitting(&groups);
             if let Some(last) = fitting.last().filter(|_| fitting.len() < groups.len()) {
@@ -74,7 +74,7 @@ impl Api {
                 group: group.map(|group| group.to_string()),
             });
         } else {
-            let report = self.service.report(&caller, prefix.as_ref(), count).await.map_err(ApiError::from)?;
+            let report = self.admin.report(&caller, prefix.as_ref(), count).await.map_err(ApiError::from)?;
             response.groups = self.report_rows(self.fitting(&report.groups));
             response.totals = Some(report.totals);
             response.time_ms = report.time_ms;
@@ -90,7 +90,7 @@ impl Api {
     }
 
     fn report_rows(&self, groups: &[GroupReport]) -> Vec<pb::GroupReport> {
-        let full = self.service.full_streams(groups.iter().map(|group| &group.stream));
+        let full = self.admin.full_streams(groups.iter().map(|group| &group.stream));
         groups.iter().map(|report| group(report, full.contains(&report.stream))).collect()
     }
 

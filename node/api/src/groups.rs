@@ -499,13 +499,12 @@ impl Api {
             return;
         }
         let node = self.service.node();
-        if node.with_state(|state| state.applied_index() < log_index) {
+        if node.applied_index() < log_index {
             let applied = tokio::time::timeout_at(deadline, self.service.barrier(Freshness::Linearizable));
             let Ok(Ok(())) = Box::pin(applied).await else { return };
         }
-        node.with_state(|state| {
-            for (GroupRead { stream, .. }, delivery) in read.streams.iter().zip(&mut response.streams) {
-                let find = state.deliveries_of(stream, &read.group, &read.consumer);
+        for (GroupRead { stream, .. }, delivery) in read.streams.iter().zip(&mut response.streams) {
+            node.with_deliveries((stream, &read.group, &read.consumer), |_, find| {
                 for delivered in delivery.entries.iter_mut().filter(|delivered| delivered.token == 0) {
                     let found = delivered.entry.as_ref().and_then(|entry| find(parse::id(entry.id?)));
                     // Another count belongs to a later delivery.
@@ -515,7 +514,7 @@ impl Api {
                         (delivered.token, delivered.delivery_count) = (public_token(Some(token)), count);
                     }
                 }
-            }
-        });
+            });
+        }
     }
 }

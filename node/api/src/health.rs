@@ -51,7 +51,7 @@ pub(super) fn follow(service: Service, reporter: HealthReporter, services: Vec<S
                     reporter.set_service_status(name, serving(is_up)).await;
                 }
             }
-            let accepts_writes = service.accepts_writes().is_ok();
+            let accepts_writes = service.node().accepts_writes().is_ok();
             if reported_writes.replace(accepts_writes) != Some(accepts_writes) {
                 reporter.set_service_status(WRITES, serving(accepts_writes)).await;
             }

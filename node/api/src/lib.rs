@@ -42,6 +42,7 @@ use std::sync::Arc;
 
 pub use bug_report::BugReport;
 use call::Api;
+use millstream_node_admin::Admin;
 use millstream_node_service::{CONNECTION_AGE_MIN, Service};
 use millstream_node_transport::grpc::{Dismissal, Handler};
 use millstream_proto::admin::v1::user_service_server::UserServiceServer;
@@ -62,12 +63,13 @@ const REQUEST_OVERHEAD_BYTES: usize = 2 << 20;
 const REQUEST_BYTES_MIN: usize = 4 << 20;
 
 /// The services for clients, with health and reflection. Streaming calls of consumers end when `stopping` is set.
-pub fn handler(service: Service, bug_report: BugReport, stopping: watch::Receiver<bool>) -> Result<Handler, String> {
+pub fn handler(admin: Admin, bug_report: BugReport, stopping: watch::Receiver<bool>) -> Result<Handler, String> {
+    let service = admin.service.clone();
     let request_bytes_max = REQUEST_BYTES_MIN.max(service.limits.entry_bytes_max + REQUEST_OVERHEAD_BYTES);
     let (health, reporter) = health::service();
     let services = public_services()?;
     health::follow(service.clone(), reporter, services.clone());
-    let api = Arc::new(Api { service });
+    let api = Arc::new(Api { service, admin });
 
     // Two versions of one protocol: many tools speak only the older.
     let reflection = || {
@@ -90,16 +92,16 @@ pub fn handler(service: Service, bug_report: BugReport, stopping: watch::Receive
     let router = Router::new(api.clone(), request_bytes_max)
         .rpcs(stream_service_server::SERVICE_NAME, streams::RPCS)
         .rpcs(consumer_group_service_server::SERVICE_NAME, groups::RPCS)
-        .method(consume::PATH, consume::handler(&api.service, request_bytes_max, stopping))
+        .method(consume::PATH, consume::handler(&api.admin, request_bytes_max, stopping))
         .rpcs(delivery_service_server::SERVICE_NAME, delivery::RPCS)
         .rpcs(defaults_service_server::SERVICE_NAME, defaults::RPCS)
         .rpcs(diagnostics_service_server::SERVICE_NAME, diagnostics::RPCS)
         .rpcs(batch_service_server::SERVICE_NAME, batch::RPCS)
         .rpcs(session_service_server::SERVICE_NAME, sessions::RPCS)
-        .method(cluster::BACKUP, cluster::backups(api.service.clone()))
+        .method(cluster::BACKUP, cluster::backups(api.admin.clone()))
         .method(bug_report::PATH, bug_report::handler(bug_report))
         .rpcs(cluster_service_server::SERVICE_NAME, cluster::RPCS)
-        .method(archive_service_server::SERVICE_NAME, archive::handler(&api.service))
+        .method(archive_service_server::SERVICE_NAME, archive::handler(&api.admin))
         .server(UserServiceServer::from_arc(api).accept_compressed(Gzip))
         .public_server(health.accept_compressed(Gzip))
         .public_server(reflection_v1.accept_compressed(Gzip))
@@ -116,7 +118,7 @@ pub fn dismissal(service: Service) -> Dismissal {
             tokio::time::sleep(CONNECTION_AGE_MIN).await;
             tokio::select! {
                 biased;
-                _ = service.obstructed() => {}
+                _ = service.node().obstructed() => {}
                 // Calls fail from now on, and the retries of a stub would soon be used up.
                 () = service.node().cut_off() => {}
             }

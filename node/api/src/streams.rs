@@ -425,7 +425,7 @@ impl Api {
         let caller = caller.current(&self.service.node().users()).map_err(ApiError::from)?;
         // One more than asked for shows whether there is a next page.
         let mut found =
-            self.service.streams_for(&caller, prefix.as_ref(), after, count + 1).await.map_err(ApiError::from)?;
+            self.admin.streams_for(&caller, prefix.as_ref(), after, count + 1).await.map_err(ApiError::from)?;
         let more = count < found.len();
         found.truncate(count);
         // At least one, or the next page would be this one again.

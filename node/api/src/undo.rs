@@ -1,8 +1,8 @@
 //! The methods of `ArchiveService` that lead from a mistake back to the data.
 
 use bytes::Bytes;
+use millstream_node_admin::{HistoryEvent, Recovery, Source, Undo, Undone, UndoneKey};
 use millstream_node_archive::Until;
-use millstream_node_service::{HistoryEvent, Recovery, Source, Undo, Undone, UndoneKey};
 use millstream_proto::admin::v1 as pb;
 use millstream_proto::admin::v1::key_selection::Keys;
 use millstream_proto::admin::v1::recover_key_request::Before;
@@ -33,7 +33,7 @@ pub(super) async fn get_history(call: Call) -> Result<Encoded> {
     let pb::GetHistoryRequest { key: name, database, since_unix_ms, all_keys, source } = decode(call.request)?;
     let key = (!all_keys).then(|| key("key", database, &name)).transpose()?;
     let (history, records) =
-        call.service.history(&call.caller, key, since_unix_ms, &archive(source), call.on_progress).await?;
+        call.admin.history(&call.caller, key, since_unix_ms, &archive(source), call.on_progress).await?;
     let events = history.events.into_iter().zip(records).map(|(event, record)| {
         let undo = event.undo().map(selection_message);
         let HistoryEvent { at, command, effect, key, keys, removed, commands, .. } = event;
@@ -73,7 +73,7 @@ pub(super) async fn recover_key(call: Call) -> Result<Encoded> {
         Before::BeforeLogIndex(index) => Until::BeforeIndex(index),
     };
     let Recovery { from, summary, was_present, notes } =
-        call.service.recover(&call.caller, source, &target, until, &archive(location), call.on_progress).await?;
+        call.admin.recover(&call.caller, source, &target, until, &archive(location), call.on_progress).await?;
     let key_type = summary.kind.name().to_owned();
     let result = pb::Recovery {
         from: point(from),
@@ -105,7 +105,7 @@ pub(super) async fn undo(call: Call) -> Result<Encoded> {
     };
     let undo = Undo { selection, before, may_merge: merge, is_dry_run: dry_run, source: archive(source) };
     let Undone { keys, recovered, merged, unchanged, conflicts, .. } =
-        call.service.undo(&call.caller, undo, call.on_progress).await?;
+        call.admin.undo(&call.caller, undo, call.on_progress).await?;
     let keys = keys.into_iter().map(|UndoneKey { key, kind, log_index, outcome, restored, notes }| pb::UndoneKey {
         key: Bytes::copy_from_slice(key.as_bytes()),
         database: key.db().into(),

@@ -7,7 +7,8 @@ use axum::response::{IntoResponse, Response};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use http::header::{CONTENT_DISPOSITION, CONTENT_TYPE};
-use millstream_node_service::{Caller, Service};
+use millstream_node_admin::Admin;
+use millstream_node_service::Caller;
 use millstream_streams::{Answer, Entry, EntryId, Query, RangeQuery, StreamName};
 use serde_json::{Value, json};
 
@@ -23,7 +24,7 @@ const FILE_NAME_CHARS_MAX: usize = 100;
 type Matches = Box<dyn Fn(&Entry) -> bool + Send + Sync>;
 
 struct Download {
-    service: Service,
+    admin: Admin,
     caller: Caller,
     /// The entries that were not sent yet; `None` at the end.
     rest: Option<RangeQuery>,
@@ -41,16 +42,16 @@ pub(super) async fn dead_letters(visit: &Visit) -> Result<Response> {
 }
 
 async fn begin(visit: &Visit, stream: StreamName, matches: Matches) -> Result<Response> {
-    let Visit { service, caller, frame, parameters, .. } = visit;
+    let Visit { admin, caller, frame, parameters, .. } = visit;
     let start = parameters.get("from").map(|text| position::first_id(text, frame.now_ms)).transpose()?;
     let start = start.unwrap_or(EntryId::MIN);
     let end = parameters.optional_id("to")?.unwrap_or(EntryId::MAX);
     let disposition = format!("attachment; filename=\"{}.jsonl\"", file_name(&stream));
     // This checks the permission while an error can still be a page. The newest entry is the end, so producers cannot prolong it.
     let newest = RangeQuery { stream, start, end, reverse: true, count: 1 };
-    let last = service.answer_for(caller, &Query::Range(newest.clone())).await?.entries.pop();
+    let last = admin.answer_for(caller, &Query::Range(newest.clone())).await?.entries.pop();
     let rest = last.map(|last| RangeQuery { end: last.id, reverse: false, count: PAGE_ENTRIES, ..newest });
-    let download = Download { service: service.clone(), caller: caller.clone(), rest, matches };
+    let download = Download { admin: admin.clone(), caller: caller.clone(), rest, matches };
     // After an error the connection ends without the last chunk, so the browser reports a failed download.
     let pages = futures::stream::try_unfold(download, |mut download| async move {
         let lines = download.next_lines().await.map_err(|failure| std::io::Error::other(failure.message))?;
@@ -66,7 +67,7 @@ impl Download {
         let Some(range) = self.rest.take() else { return Ok(None) };
         // Pages without matches never wait for the browser.
         tokio::task::yield_now().await;
-        let page = self.service.answer_again_for(&self.caller, &Query::Range(range.clone())).await?;
+        let page = self.admin.answer_again_for(&self.caller, &Query::Range(range.clone())).await?;
         let Answer::Entries { more, .. } = page.answer else { return Err(Failure::mismatched()) };
         if more && let Some(start) = page.entries.last().and_then(|last| last.id.next()) {
             self.rest = Some(RangeQuery { start, ..range });

@@ -1,4 +1,4 @@
-//! The console for browsers. It uses only [`millstream_node_service`].
+//! The console for browsers. It uses only [`Admin`] and its service.
 //!
 //! The node renders each page as HTML, and every page works without scripts. A small script requests the page again every
 //! two seconds and applies the differences; it also draws the charts. GET requests change nothing.
@@ -42,7 +42,7 @@ use axum::routing::get;
 use futures::future::BoxFuture;
 use guard::Guard;
 use http::Request;
-use millstream_node_service::Service;
+use millstream_node_admin::Admin;
 use pages::{
     cluster, dead_letters, entries, entry, group, groups, key, keys, login, overview, policy, scheduled, streams,
 };
@@ -63,12 +63,12 @@ pub struct Options {
     pub has_tls: bool,
 }
 
-/// Returns the function that answers a request. `service` must have sessions, so that actions survive a change of leaders.
+/// Returns the function that answers a request. `admin` must have sessions, so that actions survive a change of leaders.
 pub fn handler(
-    service: Service,
+    admin: Admin,
     options: Options,
 ) -> impl Fn(Request<hyper::body::Incoming>) -> BoxFuture<'static, Response> + Clone + Send + 'static {
-    let console = Arc::new(Console { service, sessions: Sessions::new(options.has_tls), background: Arc::default() });
+    let console = Arc::new(Console { admin, sessions: Sessions::new(options.has_tls), background: Arc::default() });
     // A form that is refused shows this page at its own address, and a login leads back to that address.
     let archive_page = || get(page(|visit| Box::pin(archive::overview::show(visit))));
     let router = Router::new()

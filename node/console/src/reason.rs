@@ -1,6 +1,6 @@
 //! The reason of a failure, which may be a traceback of many lines.
 
-use millstream_node_service::Explanation;
+use millstream_node_admin::Explanation;
 
 use super::{reason_ids, text};
 

@@ -2,7 +2,7 @@
 
 use std::fmt::Write;
 
-use millstream_node_service::words;
+use millstream_node_admin::words;
 use millstream_streams::{EntryId, age_ms};
 use millstream_text::time::{self, Zone};
 

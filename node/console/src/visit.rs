@@ -8,7 +8,8 @@ use axum::extract::{Form, FromRequest, Query, Request, State};
 use axum::response::{Html, IntoResponse, Redirect, Response};
 use futures::future::BoxFuture;
 use http::{HeaderMap, Method, StatusCode, Uri};
-use millstream_node_service::{Caller, Origin, Service};
+use millstream_node_admin::Admin;
+use millstream_node_service::{Caller, Origin};
 
 use super::background::Background;
 use super::failure::{Failure, Result, sentence};
@@ -24,14 +25,14 @@ const FORM_TIME_MAX: Duration = Duration::from_secs(30);
 
 /// What all requests share.
 pub(super) struct Console {
-    pub(super) service: Service,
+    pub(super) admin: Admin,
     pub(super) sessions: Sessions,
     pub(super) background: Arc<Background>,
 }
 
 /// A request of a user.
 pub(super) struct Visit {
-    pub(super) service: Service,
+    pub(super) admin: Admin,
     pub(super) background: Arc<Background>,
     pub(super) caller: Caller,
     pub(super) frame: Frame,
@@ -61,7 +62,7 @@ impl Console {
         let (headers, uri, is_post) =
             (request.headers().clone(), request.uri().clone(), request.method() == Method::POST);
         // The first check keeps strangers from causing read barriers. The second one sees the changes of the users until then.
-        let is_current = self.caller(&headers).is_some() && self.service.catch_up(BARRIER_TIME_MAX).await;
+        let is_current = self.caller(&headers).is_some() && self.admin.catch_up(BARRIER_TIME_MAX).await;
         let Some(caller) = self.caller(&headers) else {
             let next = uri.path_and_query().map_or("/", |next| next.as_str());
             return Redirect::to(&links::to("/login", &[("next", next)])).into_response();
@@ -70,20 +71,20 @@ impl Console {
             Caller { origin: Origin { protocol: "console", address: request.extensions().get().copied() }, ..caller };
         let parameters = parameters(&uri);
         let count = parameters.text("count").parse().unwrap_or(0);
-        let (leader_id, term) = self.service.leader_and_term();
+        let (leader_id, term) = self.admin.leader_and_term();
         let frame = Frame {
-            node_id: self.service.node_id(),
+            node_id: self.admin.node_id(),
             leader_id,
             is_current,
             term,
-            is_standby: self.service.is_standby(),
-            warnings: self.service.warnings_for(&caller),
+            is_standby: self.admin.is_standby(),
+            warnings: self.admin.warnings_for(&caller),
             user: (!caller.is_anonymous).then(|| caller.name().to_owned()),
             notice: frame::notice(parameters.text("done"), count),
-            now_ms: self.service.now_ms(),
+            now_ms: self.admin.now_ms(),
         };
-        let (service, background) = (self.service.clone(), self.background.clone());
-        let mut visit = Visit { service, background, caller, frame, parameters, form: Parameters::default() };
+        let (admin, background) = (self.admin.clone(), self.background.clone());
+        let mut visit = Visit { admin, background, caller, frame, parameters, form: Parameters::default() };
         let shown = async {
             if is_post {
                 visit.form = form(request).await?;
@@ -99,8 +100,8 @@ impl Console {
 
     /// Returns the user of the session, or else the default user if that needs no password.
     fn caller(&self, headers: &HeaderMap) -> Option<Caller> {
-        let logged_in = self.sessions.find(headers).and_then(|login| self.service.caller_of(&login).ok());
-        logged_in.or_else(|| self.service.anonymous().ok())
+        let logged_in = self.sessions.find(headers).and_then(|login| self.admin.caller_of(&login).ok());
+        logged_in.or_else(|| self.admin.service.anonymous().ok())
     }
 }
 
@@ -108,7 +109,7 @@ impl Visit {
     /// Adds a failure to ACL LOG if the user lacks a permission.
     pub(super) fn report(&self, failure: &Failure) {
         if let Some(denied) = &failure.denied {
-            self.service.report_denied(self.caller.name(), denied);
+            self.admin.report_denied(self.caller.name(), denied);
         }
     }
 }

@@ -31,7 +31,7 @@ pub(crate) fn denied(denied: &Denied) -> String {
 
 /// The error for a request about the nodes of the cluster, if this node reaches no leader or is held.
 pub(crate) fn no_primary(service: &Service) -> ErrorReply {
-    let problem = service.hold_advice().unwrap_or("this node reaches no leader; ask another node");
+    let problem = service.node().hold_advice().unwrap_or("this node reaches no leader; ask another node");
     ErrorReply::new(format!("CLUSTERDOWN {problem}"))
 }
 

@@ -81,7 +81,7 @@ pub(super) async fn serve(server: Arc<Server>, io: BoxedIo, mut stop: watch::Rec
 /// Resolves when the client should ask another Sentinel.
 async fn dismissed(server: &Server, client: &Client) {
     tokio::time::sleep_until(client.since + CONNECTION_AGE_MIN).await;
-    server.service.obstructed().await;
+    server.service.node().obstructed().await;
 }
 
 impl Connection {

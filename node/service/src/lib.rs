@@ -1,33 +1,28 @@
-//! Commands and queries of clients, for the gRPC API, the RESP server and the console alike. Each of them calls a [`Service`].
+//! The way of a request through a node, for the gRPC API, the RESP server and the console alike. Each of them calls a [`Service`]:
 //!
-//! There are four ways to execute a command. To follow XADD, begin with the first:
+//! | method | use | module |
+//! |---|---|---|
+//! | [`Service::execute`] | a write, such as XADD | [`routing`] |
+//! | [`Service::execute_pipeline`] | several writes of one client in one log entry | [`pipeline`] |
+//! | [`Service::execute_waiting`] | a write that may wait: a group read or a blocking pop | [`routing::waiting`] |
+//! | [`Service::query`] | a read | [`query`] |
+//! | [`Service::read`] | XREAD, which may wait | [`query`] |
+//! | [`Service::log_in`] | the user of a connection | [`users`] |
+//! | [`Service::node`] | what this node knows without a call, such as its leader | [`local_node`], [`local_state`] |
 //!
-//! | method | use |
-//! |---|---|
-//! | [`Service::execute`] | one command in a log entry of its own |
-//! | [`Service::execute_coalesced`] | one command that may share its entry with those of other callers |
-//! | [`Service::execute_pipeline`] | several commands of one caller in one entry |
-//! | [`Service::execute_waiting`] | any group read, or a pop that waits until it finds something |
+//! A Redis connection passes one [read barrier](Service::barrier) for all its pipelined reads, and then [answers](Service::answer) each.
 //!
-//! - [`local_node`] is all that a protocol sees of the replica.
-//! - [`routing`] runs a command on the leader, wherever that is. The request id of the client, or for clients of Redis one from a
-//!   session of this node, makes it safe to send the command again after a lost answer or a change of leaders.
-//! - [`pipeline`] executes independent commands as one log entry, also those of concurrent Redis clients.
-//! - [`leader`] executes commands on the leader. Group reads and blocking pops wait there, and write nothing if they find nothing.
-//! - [`scripts`] runs scripts on the leader.
-//! - [`query`] answers from the state of this node, after a read barrier.
+//! [`routing`] sends a command to the leader, where [`leader`] proposes it, or [`scripts`] runs it. The request id of the client, or for
+//! clients of Redis one from a session of this node, makes it safe to send the command again after a lost answer or a change of leaders.
+//!
 //! - [`obstacle`] decides when the clients of this node should go elsewhere, and [`serving`] tells them.
-//! - [`users`] authenticates callers and changes the users. [`membership`] changes the members and registers their addresses.
-//! - [`named_clients`] fetches the named Redis connections of the other nodes.
-//! - [`archive`] reads the archive, recovers keys from it, and loads offloaded entries.
+//! - [`membership`] changes the members and registers their addresses. [`named_clients`] fetches the connections of other nodes.
 //! - [`audit`] records destructive and administrative commands, and [`measure`] counts calls and refusals.
-//! - [`diagnostics`] explains entries and groups, and reads for the console.
 
-mod archive;
-mod audit;
-mod diagnostics;
+pub mod audit;
 mod leader;
 mod local_node;
+mod local_state;
 mod measure;
 mod membership;
 mod named_clients;
@@ -45,27 +40,17 @@ mod users;
 use std::sync::Arc;
 use std::time::Duration;
 
-pub use archive::Source;
-pub use archive::recover::Recovery;
-pub use archive::sites::SwitchStep;
-pub use archive::undo::{Undo, UndoOutcome, Undone, UndoneKey};
-pub use audit::log::{Action, Record as AuditRecord};
-pub use audit::search::AuditRecords;
-pub use diagnostics::{Amount, ClusterView, Examined, Explanation, NodeView, Report, words};
-use diagnostics::{LetterCounts, ReportCache, Trends};
 pub use leader::LeaderCalls;
 use leader::questions::Followers;
 pub use local_node::LocalNode;
+pub use local_state::{ClusterSettings, DatabaseFigures, ValueFigures};
 use measure::limit_refusals::LimitWarnings;
 pub use measure::operations;
 use measure::redeliveries::Redeliveries;
 use millstream_node_access::Access;
 pub use millstream_node_access::{Caller, Denied, Origin};
 use millstream_node_archive::ArchiveError;
-pub use millstream_node_archive::{Content, Point, Until, Window};
 use millstream_node_archiver::Archiver;
-pub use millstream_node_archiver::OnProgress;
-pub use millstream_node_archiver::{History, HistoryEvent, Released, Site, Verification};
 use millstream_node_config::Limits;
 use millstream_node_metrics::Metrics;
 use millstream_node_replica::Replica;
@@ -75,18 +60,20 @@ pub use millstream_node_replica::{
 };
 use millstream_node_transport::Tls;
 use millstream_node_watch::Full;
+use millstream_node_world::spawn;
 use millstream_streams::{BlockError, ClusterLimit, Refusal};
 use named_clients::{ListOwn, NamedClients};
 pub use obstacle::{CONNECTION_AGE_MIN, Obstacle};
 use pipeline::coalesce_queue::CoalesceQueue;
 pub use query::Answered;
+pub use routing::segments::NO_ARCHIVE;
 use routing::sessions::Sessions;
 pub use routing::waiting::Blocking;
 pub use scripts::SCRIPTS_DISABLED;
 use scripts::queue::Scripts;
 use tokio::sync::{Semaphore, watch};
+use tokio::task::JoinHandle;
 use tokio::time::Instant;
-pub use users::login::Login;
 
 use audit::log::AuditLog;
 
@@ -181,8 +168,8 @@ pub struct Service {
     obstacle: watch::Receiver<Option<Obstacle>>,
     /// For commands without a request id. `None`: such a command is sent only once, so its outcome may remain unknown.
     sessions: Option<Sessions>,
-    /// Its group reads may join the writes of Redis clients, which use the sessions and the timeouts of one of their callers.
-    coalesces_reads: bool,
+    /// Its commands may [share a log entry](pipeline::coalesce), which uses the sessions and the timeouts of one of their callers.
+    coalesces: bool,
     coalesce_queue: Arc<CoalesceQueue<Result<Committed>>>,
     /// One permit for each command that waits for another node.
     remote_calls: Arc<Semaphore>,
@@ -191,12 +178,7 @@ pub struct Service {
     scripts: Arc<Scripts<Result<Committed>>>,
     limit_warnings: Arc<LimitWarnings>,
     redeliveries: Arc<Redeliveries>,
-    reports: Arc<ReportCache>,
-    trends: Arc<Trends>,
-    letter_counts: Arc<LetterCounts>,
     audit_log: Arc<AuditLog>,
-    /// Held while this node replays the archive, which takes as much memory as its own state.
-    replaying: Arc<tokio::sync::Mutex<()>>,
     /// Held while this node sends a segment through the log, so that other commands wait behind at most one.
     loading: Arc<tokio::sync::Mutex<()>>,
     /// The TLS settings of the ports.
@@ -208,8 +190,13 @@ impl Service {
     ///
     /// If the outcome of a numbered command is unknown, the service looks for the next leader for as long as an election usually
     /// takes. After that another node may know more, and the client can ask it. A node that is cut off does not wait that long.
-    /// Needs a runtime.
-    pub fn new(archiver: Archiver, access: Access) -> Self {
+    /// It counts calls in `metrics`, and reports the expiry of the `certificates`. Needs a runtime.
+    pub fn new(
+        archiver: Archiver,
+        access: Access,
+        metrics: Option<Arc<Metrics>>,
+        certificates: Arc<[Arc<Tls>]>,
+    ) -> Self {
         let replica = archiver.replica().clone();
         let (limits, raft) = (replica.config().limits.clone(), &replica.config().raft);
         let remote_calls = Arc::new(Semaphore::new(remote_calls_max(&limits).min(Semaphore::MAX_PERMITS)));
@@ -219,16 +206,15 @@ impl Service {
         Self {
             audit_log: Arc::new(AuditLog::new(replica.config().archive.store.is_some())),
             obstacle: obstacle::follow(replica.clone(), blocked),
-            replaying: Arc::default(),
             loading: Arc::default(),
             replica,
             archiver,
             limits,
             access: Arc::new(access),
-            metrics: None,
+            metrics,
             timeouts,
             sessions: None,
-            coalesces_reads: false,
+            coalesces: false,
             coalesce_queue: Arc::new(CoalesceQueue::new()),
             remote_calls,
             followers: Arc::default(),
@@ -236,46 +222,37 @@ impl Service {
             scripts: Arc::new(Scripts::new()),
             limit_warnings: Arc::default(),
             redeliveries: Arc::default(),
-            reports: Arc::default(),
-            trends: Arc::new(Trends::new()),
-            letter_counts: Arc::new(LetterCounts::new()),
-            certificates: Arc::new([]),
+            certificates,
         }
     }
 
-    /// Reports the expiry of these certificates from now on.
-    pub fn with_certificates(self, certificates: Arc<[Arc<Tls>]>) -> Self {
-        Self { certificates, ..self }
-    }
-
-    /// Logs and counts that a client of this node was refused at a limit, with the error `text`.
-    pub fn note_refusal(&self, limit: ClusterLimit, user: &str, text: &str) {
-        self.limit_warnings.note(self.metrics.as_deref(), limit, user, text);
-    }
-
-    /// Counts calls from now on.
-    pub fn with_metrics(self, metrics: Option<Arc<Metrics>>) -> Self {
-        Self { metrics, ..self }
-    }
-
-    /// For clients that do neither: the service numbers their commands, and repeats them until `timeout`.
-    pub fn with_sessions(self, timeout: Duration) -> Self {
+    /// For clients of Redis, which do neither. The service numbers their commands, and repeats them until `timeout`. Their small
+    /// commands share log entries.
+    pub fn for_redis_clients(self, timeout: Duration) -> Self {
         let timeouts = Timeouts { leader: timeout, answer: timeout, outcome: timeout, blocked: timeout };
-        Self { timeouts, sessions: Some(Sessions::default()), coalesces_reads: true, ..self }
+        Self { timeouts, sessions: Some(Sessions::default()), coalesces: true, ..self }
     }
 
     /// For streaming calls and the console, whose commands have no request ids. They wait for a leader as long as a blocked read does.
     pub fn for_streaming_calls(self) -> Self {
         let timeout = self.timeouts.blocked;
-        Self { coalesces_reads: false, ..self.with_sessions(timeout) }
+        Self { coalesces: false, ..self.for_redis_clients(timeout) }
     }
 
-    /// The leader, if it is another node.
-    pub fn remote_leader(&self) -> Option<LeaderHint> {
-        match self.replica.leader().current() {
-            Leadership::Follower { leader } => Some(leader),
-            Leadership::Leader { .. } | Leadership::NoLeader => None,
+    /// Starts the tasks that run until `stopping` becomes true. The result ends when the last audit records are uploaded.
+    pub fn start_tasks(&self, stopping: &watch::Receiver<bool>) -> JoinHandle<()> {
+        if let Some(administrator) = self.replica.config().security.administrator.clone() {
+            let service = self.clone();
+            spawn_until(stopping.clone(), async move { service.check_administrator(&administrator).await });
         }
+        let service = self.clone();
+        spawn_until(stopping.clone(), async move { service.register_redis_address().await });
+        spawn(self.clone().run_audit_log(stopping.clone()))
+    }
+
+    /// Logs and counts that a client of this node was refused at a limit, with the error `text`.
+    pub fn note_refusal(&self, limit: ClusterLimit, user: &str, text: &str) {
+        self.limit_warnings.note(self.metrics.as_deref(), limit, user, text);
     }
 
     /// Waits until the state of this node is as fresh as asked.
@@ -352,4 +329,14 @@ impl Service {
 /// As many as the leader would accept from its own clients.
 fn remote_calls_max(limits: &Limits) -> usize {
     limits.proposals_max + limits.waiters_max
+}
+
+fn spawn_until(mut stopping: watch::Receiver<bool>, task: impl Future<Output = ()> + Send + 'static) {
+    spawn(async move {
+        tokio::select! {
+            biased;
+            _ = stopping.wait_for(|stop| *stop) => {}
+            () = task => {}
+        }
+    });
 }

@@ -5,138 +5,118 @@ use std::time::Duration;
 
 use millstream_node_access::Users;
 use millstream_node_config::Config;
-use millstream_node_metrics::Recorded;
-use millstream_node_network::Stored;
-use millstream_node_replica::{Backup, BackupError, Health, HoldKind, Leadership, Position, Replica, Status};
+use millstream_node_network::{NodeDescription, Stored};
+use millstream_node_replica::{Health, HoldKind, Leadership, Position, Status};
 use millstream_node_watch::Watch;
-use millstream_streams::{ClusterLimits, State};
+use millstream_streams::ClusterLimits;
 use tokio::sync::watch;
 
 use crate::Service;
 
 /// A view of this node. Its state may be outdated, unless the caller has passed a [barrier](Service::barrier).
 #[derive(Clone, Copy)]
-pub struct LocalNode<'a>(&'a Replica);
+pub struct LocalNode<'a>(pub(crate) &'a Service);
 
 impl Service {
     pub fn node(&self) -> LocalNode<'_> {
-        LocalNode(&self.replica)
+        LocalNode(self)
     }
 }
 
 impl<'a> LocalNode<'a> {
     pub fn config(self) -> &'a Config {
-        self.0.config()
+        self.0.replica.config()
     }
 
     /// Where readers wait for changes of the state, and subscribers for messages.
     pub fn watch(self) -> &'a Arc<Watch> {
-        self.0.watch()
-    }
-
-    /// Reads the state under its lock. Keep it short: apply waits.
-    pub fn with_state<R>(self, f: impl FnOnce(&State) -> R) -> R {
-        self.0.with_state(f)
+        self.0.replica.watch()
     }
 
     pub fn users(self) -> Arc<Users> {
-        self.0.reads().users()
+        self.0.replica.reads().users()
     }
 
     /// The log index of the last change of the users; 0: there was none.
     pub fn users_changed_at(self) -> u64 {
-        self.0.reads().users_changed_at()
+        self.0.replica.reads().users_changed_at()
     }
 
     /// Sees every later change of the users. A borrow delays the application of the log, so keep it short.
     pub fn watch_users(self) -> watch::Receiver<Arc<Users>> {
-        self.0.reads().watch_users()
+        self.0.replica.reads().watch_users()
     }
 
     pub fn cluster_limits(self) -> ClusterLimits {
-        self.0.reads().cluster_limits()
-    }
-
-    /// The state's clock, continued to the present, in milliseconds.
-    pub fn now_ms(self) -> u64 {
-        self.0.time().now_ms()
-    }
-
-    /// The same for a caller that holds the state's lock.
-    pub fn now_ms_of(self, state: &State) -> u64 {
-        self.0.time().now_ms_of(state)
+        self.0.replica.reads().cluster_limits()
     }
 
     /// The cluster's time, in microseconds since the Unix epoch.
     pub fn unix_us(self) -> u64 {
-        self.0.time().unix_us()
+        self.0.replica.time().unix_us()
     }
 
     /// Who leads and can serve calls.
     pub fn leadership(self) -> Leadership {
-        self.0.leader().current()
+        self.0.replica.leader().current()
     }
 
     /// Resolves when the leader, its term or the readiness of this node differs from what it was at the call.
     pub fn leadership_changed(self) -> impl Future<Output = ()> + Send + use<> {
-        self.0.leader().changed()
+        self.0.replica.leader().changed()
     }
 
     /// `None` if this node knows a leader.
     pub fn time_without_leader(self) -> Option<Duration> {
-        self.0.leader().time_without_leader()
+        self.0.replica.leader().time_without_leader()
     }
 
     /// Whether this node has no leader, and cannot expect one from an election.
     pub fn is_cut_off(self) -> bool {
-        self.0.leader().is_cut_off()
+        self.0.replica.leader().is_cut_off()
     }
 
     /// Resolves when this node [is cut off](Self::is_cut_off), which may be at once.
     pub async fn cut_off(self) {
-        self.0.leader().cut_off().await;
+        self.0.replica.leader().cut_off().await;
     }
 
     pub fn position(self) -> Position {
-        self.0.position()
+        self.0.replica.position()
     }
 
     pub fn status(self) -> Status {
-        self.0.status()
+        self.0.replica.status()
     }
 
     /// Why this node accepts no writes; `None` if it does.
     pub fn hold(self) -> Option<HoldKind> {
-        self.0.hold()
+        self.0.replica.hold()
     }
 
     /// False once the node begins to stop.
     pub fn is_ready(self) -> bool {
-        self.0.is_ready()
+        self.0.replica.is_ready()
     }
 
     /// Whether this node can serve, and the problems of the cluster.
     pub fn health(self) -> Health<'a> {
-        self.0.health()
-    }
-
-    /// Free disk space when last checked, in bytes.
-    pub fn free_bytes(self) -> u64 {
-        self.0.storage().free_bytes()
-    }
-
-    /// How long the syncs of the log took.
-    pub fn sync_times(self) -> Recorded {
-        self.0.storage().sync_times()
+        self.0.replica.health()
     }
 
     /// On which nodes a log entry is on stable storage, according to the leader; `None` if no leader answers.
     pub async fn stored(self, log_index: u64) -> Option<Stored> {
-        self.0.remote().stored(log_index).await
+        self.0.replica.remote().stored(log_index).await
     }
 
-    /// Makes a backup that covers everything acknowledged before the call.
-    pub async fn backup(self) -> Result<Backup, BackupError> {
-        self.0.storage().backup().await
+    /// What the other members and the console show of this node.
+    pub fn describe(self) -> NodeDescription {
+        NodeDescription {
+            version: env!("CARGO_PKG_VERSION").to_owned(),
+            applied_index: self.0.replica.position().applied_index,
+            disk_free_bytes: self.0.replica.storage().free_bytes(),
+            memory_bytes: millstream_node_metrics::resident_bytes(),
+            certificate_expiry_s: self.0.certificates.iter().filter_map(|tls| tls.first_expiry()).min(),
+        }
     }
 }

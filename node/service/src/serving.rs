@@ -2,7 +2,7 @@
 
 use millstream_node_replica::HoldKind;
 
-use crate::Service;
+use crate::LocalNode;
 use crate::obstacle::Obstacle;
 
 /// What a client or an operator can do about a hold. A release is advised only where no other site has taken over.
@@ -23,21 +23,24 @@ fn advice(kind: HoldKind) -> &'static str {
     }
 }
 
-impl Service {
+impl LocalNode<'_> {
     /// Why the clients of this node should go elsewhere; `None` if they should stay.
-    pub fn obstacle(&self) -> Option<Obstacle> {
+    pub fn obstacle(self) -> Option<Obstacle> {
         // The end of a hold counts at once.
-        self.obstacle.borrow().filter(|obstacle| *obstacle == Obstacle::Unavailable || self.replica.hold().is_some())
+        self.0
+            .obstacle
+            .borrow()
+            .filter(|obstacle| *obstacle == Obstacle::Unavailable || self.0.replica.hold().is_some())
     }
 
     /// Resolves when there is an obstacle, which may be at once.
-    pub async fn obstructed(&self) -> Obstacle {
+    pub async fn obstructed(self) -> Obstacle {
         self.obstructed_by(|_| true).await
     }
 
     /// Resolves when there is an obstacle that `counts`.
-    pub(crate) async fn obstructed_by(&self, counts: impl Fn(Obstacle) -> bool) -> Obstacle {
-        let mut changes = self.obstacle.clone();
+    pub(crate) async fn obstructed_by(self, counts: impl Fn(Obstacle) -> bool) -> Obstacle {
+        let mut changes = self.0.obstacle.clone();
         loop {
             changes.mark_unchanged();
             if let Some(obstacle) = self.obstacle().filter(|obstacle| counts(*obstacle)) {
@@ -51,24 +54,24 @@ impl Service {
     }
 
     /// The text for a refused write, if this node is held. It replaces that of `Refusal::Held`, which does not know the kind.
-    pub fn hold_advice(&self) -> Option<&'static str> {
-        self.replica.hold().map(advice)
+    pub fn hold_advice(self) -> Option<&'static str> {
+        self.0.replica.hold().map(advice)
     }
 
     /// Succeeds if this node is ready and not held. Otherwise returns the reason, for an operator.
-    pub fn accepts_writes(&self) -> Result<(), String> {
+    pub fn accepts_writes(self) -> Result<(), String> {
         match self.hold_advice() {
             Some(advice) => Err(advice.to_owned()),
-            None => self.replica.health().check().map_err(|reason| reason.to_string()),
+            None => self.0.replica.health().check().map_err(|reason| reason.to_string()),
         }
     }
 
     /// The client addresses of the members, if this node cannot serve and they may. Empty during an ordinary election.
-    pub fn alternative_nodes(&self) -> Vec<String> {
-        if !self.replica.leader().is_cut_off() && self.obstacle() != Some(Obstacle::Unavailable) {
+    pub fn alternative_nodes(self) -> Vec<String> {
+        if !self.0.replica.leader().is_cut_off() && self.obstacle() != Some(Obstacle::Unavailable) {
             return Vec::new();
         }
-        let addresses = self.replica.status().members.into_iter().map(|member| member.client_address);
+        let addresses = self.0.replica.status().members.into_iter().map(|member| member.client_address);
         addresses.filter(|address| !address.is_empty()).collect()
     }
 }

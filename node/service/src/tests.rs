@@ -46,7 +46,8 @@ async fn start_in(directory: TempDir) -> (SingleNode, Service, Caller) {
     let parts = ReplicaParts { world, config, data_dir, log: wal.group(0), watch: Watch::new(10), probe: None };
     let archiver = Archiver::start(parts).await.unwrap();
     let replica = archiver.replica().clone();
-    let service = Service::new(archiver, Access::new(false)).with_sessions(Duration::from_secs(30));
+    let service =
+        Service::new(archiver, Access::new(false), None, [].into()).for_redis_clients(Duration::from_secs(30));
     service.barrier(Freshness::Linearizable).await.unwrap();
     let registered = async {
         while replica.status().members.iter().all(|member| member.client_address.is_empty()) {
@@ -70,7 +71,7 @@ fn append(name: &str, ms: u64, bytes: usize) -> Command {
 /// Executes commands at the same time, while another one is in progress.
 async fn together(service: &Service, calls: &[(&Caller, Command)]) -> Vec<Result<Committed>> {
     let _other = service.coalesce_queue.begin();
-    join_all(calls.iter().map(|(caller, command)| service.execute_coalesced(caller, command))).await
+    join_all(calls.iter().map(|(caller, command)| service.execute(None, caller, command))).await
 }
 
 fn id(result: &Result<Committed>) -> u64 {

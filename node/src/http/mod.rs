@@ -16,9 +16,9 @@ use bytes::Bytes;
 use http::header::{ACCEPT, ALLOW, CONTENT_TYPE};
 use http::{HeaderValue, Method, Request, Response, StatusCode};
 use http_body_util::Full;
-use millstream_node_service::Service;
 use millstream_node_transport::http1;
 use millstream_node_world::Incoming;
+pub(crate) use page::MetricsPage;
 use rollout::Rollout;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
@@ -28,22 +28,22 @@ pub(crate) use traces::send_traces;
 const CONNECTIONS_MAX: usize = 100;
 
 /// Serves until `stop` is set.
-pub(crate) fn serve(service: Service, incoming: Incoming, stop: watch::Receiver<bool>) -> JoinHandle<()> {
+pub(crate) fn serve(metrics: MetricsPage, incoming: Incoming, stop: watch::Receiver<bool>) -> JoinHandle<()> {
     let rollout = Arc::new(Rollout::default());
     let answer = move |request| {
-        let (service, rollout) = (service.clone(), rollout.clone());
-        async move { answer(&service, &rollout, &request).await }
+        let (metrics, rollout) = (metrics.clone(), rollout.clone());
+        async move { answer(&metrics, &rollout, &request).await }
     };
     http1::serve(answer, CONNECTIONS_MAX, incoming, stop)
 }
 
-async fn answer<B>(service: &Service, rollout: &Rollout, request: &Request<B>) -> Response<Full<Bytes>> {
+async fn answer<B>(metrics: &MetricsPage, rollout: &Rollout, request: &Request<B>) -> Response<Full<Bytes>> {
     if request.method() != Method::GET && request.method() != Method::HEAD {
         let mut response = respond(StatusCode::METHOD_NOT_ALLOWED, "only GET is possible\n");
         response.headers_mut().insert(ALLOW, HeaderValue::from_static("GET, HEAD"));
         return response;
     }
-    let node = service.node();
+    let node = metrics.admin.service.node();
     match request.uri().path() {
         // An orchestrator restarts a node that is not alive, so this does not depend on other nodes.
         "/livez" if node.is_ready() => respond(StatusCode::OK, "ok\n"),
@@ -59,13 +59,13 @@ async fn answer<B>(service: &Service, rollout: &Rollout, request: &Request<B>) -
             Err(reason) => respond(StatusCode::SERVICE_UNAVAILABLE, format!("{reason}\n")),
         },
         // A standby must be ready, or its rollout would never end. But it must get no clients.
-        "/writez" => match service.accepts_writes() {
+        "/writez" => match node.accepts_writes() {
             Ok(()) => respond(StatusCode::OK, "ok\n"),
             Err(reason) => respond(StatusCode::SERVICE_UNAVAILABLE, format!("{reason}\n")),
         },
         "/metrics" => {
             let accepted = request.headers().get(ACCEPT).and_then(|accepted| accepted.to_str().ok());
-            let (content_type, body) = text::encode(page::read(service).await, accepted.unwrap_or_default());
+            let (content_type, body) = text::encode(metrics.read().await, accepted.unwrap_or_default());
             let mut response = respond(StatusCode::OK, body);
             response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(content_type));
             response
@@ -75,8 +75,8 @@ async fn answer<B>(service: &Service, rollout: &Rollout, request: &Request<B>) -
 }
 
 /// The content of `/metrics`.
-pub(crate) async fn metrics_text(service: &Service) -> String {
-    text::encode(page::read(service).await, "").1
+pub(crate) async fn metrics_text(metrics: &MetricsPage) -> String {
+    text::encode(metrics.read().await, "").1
 }
 
 fn respond(status: StatusCode, body: impl Into<Bytes>) -> Response<Full<Bytes>> {

@@ -5,8 +5,9 @@ use std::sync::atomic::Ordering;
 
 use millstream_health::Kind;
 use millstream_node_access::Access;
+use millstream_node_admin::Admin;
 use millstream_node_metrics::Metrics;
-use millstream_node_service::{Leadership, Role, Service, Status};
+use millstream_node_replica::{Leadership, Replica, Role, Status};
 use millstream_node_watch::Channels;
 use millstream_node_world::MARKS;
 use millstream_streams::limits::DATABASES;
@@ -18,21 +19,30 @@ use super::text::{Family, Value};
 /// The first streams by name, which have metrics whatever their condition. Prometheus keeps time series for each.
 const STREAMS_MAX: usize = 1_000;
 
-/// All metrics.
-pub(super) async fn read(service: &Service) -> Vec<Family> {
-    let mut all = replica(service, &service.node().status());
-    if let Some(metrics) = &service.metrics {
-        all.extend(work(metrics));
-    }
-    all.extend(access(&service.access));
-    all.extend(subscriptions(service.node().watch().channels()));
-    all.extend(data(service).await);
-    all
+/// What the metrics are read from.
+#[derive(Clone)]
+pub(crate) struct MetricsPage {
+    pub(crate) admin: Admin,
+    pub(crate) replica: Replica,
 }
 
-fn replica(service: &Service, status: &Status) -> Vec<Family> {
+impl MetricsPage {
+    /// All metrics.
+    pub(super) async fn read(&self) -> Vec<Family> {
+        let mut all = raft(&self.replica, &self.replica.status());
+        if let Some(metrics) = &self.admin.service.metrics {
+            all.extend(work(metrics));
+        }
+        all.extend(access(&self.admin.service.access));
+        all.extend(subscriptions(self.replica.watch().channels()));
+        all.extend(data(&self.admin, &self.replica).await);
+        all
+    }
+}
+
+fn raft(replica: &Replica, status: &Status) -> Vec<Family> {
     let leads = matches!(status.role, Role::Leader);
-    let has_leader = service.node().leadership() != Leadership::NoLeader;
+    let has_leader = replica.leader().current() != Leadership::NoLeader;
     // 0 until the member has answered this leader.
     let lag = |matched: Option<u64>| {
         matched.filter(|matched| 0 < *matched).map(|matched| status.last_log_index.saturating_sub(matched) as f64)
@@ -40,7 +50,7 @@ fn replica(service: &Service, status: &Status) -> Vec<Family> {
     let others = || status.members.iter().filter(|member| member.node_id != status.node_id);
     let members = |voter| status.members.iter().filter(|member| member.voter == voter).count() as f64;
     let log = &status.log_counts;
-    let facts = service.node().health().facts(status);
+    let facts = replica.health().facts(status);
     let problems = millstream_health::problems(&facts, millstream_health::LAG_MAX);
     let count = |kind| problems.iter().filter(|problem| problem.kind == kind).count() as f64;
     let archive_problems = Some(count(Kind::Archive)).filter(|count| status.archive.is_some() || 0.0 < *count);
@@ -101,23 +111,24 @@ fn replica(service: &Service, status: &Status) -> Vec<Family> {
             "empty_start",
             "Whether the cluster began empty beside the archive of an earlier one, until that is accepted",
         )
-        .value(f64::from(service.node().health().has_empty_start())),
+        .value(f64::from(replica.health().has_empty_start())),
         Family::gauge("offloaded_entries", "Entries that are only in the object store")
-            .value(offloaded(service, |info| info.offloaded_entries)),
+            .value(offloaded(replica, |info| info.offloaded_entries)),
         Family::gauge("offloaded_bytes", "Size of the offloaded entries before compression")
-            .value(offloaded(service, |info| info.offloaded_bytes)),
+            .value(offloaded(replica, |info| info.offloaded_bytes)),
         Family::gauge("offloaded_segments", "Objects with offloaded entries")
-            .value(offloaded(service, |info| info.segments)),
+            .value(offloaded(replica, |info| info.segments)),
         Family::gauge("held", "Whether the node is held or a standby, and so accepts no writes")
             .value(f64::from(status.hold.is_some())),
         Family::counter("log_entries", "Entries written to the log").count(log.entries),
         Family::counter("log_bytes", "Bytes written to the log").count(log.bytes),
-        Family::histogram("log_sync_seconds", "Duration of the syncs of the log").record(service.node().sync_times()),
+        Family::histogram("log_sync_seconds", "Duration of the syncs of the log")
+            .record(replica.storage().sync_times()),
         Family::gauge("disk_slow", "Whether the syncs of the node's disk are slow")
             .value(f64::from(facts.first().is_some_and(|own| own.slow_disk))),
         Family::gauge("writes_refused", "Whether the cluster refuses new data for lack of disk space")
             .value(count(Kind::Writes)),
-        Family::gauge("disk_free_bytes", "Free space for data").value(service.node().free_bytes() as f64),
+        Family::gauge("disk_free_bytes", "Free space for data").value(replica.storage().free_bytes() as f64),
         Family::gauge("snapshot_missing_bytes", "Free space that the node lacks to catch up from a snapshot")
             .value(status.snapshot_missing_bytes as f64),
         Family::gauge("memory_bytes", "Resident memory of the process")
@@ -189,11 +200,11 @@ fn subscriptions(channels: &Channels) -> Vec<Family> {
 }
 
 /// The streams and groups.
-async fn data(service: &Service) -> Vec<Family> {
-    let report = service.report_for_metrics().await;
+async fn data(admin: &Admin, replica: &Replica) -> Vec<Family> {
+    let report = admin.report_for_metrics().await;
     let extremes = &report.extremes;
     let chosen_groups: BTreeSet<_> = extremes.first_groups().iter().chain(extremes.worst_groups()).collect();
-    let (count, streams) = service.node().with_state(|state| {
+    let (count, streams) = replica.with_state(|state| {
         let mut names: BTreeSet<_> =
             state.list_streams(None, None, STREAMS_MAX).into_iter().map(|it| it.stream).collect();
         names.extend(extremes.streams().chain(chosen_groups.iter().map(|(stream, _)| stream)).cloned());
@@ -201,13 +212,12 @@ async fn data(service: &Service) -> Vec<Family> {
         (state.stream_count(), info.collect::<Vec<_>>())
     });
     let of_stream = |stream: &StreamName| [("stream", stream.to_string())];
-    let redeliveries = service.redeliveries();
+    let redeliveries = admin.service.redeliveries();
     let (mut groups, mut policies, mut trimmed, mut redelivered) = (Vec::new(), Vec::new(), Vec::new(), Vec::new());
     for name @ (stream, group) in chosen_groups {
-        let now_ms = service.now_ms();
-        let found = service
-            .node()
-            .with_state(|state| (state.group_report(stream, group, now_ms), state.policy_info(stream, group)));
+        let now_ms = admin.now_ms();
+        let found =
+            replica.with_state(|state| (state.group_report(stream, group, now_ms), state.policy_info(stream, group)));
         let (Ok(group), Ok(policy)) = found else { continue };
         let labels = of_group(name);
         if policy.policy.is_some() || policy.paused {
@@ -233,21 +243,20 @@ async fn data(service: &Service) -> Vec<Family> {
     let most_deliveries = rows(|it| (0 < it.pending).then_some(it.most_deliveries as f64));
     let losses = rows(|it| it.trimmed_unread_ago_ms.filter(|ms| *ms < RECENT_LOSS_MS).map(seconds));
     let letters = extremes.latest_letters().iter();
-    let letters = letters.map(|(name, at_ms)| (of_group(name), seconds(service.now_ms().saturating_sub(*at_ms))));
+    let letters = letters.map(|(name, at_ms)| (of_group(name), seconds(admin.now_ms().saturating_sub(*at_ms))));
     let entries = streams.iter().map(|(info, stream)| (of_stream(stream), info.length as f64));
     let added = streams.iter().map(|(info, stream)| (of_stream(stream), Value::Count(info.entries_added)));
     let bytes = streams.iter().map(|(info, stream)| (of_stream(stream), info.bytes as f64));
     let waiting = extremes.waiting_for_group().iter().map(|(stream, length)| (of_stream(stream), *length as f64));
-    let scheduled: Vec<_> = service.node().with_state(|state| {
+    let scheduled: Vec<_> = replica.with_state(|state| {
         let counts = streams.iter().map(|(_, stream)| (stream, state.scheduled_count(stream)));
         counts.filter(|(_, count)| 0 < *count).map(|(stream, count)| (of_stream(stream), count as f64)).collect()
     });
     let next_due =
-        streams.iter().filter_map(|(_, stream)| Some((of_stream(stream), seconds_until_due(service, stream)?)));
-    let (keys, (value_bytes, value_bytes_max)) = service
-        .node()
-        .with_state(|state| ((0..DATABASES).map(|db| state.key_count(db)).sum::<usize>(), state.value_memory()));
-    let request_keys = service.node().with_state(|state| state.request_key_memory());
+        streams.iter().filter_map(|(_, stream)| Some((of_stream(stream), seconds_until_due(admin, stream)?)));
+    let (keys, (value_bytes, value_bytes_max)) =
+        replica.with_state(|state| ((0..DATABASES).map(|db| state.key_count(db)).sum::<usize>(), state.value_memory()));
+    let request_keys = replica.with_state(|state| state.request_key_memory());
     let mut families =
         vec![
         Family::gauge("request_key_memory_bytes", "Approximate memory of the kept results of request keys")
@@ -311,7 +320,7 @@ async fn data(service: &Service) -> Vec<Family> {
         .rows(redelivered),
     ];
     families.extend(policy_families(&policies));
-    families.extend(capacity_families(service, streams.iter().map(|(_, stream)| stream)));
+    families.extend(capacity_families(admin, streams.iter().map(|(_, stream)| stream)));
     families
 }
 
@@ -324,22 +333,22 @@ fn seconds(ms: u64) -> f64 {
 }
 
 /// Returns `None` if the stream has no scheduled entries, and 0 if one is overdue.
-fn seconds_until_due(service: &Service, stream: &StreamName) -> Option<f64> {
+fn seconds_until_due(admin: &Admin, stream: &StreamName) -> Option<f64> {
     let query = Query::Scheduled { stream: stream.clone(), start: EntryId::MIN, count: 1 };
-    let Answer::Scheduled(page) = service.look_up_quickly(&query, usize::MAX)?.ok()?.answer else { return None };
-    page.entries.first().map(|(ticket, _)| ticket.ms.saturating_sub(service.now_ms()) as f64 / 1_000.0)
+    let Answer::Scheduled(page) = admin.service.look_up_quickly(&query, usize::MAX)?.ok()?.answer else { return None };
+    page.entries.first().map(|(ticket, _)| ticket.ms.saturating_sub(admin.now_ms()) as f64 / 1_000.0)
 }
 
 /// Those of `streams` that have a capacity, and any other stream that has refused an append.
-fn capacity_families<'a>(service: &Service, streams: impl Iterator<Item = &'a StreamName>) -> [Family; 2] {
-    let has_capacity = |stream: &StreamName| service.capacity_of(stream).is_some();
-    let mut counts = service.metrics.as_ref().map(|it| it.refused_appends.read(has_capacity)).unwrap_or_default();
+fn capacity_families<'a>(admin: &Admin, streams: impl Iterator<Item = &'a StreamName>) -> [Family; 2] {
+    let has_capacity = |stream: &StreamName| admin.capacity_of(stream).is_some();
+    let mut counts = admin.service.metrics.as_ref().map(|it| it.refused_appends.read(has_capacity)).unwrap_or_default();
     for stream in streams.filter(|stream| has_capacity(stream)) {
         // Prometheus sees the first increase only if the counter was 0 before.
         counts.entry(stream.clone()).or_default();
     }
     let labels = |stream: &StreamName| [("stream", stream.to_string())];
-    let full = counts.keys().map(|stream| (labels(stream), f64::from(service.explain_full_stream(stream).is_some())));
+    let full = counts.keys().map(|stream| (labels(stream), f64::from(admin.explain_full_stream(stream).is_some())));
     let refused = counts.iter().map(|(stream, count)| (labels(stream), Value::Count(*count)));
     [
         Family::gauge("stream_full", "Whether a stream has reached its capacity").rows(full),
@@ -381,6 +390,6 @@ fn policy_families(groups: &[([(&'static str, String); 2], PolicyInfo)]) -> Vec<
 }
 
 /// The sum of a figure over the streams that may have segments.
-fn offloaded(service: &Service, figure: fn(&OffloadInfo) -> u64) -> f64 {
-    service.node().with_state(|state| state.offload_infos().map(|(_, info)| figure(&info)).sum::<u64>() as f64)
+fn offloaded(replica: &Replica, figure: fn(&OffloadInfo) -> u64) -> f64 {
+    replica.with_state(|state| state.offload_infos().map(|(_, info)| figure(&info)).sum::<u64>() as f64)
 }

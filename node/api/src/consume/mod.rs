@@ -15,7 +15,8 @@ use bytes::Bytes;
 use futures::StreamExt;
 use futures::future::ready;
 use millstream_node_access::Caller;
-use millstream_node_service::{Blocking, Committed, Freshness, Obstacle, Service, Unavailable};
+use millstream_node_admin::Admin;
+use millstream_node_service::{Blocking, Committed, Freshness, Obstacle, Unavailable};
 use millstream_node_transport::grpc::Handler;
 use millstream_node_world::spawn;
 use millstream_proto::v1 as pb;
@@ -24,7 +25,7 @@ use millstream_proto::v1::consume_response::Message as Sent;
 use millstream_streams::limits::{IDS_MAX, POLICY_MS_MAX};
 use millstream_streams::{
     Command, ConsumerName, DeleteConsumer, EntryId, GroupName, GroupRead, GroupReadFrom, ReadGroup, Refusal, Reply,
-    Rules, Settle, SettleAction, Settlement, State, StreamName,
+    Rules, Settle, SettleAction, Settlement, StreamName,
 };
 use parking_lot::Mutex;
 use prost::Message;
@@ -68,8 +69,9 @@ const SUSPECT_WAIT_MAX: Duration = Duration::from_secs(60);
 type Responses = mpsc::Sender<std::result::Result<Encoded, Status>>;
 
 /// The handler of [`PATH`]. Its calls end when `stopping` is set, or when the node has an obstacle.
-pub(super) fn handler(service: &Service, request_bytes_max: usize, stopping: watch::Receiver<bool>) -> Handler {
-    let api = Arc::new(Api { service: service.clone().for_streaming_calls() });
+pub(super) fn handler(admin: &Admin, request_bytes_max: usize, stopping: watch::Receiver<bool>) -> Handler {
+    let admin = admin.clone().for_streaming_calls();
+    let api = Arc::new(Api { service: admin.service.clone(), admin });
     Arc::new(move |request, _| {
         let api = api.clone();
         let stopping = stopping.clone();
@@ -117,7 +119,7 @@ async fn consume(
         tokio::select! {
             biased;
             _ = stopping.wait_for(|stop| *stop) => Err(Unavailable::NotReady.into()),
-            obstacle = api.service.obstructed() => Err(match obstacle {
+            obstacle = api.service.node().obstructed() => Err(match obstacle {
                 Obstacle::Unavailable => Unavailable::NotReady.into(),
                 Obstacle::Held { .. } => Refusal::Held.into(),
             }),
@@ -283,9 +285,9 @@ impl<'a> Consumer<'a> {
 
     /// The lease of the group, by the state of this node.
     fn lease_ms(&self) -> Result<u64> {
-        let info = self.api.service.node().with_state(|state| state.policy_info(&self.stream, &self.group))?;
+        let lease_ms = self.api.service.node().lease_ms(&self.stream, &self.group)?;
         let problem = "needs a policy with a lease, so that the entries of a broken call are delivered again";
-        info.policy.and_then(|policy| policy.lease_ms).ok_or_else(|| ApiError::invalid("group", problem))
+        lease_ms.ok_or_else(|| ApiError::invalid("group", problem))
     }
 
     fn read(&self, count: u32, bytes_max: u64) -> ReadGroup {
@@ -358,9 +360,9 @@ impl<'a> Consumer<'a> {
             if tokio::time::timeout(pause, self.window_freed.notified()).await.is_ok() {
                 continue;
             }
-            self.api.service.node().with_state(|state| {
-                if std::mem::replace(&mut searched_at, state.applied_index()) != searched_at {
-                    let find = state.deliveries_of(&self.stream, &self.group, &self.name);
+            self.api.service.node().with_deliveries((&self.stream, &self.group, &self.name), |applied_index, find| {
+                if searched_at != applied_index {
+                    searched_at = applied_index;
                     // The token does not matter: XCLAIM by the same consumer changes it, and the client still has the entry.
                     self.window
                         .lock()
@@ -412,7 +414,7 @@ impl<'a> Consumer<'a> {
         let (stream, group, consumer) = (self.stream.clone(), self.group.clone(), self.name.clone());
         let service = &self.api.service;
         // A member of an earlier version would ignore the condition.
-        if Rules::V0_6 <= service.node().with_state(State::rules) {
+        if Rules::V0_6 <= service.node().rules() {
             let caller = self.permit(&self.read(1, 0).into()).await?;
             service
                 .execute(None, &caller, &DeleteConsumer { stream, group, consumer, if_empty: Some(true) }.into())

@@ -113,7 +113,7 @@ fn redrive(parameters: &Parameters, source: &StreamName, part: Part) -> Result<C
     Ok(Batch { operations, guards: Vec::new(), mode: BatchMode::ContinueOnError }.into())
 }
 
-fn append(Visit { parameters, form, service, .. }: &Visit) -> Result<Append> {
+fn append(Visit { parameters, form, admin, .. }: &Visit) -> Result<Append> {
     let stream = parameters.optional_key("stream")?.or(form.optional_key("stream")?);
     let stream = stream.ok_or_else(|| Failure::invalid("Enter the name of a stream."))?;
     let pairs = form.all("name").zip(form.all("value")).filter(|pair| *pair != ("", ""));
@@ -124,7 +124,7 @@ fn append(Visit { parameters, form, service, .. }: &Visit) -> Result<Append> {
     }
     let fields = Fields::from_pairs(pairs.iter().map(|(name, value)| (name, value)));
     let fields = fields.map_err(|error| Failure::invalid(sentence(error)))?;
-    let bytes_max = service.limits.entry_bytes_max;
+    let bytes_max = admin.service.limits.entry_bytes_max;
     if bytes_max < fields.byte_len() {
         return Err(Failure::invalid(format!("An entry can have at most {}.", text::size(bytes_max as u64))));
     }
@@ -132,9 +132,9 @@ fn append(Visit { parameters, form, service, .. }: &Visit) -> Result<Append> {
 }
 
 /// Returns the first id that a group reads after a move.
-fn place(Visit { service, caller, form, frame, .. }: &Visit, stream: &StreamName) -> Result<EntryId> {
+fn place(Visit { admin, caller, form, frame, .. }: &Visit, stream: &StreamName) -> Result<EntryId> {
     let id = position::first_id(form.text("place"), frame.now_ms)?;
-    let first = if_permitted(service.stream_for(caller, stream))?.and_then(|(info, _)| info.first);
+    let first = if_permitted(admin.stream_for(caller, stream))?.and_then(|(info, _)| info.first);
     // `10` and `2030-01` are valid ids. They would move a group to the start, which is not what their author means.
     let is_time = |id: EntryId| age_ms(id, u64::MAX).is_some();
     if first.is_some_and(is_time) && !is_time(id) {

@@ -27,7 +27,7 @@ pub(super) async fn form(visit: &Visit, action: Action) -> Result<Form> {
             ..of_stream(parameters, "/stream")?
         },
         Action::Retention => {
-            let (info, _) = visit.service.stream_for(&visit.caller, &parameters.stream()?)?;
+            let (info, _) = visit.admin.stream_for(&visit.caller, &parameters.stream()?)?;
             Form {
                 title: "Change the retention",
                 effect: "The cluster deletes the oldest entries for good, now and from now on, until all limits hold. \

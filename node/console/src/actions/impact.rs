@@ -1,6 +1,6 @@
 //! Says how many entries an action affects, before it is executed.
 
-use millstream_node_service::Amount;
+use millstream_node_admin::Amount;
 use millstream_streams::{
     Answer, Command, ConfigureStream, EntryId, GroupPosition, Query, References, Retention, SetGroupPosition,
     StreamName, Trim, TrimThreshold,
@@ -64,7 +64,7 @@ async fn still_scheduled(visit: &Visit) -> Result<u64> {
     let mut count = 0;
     for ticket in visit.parameters.ids()? {
         let query = Query::Scheduled { stream: visit.parameters.stream()?, start: ticket, count: 1 };
-        let Answer::Scheduled(page) = visit.service.answer_for(&visit.caller, &query).await?.answer else {
+        let Answer::Scheduled(page) = visit.admin.answer_for(&visit.caller, &query).await?.answer else {
             return Err(Failure::mismatched());
         };
         if page.entries.first().is_some_and(|(found, _)| *found == ticket) {
@@ -103,12 +103,12 @@ fn entries(amount: Amount) -> String {
 }
 
 async fn deletion(visit: &Visit, stream: &StreamName, limits: &Retention) -> Result<Vec<String>> {
-    let Visit { service, caller, frame, .. } = visit;
-    let (info, _) = service.stream_for(caller, stream)?;
+    let Visit { admin, caller, frame, .. } = visit;
+    let (info, _) = admin.stream_for(caller, stream)?;
     let mut amounts = vec![Amount::Exactly(limits.max_length.map_or(0, |length| info.length.saturating_sub(length)))];
     let by_age = limits.max_age_ms.map(|age_ms| EntryId::new(frame.now_ms.saturating_sub(age_ms), 0));
     if let Some(end) = limits.min_id.max(by_age).and_then(EntryId::prev) {
-        amounts.push(service.count_entries(stream, EntryId::MIN, end).await?);
+        amounts.push(admin.count_entries(stream, EntryId::MIN, end).await?);
     }
     if let Some(bytes) = limits.max_bytes.filter(|bytes| *bytes < info.bytes) {
         let mean_bytes = (info.bytes / info.length.max(1)).max(1);
@@ -117,10 +117,10 @@ async fn deletion(visit: &Visit, stream: &StreamName, limits: &Retention) -> Res
     let beyond = amounts.into_iter().max_by_key(|amount| amount.number()).unwrap_or(Amount::Exactly(0));
     let length = text::number(info.length);
     let mut sentences = vec![format!("This deletes {} of {length}.", entries(beyond))];
-    let Some(position) = service.read_by_all(stream).filter(|_| 0 < beyond.number()) else { return Ok(sentences) };
-    let read = service.count_entries(stream, EntryId::MIN, position).await?;
+    let Some(position) = admin.read_by_all(stream).filter(|_| 0 < beyond.number()) else { return Ok(sentences) };
+    let read = admin.count_entries(stream, EntryId::MIN, position).await?;
     let is_unread = read.number() < beyond.number() && !matches!(read, Amount::MoreThan(_));
-    if is_unread && service.have_all_passed(stream, position) {
+    if is_unread && admin.have_all_passed(stream, position) {
         // A group has read ahead, so only the fields of each entry would tell whether it was delivered.
         if limits.references == References::Acked {
             sentences = vec![format!(
@@ -143,15 +143,15 @@ async fn deletion(visit: &Visit, stream: &StreamName, limits: &Retention) -> Res
 }
 
 async fn movement(visit: &Visit, command: &SetGroupPosition) -> Result<Vec<String>> {
-    let Visit { service, caller, frame, .. } = visit;
-    let report = service.group_for(caller, &command.stream, &command.group).await?;
+    let Visit { admin, caller, frame, .. } = visit;
+    let report = admin.group_for(caller, &command.stream, &command.group).await?;
     let old = report.position;
     let new = match command.position {
         GroupPosition::After(id) => id,
-        GroupPosition::End => service.stream_for(caller, &command.stream)?.0.last_id,
+        GroupPosition::End => admin.stream_for(caller, &command.stream)?.0.last_id,
     };
     let between = match old.min(new).next() {
-        Some(start) => service.count_entries(&command.stream, start, old.max(new)).await?,
+        Some(start) => admin.count_entries(&command.stream, start, old.max(new)).await?,
         None => Amount::Exactly(0),
     };
     let mut sentences = Vec::new();

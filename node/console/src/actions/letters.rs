@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use millstream_node_service::Examined;
+use millstream_node_admin::Examined;
 use millstream_streams::{Entry, EntryId, RangeQuery, StreamName};
 
 use crate::failure::Result;
@@ -36,7 +36,7 @@ pub(super) struct Part {
 impl Selection {
     /// Selects by the ids or the filter in the address. `last` leaves out the dead letters after it.
     pub(super) async fn find(visit: &Visit, last: EntryId) -> Result<Self> {
-        let Visit { service, caller, parameters, .. } = visit;
+        let Visit { admin, caller, parameters, .. } = visit;
         let source = dead_letter_stream(visit).await?;
         let filter = LetterFilter::of(parameters)?;
         let ids = parameters.ids()?;
@@ -45,7 +45,7 @@ impl Selection {
         let query = RangeQuery { stream: source.clone(), start, end, reverse: false, count: 0 };
         let mut selection = Self { source, parts: Vec::new(), examined: Examined::default(), last: EntryId::MIN };
         let mut follows_selected = false;
-        let pass = service.examine_for(caller, query, EXAMINE_TIME_MAX, |entry| {
+        let pass = admin.examine_for(caller, query, EXAMINE_TIME_MAX, |entry| {
             let is_selected =
                 (ids.is_empty() || ids.binary_search(&entry.id).is_ok()) && filter.letter(entry).is_some();
             if is_selected {

@@ -25,7 +25,7 @@ async fn list(
 ) -> Result<(Vec<PendingEntry>, bool)> {
     let (stream, group) = visit.parameters.stream_and_group()?;
     let query = PendingQuery { stream, group, start, end, count: COUNT_MAX, consumer, min_idle_ms: 0 };
-    let Answer::Pending(page) = visit.service.answer_for(&visit.caller, &Query::Pending(query)).await?.answer else {
+    let Answer::Pending(page) = visit.admin.answer_for(&visit.caller, &Query::Pending(query)).await?.answer else {
         return Err(Failure::mismatched());
     };
     let has_more = page.next.is_some() || page.entries.len() == COUNT_MAX as usize;

@@ -2,7 +2,7 @@
 
 use askama::Template;
 use axum::response::Response;
-use millstream_node_service::{AuditRecord, AuditRecords};
+use millstream_node_admin::{AuditRecord, AuditRecords};
 use millstream_streams::undo::Selection;
 
 use super::{READ, check, labels, preview_link};
@@ -57,12 +57,12 @@ fn undo_of(record: &AuditRecord) -> Option<Selection> {
 }
 
 pub(crate) async fn show(visit: &Visit) -> Result<Response> {
-    let Visit { service, caller, frame, parameters, .. } = visit;
+    let Visit { admin, caller, frame, parameters, .. } = visit;
     check(visit, READ)?;
     let before = parameters.get("before").map(|text| position::past_ms(text, frame.now_ms)).transpose()?;
     let cursor = parameters.number("cursor", "The cursor")?;
     let period = 0..cursor.or(before).unwrap_or(u64::MAX);
-    let AuditRecords { records, more_before_ms } = service.audit_records(caller, period, ROWS).await?;
+    let AuditRecords { records, more_before_ms } = admin.audit_records(caller, period, ROWS).await?;
     Ok(render(&Audit {
         frame,
         before: parameters.text("before"),

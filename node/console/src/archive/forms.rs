@@ -58,7 +58,7 @@ pub(crate) async fn stop(visit: &Visit) -> Result<Response> {
 }
 
 async fn start(visit: &Visit, work: Result<Work>) -> Result<Response> {
-    match work.and_then(|work| visit.background.tasks.start(&visit.service, &visit.caller, work)) {
+    match work.and_then(|work| visit.background.tasks.start(&visit.admin, &visit.caller, work)) {
         Ok(task) => Ok(lead_to(&task).await),
         Err(failure) => match overview::with_problem(visit, Some(failure.message.clone())).await {
             Ok(page) => Ok((failure.status, page).into_response()),

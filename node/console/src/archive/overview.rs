@@ -4,7 +4,8 @@ use std::sync::Arc;
 
 use askama::Template;
 use axum::response::Response;
-use millstream_node_service::{Caller, Content};
+use millstream_node_admin::Content;
+use millstream_node_service::Caller;
 use millstream_streams::limits::DATABASES;
 
 use super::{READ, check, labels};
@@ -35,10 +36,10 @@ pub(crate) async fn show(visit: &Visit) -> Result<Response> {
 
 /// `problem` says why a form has started no task.
 pub(super) async fn with_problem(visit: &Visit, problem: Option<String>) -> Result<Response> {
-    let Visit { service, caller, frame, form, background, .. } = visit;
+    let Visit { admin, caller, frame, form, background, .. } = visit;
     check(visit, READ)?;
-    let has_archive = frame.is_standby || service.node().config().archive.store.is_some();
-    let content = background.listing.content(service).await;
+    let has_archive = frame.is_standby || admin.service.node().config().archive.store.is_some();
+    let content = background.listing.content(admin).await;
     let tasks = background.tasks.all();
     let is_final = content.is_some() && !tasks.iter().any(|task| task.is_running());
     Ok(render(&Overview { frame, caller, form, problem, has_archive, content, tasks, is_final }))

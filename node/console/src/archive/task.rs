@@ -2,7 +2,7 @@
 
 use askama::Template;
 use axum::response::Response;
-use millstream_node_service::{AuditRecord, HistoryEvent, UndoOutcome, UndoneKey};
+use millstream_node_admin::{AuditRecord, HistoryEvent, UndoOutcome, UndoneKey};
 use millstream_streams::undo::Selection;
 
 use super::{PREVIEW_AGE_MAX_MS, labels, own_task, preview_link};

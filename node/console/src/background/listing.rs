@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use millstream_node_service::{Content, Service};
+use millstream_node_admin::Admin;
+use millstream_node_admin::Content;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
@@ -24,13 +25,13 @@ pub(crate) struct Listing {
 
 impl Listing {
     /// Returns `None` while the objects are being listed.
-    pub(crate) async fn content(&self, service: &Service) -> Option<Result<Content>> {
-        self.refresh(service.clone());
+    pub(crate) async fn content(&self, admin: &Admin) -> Option<Result<Content>> {
+        self.refresh(admin.clone());
         let mut result = self.result.subscribe();
         timeout(WAIT, result.wait_for(Option::is_some)).await.ok()?.ok()?.clone()
     }
 
-    fn refresh(&self, service: Service) {
+    fn refresh(&self, admin: Admin) {
         let mut task = self.task.lock();
         task.try_join_next();
         if !task.is_empty() {
@@ -40,7 +41,7 @@ impl Listing {
         result.send_replace(None);
         task.spawn(async move {
             let began = Instant::now();
-            let content = service.archive_content().await.map_err(Failure::from);
+            let content = admin.archive_content().await.map_err(Failure::from);
             let factor = if content.is_ok() { REUSE_FACTOR } else { 0 };
             result.send_replace(Some(content));
             sleep(REUSE_TIME_MIN.max(factor * began.elapsed())).await;

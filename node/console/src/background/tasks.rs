@@ -5,9 +5,9 @@ use std::sync::{Arc, OnceLock};
 
 use futures::FutureExt;
 use http::StatusCode;
-use millstream_node_service::{
-    self as service, AuditRecord, Caller, History, OnProgress, Service, Source, Unavailable, Undo, Undone, Until,
-};
+use millstream_node_admin::Admin;
+use millstream_node_admin::{AuditRecord, History, OnProgress, Source, Undo, Undone, Until};
+use millstream_node_service::{self as service, Caller, Unavailable};
 use millstream_streams::Key;
 use millstream_streams::undo::Selection;
 use parking_lot::Mutex;
@@ -71,7 +71,7 @@ impl Tasks {
     }
 
     /// Starts a task, or returns the one that an earlier click on the same button has started.
-    pub(crate) fn start(&self, service: &Service, caller: &Caller, work: Work) -> Result<Arc<Task>> {
+    pub(crate) fn start(&self, admin: &Admin, caller: &Caller, work: Work) -> Result<Arc<Task>> {
         let mut list = self.list.lock();
         let is_repeated = |task: &&Arc<Task>| match (&task.work, &work) {
             // A relative time differs with each click.
@@ -87,7 +87,7 @@ impl Tasks {
             let message = "Nothing was started, because this node runs another task. Wait for it, or use another node.";
             return Err(Failure::new(StatusCode::CONFLICT, "Busy", message));
         }
-        let started_ms = service.now_ms();
+        let started_ms = admin.now_ms();
         let task = Arc::new(Task {
             id: started_ms.max(list.front().map_or(0, |last| last.id + 1)),
             caller: caller.clone(),
@@ -102,7 +102,7 @@ impl Tasks {
         list.truncate(TASKS_MAX);
         let mut running = self.running.lock();
         while running.try_join_next().is_some() {}
-        running.spawn(task.clone().run(service.clone()).boxed());
+        running.spawn(task.clone().run(admin.clone()).boxed());
         Ok(task)
     }
 }
@@ -141,36 +141,36 @@ impl Task {
         }
     }
 
-    async fn run(self: Arc<Self>, service: Service) {
+    async fn run(self: Arc<Self>, admin: Admin) {
         let task = self.clone();
         let on_progress: OnProgress = Arc::new(move |text| *task.progress.lock() = text);
         let outcome = tokio::select! {
             biased;
             () = self.stop.notified() => Outcome::Stopped,
-            result = self.call(&service, on_progress) => result.unwrap_or_else(|error| self.failed(&service, error)),
+            result = self.call(&admin, on_progress) => result.unwrap_or_else(|error| self.failed(&admin, error)),
         };
-        self.end.get_or_init(|| (outcome, service.now_ms()));
+        self.end.get_or_init(|| (outcome, admin.now_ms()));
         self.ended.notify_waiters();
     }
 
-    async fn call(&self, service: &Service, on_progress: OnProgress) -> service::Result<Outcome> {
+    async fn call(&self, admin: &Admin, on_progress: OnProgress) -> service::Result<Outcome> {
         let source = Source::default();
         match self.work.clone() {
             Work::Search { key, since_ms } => {
-                let (history, records) = service.history(&self.caller, key, since_ms, &source, on_progress).await?;
+                let (history, records) = admin.history(&self.caller, key, since_ms, &source, on_progress).await?;
                 Ok(Outcome::Found(history.into(), records))
             }
             Work::Preview(Mistake { selection, log_index }) | Work::Undo(Mistake { selection, log_index }, _) => {
                 let before = Until::BeforeIndex(log_index);
                 let undo = Undo { selection, before, may_merge: true, is_dry_run: !self.is_undo(), source };
-                Ok(Outcome::Undone(service.undo(&self.caller, undo, on_progress).await?))
+                Ok(Outcome::Undone(admin.undo(&self.caller, undo, on_progress).await?))
             }
         }
     }
 
-    fn failed(&self, service: &Service, error: service::Error) -> Outcome {
+    fn failed(&self, admin: &Admin, error: service::Error) -> Outcome {
         if let service::Error::Denied(denied) = &error {
-            service.report_denied(self.caller.name(), denied);
+            admin.report_denied(self.caller.name(), denied);
         }
         // The usual messages for these errors say that nothing was changed, which may be wrong for an undo.
         Outcome::Failed(match error {

@@ -2,7 +2,7 @@
 
 use askama::Template;
 use axum::response::Response;
-use millstream_node_service::{ClusterView, NodeView};
+use millstream_node_admin::{ClusterView, NodeView};
 
 use crate::failure::Result;
 use crate::frame::Frame;
@@ -75,5 +75,5 @@ fn is_reachable(node: &NodeView) -> bool {
 }
 
 pub(crate) async fn show(visit: &Visit) -> Result<Response> {
-    Ok(render(&Cluster { frame: &visit.frame, cluster: visit.service.cluster_for(&visit.caller).await? }))
+    Ok(render(&Cluster { frame: &visit.frame, cluster: visit.admin.cluster_for(&visit.caller).await? }))
 }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use askama::Template;
 use axum::response::Response;
-use millstream_node_service::Examined;
+use millstream_node_admin::Examined;
 use millstream_streams::redis::table;
 use millstream_streams::{DeadLetter, EntryId, GroupReport, RangeQuery, StreamName};
 
@@ -130,7 +130,7 @@ impl DeadLetters<'_> {
 }
 
 pub(crate) async fn show(visit: &Visit) -> Result<Response> {
-    let Visit { service, caller, frame, parameters, .. } = visit;
+    let Visit { admin, caller, frame, parameters, .. } = visit;
     let head = GroupHead::read(visit).await?;
     let GroupReport { stream, group, .. } = &head.report;
     let source = policy_info(visit, stream, group).await?.policy.and_then(|policy| policy.dead_letter_stream);
@@ -141,7 +141,7 @@ pub(crate) async fn show(visit: &Visit) -> Result<Response> {
     if let Some(stream) = source.clone() {
         let query =
             RangeQuery { stream, start: EntryId::MIN, end: end.unwrap_or(EntryId::MAX), reverse: true, count: 0 };
-        let pass = service.examine_for(caller, query, EXAMINE_TIME_MAX, |entry| {
+        let pass = admin.examine_for(caller, query, EXAMINE_TIME_MAX, |entry| {
             if let Some(letter) = filter.letter(entry) {
                 found.add(entry.id, letter);
             }

@@ -33,7 +33,7 @@ struct Entries<'a> {
 }
 
 pub(crate) async fn show(visit: &Visit) -> Result<Response> {
-    let Visit { service, caller, frame, parameters, .. } = visit;
+    let Visit { admin, caller, frame, parameters, .. } = visit;
     let head = StreamHead::read(visit)?;
     let (start, problem) = match parameters.get("from").map(|text| position::first_id(text, frame.now_ms)).transpose() {
         Ok(start) => (start, None),
@@ -48,7 +48,7 @@ pub(crate) async fn show(visit: &Visit) -> Result<Response> {
         count: ROWS as u32,
     };
     let filter = EntryFilter::of(parameters);
-    let searched = service.search(caller, query, |entry| filter.matches(entry)).await?;
+    let searched = admin.search(caller, query, |entry| filter.matches(entry)).await?;
     let bound = if start.is_some() { "from" } else { "to" };
     Ok(render(&Entries {
         frame,

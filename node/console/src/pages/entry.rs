@@ -2,7 +2,7 @@
 
 use askama::Template;
 use axum::response::Response;
-use millstream_node_service::Explanation;
+use millstream_node_admin::Explanation;
 use millstream_proto::v1::Finding;
 use millstream_streams::redis::table;
 use millstream_streams::{EntryId, GroupName, Query, RangeQuery, StreamName};
@@ -87,21 +87,21 @@ fn badge(finding: &Finding) -> (&'static str, &'static str) {
 }
 
 pub(crate) async fn show(visit: &Visit) -> Result<Response> {
-    let Visit { service, caller, frame, parameters, .. } = visit;
+    let Visit { admin, caller, frame, parameters, .. } = visit;
     let (stream, id, group) = (parameters.stream()?, parameters.id()?, parameters.optional_group("group")?);
     let query = Query::Range(RangeQuery { stream: stream.clone(), start: id, end: id, reverse: false, count: 1 });
-    let answered = service.answer_for(caller, &query).await;
+    let answered = admin.answer_for(caller, &query).await;
     let (mut explanations, mut has_more_groups) = (Vec::new(), false);
     let answered = if let Some(group) = &group {
-        explanations.push((group.clone(), service.explain(caller, (&stream, group), Some(id), false).await?));
+        explanations.push((group.clone(), admin.explain(caller, (&stream, group), Some(id), false).await?));
         if_permitted(answered)?
     } else {
         let answered = answered?;
         let groups =
-            if_permitted(service.groups_for(caller, &stream, None, GROUPS_MAX as u32 + 1).await)?.unwrap_or_default();
+            if_permitted(admin.groups_for(caller, &stream, None, GROUPS_MAX as u32 + 1).await)?.unwrap_or_default();
         has_more_groups = GROUPS_MAX < groups.len();
         for report in groups.into_iter().take(GROUPS_MAX) {
-            let explanation = if_permitted(service.explain(caller, (&stream, &report.group), Some(id), false).await)?;
+            let explanation = if_permitted(admin.explain(caller, (&stream, &report.group), Some(id), false).await)?;
             explanations.extend(explanation.map(|explanation| (report.group, explanation)));
         }
         Some(answered)

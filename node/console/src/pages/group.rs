@@ -2,7 +2,7 @@
 
 use askama::Template;
 use axum::response::Response;
-use millstream_node_service::Explanation;
+use millstream_node_admin::Explanation;
 use millstream_streams::redis::table;
 use millstream_streams::{Answer, ConsumerInfo, ConsumerName, EntryId, LATE_MS, PendingStage, PendingStatus, Query};
 
@@ -66,13 +66,13 @@ impl PendingRow {
 }
 
 pub(crate) async fn show(visit: &Visit) -> Result<Response> {
-    let Visit { service, caller, frame, parameters, .. } = visit;
+    let Visit { admin, caller, frame, parameters, .. } = visit;
     let head = GroupHead::read(visit).await?;
     let names @ (stream, group) = (&head.report.stream, &head.report.group);
-    let explanation = service.explain(caller, names, None, false).await?;
+    let explanation = admin.explain(caller, names, None, false).await?;
 
     let start = parameters.optional_id("from")?;
-    let mut pending = service.pending_for(caller, names, start.unwrap_or(EntryId::MIN), ROWS + 1)?;
+    let mut pending = admin.pending_for(caller, names, start.unwrap_or(EntryId::MIN), ROWS + 1)?;
     let next_pending =
         take_next(&mut pending).map(|(id, _)| links::to(&head.link("/group"), &[("from", &id.to_string())]));
 
@@ -81,8 +81,7 @@ pub(crate) async fn show(visit: &Visit) -> Result<Response> {
     let (first_pending, first_consumers) =
         (start.map(|_| head.link("/group")), after.as_ref().map(|_| head.link("/group")));
     let query = Query::Consumers { stream: stream.clone(), group: group.clone(), after, count: ROWS as u32 };
-    let (consumers, next_consumers) = match if_permitted(service.answer_for(caller, &query).await)?.map(|it| it.answer)
-    {
+    let (consumers, next_consumers) = match if_permitted(admin.answer_for(caller, &query).await)?.map(|it| it.answer) {
         Some(Answer::Consumers { consumers, more }) => {
             let last = consumers.last().filter(|_| more);
             let next = last.map(|last| links::to(&head.link("/group"), &[("after", last.consumer.as_str())]));

@@ -23,7 +23,7 @@ struct Groups<'a> {
 
 pub(crate) async fn show(visit: &Visit) -> Result<Response> {
     let (head, after) = (StreamHead::read(visit)?, visit.parameters.optional_group("after")?);
-    let mut groups = visit.service.groups_for(&visit.caller, &head.name, after.as_ref(), ROWS as u32 + 1).await?;
+    let mut groups = visit.admin.groups_for(&visit.caller, &head.name, after.as_ref(), ROWS as u32 + 1).await?;
     let link = head.link("/stream/groups");
     let next =
         take_next(&mut groups).and(groups.last()).map(|last| links::to(&link, &[("after", last.group.as_str())]));

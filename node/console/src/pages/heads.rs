@@ -1,6 +1,6 @@
 //! What all pages of a stream show at their top, and all pages of a group.
 
-use millstream_node_service::Explanation;
+use millstream_node_admin::Explanation;
 use millstream_proto::v1::Finding;
 use millstream_streams::redis::{CommandSpec, table};
 use millstream_streams::{
@@ -29,13 +29,13 @@ pub(super) struct StreamHead {
 impl StreamHead {
     pub(super) fn read(visit: &Visit) -> Result<Self> {
         let name = visit.parameters.stream()?;
-        let info = if_permitted(visit.service.stream_for(&visit.caller, &name))?;
-        let capacity = visit.service.capacity_of(&name).filter(|_| info.is_some());
+        let info = if_permitted(visit.admin.stream_for(&visit.caller, &name))?;
+        let capacity = visit.admin.capacity_of(&name).filter(|_| info.is_some());
         Ok(Self {
             info,
             capacity: capacity.map(retention::describe_capacity),
-            full: capacity.and_then(|_| visit.service.explain_full_stream(&name)),
-            offload: visit.service.offload_info(&name).filter(|it| 0 < it.segments || it.limits != Default::default()),
+            full: capacity.and_then(|_| visit.admin.explain_full_stream(&name)),
+            offload: visit.admin.offload_info(&name).filter(|it| 0 < it.segments || it.limits != Default::default()),
             may_append: may(visit, const { table::named("xadd") }, &name),
             may_trim: may(visit, const { table::named("xtrim") }, &name),
             may_configure: may(visit, const { table::named("xcfgset") }, &name),
@@ -68,7 +68,7 @@ pub(super) struct GroupHead {
 impl GroupHead {
     pub(super) async fn read(visit: &Visit) -> Result<Self> {
         let (stream, group) = visit.parameters.stream_and_group()?;
-        let report = visit.service.group_for(&visit.caller, &stream, &group).await?;
+        let report = visit.admin.group_for(&visit.caller, &stream, &group).await?;
         // Resuming also closes a circuit breaker.
         let is_stopped = report.health == GroupHealth::Paused;
         Ok(Self {
@@ -106,7 +106,7 @@ impl GroupHead {
 
 pub(crate) async fn policy_info(visit: &Visit, stream: &StreamName, group: &GroupName) -> Result<PolicyInfo> {
     let query = Query::Policy { stream: stream.clone(), group: group.clone() };
-    match visit.service.answer_for(&visit.caller, &query).await?.answer {
+    match visit.admin.answer_for(&visit.caller, &query).await?.answer {
         Answer::Policy(info) => Ok(*info),
         _ => Err(Failure::mismatched()),
     }

@@ -47,7 +47,7 @@ pub(crate) async fn log_in(State(console): State<Arc<Console>>, request: Request
         form.text("user").clone_into(&mut user);
         let name = form.get("user").unwrap_or(DEFAULT_USER);
         let login =
-            console.service.begin_login(address, name, form.text("password").as_bytes()).await.map_err(refused)?;
+            console.admin.begin_login(address, name, form.text("password").as_bytes()).await.map_err(refused)?;
         console.sessions.open(&headers, login).ok_or_else(|| Failure::internal("the system provides no random numbers"))
     }
     .await;
@@ -67,6 +67,6 @@ fn refused(denied: Denied) -> Failure {
 }
 
 pub(crate) async fn log_out(State(console): State<Arc<Console>>, headers: HeaderMap) -> Response {
-    let next = if console.service.anonymous().is_ok() { "/" } else { "/login" };
+    let next = if console.admin.service.anonymous().is_ok() { "/" } else { "/login" };
     ([(SET_COOKIE, console.sessions.close(&headers))], Redirect::to(next)).into_response()
 }

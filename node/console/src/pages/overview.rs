@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use askama::Template;
 use axum::response::Response;
-use millstream_node_service::Report;
+use millstream_node_admin::Report;
 
 use super::ROWS;
 use super::heads::badge;
@@ -23,6 +23,6 @@ struct Overview<'a> {
 
 pub(crate) async fn show(visit: &Visit) -> Result<Response> {
     let prefix = visit.parameters.optional_key("prefix")?;
-    let report = visit.service.report(&visit.caller, prefix.as_ref(), ROWS).await?;
+    let report = visit.admin.report(&visit.caller, prefix.as_ref(), ROWS).await?;
     Ok(render(&Overview { frame: &visit.frame, prefix: visit.parameters.text("prefix"), report }))
 }

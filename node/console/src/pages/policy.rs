@@ -2,7 +2,7 @@
 
 use askama::Template;
 use axum::response::Response;
-use millstream_node_service::Explanation;
+use millstream_node_admin::Explanation;
 use millstream_streams::redis::table;
 use millstream_streams::{Backoff, CircuitBreaker, FieldCondition, FieldTest, Policy, PolicyInfo, RateLimit};
 
@@ -81,7 +81,7 @@ pub(crate) async fn show(visit: &Visit) -> Result<Response> {
     let info = policy_info(visit, &head.report.stream, &head.report.group).await?;
     let may_change = may(visit, const { table::named("xgroup|policy") }, &head.report.stream);
     let settings = info.policy.as_ref().map(settings).unwrap_or_default();
-    let filter_warning = visit.service.explain_filter(&visit.caller, &head.report.stream, info.policy.as_ref()).await;
+    let filter_warning = visit.admin.explain_filter(&visit.caller, &head.report.stream, info.policy.as_ref()).await;
     let head = head.with_warning(filter_warning.as_ref());
     Ok(render(&PolicyPage { frame: &visit.frame, head, info, settings, filter_warning, may_change }))
 }

@@ -18,7 +18,7 @@ pub(super) async fn query(visit: &Visit, db: u8, words: &[&[u8]]) -> Result<Resp
         return Err(Failure::mismatched());
     };
     let [Command::Query(query)] = &operation.commands[..] else { return Err(Failure::mismatched()) };
-    let outcome = match visit.service.answer_for(&visit.caller, query).await {
+    let outcome = match visit.admin.answer_for(&visit.caller, query).await {
         Ok(answered) => Ok(Reply::Answer(answered.answer)),
         Err(Error::Refused(refusal)) => Err(refusal),
         Err(error) => return Err(error.into()),

@@ -30,7 +30,7 @@ pub(crate) async fn show(visit: &Visit) -> Result<Response> {
     let (head, start) = (StreamHead::read(visit)?, visit.parameters.optional_id("from")?);
     let query =
         Query::Scheduled { stream: head.name.clone(), start: start.unwrap_or(EntryId::MIN), count: ROWS as u32 };
-    let Answer::Scheduled(page) = visit.service.answer_for(&visit.caller, &query).await?.answer else {
+    let Answer::Scheduled(page) = visit.admin.answer_for(&visit.caller, &query).await?.answer else {
         return Err(Failure::mismatched());
     };
     let entries = page.entries.iter().map(|(ticket, fields)| (*ticket, Preview::of(fields.iter()))).collect();

@@ -23,10 +23,10 @@ struct Streams<'a> {
 }
 
 pub(crate) async fn show(visit: &Visit) -> Result<Response> {
-    let Visit { service, caller, frame, parameters, .. } = visit;
+    let Visit { admin, caller, frame, parameters, .. } = visit;
     let (prefix, after) = (parameters.optional_key("prefix")?, parameters.optional_key("after")?);
     let first = after.is_some().then(|| parameters.link("/streams", &["prefix"], &[]));
-    let mut streams = service.streams_for(caller, prefix.as_ref(), after, ROWS + 1).await?;
+    let mut streams = admin.streams_for(caller, prefix.as_ref(), after, ROWS + 1).await?;
     let last = take_next(&mut streams).and(streams.last());
     let next = last.map(|(last, _)| parameters.link("/streams", &["prefix"], &[("after", last.as_str())]));
     let may_append = caller.check(const { table::named("xadd") }, [].into_iter()).is_ok();

@@ -321,7 +321,7 @@ impl Connection {
 
     /// If a hold has caused this error, marks the connection for its dismissal, and returns the error with the advice for the hold.
     fn note_hold(&self, error: &Resp) -> Option<Resp> {
-        let (Resp::Error(text), Some(advice)) = (error, self.server.service.hold_advice()) else { return None };
+        let (Resp::Error(text), Some(advice)) = (error, self.server.service.node().hold_advice()) else { return None };
         let code = text.strip_suffix(&Refusal::Held.to_string())?;
         self.client.with_info(|info| info.was_refused = true);
         Some(Resp::Error(format!("{code}{advice}")))

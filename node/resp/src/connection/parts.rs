@@ -8,9 +8,7 @@ use millstream_node_service::{self as service, Blocking, Error, Freshness, Unava
 use millstream_streams::limits::{ENTRY_REPLY_BYTES_MAX, GROUP_READ_STREAMS_MAX};
 use millstream_streams::redis::call::Executed;
 use millstream_streams::redis::encode;
-use millstream_streams::{
-    ClusterLimit, Delivered, Delivery, Entry, GroupRead, GroupReadFrom, ReadGroup, Refusal, Reply, State,
-};
+use millstream_streams::{ClusterLimit, Delivered, Delivery, Entry, GroupRead, GroupReadFrom, ReadGroup, Reply};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
@@ -105,7 +103,7 @@ async fn read_in_parts(
     loop {
         // A missing group is an error for the whole read.
         service.barrier(Freshness::Linearizable).await?;
-        service.node().with_state(|state| check_groups(state, read))?;
+        service.node().check_groups(read)?;
         let gathered = Gathered::of(&parts, read_at_once(server, caller, &parts).await)?;
         if !gathered.is_empty() || has_history(read) || deadline <= Instant::now() {
             return Ok(gathered);
@@ -151,7 +149,7 @@ async fn read_at_once(server: &Server, caller: &Caller, parts: &[ReadGroup]) -> 
     let mut results = vec![Ok(None); parts.len()];
     let mut order: Vec<_> = parts.iter().zip(&mut results).collect();
     // As within one command: no suspect may hide the consumer's own entries, and no busy stream may block a suspect.
-    node.with_state(|state| order.sort_by_cached_key(|(part, _)| (!has_history(part), !state.has_suspect_for(part))));
+    order.sort_by_cached_key(|(part, _)| (!has_history(part), !node.has_suspect_for(part)));
     let (mut packed_bytes, mut reply_bytes, mut has_entries, mut has_suspect) = (0, 0, false, false);
     for (part, result) in order {
         if has_suspect && !has_history(part) {
@@ -183,8 +181,4 @@ pub(super) fn must_fail(read: &ReadGroup, error: &Error) -> bool {
 
 fn has_history(read: &ReadGroup) -> bool {
     read.streams.iter().any(|read| read.from != GroupReadFrom::New)
-}
-
-fn check_groups(state: &State, read: &ReadGroup) -> Result<(), Refusal> {
-    read.streams.iter().try_for_each(|GroupRead { stream, .. }| state.group_has_new(stream, &read.group).map(drop))
 }

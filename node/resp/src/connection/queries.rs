@@ -7,7 +7,7 @@ use millstream_node_service::{self as service, Answered, Freshness};
 use millstream_streams::redis::call::{self, Operation};
 use millstream_streams::redis::streams::reads;
 use millstream_streams::redis::{Resp, encode};
-use millstream_streams::{Answer, Command, Query, ReadFrom, ReadStreams, Reply, State};
+use millstream_streams::{Answer, Command, Query, ReadFrom, ReadStreams, Reply};
 
 use super::{Barrier, Connection};
 use crate::errors;
@@ -23,7 +23,7 @@ impl Connection {
             Some(Barrier { unapplied: None, .. }) => return Ok(()),
             barrier => barrier.and_then(|barrier| barrier.unapplied),
         };
-        if written.is_none_or(|index| self.server.service.node().with_state(State::applied_index) < index) {
+        if written.is_none_or(|index| self.server.service.node().applied_index() < index) {
             let began = self.begin_wait().await?;
             let result = match written {
                 Some(index) => Box::pin(self.server.service.applied(index)).await,
@@ -77,21 +77,9 @@ impl Connection {
 
     /// Returns true if a key or a field has expired by the clock of this node, but is still in the state.
     fn names_expired_key(&self, operation: &Operation) -> bool {
-        self.server.service.node().with_state(|state| {
-            // The clock takes longer to read than this check.
-            if !state.may_have_expired(u64::MAX) {
-                return false;
-            }
-            let now_ms = if millstream_streams::mutant!(ReadsExpireLocally) {
-                self.server.world.clock.wall_ms()
-            } else {
-                self.server.service.node().now_ms_of(state)
-            };
-            let mut keys = operation.commands.iter().flat_map(Command::keys);
-            state.may_have_expired(now_ms)
-                && keys.any(|key| state.has_expired_data(key, now_ms))
-                && self.server.service.node().hold().is_none()
-        })
+        let node = self.server.service.node();
+        let keys = operation.commands.iter().flat_map(Command::keys);
+        !node.expired_keys(keys).is_empty() && node.hold().is_none()
     }
 
     /// Answers queries as a log entry. Only the leader's clock decides that a key has expired, so all nodes agree on it.

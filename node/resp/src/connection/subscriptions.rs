@@ -12,7 +12,7 @@ use millstream_streams::SubscriptionKind::{self, Channel, Pattern, ShardChannel}
 use millstream_streams::redis::arguments::{ErrorReply, Parsed};
 use millstream_streams::redis::local::Local;
 use millstream_streams::redis::{CommandSpec, Execution, Resp, Version, encode, pubsub};
-use millstream_streams::{Blob, ByKind, State};
+use millstream_streams::{Blob, ByKind};
 
 use super::subscription_state::Subscriptions;
 use super::{Connection, Replies};
@@ -105,7 +105,7 @@ impl Connection {
         });
         subscriptions.held_from = Some(0);
         subscriptions.users_at = subscriptions.users_at.min(users_at);
-        let after = node.with_state(State::applied_index);
+        let after = node.applied_index();
         for name in names {
             let is_new = subscriptions.subscriber.add(kind, name, after);
             if is_new.map_err(|limit| ErrorReply::limit(format!("{limit} in Millstream")))? {

@@ -25,7 +25,7 @@ use millstream_streams::redis::keys;
 use millstream_streams::redis::local::Local;
 use millstream_streams::redis::{Flag, dispatch, scripts};
 use millstream_streams::{
-    ClusterLimit, Command, Guard, Key, Query, Refusal, Reply, Rules, State, SubscriptionKind, WriteValues,
+    ClusterLimit, Command, Guard, Key, Query, Refusal, Reply, Rules, SubscriptionKind, WriteValues,
 };
 
 use super::{Connection, Multi};
@@ -131,7 +131,7 @@ impl Connection {
             return Resp::Simple("QUEUED");
         }
         let adds_values = found.has(Flag::DenyOom) && found.group != "stream";
-        if adds_values && self.server.service.node().with_state(State::is_out_of_memory) {
+        if adds_values && self.server.service.node().is_out_of_memory() {
             multi.is_broken = true;
             return encode::refused(&Refusal::OutOfMemory);
         }
@@ -192,18 +192,7 @@ impl Connection {
         if let Err(error) = self.barrier_with_expiry(names.clone()).await {
             return self.failed(&error);
         }
-        let watched = &mut self.watched;
-        let node = self.server.service.node();
-        let local_ms = millstream_streams::mutant!(WatchExpiresLocally).then(|| self.server.world.clock.wall_ms());
-        node.with_state(|state| {
-            let now_ms = local_ms.unwrap_or(state.clock_ms());
-            for stream in names {
-                // A key that is watched already keeps its first guard.
-                if watched.iter().all(|guard| *guard.key() != stream) {
-                    watched.push(state.watch(stream, now_ms));
-                }
-            }
-        });
+        self.server.service.node().add_guards(&mut self.watched, names);
         self.publish_info();
         Resp::OK
     }
@@ -376,16 +365,14 @@ impl Connection {
         }
         let keys = guards.iter().map(Guard::key).cloned().collect();
         self.barrier_with_expiry(keys).await.map_err(|error| self.failed(&error))?;
-        Ok(self.server.service.node().with_state(|state| state.check_guards(guards, state.clock_ms())).is_ok())
+        Ok(self.server.service.node().guards_hold(guards))
     }
 
     /// Passes a read barrier, after which the state's clock tells whether these keys have expired. The clock of this node may
     /// be ahead, so it only decides whether the leader is asked.
-    pub(super) async fn barrier_with_expiry(&mut self, mut keys: Vec<Key>) -> service::Result<()> {
+    pub(super) async fn barrier_with_expiry(&mut self, keys: Vec<Key>) -> service::Result<()> {
         self.barrier().await?;
-        let node = self.server.service.node();
-        let now_ms = self.server.service.node().now_ms();
-        node.with_state(|state| keys.retain(|key| state.has_expired_data(key, now_ms)));
+        let keys = self.server.service.node().expired_keys(keys.iter());
         if keys.is_empty() {
             return Ok(());
         }

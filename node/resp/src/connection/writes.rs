@@ -72,7 +72,7 @@ impl Connection {
         let began = self.begin_write().await?;
         let arrivals = self.wire.arrivals();
         let caller = self.caller.as_ref().map_err(|why| Error::Denied(why.clone()))?;
-        let mut result = self.server.service.execute_coalesced(caller, command).await;
+        let mut result = self.server.service.execute(None, caller, command).await;
         self.deadline.note(&result, began, self.server.options.wait);
         if self.server.clients.is_crowded() && result.as_ref().is_ok_and(|it| is_large_read(command, it)) {
             drop(result);
@@ -92,7 +92,7 @@ impl Connection {
     async fn repeat_with_memory(&mut self, command: &Command) -> service::Result<Committed> {
         let _turn = self.wait_for_memory().await;
         let caller = self.caller.as_ref().map_err(|why| Error::Denied(why.clone()))?;
-        self.server.service.execute_coalesced(caller, command).await
+        self.server.service.execute(None, caller, command).await
     }
 
     /// Executes the commands of several requests. See [`Service::execute_pipeline`](service::Service::execute_pipeline).

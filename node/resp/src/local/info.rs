@@ -7,10 +7,10 @@ use std::sync::atomic::Ordering;
 use bytes::Bytes;
 use millstream_node_config::RespMode;
 use millstream_node_metrics::{cpu_times, resident_bytes};
-use millstream_node_service::{Leadership, Role};
+use millstream_node_service::{DatabaseFigures, Leadership, Role, ValueFigures};
 use millstream_streams::ClusterLimit;
+use millstream_streams::SubscriptionKind;
 use millstream_streams::redis::arguments::is_word;
-use millstream_streams::{State, SubscriptionKind};
 
 use super::role;
 use crate::server::Server;
@@ -124,13 +124,11 @@ fn clients(server: &Server) -> String {
 
 /// As in Redis, `used_memory` is the number that `maxmemory` limits: alerts divide one by the other.
 fn memory(server: &Server) -> String {
-    let (_, limit) = server.service.node().with_state(State::value_memory);
-    memory_with_limit(server, limit)
+    memory_with_limit(server, server.service.node().value_figures().bytes_max)
 }
 
 fn memory_with_limit(server: &Server, limit: u64) -> String {
-    let (of_values, _) = server.service.node().with_state(State::value_memory);
-    let peak = server.service.node().with_state(State::peak_value_memory);
+    let ValueFigures { bytes: of_values, peak_bytes: peak, .. } = server.service.node().value_figures();
     let resident = resident_bytes();
     lines(&[
         ("used_memory", of_values.to_string()),
@@ -165,7 +163,7 @@ fn stats(server: &Server) -> String {
     let channels = server.service.node().watch().channels();
     let statistics = &server.statistics;
     let [requests_per_second, received_per_second, sent_per_second] = statistics.rates();
-    let (expired_keys, expired_fields) = server.service.node().with_state(State::expired_counts);
+    let ValueFigures { expired_keys, expired_fields, .. } = server.service.node().value_figures();
     let (keys_before, fields_before) = *statistics.expired_before.lock();
     lines(&[
         ("total_connections_received", server.connections_received().to_string()),
@@ -230,14 +228,10 @@ fn cluster(server: &Server) -> String {
 }
 
 fn keyspace(server: &Server) -> String {
-    let now_ms = server.service.node().now_ms();
-    server.service.node().with_state(|state| {
-        let line = |(db, (expires, mean_expiry_ms)): (u8, (usize, u64))| {
-            let keys = state.key_count(db);
-            let ttl_ms = mean_expiry_ms.saturating_sub(now_ms);
-            let hashes = state.hashes_with_expiries(db);
-            (0 < keys).then(|| format!("db{db}:keys={keys},expires={expires},avg_ttl={ttl_ms},subexpiry={hashes}\r\n"))
-        };
-        (0..=u8::MAX).zip(state.expiries()).filter_map(line).collect()
-    })
+    let line = |DatabaseFigures { db, keys, keys_with_expiry, mean_ttl_ms, hashes_with_expiries }| {
+        format!(
+            "db{db}:keys={keys},expires={keys_with_expiry},avg_ttl={mean_ttl_ms},subexpiry={hashes_with_expiries}\r\n"
+        )
+    };
+    server.service.node().database_figures().into_iter().map(line).collect()
 }

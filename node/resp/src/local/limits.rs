@@ -1,10 +1,10 @@
 //! The parameters of CONFIG GET and SET that belong to the whole cluster: `maxmemory`, `notify-keyspace-events` and the
 //! [`ClusterLimit`]s.
 
-use millstream_node_config::Limits;
+use millstream_node_service::{ClusterSettings, Service};
 use millstream_streams::commands::values::KeyWrite;
 use millstream_streams::redis::arguments::{ErrorReply, Parsed, is_word};
-use millstream_streams::{ClusterLimit, KeyspaceEvents, State};
+use millstream_streams::{ClusterLimit, KeyspaceEvents};
 
 use crate::server::settings;
 
@@ -17,16 +17,17 @@ const SCRIPT_TIME: [&str; 2] = ["busy-reply-threshold", "lua-time-limit"];
 pub(super) type Pair<'a> = (&'a [u8], &'a [u8]);
 
 /// The names and current values of the parameters.
-pub(super) fn values(state: &State, node: &Limits) -> Vec<(&'static str, String)> {
-    let value = |limit| match (limit, state.limits().get(limit)) {
-        (ClusterLimit::ScriptTime, 0) => node.script_time_max.as_millis() as u64,
+pub(super) fn values(service: &Service) -> Vec<(&'static str, String)> {
+    let ClusterSettings { limits, value_bytes_max, events } = service.node().settings();
+    let value = |limit| match (limit, limits.get(limit)) {
+        (ClusterLimit::ScriptTime, 0) => service.limits.script_time_max.as_millis() as u64,
         (_, value) => value,
     };
-    let mut values = vec![(MAX_MEMORY, state.value_memory().1)];
+    let mut values = vec![(MAX_MEMORY, value_bytes_max)];
     values.extend(ClusterLimit::ALL.map(|limit| (limit.name(), value(limit))));
     values.extend(SCRIPT_TIME.map(|name| (name, value(ClusterLimit::ScriptTime))));
     let numbers = values.into_iter().map(|(name, number)| (name, number.to_string()));
-    numbers.chain([(EVENTS, state.keyspace_events().to_string())]).collect()
+    numbers.chain([(EVENTS, events.to_string())]).collect()
 }
 
 /// Logs that CONFIG SET accepts a value of `notify-keyspace-events` that does not have its whole effect.

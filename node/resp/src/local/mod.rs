@@ -13,7 +13,7 @@ use std::sync::OnceLock;
 use std::time::Duration;
 
 use bytes::Bytes;
-use millstream_node_service::Action;
+use millstream_node_service::audit::{Action, Effect};
 use millstream_streams::commands::values::KeyWrite;
 use millstream_streams::redis::CommandSpec;
 use millstream_streams::redis::arguments::{Arguments, ErrorReply, Parsed};
@@ -119,7 +119,7 @@ impl Connection {
         };
         let reply = answered.unwrap_or_else(Resp::from);
         if let (Some(action), Ok(caller), false) = (audited(local, arguments), &self.caller, reply.is_error()) {
-            self.server.service.audit(caller, action);
+            self.server.service.audit(caller, action, Effect::Done(None));
         }
         Some(reply)
     }
@@ -225,8 +225,7 @@ impl Connection {
 
     fn config_get(&self, patterns: &[Bytes]) -> Resp {
         let mut found = self.server.settings.get(patterns.iter().map(|pattern| &**pattern));
-        let service = &self.server.service;
-        for (name, value) in service.node().with_state(|state| limits::values(state, &service.limits)) {
+        for (name, value) in limits::values(&self.server.service) {
             if patterns.iter().any(|pattern| glob::matches(&pattern.to_ascii_lowercase(), name.as_bytes())) {
                 found.push((name.to_owned(), value));
             }

@@ -104,9 +104,10 @@ pub(crate) async fn answer(
             let shard = Shard { slots: 0..=0, epoch: 0, primary: topology.myself.clone(), replicas: Vec::new() };
             Resp::Array(vec![master(server, port, &shard, "s_down,o_down,master,disconnected")])
         }
-        (SentinelCommand::CheckQuorum, None) => {
-            Resp::Error(format!("NOQUORUM {}", server.service.hold_advice().unwrap_or("this node reaches no majority")))
-        }
+        (SentinelCommand::CheckQuorum, None) => Resp::Error(format!(
+            "NOQUORUM {}",
+            server.service.node().hold_advice().unwrap_or("this node reaches no majority")
+        )),
         (_, None) => return Err(errors::no_primary(&server.service)),
         (SentinelCommand::CheckQuorum, Some(shard)) => Resp::Line(format!(
             "OK {} usable Sentinels. Quorum and failover authorization can be reached",

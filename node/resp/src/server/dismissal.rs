@@ -16,7 +16,7 @@ const INTERVAL: Duration = Duration::from_millis(250);
 /// Dismisses clients, and never returns.
 pub(crate) async fn run(server: &Server) {
     loop {
-        let obstacle = server.service.obstacle();
+        let obstacle = server.service.node().obstacle();
         for client in server.clients.all() {
             let must_leave = obstacle.is_some_and(|obstacle| must_leave(&client, obstacle));
             if must_leave && obstacle == Some(Obstacle::Unavailable) {
@@ -27,7 +27,7 @@ pub(crate) async fn run(server: &Server) {
         }
         match obstacle {
             Some(_) => tokio::time::sleep(INTERVAL).await,
-            None => _ = server.service.obstructed().await,
+            None => _ = server.service.node().obstructed().await,
         }
     }
 }

@@ -60,7 +60,7 @@ impl Server {
         });
         let clients = Arc::new(Clients::of(service.node().position().node_id, options.clients_bytes_max));
         follow_users(&service, clients.clone());
-        let (listed, node_id) = (clients.clone(), service.node_id());
+        let (listed, node_id) = (clients.clone(), service.node().config().node_id);
         service.offer_named_clients(Box::new(move || listed.list_for_other_nodes(node_id)));
         Arc::new(Self {
             settings: Settings::new(&options, world.logging.clone()).with("tcp-keepalive", keepalive.to_string()),
@@ -92,8 +92,8 @@ impl Server {
     /// Sets the counters of INFO to 0.
     pub(crate) fn reset_statistics(&self) {
         self.statistics.reset();
-        *self.statistics.expired_before.lock() =
-            self.service.node().with_state(millstream_streams::State::expired_counts);
+        let values = self.service.node().value_figures();
+        *self.statistics.expired_before.lock() = (values.expired_keys, values.expired_fields);
         self.connections_before.store(self.clients.ever(), Ordering::Relaxed);
     }
 

@@ -11,8 +11,8 @@ use std::time::Duration;
 use millstream_node_config::{RespMode, RespOptions};
 use millstream_node_service::{Freshness, MemberStatus, Service, Status};
 use millstream_node_watch::Channels;
+use millstream_streams::Message;
 use millstream_streams::redis::topology::{SLOTS, SWITCH_MASTER};
-use millstream_streams::{Message, State};
 use tokio::time::{Instant, timeout};
 
 /// Time between two comparisons of the replicas. Redis's Sentinel also checks them once a second.
@@ -267,13 +267,13 @@ impl Discovery {
 
     /// The address that stands for a node: its own if it has registered one, otherwise that of this node.
     fn address_of(&self, node_id: u64) -> Address {
-        let registered = |state: &State| Address::parse(state.node(node_id)?.redis_address.as_deref()?);
-        self.service.node().with_state(registered).unwrap_or_else(|| self.own_address.clone())
+        let registered = self.service.node().redis_address(node_id);
+        registered.and_then(|address| Address::parse(&address)).unwrap_or_else(|| self.own_address.clone())
     }
 
     fn message(&self, channel: &str, payload: &str) -> Message {
         // Later than every subscription so far.
-        let index = self.service.node().with_state(State::applied_index) + 1;
+        let index = self.service.node().applied_index() + 1;
         Message { index, channel: channel.into(), is_sharded: false, payload: payload.into() }
     }
 

@@ -66,7 +66,7 @@ pub(crate) enum Loss {
 
 /// Whether an action has had its effect.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Effect {
+pub enum Effect {
     /// With the index of its log entry, if it has one.
     Done(Option<u64>),
     Unknown,
@@ -138,7 +138,7 @@ pub(crate) struct AuditLog {
 }
 
 /// A name as a record has it.
-pub(crate) fn text(name: &[u8]) -> String {
+pub fn text(name: &[u8]) -> String {
     String::from_utf8_lossy(name).chars().take(TEXT_CHARS_MAX).collect()
 }
 

@@ -1,10 +1,9 @@
 //! Records who has executed a destructive or administrative command. The node that has the client does that.
 //!
-//! [`rules`] selects the commands, [`log`] limits and writes their records, [`upload`] archives those, and [`search`] reads them.
+//! `rules` describes the commands, `log` limits and writes their records, and `upload` archives those.
 
 pub(crate) mod log;
 pub(crate) mod rules;
-pub(crate) mod search;
 mod upload;
 
 use std::collections::BTreeSet;
@@ -14,9 +13,10 @@ use millstream_node_archive::Point;
 use millstream_node_replica::Committed;
 use millstream_streams::{Command, Key, Reply};
 
-use crate::audit::log::{Action, Effect, Loss};
+use crate::audit::log::Loss;
+pub use crate::audit::log::{Action, Effect, Record, text};
 use crate::audit::rules::{Overwrite, join_losses};
-pub(crate) use crate::audit::search::find_record;
+pub use crate::audit::upload::{OBJECT_SPAN_MS, objects};
 use crate::{Caller, Error, Origin, Result, Service, Unavailable};
 
 /// The actions of commands in progress. If it is dropped, because the client has left, their outcome is recorded as unknown.
@@ -28,9 +28,9 @@ pub(crate) struct Audited<'a> {
 }
 
 impl Service {
-    /// Records an action that is no command of the log.
-    pub fn audit(&self, caller: &Caller, action: Action) {
-        self.audit_as(caller.name(), caller.origin, action, Effect::Done(None));
+    /// Records an action that is no command of a client.
+    pub fn audit(&self, caller: &Caller, action: Action, effect: Effect) {
+        self.audit_as(caller.name(), caller.origin, action, effect);
     }
 
     pub(crate) fn audit_as(&self, user: &str, origin: Origin, action: Action, effect: Effect) {
@@ -101,7 +101,7 @@ impl Audited<'_> {
         while let Some(&(position, ..)) = actions.peek() {
             let of_command = std::iter::from_fn(|| actions.next_if(|(next, ..)| *next == position));
             for action in join_losses(of_command.filter_map(|(_, n, action)| complete(position, n, action)).collect()) {
-                self.service.audit_as(self.caller.name(), self.caller.origin, action, effect(position));
+                self.service.audit(self.caller, action, effect(position));
             }
         }
     }

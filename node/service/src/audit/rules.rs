@@ -77,6 +77,11 @@ impl Action {
         Self { command, detail: detail.into(), ..Self::default() }
     }
 
+    /// Names the key of the action.
+    pub fn on_key(self, key: Key) -> Self {
+        Self { key: Some(key), ..self }
+    }
+
     /// The action of an operation that is about to be executed; `None` if it is neither destructive nor administrative, or
     /// if it is an [`Overwrite`].
     pub(crate) fn of(operation: &Command, summary: &dyn Fn(&Key) -> Option<KeySummary>) -> Option<Self> {

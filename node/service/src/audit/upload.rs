@@ -13,7 +13,7 @@ use crate::Service;
 use crate::audit::log::Record;
 
 /// No record is older than the time in the name of its object by more than this, also after an outage of the store.
-pub(super) const OBJECT_SPAN_MS: u64 = 10_000;
+pub const OBJECT_SPAN_MS: u64 = 10_000;
 /// How often the node looks for counts of omitted records that are due.
 const COUNT_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// How long the last upload may delay the stop of the node.
@@ -21,7 +21,7 @@ const STOP_TIME_MAX: Duration = Duration::from_secs(1);
 
 impl Service {
     /// Writes the counts of omitted records and uploads all records, for the last time when `stopping` becomes true.
-    pub async fn run_audit_log(self, mut stopping: watch::Receiver<bool>) {
+    pub(crate) async fn run_audit_log(self, mut stopping: watch::Receiver<bool>) {
         let options = &self.replica.config().archive;
         let mut unsent = VecDeque::new();
         let count = async {
@@ -70,7 +70,7 @@ impl Service {
 }
 
 /// Encodes records, each of which comes with a log index.
-pub(super) fn objects(records: &[(u64, Record)]) -> Vec<(LogName, Bytes)> {
+pub fn objects(records: &[(u64, Record)]) -> Vec<(LogName, Bytes)> {
     let object = |records: &[(u64, Record)]| {
         let lines: String = records.iter().filter_map(|(_, it)| Some(serde_json::to_string(it).ok()? + "\n")).collect();
         let name = LogName {

@@ -50,7 +50,7 @@ impl CommandCalls for LeaderCalls {
     }
 
     fn describe(&self) -> NodeDescription {
-        self.0.describe()
+        self.0.node().describe()
     }
 
     fn named_clients(&self) -> String {

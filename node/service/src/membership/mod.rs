@@ -3,9 +3,7 @@
 //! As for commands, the node that has the client checks the permission, and the leader refuses the change if the users have
 //! changed since. The change is sent once: the client can safely repeat it.
 
-mod accept;
 mod redis_address;
-mod upgrade;
 
 use millstream_node_access::{Caller, Denied};
 use millstream_node_network::{
@@ -72,7 +70,7 @@ impl Service {
             MemberChange::ChangeVoters { add, remove, .. } => format!("promote {add:?}, remove {remove:?}"),
             MemberChange::TransferLeader { node_id } => format!("transfer to {node_id}"),
         };
-        self.audit_as(caller.name(), caller.origin, Action::administrative("cluster|members", detail), effect);
+        self.audit(caller, Action::administrative("cluster|members", detail), effect);
     }
 
     /// Makes a change if this node leads, and the users have not changed after the log index `users_at`.
@@ -83,7 +81,10 @@ impl Service {
     ) -> Result<ChangeOutcome, MembershipError> {
         let replica = &self.replica;
         if replica.standby().hold_of_node().is_some() {
-            return Err(MembershipError::Refused { node_id: self.node_id(), problem: Refusal::Held.to_string() });
+            return Err(MembershipError::Refused {
+                node_id: replica.config().node_id,
+                problem: Refusal::Held.to_string(),
+            });
         }
         // A new leader may not have applied the last change of the users yet.
         replica.reads().barrier(Freshness::Linearizable).await?;

@@ -13,7 +13,7 @@ const PAUSE_MAX: Duration = Duration::from_secs(2);
 
 impl Service {
     /// Resolves when the replicated state has the configured addresses.
-    pub async fn register_redis_address(&self) {
+    pub(crate) async fn register_redis_address(&self) {
         if self.replica.config().resp.advertise.is_none()
             && self.registered_addresses().is_none_or(|it| it.address.is_none())
         {

@@ -44,7 +44,7 @@ impl Service {
     /// which only the leader knows.
     fn coalesces_read(&self, read: &ReadGroup, may_wait: bool) -> bool {
         let [GroupRead { stream, from: GroupReadFrom::New }] = &read.streams[..] else { return false };
-        if READ_COUNT_MAX < read.count || !self.coalesces_reads {
+        if READ_COUNT_MAX < read.count || !self.coalesces {
             return false;
         }
         let is_leader = || matches!(self.replica.leader().current(), Leadership::Leader { .. });
@@ -60,16 +60,8 @@ impl Service {
         })
     }
 
-    /// [`execute`](Self::execute) without a request id, perhaps in one log entry with the commands of other callers.
-    pub async fn execute_coalesced(&self, caller: &Caller, command: &Command) -> Result<Committed> {
-        let measured = self.measure(command.name());
-        let audited = self.begin_audit(caller, std::slice::from_ref(command));
-        let result = self.coalesce(caller, command).await;
-        audited.end(&result);
-        measured.end(result)
-    }
-
-    async fn coalesce(&self, caller: &Caller, command: &Command) -> Result<Committed> {
+    /// Executes a command without a request id, perhaps in one log entry with the commands of other callers.
+    pub(crate) async fn coalesce(&self, caller: &Caller, command: &Command) -> Result<Committed> {
         // Boxed, so that the future of a command that shares an entry stays small.
         let alone = || self.execute_alone(caller, command).boxed();
         let Some(bytes) = bytes_in_shared_entry(command) else { return alone().await };

@@ -3,19 +3,14 @@
 mod complete;
 mod read;
 
-use std::ops::ControlFlow;
-
 use millstream_node_archive::ArchiveError;
 use millstream_node_replica::{Freshness, Replica};
 use millstream_streams::commands::values::ValueRead;
-use millstream_streams::limits::COUNT_MAX;
 use millstream_streams::redis::call::Executed;
-use millstream_streams::{Answer, BlockError, Blocks, Entry, Query, QueryPlan, RangeQuery};
+use millstream_streams::{Answer, BlockError, Blocks, Entry, Query, QueryPlan};
 
 use crate::{Error, Result, Service};
 
-/// Entries that a scan reads at a time.
-const PAGE_ENTRIES: u32 = 1_000;
 /// How often a query is planned again because its blocks were rewritten meanwhile.
 const PLANS_MAX: usize = 16;
 
@@ -94,38 +89,6 @@ impl Service {
                 run_stored(replica, &segments.with(blocks), &query, bytes_max)
             })
             .await?
-    }
-
-    /// Passes all entries of a range to `take`, at most `count` if that is given, without the limits of a single query, until
-    /// `take` breaks. The range is read page by page, so an entry that is appended or deleted meanwhile may be included or not.
-    pub(crate) async fn scan<B>(
-        &self,
-        mut query: RangeQuery,
-        count: Option<u64>,
-        mut take: impl FnMut(&[Entry]) -> ControlFlow<B>,
-    ) -> Result<ControlFlow<B>> {
-        let mut left = count.unwrap_or(u64::MAX);
-        loop {
-            query.count = u32::try_from(left).unwrap_or(u32::MAX).min(PAGE_ENTRIES.min(COUNT_MAX));
-            let page = self.look_up(&Query::Range(query.clone()), self.limits.response_bytes_max).await?;
-            let Answered { answer: Answer::Entries { more, .. }, entries } = page else {
-                return Err(Error::Internal("the answer does not fit the query"));
-            };
-            if let ControlFlow::Break(reason) = take(&entries) {
-                return Ok(ControlFlow::Break(reason));
-            }
-            left = left.saturating_sub(entries.len() as u64);
-            let last = entries.last().filter(|_| more && 0 < left).map(|entry| entry.id);
-            let next = last.and_then(|last| if query.reverse { last.prev() } else { last.next() });
-            let Some(next) = next else { return Ok(ControlFlow::Continue(())) };
-            if query.reverse {
-                query.end = next
-            } else {
-                query.start = next
-            }
-            // A long scan must not keep other tasks of this thread waiting.
-            tokio::task::yield_now().await;
-        }
     }
 }
 

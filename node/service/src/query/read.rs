@@ -87,7 +87,7 @@ impl Service {
             // In these cases no new entry would arrive here.
             () = cut_off, if self.clients_fail_over() => Err(Unavailable::NoLeader.into()),
             () = self.replica.leader().without_leader_for(self.timeouts.blocked) => Err(Unavailable::NoLeader.into()),
-            _ = self.obstructed_by(has_switched) => Err(Refusal::Held.into()),
+            _ = self.node().obstructed_by(has_switched) => Err(Refusal::Held.into()),
             () = self.replica.members().removed() => Err(Unavailable::NoLeader.into()),
         }
     }

@@ -10,6 +10,7 @@
 
 mod borrow;
 mod retries;
+pub(crate) mod segments;
 pub(crate) mod sessions;
 pub(crate) mod waiting;
 
@@ -21,9 +22,7 @@ use millstream_node_access::Caller;
 use millstream_node_network::Committed;
 use millstream_node_replica::HoldKind;
 use millstream_streams::commands::values::KeyWrite;
-use millstream_streams::{
-    Command, Delivered, Delivery, Refusal, Reply, ReportSubscribers, RequestId, Rules, State, WriteValues,
-};
+use millstream_streams::{Command, Delivered, Delivery, Refusal, Reply, RequestId, Rules, State, WriteValues};
 use retries::Routed;
 use tokio::time::Instant;
 use waiting::Wait;
@@ -38,16 +37,24 @@ impl Service {
     pub async fn execute(&self, request: Option<RequestId>, caller: &Caller, command: &Command) -> Result<Committed> {
         let measured = self.measure(command.name());
         let audited = self.begin_audit(caller, std::slice::from_ref(command));
-        let result = self.execute_permitted(request, caller, command).await;
+        let result = if self.coalesces && request.is_none() && !matches!(command, Command::ChangeUsers(_)) {
+            self.coalesce(caller, command).await
+        } else {
+            // Boxed, so that the future of a command that shares an entry stays small.
+            Box::pin(self.execute_permitted(request, caller, command)).await
+        };
         audited.end(&result);
-        if let Err(Error::Refused(refusal @ Refusal::LimitReached { limit, .. })) = &result {
+        // A Redis connection notes such errors itself, also those within transactions and scripts.
+        if !self.coalesces
+            && let Err(Error::Refused(refusal @ Refusal::LimitReached { limit, .. })) = &result
+        {
             self.note_refusal(*limit, caller.name(), &refusal.to_string());
         }
         measured.end(result)
     }
 
-    /// Executes a command like [`Service::execute`], but does not count it in the metrics.
-    pub(super) async fn execute_permitted(
+    /// Executes a command like [`Service::execute`], in a log entry of its own, and without metrics or an audit record.
+    pub async fn execute_permitted(
         &self,
         request: Option<RequestId>,
         caller: &Caller,
@@ -71,14 +78,9 @@ impl Service {
 
     /// Executes a command of this node that needs no permission. It has no request id, so its outcome may remain
     /// unknown.
-    pub(crate) async fn execute_for_node(&self, command: &Command) -> Result<Committed> {
+    pub async fn execute_for_node(&self, command: &Command) -> Result<Committed> {
         command.check()?;
         self.send_with_retries(&mut Routed::new(None, command, 0), Instant::now()).await?.ok_or(NO_OUTCOME)
-    }
-
-    /// Tells the cluster how many subscribers this node has. The outcome may remain unknown.
-    pub async fn report_subscribers(&self, report: ReportSubscribers) -> Result<()> {
-        self.execute_for_node(&report.into()).await.map(drop)
     }
 
     /// Makes the leader switch the state to these rules if all members support them. The caller must work with earlier rules too.

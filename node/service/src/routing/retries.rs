@@ -10,7 +10,7 @@ use millstream_node_replica::{Leadership, Unavailable};
 use millstream_streams::{Command, Refusal, RequestId};
 use tokio::time::Instant;
 
-use crate::archive::offload::Needed;
+use super::segments::Needed;
 use crate::{Error, Result, Service, remote_calls_max};
 
 /// The shortest and the longest pause before a command is sent again. A change of leaders ends the pause.

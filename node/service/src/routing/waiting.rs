@@ -108,7 +108,7 @@ impl Service {
                 biased;
                 result = self.send_group_read(&mut read, until) => Some(result),
                 () = &mut wait.cancel => None,
-                _ = self.obstructed_by(|obstacle| matches!(obstacle, Obstacle::Held { .. })), if now < deadline => {
+                _ = self.node().obstructed_by(|obstacle| matches!(obstacle, Obstacle::Held { .. })), if now < deadline => {
                     is_held = true;
                     None
                 }

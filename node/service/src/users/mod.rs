@@ -1,7 +1,5 @@
 //! Authentication, and changes of the users.
 
-pub(crate) mod login;
-
 use std::net::IpAddr;
 use std::sync::atomic::Ordering;
 
@@ -61,7 +59,7 @@ impl Service {
     }
 
     /// Waits until the cluster has users, and warns if the administrator of the configuration cannot log in.
-    pub async fn check_administrator(&self, Administrator { name, password }: &Administrator) {
+    pub(crate) async fn check_administrator(&self, Administrator { name, password }: &Administrator) {
         if self.replica.reads().watch_users().wait_for(|users| 0 < users.changed_at).await.is_err() {
             return;
         }

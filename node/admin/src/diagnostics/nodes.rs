@@ -8,7 +8,7 @@ use millstream_node_network::NodeDescription;
 use millstream_node_replica::Leadership;
 use millstream_streams::redis::table;
 
-use crate::{Result, Service};
+use crate::{Admin, Result};
 
 /// How long a member may take to describe itself.
 const ANSWER_TIME_MAX: Duration = Duration::from_millis(200);
@@ -40,7 +40,7 @@ pub struct NodeView {
     pub description: Option<NodeDescription>,
 }
 
-impl Service {
+impl Admin {
     pub fn node_id(&self) -> u64 {
         self.replica.config().node_id
     }
@@ -67,7 +67,7 @@ impl Service {
             client_address: member.client_address.clone(),
             redis_address: member.redis_address.clone(),
             description: match member.node_id == status.node_id {
-                true => Some(self.describe()),
+                true => Some(self.service.node().describe()),
                 false => self.replica.remote().describe_peer(member.node_id, ANSWER_TIME_MAX).await,
             },
         });
@@ -78,15 +78,5 @@ impl Service {
             archive_lag_ms: status.archive.as_ref().map(|archive| archive.lag.as_millis() as u64),
             problem: self.replica.health().check().err().map(|problem| problem.to_string()),
         })
-    }
-
-    pub(crate) fn describe(&self) -> NodeDescription {
-        NodeDescription {
-            version: env!("CARGO_PKG_VERSION").to_owned(),
-            applied_index: self.replica.position().applied_index,
-            disk_free_bytes: self.replica.storage().free_bytes(),
-            memory_bytes: millstream_node_metrics::resident_bytes(),
-            certificate_expiry_s: self.certificates.iter().filter_map(|tls| tls.first_expiry()).min(),
-        }
     }
 }

@@ -14,8 +14,8 @@ use parking_lot::Mutex;
 
 use super::import::{Importer, refused};
 use crate::archive::{BEHIND, FLUSH_TIME, Replaying, Source, check_readable};
-use crate::audit::log::{Action, Effect, text};
-use crate::{Caller, Error, Result, Service};
+use crate::{Admin, Caller, Error, Result};
+use millstream_node_service::audit::{Action, Effect, text};
 
 /// The keys that a result describes. Further ones that are not restored follow until the result has about this many bytes.
 const KEYS_SHOWN: usize = 1_000;
@@ -166,7 +166,7 @@ impl Planned {
     }
 }
 
-impl Service {
+impl Admin {
     /// A key with a conflict is a part of the result. After an error, some keys may be done. The service needs sessions.
     pub async fn undo(&self, caller: &Caller, undo: Undo, on_progress: OnProgress) -> Result<Undone> {
         self.check_undo(caller, &undo).await?;
@@ -192,7 +192,7 @@ impl Service {
             if replaying.end.is_some() { replaying.end } else { self.archiver.flush_archive(6 * FLUSH_TIME).await };
         let end = end.ok_or_else(|| ArchiveError::Unavailable(BEHIND.to_owned()))?;
         let (replay, losses) = replaying.replayer.find_losses(undo.selection.clone(), undo.before, end).await?;
-        let importer = Importer { service: self, caller, replay: Arc::new(replay), on_progress: &on_progress };
+        let importer = Importer { admin: self, caller, replay: Arc::new(replay), on_progress: &on_progress };
         let list = losses.lock().list();
         let mut done = importer.undo_all(&replaying, undo, list, retentions).await;
         match (Arc::try_unwrap(importer.replay), &mut done) {
@@ -263,8 +263,8 @@ impl Service {
             }
             _ => {}
         }
-        self.barrier(Freshness::Linearizable).await?;
-        self.request_rules(Rules::supported_at(self.replica.members().feature_level())).await;
+        self.service.barrier(Freshness::Linearizable).await?;
+        self.service.request_rules(Rules::supported_at(self.replica.members().feature_level())).await;
         let is_supported = Rules::V0_5 <= self.replica.with_state(State::rules)
             || levels::VERSION_0_5 <= self.replica.members().feature_level();
         is_supported.then_some(()).ok_or_else(|| refused("selection", "this needs version 0.5.0 on all members"))
@@ -283,7 +283,7 @@ impl Service {
         replayer.discard(replay.catch_up(end.unwrap_or(0)).await?).await;
         let commands = losses.lock().take_late_commands();
         for command in commands {
-            self.execute_permitted(None, caller, &command).await?;
+            self.service.execute_permitted(None, caller, &command).await?;
         }
         end.map(drop).ok_or_else(|| ArchiveError::Unavailable(BEHIND.to_owned()).into())
     }
@@ -308,7 +308,7 @@ impl Importer<'_> {
             let problem = "no such key was deleted or trimmed from this point on, and no group was damaged; `millstream history` lists the commands that can be undone";
             return Err(refused("selection", problem));
         }
-        let replica = &self.service.replica;
+        let replica = &self.admin.replica;
         let at_present = |state: &State| {
             Arc::new(
                 state.trial(state.time_offset().to_clock(replica.time().unix_us() / 1_000), 0).state().clone_keys(),
@@ -327,7 +327,7 @@ impl Importer<'_> {
             self.caller.check(const { table::named("xadd") }, [key.as_bytes()].into_iter())?;
             if replaying.is_present && !undo.is_dry_run {
                 for command in loss.missed_commands() {
-                    self.service.execute_permitted(None, self.caller, &command).await?;
+                    self.admin.service.execute_permitted(None, self.caller, &command).await?;
                 }
             }
             let plan = match !replaying.is_present && state.value_type(key).is_some() {
@@ -360,7 +360,7 @@ impl Importer<'_> {
                 retentions.insert(stream.clone(), retention);
                 // The result has this note too, but the call may be interrupted.
                 let note = describe_retention(retention, millstream_text::duration::exact).unwrap_or_default();
-                let action = Action { key: Some(stream.clone()), ..Action::administrative("cluster|recover", note) };
+                let action = Action::administrative("cluster|recover", note).on_key(stream.clone());
                 let remove = ConfigureStream {
                     stream,
                     create_stream: false,
@@ -368,8 +368,8 @@ impl Importer<'_> {
                     idempotency_keys_max: None,
                     retention: Some(Retention::default()),
                 };
-                self.service.execute(None, self.caller, &remove.into()).await?;
-                self.service.audit(self.caller, action);
+                self.admin.service.execute(None, self.caller, &remove.into()).await?;
+                self.admin.service.audit(self.caller, action, Effect::Done(None));
             }
             return Ok(None);
         }
@@ -430,8 +430,8 @@ impl Importer<'_> {
             Ok(log_index) => {
                 let action =
                     Action::administrative("cluster|recover", format!("undoes log index {}", result.log_index));
-                let action = Action { key: Some(result.key.clone()), ..action };
-                self.service.audit_as(self.caller.name(), self.caller.origin, action, Effect::Done(log_index));
+                let action = action.on_key(result.key.clone());
+                self.admin.service.audit(self.caller, action, Effect::Done(log_index));
                 return Ok(());
             }
             Err(Error::Refused(Refusal::InvalidArgument { problem, .. })) => problem,

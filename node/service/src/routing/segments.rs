@@ -1,4 +1,4 @@
-//! Sets how much of a stream stays local, and loads the segments that commands need.
+//! Loads the offloaded segments that commands need.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -7,12 +7,12 @@ use futures::future::BoxFuture;
 use millstream_node_archive::ArchiveError;
 use millstream_node_archiver::SEGMENT_WAIT;
 use millstream_node_replica::Freshness;
-use millstream_streams::redis::table;
-use millstream_streams::{Command, EntryId, Key, LocalLimits, Offload, OffloadInfo, Refusal, SegmentRef};
+use millstream_streams::{Command, EntryId, LocalLimits, Offload, Refusal, SegmentRef};
 
-use crate::archive::{NO_ARCHIVE, check_readable};
-use crate::audit::log::{Action, Effect};
-use crate::{Caller, Error, Result, Service, Unavailable};
+use crate::{Error, Result, Service, Unavailable};
+
+/// The problem of a call that needs an archive.
+pub const NO_ARCHIVE: &str = "this node has no archive; start all nodes with --archive";
 
 /// The segments that one command may need. They must all be local at the same time.
 const SEGMENTS_MAX: usize = 16;
@@ -51,25 +51,6 @@ impl Needed {
 }
 
 impl Service {
-    /// Replaces the limits of a stream if there are new ones, and returns where its entries are.
-    pub async fn configure_offload(
-        &self,
-        caller: &Caller,
-        stream: &Key,
-        limits: Option<LocalLimits>,
-    ) -> Result<OffloadInfo> {
-        check_readable(caller, stream)?;
-        if let Some(limits) = limits {
-            caller.check(const { table::named("xcfgset") }, [stream.as_bytes()].into_iter())?;
-            let detail = if limits == LocalLimits::default() { "off" } else { self.archive().map(|_| "on")? };
-            let committed = self.execute_for_node(&Offload::Configure(stream.clone(), limits).into()).await?;
-            let action = Action { key: Some(stream.clone()), ..Action::administrative("offload", detail) };
-            self.audit_as(caller.name(), caller.origin, action, Effect::Done(Some(committed.log_index)));
-        }
-        self.barrier(Freshness::Linearizable).await?;
-        Ok(self.offload_info(stream).ok_or_else(|| Refusal::StreamNotFound { stream: stream.clone() })?)
-    }
-
     /// Refuses defaults with offloading if this node has no archive, which the state machine cannot know.
     pub(crate) fn check_offload_defaults(&self, command: &Command) -> Result<()> {
         let offloads = |operation: &Command| {
@@ -80,11 +61,6 @@ impl Service {
             return Err(Refusal::InvalidArgument { field: "offload".to_owned(), problem: NO_ARCHIVE.to_owned() }.into());
         }
         Ok(())
-    }
-
-    /// Where the entries of a stream are, in the state as it is.
-    pub fn offload_info(&self, stream: &Key) -> Option<OffloadInfo> {
-        self.replica.with_state(|state| state.offload_info(stream))
     }
 
     /// Sends a segment to all nodes, for a command that was refused without it. The command should then be repeated. No error

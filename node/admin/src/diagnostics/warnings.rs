@@ -4,9 +4,9 @@ use millstream_node_access::Caller;
 use millstream_node_replica::HoldKind;
 use millstream_streams::redis::table;
 
-use crate::Service;
+use crate::Admin;
 
-impl Service {
+impl Admin {
     /// A sentence for each problem of the cluster; empty if there is none. A caller without the permission `cluster|status` learns
     /// only that there are problems.
     pub fn warnings_for(&self, caller: &Caller) -> Vec<String> {

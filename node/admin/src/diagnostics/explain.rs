@@ -10,14 +10,14 @@ use millstream_streams::{
 use super::entry::{self, EntryFacts, Letter};
 use super::explanation::{Explanation, GroupFacts};
 use super::{count_letters, group, trend};
-use crate::{Answered, Error, Result, Service};
+use crate::{Admin, Answered, Error, Result};
 
 /// The consumers whose idle times an explanation considers.
 const CONSUMERS_MAX: u32 = 1_000;
 /// The entries before an entry are read and counted if the estimate is at most this.
 const COUNTED_EXACTLY_MAX: u32 = 300;
 
-impl Service {
+impl Admin {
     /// Explains an entry of a group, or without `id` the group. With `may_wait`, the first call for a group with a lag takes
     /// a second, to see whether the lag shrinks.
     pub async fn explain(
@@ -30,7 +30,8 @@ impl Service {
         caller.check(const { table::named("xpending") }, [stream.as_bytes()].into_iter())?;
         let consumers =
             Query::Consumers { stream: stream.clone(), group: group.clone(), after: None, count: CONSUMERS_MAX };
-        let Answer::Consumers { consumers, .. } = self.answer(&consumers, self.limits.response_bytes_max).await?.answer
+        let Answer::Consumers { consumers, .. } =
+            self.service.answer(&consumers, self.service.limits.response_bytes_max).await?.answer
         else {
             return Err(Error::Internal("the answer does not fit the query"));
         };
@@ -92,7 +93,7 @@ impl Service {
 
     async fn range_of(&self, stream: &StreamName, start: EntryId, end: EntryId, count: u32) -> Result<Answered> {
         let query = Query::Range(RangeQuery { stream: stream.clone(), start, end, reverse: false, count });
-        self.look_up(&query, self.limits.response_bytes_max).await
+        self.service.answer(&query, self.service.limits.response_bytes_max).await
     }
 
     /// No index leads from an entry to its dead letter. But that is usually appended soon after the time in the entry's id.

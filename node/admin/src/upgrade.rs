@@ -4,10 +4,10 @@ use millstream_node_replica::Freshness;
 use millstream_streams::levels::{FEATURE_LEVEL, Version};
 use millstream_streams::{FinishUpgrade, Refusal};
 
-use crate::audit::log::{Action, Effect};
-use crate::{Caller, Error, Result, Service, Unavailable};
+use crate::{Admin, Caller, Error, Result, Unavailable};
+use millstream_node_service::audit::{Action, Effect};
 
-impl Service {
+impl Admin {
     /// Lets the cluster use the formats of this version. Returns false if it does so already. The leader refuses this unless all
     /// members run that version.
     pub async fn finish_upgrade(&self, caller: &Caller) -> Result<bool> {
@@ -23,12 +23,12 @@ impl Service {
         let command = FinishUpgrade { version: Version::NEWEST }.into();
         // The leader checks that too, but one of an earlier version would not name the node.
         self.replica.members().check_supported(&command)?;
-        let committed = self.execute_for_node(&command).await;
+        let committed = self.service.execute_for_node(&command).await;
         if let Err(Error::Unavailable(Unavailable::CommitUnknown(_))) = committed {
-            self.audit_as(caller.name(), caller.origin, action.clone(), Effect::Unknown);
+            self.service.audit(caller, action.clone(), Effect::Unknown);
         }
         committed?.outcome?;
-        self.audit(caller, action);
+        self.service.audit(caller, action, Effect::Done(None));
         Ok(true)
     }
 }

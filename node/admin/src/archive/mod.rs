@@ -2,7 +2,7 @@
 
 mod history;
 mod import;
-pub(crate) mod offload;
+mod offload;
 pub(crate) mod recover;
 pub(crate) mod sites;
 pub(crate) mod undo;
@@ -12,17 +12,17 @@ use std::time::Duration;
 use millstream_node_archive::{Archive, ArchiveError, Content};
 use millstream_node_archiver::{OnProgress, Replayer, Verification};
 use millstream_node_replica::HoldKind;
+use millstream_node_service::NO_ARCHIVE;
 use millstream_objects::Retries;
 use millstream_streams::Key;
 use millstream_streams::redis::table;
 use tokio::sync::MutexGuard;
 
-use crate::{Caller, Denied, Result, Service, Unavailable};
+use crate::{Admin, Caller, Denied, Result, Unavailable};
 
 /// How long a call waits for the archive to get the newest commands.
 const FLUSH_TIME: Duration = Duration::from_secs(5);
 
-const NO_ARCHIVE: &str = "this node has no archive; start all nodes with --archive";
 pub(crate) const BEHIND: &str = "the archive lacks the newest commands of the cluster";
 
 /// An archive at one of the locations in the node's flags. The default is the present one.
@@ -48,7 +48,7 @@ pub(crate) fn check_readable(caller: &Caller, key: &Key) -> std::result::Result<
     caller.check(const { table::named("xrange") }, [key.as_bytes()].into_iter())
 }
 
-impl Service {
+impl Admin {
     pub(crate) fn archive(&self) -> Result<Archive> {
         let options = &self.replica.config().archive;
         let problem = match (self.replica.hold(), self.archiver.archive()) {

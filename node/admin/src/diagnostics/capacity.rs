@@ -7,9 +7,9 @@ use millstream_streams::{Capacity, CapacityLimit, References, ReportQuery, State
 
 use super::explanation::{Explanation, quoted};
 use super::words::counted;
-use crate::Service;
+use crate::Admin;
 
-impl Service {
+impl Admin {
     /// Returns `None` if the stream has no capacity. It checks no permission.
     pub fn capacity_of(&self, stream: &StreamName) -> Option<Capacity> {
         self.replica.with_state(|state| state.capacity(stream))

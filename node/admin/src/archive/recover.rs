@@ -12,8 +12,8 @@ use millstream_streams::{EntryId, Key, KeySummary, Query, RangeQuery, Refusal, T
 
 use super::import::{Importer, refused, store_outage};
 use crate::archive::{BEHIND, Source, check_readable};
-use crate::audit::log::{Action, Effect, text};
-use crate::{Caller, Result, Service};
+use crate::{Admin, Caller, Result};
+use millstream_node_service::audit::{Action, Effect, text};
 
 /// The size of the live entries that are compared at once.
 const PAGE_BYTES: usize = 512 << 10;
@@ -29,7 +29,7 @@ pub struct Recovery {
     pub notes: Vec<String>,
 }
 
-impl Service {
+impl Admin {
     /// Creates `target` with the data that `key` had at `until`. Refuses a target that has other data. The service needs sessions.
     pub async fn recover(
         &self,
@@ -61,7 +61,7 @@ impl Service {
             Ok((key, earlier, Arc::new(replay)))
         };
         let (key, earlier, replay) = replaying.replayer.blocking(open).await?;
-        let importer = Importer { service: self, caller, replay, on_progress: &on_progress };
+        let importer = Importer { admin: self, caller, replay, on_progress: &on_progress };
         let recovery = importer.recover(&replaying.replayer, earlier, key, target).await;
         replaying.replayer.discard(importer.replay).await;
         recovery
@@ -70,15 +70,14 @@ impl Service {
 
 impl Importer<'_> {
     async fn recover(&self, replayer: &Replayer, earlier: Trial, key: Key, target: &Key) -> Result<Recovery> {
-        let Self { service, caller, .. } = self;
+        let Self { admin, caller, .. } = self;
         let from = self.replay.point();
         let absent = || refused("key", format!("it did not exist at {from}; `millstream history` finds its deletion"));
         let (summary, copy) =
             earlier.state().key_summary(&key).zip(KeyCopy::new(earlier.state(), &key, target)).ok_or_else(absent)?;
         let mut notes = self.replay.damaged_bases.clone();
-        service.barrier(Freshness::Linearizable).await?;
-        if let Some(present) = service.replica.with_state(|state| state.value_type(target).map(|_| state.clone_keys()))
-        {
+        admin.service.barrier(Freshness::Linearizable).await?;
+        if let Some(present) = admin.replica.with_state(|state| state.value_type(target).map(|_| state.clone_keys())) {
             (self.on_progress)("comparing with the existing key".to_owned());
             let other = target.clone();
             let compare = move |_: &Replayer| Ok(earlier.state().has_same_content(&key, &present, &other));
@@ -93,8 +92,8 @@ impl Importer<'_> {
         self.check_room(copy.local_bytes, if summary.kind == ValueType::Stream { 0 } else { copy.local_bytes }).await?;
         let log_index = self.import(&copy, target.db()).await?;
         let detail = format!("{} at log index {}", text(key.as_bytes()), from.log_index);
-        let action = Action { key: Some(target.clone()), ..Action::administrative("cluster|recover", detail) };
-        service.audit_as(caller.name(), caller.origin, action, Effect::Done(Some(log_index)));
+        let action = Action::administrative("cluster|recover", detail).on_key(target.clone());
+        admin.service.audit(caller, action, Effect::Done(Some(log_index)));
         notes.extend(summary.has_expiry.then(|| "the expiry of the key or of its fields was removed".to_owned()));
         notes.extend(describe_retention(summary.retention, millstream_text::duration::exact));
         Ok(Recovery { from, summary, was_present: false, notes })
@@ -113,7 +112,7 @@ impl Importer<'_> {
                 reverse: false,
                 count: entries.len() as u32,
             });
-            let found = retries.run(store_outage, || self.service.look_up(&query, PAGE_BYTES)).await?.entries;
+            let found = retries.run(store_outage, || self.admin.service.answer(&query, PAGE_BYTES)).await?.entries;
             let Some(last) = found.last().filter(|_| entries.starts_with(&found)) else { return Ok(false) };
             next = last.id.next();
         }

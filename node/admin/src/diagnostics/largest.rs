@@ -3,11 +3,11 @@
 use millstream_node_access::Caller;
 use millstream_streams::{State, StreamName};
 
-use crate::Service;
+use crate::Admin;
 
 const STREAMS_MAX: usize = 5;
 
-impl Service {
+impl Admin {
     /// The largest streams that the caller may read, with the bytes of their local entries. The largest is first. Visits each stream, on
     /// another thread and without the lock of the state.
     pub async fn largest_streams(&self, caller: &Caller) -> Vec<(StreamName, u64)> {

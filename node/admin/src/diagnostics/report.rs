@@ -8,7 +8,7 @@ use millstream_streams::{GroupHealth, GroupReport, ReportCursor, ReportPage, Rep
 
 use super::count_letters;
 use super::report_cache::{Report, Request};
-use crate::{Result, Service};
+use crate::{Admin, Result};
 
 /// The work under the lock of the state at a time. It takes about a millisecond.
 const STEP_WORK: u64 = 4_000;
@@ -16,7 +16,7 @@ const STEP_WORK: u64 = 4_000;
 const PAGE_WORK: u64 = 10 * STEP_WORK;
 const FULL_STREAMS_MAX: usize = 10;
 
-impl Service {
+impl Admin {
     /// Returns the `count` worst groups, the worst first. A report on very many streams may be some seconds old.
     pub async fn report(&self, caller: &Caller, prefix: Option<&StreamName>, count: usize) -> Result<Arc<Report>> {
         caller.check(const { table::named("xinfo|groups") }, [].into_iter())?;

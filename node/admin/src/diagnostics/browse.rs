@@ -11,7 +11,7 @@ use millstream_streams::{
 use tokio::time::Instant;
 
 use super::count_letters;
-use crate::{Answered, Result, Service};
+use crate::{Admin, Answered, Result};
 
 /// A search ends after this many entries, or bytes of them, or after this time.
 pub(super) const SEARCH_ENTRIES_MAX: u64 = 100_000;
@@ -32,7 +32,7 @@ pub struct Searched {
     pub next: Option<EntryId>,
 }
 
-impl Service {
+impl Admin {
     /// The time for ages and idle times, in milliseconds since the Unix epoch.
     pub fn now_ms(&self) -> u64 {
         self.replica.time().unix_us() / 1_000
@@ -43,7 +43,7 @@ impl Service {
         let command = Command::Query(query.clone());
         caller.check_command(&command)?;
         command.check()?;
-        self.answer(query, self.limits.response_bytes_max).await
+        self.service.answer(query, self.service.limits.response_bytes_max).await
     }
 
     /// Answers a query of a request that may last long, with the permissions that the caller has by now.

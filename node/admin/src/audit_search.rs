@@ -9,9 +9,8 @@ use millstream_node_archiver::HistoryEvent;
 use millstream_streams::Key;
 use millstream_streams::redis::table;
 
-use crate::audit::log::{Record, text};
-use crate::audit::upload::OBJECT_SPAN_MS;
-use crate::{Caller, Service};
+use crate::{Admin, Caller};
+use millstream_node_service::audit::{OBJECT_SPAN_MS, Record, text};
 
 /// The names in one listing, and the most objects that a call reads.
 const LISTED_MAX: usize = 1_000;
@@ -33,7 +32,7 @@ pub struct AuditRecords {
     pub more_before_ms: Option<u64>,
 }
 
-impl Service {
+impl Admin {
     /// At most `count` of the archived records that the caller may see. `period` is in milliseconds since the Unix epoch.
     pub async fn audit_records(
         &self,
@@ -162,7 +161,7 @@ mod tests {
     use millstream_objects::MemoryStore;
 
     use super::*;
-    use crate::audit::upload::objects;
+    use millstream_node_service::audit::objects;
 
     const RECORDS: u64 = 12_000;
     /// Names sort as text, so all times need the same number of digits, as real ones have.

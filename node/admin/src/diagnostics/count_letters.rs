@@ -6,7 +6,7 @@ use millstream_streams::{GroupReport, RangeQuery, StreamInfo, StreamName};
 use tokio::time::Instant;
 
 use super::letter_counts::Counts;
-use crate::Service;
+use crate::Admin;
 
 /// How long one request may count, for all of its groups. Later requests continue.
 const REQUEST_TIME_MAX: Duration = Duration::from_millis(200);
@@ -16,7 +16,7 @@ pub(super) fn deadline() -> Instant {
     Instant::now() + REQUEST_TIME_MAX
 }
 
-impl Service {
+impl Admin {
     /// Replaces the estimates in the reports by counted numbers, as far as those are known by `deadline`.
     pub(super) async fn count_dead_letters(&self, reports: &mut [GroupReport], deadline: Instant) {
         for report in reports {

@@ -4,10 +4,10 @@ use millstream_node_archive::ArchiveError;
 use millstream_node_replica::{AcceptableProblem, Freshness};
 use millstream_streams::{ExpectationsSet, Reply};
 
-use crate::audit::log::{Action, Effect};
-use crate::{Caller, Error, Result, Service, Unavailable};
+use crate::{Admin, Caller, Error, Result, Unavailable};
+use millstream_node_service::audit::{Action, Effect};
 
-impl Service {
+impl Admin {
     /// Ends the report of a problem as it is now. Returns false if the cluster does not have it.
     pub async fn accept_problem(&self, caller: &Caller, problem: AcceptableProblem) -> Result<bool> {
         if self.is_standby() {
@@ -24,12 +24,14 @@ impl Service {
             AcceptableProblem::EmptyStart => "empty-start".to_owned(),
         };
         let action = Action::administrative("cluster|accept", detail);
-        let committed = self.execute_for_node(&command.into()).await;
+        let committed = self.service.execute_for_node(&command.into()).await;
         if let Err(Error::Unavailable(Unavailable::CommitUnknown(_))) = committed {
-            self.audit_as(caller.name(), caller.origin, action.clone(), Effect::Unknown);
+            self.service.audit(caller, action.clone(), Effect::Unknown);
         }
         match committed?.outcome? {
-            Reply::ExpectationsSet(ExpectationsSet { is_set: true }) => self.audit(caller, action),
+            Reply::ExpectationsSet(ExpectationsSet { is_set: true }) => {
+                self.service.audit(caller, action, Effect::Done(None))
+            }
             // The record has changed meanwhile. The client repeats the call, which then sees that.
             _ => return Err(Unavailable::NotReady.into()),
         }

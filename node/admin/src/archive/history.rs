@@ -4,11 +4,11 @@ use millstream_node_archiver::{History, OnProgress};
 use millstream_streams::Key;
 
 use crate::archive::{BEHIND, Source, check_readable};
-use crate::audit::find_record;
-use crate::audit::log::Record;
-use crate::{Caller, Result, Service};
+use crate::audit_search::find_record;
+use crate::{Admin, Caller, Result};
+use millstream_node_service::audit::Record;
 
-impl Service {
+impl Admin {
     /// What was removed since a Unix time in milliseconds, and the audit record of each event. Without `key`, it searches all keys that
     /// the caller may read.
     pub async fn history(

@@ -7,8 +7,8 @@ use millstream_node_archiver::{Released, Site};
 use millstream_node_replica::{Freshness, HoldKind};
 use millstream_streams::{ClusterHold, HoldSet, Reply, SetHold, Switch, mutant};
 
-use crate::audit::log::Action;
-use crate::{Caller, Error, Result, Service, Unavailable};
+use crate::{Admin, Caller, Error, Result, Unavailable};
+use millstream_node_service::audit::{Action, Effect};
 
 /// How long a forced abort looks at the archive of the second site, which may be lost.
 const SEARCH_TIME: Duration = Duration::from_secs(5);
@@ -38,7 +38,7 @@ fn check_abort(switch: &Switch) -> Result<()> {
     Ok(())
 }
 
-impl Service {
+impl Admin {
     /// Ends the hold of this node or of its cluster, if there is one.
     pub async fn release(&self, caller: &Caller) -> Result<Released> {
         let mut released = self.archiver.release().await?;
@@ -52,7 +52,7 @@ impl Service {
             self.set_hold(Some(hold), None).await?;
         }
         if let Some(kind) = released.kind {
-            self.audit(caller, Action::administrative("cluster|release", kind.name()));
+            self.service.audit(caller, Action::administrative("cluster|release", kind.name()), Effect::Done(None));
         }
         Ok(released)
     }
@@ -101,7 +101,11 @@ impl Service {
                 self.decide(step, site.switch.filter(|it| it.successor_id == switch.successor_id)).await
             }
         }?;
-        self.audit(caller, Action::administrative("cluster|switch", format!("{done}; standby {}", switch.standby)));
+        self.service.audit(
+            caller,
+            Action::administrative("cluster|switch", format!("{done}; standby {}", switch.standby)),
+            Effect::Done(None),
+        );
         self.site().await
     }
 
@@ -175,7 +179,7 @@ impl Service {
     }
 
     async fn set_hold(&self, expected: Option<ClusterHold>, hold: Option<ClusterHold>) -> Result<()> {
-        match self.execute_for_node(&SetHold { expected, hold }.into()).await?.outcome? {
+        match self.service.execute_for_node(&SetHold { expected, hold }.into()).await?.outcome? {
             Reply::HoldSet(HoldSet { is_set: true }) => Ok(()),
             // Another call has changed the hold. The client repeats this one, which then sees that.
             _ => Err(Unavailable::NotReady.into()),

@@ -7,7 +7,7 @@ use millstream_streams::{Entry, EntryId, FieldCondition, FieldTest, Policy, Quer
 
 use super::explanation::{Explanation, GroupFacts, quoted};
 use super::words::{counted, number};
-use crate::Service;
+use crate::Admin;
 
 /// The newest entries that are compared with a filter, and their bytes.
 const SAMPLE_ENTRIES_MAX: u64 = 1_000;
@@ -16,7 +16,7 @@ const SAMPLE_BYTES_MAX: usize = 1 << 20;
 const CHECK_FILTER: &str = "Check the filter in the policy. If it is wrong, correct it, and move the group back to the entries \
                             that it has skipped (XGROUP SETID).";
 
-impl Service {
+impl Admin {
     /// Warns if the filter matches none of the newest entries, or if there are none and it looks like a mistake. It reads entries
     /// only if the caller may run XRANGE, and quotes nothing from them.
     pub async fn explain_filter(
@@ -65,7 +65,11 @@ impl Service {
             return Vec::new();
         }
         let query = RangeQuery { stream: stream.clone(), start: EntryId::MIN, end: EntryId::MAX, reverse: true, count };
-        self.look_up(&Query::Range(query), SAMPLE_BYTES_MAX).await.map(|answered| answered.entries).unwrap_or_default()
+        self.service
+            .answer(&Query::Range(query), SAMPLE_BYTES_MAX)
+            .await
+            .map(|answered| answered.entries)
+            .unwrap_or_default()
     }
 }
 

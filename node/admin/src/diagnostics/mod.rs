@@ -23,6 +23,7 @@ mod letter_counts;
 mod nodes;
 mod report;
 mod report_cache;
+mod scan;
 mod trend;
 mod warnings;
 pub mod words;

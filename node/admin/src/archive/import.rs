@@ -11,7 +11,9 @@ use millstream_streams::undo::{EntryReader, KeyCopy, Page, TEMPORARY_PREFIX};
 use millstream_streams::{DeleteStream, EntryId, Import, ImportStep, Imported, Key, Offload, Refusal, Reply};
 use millstream_text::size;
 
-use crate::{Caller, Error, Result, Service, Unavailable};
+use millstream_node_service::Service;
+
+use crate::{Admin, Caller, Error, Result, Unavailable};
 
 /// The pause after the leader has refused a step because it is busy or absent, and before each step while uploads must make room.
 const PAUSE: Duration = Duration::from_millis(200);
@@ -20,7 +22,7 @@ const WAITING_SEGMENTS_MAX: u64 = 16;
 
 /// The service needs sessions.
 pub(super) struct Importer<'a> {
-    pub(super) service: &'a Service,
+    pub(super) admin: &'a Admin,
     pub(super) caller: &'a Caller,
     /// Has the stored entries.
     pub(super) replay: Arc<Replay>,
@@ -36,9 +38,11 @@ struct Unfinished<'a> {
 impl Drop for Unfinished<'_> {
     fn drop(&mut self) {
         // A node that stops may have no runtime any more.
-        if let Some(key) = self.key.take().filter(|_| tokio::runtime::Handle::try_current().is_ok()) {
-            let Importer { service, caller, .. } = *self.importer;
-            drop(millstream_node_world::spawn(delete_temporary(service.clone(), caller.clone(), key)));
+        if let Some(key) = self.key.take()
+            && tokio::runtime::Handle::try_current().is_ok()
+        {
+            let Importer { admin, caller, .. } = *self.importer;
+            drop(millstream_node_world::spawn(delete_temporary(admin.service.clone(), caller.clone(), key)));
         }
     }
 }
@@ -65,7 +69,7 @@ impl Importer<'_> {
         let read = || async {
             let (reader, replay) = (reader.clone(), self.replay.clone());
             let page = self
-                .service
+                .admin
                 .archiver
                 .with_segments(move |_, _, segments| reader.page(start, &segments.with(replay.blocks())));
             Ok(page.await?.map_err(ArchiveError::local)?)
@@ -75,7 +79,7 @@ impl Importer<'_> {
 
     /// Refuses copies that would leave other producers without room. `value_bytes` stay in memory too.
     pub(super) async fn check_room(&self, local_bytes: u64, value_bytes: u64) -> Result<()> {
-        let replica = &self.service.replica;
+        let replica = &self.admin.replica;
         let (used, limit) = replica.with_state(|state| state.value_memory());
         let status = replica.status();
         let others = status.members.iter().filter(|member| member.node_id != status.node_id);
@@ -104,16 +108,16 @@ impl Importer<'_> {
     /// Returns the log index of the last step. `db` is the database of the target.
     pub(super) async fn import(&self, copy: &KeyCopy, db: u8) -> Result<u64> {
         // The archive of another cluster can have rows that a member of an earlier version would misread.
-        if self.service.replica.with_state(|state| state.rules() < self.replay.state.rules()) {
+        if self.admin.replica.with_state(|state| state.rules() < self.replay.state.rules()) {
             let problem = "its cluster had finished an upgrade that this one has not; run `millstream cluster finish-upgrade` first";
             return Err(refused("source", problem));
         }
-        let name = format!("{TEMPORARY_PREFIX}{:016x}", self.service.replica.world().random.next_u64());
+        let name = format!("{TEMPORARY_PREFIX}{:016x}", self.admin.replica.world().random.next_u64());
         let temporary = Key::from_bytes(db, name.as_bytes()).map_err(|_| Error::Internal("an invalid name"))?;
         let mut unfinished = Unfinished { importer: self, key: Some(temporary.clone()) };
         let imported = self.send_all(copy, &temporary).await;
         if imported.is_err() {
-            delete_temporary(self.service.clone(), self.caller.clone(), temporary).await;
+            delete_temporary(self.admin.service.clone(), self.caller.clone(), temporary).await;
         }
         unfinished.key = None;
         imported
@@ -143,9 +147,9 @@ impl Importer<'_> {
     }
 
     async fn must_wait_for_uploads(&self, copy: &KeyCopy, temporary: &Key) -> bool {
-        let replica = &self.service.replica;
+        let replica = &self.admin.replica;
         let waiting_max = replica.config().archive.segment_bytes.saturating_mul(WAITING_SEGMENTS_MAX);
-        let local_bytes = self.service.offload_info(temporary).map_or(0, |info| info.local_bytes);
+        let local_bytes = self.admin.offload_info(temporary).map_or(0, |info| info.local_bytes);
         waiting_max < local_bytes.saturating_sub(copy.local_bytes) || !replica.storage().has_room_for_segment().await
     }
 
@@ -159,7 +163,7 @@ impl Importer<'_> {
     ) -> Result<()> {
         let command = Import { key: key.clone(), is_first: *log_index == 0, step }.into();
         *log_index = loop {
-            match self.service.execute(None, self.caller, &command).await {
+            match self.admin.service.execute(None, self.caller, &command).await {
                 Err(Error::Unavailable(Unavailable::Overloaded { .. } | Unavailable::NoLeader)) => {
                     tokio::time::sleep(PAUSE).await
                 }
@@ -169,7 +173,7 @@ impl Importer<'_> {
             }
         };
         if let Some(limits) = limits.take() {
-            self.service.execute_for_node(&Offload::Configure(key.clone(), limits).into()).await?;
+            self.admin.service.execute_for_node(&Offload::Configure(key.clone(), limits).into()).await?;
         }
         Ok(())
     }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use millstream_node_access::{Caller, Denied, RefusedIn};
 use millstream_node_replica::Freshness;
 
-use crate::Service;
+use crate::Admin;
 
 /// A user whose password was right.
 #[derive(Debug, Clone)]
@@ -14,11 +14,14 @@ pub struct Login {
     caller: Caller,
 }
 
-impl Service {
+impl Admin {
     /// Checks a password that came from `address`, and reports a refusal.
     pub async fn begin_login(&self, address: Option<IpAddr>, user: &str, password: &[u8]) -> Result<Login, Denied> {
-        let caller =
-            self.log_in(address, user, password).await.inspect_err(|denied| self.report_denied(user, denied))?;
+        let caller = self
+            .service
+            .log_in(address, user, password)
+            .await
+            .inspect_err(|denied| self.report_denied(user, denied))?;
         Ok(Login { caller })
     }
 
@@ -34,7 +37,7 @@ impl Service {
 
     /// Adds a refusal in the console to ACL LOG and to the metrics.
     pub fn report_denied(&self, user: &str, denied: &Denied) {
-        self.access.log.add(denied, user, "console", RefusedIn::Request, String::new());
+        self.service.access.log.add(denied, user, "console", RefusedIn::Request, String::new());
     }
 
     /// Returns true if the state of this node has caught up with all acknowledged commands within `timeout`.

@@ -9,7 +9,7 @@ use millstream_streams::{COUNTED_MAX, Entry, EntryId, RangeQuery, StreamName};
 use tokio::time::Instant;
 
 use super::browse::{SEARCH_BYTES_MAX, SEARCH_ENTRIES_MAX};
-use crate::{Result, Service};
+use crate::{Admin, Result};
 
 /// More entries are counted by the index of blocks, without reading them.
 const READ_ENTRIES_MAX: u64 = 10_000;
@@ -45,7 +45,7 @@ impl Amount {
     }
 }
 
-impl Service {
+impl Admin {
     /// Passes entries to `see` until the limits of a search or `time_max` are reached. It ignores `query.count`.
     pub async fn examine_for(
         &self,
