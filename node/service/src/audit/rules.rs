@@ -1,10 +1,11 @@
-//! Which commands the audit log records.
+//! What the audit log records of a command. The command table says which commands it records.
 
 use millstream_streams::commands::values::{KeyWrite, SetIf, SetWrite, SortedSetWrite, StringWrite, ValueWrite};
 use millstream_streams::limits::DATABASES;
 use millstream_streams::redis::table;
 use millstream_streams::{
-    Command, Datum, Key, KeySummary, References, Removal, Reply, RunScript, State, ValueType, ValuesWritten,
+    Audit, Command, Datum, Key, KeySummary, References, Removal, Reply, RunScript, Scope, State, ValueType,
+    ValuesWritten,
 };
 
 use crate::audit::log::{Action, Loss, text};
@@ -85,6 +86,9 @@ impl Action {
     /// The action of an operation that is about to be executed; `None` if it is neither destructive nor administrative, or
     /// if it is an [`Overwrite`].
     pub(crate) fn of(operation: &Command, summary: &dyn Fn(&Key) -> Option<KeySummary>) -> Option<Self> {
+        if operation.audit() == Audit::NotAudited {
+            return None;
+        }
         let on_key = |command, key: &Key, detail: &[u8]| Self {
             key: Some(key.clone()),
             ..Self::administrative(command, text(detail))
@@ -95,11 +99,13 @@ impl Action {
             Self { removed: Some(found.map_or(0, |it| it.length)), kind: found.map(|it| it.kind), ..trim(command, key) }
         };
         let action = match operation {
-            Command::Append(append) if append.trim.is_some() => trim("xadd", &append.stream),
+            Command::Append(append) if append.trim.is_none() => return None,
+            Command::Append(append) => trim("xadd", &append.stream),
             Command::Trim(it) => trim("xtrim", &it.stream),
             Command::DeleteEntries(it) => trim("xdel", &it.stream),
             // With ACKED, it deletes only what all groups have finished.
-            Command::AckAndDelete(it) if it.references != References::Acked => trim("xackdel", &it.stream),
+            Command::AckAndDelete(it) if it.references == References::Acked => return None,
+            Command::AckAndDelete(it) => trim("xackdel", &it.stream),
             Command::CancelScheduled(it) => trim("xschedule|cancel", &it.stream),
             Command::DeleteStream(it) => Self { loss: Some(Loss::Deleted), ..deletion("del", &it.stream) },
             Command::DeleteConsumer(it) => {
@@ -116,15 +122,13 @@ impl Action {
             Command::PauseGroup(it) if it.paused => on_key("xgroup|pause", &it.stream, it.group.as_bytes()),
             Command::PauseGroup(it) => on_key("xgroup|resume", &it.stream, it.group.as_bytes()),
             Command::Redrive(it) => on_key("xredrive", &it.stream, it.group.as_bytes()),
-            Command::RunScheduled(it) => on_key("xschedule|run", &it.stream, b""),
-            Command::SetLastId(it) => on_key("xsetid", &it.stream, b""),
             Command::ConfigureStream(it) => on_key("xcfgset", &it.stream, it.retention.map_or(b"", |_| b"retention")),
-            Command::SetCapacity(it) => on_key("xcapacity", &it.stream, b""),
             Command::SetDefaults(it) if it.defaults.is_none() => {
                 Self::administrative(DELETE_DEFAULTS, text(&it.pattern))
             }
             Command::SetDefaults(it) => Self::administrative("xdefaults|set", text(&it.pattern)),
-            Command::ApplyDefaults(it) if !it.is_preview => Self::administrative("xdefaults|apply", text(&it.pattern)),
+            Command::ApplyDefaults(it) if it.is_preview => return None,
+            Command::ApplyDefaults(it) => Self::administrative("xdefaults|apply", text(&it.pattern)),
             Command::ChangeUsers(it) if it.set.is_empty() => Self::administrative("acl|deluser", it.delete.join(" ")),
             Command::ChangeUsers(it) => {
                 Self::administrative("acl|setuser", it.set.iter().map(|user| &*user.name).collect::<Vec<_>>().join(" "))
@@ -146,7 +150,11 @@ impl Action {
                 }
                 _ => return None,
             },
-            _ => return None,
+            // The others have no details, and are recorded under the name of their Redis command.
+            other => {
+                let command = if let Scope::Keys(name) = other.scope() { name } else { other.name() };
+                Self { key: other.keys().first().copied().cloned(), ..Self::administrative(command, "") }
+            }
         };
         action.key.as_ref().is_none_or(|key| key.db() < DATABASES).then_some(action)
     }

@@ -197,6 +197,10 @@ impl Apply for ApplyDefaults {
 }
 
 impl ApplyDefaults {
+    pub(super) fn is_preview(&self) -> bool {
+        self.is_preview
+    }
+
     fn apply_to(
         &self,
         name: &StreamName,

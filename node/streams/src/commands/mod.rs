@@ -1,5 +1,6 @@
 //! The command table. It describes each command once, and everything else derives from it: the types of the log
-//! ([`Command`], [`Reply`], [`Query`]), RESP dispatch, COMMAND, permissions, admission, feature levels and metrics.
+//! ([`Command`], [`Reply`], [`Query`]), RESP dispatch, COMMAND, permissions, admission, holds, the audit log,
+//! feature levels and metrics.
 //!
 //! Each module beside the table implements commands, except for `common`, which decodes and applies all of them.
 //!
@@ -8,13 +9,13 @@
 //! parsers, and the names of parsers and encoders in a row are those of `redis/table.rs`.
 //!
 //! ```text
-//! commands: number "name in metrics" module::Command => Reply, scope, growth, feature level [Redis commands]
+//! commands: number "name in metrics" module::Command => Reply, scope, growth, hold, audit, feature level [Redis commands]
 //! queries:  number "name in metrics" Variant(arguments), "permission", feature level [Redis commands]
 //! others:   [Redis commands that have no command of the log]
 //! ```
 //!
-//! The numbers are part of logs and snapshots, and must never change. See [`Scope`], [`Growth`] and [`crate::levels`] for the
-//! columns, and [`CommandSpec`](crate::redis::CommandSpec) for a Redis command. The descriptions follow those of Redis.
+//! The numbers are part of logs and snapshots, and must never change. See [`Scope`], [`Growth`], [`WhileHeld`], [`Audit`] and
+//! [`crate::levels`] for the columns, and [`CommandSpec`](crate::redis::CommandSpec) for a Redis command. The descriptions follow those of Redis.
 
 mod ack;
 mod ack_and_delete;
@@ -98,7 +99,7 @@ macro_rules! command_table {
     ($expand:ident) => { $expand! {
         commands {
             /// Appends an entry.
-            0 "append" append::Append => Appended, Keys("xadd"), Unbounded, FIRST_RELEASE [
+            0 "append" append::Append => Appended, Keys("xadd"), Unbounded, Refused, Audited, FIRST_RELEASE [
                 spec("xadd", -5, "write denyoom fast @stream", Parse(append::xadd, append::xadd_reply))
                     .keys(FIRST, WRITE).rpcs(&["StreamService/Append"])
                     .docs("stream", "5.0.0", "Appends an entry.",
@@ -107,7 +108,8 @@ macro_rules! command_table {
                          [operator(=|~)] threshold [LIMIT count:integer])] selector(*|id) data(field value) ..."),
             ]
             /// Deletes entries by id.
-            1 "delete_entries" delete_entries::DeleteEntries => EntriesDeleted, Keys("xdel"), None, FIRST_RELEASE [
+            1 "delete_entries" delete_entries::DeleteEntries => EntriesDeleted,
+                Keys("xdel"), None, Refused, Audited, FIRST_RELEASE [
                 spec("xdel", -3, "write fast @stream", Parse(removal::xdel, encode::number_or_zero))
                     .keys(FIRST, WRITE).rpcs(&["StreamService/DeleteEntries"])
                     .docs("stream", "5.0.0", "Deletes entries.", "key id ..."),
@@ -117,7 +119,7 @@ macro_rules! command_table {
                         "key [references(KEEPREF|DELREF|ACKED)] IDS ids(numids:integer id ...)"),
             ]
             /// Deletes the oldest entries.
-            2 "trim" trim::Trim => Trimmed, Keys("xtrim"), None, FIRST_RELEASE [
+            2 "trim" trim::Trim => Trimmed, Keys("xtrim"), None, Refused, Audited, FIRST_RELEASE [
                 spec("xtrim", -4, "write @stream", Parse(append::xtrim, encode::number_or_zero))
                     .keys(FIRST, WRITE).rpcs(&["StreamService/Trim"])
                     .docs("stream", "5.0.0", "Deletes the oldest entries.",
@@ -125,7 +127,8 @@ macro_rules! command_table {
                          [references(KEEPREF|DELREF|ACKED)]"),
             ]
             /// Deletes a key.
-            3 "delete_stream" delete_stream::DeleteStream => StreamDeleted, Keys("del"), None, FIRST_RELEASE [
+            3 "delete_stream" delete_stream::DeleteStream => StreamDeleted,
+                Keys("del"), None, Refused, Audited, FIRST_RELEASE [
                 spec("del", -2, "write @keyspace", Parse(keys::del, encode::number_or_zero))
                     .keys(ALL, WRITE).rpcs(&["StreamService/DeleteStream"])
                     .docs("generic", "1.0.0", "Deletes keys.", "key ..."),
@@ -135,7 +138,7 @@ macro_rules! command_table {
             ]
             /// Creates a group.
             4 "create_group" create_group::CreateGroup => GroupCreated,
-                Keys("xgroup|create"), Unbounded, FIRST_RELEASE [
+                Keys("xgroup|create"), Unbounded, Refused, NotAudited, FIRST_RELEASE [
                 spec("xgroup|create", -5, "write denyoom @stream", Parse(groups::create, groups::ok_reply))
                     .keys(SECOND, WRITE).rpcs(&["ConsumerGroupService/CreateGroup"])
                     .docs("stream", "5.0.0", "Creates a group.",
@@ -143,21 +146,22 @@ macro_rules! command_table {
             ]
             /// Sets the position of a group.
             5 "set_group_position" set_group_position::SetGroupPosition => GroupPositionSet,
-                Keys("xgroup|setid"), None, FIRST_RELEASE [
+                Keys("xgroup|setid"), None, Refused, Audited, FIRST_RELEASE [
                 spec("xgroup|setid", -5, "write @stream", Parse(groups::set_id, groups::ok_reply))
                     .keys(SECOND, WRITE).rpcs(&["ConsumerGroupService/SetGroupPosition"])
                     .docs("stream", "5.0.0", "Sets the last delivered id of a group.",
                         "key group selector(id|$) [ENTRIESREAD entries-read:integer]"),
             ]
             /// Deletes a group.
-            6 "delete_group" delete_group::DeleteGroup => GroupDeleted, Keys("xgroup|destroy"), None, FIRST_RELEASE [
+            6 "delete_group" delete_group::DeleteGroup => GroupDeleted,
+                Keys("xgroup|destroy"), None, Refused, Audited, FIRST_RELEASE [
                 spec("xgroup|destroy", 4, "write @stream", Parse(groups::destroy, groups::destroy_reply))
                     .keys(SECOND, WRITE).rpcs(&["ConsumerGroupService/DeleteGroup"])
                     .docs("stream", "5.0.0", "Deletes a group.", "key group"),
             ]
             /// Creates a consumer.
             7 "create_consumer" create_consumer::CreateConsumer => ConsumerCreated,
-                Keys("xgroup|createconsumer"), Bounded, FIRST_RELEASE [
+                Keys("xgroup|createconsumer"), Bounded, Refused, NotAudited, FIRST_RELEASE [
                 spec("xgroup|createconsumer", 5, "write denyoom @stream",
                     Parse(groups::create_consumer, groups::number_reply))
                     .keys(SECOND, WRITE).rpcs(&["ConsumerGroupService/CreateConsumer"])
@@ -165,13 +169,14 @@ macro_rules! command_table {
             ]
             /// Deletes a consumer.
             8 "delete_consumer" delete_consumer::DeleteConsumer => ConsumerDeleted,
-                Keys("xgroup|delconsumer"), None, FIRST_RELEASE [
+                Keys("xgroup|delconsumer"), None, Refused, Audited, FIRST_RELEASE [
                 spec("xgroup|delconsumer", 5, "write @stream", Parse(groups::delete_consumer, groups::number_reply))
                     .keys(SECOND, WRITE).rpcs(&["ConsumerGroupService/DeleteConsumer"])
                     .docs("stream", "5.0.0", "Deletes a consumer.", "key group consumer"),
             ]
             /// Delivers entries to a consumer.
-            9 "read_group" read_group::ReadGroup => Delivered, Keys("xreadgroup"), Bounded, FIRST_RELEASE [
+            9 "read_group" read_group::ReadGroup => Delivered,
+                Keys("xreadgroup"), Bounded, Refused, NotAudited, FIRST_RELEASE [
                 spec("xreadgroup", -7, "write blocking @stream", Parse(reads::xreadgroup, reads::xreadgroup_reply))
                     .keys(Streams { from: 4 }, READ)
                     .rpcs(&["ConsumerGroupService/ReadGroup", "DeliveryService/Consume"])
@@ -181,13 +186,13 @@ macro_rules! command_table {
                          maxsize:integer] STREAMS streams(key ... id ...)"),
             ]
             /// Acknowledges entries.
-            10 "ack" ack::Ack => Acked, Keys("xack"), None, FIRST_RELEASE [
+            10 "ack" ack::Ack => Acked, Keys("xack"), None, Refused, NotAudited, FIRST_RELEASE [
                 spec("xack", -4, "write fast @stream", Parse(removal::xack, encode::number_or_zero))
                     .keys(FIRST, WRITE).rpcs(&["ConsumerGroupService/Ack", "DeliveryService/Settle"])
                     .docs("stream", "5.0.0", "Acknowledges entries.", "key group id ..."),
             ]
             /// Transfers pending entries to a consumer.
-            11 "claim" claim::Claim => Claimed, Keys("xclaim"), Bounded, FIRST_RELEASE [
+            11 "claim" claim::Claim => Claimed, Keys("xclaim"), Bounded, Refused, NotAudited, FIRST_RELEASE [
                 spec("xclaim", -6, "write fast @stream", Parse(pending::xclaim, pending::xclaim_reply))
                     .keys(FIRST, READ_WRITE).rpcs(&["ConsumerGroupService/Claim"])
                     .docs("stream", "5.0.0", "Claims pending entries by their ids.",
@@ -196,22 +201,28 @@ macro_rules! command_table {
                          lastid]"),
             ]
             /// Transfers idle pending entries to a consumer.
-            12 "auto_claim" auto_claim::AutoClaim => AutoClaimed, Keys("xautoclaim"), None, FIRST_RELEASE [
+            12 "auto_claim" auto_claim::AutoClaim => AutoClaimed,
+                Keys("xautoclaim"), None, Refused, NotAudited, FIRST_RELEASE [
                 spec("xautoclaim", -6, "write fast @stream", Parse(pending::xautoclaim, pending::xautoclaim_reply))
                     .keys(FIRST, READ_WRITE).rpcs(&["ConsumerGroupService/AutoClaim"])
                     .docs("stream", "6.2.0", "Claims pending entries that have been idle.",
                         "key group consumer min-idle-time start [COUNT count:integer] [JUSTID]"),
             ]
             /// Opens a session. Clients may need one to free disk space, and sessions expire, so it counts as no growth.
-            13 "open_session" open_session::OpenSession => SessionOpened, Node, None, FIRST_RELEASE []
+            13 "open_session" open_session::OpenSession => SessionOpened,
+                Node, None, Applied, NotAudited, FIRST_RELEASE []
             /// Closes a session.
-            14 "close_session" close_session::CloseSession => SessionClosed, Node, None, FIRST_RELEASE []
+            14 "close_session" close_session::CloseSession => SessionClosed,
+                Node, None, Applied, NotAudited, FIRST_RELEASE []
             /// Sets the cluster's id.
-            15 "create_cluster" create_cluster::CreateCluster => ClusterCreated, Node, None, FIRST_RELEASE []
+            15 "create_cluster" create_cluster::CreateCluster => ClusterCreated,
+                Node, None, Refused, NotAudited, FIRST_RELEASE []
             /// Records the addresses of a node.
-            16 "register_node" register_node::RegisterNode => NodeRegistered, Node, None, FIRST_RELEASE []
+            16 "register_node" register_node::RegisterNode => NodeRegistered,
+                Node, None, Applied, NotAudited, FIRST_RELEASE []
             /// Sets a stream's last id and counters.
-            17 "set_last_id" set_last_id::SetLastId => LastIdSet, Keys("xsetid"), None, FIRST_RELEASE [
+            17 "set_last_id" set_last_id::SetLastId => LastIdSet,
+                Keys("xsetid"), None, Refused, Audited, FIRST_RELEASE [
                 spec("xsetid", -3, "write denyoom fast @stream", Parse(append::xsetid, encode::ok))
                     .keys(FIRST, WRITE).rpcs(&["StreamService/SetLastId"])
                     .docs("stream", "5.0.0", "Sets a stream's last id.",
@@ -219,7 +230,7 @@ macro_rules! command_table {
             ]
             /// Changes a stream's settings.
             18 "configure_stream" configure_stream::ConfigureStream => StreamConfigured,
-                Keys("xcfgset"), Bounded, FIRST_RELEASE [
+                Keys("xcfgset"), Bounded, AppliedUnlessSwitching, Audited, FIRST_RELEASE [
                 spec("xcfgset", -2, "write fast @stream", Parse(append::xcfgset, encode::ok))
                     .keys(FIRST, WRITE).rpcs(&["StreamService/ConfigureStream"])
                     .docs("stream", "8.6.0", "Changes a stream's settings.",
@@ -227,21 +238,22 @@ macro_rules! command_table {
             ]
             /// Records that an entry was appended with an idempotency key.
             19 "record_idempotency" record_idempotency::RecordIdempotency => IdempotencyRecorded,
-                Keys("xidmprecord"), Unbounded, FIRST_RELEASE [
+                Keys("xidmprecord"), Unbounded, Refused, NotAudited, FIRST_RELEASE [
                 spec("xidmprecord", 5, "write denyoom fast @stream", Parse(append::xidmprecord, encode::ok))
                     .keys(FIRST, WRITE).rpcs(&["StreamService/RecordIdempotency"])
                     .docs("stream", "8.6.2", "Records an idempotency key for an existing entry.",
                         "key producer-id idempotent-id id"),
             ]
             /// Acknowledges entries and deletes them.
-            20 "ack_and_delete" ack_and_delete::AckAndDelete => AckedAndDeleted, Keys("xackdel"), None, FIRST_RELEASE [
+            20 "ack_and_delete" ack_and_delete::AckAndDelete => AckedAndDeleted,
+                Keys("xackdel"), None, Refused, Audited, FIRST_RELEASE [
                 spec("xackdel", -6, "write fast @stream", Parse(removal::xackdel, removal::removals_reply))
                     .keys(FIRST, WRITE).rpcs(&["ConsumerGroupService/AckAndDelete"])
                     .docs("stream", "8.2.0", "Acknowledges entries and deletes them.",
                         "key group [references(KEEPREF|DELREF|ACKED)] IDS ids(numids:integer id ...)"),
             ]
             /// Releases pending entries.
-            21 "nack" nack::Nack => Nacked, Keys("xnack"), None, FIRST_RELEASE [
+            21 "nack" nack::Nack => Nacked, Keys("xnack"), None, Refused, NotAudited, FIRST_RELEASE [
                 spec("xnack", -7, "write fast @stream", Parse(pending::xnack, pending::xnack_reply))
                     .keys(FIRST, WRITE).rpcs(&["ConsumerGroupService/Nack"])
                     .docs("stream", "8.8.0", "Returns pending entries to the group for another delivery.",
@@ -249,7 +261,8 @@ macro_rules! command_table {
                          count:integer] [FORCE]"),
             ]
             /// Deletes all keys.
-            22 "delete_all" delete_all::DeleteAll => AllDeleted, Keys("flushall"), None, FIRST_RELEASE [
+            22 "delete_all" delete_all::DeleteAll => AllDeleted,
+                Keys("flushall"), None, Refused, Audited, FIRST_RELEASE [
                 spec("flushall", -1, "write @keyspace @dangerous", Parse(keys::flush_all, encode::ok))
                     .rpcs(&["StreamService/DeleteAll"])
                     .docs("server", "1.0.0", "Deletes the keys of all databases.", "[flush-type(ASYNC|SYNC)]"),
@@ -258,9 +271,9 @@ macro_rules! command_table {
             ]
             /// Trims streams by their retention, and removes expired idempotency keys.
             23 "enforce_retention" enforce_retention::EnforceRetention => RetentionEnforced,
-                Node, None, FIRST_RELEASE []
+                Node, None, Refused, NotAudited, FIRST_RELEASE []
             /// Applies several operations atomically.
-            24 "batch" batch::Batch => Batched, Nested, None, FIRST_RELEASE [
+            24 "batch" batch::Batch => Batched, Nested, None, Refused, NotAudited, FIRST_RELEASE [
                 spec("multi", 1, "noscript loading stale fast allow_busy @transaction", Node(Local::Multi))
                     .rpcs(&["BatchService/Batch"])
                     .docs("transactions", "1.2.0", "Begins a transaction.", ""),
@@ -275,9 +288,10 @@ macro_rules! command_table {
                     .docs("transactions", "2.2.0", "Stops watching all keys.", ""),
             ]
             /// Answers a query at this position in the log. Outside a batch or pipeline, use `State::plan_query`.
-            25 "query" query::Query => Answer, Query, None, FIRST_RELEASE []
+            25 "query" query::Query => Answer, Query, None, Applied, NotAudited, FIRST_RELEASE []
             /// Creates, replaces and deletes users.
-            26 "change_users" change_users::ChangeUsers => UsersChanged, Users, None, WITH_USERS [
+            26 "change_users" change_users::ChangeUsers => UsersChanged,
+                Users, None, AppliedUnlessSwitching, Audited, WITH_USERS [
                 spec("acl|setuser", -3, "admin noscript loading stale", Node(Local::Acl(AclCommand::SetUser)))
                     .rpcs(&["UserService/SetUser"])
                     .docs("server", "6.0.0", "Creates or changes a user.", "username [rule ...]"),
@@ -286,11 +300,12 @@ macro_rules! command_table {
                     .docs("server", "6.0.0", "Deletes users.", "username ..."),
             ]
             /// Applies independent requests, each with its own limits.
-            27 "pipeline" pipeline::Pipeline => Pipelined, Nested, None, WITH_PIPELINES []
+            27 "pipeline" pipeline::Pipeline => Pipelined, Nested, None, Refused, NotAudited, WITH_PIPELINES []
             /// Acts on deadlines that have passed.
-            28 "fire_timers" fire_timers::FireTimers => TimersFired, Node, None, WITH_TIMERS []
+            28 "fire_timers" fire_timers::FireTimers => TimersFired, Node, None, Refused, NotAudited, WITH_TIMERS []
             /// Replaces or removes the policy of a group.
-            29 "set_policy" set_policy::SetPolicy => PolicySet, Keys("xgroup|policy"), Bounded, WITH_POLICIES [
+            29 "set_policy" set_policy::SetPolicy => PolicySet,
+                Keys("xgroup|policy"), Bounded, Refused, Audited, WITH_POLICIES [
                 spec("xgroup|policy", -5, "write @stream", Parse(policy_options::set_policy, groups::ok_reply))
                     .keys(Parsed { first: 2 }, READ_WRITE).other_keys(WRITE).rpcs(&["DeliveryService/SetPolicy"])
                     .docs("stream", "0.3.0", "Millstream only: replaces, changes or removes the policy of a group.",
@@ -302,7 +317,8 @@ macro_rules! command_table {
                          fairness-field] [LOOKAHEAD lookahead:integer] [TENANTINFLIGHT tenant-entries:integer] [UNSET option] [NONE]"),
             ]
             /// Pauses or resumes a group.
-            30 "pause_group" set_policy::PauseGroup => GroupPaused, Keys("xgroup|pause"), None, WITH_POLICIES [
+            30 "pause_group" set_policy::PauseGroup => GroupPaused,
+                Keys("xgroup|pause"), None, Refused, Audited, WITH_POLICIES [
                 spec("xgroup|pause", 4, "write @stream", Parse(policy::pause, groups::ok_reply))
                     .keys(SECOND, WRITE).rpcs(&["DeliveryService/PauseGroup"])
                     .docs("stream", "0.3.0", "Millstream only: stops the deliveries of a group.", "key group"),
@@ -311,7 +327,7 @@ macro_rules! command_table {
                     .docs("stream", "0.3.0", "Millstream only: continues the deliveries of a group.", "key group"),
             ]
             /// Reports the results of deliveries, or extends their leases.
-            31 "settle" settle::Settle => Settled, Keys("xack"), None, WITH_POLICIES [
+            31 "settle" settle::Settle => Settled, Keys("xack"), None, Refused, NotAudited, WITH_POLICIES [
                 spec("xextend", -5, "write fast @stream", Parse(policy::xextend, policy::settled_reply))
                     .keys(FIRST, WRITE)
                     .docs("stream", "0.3.0", "Millstream only: restarts the leases of a consumer's entries.",
@@ -322,7 +338,7 @@ macro_rules! command_table {
                         "key group consumer reason [FATAL] [DELAY ms:integer] id ..."),
             ]
             /// Returns dead letters to their group.
-            32 "redrive" redrive::Redrive => Redriven, Keys("xredrive"), Unbounded, WITH_POLICIES [
+            32 "redrive" redrive::Redrive => Redriven, Keys("xredrive"), Unbounded, Refused, Audited, WITH_POLICIES [
                 spec("xredrive", -4, "write denyoom @stream", Parse(policy::xredrive, policy::xredrive_reply))
                     .keys(FIRST_TWO, READ_WRITE).rpcs(&["DeliveryService/Redrive"])
                     .docs("stream", "0.3.0", "Millstream only: returns dead letters to the group in which they failed.",
@@ -330,7 +346,7 @@ macro_rules! command_table {
             ]
             /// Stores an entry that is appended later.
             33 "schedule_entry" schedule::ScheduleEntry => EntryScheduled,
-                Keys("xschedule|add"), Unbounded, WITH_POLICIES [
+                Keys("xschedule|add"), Unbounded, Refused, NotAudited, WITH_POLICIES [
                 spec("xschedule|add", -7, "write denyoom @stream", Parse(schedule::add, schedule::add_reply))
                     .keys(SECOND, WRITE).rpcs(&["DeliveryService/Schedule"])
                     .docs("stream", "0.3.0", "Millstream only: appends an entry after a delay or at a time.",
@@ -338,47 +354,53 @@ macro_rules! command_table {
             ]
             /// Deletes scheduled entries.
             34 "cancel_scheduled" schedule::CancelScheduled => ScheduledCancelled,
-                Keys("xschedule|cancel"), None, WITH_POLICIES [
+                Keys("xschedule|cancel"), None, Refused, Audited, WITH_POLICIES [
                 spec("xschedule|cancel", -4, "write @stream", Parse(schedule::cancel, encode::number_or_zero))
                     .keys(SECOND, WRITE).rpcs(&["DeliveryService/CancelScheduled"])
                     .docs("stream", "0.3.0", "Millstream only: deletes scheduled entries.", "key ticket ..."),
             ]
             /// Changes values or keys. `redis/values` has the rows of its Redis commands.
-            35 "write_values" values::WriteValues => ValuesWritten, Named, Bounded, WITH_VALUES []
+            35 "write_values" values::WriteValues => ValuesWritten, Named, Bounded, Refused, Audited, WITH_VALUES []
             /// Asks the leader to run a script. `redis/scripts.rs` has the rows of its Redis commands.
-            36 "run_script" scripts::RunScript => ScriptRun, Named, None, WITH_VALUES []
+            36 "run_script" scripts::RunScript => ScriptRun, Named, None, Refused, Audited, WITH_VALUES []
             /// Applies the effects of scripts.
-            37 "commit_scripts" scripts::CommitScripts => ScriptsCommitted, Node, None, WITH_VALUES []
+            37 "commit_scripts" scripts::CommitScripts => ScriptsCommitted,
+                Node, None, AppliedIf(only_deletes_expired), NotAudited, WITH_VALUES []
             /// Publishes a message. It takes space only in the log. `redis/pubsub.rs` has the rows of its Redis commands.
-            38 "publish" publish::Publish => Published, Named, Bounded, WITH_VALUES []
+            38 "publish" publish::Publish => Published, Named, Bounded, Refused, NotAudited, WITH_VALUES []
             /// Records the numbers of the subscribers of a node.
-            39 "report_subscribers" subscribers::ReportSubscribers => SubscribersReported, Node, None, WITH_VALUES []
+            39 "report_subscribers" subscribers::ReportSubscribers => SubscribersReported,
+                Node, None, Applied, NotAudited, WITH_VALUES []
             /// Records the address of a node for Redis clients.
             40 "register_redis_address" register_node::RegisterRedisAddress => RedisAddressRegistered,
-                Node, None, WITH_REDIS_ADDRESSES []
+                Node, None, Applied, NotAudited, WITH_REDIS_ADDRESSES []
             /// Follows a step of the wall clocks.
-            41 "set_time_offset" set_time_offset::SetTimeOffset => TimeOffsetSet, Node, None, VERSION_0_4 []
+            41 "set_time_offset" set_time_offset::SetTimeOffset => TimeOffsetSet,
+                Node, None, Applied, NotAudited, VERSION_0_4 []
             /// Appends scheduled entries early.
-            42 "run_scheduled" schedule::RunScheduled => ScheduledRun, Keys("xschedule|run"), Unbounded, VERSION_0_4 [
+            42 "run_scheduled" schedule::RunScheduled => ScheduledRun,
+                Keys("xschedule|run"), Unbounded, Refused, Audited, VERSION_0_4 [
                 spec("xschedule|run", -4, "write denyoom @stream", Parse(schedule::run, schedule::run_reply))
                     .keys(SECOND, WRITE).rpcs(&["DeliveryService/RunScheduled"])
                     .docs("stream", "0.4.0", "Millstream only: appends scheduled entries now.", "key ticket ..."),
             ]
             /// Adds a part of a key that is recovered from the archive.
-            43 "import" import::Import => Imported, Node, Unbounded, VERSION_0_4 []
+            43 "import" import::Import => Imported, Node, Unbounded, Refused, NotAudited, VERSION_0_4 []
             /// Moves blocks of a stream to the object store or back.
-            44 "offload" offload::Offload => Offloaded, Node, None, VERSION_0_4 []
+            44 "offload" offload::Offload => Offloaded, Node, None, AppliedIf(is_load), NotAudited, VERSION_0_4 []
             /// Begins, changes or ends the hold of the cluster.
-            45 "set_hold" set_hold::SetHold => HoldSet, Node, None, VERSION_0_5 []
+            45 "set_hold" set_hold::SetHold => HoldSet, Node, None, Applied, NotAudited, VERSION_0_5 []
             /// Sets the limits at which a stream refuses new entries.
-            46 "set_capacity" set_capacity::SetCapacity => CapacitySet, Keys("xcapacity"), None, VERSION_0_5 [
+            46 "set_capacity" set_capacity::SetCapacity => CapacitySet,
+                Keys("xcapacity"), None, AppliedUnlessSwitching, Audited, VERSION_0_5 [
                 spec("xcapacity", -3, "write fast @stream", Parse(capacity::set, encode::ok))
                     .keys(FIRST, WRITE).rpcs(&["StreamService/SetCapacity"])
                     .docs("stream", "0.5.0", "Millstream only: sets the limits at which a stream refuses new entries.",
                         "key [MAXLEN length:integer] [MAXBYTES bytes:integer] [MAXUNFINISHED entries:integer] [NONE]"),
             ]
             /// Replaces or deletes the defaults for a pattern.
-            47 "set_defaults" defaults::SetDefaults => DefaultsSet, Keys("xdefaults|set"), Bounded, VERSION_0_5 [
+            47 "set_defaults" defaults::SetDefaults => DefaultsSet,
+                Keys("xdefaults|set"), Bounded, AppliedUnlessSwitching, Audited, VERSION_0_5 [
                 spec("xdefaults|set", -5, "admin noscript", Parse(defaults::set, encode::ok))
                     .rpcs(&["DefaultsService/SetDefaults"])
                     .docs("server", "0.5.0", "Millstream only: sets what new streams and groups get, for a pattern of names.",
@@ -388,7 +410,8 @@ macro_rules! command_table {
                     .docs("server", "0.5.0", "Millstream only: deletes the defaults for a pattern.", "pattern"),
             ]
             /// Gives existing streams and groups the defaults for a pattern, or lists what that would change.
-            48 "apply_defaults" defaults::ApplyDefaults => DefaultsApplied, Keys("xdefaults|apply"), Bounded, VERSION_0_5 [
+            48 "apply_defaults" defaults::ApplyDefaults => DefaultsApplied,
+                Keys("xdefaults|apply"), Bounded, AppliedIf(is_preview), Audited, VERSION_0_5 [
                 spec("xdefaults|apply", 4, "admin noscript", Parse(defaults::apply, defaults::apply_reply))
                     .rpcs(&["DefaultsService/ApplyDefaults"])
                     .docs("server", "0.5.0", "Millstream only: gives existing streams and groups the defaults for a pattern.",
@@ -399,11 +422,14 @@ macro_rules! command_table {
                         "pattern cursor:integer"),
             ]
             /// Replaces what the health of the cluster expects.
-            49 "set_expectations" set_expectations::SetExpectations => ExpectationsSet, Node, None, VERSION_0_6 []
+            49 "set_expectations" set_expectations::SetExpectations => ExpectationsSet,
+                Node, None, AppliedUnlessSwitching, NotAudited, VERSION_0_6 []
             /// Records that a full stream has refused a request.
-            50 "record_refusal" record_refusal::RecordRefusal => RefusalRecorded, Node, None, VERSION_0_6 []
+            50 "record_refusal" record_refusal::RecordRefusal => RefusalRecorded,
+                Node, None, Refused, NotAudited, VERSION_0_6 []
             /// Lets the cluster use the formats of a new version.
-            51 "finish_upgrade" finish_upgrade::FinishUpgrade => UpgradeFinished, Node, None, VERSION_0_7 []
+            51 "finish_upgrade" finish_upgrade::FinishUpgrade => UpgradeFinished,
+                Node, None, Refused, NotAudited, VERSION_0_7 []
         }
         queries {
             /// The entries between two ids. Answered with [`Answer::Entries`].

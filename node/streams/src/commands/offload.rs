@@ -37,6 +37,10 @@ pub enum Offload {
 pub struct Offloaded {}
 
 impl Offload {
+    pub(super) fn is_load(&self) -> bool {
+        matches!(self, Offload::Load(..))
+    }
+
     /// The command that loads a segment with these blocks.
     pub fn load(segment: SegmentRef, blocks: &[Block]) -> Offload {
         Offload::Load(segment, blocks.iter().map(|block| Blob::from(&block.encode())).collect())

@@ -16,7 +16,8 @@ macro_rules! specs {
     (
         commands {$(
             $(#[$doc:meta])* $number:literal $label:literal $module:ident::$name:ident => $reply:ident,
-            $scope:ident $(($permission:literal))?, $growth:ident, $level:ident [$($write:expr,)*]
+            $scope:ident $(($permission:literal))?, $growth:ident, $held:ident $(($condition:ident))?, $audit:ident,
+            $level:ident [$($write:expr,)*]
         )*}
         queries {$(
             $(#[$query_doc:meta])* $query_number:literal $query_label:literal $query:ident $body:tt,

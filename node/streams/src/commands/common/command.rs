@@ -50,11 +50,31 @@ pub enum Growth {
     Unbounded,
 }
 
+/// What a cluster that is on [hold](crate::ClusterHold) does with a command.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum WhileHeld {
+    Refused,
+    Applied,
+    /// The table names the method of the command that decides.
+    AppliedIf(bool),
+    /// Refused during a switch of sites, because the standby may not get what follows the start of the switch.
+    AppliedUnlessSwitching,
+}
+
+/// Whether the audit log records who has executed a command.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Audit {
+    /// The command is destructive or administrative, at least with some arguments.
+    Audited,
+    NotAudited,
+}
+
 macro_rules! commands {
     (
         commands {$(
             $(#[$doc:meta])* $number:literal $label:literal $module:ident::$name:ident => $reply:ident,
-            $scope:ident $(($permission:literal))?, $growth:ident, $level:ident $redis:tt
+            $scope:ident $(($permission:literal))?, $growth:ident, $held:ident $(($condition:ident))?, $audit:ident,
+            $level:ident $redis:tt
         )*}
         $($rest:tt)*
     ) => {
@@ -81,6 +101,15 @@ macro_rules! commands {
 
             pub fn scope(&self) -> Scope {
                 match self { $(Command::$name(_) => Scope::$scope $(($permission))?,)* }
+            }
+
+            pub(super) fn while_held(&self) -> WhileHeld {
+                match self { $(Command::$name(_command) => WhileHeld::$held $((_command.$condition()))?,)* }
+            }
+
+            #[inline]
+            pub fn audit(&self) -> Audit {
+                match self { $(Command::$name(_) => Audit::$audit,)* }
             }
 
             fn growth_in_table(&self) -> Growth {

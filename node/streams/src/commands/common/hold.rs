@@ -1,32 +1,18 @@
 //! The commands that a held cluster applies.
 
 use crate::cluster::hold::ClusterHold;
-use crate::commands::{Command, Offload};
+use crate::commands::{Command, WhileHeld};
 use crate::state::State;
 use crate::types::refusal::Refusal;
 
 impl Command {
     /// Returns true if a cluster with this hold applies the command.
     pub fn passes(&self, hold: &ClusterHold) -> bool {
-        self.operations().all(|operation| match operation {
-            Command::Query(_)
-            | Command::OpenSession(_)
-            | Command::CloseSession(_)
-            | Command::RegisterNode(_)
-            | Command::RegisterRedisAddress(_)
-            | Command::ReportSubscribers(_)
-            | Command::SetTimeOffset(_)
-            | Command::SetHold(_)
-            | Command::Offload(Offload::Load(..)) => true,
-            Command::ApplyDefaults(apply) => apply.is_preview,
-            Command::CommitScripts(commit) => commit.only_deletes_expired(),
-            // The standby may not get what follows the start of a switch.
-            Command::ChangeUsers(_)
-            | Command::ConfigureStream(_)
-            | Command::SetCapacity(_)
-            | Command::SetExpectations(_)
-            | Command::SetDefaults(_) => !matches!(hold, ClusterHold::Switch(_)),
-            _ => false,
+        self.operations().all(|operation| match operation.while_held() {
+            WhileHeld::Refused => false,
+            WhileHeld::Applied => true,
+            WhileHeld::AppliedIf(condition) => condition,
+            WhileHeld::AppliedUnlessSwitching => !matches!(hold, ClusterHold::Switch(_)),
         })
     }
 }
