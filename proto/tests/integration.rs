@@ -2,3 +2,4 @@
 
 mod generated;
 mod reasons;
+mod service_config;

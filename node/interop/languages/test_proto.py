@@ -1,4 +1,4 @@
-"""A copy of proto/ compiles by itself, and its service config retries only what is safe."""
+"""A copy of proto/ compiles by itself."""
 
 import json
 import os
@@ -51,28 +51,3 @@ class Generation(unittest.TestCase):
         plugins += [{"local": program, "out": name} for name, program in PLUGINS.items()]
         run("buf", "generate", "--template", json.dumps({"version": "v2", "plugins": plugins}), "--output", WORK / "buf")
         self.assert_generated(WORK / "buf")
-
-
-class ServiceConfig(unittest.TestCase):
-    def test_each_method_has_the_settings_of_its_kind(self):
-        image = json.loads(run("buf", "build", "--exclude-source-info", "--output", "-#format=json"))
-        files = [file for file in image["file"] if file["package"] == "millstream.v1"]
-        messages = {f".millstream.v1.{message['name']}": message for file in files for message in file["messageType"]}
-        requests = {
-            (f"millstream.v1.{service['name']}", method["name"]): messages[method["inputType"]].get("field", [])
-            for file in files
-            for service in file.get("service", [])
-            for method in service["method"]
-        }
-        configs = json.loads((PROTO / "service_config.json").read_text())["methodConfig"]
-        named = [((name["service"], name["method"]), config) for config in configs for name in config["name"]]
-        self.assertCountEqual([name for name, _ in named], requests)
-        for (service, method), config in named:
-            with self.subTest(method):
-                fields = {field["name"]: field.get("typeName") for field in requests[service, method]}
-                has_key = fields.get("request") == ".millstream.v1.RequestIdentity"
-                # A session whose id was lost expires.
-                is_idempotent = fields.get("options") == ".millstream.v1.ReadOptions" or method.endswith("Session")
-                self.assertEqual("retryPolicy" in config, has_key or is_idempotent)
-                # Retries must end before the key expires, but a timeout must not cut the longest wait short.
-                self.assertEqual(config.get("timeout"), None if method == "Consume" else "3660s" if "wait" in fields else "60s")
