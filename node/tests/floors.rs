@@ -6,7 +6,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 /// Modules of the state machine by layer, the lowest first. Modules of one layer do not import each other.
-const CORE_LAYERS: [&[&str]; 10] = [
+const CORE_LAYERS: [&[&str]; 11] = [
     &["limits", "levels", "mutants"],
     &["types"],
     &["encoding", "timers"],
@@ -15,6 +15,7 @@ const CORE_LAYERS: [&[&str]; 10] = [
     &["state"],
     &["queries"],
     &["commands"],
+    &["apply"],
     &["redis", "undo", "earlier"],
     &["lib"],
 ];

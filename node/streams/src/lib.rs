@@ -13,7 +13,8 @@
 //! 5. `state`: the whole [`State`]. It keeps the index of the blocks and the newest entries in memory, and reads older entries
 //!    through [`Blocks`].
 //! 6. [`queries`] read the state, and [`commands`] change it. The command table is in [`commands`].
-//! 7. [`redis`]: converts requests of Redis clients to commands, and their outcomes to replies. [`undo`] plans the way back
+//! 7. `apply`: [`State::apply`], which runs the command of a log entry. **Start reading there.**
+//! 8. [`redis`]: converts requests of Redis clients to commands, and their outcomes to replies. [`undo`] plans the way back
 //!    from a mistake. `earlier` applies the logs of earlier releases, as far as their rules differ from today's.
 //!
 //! This crate has no I/O, no clock, no randomness, no threads and no hash maps: time is part of the proposal. A command
@@ -29,6 +30,7 @@ pub mod queries;
 pub mod redis;
 pub mod undo;
 
+mod apply;
 mod cluster;
 mod earlier;
 mod encoding;

@@ -1,3 +1,5 @@
+//! XADD: chooses the id, checks the capacity of the stream, [appends](Stream::append) the entry, and trims.
+
 use minicbor::{Decode, Encode};
 
 use super::common::apply::{Apply, Context, Stop};
@@ -6,6 +8,7 @@ use crate::encoding::block::BlockError;
 use crate::encoding::digest::Summary;
 use crate::limits::{APPEND_EXPIRES_MAX, APPEND_SCAN_MAX, TRIM_SCAN_MAX};
 use crate::stream::Stream;
+use crate::stream::append::FieldsFrom;
 use crate::stream::config::StreamDefaults;
 use crate::stream::idempotency::Idempotency;
 use crate::stream::removal::Trimming;
@@ -98,7 +101,8 @@ impl Apply for Append {
     fn apply(&self, context: &mut Context<'_>) -> Result<Appended, Stop> {
         let index = context.index;
         let rules = context.state.rule_set();
-        let trimming @ Trimming { unix_ms: now_ms, blocks } = context.trimming();
+        let trimming = context.trimming();
+        let now_ms = trimming.unix_ms;
         let keyspace = &mut context.state.keyspace;
         let key = self.idempotency.as_ref().map(|given| (&given.producer, given.key_for(&self.fields)));
         let (id, mut stream) = match keyspace.stream_mut(&self.stream) {
@@ -120,29 +124,40 @@ impl Apply for Append {
                 (id, keyspace.stream_or_create_with_defaults(&self.stream, self.defaults, None))
             }
         };
+
         stream.index_unfinished();
-        let full = stream.full(blocks)?;
-        // A refusal forgets where a trim has stopped, so the trim of a full stream looks further.
-        let given = context.budget.available_work(if full.is_some() { TRIM_SCAN_MAX } else { APPEND_SCAN_MAX });
-        let mut passes = given;
-        // There may be no room for a whole node beyond the threshold.
-        let is_too_large = full.is_some_and(|(limit, _)| limit != CapacityLimit::Unfinished);
+        let reached_limit = stream.full(trimming.blocks)?;
+        // A trim examines a limited number of entries. That of a full stream gets more, because a refusal forgets where it has stopped.
+        let work_max =
+            context.budget.available_work(if reached_limit.is_some() { TRIM_SCAN_MAX } else { APPEND_SCAN_MAX });
+        let mut work_left = work_max;
+        // A trim helps against a limit on the length or the bytes, but not against one on unfinished entries.
+        let is_too_large = reached_limit.is_some_and(|(limit, _)| limit != CapacityLimit::Unfinished);
+        // An approximate trim leaves up to a node of entries beyond its threshold, for which a full stream may have no room.
         let trim = if is_too_large { self.trim.map(TrimPolicy::in_single_entries) } else { self.trim };
-        if let Some((limit, value)) = full.filter(|_| context.full_streams.is_none()) {
-            if !is_too_large || !self.makes_room(&stream, id, &mut passes, trimming, rules)? {
-                context.budget.spend_work(given - passes);
+        // A transaction or a script has `full_streams`, and checks the capacities at its end.
+        if let Some((limit, value)) = reached_limit
+            && context.full_streams.is_none()
+        {
+            if !is_too_large || !self.makes_room(&stream, id, &mut work_left, trimming, rules)? {
+                context.budget.spend_work(work_max - work_left);
                 return Err(Refusal::StreamFull { stream: self.stream.clone(), limit, value }.into());
             }
-            passes = given;
+            work_left = work_max;
         }
-        (rules.append)(&mut stream, id, &self.fields, false);
+
+        // This is `Stream::append`, unless the log is that of an earlier release.
+        (rules.append)(&mut stream, id, &self.fields, FieldsFrom::Command);
         if let Some((producer, key)) = &key {
             stream.expire_keys(now_ms, APPEND_EXPIRES_MAX);
             let keys_max = stream.config().idempotency_keys_max;
             stream.producers_mut().record(producer, key, id, keys_max);
         }
-        let trimmed = trim.map_or(Ok(0), |policy| (rules.trim)(&mut stream, &policy, true, &mut passes, trimming))?;
-        context.budget.spend_work(given - passes);
+        let trimmed = match trim {
+            Some(policy) => (rules.trim)(&mut stream, &policy, true, &mut work_left, trimming)?,
+            None => 0,
+        };
+        context.budget.spend_work(work_max - work_left);
         stream.touch(index);
         context.changes.push(Change::Appended { stream: self.stream.clone(), entries: 1 });
         Ok(Appended { id, trimmed, duplicate: false })
@@ -156,14 +171,14 @@ impl Append {
         &self,
         stream: &Stream,
         id: EntryId,
-        passes: &mut u64,
+        work_left: &mut u64,
         trimming: Trimming<'_>,
         rules: &RuleSet,
     ) -> Result<bool, BlockError> {
         let Some(policy) = &self.trim else { return Ok(false) };
         let mut copy = stream.clone();
-        (rules.append)(&mut copy, id, &self.fields, false);
-        Ok(0 < (rules.trim)(&mut copy, &policy.in_single_entries(), true, passes, trimming)?)
+        (rules.append)(&mut copy, id, &self.fields, FieldsFrom::Command);
+        Ok(0 < (rules.trim)(&mut copy, &policy.in_single_entries(), true, work_left, trimming)?)
     }
 }
 

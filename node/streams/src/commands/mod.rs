@@ -70,10 +70,10 @@ pub mod values;
 pub use append::NewId;
 pub use batch::{BatchMode, Guard};
 pub use claim::DeliveryTime;
+pub use common::applied::{Applied, ApplyError, Decoded};
 pub use common::apply::{Calls, Scripts, Stopped};
 pub use common::command::*;
 pub use common::effects::Effects;
-pub use common::log::{Applied, ApplyError, Decoded};
 pub use common::parts::{Part, Parts};
 pub use common::proposal::{
     Proposal, decode_applied, decode_outcome, describe_proposal, encode_applied, encode_outcome, encode_proposal,

@@ -9,6 +9,7 @@ use super::common::apply::{Apply, Context, Stop, check_ids};
 use crate::encoding::digest::Summary;
 use crate::levels;
 use crate::limits::{APPEND_EXPIRES_MAX, RUN_SCHEDULED_BYTES_MAX, SCHEDULE_MS_MAX};
+use crate::stream::append::FieldsFrom;
 use crate::stream::idempotency::Idempotency;
 use crate::stream::schedule;
 use crate::types::change::Change;
@@ -227,7 +228,7 @@ impl Apply for RunScheduled {
         Refusal::check_limit("bytes of the scheduled entries", bytes, RUN_SCHEDULED_BYTES_MAX)?;
         for (ticket, id, fields) in &found {
             stream.schedule_mut().set(*ticket, None);
-            (rules.append)(&mut stream, *id, fields, true);
+            (rules.append)(&mut stream, *id, fields, FieldsFrom::State);
         }
         if !found.is_empty() {
             stream.touch(context.index);

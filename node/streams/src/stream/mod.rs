@@ -1,12 +1,12 @@
 //! A stream: its entries, groups, idempotency keys and settings.
 
+pub(crate) mod append;
 mod capacity;
 pub(crate) mod config;
 pub(crate) mod counters;
 pub(crate) mod dead_letter;
 mod deadlines;
 pub(crate) mod entries;
-mod filtered;
 mod finished;
 pub(crate) mod finished_ranges;
 mod finished_trim;

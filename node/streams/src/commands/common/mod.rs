@@ -2,12 +2,13 @@
 //!
 //! - [`apply`]: the trait that a command implements. [`command`]: the enums of all commands and replies.
 //! - [`proposal`], [`parts`], [`nesting`] and [`earlier_versions`]: the encoding of commands in the log.
-//! - [`log`] applies a log entry, and [`read_ahead`] finds the blocks that it will need.
+//! - [`applied`]: the results of a log entry. [`read_ahead`] finds the blocks that an entry will need.
 //! - [`requests`] applies each request once. [`rule_set`] lists the steps and limits that earlier releases replace.
 //! - [`effects`]: the writes of scripts.
 //! - [`expiry`] deletes what has expired. [`notify`] and [`stream_events`] publish keyspace notifications.
 //! - [`transaction_limits`] and [`transaction_memory`]: the limits that the commands of a transaction share.
 
+pub(super) mod applied;
 pub(crate) mod apply;
 pub(super) mod command;
 mod earlier_versions;
@@ -16,7 +17,6 @@ mod expiry;
 pub(super) mod full_streams;
 pub(crate) mod guard;
 mod hold;
-pub(super) mod log;
 pub(super) mod nesting;
 mod notify;
 pub(super) mod parts;

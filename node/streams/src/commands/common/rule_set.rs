@@ -12,6 +12,7 @@ use crate::limits::{
 };
 use crate::state::State;
 use crate::stream::Stream;
+use crate::stream::append::FieldsFrom;
 use crate::stream::group::Group;
 use crate::stream::group::pending::Pending;
 use crate::stream::group::pending::retries::{Retry, RetryOfLost};
@@ -34,7 +35,7 @@ pub(crate) struct RuleSet {
     pub(crate) admit_key: fn(&mut State, RequestId, u64) -> Admission,
     pub(crate) record_key: fn(&mut State, RequestId, u64, &Outcome, u64),
 
-    pub(crate) append: fn(&mut Stream, EntryId, &Fields, bool),
+    pub(crate) append: fn(&mut Stream, EntryId, &Fields, FieldsFrom),
     pub(crate) trim: Trim,
     pub(crate) enforce_retention: fn(&StreamName, &mut Context<'_>, &mut RetentionEnforced) -> Result<(), BlockError>,
     pub(crate) skips_per_work: u64,

@@ -6,6 +6,7 @@ use crate::commands::append::NewId;
 use crate::commands::common::apply::Context;
 use crate::encoding::block::BlockError;
 use crate::limits::{COPIED_BYTES_MAX, FIRED_ENTRIES_MAX};
+use crate::stream::append::FieldsFrom;
 use crate::stream::dead_letter;
 use crate::timers::Timer;
 use crate::types::change::Change;
@@ -135,7 +136,7 @@ impl Firing {
         context.notify(EventFlag::Stream, "xadd", name);
         let rules = context.state.rule_set();
         let mut stream = context.state.keyspace.stream_or_create_with_defaults(name, None, source);
-        (rules.append)(&mut stream, id, fields, true);
+        (rules.append)(&mut stream, id, fields, FieldsFrom::State);
         stream.touch(context.index);
         context.changes.push(Change::Appended { stream: name.clone(), entries: 1 });
         self.appended_bytes += fields.packed_len() as u64;
