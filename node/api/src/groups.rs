@@ -478,7 +478,7 @@ impl Api {
         let receipt = Some(response::receipt(&mut committed, identity));
         let reply = committed.outcome.map_err(ApiError::from)?;
         let is_empty = matches!(&reply, Reply::Delivered(delivered) if delivered.is_empty());
-        let receipt = receipt.filter(|_| !is_empty);
+        let receipt = if is_empty { None } else { receipt };
         let mut response = pb::ReadGroupRequest::response(&command, reply, &mut Payloads::new(committed.entries))?;
         self.add_tokens(read, committed.log_index, Instant::now() + TOKEN_WAIT, &mut response).await;
         self.executed(receipt, |header| {

@@ -401,7 +401,7 @@ impl Api {
         let command = request.command(limits)?;
         let caller = &*self.permit(caller, &command).await?;
         let Command::Query(Query::Read(read)) = &command else { return Err(ApiError::mismatched().into()) };
-        let deadline = Some(arrived + wait).filter(|_| !wait.is_zero());
+        let deadline = if wait.is_zero() { None } else { Some(arrived + wait) };
         let answered = tokio::select! {
             biased;
             answered = self.service.read(freshness, read.clone(), limits.response_bytes_max, deadline, || {}) => answered,

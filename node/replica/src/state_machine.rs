@@ -87,13 +87,13 @@ impl StateMachine {
         let _ = Box::pin(self.shared.world.blocking(move || Ok(ahead.run(&*blocks, bytes_max)))).await;
     }
 
-    /// Applies one entry. With `serve`, a client of this node waits for the result.
+    /// Applies one entry. With `has_client`, a client of this node waits for the result.
     fn apply_entry(
         &self,
         machine: &mut Machine,
         entry: LogEntry,
         prepared: Prepared,
-        serve: bool,
+        has_client: bool,
     ) -> Result<Option<Applied>, ApplyError> {
         let index = entry.log_id.index;
         let term = entry.log_id.leader_id.term;
@@ -118,7 +118,7 @@ impl StateMachine {
         }
         let applied = match prepared {
             Prepared::Command(proposal, decoded) => {
-                let applied = machine.state.apply_decoded(index, decoded, &*self.shared.blocks, serve)?;
+                let applied = machine.state.apply_decoded(index, decoded, &*self.shared.blocks, has_client)?;
                 report(&proposal, Some(&applied));
                 Some(applied)
             }
@@ -247,18 +247,20 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
                 unread = next.into_iter().collect::<io::Result<_>>()?;
             }
             let chunk = self.read_chunk(&mut unread).await?;
-            if !std::mem::take(&mut is_first) {
+            if !is_first {
                 // Heartbeats and answers must not wait for a long backlog.
                 tokio::task::yield_now().await;
             }
+            is_first = false;
             // The proposals of this node have passed the throttle, and their clients wait.
             let has_proposals = chunk.iter().any(|(_, responder)| responder.is_some());
             if !has_proposals && self.shared.checkpoints.backpressure.is_full() {
                 self.shared.world.probe.mark("back_pressure");
                 let waiting = self.shared.checkpoints.backpressure.wait();
-                match self.shared.checkpoints.lacks_large_command() {
-                    true => Box::pin(self.shared.busy.during(waiting)).await,
-                    false => waiting.await,
+                if self.shared.checkpoints.lacks_large_command() {
+                    Box::pin(self.shared.busy.during(waiting)).await;
+                } else {
+                    waiting.await;
                 }
             }
             let mut prepared = Vec::with_capacity(chunk.len());

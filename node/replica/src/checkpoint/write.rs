@@ -1,4 +1,4 @@
-//! Checkpoints: the changed rows of the state, written to the store in one synced batch.
+//! Checkpoints: the changed rows of the state, written to the store in one atomic, synced commit.
 //!
 //! A checkpoint must never be ahead of the durable log: after a crash the log would lack entries that the state has
 //! applied. So the changes are frozen at some log id, then the log is flushed up to there, then the batch is written.
@@ -30,7 +30,7 @@ use super::unwritten::Unwritten;
 use crate::disk::space::{self, FreeSpace};
 use crate::shared::{Machine, Shared};
 
-/// Obsolete bodies that are listed in one row of garbage.
+/// One row of the list of garbage names at most this many obsolete bodies. A body holds the stored entries of a block.
 const BODIES_PER_ROW: usize = 4_096;
 /// The rows of garbage that one checkpoint can number.
 const GARBAGE_ROWS_MAX: usize = 1 << 16;
@@ -335,9 +335,11 @@ impl Checkpoints {
                 break frozen;
             }
         };
-        let encode = move || match earlier.filter(|_| !millstream_streams::mutant!(UnwrittenRowsLost)) {
-            Some(earlier) => Ok(earlier.followed_by(meta, frozen.into_rows())),
-            None => Ok(Unwritten::new(covered, meta, frozen.into_rows())),
+        let encode = move || match earlier {
+            Some(earlier) if !millstream_streams::mutant!(UnwrittenRowsLost) => {
+                Ok(earlier.followed_by(meta, frozen.into_rows()))
+            }
+            _ => Ok(Unwritten::new(covered, meta, frozen.into_rows())),
         };
         shared.world.blocking(encode).await.map(Some)
     }

@@ -30,7 +30,7 @@ const SILENCE_MAX_ALONE: Duration = Duration::from_secs(10);
 const QUEUE_TIME_LONG: Duration = Duration::from_secs(1);
 
 impl<'a> Writes<'a> {
-    /// [Proposes](Self::propose_now) a command and sends its caller the result, unless that gives up.
+    /// [Proposes](Self::propose_now) a command and sends its caller the result, unless the caller stops waiting.
     pub(super) async fn propose_job(self, (submitted, mut caller): Job, on_queued: Option<oneshot::Sender<()>>) {
         if !caller.is_closed() {
             tokio::select! {
@@ -55,7 +55,7 @@ impl<'a> Writes<'a> {
         self.propose_whole(submitted, on_queued).await
     }
 
-    /// The same, even if full streams will refuse the command.
+    /// Proposes a command like [`propose_now`](Self::propose_now), but does not first check whether its streams are full.
     pub(super) async fn propose_whole(
         self,
         submitted: Submitted,
@@ -112,6 +112,8 @@ impl<'a> Writes<'a> {
             let limit = COMMAND_BYTES_MAX as u64;
             return Ok(Committed::refused(Refusal::LimitExceeded { field: "command".to_owned(), limit }));
         };
+        // openraft now appends the entry to the log and replicates it. It answers when a majority has synced the entry, and the state
+        // machine of this node has applied it.
         let written = inner.proposer.propose(entries, last);
         drop(on_queued);
         let written = if is_large { Box::pin(inner.shared.busy.during(written)).await } else { written.await };
@@ -149,7 +151,8 @@ impl<'a> Writes<'a> {
         command: &Command,
     ) -> Result<Option<Refusal>, Unavailable> {
         let refusal = |state: &State| {
-            state.refusal_by_hold(command).filter(|_| !request.is_some_and(|it| state.request_recorded(&it)))
+            let is_retry = request.is_some_and(|request| state.request_recorded(&request));
+            if is_retry { None } else { state.refusal_by_hold(command) }
         };
         if self.replica.with_state(refusal).is_none() {
             return Ok(None);

@@ -78,7 +78,7 @@ impl Service {
                 return Ok(Some(Committed::refused(refusal)));
             }
         }
-        let presence = || self.presence(from.filter(|_| !wait.is_zero()));
+        let presence = || self.presence(if wait.is_zero() { None } else { from });
         let mut executed = match command {
             // Boxed, as the future of every command would otherwise be as large as these.
             Command::ReadGroup(read) => {
@@ -93,12 +93,15 @@ impl Service {
             }
             _ => {
                 self.replica.writes().let_waiters_go_first(command).await;
-                // A trial ends a pipeline after the request that adds an awaited element, so the next one cannot remove it.
+                // If a pipeline adds an element for which a client waits, its next request must not remove that element. So such a
+                // pipeline runs on a clone of the state like a script, which finds the request at which to divide it.
                 let may_need_dividing = matches!(command, Command::Pipeline(_))
                     && self.replica.writes().takes_from_waiters(command) != Takes::Nothing;
-                match may_need_dividing || command.has_scripts() {
-                    true => Box::pin(self.run_scripts(call)).await.map(Some),
-                    false => Ok(Some(self.replica.writes().submit(call).await?)),
+                if may_need_dividing || command.has_scripts() {
+                    Box::pin(self.run_scripts(call)).await.map(Some)
+                } else {
+                    // The usual way, also that of XADD: `submit` proposes the command, and returns when it is applied.
+                    Ok(Some(self.replica.writes().submit(call).await?))
                 }
             }
         };

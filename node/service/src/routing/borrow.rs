@@ -12,7 +12,10 @@ use crate::{Error, Result, Service};
 impl Service {
     /// Borrows a session for a command without a request id. Opens a session if none is idle.
     pub(super) async fn borrow_session(&self, request: Option<RequestId>) -> Result<Option<BorrowedSession>> {
-        let Some(sessions) = self.sessions.as_ref().filter(|_| request.is_none()) else { return Ok(None) };
+        if request.is_some() {
+            return Ok(None);
+        }
+        let Some(sessions) = &self.sessions else { return Ok(None) };
         match sessions.take() {
             Some(session) => Ok(Some(session)),
             None => Box::pin(self.open_session(sessions)).await.map(Some),

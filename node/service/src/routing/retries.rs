@@ -149,7 +149,7 @@ impl Service {
         // The rest of the time is for the commit, of which another leader needs more.
         let time = answer_by.saturating_duration_since(now);
         let queue_timeout = if is_here { time / 4 * 3 } else { time / 2 };
-        routed.execute.queue_timeout = Some(queue_timeout).filter(|_| !self.timeouts.leader.is_zero());
+        routed.execute.queue_timeout = if self.timeouts.leader.is_zero() { None } else { Some(queue_timeout) };
         let on_blocked = || {
             was_accepted.store(true, Ordering::Relaxed);
             (routed.on_blocked)();

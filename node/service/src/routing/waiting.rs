@@ -138,8 +138,10 @@ impl Service {
     /// lost attempt, another command therefore uses up the request id before the empty result is returned.
     async fn send_group_read(&self, routed: &mut Routed<'_>, until: Instant) -> Result<Option<Committed>> {
         let result = self.send_with_retries(routed, until).await;
-        let command = replacement(routed.execute.command).filter(|_| routed.execute.request.is_some());
-        let Some(command) = command else { return result };
+        if routed.execute.request.is_none() {
+            return result;
+        }
+        let Some(command) = replacement(routed.execute.command) else { return result };
         let is_recorded = match &result {
             Ok(committed) => !delivers_nothing(committed),
             Err(Error::Refused(Refusal::SequenceReused { .. })) => {

@@ -53,7 +53,7 @@ pub struct Evidence {
     pub calls: Vec<Call>,
     pub jobs: JobReceipts,
     pub values: Vec<ValueCall>,
-    /// Streams and groups after the drain.
+    /// Streams and groups after producers have stopped and consumers have read everything.
     pub end: Ending,
     /// Further reads of everything, including one after a power loss of all nodes.
     pub later: Vec<Ending>,

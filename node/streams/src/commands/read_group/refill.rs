@@ -58,12 +58,15 @@ impl Scan<'_> {
                 }
                 self.work += 1;
                 // Usually the entry need not be read before its delivery.
-                let classified = match implied.filter(|_| counters.max_deleted_id < id) {
-                    Some(class) => Some((class, owner)),
-                    None => self.read_class(group, id, &mut cursor, &mut block_end)?,
+                let classified = match implied {
+                    Some(class) if counters.max_deleted_id < id => Some((class, owner)),
+                    _ => self.read_class(group, id, &mut cursor, &mut block_end)?,
                 };
                 range.after = id;
-                let Some((class, partition)) = classified.filter(|_| !group.skips(id)) else { continue };
+                let Some((class, partition)) = classified else { continue };
+                if group.skips(id) {
+                    continue;
+                }
                 // A redrive or a forced claim has been faster, or the group was moved back.
                 if group.stays_pending(id) || group.waiting(id).is_some() {
                     if owner.is_whole_tenant() {

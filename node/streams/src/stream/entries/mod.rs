@@ -133,7 +133,9 @@ impl Entries {
             }
             (sealed, open) => {
                 // The previously open block is sealed, and its index row must say so.
-                if let Some((first, block)) = sealed.filter(|_| open.is_some()) {
+                if let Some((first, block)) = sealed
+                    && open.is_some()
+                {
                     self.dirty_blocks.insert(first);
                     block.seal();
                 }

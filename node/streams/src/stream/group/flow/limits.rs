@@ -30,13 +30,10 @@ impl Group {
 
     /// How many more entries the consumer with this number may have, whatever the limit of the group.
     pub(crate) fn capacity_of(&self, consumer: u64) -> u64 {
-        let Some(limit) = self
-            .policy()
-            .and_then(|policy| policy.max_in_flight_per_consumer)
-            .filter(|_| !crate::mutant!(ConsumerLimitIgnored))
-        else {
+        let Some(limit) = self.policy().and_then(|policy| policy.max_in_flight_per_consumer) else { return u64::MAX };
+        if crate::mutant!(ConsumerLimitIgnored) {
             return u64::MAX;
-        };
+        }
         limit.saturating_sub(self.consumer(consumer).map_or(0, |consumer| consumer.pending().len() as u64))
     }
 

@@ -154,7 +154,7 @@ impl Group {
     pub(crate) fn note_deliveries(&mut self, deliveries: u64, has_more: bool, now_ms: u64) {
         let limit = self.rate_limit(false).cloned();
         let is_probe = 0 < deliveries && self.is_circuit_open();
-        let breaker = self.policy().and_then(|policy| policy.circuit_breaker).filter(|_| is_probe);
+        let breaker = if is_probe { self.policy().and_then(|policy| policy.circuit_breaker) } else { None };
         if (limit.is_some() || breaker.is_some())
             && let Some(flow) = self.queue_mut().and_then(Queue::flow_mut)
         {

@@ -94,8 +94,10 @@ impl Turns {
 
     /// Returns true if a value has as many entries in flight as it may.
     pub(crate) fn is_at_limit(&self, value: u64) -> bool {
-        let max = self.in_flight_max.filter(|_| !crate::mutant!(TenantLimitIgnored));
-        max.is_some_and(|max| self.in_flight.get(&value).is_some_and(|count| max <= *count))
+        if crate::mutant!(TenantLimitIgnored) {
+            return false;
+        }
+        self.in_flight_max.is_some_and(|max| self.in_flight.get(&value).is_some_and(|count| max <= *count))
     }
 
     /// The number of values whose ready entries wait for that limit.
@@ -141,7 +143,7 @@ impl Turns {
 
     /// The value that is next, if `last` has had the last turn.
     pub(crate) fn next_after(&self, last: u64) -> Option<u64> {
-        let later = last.checked_add(1).filter(|_| !crate::mutant!(FirstValueKeepsTurn));
+        let later = if crate::mutant!(FirstValueKeepsTurn) { None } else { last.checked_add(1) };
         let later = later.and_then(|from| self.open.ceiling(&from));
         later.or_else(|| self.open.first()).copied()
     }

@@ -43,7 +43,7 @@ impl Group {
         delivery_count: u64,
         counts: bool,
     ) {
-        let own = self.queue().filter(|_| !counts).and_then(|_| self.pending.get(id));
+        let own = if self.queue().is_some() && !counts { self.pending.get(id) } else { None };
         let began_ms = own.filter(|own| own.consumer == Some(consumer)).map(|own| self.began_ms(own));
         self.give(id, consumer, delivered_ms, delivery_count);
         if let Some(began_ms) = began_ms.filter(|began_ms| *began_ms < delivered_ms) {

@@ -119,14 +119,14 @@ impl DeferredIds {
     /// Moves a full page out of memory, unless it is the first one.
     fn close(&mut self, partition: Partition, (first, last): (EntryId, EntryId), ids: &[u8]) {
         let is_later = self.pages_of(partition).next().is_some_and(|(other, _)| other < first);
-        let page = match Fields::from_pairs([("", ids)]).ok().filter(|_| is_later) {
-            Some(fields) => {
+        let page = match Fields::from_pairs([("", ids)]) {
+            Ok(fields) if is_later => {
                 let number = self.stored.counters().last_id.seq + 1;
                 self.stored.append_copy(EntryId::new(0, number), &fields);
                 self.numbers.insert(number);
                 IdPage { last, ids: "".into(), number: Some(number) }
             }
-            None => IdPage { last, ids: ids.into(), number: None },
+            _ => IdPage { last, ids: ids.into(), number: None },
         };
         self.pages.set((partition, first), Some(page));
     }

@@ -96,9 +96,10 @@ impl Group {
 
     /// The class of all entries of a partition; `None` if it depends on their fields.
     pub(crate) fn class_of(&self, partition: Partition) -> Option<Class> {
-        self.policy()
-            .filter(|_| !self.has_earlier_partitions() && 1 < partition.part)?
-            .class_in(partition.tenant, partition.part)
+        if self.has_earlier_partitions() || partition.part <= 1 {
+            return None;
+        }
+        self.policy()?.class_in(partition.tenant, partition.part)
     }
 
     /// Returns true if all new entries must wait, because a later one may have the next turn. A group with only ordering keys does so
@@ -174,10 +175,15 @@ impl Group {
     /// Stores a range, which the group reads when the partition is half empty. An empty range is removed.
     pub(crate) fn set_deferred_range(&mut self, partition: Partition, range: DeferredRange) {
         // A partition that is far beyond its share must not wait until nearly all its entries are delivered.
-        let count = self.unread().filter(|_| self.reads_whole_backlog()).map_or(0, |unread| unread.count(partition));
+        let count = match self.unread() {
+            Some(unread) if self.reads_whole_backlog() => unread.count(partition),
+            _ => 0,
+        };
         let refill_at = (self.count_max(partition) / 2).max(count.saturating_sub(LOOKAHEAD_MAX));
         let range = (range.after < range.last).then_some(DeferredRange { refill_at, ..range });
-        if let Some(ids) = self.deferred_ids.as_mut().filter(|_| range.is_none()) {
+        if range.is_none()
+            && let Some(ids) = &mut self.deferred_ids
+        {
             ids.remove_up_to(partition, EntryId::MAX);
         }
         let unread = &mut self.queue.get_or_insert_default().unread;
@@ -204,7 +210,9 @@ impl Group {
     pub(crate) fn forget_waiting(&mut self, id: EntryId) -> bool {
         let Some(queue) = &mut self.queue else { return false };
         let Some(waiting) = queue.set_waiting(id, None) else { return false };
-        if let Some(key) = waiting.key.filter(|_| !waiting.is_held) {
+        if let Some(key) = waiting.key
+            && !waiting.is_held
+        {
             queue.pass_on_key(key);
         }
         true
