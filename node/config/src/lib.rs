@@ -173,7 +173,7 @@ pub struct RaftTimes {
     pub election_ms_min: u64,
     /// Longest election timeout, and the leader's lease: 1,000.
     pub election_ms_max: u64,
-    /// A follower suspects a leader that has been silent for this time: 700.
+    /// A follower presumes a leader lost that has been silent for this time: 700.
     pub leader_timeout_ms: Option<u64>,
 }
 

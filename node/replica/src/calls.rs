@@ -125,7 +125,7 @@ impl RaftCalls for Calls {
     async fn pre_vote(&self, request: VoteRequest<TypeConfig>) -> Result<VoteResponse<TypeConfig>, String> {
         let Inner { shared, raft, .. } = &*self.0.inner;
         let mut response = raft.pre_vote(request).await.map_err(text)?;
-        if shared.contact.was_wrongly_suspected(response.vote.leader_id, shared.config.raft.lease())
+        if shared.contact.was_wrongly_presumed_lost(response.vote.leader_id, shared.config.raft.lease())
             && !millstream_streams::mutant!(SuspicionStays)
         {
             response.vote_granted = false;
@@ -153,7 +153,7 @@ impl RaftCalls for Calls {
 
     async fn newest_snapshot(&self, wanted: u64) -> Result<(SnapshotMeta, Box<dyn SnapshotBytes>), String> {
         let shared = &self.0.inner.shared;
-        if let Some(copy) = shared.outgoing.named(wanted).filter(|_| !shared.is_suspect()) {
+        if let Some(copy) = shared.outgoing.named(wanted).filter(|_| !shared.is_corrupt()) {
             return Ok((copy.meta.clone(), copy.bytes()));
         }
         // The caller may need a later state than that of the last copy.

@@ -327,7 +327,7 @@ impl Shared {
     }
 
     /// Whether the state store is corrupt: see [`NodeFailure::is_corrupt`].
-    pub(crate) fn is_suspect(&self) -> bool {
+    pub(crate) fn is_corrupt(&self) -> bool {
         self.failure.is_corrupt()
     }
 }

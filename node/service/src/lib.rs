@@ -79,7 +79,7 @@ use audit::log::AuditLog;
 
 /// Pause before a read barrier is tried again.
 const BARRIER_PAUSE: Duration = Duration::from_millis(50);
-/// Most elections end within this time after a follower has suspected its leader.
+/// Most elections end within this time after a follower has presumed its leader lost.
 const ELECTION_WAIT: Duration = Duration::from_millis(250);
 
 /// Why a command or query failed.

@@ -74,12 +74,12 @@ fn a_broken_state_that_was_replaced_is_kept_only_until_the_next_one() {
 }
 
 #[test]
-fn a_suspect_state_does_not_open_again() {
+fn a_corrupt_state_does_not_open_again() {
     for engine in ENGINES {
         let directory = temporary();
         let (dir, store) = open(directory.path(), engine).expect("opens");
         store.commit(vec![put(b"row", "suspect")]).expect("commits");
-        dir.mark_suspect("it differs from the others'\nat index 1024").expect("marks");
+        dir.mark_corrupt("it differs from the others'\nat index 1024").expect("marks");
         drop((dir, store));
         for _ in 0..2 {
             let error = open(directory.path(), engine).err().expect("refuses");

@@ -72,12 +72,12 @@ fn a_state_that_does_not_verify_is_replayed_from_the_whole_log() {
 }
 
 #[test]
-fn a_suspect_state_is_rebuilt_at_the_next_start() {
+fn a_corrupt_state_is_rebuilt_at_the_next_start() {
     let mut cluster = node(Engine::Memory, 1_000_000);
     cluster.stop(1);
     {
         let (dir, _store) = StateDir::open(&World::real(), &state(&cluster), Engine::Memory).expect("opens");
-        dir.mark_suspect("it differs from the others'").expect("marks");
+        dir.mark_corrupt("it differs from the others'").expect("marks");
     }
     cluster.boot(1).expect("it starts on its log");
     cluster.leader();
@@ -93,7 +93,7 @@ fn a_start_that_dies_while_it_sets_a_state_aside_does_so_again() {
     let world = World::real();
     {
         let (dir, _store) = StateDir::open(&world, &state(&cluster), Engine::Memory).expect("opens");
-        dir.mark_suspect("it differs from the others'").expect("marks");
+        dir.mark_corrupt("it differs from the others'").expect("marks");
     }
     // The mark as a whole run of it leaves it, beside a state that was not renamed.
     let copy = cluster.directory.path().join("copy");

@@ -323,7 +323,7 @@ impl<'m> Node<'m> {
         }
         self.truncate(promises, 55).await?;
         self.append(promises, 3, 4).await?;
-        self.suspect(promises)?;
+        self.mark_corrupt(promises)?;
         self.close().await
     }
 
@@ -441,10 +441,10 @@ impl<'m> Node<'m> {
     }
 
     /// Marks the state as corrupt, so that the next start replaces it by that of another node.
-    fn suspect(&mut self, promises: &mut Promises) -> io::Result<()> {
+    fn mark_corrupt(&mut self, promises: &mut Promises) -> io::Result<()> {
         let rows = of_another(&promises.rows, b"fetched");
         (promises.rows_asked, promises.elsewhere) = (rows.clone(), Some(rows));
-        self.state_dir.mark_suspect("it differs from the others").map_err(io::Error::other)?;
+        self.state_dir.mark_corrupt("it differs from the others").map_err(io::Error::other)?;
         promises.rows.clone_from(&promises.rows_asked);
         self.alive()
     }

@@ -51,7 +51,7 @@ impl NodeFailure {
             return;
         }
         self.world.probe.mark("state_suspect");
-        let remedy = match self.state_dir.mark_suspect(what) {
+        let remedy = match self.state_dir.mark_corrupt(what) {
             Ok(()) => "start the node again: it rebuilds its state from its log or from another node".into(),
             Err(error) => format!(
                 "the mark could not be written to disk ({error}): repair the disk, or give the node an empty data \

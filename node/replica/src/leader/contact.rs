@@ -53,10 +53,10 @@ struct Heard {
     nodes: BTreeMap<NodeId, Instant>,
     /// When a leader last sent a message to this node.
     leader: Option<Instant>,
-    /// This node has [suspected](super::loss) its leader since that message.
-    is_suspect: bool,
-    /// The leader whose lease this node has ended for a suspicion. openraft never renews that lease.
-    suspected: Option<LeaderId>,
+    /// This node has [presumed its leader lost](super::loss) since that message.
+    is_presumed_lost: bool,
+    /// The leader whose lease this node has ended, because it presumed that leader lost. openraft never renews that lease.
+    presumed_lost: Option<LeaderId>,
     /// A commit index that a leader has announced, and when. Replaced by a newer one once this node has applied it.
     commit: Option<(u64, Instant)>,
     /// When the last replaced `commit` was announced.
@@ -82,7 +82,7 @@ impl Heard {
 #[derive(Default)]
 pub(crate) struct OtherClusters {
     members: watch::Sender<BTreeSet<NodeId>>,
-    suspicion: Notify,
+    refused_message: Notify,
     called: AtomicBool,
 }
 
@@ -106,13 +106,13 @@ impl OtherClusters {
     }
 
     /// Notes a refused message that may mean that a member belongs to another cluster.
-    pub(crate) fn suspect(&self) {
-        self.suspicion.notify_one();
+    pub(crate) fn note_refused_message(&self) {
+        self.refused_message.notify_one();
     }
 
-    /// Resolves if [`suspect`](Self::suspect) was called since this last resolved.
-    pub(crate) async fn suspected(&self) {
-        self.suspicion.notified().await;
+    /// Resolves if [`note_refused_message`](Self::note_refused_message) was called since this last resolved.
+    pub(crate) async fn message_refused(&self) {
+        self.refused_message.notified().await;
     }
 }
 
@@ -158,7 +158,7 @@ impl Contact {
         let mut heard = self.heard();
         let now = Instant::now();
         heard.leader = Some(now);
-        heard.is_suspect = false;
+        heard.is_presumed_lost = false;
         if let Some(commit) = commit
             && heard.commit.is_none_or(|(index, _)| index <= applied)
         {
@@ -182,21 +182,21 @@ impl Contact {
     }
 
     /// Stops following a leader until its next message. Returns false if that was so already.
-    pub(crate) fn suspect(&self, leader: LeaderId) -> bool {
+    pub(crate) fn presume_lost(&self, leader: LeaderId) -> bool {
         let mut heard = self.heard();
-        heard.suspected = Some(leader);
-        !std::mem::replace(&mut heard.is_suspect, true)
+        heard.presumed_lost = Some(leader);
+        !std::mem::replace(&mut heard.is_presumed_lost, true)
     }
 
     /// Notes that the leader has given up its lease, for a transfer.
     pub(crate) fn note_transfer(&self) {
-        self.heard().suspected = None;
+        self.heard().presumed_lost = None;
     }
 
     /// Whether this node has ended the lease of `leader` by mistake, and follows it again.
-    pub(crate) fn was_wrongly_suspected(&self, leader: LeaderId, lease: Duration) -> bool {
-        let was_suspected = self.heard().suspected == Some(leader);
-        was_suspected && self.follows(leader.node_id, lease)
+    pub(crate) fn was_wrongly_presumed_lost(&self, leader: LeaderId, lease: Duration) -> bool {
+        let was_presumed_lost = self.heard().presumed_lost == Some(leader);
+        was_presumed_lost && self.follows(leader.node_id, lease)
     }
 
     /// Whether the index `applied` covers all that the leader had committed `lag_max` ago.
@@ -306,7 +306,7 @@ impl Contact {
     /// Whether this node gets messages of a leader, and `leader` can serve calls.
     pub(crate) fn follows(&self, leader: NodeId, lease: Duration) -> bool {
         let heard = self.heard();
-        let is_heard = heard.leader.is_some_and(|at| at.elapsed() < lease) && !heard.is_suspect;
+        let is_heard = heard.leader.is_some_and(|at| at.elapsed() < lease) && !heard.is_presumed_lost;
         is_heard && !heard.without_quorum.contains(&leader)
     }
 
@@ -367,16 +367,16 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_message_of_the_leader_ends_a_suspicion() {
+    async fn a_message_of_the_leader_shows_that_it_is_not_lost() {
         let (contact, leader) = (Contact::default(), LeaderId { term: 1, node_id: 1 });
         contact.hear(None, 0);
-        assert!(contact.suspect(leader) && !contact.suspect(leader));
-        assert!(!contact.follows(1, LEASE) && !contact.was_wrongly_suspected(leader, LEASE));
+        assert!(contact.presume_lost(leader) && !contact.presume_lost(leader));
+        assert!(!contact.follows(1, LEASE) && !contact.was_wrongly_presumed_lost(leader, LEASE));
         contact.hear(None, 0);
-        assert!(contact.follows(1, LEASE) && contact.was_wrongly_suspected(leader, LEASE));
-        assert!(!contact.was_wrongly_suspected(LeaderId { term: 2, node_id: 1 }, LEASE));
+        assert!(contact.follows(1, LEASE) && contact.was_wrongly_presumed_lost(leader, LEASE));
+        assert!(!contact.was_wrongly_presumed_lost(LeaderId { term: 2, node_id: 1 }, LEASE));
         contact.note_transfer();
-        assert!(!contact.was_wrongly_suspected(leader, LEASE));
+        assert!(!contact.was_wrongly_presumed_lost(leader, LEASE));
     }
 
     #[tokio::test(start_paused = true)]

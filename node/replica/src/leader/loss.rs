@@ -1,10 +1,10 @@
 //! Replaces a leader that has failed, without the wait for its lease.
 //!
-//! A follower suspects its leader in two cases: the leader's machine refuses connections, so its process is gone; or the leader has
+//! A follower presumes its leader lost in two cases: the leader's machine refuses connections, so its process is gone; or the leader has
 //! been silent for [`leader_timeout_ms`](millstream_node_config::RaftTimes::leader_timeout_ms). The follower then ends the lease that it has
-//! granted, and asks for pre-votes. Other nodes refuse them until they suspect the leader too, so an election needs a majority.
+//! granted, and asks for pre-votes. Other nodes refuse them until they presume the same, so an election needs a majority.
 //!
-//! A wrong suspicion can cost an election, but no data: commits and reads depend on votes, and not on leases.
+//! A wrong presumption can cost an election, but no data: commits and reads depend on votes, and not on leases.
 
 use std::time::Duration;
 
@@ -41,7 +41,7 @@ async fn watch_start(inner: &Inner) {
     // Without its whole lease, a start of all nodes needs only an election timeout.
     sleep(Duration::from_millis(shared.config.raft.election_ms_min)).await;
     if let Some(vote) = followed(inner).filter(|_| shared.contact.last_heard().is_none()) {
-        shared.contact.suspect(vote.leader_id);
+        shared.contact.presume_lost(vote.leader_id);
         end_lease(inner, vote).await;
     }
 }
@@ -64,7 +64,7 @@ async fn watch_connection(inner: &Inner) {
         while followed(inner) == Some(vote) && !is_alive() && ended.elapsed() < shared.config.raft.lease() {
             let is_gone = peers.is_refused(&address).await && !millstream_streams::mutant!(RefusalIgnored);
             if is_gone && !is_alive() {
-                suspect(inner, vote, "leader_refused_connection").await;
+                presume_lost(inner, vote, "leader_refused_connection").await;
             }
             sleep(ROUND).await;
         }
@@ -90,7 +90,7 @@ async fn watch_silence(inner: &Inner) {
         } else if let Some(vote) = followed(inner).filter(|_| silence < silence_max) {
             // A large command can delay the heartbeats of its leader.
             if !shared.busy.is_leader_busy() {
-                suspect(inner, vote, "leader_silent").await;
+                presume_lost(inner, vote, "leader_silent").await;
             }
             Instant::now() + ROUND
         } else {
@@ -105,14 +105,14 @@ fn followed(inner: &Inner) -> Option<Vote> {
 }
 
 /// Ends the lease of the leader that `vote` names, and asks for pre-votes once.
-async fn suspect(inner: &Inner, vote: Vote, cause: &'static str) {
+async fn presume_lost(inner: &Inner, vote: Vote, cause: &'static str) {
     let Inner { shared, raft, .. } = inner;
     // A node with a full disk cannot save a vote, and openraft may be waiting for that.
     if shared.removal.is_known() || shared.log.waits_for_disk_space() {
         return;
     }
     let leader = vote.leader_id.node_id;
-    if shared.contact.suspect(vote.leader_id) {
+    if shared.contact.presume_lost(vote.leader_id) {
         shared.world.probe.mark(cause);
         tracing::warn!(leader, cause, "the leader seems to have failed: this node asks the others for an election");
     }

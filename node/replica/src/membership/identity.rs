@@ -58,7 +58,7 @@ impl PeerContext for Identity {
     }
 
     fn refused(&self) {
-        self.0.other_clusters.suspect();
+        self.0.other_clusters.note_refused_message();
     }
 
     fn check(&self, envelope: Option<&pb::Envelope>, from: Option<NodeId>) -> Result<(), IdentityError> {
@@ -96,7 +96,7 @@ impl PeerContext for Identity {
         }
         // A new node does not know its cluster's id until it gets that from the log.
         if !ours.is_empty() && !theirs.is_empty() && ours != theirs {
-            self.0.other_clusters.suspect();
+            self.0.other_clusters.note_refused_message();
             return Err(IdentityError::new(format!(
                 "node {} belongs to cluster {theirs}, but node {me} to cluster {ours}: check the peer addresses, and \
                  find out which cluster has your data before you delete a data directory",

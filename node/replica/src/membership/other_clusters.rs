@@ -29,7 +29,7 @@ pub(crate) fn detect_other_clusters(replica: &Replica) {
             tokio::select! {
                 biased;
                 stopping = ready.wait_for(|ready| !ready) => { drop(stopping); return }
-                () = other_clusters.suspected() => {}
+                () = other_clusters.message_refused() => {}
                 () = std::future::ready(()), if !known.is_empty() => {}
             }
             other_clusters.set_members(ask_members(&replica, &known).await);

@@ -77,7 +77,7 @@ impl StateDir {
     /// Opens the state in the directory `path`, or creates an empty one. Blocks on files.
     ///
     /// After [`StoreError::Corrupt`] (the store does not open, has lost batches, or was marked by
-    /// [`StateDir::mark_suspect`]), [`StateDir::set_aside`] starts with an empty one. [`StoreError::Io`] needs the
+    /// [`StateDir::mark_corrupt`]), [`StateDir::set_aside`] starts with an empty one. [`StoreError::Io`] needs the
     /// operator.
     pub fn open(world: &World, path: &Path, engine: Engine) -> Result<(Self, Arc<dyn StateStore>), StoreError> {
         let fs = &*world.fs;
@@ -234,7 +234,7 @@ impl StateDir {
     /// Marks the current state as corrupt, durably: it is damaged or differs from that of the other replicas.
     /// [`StateDir::open`] will fail with this reason, so the next start rebuilds the state. The caller must stop the
     /// node. Blocks on files.
-    pub fn mark_suspect(&self, reason: &str) -> Result<(), StoreError> {
+    pub fn mark_corrupt(&self, reason: &str) -> Result<(), StoreError> {
         let _guard = self.state();
         Mark::Corrupt { reason: reason.to_owned() }.write(&self.world, &self.path)
     }

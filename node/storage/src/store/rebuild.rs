@@ -13,7 +13,7 @@ use millstream_node_world::World;
 use super::error::StoreError;
 
 const MARK: &str = "REBUILD";
-const SUSPECT: &str = "suspect";
+const CORRUPT: &str = "suspect";
 
 /// Why a state is incomplete, and when it is complete. Until then the node does not take part in the cluster.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -51,7 +51,7 @@ impl Mark {
             return Err(damaged());
         }
         let reason = reason.to_owned();
-        if kind == SUSPECT {
+        if kind == CORRUPT {
             return Ok(Some(Self::Corrupt { reason }));
         }
         let least_index = kind.parse().map_err(|_| damaged())?;
@@ -61,7 +61,7 @@ impl Mark {
     /// The mark is durable when this returns.
     pub(super) fn write(&self, world: &World, state: &Path) -> Result<(), StoreError> {
         let (kind, reason) = match self {
-            Self::Corrupt { reason } => (SUSPECT.to_owned(), reason),
+            Self::Corrupt { reason } => (CORRUPT.to_owned(), reason),
             Self::Rebuilding(Rebuild { reason, least_index }) => (least_index.to_string(), reason),
         };
         let reason = reason.replace(['\n', '\r'], " ");
