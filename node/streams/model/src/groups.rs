@@ -181,8 +181,13 @@ impl Model {
         let has_history = streams.iter().any(|read| {
             matches!(read.from, GroupReadFrom::PendingAfter(after) if group_of(read).pending.iter().any(|it| after < it.id && it.consumer.as_ref() == Some(consumer)))
         });
-        let is_first = |read: &GroupRead| {
-            is_current && read.from == GroupReadFrom::New && group_of(read).has_suspect_next(*claim_min_idle_ms)
+        let is_first = |read: &GroupRead| match read.from {
+            GroupReadFrom::New => is_current && group_of(read).has_suspect_next(*claim_min_idle_ms),
+            GroupReadFrom::PendingAfter(after) => {
+                let own = group_of(read).pending.iter().filter(|it| it.consumer.as_ref() == Some(consumer));
+                let next = own.map(|it| it.id).filter(|id| after < *id).min();
+                next.is_some_and(|id| group_of(read).is_suspect_if_repeated(id))
+            }
         };
         let mut order: Vec<_> = streams.iter().enumerate().collect();
         order.sort_by_key(|(_, read)| !is_first(read));
@@ -402,6 +407,7 @@ impl Model {
             let is_own = group.find(*id).is_some_and(|it| it.consumer.as_ref() == Some(consumer));
             let is_loss = !ids_only && (!is_own || 0 < *min_idle_ms);
             let is_suspect = if is_loss { group.is_suspect_if_claimed(*id) } else { group.is_suspect(*id) };
+            let is_suspect = is_suspect || is_own && delivery_count.is_none() && group.is_suspect_if_repeated(*id);
             if !ids_only && (group.keeps_apart(is_suspect, &suspects) || is_continuation && is_suspect) {
                 continue;
             }
@@ -532,7 +538,7 @@ impl Reader<'_, '_> {
         let counted: Vec<_> =
             own.iter().map(|pending| !self.group.paused && self.group.counts_repetition(pending)).collect();
         for (pending, counts) in own.into_iter().zip(counted) {
-            if delivery.ids.len() == count || self.budget.cut {
+            if delivery.ids.len() == count || self.budget.cut || delivery.is_suspect.is_some() {
                 break;
             }
             self.corners.reach_if(!counts, "policy: a repeated read did not count");
@@ -540,11 +546,18 @@ impl Reader<'_, '_> {
                 continue;
             }
             let fields = self.group.fields(self.stream, pending.id);
+            let is_suspect = counts && fields.is_some() && self.group.is_suspect_if_repeated(pending.id);
+            if is_suspect && !delivery.ids.is_empty() {
+                break;
+            }
             if !self.budget.admit(fields.as_ref().map_or(0, packed_len)) {
                 self.corners.reach("4.11 history stopped by size or total");
                 break;
             }
             delivery.ids.push(pending.id);
+            if is_suspect {
+                delivery.is_suspect = Some(true);
+            }
             self.corners.reach_if(fields.is_none(), "4.11 history of a dangling one");
             live.extend(fields.and(counts.then_some(pending)));
         }

@@ -94,6 +94,12 @@ impl Group {
         self.silent_consumer(id).is_some() && (self.rules < Rules::V0_6 || self.find(id).is_some_and(is_risky))
     }
 
+    /// Returns true if an entry is alone in a delivery that its own consumer repeats.
+    pub(crate) fn is_suspect_if_repeated(&self, id: EntryId) -> bool {
+        let is_last = self.find(id).is_some_and(|it| self.is_exhausted(it.delivery_count.saturating_add(1)));
+        Rules::V0_7 <= self.rules && (is_last || self.is_suspect(id))
+    }
+
     /// Returns true if a claim must not add an entry to those that it has taken. `taken`: whether each was a suspect.
     pub(crate) fn keeps_apart(&self, is_suspect: bool, taken: &[bool]) -> bool {
         let suspects = |other: &bool| usize::from(is_suspect) + usize::from(*other);
@@ -495,7 +501,10 @@ impl Model {
             }
             let Some((id, fields)) = open_letter(&letter.fields, stream, name) else { continue };
             let fields = fields.or_else(|| Some(self.streams[stream].entry(id)?.fields.clone()));
-            let fields = fields.filter(|_| id <= group.last_id);
+            let source = &self.streams[stream];
+            let is_trimmed = id <= source.last_id && source.entries.first().is_none_or(|first| id < first.id);
+            let may_return = id <= group.last_id || Rules::V0_7 <= self.rules && is_trimmed;
+            let fields = if may_return { fields } else { None };
             left -= u32::from(fields.is_some());
             let Some(fields) = fields.filter(|_| group.known().all(|it| it.id != id)) else {
                 self.corners.reach("policy: a redrive skipped a dead letter");

@@ -82,8 +82,8 @@ impl Reader<'_, '_> {
             self.corners.reach_if(is_probe, "policy: a probe was delivered");
             self.group.pause_if_open();
         }
-        // An entry that is no longer in the stream stays pending, because the reply needs its copy.
-        for id in delivery.ids.iter().filter(|id| no_ack && self.stream.is_live(**id)) {
+        // Up to 0.6.0, an entry that is no longer in the stream stayed pending. `Model::collect` has today's rule.
+        for id in delivery.ids.iter().filter(|id| no_ack && !is_current && self.stream.is_live(**id)) {
             self.group.take(*id);
         }
         delivery

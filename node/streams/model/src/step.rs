@@ -163,7 +163,7 @@ impl Model {
         self.ignores_other_databases && (is_on_values || command.keys().iter().any(|key| key.db() != DEFAULT_DB))
     }
 
-    /// Collects the payloads of one reply, since later operations of a batch can delete the entries.
+    /// Collects the payloads of one reply, since later operations of a batch can delete the entries. Then applies NOACK.
     pub(crate) fn collect(&mut self, command: &Command, reply: &Reply) {
         let mut named: Vec<(&StreamName, EntryId)> = Vec::new();
         match (command, reply) {
@@ -203,6 +203,17 @@ impl Model {
             }
         };
         self.payloads.extend(named.into_iter().map(entry));
+        if let (Command::ReadGroup(read @ ReadGroup { no_ack: true, .. }), Reply::Delivered(delivered)) =
+            (command, reply)
+            && Rules::V0_7 <= self.rules
+        {
+            for (source, delivery) in read.streams.iter().zip(&delivered.streams) {
+                let group = self.group_mut(&source.stream, &read.group).unwrap();
+                if group.policy.is_some() && source.from == GroupReadFrom::New {
+                    delivery.ids.iter().for_each(|id| _ = group.take(*id));
+                }
+            }
+        }
     }
 }
 

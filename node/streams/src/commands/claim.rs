@@ -136,8 +136,15 @@ impl Apply for Claim {
             };
             // Workers also claim their own entries only to reset the idle time. They have lost no delivery then.
             let is_renewal = self.min_idle_ms == 0 && pending.is_some_and(|it| it.consumer == Some(consumer));
-            let is_suspect =
-                !self.ids_only && if is_renewal { group.is_suspect(id) } else { group.is_suspect_if_claimed(id) };
+            let is_suspect = if self.ids_only {
+                false
+            } else if !is_renewal {
+                group.is_suspect_if_claimed(id)
+            } else if self.delivery_count.is_some() {
+                group.is_suspect(id)
+            } else {
+                group.is_suspect_if_repeated(id)
+            };
             let is_alone = ids.is_empty() && self.is_continuation.is_none();
             if has_suspect || is_suspect && !is_alone || !group.admit_claim(id, consumer, !self.ids_only, now_ms) {
                 continue;

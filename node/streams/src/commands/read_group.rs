@@ -46,8 +46,7 @@ pub struct ReadGroup {
     /// Maximum number of entries per stream, including claimed ones: 1 to [`COUNT_MAX`]. 0: [`COUNT_MAX`].
     #[n(3)]
     pub count: u32,
-    /// New entries do not become pending (NOACK). Claimed ones stay pending. With a policy, only an entry that is
-    /// no longer in the stream stays pending.
+    /// New entries do not become pending (NOACK). Claimed ones stay pending, unless the group has a policy.
     #[n(4)]
     pub no_ack: bool,
     /// Maximum packed bytes of all entries together, although at least one is delivered (MAXSIZE). In each stream, the

@@ -39,7 +39,7 @@ pub struct Redriven {
     /// Number of entries that were returned.
     #[n(0)]
     pub redriven: u64,
-    /// Number of the group's dead letters that stay: the entry is pending, the group has not read it yet, or its fields are
+    /// Number of the group's dead letters that stay: the entry is pending, the group will read it as a new entry, or its fields are
     /// neither in the dead letter nor in the stream.
     #[n(1)]
     pub skipped: u64,
@@ -98,7 +98,10 @@ impl Apply for Redrive {
         if !returned.is_empty() {
             context.state.keyspace.touch(&self.stream, context.index);
             let mut letters = context.state.keyspace.find_stream_mut(&self.dead_letter_stream)?;
-            for id in returned.into_iter().filter(|_| !crate::mutant!(RedriveKeepsLetter)) {
+            if crate::mutant!(RedriveKeepsLetter) {
+                returned.clear();
+            }
+            for id in returned {
                 letters.remove_entry(id, References::Delete, context.blocks)?;
             }
             letters.touch(context.index);
@@ -118,6 +121,7 @@ impl Redrive {
         let mut letters = Vec::new();
         let mut reply = Redriven { redriven: 0, skipped: 0, next: None };
         let Some(source) = context.state.keyspace.stream(&self.dead_letter_stream) else { return Ok((letters, reply)) };
+        let may_redrive = context.state.rule_set().may_redrive;
         let mut read_bytes = 0;
         let mut kept_bytes = 0;
         let mut is_full = false;
@@ -135,8 +139,8 @@ impl Redrive {
             if let Some((id, fields)) = dead_letter::decode(letter.packed(), &self.stream, &self.group) {
                 let in_stream =
                     || cursor.get(id).map_err(|error| failure = Some(error)).ok()?.map(|it| it.to_entry().fields);
-                match fields.or_else(in_stream).filter(|_| group.has_passed(id)) {
-                    Some(fields) => {
+                match fields.or_else(in_stream) {
+                    Some(fields) if may_redrive(group, id, &stream.entries) => {
                         kept_bytes += KEPT_ENTRY_BYTES + fields.packed_len() as u64;
                         is_full = free_bytes < kept_bytes;
                         if is_full {
@@ -144,7 +148,7 @@ impl Redrive {
                         }
                         letters.push((letter.id(), id, fields));
                     }
-                    None => reply.skipped += 1,
+                    _ => reply.skipped += 1,
                 }
             }
             reply.next = None;

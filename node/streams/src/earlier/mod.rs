@@ -9,6 +9,7 @@ mod acked_trim;
 mod claims;
 mod commands;
 mod groups;
+mod history;
 mod look_ahead_0_4;
 mod look_ahead_0_5;
 mod read_group;
@@ -42,6 +43,9 @@ impl State {
 const V0_6: RuleSet = RuleSet {
     apply: commands::apply,
     set_policy: groups::set_policy_of_0_6,
+    // The read did that itself, except for the entries that were no longer in the stream.
+    acknowledge_read: |_, _, _| {},
+    may_redrive: |group, id, _| group.has_passed(id),
     redrive: Group::enqueue_dead_letter,
     end_backoffs: |_, _| {},
     ..RuleSet::CURRENT

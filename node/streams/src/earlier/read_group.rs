@@ -45,7 +45,7 @@ pub(super) fn apply(command: &ReadGroup, context: &mut Context<'_>) -> Result<De
             GroupReadFrom::PendingAfter(after) => {
                 let counts =
                     if rules < Rules::V0_4 { |_: &Group, _: &Pending, _| true } else { Group::counts_repetition };
-                let ids = reader.repeat_pending(*after, command.count(), &mut budget, counts)?;
+                let ids = reader.earlier_repeat_pending(*after, command.count(), &mut budget, counts)?;
                 Delivery { ids, ..Delivery::default() }
             }
         });

@@ -96,6 +96,88 @@ fn claims_make_a_dead_letter_only_of_the_entry_that_crashes() {
     }
 }
 
+/// The same worker, which takes its entries again without a claim that counts as a loss.
+#[test]
+fn repetitions_make_a_dead_letter_only_of_the_entry_that_crashes() {
+    let (history, take_over) = ("XREADGROUP GROUP g WORKER STREAMS s 0", "XAUTOCLAIM s g WORKER 50 0 JUSTID");
+    let loops = [
+        ("", &[history][..], 1),
+        ("", &[take_over, history], 9),
+        ("LEASE 3600000", &[take_over, "XCLAIM s g WORKER 0 1 2 3 4 5 6 7 8 9"], 9),
+        ("LEASE 3600000", &[take_over, "XCLAIM s g WORKER 0 1 2 3 4 5 6 7 8 9"], 1),
+    ];
+    for (lease, requests, names) in loops {
+        for deliveries in [2, 4] {
+            let policy = format!("MAXDELIVERIES {deliveries} DEADLETTER dead {lease}");
+            let mut jobs = Jobs::checked_by(Some(Default::default()), policy.trim());
+            jobs.add(9, "n 1");
+            assert_eq!(jobs.read("worker0", 9).len(), 9);
+            for round in 1..30 {
+                jobs.wait(50);
+                let mut ids = Vec::new();
+                for request in requests {
+                    let request = request.replace("WORKER", &format!("worker{}", round % names));
+                    ids = jobs.apply(redis_command(0, &request)).entries.iter().flatten().map(|it| it.id.ms).collect();
+                }
+                if !ids.contains(&5) {
+                    jobs.ack(&ids);
+                }
+                jobs.restart();
+            }
+            let dead: Vec<_> = jobs.dead_letters().into_iter().map(|(id, ..)| id).collect();
+            assert_eq!((dead, jobs.report().pending), (vec![5], 0), "{policy}: {requests:?}");
+        }
+    }
+}
+
+#[test]
+fn a_repeated_suspect_hides_no_own_entries_and_gets_no_new_ones() {
+    let mut jobs = Jobs::checked_by(Some(Default::default()), "MAXDELIVERIES 2 DEADLETTER dead");
+    jobs.add(2, "n 1");
+    jobs.run("XGROUP CREATE t g 0 MKSTREAM");
+    jobs.run("XADD t 7 n 1");
+    jobs.run("XREADGROUP GROUP g ada STREAMS s t > >");
+    jobs.run("XADD t 8 n 1");
+    let entries = jobs.apply(redis_command(0, "XREADGROUP GROUP g ada STREAMS t t s > 0 0")).entries;
+    assert_eq!(entries.iter().flatten().map(|entry| entry.id.ms).collect::<Vec<_>>(), [7, 1]);
+}
+
+#[test]
+fn noack_acknowledges_the_retry_of_a_trimmed_entry() {
+    let mut jobs = Jobs::checked_by(Some(Default::default()), "LEASE 100");
+    jobs.add(1, "n 1");
+    jobs.read("ada", 1);
+    jobs.run("XTRIM s MAXLEN 0");
+    jobs.wait(200);
+    let entries = jobs.apply(redis_command(0, "XREADGROUP GROUP g bob NOACK STREAMS s >")).entries;
+    assert_eq!(entries.iter().flatten().map(|entry| entry.id.ms).collect::<Vec<_>>(), [1]);
+    jobs.restart();
+    assert_eq!(jobs.report().pending, 0);
+}
+
+#[test]
+fn a_group_that_was_moved_back_gets_the_dead_letters_that_it_cannot_read_again() {
+    for (kept, expected) in [(0, 2), (1, 1), (2, 0)] {
+        let mut jobs =
+            Jobs::checked_by(Some(Default::default()), "LEASE 100 MAXDELIVERIES 1 DEADLETTER dead ORDERBY n");
+        jobs.add(2, "n 1");
+        for _ in 0..2 {
+            jobs.read("ada", 1);
+            jobs.wait(200);
+        }
+        jobs.run(&format!("XTRIM s MAXLEN {kept}"));
+        jobs.run("XGROUP SETID s g 0");
+        let Reply::Redriven(reply) = jobs.run("XREDRIVE dead s g") else { panic!() };
+        assert_eq!((reply.redriven, reply.skipped), (expected, 2 - expected));
+        jobs.restart();
+        for id in [1, 2] {
+            assert_eq!(jobs.read("ada", 9), [id]);
+            jobs.ack(&[id]);
+        }
+        assert_eq!((jobs.read("ada", 9), jobs.lag()), (vec![], Some(0)));
+    }
+}
+
 #[test]
 fn a_worker_can_renew_all_its_entries_by_claims() {
     let mut jobs = Jobs::checked_by(Some(Default::default()), "LEASE 9000");

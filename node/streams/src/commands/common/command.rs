@@ -230,6 +230,11 @@ impl Command {
         {
             self.collect_payloads(&reply, context.state, context.blocks, payloads)?;
         }
+        if let (Command::ReadGroup(read), Reply::Delivered(delivered)) = (self, &reply)
+            && read.no_ack
+        {
+            (rules.acknowledge_read)(read, delivered, context);
+        }
         Ok(Ok(reply))
     }
 

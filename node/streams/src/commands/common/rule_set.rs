@@ -5,7 +5,7 @@
 
 use super::apply::{Context, Stop};
 use crate::cluster::sessions::{Admission, RequestId};
-use crate::commands::{Command, Outcome, Reply, RetentionEnforced, enforce_retention};
+use crate::commands::{Command, Delivered, Outcome, ReadGroup, Reply, RetentionEnforced, enforce_retention};
 use crate::encoding::block::BlockError;
 use crate::limits::{
     FIRED_ENTRIES_MAX, PIPELINE_ELEMENTS_MAX, REPLY_ELEMENT_BYTES, SHORT_ITEM_BYTES_MAX, SKIPS_PER_WORK,
@@ -13,6 +13,7 @@ use crate::limits::{
 use crate::state::State;
 use crate::stream::Stream;
 use crate::stream::append::FieldsFrom;
+use crate::stream::entries::Entries;
 use crate::stream::group::Group;
 use crate::stream::group::pending::Pending;
 use crate::stream::group::pending::retries::{Retry, RetryOfLost};
@@ -41,9 +42,11 @@ pub(crate) struct RuleSet {
     pub(crate) skips_per_work: u64,
 
     pub(crate) set_policy: fn(&mut Group, Option<&Policy>, u64) -> Result<(), Refusal>,
+    pub(crate) acknowledge_read: fn(&ReadGroup, &Delivered, &mut Context<'_>),
     pub(crate) extend_lease: fn(&mut Group, Pending, u64),
     pub(crate) may_be_late: fn(&Group, &Pending, Option<&ConsumerName>) -> bool,
     pub(crate) fail_by_report: fn(&mut Group, EntryId, u64, &str, Retry, u64),
+    pub(crate) may_redrive: fn(&Group, EntryId, &Entries) -> bool,
     pub(crate) redrive: fn(&mut Group, EntryId, Class, Fields),
     pub(crate) end_backoffs: fn(&mut Stream, EntryId),
     pub(crate) retry_of_lost: RetryOfLost,
@@ -78,9 +81,11 @@ impl RuleSet {
         skips_per_work: SKIPS_PER_WORK,
 
         set_policy: Group::set_policy,
+        acknowledge_read: ReadGroup::acknowledge,
         extend_lease: Group::extend_lease,
         may_be_late: Group::may_be_late,
         fail_by_report: Group::fail_by_report,
+        may_redrive: Group::may_redrive,
         redrive: Group::redrive,
         end_backoffs: Stream::end_backoffs,
         retry_of_lost: |_, _| Retry::Lost,

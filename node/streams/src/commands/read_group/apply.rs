@@ -5,7 +5,6 @@ use super::{Delivered, Delivery, GroupRead, GroupReadFrom, Obstacles, ReadGroup,
 use crate::commands::common::apply::{Apply, Context, Stop};
 use crate::encoding::digest::Summary;
 use crate::limits::{COUNT_MAX, GROUP_READ_STREAMS_MAX};
-use crate::stream::group::Group;
 use crate::types::entry_id::EntryId;
 use crate::types::names::StreamName;
 use crate::types::refusal::Refusal;
@@ -58,8 +57,7 @@ impl Apply for ReadGroup {
             match from {
                 // Also during a pause. A worker that starts would take an empty reply for the end of its entries.
                 GroupReadFrom::PendingAfter(after) => {
-                    delivery.ids =
-                        reader.repeat_pending(*after, self.count(), &mut budget, Group::counts_repetition)?;
+                    *delivery = reader.repeat_pending(*after, self.count(), &mut budget)?;
                 }
                 GroupReadFrom::New if is_paused || suspects.is_delivered => {}
                 GroupReadFrom::New if reader.group.policy().is_some() => {
@@ -81,5 +79,22 @@ impl Apply for ReadGroup {
             .map(|read| &read.stream)
             .zip(reply.streams.iter().map(|delivery| delivery.ids.as_slice()))
             .collect()
+    }
+}
+
+impl ReadGroup {
+    /// Acknowledges what a read with NOACK has delivered in groups with a policy. That must wait until the reply has its fields, because
+    /// such a group may have the only copy of a trimmed or redriven entry.
+    pub(crate) fn acknowledge(&self, reply: &Delivered, context: &mut Context<'_>) {
+        for (GroupRead { stream, .. }, delivery) in self.streams.iter().zip(&reply.streams) {
+            if delivery.first_token.is_some()
+                && let Ok((_, group)) = context.state.keyspace.group_to_read(stream, &self.group)
+            {
+                for &id in &delivery.ids {
+                    group.remove_pending(id);
+                }
+                context.state.keyspace.touch(stream, context.index);
+            }
+        }
     }
 }

@@ -64,15 +64,15 @@ impl Reader<'_> {
         let is_unfinished = scan.finish(budget);
 
         // 5. The consumer gets them.
-        let delivery = self.give(&selection.taken, new, read.no_ack)?;
+        let delivery = self.give(&selection.taken, new);
         if delivery.ids.is_empty() {
             obstacles.add(is_unfinished, missing);
         }
         Ok(Delivery { is_suspect: if selection.has_suspect { Some(true) } else { None }, ..delivery })
     }
 
-    fn give(self, selected: &[Pending], new: Vec<EntryId>, no_ack: bool) -> Result<Delivery, BlockError> {
-        let Reader { entries, group, consumer, now_ms, blocks } = self;
+    fn give(self, selected: &[Pending], new: Vec<EntryId>) -> Delivery {
+        let Reader { entries, group, consumer, now_ms, .. } = self;
         // Nothing else changes a pending entry from here on, so the tokens are consecutive.
         let first_token = Some(group.next_token());
         let mut claimed = Vec::with_capacity(selected.len());
@@ -88,18 +88,9 @@ impl Reader<'_> {
             if selected.is_empty() { new } else { selected.iter().map(|pending| pending.id).chain(new).collect() };
         group.note_deliveries(ids.len() as u64, 0 < group.backlog(entries), now_ms);
         if ids.is_empty() {
-            return Ok(Delivery::default());
-        }
-        if no_ack {
-            let mut cursor = entries.cursor(blocks);
-            for &id in &ids {
-                // The reply needs the copy of an entry that is no longer in the stream, so that entry stays pending.
-                if group.copy_of(id).is_none() || cursor.contains(id)? {
-                    group.remove_pending(id);
-                }
-            }
+            return Delivery::default();
         }
         group.active(consumer, now_ms);
-        Ok(Delivery { ids, claimed, first_token, is_suspect: None })
+        Delivery { ids, claimed, first_token, is_suspect: None }
     }
 }

@@ -2,60 +2,60 @@
 
 use std::ops::Bound::{Excluded, Unbounded};
 
-use super::{Reader, one_more};
+use super::{Delivery, Reader, one_more};
 use crate::encoding::block::BlockError;
-use crate::stream::group::Group;
-use crate::stream::group::pending::Pending;
 use crate::types::budget::Budget;
 use crate::types::entry_id::EntryId;
 
 impl Reader<'_> {
-    /// Returns the consumer's own pending entries again. Deleted entries are included, but their deliveries are not
-    /// counted. `counts`: see [`Group::counts_repetition`].
-    pub(crate) fn repeat_pending(
+    /// Returns the consumer's own pending entries again. Deleted entries are included, but their deliveries are not counted.
+    ///
+    /// A suspect is the only entry of its stream. The other streams of the read still return the consumer's entries, because a worker
+    /// takes an empty list for their end.
+    pub(super) fn repeat_pending(
         self,
         after: EntryId,
         count: usize,
         budget: &mut Budget,
-        counts: fn(&Group, &Pending, u64) -> bool,
-    ) -> Result<Vec<EntryId>, BlockError> {
+    ) -> Result<Delivery, BlockError> {
         let Reader { entries, group, consumer, now_ms, blocks } = self;
-        let Some(owner) = group.consumer(consumer) else { return Ok(Vec::new()) };
+        let mut delivery = Delivery::default();
+        let Some(owner) = group.consumer(consumer) else { return Ok(delivery) };
         let mut cursor = entries.cursor(blocks);
-        let mut ids = Vec::new();
-        let mut live = Vec::new();
+        let mut counted = Vec::new();
         let mut exhausted = Vec::new();
-        for &id in owner.pending().range((Excluded(after), Unbounded)) {
-            if ids.len() == count {
+        for pending in owner.pending().range((Excluded(after), Unbounded)).filter_map(|id| group.pending().get(*id)) {
+            if delivery.ids.len() == count || delivery.is_suspect.is_some() {
                 break;
             }
-            let counted = group
-                .pending()
-                .get(id)
-                .copied()
-                .filter(|pending| counts(group, pending, now_ms) || crate::mutant!(RepetitionCounts));
-            if group.policy().zip(counted).is_some_and(|(policy, it)| policy.is_exhausted(it.delivery_count)) {
+            let counts = group.counts_repetition(pending, now_ms) || crate::mutant!(RepetitionCounts);
+            if counts && group.policy().is_some_and(|policy| policy.is_exhausted(pending.delivery_count)) {
                 if !budget.examine() {
                     break;
                 }
-                exhausted.push(id);
+                exhausted.push(pending.id);
                 continue;
             }
-            let packed_len = group.packed_len(id, &mut cursor)?;
-            if !budget.admit(packed_len.unwrap_or(0)) {
+            let packed_len = group.packed_len(pending.id, &mut cursor)?;
+            let is_delivery = counts && packed_len.is_some();
+            let is_suspect = is_delivery && group.is_suspect_if_repeated(pending.id);
+            if is_suspect && !delivery.ids.is_empty() || !budget.admit(packed_len.unwrap_or(0)) {
                 break;
             }
-            ids.push(id);
-            if packed_len.is_some() {
-                live.extend(counted);
+            delivery.ids.push(pending.id);
+            if is_delivery {
+                counted.push(*pending);
+            }
+            if is_suspect {
+                delivery.is_suspect = Some(true);
             }
         }
         for id in exhausted {
             group.give_up_if_exhausted(id, now_ms);
         }
-        for pending in live {
+        for pending in counted {
             group.give(pending.id, consumer, now_ms, one_more(pending.delivery_count));
         }
-        Ok(ids)
+        Ok(delivery)
     }
 }

@@ -33,8 +33,11 @@ impl Suspects {
                 GroupReadFrom::New => {}
                 GroupReadFrom::PendingAfter(after) => {
                     let consumer = group.number(&read.consumer).and_then(|number| group.consumer(number));
-                    suspects.is_allowed &=
-                        consumer.is_none_or(|it| it.pending().range((Excluded(*after), Unbounded)).next().is_none());
+                    let next = consumer.and_then(|it| it.pending().range((Excluded(*after), Unbounded)).next());
+                    suspects.is_allowed &= next.is_none();
+                    if next.is_some_and(|id| group.is_suspect_if_repeated(*id)) {
+                        suspects.next_in.push(position);
+                    }
                 }
             }
         }

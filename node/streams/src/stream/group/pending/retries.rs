@@ -3,7 +3,7 @@
 use super::Pending;
 use crate::encoding::block::{BlockError, EntryRef};
 use crate::limits::{KEPT_ENTRY_BYTES, REDRIVEN_BYTES_MAX};
-use crate::stream::entries::Cursor;
+use crate::stream::entries::{Cursor, Entries};
 use crate::stream::group::Group;
 use crate::stream::group::policy::{Class, Policy};
 use crate::stream::group::queue::{Failure, Note, Queue, Stage};
@@ -209,7 +209,8 @@ impl Group {
             }
         };
         let is_for_breaker = retry != Retry::Lost || before.is_some_and(|pending| self.is_new_loss(&pending));
-        let is_repeated_loss = (retry == Retry::Lost && self.silent_failure(id).is_some()).then_some(true);
+        let is_repeated_loss =
+            if retry == Retry::Lost && self.silent_failure(id).is_some() { Some(true) } else { None };
         self.release(id, delivery_count);
         let Some(queue) = self.queue_mut() else { return };
         let mut note = queue.note(id).cloned().unwrap_or_default();
@@ -266,6 +267,13 @@ impl Group {
         if let Some(queue) = self.queue_mut() {
             queue.set_note(id, Some(Note { stage, key, copy, place, ..Note::default() }));
         }
+    }
+
+    /// Returns false if a read of new entries may still deliver the entry of a dead letter, because the group was moved back.
+    pub(crate) fn may_redrive(&self, id: EntryId, entries: &Entries) -> bool {
+        let counters = entries.counters();
+        let is_trimmed = if counters.length == 0 { id <= counters.last_id } else { id < counters.first_id };
+        is_trimmed || self.has_passed(id)
     }
 
     /// Returns a dead letter to the group. It precedes the later entries of its ordering key that no consumer has received.

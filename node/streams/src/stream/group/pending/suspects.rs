@@ -31,6 +31,12 @@ impl Group {
         self.is_suspect(id)
     }
 
+    /// Returns true if an entry must be alone when its own consumer takes it once more, and that counts as a delivery. The consumer may
+    /// have crashed or may only renew the entry, so that is no loss. But nothing else may share the last delivery.
+    pub(crate) fn is_suspect_if_repeated(&self, id: EntryId) -> bool {
+        self.is_suspect(id) || self.is_last_delivery_next(id)
+    }
+
     fn is_last_delivery_next(&self, id: EntryId) -> bool {
         let (Some(policy), Some(pending)) = (self.policy(), self.pending.get(id)) else { return false };
         policy.is_exhausted(pending.delivery_count.saturating_add(1))
