@@ -1,6 +1,6 @@
 //! The retention and the capacity of a stream as text.
 
-use millstream_streams::{Capacity, References, Retention};
+use millstream_streams::{Capacity, CapacityLimit, References, Retention};
 
 use super::position::exact_duration;
 use super::text;
@@ -34,13 +34,12 @@ pub(super) fn describe(retention: &Retention) -> String {
     format!("Retention: {}. {unprocessed}.", limits.join(", "))
 }
 
-pub(super) fn describe_capacity(Capacity { max_length, max_bytes, max_unfinished }: Capacity) -> String {
-    let limits = [
-        max_length.map(|length| text::counted(length, "entry", "entries")),
-        max_bytes.map(text::size),
-        max_unfinished.map(|count| text::counted(count, "unfinished entry", "unfinished entries")),
-    ];
-    let limits: Vec<_> = limits.into_iter().flatten().collect();
+pub(super) fn describe_capacity(capacity: Capacity) -> String {
+    let describe = |(limit, max): (CapacityLimit, Option<u64>)| match (limit, limit.unit()) {
+        (CapacityLimit::Bytes, _) => max.map(text::size),
+        (_, (singular, plural)) => max.map(|count| text::counted(count, singular, plural)),
+    };
+    let limits: Vec<_> = capacity.limits().filter_map(describe).collect();
     format!("Capacity: appends are refused at {}.", limits.join(" or "))
 }
 

@@ -52,13 +52,31 @@ impl CapacityVerb {
     }
 }
 
+/// The same flags for `defaults set`, where those of the retention have the short names.
+#[derive(Args)]
+pub(super) struct CapacityArgs {
+    /// Capacity: the stream is full with N entries
+    #[arg(long, value_name = "N")]
+    capacity_maxlen: Option<u64>,
+    /// Capacity: the stream is full at this size, such as 256MiB
+    #[arg(long, value_name = "SIZE", value_parser = parse::bytes::<u64>)]
+    capacity_max_bytes: Option<u64>,
+    /// Capacity: the stream is full when a group has N unread and pending entries
+    #[arg(long, value_name = "N")]
+    max_unfinished: Option<u64>,
+    /// Streams get no capacity
+    #[arg(long, conflicts_with_all = ["capacity_maxlen", "capacity_max_bytes", "max_unfinished"])]
+    no_capacity: bool,
+}
+
+impl CapacityArgs {
+    pub(super) fn capacity(&self) -> Option<Capacity> {
+        capacity_of(self.capacity_maxlen, self.capacity_max_bytes, self.max_unfinished, self.no_capacity)
+    }
+}
+
 /// `None` if no flag is given.
-pub(super) fn capacity_of(
-    length: Option<u64>,
-    bytes: Option<u64>,
-    unfinished: Option<u64>,
-    off: bool,
-) -> Option<Capacity> {
+fn capacity_of(length: Option<u64>, bytes: Option<u64>, unfinished: Option<u64>, off: bool) -> Option<Capacity> {
     let mut capacity = Capacity::new();
     (capacity.max_length, capacity.max_bytes, capacity.max_unfinished) = (length, bytes, unfinished);
     (off || capacity != Capacity::new()).then_some(capacity)

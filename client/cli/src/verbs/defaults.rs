@@ -10,13 +10,13 @@ use millstream_text::escape::{self, bytes_as_json, bytes_as_text};
 use millstream_text::{duration, size};
 use serde_json::{Value, json};
 
-use super::capacity::{capacity_as_json, capacity_as_text, capacity_of};
+use super::capacity::{CapacityArgs, capacity_as_json, capacity_as_text};
 use super::policy::{describe_policy, line};
 use super::policy_options::Settings;
 use super::settings::{RetentionArgs, retention_as_json, retention_as_text};
+use crate::confirm;
 use crate::error::CliError;
 use crate::output::Output;
-use crate::{confirm, parse};
 
 #[derive(Subcommand)]
 pub(crate) enum DefaultsVerb {
@@ -54,18 +54,8 @@ pub(crate) struct Set {
     pattern: String,
     #[command(flatten)]
     retention: RetentionArgs,
-    /// Capacity: the stream is full with N entries
-    #[arg(long, value_name = "N")]
-    capacity_maxlen: Option<u64>,
-    /// Capacity: the stream is full at this size, such as 256MiB
-    #[arg(long, value_name = "SIZE", value_parser = parse::bytes::<u64>)]
-    capacity_max_bytes: Option<u64>,
-    /// Capacity: the stream is full when a group has N unread and pending entries
-    #[arg(long, value_name = "N")]
-    max_unfinished: Option<u64>,
-    /// Streams get no capacity
-    #[arg(long, conflicts_with_all = ["capacity_maxlen", "capacity_max_bytes", "max_unfinished"])]
-    no_capacity: bool,
+    #[command(flatten)]
+    capacity: CapacityArgs,
     /// Offloading: keep the newest entries up to this size on the nodes, such as 256MiB
     #[arg(long, value_name = "SIZE", value_parser = size::parse)]
     keep_bytes: Option<u64>,
@@ -113,8 +103,7 @@ impl Set {
         let policy = self.policy.policy()?;
         let mut defaults = Defaults::new();
         defaults.retention = self.retention.retention();
-        defaults.capacity =
-            capacity_of(self.capacity_maxlen, self.capacity_max_bytes, self.max_unfinished, self.no_capacity);
+        defaults.capacity = self.capacity.capacity();
         defaults.offload = (self.no_offload || offload != OffloadLimits::new()).then_some(offload);
         defaults.policy = (self.no_policy || policy != Policy::new()).then_some(policy);
         if defaults == Defaults::new() {

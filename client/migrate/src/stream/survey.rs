@@ -83,8 +83,9 @@ async fn report_capacity(key: &Key<'_, '_>) -> Result<()> {
         Err(Error::Rejected(cause)) => return key.report(Finding::Note, &format!("cannot read its capacity: {cause}")),
         outcome => outcome?,
     };
-    for limit in ["max-length", "max-bytes", "max-unfinished"] {
-        if capacity.element().optional_field(limit)?.is_some() {
+    let mut items = capacity.element().items()?;
+    while let (Some(name), Some(value)) = (items.next(), items.next()) {
+        if name.bytes()?.starts_with(b"max-") && !value.is_null() {
             return key.report(Finding::NotCopied, "the capacity, so the target accepts any number of entries");
         }
     }

@@ -19,11 +19,8 @@ impl Admin {
     pub fn explain_full_stream(&self, stream: &StreamName) -> Option<Explanation> {
         let ((limit, value), info) =
             self.replica.with_state(|state| Some((reached(state, stream)?, state.stream_info(stream).ok()?)))?;
-        let capacity = match limit {
-            CapacityLimit::Length => counted(value, "entry", "entries"),
-            CapacityLimit::Bytes => counted(value, "byte", "bytes"),
-            CapacityLimit::Unfinished => counted(value, "unfinished entry", "unfinished entries"),
-        };
+        let (singular, plural) = limit.unit();
+        let capacity = counted(value, singular, plural);
         let sentence = format!("The stream is full and refuses appends: it has reached its capacity of {capacity}.");
         let (cause, next_step) = remedy(limit, value, &info);
         let slowest = (limit == CapacityLimit::Unfinished).then(|| self.name_slowest_group(stream)).flatten();

@@ -6,7 +6,7 @@ use super::references::References;
 use crate::limits::{
     IDEMPOTENCY_DURATION_S_DEFAULT, IDEMPOTENCY_DURATION_S_MAX, IDEMPOTENCY_KEYS_DEFAULT, IDEMPOTENCY_KEYS_MAX,
 };
-use crate::types::capacity::Capacity;
+use crate::types::capacity::{Capacity, CapacityLimit};
 use crate::types::entry_id::EntryId;
 use crate::types::refusal::Refusal;
 
@@ -79,11 +79,13 @@ pub(crate) struct Extensions {
 impl Capacity {
     /// Refuses a limit of 0, and one at which the stream would stay full because the retention never begins to delete.
     pub(crate) fn check(&self, retention: &Retention) -> Result<(), Refusal> {
-        for (field, max, retained) in [
-            ("capacity.max_length", self.max_length, retention.max_length),
-            ("capacity.max_bytes", self.max_bytes, retention.max_bytes),
-            ("capacity.max_unfinished", self.max_unfinished, None),
-        ] {
+        for (limit, max) in self.limits() {
+            let field = &format!("capacity.{}", limit.name());
+            let retained = match limit {
+                CapacityLimit::Length => retention.max_length,
+                CapacityLimit::Bytes => retention.max_bytes,
+                _ => None,
+            };
             if max == Some(0) {
                 return Err(Refusal::invalid(field, "must be at least 1"));
             }

@@ -37,6 +37,33 @@ impl CapacityLimit {
         }
     }
 
+    /// The name of the field in Redis replies.
+    pub(crate) fn name_in_reply(self) -> &'static str {
+        match self {
+            Self::Length => "max-length",
+            Self::Bytes => "max-bytes",
+            Self::Unfinished => "max-unfinished",
+        }
+    }
+
+    /// The option in Redis commands.
+    pub(crate) fn option(self) -> &'static str {
+        match self {
+            Self::Length => "MAXLEN",
+            Self::Bytes => "MAXBYTES",
+            Self::Unfinished => "MAXUNFINISHED",
+        }
+    }
+
+    /// What it counts, in the singular and in the plural.
+    pub fn unit(self) -> (&'static str, &'static str) {
+        match self {
+            Self::Length => ("entry", "entries"),
+            Self::Bytes => ("byte", "bytes"),
+            Self::Unfinished => ("unfinished entry", "unfinished entries"),
+        }
+    }
+
     /// What it counts, and what makes room.
     pub(super) fn describe(self) -> &'static str {
         match self {
@@ -48,6 +75,20 @@ impl CapacityLimit {
 }
 
 impl Capacity {
+    /// All fields. Parsers, replies and pages use this list, so that they need not name each one.
+    pub fn limits(mut self) -> impl Iterator<Item = (CapacityLimit, Option<u64>)> {
+        self.limits_mut().map(|(limit, max)| (limit, *max)).into_iter()
+    }
+
+    pub(crate) fn limits_mut(&mut self) -> [(CapacityLimit, &mut Option<u64>); 3] {
+        let Capacity { max_length, max_bytes, max_unfinished } = self;
+        [
+            (CapacityLimit::Length, max_length),
+            (CapacityLimit::Bytes, max_bytes),
+            (CapacityLimit::Unfinished, max_unfinished),
+        ]
+    }
+
     /// The limit that these numbers have reached, with its value.
     pub fn reached(&self, length: u64, bytes: u64, unfinished: u64) -> Option<(CapacityLimit, u64)> {
         let reached = |limit, max: Option<u64>, value| Some((limit, max.filter(|max| *max <= value)?));

@@ -21,8 +21,7 @@ pub(super) fn take_limit(arguments: &mut Arguments<'_>, limits: &mut [(&str, &mu
 /// Takes limits up to the first other word.
 pub(super) fn limits(arguments: &mut Arguments<'_>) -> Parsed<Capacity> {
     let mut capacity = Capacity::default();
-    let Capacity { max_length, max_bytes, max_unfinished } = &mut capacity;
-    let mut limits = [("MAXLEN", max_length), ("MAXBYTES", max_bytes), ("MAXUNFINISHED", max_unfinished)];
+    let mut limits = capacity.limits_mut().map(|(limit, max)| (limit.option(), max));
     while take_limit(arguments, &mut limits)? {}
     Ok(capacity)
 }
@@ -32,7 +31,9 @@ pub(crate) fn set(arguments: &mut Arguments<'_>, encode: Encoder) -> Parsed<Call
     let stream = arguments.stream()?;
     let capacity = if arguments.take_word("NONE") { Capacity::default() } else { limits(arguments)? };
     if !arguments.is_empty() {
-        return Err(ErrorReply::err("syntax error, expected MAXLEN, MAXBYTES or MAXUNFINISHED with a number, or NONE"));
+        let [others @ .., last] = Capacity::default().limits_mut().map(|(limit, _)| limit.option());
+        let others = others.join(", ");
+        return Err(ErrorReply::err(format!("syntax error, expected {others} or {last} with a number, or NONE")));
     }
     Ok(Call::command(SetCapacity { stream, capacity }, encode))
 }
@@ -42,12 +43,8 @@ pub(crate) fn info(arguments: &mut Arguments<'_>, encode: Encoder) -> Parsed<Cal
 }
 
 /// The limits with their names in replies.
-pub(super) fn fields(Capacity { max_length, max_bytes, max_unfinished }: Capacity) -> Vec<(&'static str, Resp)> {
-    vec![
-        ("max-length", optional(max_length)),
-        ("max-bytes", optional(max_bytes)),
-        ("max-unfinished", optional(max_unfinished)),
-    ]
+pub(super) fn fields(capacity: Capacity) -> Vec<(&'static str, Resp)> {
+    capacity.limits().map(|(limit, max)| (limit.name_in_reply(), optional(max))).collect()
 }
 
 pub(crate) fn info_reply(_: &Command, outcome: &Outcome, _: &mut Payloads) -> Resp {
