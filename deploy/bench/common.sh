@@ -6,6 +6,8 @@
 export CLUSTER_PROFILE
 # shellcheck source=SCRIPTDIR/../../node/interop/redis/differential/servers.sh
 source "$(dirname "${BASH_SOURCE[0]}")/../../node/interop/redis/differential/servers.sh"
+# shellcheck source=SCRIPTDIR/nodes.sh
+source "$(dirname "${BASH_SOURCE[0]}")/nodes.sh"
 
 # Redis syncs each write before it answers, as a node does.
 # shellcheck disable=SC2034 # for the callers

@@ -112,9 +112,8 @@ if $self_test; then
   exit 0
 fi
 if [[ -z $against ]]; then
-  servers_start_nodes node "$nodes"
-  against=$(printf "$SERVERS_HOST:%s," "${SERVERS_RESP_PORTS[@]:0:2}")
-  against=${against%,}
+  servers_start_cluster "$nodes"
+  against=$(cluster_join "${SERVERS_RESP_ADDRESSES[@]:0:2}")
 fi
 status=0
 compare --against "$against" --seconds "$seconds" "${options[@]}" || status=$?

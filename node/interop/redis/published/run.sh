@@ -132,8 +132,8 @@ fakeredis() {
   local venv tests port names status=0
   fakeredis_install
   if [[ $server == node ]]; then
-    servers_start_nodes node 1
-    port=${SERVERS_RESP_PORTS[0]}
+    servers_start_cluster 1
+    port=${SERVERS_RESP_ADDRESSES[0]##*:}
   else
     servers_start_redis redis --appendonly no
     port=$SERVERS_PORT
