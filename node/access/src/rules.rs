@@ -253,7 +253,9 @@ pub(super) fn first_arguments(commands: &str) -> Vec<(usize, String)> {
     let mut permitted: Vec<(&CommandSpec, String)> = Vec::new();
     for (sign, name) in commands.split(' ').filter_map(|rule| rule.split_at_checked(1)) {
         permitted.retain(|(action, _)| !concerns(name, action));
-        if let Some((command, argument)) = name.split_once('|').filter(|_| sign == "+") {
+        if sign == "+"
+            && let Some((command, argument)) = name.split_once('|')
+        {
             let action = table::permissions().find(|action| action.name == command);
             permitted.extend(action.map(|action| (action, argument.to_owned())));
         }

@@ -403,7 +403,7 @@ impl Call for pb::ListGroupsRequest {
 
     fn response(_: &Command, reply: Reply, _: &mut Payloads) -> Result<pb::ListGroupsResponse> {
         let Reply::Answer(Answer::Groups { groups, more }) = reply else { return Err(ApiError::mismatched()) };
-        let next_page_token = groups.last().filter(|_| more).map(|last| token_after(last.group.as_str()));
+        let next_page_token = if more { groups.last().map(|last| token_after(last.group.as_str())) } else { None };
         let groups = groups.into_iter().map(|info| pb::GroupInfo {
             group: info.group.to_string(),
             consumers: info.consumers,
@@ -437,7 +437,8 @@ impl Call for pb::ListConsumersRequest {
         let Reply::Answer(Answer::Consumers { consumers, more }) = reply else {
             return Err(ApiError::mismatched());
         };
-        let next_page_token = consumers.last().filter(|_| more).map(|last| token_after(last.consumer.as_str()));
+        let next_page_token =
+            if more { consumers.last().map(|last| token_after(last.consumer.as_str())) } else { None };
         let consumers = consumers.into_iter().map(|info| pb::ConsumerInfo {
             consumer: info.consumer.to_string(),
             pending: info.pending,

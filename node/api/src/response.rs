@@ -39,7 +39,9 @@ pub(super) fn header(position: &Position) -> pb::ResponseHeader {
 /// of a request in a session is no news for the client, which has chosen the sequence.
 pub(super) fn receipt(committed: &mut Committed, request: Option<RequestId>) -> pb::Receipt {
     let repeated = committed.repeated && request.is_some_and(|request| request.is_key());
-    committed.outcome.iter_mut().filter(|_| repeated).for_each(mark_duplicates);
+    if repeated && let Ok(reply) = &mut committed.outcome {
+        mark_duplicates(reply);
+    }
     pb::Receipt { log_index: committed.log_index, term: committed.term, group_id: 0, repeated }
 }
 

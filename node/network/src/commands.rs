@@ -298,7 +298,7 @@ impl Peers {
             })
             .await?;
         let stored = Stored { here: answer.here, elsewhere: answer.elsewhere };
-        Ok(Some(stored).filter(|_| answer.leads))
+        Ok(if answer.leads { Some(stored) } else { None })
     }
 }
 

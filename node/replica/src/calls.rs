@@ -153,7 +153,9 @@ impl RaftCalls for Calls {
 
     async fn newest_snapshot(&self, wanted: u64) -> Result<(SnapshotMeta, Box<dyn SnapshotBytes>), String> {
         let shared = &self.0.inner.shared;
-        if let Some(copy) = shared.outgoing.named(wanted).filter(|_| !shared.is_corrupt()) {
+        if let Some(copy) = shared.outgoing.named(wanted)
+            && !shared.is_corrupt()
+        {
             return Ok((copy.meta.clone(), copy.bytes()));
         }
         // The caller may need a later state than that of the last copy.

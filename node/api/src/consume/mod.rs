@@ -250,11 +250,13 @@ impl<'a> Consumer<'a> {
         consumer.permit(&consumer.read(1, 0).into()).await?;
         if consumer.may_extend() {
             let extension = extension((0, EntryId::MIN));
-            let results =
-                [SettleAction::Ack, SettleAction::Fail(String::new())].into_iter().filter(|_| start.extends_leases);
-            let settlements =
-                results.map(|action| Settlement { action, ..extension.clone() }).chain([extension.clone()]);
-            consumer.permit(&consumer.settle_command(settlements.collect())).await?;
+            let mut settlements = Vec::new();
+            if start.extends_leases {
+                let results = [SettleAction::Ack, SettleAction::Fail(String::new())];
+                settlements.extend(results.map(|action| Settlement { action, ..extension.clone() }));
+            }
+            settlements.push(extension);
+            consumer.permit(&consumer.settle_command(settlements)).await?;
         }
         let (lease_ms, heartbeat_ms) = (consumer.lease_ms()?, HEARTBEAT_INTERVAL.as_millis() as u64);
         let started = pb::ConsumeStarted { header: Some(api.header()), lease_ms, max_processing_ms, heartbeat_ms };
@@ -463,9 +465,11 @@ impl<'a> Consumer<'a> {
                 entries.push(pb::LeasedEntry { entry: Some(response::entry(entry)), token, delivery_count });
             }
         }
-        let may_send = match entries.first().filter(|_| read.is_suspect.is_some()) {
-            Some(suspect) => self.hold_back(suspect.token, Duration::from_millis(lease_ms)).await,
-            None => true,
+        let may_send = match entries.first() {
+            Some(suspect) if read.is_suspect.is_some() => {
+                self.hold_back(suspect.token, Duration::from_millis(lease_ms)).await
+            }
+            _ => true,
         };
         let is_sent = entries.is_empty()
             || may_send

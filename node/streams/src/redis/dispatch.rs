@@ -23,7 +23,9 @@ pub fn find(request: &[Bytes]) -> Parsed<&'static CommandSpec> {
 pub fn lookup(request: &[Bytes]) -> Parsed<&'static CommandSpec> {
     let name = request.first().map(|name| &**name).unwrap_or_default();
     let mut spec = table::find(name, None).ok_or_else(|| unknown(request))?;
-    if let Some(subcommand) = request.get(1).filter(|_| spec.has_subcommands()) {
+    if spec.has_subcommands()
+        && let Some(subcommand) = request.get(1)
+    {
         let found = table::find(name, Some(subcommand)).filter(|row| !matches!(row.execution, Execution::GrpcOnly));
         spec = found.ok_or_else(|| {
             let subcommand = shortened(subcommand, SHOWN_BYTES);

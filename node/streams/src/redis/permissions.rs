@@ -38,7 +38,7 @@ pub fn check<E>(
         }
         Command::RunScript(RunScript { request, .. }) => {
             let command = request.first().and_then(|command| find(command, None));
-            let subcommand = request.get(1).filter(|_| command.is_some_and(CommandSpec::has_subcommands));
+            let subcommand = if command.is_some_and(CommandSpec::has_subcommands) { request.get(1) } else { None };
             request.first().and_then(|command| find(command, subcommand.map(|word| &**word)))
         }
         Command::Publish(publish) if publish.is_sharded => Some(const { named("spublish") }),

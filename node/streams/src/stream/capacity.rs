@@ -93,12 +93,12 @@ impl Stream {
         let index = self.tracking.as_ref().and_then(|tracking| tracking.unfinished.as_ref());
         let ends = |group: &std::sync::Arc<Group>| Some(is_full(group)).filter(|it| !matches!(it, Ok(false)));
         // At its maximum, the counter no longer counts the appends.
-        let found = match index.filter(|_| self.entries.counters().entries_added < ENTRIES_ADDED_MAX) {
-            Some(index) => {
+        let found = match index {
+            Some(index) if self.entries.counters().entries_added < ENTRIES_ADDED_MAX => {
                 let names = index.reaching(&self.entries, max).chain(index.changed.iter());
                 names.filter_map(|name| self.groups.get(name)).find_map(ends)
             }
-            None => self.groups.values().find_map(ends),
+            _ => self.groups.values().find_map(ends),
         };
         found.unwrap_or(Ok(false))
     }

@@ -129,7 +129,9 @@ impl Stream {
     ) -> Result<u64, BlockError> {
         let bound = policy.threshold.into();
         let limit = policy.limit();
-        if let Some(size) = policy.node_size.filter(|_| policy.approximate) {
+        if policy.approximate
+            && let Some(size) = policy.node_size
+        {
             let limit = self.limit_in_nodes(policy, size, blocks)?;
             return self.trim_to(bound, Some(limit), policy.references, passes, blocks);
         }

@@ -130,8 +130,13 @@ impl<'a> Context<'a> {
         }
         self.full_streams = Some(FullStreams::new(&self.state.keyspace));
         let result = run(self);
-        let full = self.full_streams.take().filter(|_| result.is_ok()).unwrap_or_default();
-        full.refusal(&self.state.keyspace, self.blocks)?.map_or(result, |refusal| Err(refusal.into()))
+        let full = self.full_streams.take().unwrap_or_default();
+        if result.is_ok()
+            && let Some(refusal) = full.refusal(&self.state.keyspace, self.blocks)?
+        {
+            return Err(refusal.into());
+        }
+        result
     }
 
     /// Must be called before each operation within [`Context::within_capacities`].
@@ -181,7 +186,9 @@ impl<'a> Context<'a> {
         if let Some(collected) = &mut self.payloads {
             collected.truncate(payloads);
         }
-        if let Some(collected) = self.effects.as_mut().filter(|_| !crate::mutant!(StoppedScriptKept)) {
+        if let Some(collected) = &mut self.effects
+            && !crate::mutant!(StoppedScriptKept)
+        {
             collected.truncate(effects, effect_bytes);
         }
         match saved {

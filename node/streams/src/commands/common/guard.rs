@@ -60,13 +60,13 @@ impl State {
     /// The guard with which WATCH notices changes of a key after `now_ms`. From the rules of 0.5.0 on, it
     /// ignores the work of groups, as Redis does.
     pub fn watch(&self, stream: StreamName, now_ms: u64) -> Guard {
-        let Some(last_change_index) = self.last_change_index(&stream).filter(|_| !self.has_expired(&stream, now_ms))
-        else {
-            return Guard::Absent { stream };
+        let last_change_index = match self.last_change_index(&stream) {
+            Some(index) if !self.has_expired(&stream, now_ms) => index,
+            _ => return Guard::Absent { stream },
         };
-        match self.content_hash(&stream).filter(|_| Rules::V0_5 <= self.rules()) {
-            Some(hash) => Guard::SameContent { stream, hash },
-            None => Guard::Unchanged { stream, last_change_index },
+        match self.content_hash(&stream) {
+            Some(hash) if Rules::V0_5 <= self.rules() => Guard::SameContent { stream, hash },
+            _ => Guard::Unchanged { stream, last_change_index },
         }
     }
 

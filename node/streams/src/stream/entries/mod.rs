@@ -213,8 +213,13 @@ impl Entries {
     /// Fails if [`Entries::trim_blocks`] has stopped at an offloaded segment, some of whose blocks it might delete.
     pub(crate) fn check_trimmed(&self, bound: Bound) -> Result<(), BlockError> {
         let Counters { length, bytes, first_id, .. } = self.counters;
-        let first = self.segments().and_then(|_| self.blocks.first()).filter(|_| !bound.holds(length, bytes, first_id));
-        first.map_or(Ok(()), |(first, block)| self.require_local(first, block))
+        if self.segments().is_some()
+            && !bound.holds(length, bytes, first_id)
+            && let Some((first, block)) = self.blocks.first()
+        {
+            return self.require_local(first, block);
+        }
+        Ok(())
     }
 
     /// Deletes the block or the offloaded segment that a trim has reached, if it deletes all of it and at most `limit` entries.
@@ -439,7 +444,9 @@ impl Entries {
     fn mark_deleted(&mut self, first: EntryId, body: &View, marks: u128) {
         let is_last = self.is_last(first);
         let Some(block) = self.blocks.get_mut(first) else { return };
-        if let Some(segments) = self.segments.as_mut().filter(|_| !crate::mutant!(ChangedSegmentEvicted)) {
+        if let Some(segments) = &mut self.segments
+            && !crate::mutant!(ChangedSegmentEvicted)
+        {
             segments.forget(block.meta.first_live);
         }
         let dead = block.meta.dead | marks;
@@ -469,7 +476,7 @@ impl Entries {
             if let Some(rewritten) = IndexedBlock::of(rewritten, self.counters.bodies) {
                 *block = IndexedBlock { indexed: block.indexed, ..rewritten };
             }
-            if let Some(open) = self.open.as_mut().filter(|_| is_last) {
+            if is_last && let Some(open) = &mut self.open {
                 *open = Open { last: newest.id(), last_stored: EntryId::MIN };
             }
         }
@@ -500,7 +507,7 @@ impl Entries {
 
     /// The data of the open block, if it is this one.
     fn open_at(&self, first: EntryId) -> Option<Open> {
-        self.open.filter(|_| self.is_last(first))
+        if self.open.is_some() && self.is_last(first) { self.open } else { None }
     }
 
     fn refresh_first_id(&mut self) {

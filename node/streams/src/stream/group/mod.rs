@@ -177,7 +177,7 @@ impl Group {
     /// in the copy.
     pub(crate) fn copy(&self, incarnation: u64, first_token: u64) -> Group {
         let position = if self.unread().is_some() { self.last_id() } else { self.unread_after() };
-        let entries_read = self.entries_read().filter(|_| position == self.last_id());
+        let entries_read = if position == self.last_id() { self.entries_read() } else { None };
         let mut copy = Group::new(incarnation, position, entries_read).with_tokens_from(first_token);
         copy.head.read_ranges = self.head.read_ranges.clone();
         copy.head.rewinds = self.head.rewinds.clone();

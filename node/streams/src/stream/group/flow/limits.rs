@@ -10,7 +10,7 @@ impl Group {
     }
 
     pub(crate) fn set_paused(&mut self, is_paused: bool) {
-        self.head.paused = is_paused.then_some(true);
+        self.head.paused = if is_paused { Some(true) } else { None };
         self.dirty_head = true;
     }
 

@@ -73,6 +73,6 @@ impl Group {
 
     /// The lists, for a checkpoint or a restart. `None` if the group has another incarnation.
     pub(crate) fn deferred_ids_mut(&mut self, incarnation: u64) -> Option<&mut DeferredIds> {
-        self.deferred_ids.as_deref_mut().filter(|_| self.head.incarnation == incarnation)
+        if self.head.incarnation == incarnation { self.deferred_ids.as_deref_mut() } else { None }
     }
 }

@@ -139,7 +139,7 @@ impl Group {
     /// Moves the group before the first id that `read` lacks, unless it has deferred entries.
     pub(crate) fn set_read_ranges(&mut self, read: IdRanges) {
         let position = if self.has_deferred() { self.last_id() } else { read.skip(EntryId::MIN) };
-        self.head.read_ranges = Some(read).filter(|_| !crate::mutant!(MergeForgetsReadEntries));
+        self.head.read_ranges = if crate::mutant!(MergeForgetsReadEntries) { None } else { Some(read) };
         self.set_position(position, None);
     }
 
