@@ -271,8 +271,8 @@ pub struct ResponseHeader {
     #[prost(uint32, tag = "5")]
     pub group_id: u32,
 }
-/// The position of a command in the replicated log. To read your own write on any node, use `log_index` as
-/// ReadOptions.min_applied_index.
+/// The position of a command in the replicated log. To read your own write on any node, let the read wait for
+/// `log_index`.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Receipt {
     /// The index of the log entry that contains the command.
@@ -1186,8 +1186,8 @@ pub struct GetStreamResponse {
     /// Size of all entries in bytes: their encoded fields, and 16 for each id.
     #[prost(uint64, tag = "10")]
     pub bytes: u64,
-    /// The log index of the last command that changed the stream or one of its groups. Use it as Guard.last_change_index
-    /// in a batch.
+    /// The log index of the last command that changed the stream or one of its groups. A guard of a batch can require
+    /// that it has not changed.
     #[prost(uint64, tag = "11")]
     pub last_change_index: u64,
     /// The stream's settings.
@@ -1238,7 +1238,7 @@ pub struct Retention {
     /// Delete entries with ids smaller than this. Absent: no such limit.
     #[prost(message, optional, tag = "2")]
     pub min_id: ::core::option::Option<EntryId>,
-    /// Maximum age in milliseconds, at least 1, by the millisecond part of the entry's id. Absent: no limit.
+    /// Maximum age, at least 1 ms, by the millisecond part of the entry's id. Absent: no limit.
     #[prost(uint64, optional, tag = "3")]
     pub max_age_ms: ::core::option::Option<u64>,
     /// Maximum size in bytes, as in GetStreamResponse.bytes. Absent: no limit.
@@ -1387,7 +1387,7 @@ pub struct ConfigureStreamRequest {
     /// See StreamConfig. A change of the value discards all remembered keys of the stream.
     #[prost(uint32, optional, tag = "4")]
     pub idempotency_keys_max: ::core::option::Option<u32>,
-    /// Replaces all retention limits. An empty message removes them.
+    /// Replaces all limits of the retention. One without limits removes them.
     #[prost(message, optional, tag = "5")]
     pub retention: ::core::option::Option<Retention>,
     /// Makes the call safe to retry. Absent: a repeated call is applied again.
@@ -1410,11 +1410,11 @@ pub struct ConfigureStreamResponse {
 /// A stream that has reached one of these limits refuses new entries with STREAM_FULL. Each is at least 1.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Capacity {
-    /// Number of entries. It must be greater than Retention.max_length. Absent: no limit.
+    /// Number of entries. It must be greater than that of the retention. Absent: no limit.
     #[prost(uint64, optional, tag = "1")]
     pub max_length: ::core::option::Option<u64>,
-    /// Size in bytes, as in GetStreamResponse.bytes; the last entry can exceed it. It must be greater than
-    /// Retention.max_bytes. Absent: no limit.
+    /// Size of all entries in bytes; the last entry can exceed it. It must be greater than that of the retention.
+    /// Absent: no limit.
     #[prost(uint64, optional, tag = "2")]
     pub max_bytes: ::core::option::Option<u64>,
     /// The lag and the pending entries of the group that has the most. A stream without groups has none. Absent: no limit.
@@ -5241,13 +5241,14 @@ pub mod consumer_group_service_server {
     }
 }
 /// How the server retries, limits and orders the deliveries of a group. Each setting is optional; a number that is set
-/// must be at least 1.
+/// must be at least 1, and durations count in whole milliseconds.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Policy {
-    /// A delivery fails if it is not acknowledged within this many milliseconds: at most 30 days.
+    /// A delivery fails if it is not acknowledged or extended within this time: at most 30 days. The consumers of the
+    /// libraries require it.
     #[prost(uint64, optional, tag = "1")]
     pub lease_ms: ::core::option::Option<u64>,
-    /// The pause between a failed delivery and the next one. Absent: none.
+    /// The pause between a failed delivery and the next one. Absent: no pause.
     #[prost(message, optional, tag = "2")]
     pub backoff: ::core::option::Option<Backoff>,
     /// An entry becomes a dead letter when this many deliveries have failed. Requires `dead_letter_stream`.
@@ -5291,18 +5292,19 @@ pub struct Policy {
     #[prost(uint64, optional, tag = "14")]
     pub lookahead: ::core::option::Option<u64>,
     /// Maximum number of entries of one tenant that the consumers have together. A tenant is a value of `fairness_field` or
-    /// of the field of `rate_limit`, one of which is required. Nodes below feature level 11 ignore this field.
+    /// of the field of `rate_limit`, one of which is required. Needs 0.5.0 on all members: nodes below feature level 11
+    /// ignore this field.
     #[prost(uint64, optional, tag = "15")]
     pub max_in_flight_per_tenant: ::core::option::Option<u64>,
 }
-/// While a circuit breaker is open, the group delivers one entry after each pause, and failed deliveries do not count
-/// against `max_deliveries`. The first acknowledgement closes it.
+/// Stops the deliveries of a group while they all fail. While it is open, the group delivers one entry after each pause,
+/// and failed deliveries do not count against `max_deliveries`. The first acknowledgement closes it.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct CircuitBreaker {
     /// It opens after this many failed deliveries without an acknowledgement between them: at least 1.
     #[prost(uint64, tag = "1")]
     pub failures: u64,
-    /// The pause in milliseconds: 1 to 30 days.
+    /// The time between deliveries while it is open: 1 ms to 30 days.
     #[prost(uint64, tag = "2")]
     pub pause_ms: u64,
 }
@@ -5348,7 +5350,7 @@ pub struct RateLimit {
     /// Deliveries per period: 1 to 1,000,000,000.
     #[prost(uint64, tag = "1")]
     pub entries: u64,
-    /// The period in milliseconds: 1 to 30 days.
+    /// The period: 1 ms to 30 days.
     #[prost(uint64, tag = "2")]
     pub period_ms: u64,
     /// The limit applies to each value of this field, and the values take turns. It must not differ from
@@ -5363,10 +5365,10 @@ pub struct RateLimit {
 /// An exponential backoff.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Backoff {
-    /// The pause after the first delivery, in milliseconds. It doubles after each further one.
+    /// The pause after the first delivery. It doubles after each further one.
     #[prost(uint64, tag = "1")]
     pub min_ms: u64,
-    /// The longest pause, in milliseconds: from `min_ms` to 30 days.
+    /// The longest pause: at least the first one, and at most 30 days.
     #[prost(uint64, tag = "2")]
     pub max_ms: u64,
 }
@@ -7868,8 +7870,8 @@ pub mod batch_service_server {
         const NAME: &'static str = SERVICE_NAME;
     }
 }
-/// The settings for one pattern. A stream gets each setting from the longest matching pattern that has it. An empty
-/// message therefore makes an exception from a shorter pattern, and an absent one does not.
+/// The settings for one pattern. A stream gets each setting from the longest matching pattern that has it. A setting
+/// without any limit or option therefore makes an exception from a shorter pattern, and an absent one does not.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Defaults {
     /// Which entries the server deletes by itself.
@@ -7888,7 +7890,7 @@ pub struct Defaults {
 /// How much of a stream stays on the nodes. An entry moves to the object store when it is beyond one of the limits.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct OffloadLimits {
-    /// By the time in an entry's id, in milliseconds. Absent: no limit.
+    /// By the time in an entry's id. Absent: no limit.
     #[prost(uint64, optional, tag = "1")]
     pub max_age_ms: ::core::option::Option<u64>,
     /// The size of the newest entries in bytes. Absent: no limit.
@@ -8702,7 +8704,7 @@ pub struct ExplainRequest {
     #[prost(message, optional, tag = "4")]
     pub options: ::core::option::Option<ReadOptions>,
 }
-/// Response of DiagnosticsService.Explain. The wording of its sentences can change; programs should use `finding`.
+/// The state of an entry or a group, in words. The wording can change; programs should use `finding`.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ExplainResponse {
     /// The answering node and the log index of its state.
@@ -8756,7 +8758,7 @@ pub struct ReportCursor {
     #[prost(string, optional, tag = "2")]
     pub group: ::core::option::Option<::prost::alloc::string::String>,
 }
-/// A group in a report.
+/// A group in a report. An age is the time since the `ms` of an entry's id.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct GroupReport {
     /// The stream's name.
@@ -8972,7 +8974,7 @@ impl Finding {
         }
     }
 }
-/// The condition of a group. A greater number is worse; a group has the worst one that applies, but a paused one is
+/// The condition of a group. A later value is worse; a group has the worst one that applies, but a paused one is
 /// never stuck.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
