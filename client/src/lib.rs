@@ -22,7 +22,7 @@
 //!
 //! The source has four folders: `transport` (connections, the choice of a node, and one attempt), `call` (sessions and the
 //! retry loop), `requests` (the typed requests and results) and `consumer`. [`Client::call`] takes the messages of
-//! [`proto`] directly.
+//! [`proto`] directly. The plain settings and results are in `generated.rs`, which is written from the `.proto` files.
 
 #![warn(missing_docs)]
 
@@ -42,6 +42,7 @@ mod client;
 mod consumer;
 mod entry_id;
 mod error;
+mod generated;
 mod lock;
 mod login;
 mod producer;
@@ -56,13 +57,13 @@ pub use consumer::handler::*;
 pub use consumer::options::*;
 pub use entry_id::*;
 pub use error::*;
+pub use generated::*;
 pub use millstream_proto::admin::v1::{GetStatusResponse as NodeStatus, Member, NodeRole, User};
 pub use millstream_proto::v1::{ConsumerInfo, ConsumerPending, ErrorReason};
 pub use producer::*;
 pub use requests::archive::*;
 pub use requests::backup::*;
 pub use requests::batch::*;
-pub use requests::capacity::*;
 pub use requests::cluster::*;
 pub use requests::defaults::*;
 pub use requests::deliveries::*;

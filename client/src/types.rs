@@ -5,7 +5,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use millstream_proto::v1 as pb;
 
-use crate::EntryId;
+use crate::{EntryId, Receipt};
 
 /// One entry of a stream.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -21,17 +21,10 @@ impl Entry {
     pub fn get(&self, name: impl AsRef<[u8]>) -> Option<&Bytes> {
         self.fields.iter().find(|(field, _)| field == name.as_ref()).map(|(_, value)| value)
     }
-}
 
-/// The position of a command in the replicated log.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub struct Receipt {
-    /// Index of the log entry. A read with [`Freshness::AtLeast`] includes the command.
-    pub log_index: u64,
-    /// Term of the log entry.
-    pub term: u64,
-    /// The Raft group of the log; currently 0.
-    pub group_id: u32,
+    pub(crate) fn from_message(message: pb::Entry) -> Self {
+        entry(message)
+    }
 }
 
 /// The consistency of reads.
@@ -75,6 +68,16 @@ pub enum References {
     Delete,
     /// Do not remove entries that a group refers to (ACKED).
     Acked,
+}
+
+impl References {
+    pub(crate) fn from_number(number: i32) -> Self {
+        pb::References::try_from(number).unwrap_or_default().into()
+    }
+
+    pub(crate) fn into_number(self) -> i32 {
+        pb::References::from(self).into()
+    }
 }
 
 impl From<References> for pb::References {
@@ -129,6 +132,12 @@ pub enum Removal {
     Referenced,
     /// A result of a newer server that this version does not know.
     Unknown,
+}
+
+impl Removal {
+    pub(crate) fn from_number(number: i32) -> Self {
+        pb::Removal::try_from(number).unwrap_or_default().into()
+    }
 }
 
 impl From<pb::Removal> for Removal {
@@ -197,13 +206,23 @@ pub(crate) trait Response {
     fn value(self) -> Self::Value;
 }
 
+impl EntryId {
+    pub(crate) fn from_message(id: pb::EntryId) -> Self {
+        Self::new(id.ms, id.seq)
+    }
+
+    pub(crate) fn into_message(self) -> pb::EntryId {
+        to_id(self)
+    }
+}
+
 pub(crate) fn to_id(id: EntryId) -> pb::EntryId {
     pb::EntryId { ms: id.ms, seq: id.seq }
 }
 
 /// A missing id is 0-0, as a missing number is 0.
 pub(crate) fn id(id: Option<pb::EntryId>) -> EntryId {
-    id.map_or(EntryId::MIN, |id| EntryId::new(id.ms, id.seq))
+    id.map_or(EntryId::MIN, EntryId::from_message)
 }
 
 pub(crate) fn to_ids(ids: impl IntoIterator<Item = EntryId>) -> Vec<pb::EntryId> {
@@ -216,13 +235,7 @@ pub(crate) fn ms(duration: Duration) -> u64 {
 }
 
 pub(crate) fn receipt(receipt: Option<pb::Receipt>) -> Receipt {
-    let pb::Receipt { log_index, term, group_id, repeated: _ } = receipt.unwrap_or_default();
-    Receipt { log_index, term, group_id }
-}
-
-/// Keeps the position of unknown values, which prost's accessor skips.
-pub(crate) fn removals(removals: Vec<i32>) -> Vec<Removal> {
-    removals.into_iter().map(|removal| pb::Removal::try_from(removal).unwrap_or_default().into()).collect()
+    Receipt::from_message(receipt.unwrap_or_default())
 }
 
 pub(crate) fn entry(entry: pb::Entry) -> Entry {

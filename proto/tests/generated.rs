@@ -1,7 +1,5 @@
 //! `src/generated` is checked in, so that programs that use the client library need not compile a code generator.
-//! After a change of a `.proto` file, generate it again:
-//!
-//! `MILLSTREAM_GENERATE=1 cargo test -p millstream-proto generated::`
+//! After a change of a `.proto` file, run `proto/generate.sh`.
 
 use std::path::Path;
 use std::{env, fs};
@@ -10,7 +8,7 @@ use prost_types::{DescriptorProto, FileDescriptorSet};
 
 const GENERATED: &str = "src/generated";
 const SERVICES: &str = r#"#[cfg(feature = "services")]"#;
-const FILES: [&str; 12] = [
+pub(crate) const FILES: [&str; 12] = [
     "millstream/v1/errors.proto",
     "millstream/v1/session_service.proto",
     "millstream/v1/stream_service.proto",
@@ -114,6 +112,6 @@ fn the_generated_code_is_up_to_date() {
         let name = file.expect("readable").file_name();
         let (new, old) = (fs::read(out.path().join(&name)), fs::read(Path::new(GENERATED).join(&name)));
         let same = new.expect("readable") == old.unwrap_or_default();
-        assert!(same, "{GENERATED}/{} is out of date: see proto/tests/generated.rs", name.display());
+        assert!(same, "{GENERATED}/{} is out of date: run proto/generate.sh", name.display());
     }
 }

@@ -1,6 +1,5 @@
-//! Derives `service_config.json` from the requests of the methods. After a change of a `.proto` file, generate the code, and then this file:
-//!
-//! `MILLSTREAM_GENERATE=1 cargo test -p millstream-proto service_config::`
+//! Derives `service_config.json` from the requests of the methods. After a change of a `.proto` file, run
+//! `proto/generate.sh`.
 
 use std::{env, fs};
 
@@ -92,8 +91,5 @@ fn the_service_config_is_up_to_date() {
     if env::var_os("MILLSTREAM_GENERATE").is_some() {
         return fs::write(PATH, generate()).expect("written");
     }
-    assert!(
-        fs::read_to_string(PATH).expect("readable") == generate(),
-        "{PATH} is out of date: see proto/tests/service_config.rs"
-    );
+    assert!(fs::read_to_string(PATH).expect("readable") == generate(), "{PATH} is out of date: run proto/generate.sh");
 }

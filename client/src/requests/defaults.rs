@@ -1,107 +1,12 @@
 //! The settings that new streams and groups get, by patterns of the streams' names.
 
-use std::time::Duration;
-
 use bytes::Bytes;
 use futures_util::Stream;
 use millstream_proto::v1 as pb;
 
-use super::{pages, policies};
-use crate::types::{ms, receipt};
-use crate::{Capacity, Client, Error, Policy, Receipt, Retention};
-
-/// The settings for one pattern (XDEFAULTS). A stream gets each setting from the longest matching pattern that has it. A setting
-/// without any limit or option therefore makes an exception from a shorter pattern.
-///
-/// All calls for defaults need administrative rights, and 0.5.0 on all members.
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
-#[non_exhaustive]
-pub struct Defaults {
-    /// Which entries the server deletes by itself.
-    pub retention: Option<Retention>,
-    /// When the stream refuses new entries.
-    pub capacity: Option<Capacity>,
-    /// Which entries move to the object store. The nodes need an archive.
-    pub offload: Option<OffloadLimits>,
-    /// For new groups. The first `*` in the name of its dead-letter stream stands for the name of the group's stream.
-    pub policy: Option<Policy>,
-}
-
-impl Defaults {
-    /// No settings.
-    pub fn new() -> Self {
-        Self::default()
-    }
-
-    /// Sets [`retention`](field@Self::retention).
-    pub fn retention(self, retention: Retention) -> Self {
-        Self { retention: Some(retention), ..self }
-    }
-
-    /// Sets [`capacity`](field@Self::capacity).
-    pub fn capacity(self, capacity: Capacity) -> Self {
-        Self { capacity: Some(capacity), ..self }
-    }
-
-    /// Sets [`offload`](field@Self::offload).
-    pub fn offload(self, limits: OffloadLimits) -> Self {
-        Self { offload: Some(limits), ..self }
-    }
-
-    /// Sets [`policy`](field@Self::policy).
-    pub fn policy(self, policy: Policy) -> Self {
-        Self { policy: Some(policy), ..self }
-    }
-
-    fn into_message(self) -> pb::Defaults {
-        pb::Defaults {
-            retention: self.retention.map(Into::into),
-            capacity: self.capacity.map(Capacity::into_message),
-            offload: self
-                .offload
-                .map(|it| pb::OffloadLimits { max_age_ms: it.max_age.map(ms), max_bytes: it.max_bytes }),
-            policy: self.policy.map(policies::to_policy),
-        }
-    }
-
-    fn from_message(defaults: pb::Defaults) -> Self {
-        Self {
-            retention: defaults.retention.map(Into::into),
-            capacity: defaults.capacity.map(Capacity::from_message),
-            offload: defaults
-                .offload
-                .map(|it| OffloadLimits { max_age: it.max_age_ms.map(Duration::from_millis), max_bytes: it.max_bytes }),
-            policy: defaults.policy.map(policies::policy),
-        }
-    }
-}
-
-/// How much of a stream stays on the nodes. An entry moves to the object store when it is beyond one of the limits.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-#[non_exhaustive]
-pub struct OffloadLimits {
-    /// By the time in an entry's id, in whole milliseconds.
-    pub max_age: Option<Duration>,
-    /// The size of the newest entries in bytes.
-    pub max_bytes: Option<u64>,
-}
-
-impl OffloadLimits {
-    /// No limits: all entries stay on the nodes.
-    pub fn new() -> Self {
-        Self::default()
-    }
-
-    /// Sets [`max_age`](field@Self::max_age).
-    pub fn max_age(self, age: Duration) -> Self {
-        Self { max_age: Some(age), ..self }
-    }
-
-    /// Sets [`max_bytes`](field@Self::max_bytes).
-    pub fn max_bytes(self, bytes: u64) -> Self {
-        Self { max_bytes: Some(bytes), ..self }
-    }
-}
+use super::pages;
+use crate::types::receipt;
+use crate::{Client, Defaults, Error, Receipt, SettingChange};
 
 /// The result of setting or deleting the defaults for a pattern.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -113,39 +18,15 @@ pub struct DefaultsChanged {
     pub receipt: Receipt,
 }
 
-/// A setting of a stream or group that differs from the defaults.
-#[derive(Debug, Clone, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct SettingChange {
-    /// The name of the stream.
-    pub stream: String,
-    /// The field of [`Defaults`]: `retention`, `capacity`, `offload` or `policy`.
-    pub setting: String,
-    /// For a policy: the name of the group.
-    pub group: Option<String>,
-    /// For a retention: about this many entries are beyond its limits now.
-    pub entries_beyond: Option<u64>,
-    /// The stream or group has had another setting of this kind.
-    pub replaces: bool,
-    /// Why the setting stays as it is; `None` if it changes.
-    pub problem: Option<String>,
-}
-
 /// The changes of one step, and the cursor of the next one.
 fn step(changes: Vec<pb::SettingChange>, cursor: u64) -> (Vec<SettingChange>, Option<u64>) {
-    let convert = |pb::SettingChange { stream, setting, group, entries_beyond, replaces, problem }| SettingChange {
-        stream,
-        setting,
-        group,
-        entries_beyond,
-        replaces,
-        problem,
-    };
-    (changes.into_iter().map(convert).collect(), (cursor != 0).then_some(cursor))
+    let next = if cursor == 0 { None } else { Some(cursor) };
+    (changes.into_iter().map(SettingChange::from_message).collect(), next)
 }
 
 impl Client {
     /// Replaces the defaults for a pattern of 1 to 256 bytes, such as `jobs:*`. Existing streams and groups keep their settings.
+    /// All calls for defaults need administrative rights, and 0.5.0 on all members.
     ///
     /// Errors: INVALID_ARGUMENT without a setting, or with an invalid one; LIMIT_EXCEEDED beyond 2,000 patterns.
     pub async fn set_defaults(&self, pattern: impl Into<Bytes>, defaults: Defaults) -> Result<DefaultsChanged, Error> {
@@ -198,5 +79,47 @@ impl Client {
             let client = Client { request_key: None, ..self.clone() };
             async move { client.call(request).await.map(|done| step(done.changes, done.cursor)) }
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::*;
+    use crate::{Capacity, FieldCondition, OffloadLimits, Policy, PolicyOption, RateLimit, Retention};
+
+    #[test]
+    fn each_setting_survives_the_wire() {
+        let ms = Duration::from_millis;
+        let policy = Policy::new()
+            .lease(ms(1))
+            .backoff(ms(2), ms(3))
+            .max_deliveries(4)
+            .dead_letter_stream("dead")
+            .ordering_key("key")
+            .max_in_flight(5)
+            .max_in_flight_per_consumer(6)
+            .jitter_percent(7)
+            .circuit_breaker(8, ms(9))
+            .filter(FieldCondition::exists("a"))
+            .filter(FieldCondition::one_of("b", ["1", "2"]))
+            .rate_limit(RateLimit::new(10, ms(11)).field("tenant").burst(12))
+            .priority_field("priority")
+            .fairness_field("fairness")
+            .lookahead(13)
+            .max_in_flight_per_tenant(14);
+        let numbers: Vec<i32> = policy.options().into_iter().map(|option| option.message().into()).collect();
+        assert_eq!(numbers, Vec::from_iter(1..=15));
+        assert_eq!(Policy::new().jitter_percent(1).options(), [PolicyOption::Jitter]);
+
+        let all = Defaults::new()
+            .retention(Retention { max_age: Some(ms(15)), ..Default::default() })
+            .capacity(Capacity::new().max_length(16).max_bytes(0).max_unfinished(17))
+            .offload(OffloadLimits::new().max_age(ms(18)).max_bytes(19))
+            .policy(policy);
+        for defaults in [Defaults::new(), Defaults::new().policy(Policy::new()), all] {
+            assert_eq!(Defaults::from_message(defaults.clone().into_message()), defaults);
+        }
     }
 }

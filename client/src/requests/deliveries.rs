@@ -5,8 +5,8 @@ use std::time::Duration;
 use millstream_proto::v1 as pb;
 
 use super::messages;
-use crate::types::{Response, entry, ms, receipt, removals, to_id, to_ids};
-use crate::{Client, Entry, EntryId, Error, Receipt, References, Removal};
+use crate::types::{Response, entry, ms, receipt, to_id, to_ids};
+use crate::{Acked, AckedAndDeleted, Client, Entry, EntryId, Error, Nacked, Receipt, References};
 
 /// Streams to read as a consumer of a group (XREADGROUP).
 #[derive(Debug, Clone, PartialEq)]
@@ -148,23 +148,6 @@ pub struct EntryWithToken {
     pub delivery_count: u64,
 }
 
-/// The result of an acknowledgement (XACK).
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Acked {
-    /// Number of entries that were pending.
-    pub acknowledged: u64,
-    /// The position of the command in the log.
-    pub receipt: Receipt,
-}
-
-impl Response for pb::AckResponse {
-    type Value = Acked;
-
-    fn value(self) -> Acked {
-        Acked { acknowledged: self.acknowledged, receipt: receipt(self.receipt) }
-    }
-}
-
 /// Entries to acknowledge and delete (XACKDEL).
 #[derive(Debug, Clone, PartialEq)]
 pub struct AckAndDelete(pub(crate) pb::AckAndDeleteRequest);
@@ -180,23 +163,6 @@ impl AckAndDelete {
     pub fn references(mut self, references: References) -> Self {
         self.0.references = pb::References::from(references).into();
         self
-    }
-}
-
-/// The result of acknowledging and deleting entries (XACKDEL).
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct AckedAndDeleted {
-    /// The result for each id, in the order of the request.
-    pub results: Vec<Removal>,
-    /// The position of the command in the log.
-    pub receipt: Receipt,
-}
-
-impl Response for pb::AckAndDeleteResponse {
-    type Value = AckedAndDeleted;
-
-    fn value(self) -> AckedAndDeleted {
-        AckedAndDeleted { results: removals(self.results), receipt: receipt(self.receipt) }
     }
 }
 
@@ -256,23 +222,6 @@ impl Nack {
     pub fn consumer(mut self, consumer: impl Into<String>) -> Self {
         self.0.consumer = Some(consumer.into());
         self
-    }
-}
-
-/// The result of a release (XNACK).
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Nacked {
-    /// Number of released entries.
-    pub released: u64,
-    /// The position of the command in the log.
-    pub receipt: Receipt,
-}
-
-impl Response for pb::NackResponse {
-    type Value = Nacked;
-
-    fn value(self) -> Nacked {
-        Nacked { released: self.released, receipt: receipt(self.receipt) }
     }
 }
 

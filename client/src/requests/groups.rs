@@ -4,8 +4,8 @@ use bytes::Bytes;
 use millstream_proto::v1 as pb;
 
 use super::messages;
-use crate::types::{Response, id, receipt};
-use crate::{Client, ConsumerInfo, EntryId, Error, GroupPosition, Receipt};
+use crate::types::{Response, receipt};
+use crate::{Client, ConsumerCreated, ConsumerDeleted, ConsumerInfo, Error, GroupInfo, GroupPosition, Receipt};
 
 /// A group to create (XGROUP CREATE).
 #[derive(Debug, Clone, PartialEq)]
@@ -64,59 +64,6 @@ impl Response for pb::DeleteGroupResponse {
     }
 }
 
-/// The result of creating a consumer (XGROUP CREATECONSUMER).
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct ConsumerCreated {
-    /// Whether the consumer is new.
-    pub created: bool,
-    /// The position of the command in the log.
-    pub receipt: Receipt,
-}
-
-impl Response for pb::CreateConsumerResponse {
-    type Value = ConsumerCreated;
-
-    fn value(self) -> ConsumerCreated {
-        ConsumerCreated { created: self.created, receipt: receipt(self.receipt) }
-    }
-}
-
-/// The result of deleting a consumer (XGROUP DELCONSUMER).
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct ConsumerDeleted {
-    /// Number of pending entries deleted with it.
-    pub pending: u64,
-    /// The position of the command in the log.
-    pub receipt: Receipt,
-}
-
-impl Response for pb::DeleteConsumerResponse {
-    type Value = ConsumerDeleted;
-
-    fn value(self) -> ConsumerDeleted {
-        ConsumerDeleted { pending: self.pending, receipt: receipt(self.receipt) }
-    }
-}
-
-/// A group in a list (XINFO GROUPS).
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct GroupInfo {
-    /// The name of the group.
-    pub group: String,
-    /// Number of consumers.
-    pub consumers: u64,
-    /// Number of pending entries.
-    pub pending: u64,
-    /// The last delivered id.
-    pub last_delivered_id: EntryId,
-    /// Number of entries that the group has read; `None` if unknown.
-    pub entries_read: Option<u64>,
-    /// Number of entries not delivered yet; `None` if unknown.
-    pub lag: Option<u64>,
-    /// Number of pending entries that were released and have no owner.
-    pub released: u64,
-}
-
 /// A page of groups, sorted by name.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct GroupPage {
@@ -130,15 +77,7 @@ impl Response for pb::ListGroupsResponse {
     type Value = GroupPage;
 
     fn value(self) -> GroupPage {
-        let groups = self.groups.into_iter().map(|info| GroupInfo {
-            group: info.group,
-            consumers: info.consumers,
-            pending: info.pending,
-            last_delivered_id: id(info.last_delivered_id),
-            entries_read: info.entries_read,
-            lag: info.lag,
-            released: info.released,
-        });
+        let groups = self.groups.into_iter().map(GroupInfo::from_message);
         GroupPage { groups: groups.collect(), next: next(self.next_page_token) }
     }
 }

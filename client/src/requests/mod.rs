@@ -3,7 +3,7 @@
 pub(crate) mod archive;
 pub(crate) mod backup;
 pub(crate) mod batch;
-pub(crate) mod capacity;
+mod capacity;
 pub(crate) mod cluster;
 pub(crate) mod defaults;
 pub(crate) mod deliveries;

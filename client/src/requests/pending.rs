@@ -7,8 +7,8 @@ use futures_util::Stream;
 use millstream_proto::v1 as pb;
 
 use super::{messages, pages};
-use crate::types::{Response, bound, entries, id, ms, receipt, to_id, to_ids};
-use crate::{Client, ConsumerPending, Entry, EntryId, Error, Receipt};
+use crate::types::{Response, bound, id, ms, to_id, to_ids};
+use crate::{AutoClaimed, Claimed, Client, ConsumerPending, EntryId, Error, PendingEntry, PendingPage};
 
 /// Pending entries to claim for a consumer (XCLAIM).
 #[derive(Debug, Clone, PartialEq)]
@@ -71,25 +71,6 @@ impl Claim {
     }
 }
 
-/// The result of a claim (XCLAIM).
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Claimed {
-    /// The claimed entries, in the order of the request.
-    pub entries: Vec<Entry>,
-    /// The size limit was reached: ids after the last entry were not processed. Claim them again.
-    pub more: bool,
-    /// The position of the command in the log.
-    pub receipt: Receipt,
-}
-
-impl Response for pb::ClaimResponse {
-    type Value = Claimed;
-
-    fn value(self) -> Claimed {
-        Claimed { entries: entries(self.entries), more: self.more, receipt: receipt(self.receipt) }
-    }
-}
-
 /// Idle pending entries to claim for a consumer (XAUTOCLAIM).
 #[derive(Debug, Clone, PartialEq)]
 pub struct AutoClaim(pub(crate) pb::AutoClaimRequest);
@@ -123,32 +104,6 @@ impl AutoClaim {
     pub fn ids_only(mut self) -> Self {
         self.0.ids_only = true;
         self
-    }
-}
-
-/// The result of a claim of idle entries (XAUTOCLAIM).
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct AutoClaimed {
-    /// The start of the next call; 0-0 if the end of the list was reached.
-    pub cursor: EntryId,
-    /// The claimed entries, in ascending order.
-    pub entries: Vec<Entry>,
-    /// Ids of entries that were pending but are no longer in the stream. They are no longer pending.
-    pub deleted_ids: Vec<EntryId>,
-    /// The position of the command in the log.
-    pub receipt: Receipt,
-}
-
-impl Response for pb::AutoClaimResponse {
-    type Value = AutoClaimed;
-
-    fn value(self) -> AutoClaimed {
-        AutoClaimed {
-            cursor: id(self.cursor),
-            entries: entries(self.entries),
-            deleted_ids: self.deleted_ids.into_iter().map(|deleted| id(Some(deleted))).collect(),
-            receipt: receipt(self.receipt),
-        }
     }
 }
 
@@ -223,52 +178,12 @@ impl ListPending {
     }
 }
 
-/// A pending entry in a list.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct PendingEntry {
-    /// The id of the entry.
-    pub id: EntryId,
-    /// The owner; `None` if the entry was released.
-    pub consumer: Option<String>,
-    /// Milliseconds since the last delivery; `None` if the entry was released.
-    pub idle_ms: Option<u64>,
-    /// Number of deliveries.
-    pub delivery_count: u64,
-}
-
-/// A page of pending entries, sorted by id.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct PendingPage {
-    /// The pending entries.
-    pub entries: Vec<PendingEntry>,
-    /// There may be more entries in the range. The next page starts at [`next`](Self::next).
-    pub more: bool,
-    /// The next id to scan, if the server stopped after 100,000 entries because few or none were idle for long enough.
-    /// `None`: continue after the last entry.
-    pub next_start: Option<EntryId>,
-}
-
 impl PendingPage {
     /// The [`ListPending::start`] of the next page; `None` after the last.
     pub fn next(&self) -> Option<Bound<EntryId>> {
         let start = self.next_start.map(Bound::Included);
         let start = start.or_else(|| self.entries.last().map(|last| Bound::Excluded(last.id)));
         start.filter(|_| self.more)
-    }
-}
-
-impl Response for pb::ListPendingResponse {
-    type Value = PendingPage;
-
-    fn value(self) -> PendingPage {
-        let entries = self.entries.into_iter().map(|pending| PendingEntry {
-            id: id(pending.id),
-            consumer: pending.consumer,
-            idle_ms: pending.idle_ms,
-            delivery_count: pending.delivery_count,
-        });
-        let next_start = self.next_start.map(|next| id(Some(next)));
-        PendingPage { entries: entries.collect(), more: self.more, next_start }
     }
 }
 

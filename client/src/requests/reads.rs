@@ -7,8 +7,8 @@ use futures_util::Stream;
 use millstream_proto::v1 as pb;
 
 use super::pages;
-use crate::types::{Response, bound, entries, id, to_id};
-use crate::{Client, Entry, EntryId, Error};
+use crate::types::{Response, bound, to_id};
+use crate::{Client, Entry, EntryId, Error, RangePage, StreamEntries};
 
 /// A range of entries (XRANGE, XREVRANGE).
 #[derive(Debug, Clone, PartialEq)]
@@ -42,23 +42,6 @@ impl Range {
     pub fn page_size(mut self, entries: u32) -> Self {
         self.0.count = entries;
         self
-    }
-}
-
-/// A page of a range.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct RangePage {
-    /// The entries, in the order of the request.
-    pub entries: Vec<Entry>,
-    /// There may be more entries in the range, beyond the last of these.
-    pub more: bool,
-}
-
-impl Response for pb::RangeResponse {
-    type Value = RangePage;
-
-    fn value(self) -> RangePage {
-        RangePage { entries: entries(self.entries), more: self.more }
     }
 }
 
@@ -121,30 +104,11 @@ impl Read {
     }
 }
 
-/// The entries read from one stream.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct StreamEntries {
-    /// The name of the stream.
-    pub stream: String,
-    /// In ascending order; may be empty.
-    pub entries: Vec<Entry>,
-    /// The position for the next [`Read::after`].
-    pub next_after: EntryId,
-    /// There may be more entries.
-    pub more: bool,
-}
-
 impl Response for pb::ReadResponse {
     type Value = Vec<StreamEntries>;
 
     fn value(self) -> Vec<StreamEntries> {
-        let streams = self.streams.into_iter().map(|read| StreamEntries {
-            stream: read.stream,
-            entries: entries(read.entries),
-            next_after: id(read.next_after),
-            more: read.more,
-        });
-        streams.collect()
+        self.streams.into_iter().map(StreamEntries::from_message).collect()
     }
 }
 

@@ -10,8 +10,8 @@ use millstream_proto::v1::schedule_idempotency::KeyChoice;
 use millstream_proto::v1::schedule_request::Due;
 
 use super::{messages, pages};
-use crate::types::{Response, bound, id, ms, receipt, to_ids};
-use crate::{Client, EntryId, Error, Receipt};
+use crate::types::{bound, id, ms, to_ids};
+use crate::{Client, EntryId, Error, Scheduled, ScheduledAppended, ScheduledCancelled, ScheduledPage};
 
 /// An entry to append later, at most ten years from now (XSCHEDULE ADD). It gets its id when it is due.
 #[derive(Debug, Clone, PartialEq)]
@@ -56,26 +56,6 @@ impl Schedule {
     }
 }
 
-/// The result of scheduling an entry (XSCHEDULE ADD).
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct Scheduled {
-    /// Identifies the entry until it is appended. `ms` is the time at which it is due.
-    pub ticket: EntryId,
-    /// The idempotency key was used before: nothing was scheduled, and `ticket` is that of the first call.
-    pub duplicate: bool,
-    /// The position of the command in the log.
-    pub receipt: Receipt,
-}
-
-impl Response for pb::ScheduleResponse {
-    type Value = Scheduled;
-
-    fn value(self) -> Scheduled {
-        Scheduled { ticket: id(self.ticket), duplicate: self.duplicate, receipt: receipt(self.receipt) }
-    }
-}
-
 /// Scheduled entries to list (XSCHEDULE LIST).
 #[derive(Debug, Clone, PartialEq)]
 pub struct ListScheduled(pb::ListScheduledRequest);
@@ -109,65 +89,10 @@ pub struct ScheduledEntry {
     pub fields: Vec<(Bytes, Bytes)>,
 }
 
-/// A page of scheduled entries.
-#[derive(Debug, Clone, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct ScheduledPage {
-    /// In the order of their tickets.
-    pub entries: Vec<ScheduledEntry>,
-    /// The inclusive [`ListScheduled::start`] with which to continue; `None` after the last page.
-    pub next_start: Option<EntryId>,
-    /// Number of all scheduled entries of the stream.
-    pub total: u64,
-}
-
-impl Response for pb::ListScheduledResponse {
-    type Value = ScheduledPage;
-
-    fn value(self) -> ScheduledPage {
-        let entries = self.entries.into_iter().map(|entry| ScheduledEntry {
-            ticket: id(entry.ticket),
-            fields: entry.fields.into_iter().map(|field| (field.name, field.value)).collect(),
-        });
-        let next_start = self.next_start.map(|next| id(Some(next)));
-        ScheduledPage { entries: entries.collect(), next_start, total: self.total }
-    }
-}
-
-/// The result of cancelling scheduled entries (XSCHEDULE CANCEL).
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct ScheduledCancelled {
-    /// Number of deleted entries.
-    pub cancelled: u64,
-    /// The position of the command in the log.
-    pub receipt: Receipt,
-}
-
-impl Response for pb::CancelScheduledResponse {
-    type Value = ScheduledCancelled;
-
-    fn value(self) -> ScheduledCancelled {
-        ScheduledCancelled { cancelled: self.cancelled, receipt: receipt(self.receipt) }
-    }
-}
-
-/// The result of appending scheduled entries early (XSCHEDULE RUN).
-#[derive(Debug, Clone, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct ScheduledAppended {
-    /// The ids of the appended entries, in the order of the request.
-    pub ids: Vec<EntryId>,
-    /// The position of the command in the log.
-    pub receipt: Receipt,
-}
-
-impl Response for pb::RunScheduledResponse {
-    type Value = ScheduledAppended;
-
-    fn value(self) -> ScheduledAppended {
-        let ids = self.ids.into_iter().map(|appended| id(Some(appended))).collect();
-        ScheduledAppended { ids, receipt: receipt(self.receipt) }
+impl ScheduledEntry {
+    pub(crate) fn from_message(entry: pb::ScheduledEntry) -> Self {
+        let fields = entry.fields.into_iter().map(|field| (field.name, field.value)).collect();
+        Self { ticket: id(entry.ticket), fields }
     }
 }
 

@@ -6,43 +6,17 @@ use bytes::Bytes;
 use millstream_proto::v1 as pb;
 
 use super::messages;
-use crate::types::{Response, id, ms, receipt, to_id};
-use crate::{Client, EntryId, Error, Receipt, References};
-
-/// Limits beyond which the oldest entries of a stream are removed, within about a second. All limits that are set
-/// apply; the default has none. Entries that are kept because a group refers to them are checked again after a second,
-/// later at intervals of up to 30 seconds.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub struct Retention {
-    /// Maximum number of entries.
-    pub max_length: Option<u64>,
-    /// Smallest id to keep.
-    pub min_id: Option<EntryId>,
-    /// Maximum age according to the id's millisecond part, at least 1 ms, in milliseconds.
-    pub max_age: Option<Duration>,
-    /// Maximum size in bytes, as in [`StreamInfo::bytes`](crate::StreamInfo::bytes).
-    pub max_bytes: Option<u64>,
-    /// What to do with consumer groups' references to removed entries.
-    pub references: References,
-}
+use crate::{Client, EntryId, Error, IdempotencyRecorded, Retention, StreamConfigured};
 
 impl From<Retention> for pb::Retention {
     fn from(retention: Retention) -> Self {
-        let Retention { max_length, min_id, max_age, max_bytes, references } = retention;
-        let (min_id, max_age_ms) = (min_id.map(to_id), max_age.map(ms));
-        Self { max_length, min_id, max_age_ms, max_bytes, references: pb::References::from(references).into() }
+        retention.into_message()
     }
 }
 
 impl From<pb::Retention> for Retention {
     fn from(retention: pb::Retention) -> Self {
-        Self {
-            max_length: retention.max_length,
-            min_id: retention.min_id.map(|min_id| id(Some(min_id))),
-            max_age: retention.max_age_ms.map(Duration::from_millis),
-            max_bytes: retention.max_bytes,
-            references: retention.references().into(),
-        }
+        Self::from_message(retention)
     }
 }
 
@@ -60,7 +34,13 @@ pub struct StreamConfig {
 
 impl From<pb::StreamConfig> for StreamConfig {
     fn from(config: pb::StreamConfig) -> Self {
-        let pb::StreamConfig { idempotency_duration_s, idempotency_keys_max, retention } = config;
+        Self::from_message(config)
+    }
+}
+
+impl StreamConfig {
+    pub(crate) fn from_message(config: pb::StreamConfig) -> Self {
+        let pb::StreamConfig { idempotency_duration_s, idempotency_keys_max, retention, .. } = config;
         let idempotency_duration = Duration::from_secs(idempotency_duration_s.into());
         Self { idempotency_duration, idempotency_keys_max, retention: retention.unwrap_or_default().into() }
     }
@@ -88,52 +68,6 @@ impl ConfigureStream {
         self.0.idempotency_duration_s = Some(u32::try_from(seconds).unwrap_or(u32::MAX));
         self
     }
-
-    /// See [`StreamConfig`]. A new value discards all keys of the stream.
-    pub fn idempotency_keys_max(mut self, keys: u32) -> Self {
-        self.0.idempotency_keys_max = Some(keys);
-        self
-    }
-
-    /// Replaces all limits of the retention.
-    pub fn retention(mut self, retention: Retention) -> Self {
-        self.0.retention = Some(retention.into());
-        self
-    }
-}
-
-/// The result of changing settings (XCFGSET).
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct StreamConfigured {
-    /// All settings of the stream, including unchanged ones.
-    pub config: StreamConfig,
-    /// The position of the command in the log.
-    pub receipt: Receipt,
-}
-
-impl Response for pb::ConfigureStreamResponse {
-    type Value = StreamConfigured;
-
-    fn value(self) -> StreamConfigured {
-        StreamConfigured { config: self.config.unwrap_or_default().into(), receipt: receipt(self.receipt) }
-    }
-}
-
-/// The result of recording an idempotency key (XIDMPRECORD).
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct IdempotencyRecorded {
-    /// Whether the key is new.
-    pub added: bool,
-    /// The position of the command in the log.
-    pub receipt: Receipt,
-}
-
-impl Response for pb::RecordIdempotencyResponse {
-    type Value = IdempotencyRecorded;
-
-    fn value(self) -> IdempotencyRecorded {
-        IdempotencyRecorded { added: self.added, receipt: receipt(self.receipt) }
-    }
 }
 
 impl Client {
@@ -158,6 +92,7 @@ impl Client {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::References;
 
     #[test]
     fn retention_survives_the_wire() {

@@ -4,8 +4,10 @@ use bytes::Bytes;
 use millstream_proto::v1 as pb;
 
 use super::messages;
-use crate::types::{Response, id, receipt, removals, to_id, to_ids};
-use crate::{Client, EntryId, Error, Receipt, References, Removal, Trim};
+use crate::types::{Response, receipt, to_id, to_ids};
+use crate::{
+    AllDeleted, Appended, Client, EntriesDeleted, EntryId, Error, Receipt, References, StreamSummary, Trim, Trimmed,
+};
 
 /// An entry to append (XADD).
 #[derive(Debug, Clone, PartialEq)]
@@ -65,28 +67,6 @@ impl Append {
     }
 }
 
-/// The result of an append (XADD). The entry is on stable storage at a majority of the nodes.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Appended {
-    /// The id of the entry.
-    pub id: EntryId,
-    /// Number of trimmed entries.
-    pub trimmed: u64,
-    /// The entry had been appended before with the same idempotency key or request key, and may no longer be in the stream.
-    pub duplicate: bool,
-    /// The position of the command in the log.
-    pub receipt: Receipt,
-}
-
-impl Response for pb::AppendResponse {
-    type Value = Appended;
-
-    fn value(self) -> Appended {
-        let Self { header: _, id: entry_id, receipt: place, trimmed, duplicate } = self;
-        Appended { id: id(entry_id), trimmed, duplicate, receipt: receipt(place) }
-    }
-}
-
 /// Entries to delete (XDEL, XDELEX).
 #[derive(Debug, Clone, PartialEq)]
 pub struct DeleteEntries(pub(crate) pb::DeleteEntriesRequest);
@@ -101,44 +81,6 @@ impl DeleteEntries {
     pub fn references(mut self, references: References) -> Self {
         self.0.references = pb::References::from(references).into();
         self
-    }
-}
-
-/// The result of deleting entries (XDEL, XDELEX).
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct EntriesDeleted {
-    /// Number of deleted entries.
-    pub deleted: u64,
-    /// The result for each id, in the order of the request. With [`References::Acked`], an id that a group refers to is
-    /// [`Removal::Referenced`] even if the entry never existed, as in Redis.
-    pub results: Vec<Removal>,
-    /// The position of the command in the log.
-    pub receipt: Receipt,
-}
-
-impl Response for pb::DeleteEntriesResponse {
-    type Value = EntriesDeleted;
-
-    fn value(self) -> EntriesDeleted {
-        let Self { header: _, deleted, receipt: place, results } = self;
-        EntriesDeleted { deleted, results: removals(results), receipt: receipt(place) }
-    }
-}
-
-/// The result of trimming a stream (XTRIM).
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Trimmed {
-    /// Number of removed entries.
-    pub trimmed: u64,
-    /// The position of the command in the log.
-    pub receipt: Receipt,
-}
-
-impl Response for pb::TrimResponse {
-    type Value = Trimmed;
-
-    fn value(self) -> Trimmed {
-        Trimmed { trimmed: self.trimmed, receipt: receipt(self.receipt) }
     }
 }
 
@@ -193,36 +135,6 @@ impl Response for pb::DeleteStreamResponse {
     }
 }
 
-/// The result of deleting all keys (FLUSHALL).
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct AllDeleted {
-    /// Number of deleted keys, including those that are not streams.
-    pub streams: u64,
-    /// The position of the command in the log.
-    pub receipt: Receipt,
-}
-
-impl Response for pb::DeleteAllResponse {
-    type Value = AllDeleted;
-
-    fn value(self) -> AllDeleted {
-        AllDeleted { streams: self.streams, receipt: receipt(self.receipt) }
-    }
-}
-
-/// A stream in a list.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct StreamSummary {
-    /// The name of the stream.
-    pub stream: String,
-    /// Number of entries.
-    pub length: u64,
-    /// The last id generated or set.
-    pub last_id: EntryId,
-    /// Number of consumer groups.
-    pub groups: u64,
-}
-
 /// A page of streams, sorted by the bytes of their names.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct StreamPage {
@@ -236,12 +148,7 @@ impl Response for pb::ListStreamsResponse {
     type Value = StreamPage;
 
     fn value(self) -> StreamPage {
-        let streams = self.streams.into_iter().map(|summary| StreamSummary {
-            stream: summary.stream,
-            length: summary.length,
-            last_id: id(summary.last_id),
-            groups: summary.groups,
-        });
+        let streams = self.streams.into_iter().map(StreamSummary::from_message);
         let next = Some(self.next_page_token).filter(|token| !token.is_empty());
         StreamPage { streams: streams.collect(), next }
     }
@@ -292,6 +199,7 @@ impl Client {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::Removal;
 
     #[test]
     fn idempotency_is_a_key_or_the_content() {

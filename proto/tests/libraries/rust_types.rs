@@ -1,0 +1,102 @@
+//! Which messages become structs of the Rust library, and what their released form requires.
+
+pub(super) const STRUCTS: &[Struct] = &[
+    setting("Capacity", "Capacity").copy().default(),
+    setting("Retention", "Retention").copy().default().exhaustive(5),
+    setting("OffloadLimits", "OffloadLimits").copy().default(),
+    setting("Defaults", "Defaults").default(),
+    setting("Policy", "Policy").default(),
+    setting("Backoff", "PolicyBackoff").copy(),
+    setting("CircuitBreaker", "CircuitBreaker").copy(),
+    setting("RateLimit", "RateLimit"),
+    result("Receipt", "Receipt").copy().default().exhaustive(3),
+    result("AppendResponse", "Appended").copy().exhaustive(5),
+    result("RangeResponse", "RangePage").exhaustive(3),
+    result("StreamEntries", "StreamEntries").exhaustive(4),
+    result("DeleteEntriesResponse", "EntriesDeleted").exhaustive(4),
+    result("TrimResponse", "Trimmed").copy().exhaustive(3),
+    result("GetStreamResponse", "StreamInfo").exhaustive(13).optional(&["first_entry", "last_entry"]),
+    result("ProducerInfo", "ProducerInfo").copy().default().exhaustive(4),
+    result("GroupDetails", "GroupDetails").exhaustive(8),
+    result("ConsumerDetails", "ConsumerDetails").exhaustive(5),
+    result("PendingDetails", "PendingDetails").exhaustive(4),
+    result("ConfigureStreamResponse", "StreamConfigured").copy().exhaustive(3),
+    result("GetCapacityResponse", "CapacityInfo").copy(),
+    result("RecordIdempotencyResponse", "IdempotencyRecorded").copy().exhaustive(3),
+    result("StreamSummary", "StreamSummary").exhaustive(4),
+    result("DeleteAllResponse", "AllDeleted").copy().exhaustive(3),
+    result("GroupInfo", "GroupInfo").exhaustive(7),
+    result("CreateConsumerResponse", "ConsumerCreated").copy().exhaustive(3),
+    result("DeleteConsumerResponse", "ConsumerDeleted").copy().exhaustive(3),
+    result("AckResponse", "Acked").copy().exhaustive(3),
+    result("AckAndDeleteResponse", "AckedAndDeleted").exhaustive(3),
+    result("NackResponse", "Nacked").copy().exhaustive(3),
+    result("ClaimResponse", "Claimed").exhaustive(4),
+    result("AutoClaimResponse", "AutoClaimed").exhaustive(5),
+    result("PendingEntry", "PendingEntry").exhaustive(4),
+    result("ListPendingResponse", "PendingPage").exhaustive(4).optional(&["next_start"]),
+    result("GetPolicyResponse", "PolicyInfo").optional(&["policy"]),
+    result("RedriveResponse", "Redriven").copy().optional(&["next_start"]),
+    result("ScheduleResponse", "Scheduled").copy(),
+    result("ListScheduledResponse", "ScheduledPage").optional(&["next_start"]),
+    result("CancelScheduledResponse", "ScheduledCancelled").copy(),
+    result("RunScheduledResponse", "ScheduledAppended"),
+    result("SettingChange", "SettingChange"),
+    result("ExplainResponse", "Explanation").default().optional(&["related_id"]),
+    result("GroupReport", "GroupReport").default().optional(&["oldest_pending_id"]),
+    result("ReportTotals", "ReportTotals").copy().default(),
+    result("ReportResponse", "ReportPage").default().optional(&["totals", "next"]),
+];
+
+/// These have the names of their messages, and `from_message`. Any other message in a field gets a struct.
+pub(super) const HANDWRITTEN: [&str; 6] =
+    ["Entry", "EntryId", "FieldCondition", "ReportCursor", "ScheduledEntry", "StreamConfig"];
+
+/// The fields whose methods take other arguments than the value of the field.
+pub(super) const HANDWRITTEN_SETTERS: [&str; 5] = [
+    "Policy.backoff",
+    "Policy.circuit_breaker",
+    "ConfigureStreamRequest.stream",
+    "ConfigureStreamRequest.create_stream",
+    "ConfigureStreamRequest.idempotency_duration_s",
+];
+
+#[derive(Clone, Copy)]
+pub(super) struct Struct<'a> {
+    pub(super) message: &'a str,
+    pub(super) name: &'a str,
+    /// A setting is also sent, has builder methods, and has a `Duration` for a number of milliseconds.
+    pub(super) is_setting: bool,
+    pub(super) is_copy: bool,
+    pub(super) is_default: bool,
+    /// For a struct that was released without `#[non_exhaustive]`: its highest field number. It gets no later fields.
+    pub(super) last_field: Option<u32>,
+    /// The messages in a result that can be absent. Any other absent one is read as empty.
+    pub(super) optional: &'a [&'a str],
+}
+
+pub(super) const fn result<'a>(message: &'a str, name: &'a str) -> Struct<'a> {
+    Struct { message, name, is_setting: false, is_copy: false, is_default: false, last_field: None, optional: &[] }
+}
+
+pub(super) const fn setting<'a>(message: &'a str, name: &'a str) -> Struct<'a> {
+    Struct { is_setting: true, ..result(message, name) }
+}
+
+impl<'a> Struct<'a> {
+    const fn copy(self) -> Self {
+        Self { is_copy: true, ..self }
+    }
+
+    const fn default(self) -> Self {
+        Self { is_default: true, ..self }
+    }
+
+    const fn exhaustive(self, last_field: u32) -> Self {
+        Self { last_field: Some(last_field), ..self }
+    }
+
+    const fn optional(self, optional: &'a [&'a str]) -> Self {
+        Self { optional, ..self }
+    }
+}
