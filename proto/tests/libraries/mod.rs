@@ -3,6 +3,7 @@
 //! `model` describes the messages without regard to a language. Each other module writes one language.
 
 mod model;
+mod python;
 mod rust;
 mod rust_types;
 
@@ -31,6 +32,9 @@ fn update(path: &str, code: &str) {
 #[test]
 fn the_libraries_are_up_to_date() {
     let model = Model::compile();
+    update("client/python/src/millstream/_types.py", &python::types(&model));
+    update("client/python/src/millstream/__init__.py", &python::exports(&model));
+
     let has_rustfmt = Command::new("rustfmt").arg("--version").output().is_ok_and(|output| output.status.success());
     if has_rustfmt {
         update("client/src/generated.rs", &rust::types(&model));

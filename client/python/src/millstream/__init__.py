@@ -28,10 +28,7 @@ from ._result import Result
 from ._types import (
     Action,
     Appended,
-    Backoff,
-    Capacity,
     CapacityInfo,
-    CircuitBreaker,
     Condition,
     Delivery,
     Entry,
@@ -39,9 +36,6 @@ from ._types import (
     Fields,
     GroupInfo,
     PendingEntry,
-    Policy,
-    PolicyInfo,
-    RateLimit,
     Redriven,
     Scheduled,
     Settlement,
@@ -56,10 +50,7 @@ __all__ = [
     "AsyncClient",
     "AsyncConsumer",
     "AsyncProducer",
-    "Backoff",
-    "Capacity",
     "CapacityInfo",
-    "CircuitBreaker",
     "Client",
     "ClosedError",
     "Condition",
@@ -76,10 +67,7 @@ __all__ = [
     "Options",
     "OutcomeUnknownError",
     "PendingEntry",
-    "Policy",
-    "PolicyInfo",
     "Producer",
-    "RateLimit",
     "Reason",
     "Redriven",
     "RefusedError",
@@ -92,4 +80,24 @@ __all__ = [
     "StreamInfo",
     "Tls",
     "UnavailableError",
+]
+
+# The rest of this file is generated from the .proto files by proto/generate.sh. Do not edit it.
+
+from ._types import (
+    Capacity,
+    Backoff,
+    CircuitBreaker,
+    RateLimit,
+    Policy,
+    PolicyInfo,
+)
+
+__all__ += [
+    "Capacity",
+    "Backoff",
+    "CircuitBreaker",
+    "RateLimit",
+    "Policy",
+    "PolicyInfo",
 ]

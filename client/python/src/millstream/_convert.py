@@ -3,13 +3,16 @@
 import math
 from collections.abc import Iterable, Mapping
 from datetime import datetime
+from typing import Any
 
+from google.protobuf.descriptor import FieldDescriptor
+from google.protobuf.message import Message
+
+from . import _types
 from ._errors import encoding, invalid
 from ._types import (
-    Backoff,
     Capacity,
     CapacityInfo,
-    CircuitBreaker,
     Condition,
     Delivery,
     Entry,
@@ -20,7 +23,6 @@ from ._types import (
     PendingEntry,
     Policy,
     PolicyInfo,
-    RateLimit,
     Settlement,
     StreamInfo,
     Value,
@@ -34,24 +36,18 @@ from .v1 import stream_service_pb2 as streams
 SECONDS_MAX = 3650 * 86400
 KEY_BYTES_MAX = 1024
 
-# By the names of the attributes of Policy.
-POLICY_OPTIONS = {
-    "lease": delivery.POLICY_OPTION_LEASE,
-    "backoff": delivery.POLICY_OPTION_BACKOFF,
-    "max_deliveries": delivery.POLICY_OPTION_MAX_DELIVERIES,
-    "dead_letter_stream": delivery.POLICY_OPTION_DEAD_LETTER_STREAM,
-    "ordering_key": delivery.POLICY_OPTION_ORDERING_KEY,
-    "max_in_flight": delivery.POLICY_OPTION_MAX_IN_FLIGHT,
-    "max_in_flight_per_consumer": delivery.POLICY_OPTION_MAX_IN_FLIGHT_PER_CONSUMER,
-    "jitter_percent": delivery.POLICY_OPTION_JITTER,
-    "circuit_breaker": delivery.POLICY_OPTION_CIRCUIT_BREAKER,
-    "filter": delivery.POLICY_OPTION_FILTER,
-    "rate_limit": delivery.POLICY_OPTION_RATE_LIMIT,
-    "priority_field": delivery.POLICY_OPTION_PRIORITY_FIELD,
-    "fairness_field": delivery.POLICY_OPTION_FAIRNESS_FIELD,
-    "lookahead": delivery.POLICY_OPTION_LOOKAHEAD,
-    "max_in_flight_per_tenant": delivery.POLICY_OPTION_MAX_IN_FLIGHT_PER_TENANT,
-}
+
+def is_duration(field: FieldDescriptor) -> bool:
+    return bool(field.type == field.TYPE_UINT64 and field.name.endswith("_ms"))
+
+
+def attribute_name(field: FieldDescriptor) -> str:
+    name: str = field.name
+    return name.removesuffix("_ms") if is_duration(field) else name
+
+
+# By the names of the attributes of Policy. An option has the number of its field.
+POLICY_OPTIONS: dict[str, Any] = {attribute_name(field): field.number for field in delivery.Policy.DESCRIPTOR.fields}
 
 
 def check_count(field: str, value: int, maximum: int) -> int:
@@ -152,10 +148,6 @@ def to_bound(entry_id: EntryId | str | None) -> common.IdBound | None:
     return None if entry_id is None else common.IdBound(inclusive=to_id(entry_id))
 
 
-def to_capacity(capacity: Capacity) -> streams.Capacity:
-    return streams.Capacity(max_length=capacity.max_length, max_bytes=capacity.max_bytes, max_unfinished=capacity.max_unfinished)
-
-
 def to_condition(condition: Condition) -> delivery.FieldCondition:
     tests = [condition.equals is not None, condition.one_of is not None, condition.prefix is not None, condition.exists]
     if sum(tests) != 1:
@@ -174,13 +166,32 @@ def to_condition(condition: Condition) -> delivery.FieldCondition:
     return message
 
 
-def to_circuit_breaker(breaker: CircuitBreaker) -> delivery.CircuitBreaker:
-    return delivery.CircuitBreaker(failures=breaker.failures, pause_ms=to_ms("circuit_breaker", breaker.pause))
+def to_arguments(fields: Iterable[FieldDescriptor], settings: object, option: str | None = None) -> dict[str, Any]:
+    """Converts a generated dataclass to the arguments of its message. Errors name the `option` that contains it."""
+    arguments: dict[str, Any] = {}
+    for field in fields:
+        name = attribute_name(field)
+        value = getattr(settings, name)
+        # The default of a repeated field is an empty list.
+        if field.default_value == []:
+            arguments[field.name] = [to_argument(field, element, option or name) for element in value]
+        elif value is not None or not field.has_presence:
+            arguments[field.name] = to_argument(field, value, option or name)
+    return arguments
 
 
-def to_rate_limit(limit: RateLimit) -> delivery.RateLimit:
-    period_ms = to_ms("rate_limit", limit.period)
-    return delivery.RateLimit(entries=limit.entries, period_ms=period_ms, field=to_optional_bytes(limit.field), burst=limit.burst)
+def to_argument(field: FieldDescriptor, value: Any, option: str) -> Any:
+    if field.message_type is delivery.FieldCondition.DESCRIPTOR:
+        return to_condition(value)
+    if field.message_type is not None:
+        return to_arguments(field.message_type.fields, value, option)
+    if is_duration(field):
+        return to_ms(option, value)
+    return to_bytes(value) if field.type == field.TYPE_BYTES else value
+
+
+def to_capacity(capacity: Capacity) -> streams.Capacity:
+    return streams.Capacity(**to_arguments(streams.Capacity.DESCRIPTOR.fields, capacity))
 
 
 def options_of(policy: Policy) -> set[delivery.PolicyOption]:
@@ -206,26 +217,7 @@ def to_update(changes: Policy, remove: Iterable[str]) -> list[delivery.PolicyOpt
 
 
 def to_policy(policy: Policy) -> delivery.Policy:
-    backoff = None
-    if policy.backoff is not None:
-        backoff = delivery.Backoff(min_ms=to_ms("backoff", policy.backoff.min), max_ms=to_ms("backoff", policy.backoff.max))
-    return delivery.Policy(
-        lease_ms=None if policy.lease is None else to_ms("lease", policy.lease),
-        backoff=backoff,
-        max_deliveries=policy.max_deliveries,
-        dead_letter_stream=policy.dead_letter_stream,
-        ordering_key=to_optional_bytes(policy.ordering_key),
-        max_in_flight=policy.max_in_flight,
-        max_in_flight_per_consumer=policy.max_in_flight_per_consumer,
-        jitter_percent=policy.jitter_percent,
-        circuit_breaker=None if policy.circuit_breaker is None else to_circuit_breaker(policy.circuit_breaker),
-        filter=[to_condition(condition) for condition in policy.filter],
-        rate_limit=None if policy.rate_limit is None else to_rate_limit(policy.rate_limit),
-        priority_field=to_optional_bytes(policy.priority_field),
-        fairness_field=to_optional_bytes(policy.fairness_field),
-        lookahead=policy.lookahead,
-        max_in_flight_per_tenant=policy.max_in_flight_per_tenant,
-    )
+    return delivery.Policy(**to_arguments(delivery.Policy.DESCRIPTOR.fields, policy))
 
 
 def to_schedule(stream: str, fields: Fields, delay: float | None, at: datetime | None) -> delivery.ScheduleRequest:
@@ -296,11 +288,7 @@ def from_stream_info(message: streams.GetStreamResponse, its_groups: Iterable[gr
 
 
 def from_capacity_info(message: streams.GetCapacityResponse) -> CapacityInfo:
-    limits = message.capacity
-    # A limit that is present is never 0.
-    capacity = Capacity(
-        max_length=limits.max_length or None, max_bytes=limits.max_bytes or None, max_unfinished=limits.max_unfinished or None
-    )
+    capacity = Capacity(**from_message(message.capacity))
     return CapacityInfo(
         capacity=capacity, length=message.length, size=message.bytes, unfinished=message.unfinished, full=message.full
     )
@@ -324,49 +312,31 @@ def from_condition(message: delivery.FieldCondition) -> Condition:
     )
 
 
-def from_rate_limit(message: delivery.RateLimit) -> RateLimit:
-    return RateLimit(message.entries, message.period_ms / 1000, from_bytes(message.field) or None, message.burst or None)
+def from_message(message: Message) -> dict[str, Any]:
+    """Converts a message to the arguments of its generated dataclass."""
+    arguments: dict[str, Any] = {}
+    for field in message.DESCRIPTOR.fields:
+        if field.name == "header":
+            continue
+        name, value = attribute_name(field), getattr(message, field.name)
+        if field.default_value == []:
+            arguments[name] = tuple(from_value(field, element) for element in value)
+        elif field.has_presence and not message.HasField(field.name):
+            arguments[name] = None
+        else:
+            arguments[name] = from_value(field, value)
+    return arguments
 
 
-def from_policy(message: delivery.Policy) -> Policy:
-    breaker = CircuitBreaker(message.circuit_breaker.failures, message.circuit_breaker.pause_ms / 1000)
-    backoff = Backoff(message.backoff.min_ms / 1000, message.backoff.max_ms / 1000)
-    # A setting that is present is never 0 or empty.
-    return Policy(
-        lease=message.lease_ms / 1000 or None,
-        backoff=backoff if message.HasField("backoff") else None,
-        max_deliveries=message.max_deliveries or None,
-        dead_letter_stream=message.dead_letter_stream or None,
-        ordering_key=from_bytes(message.ordering_key) or None,
-        max_in_flight=message.max_in_flight or None,
-        max_in_flight_per_consumer=message.max_in_flight_per_consumer or None,
-        jitter_percent=message.jitter_percent or None,
-        circuit_breaker=breaker if message.HasField("circuit_breaker") else None,
-        filter=tuple(map(from_condition, message.filter)),
-        rate_limit=from_rate_limit(message.rate_limit) if message.HasField("rate_limit") else None,
-        priority_field=from_bytes(message.priority_field) or None,
-        fairness_field=from_bytes(message.fairness_field) or None,
-        lookahead=message.lookahead or None,
-        max_in_flight_per_tenant=message.max_in_flight_per_tenant or None,
-    )
+def from_value(field: FieldDescriptor, value: Any) -> Any:
+    if isinstance(value, delivery.FieldCondition):
+        return from_condition(value)
+    if isinstance(value, Message):
+        return getattr(_types, value.DESCRIPTOR.name)(**from_message(value))
+    if is_duration(field):
+        return value / 1000
+    return from_bytes(value) if isinstance(value, bytes) else value
 
 
 def from_policy_info(message: delivery.GetPolicyResponse) -> PolicyInfo:
-    return PolicyInfo(
-        policy=from_policy(message.policy) if message.HasField("policy") else None,
-        paused=message.paused,
-        in_flight=message.in_flight,
-        ready=message.ready,
-        in_backoff=message.in_backoff,
-        held=message.held,
-        dead=message.dead,
-        failed=message.failed,
-        leases_expired=message.leases_expired,
-        dead_lettered=message.dead_lettered,
-        redriven=message.redriven,
-        filtered=message.filtered,
-        deferred=message.deferred,
-        circuit_open=message.circuit_open,
-        rate_limited=message.rate_limited,
-        waiting=message.waiting,
-    )
+    return PolicyInfo(**from_message(message))

@@ -113,57 +113,15 @@ class StreamInfo:
 
 
 @dataclass(frozen=True, kw_only=True)
-class Capacity:
-    """A stream that has reached one of these limits refuses new entries. Each is at least 1."""
-
-    max_length: int | None = None
-    max_bytes: int | None = None
-    """The last entry can exceed it."""
-    max_unfinished: int | None = None
-    """The lag and the pending entries of the group that has the most."""
-
-
-@dataclass(frozen=True, kw_only=True)
 class CapacityInfo:
     """The capacity of a stream, and the numbers that it limits."""
 
-    capacity: Capacity
+    capacity: "Capacity"
     length: int
     size: int
     """Bytes of all entries."""
     unfinished: int
     full: bool
-
-
-@dataclass(frozen=True)
-class Backoff:
-    """The pause after a failed delivery, in seconds. It starts at `min` and doubles up to `max`."""
-
-    min: float
-    max: float
-
-
-@dataclass(frozen=True)
-class CircuitBreaker:
-    """Stops the deliveries after `failures` consecutive failures, and then tries one entry after each `pause`, in seconds.
-
-    Failures do not count against `max_deliveries` while it is open. The first acknowledgement closes it.
-    """
-
-    failures: int
-    pause: float
-
-
-@dataclass(frozen=True)
-class RateLimit:
-    """At most `entries` deliveries per `period`, in seconds. Retries count, too."""
-
-    entries: int
-    period: float = 1.0
-    field: str | bytes | None = None
-    """The limit applies to each value of this field instead of the group. It must not differ from `fairness_field`."""
-    burst: int | None = None
-    """After a time without deliveries, this many entries may be delivered at once. Default: those of about 4 % of the period."""
 
 
 @dataclass(frozen=True)
@@ -177,67 +135,6 @@ class Condition:
     """1 to 1,000 values. Returned as a tuple."""
     prefix: str | bytes | None = None
     exists: bool = False
-
-
-@dataclass(frozen=True, kw_only=True)
-class Policy:
-    """How the server retries, limits and orders the deliveries of a group."""
-
-    lease: float | None = None
-    """A delivery fails if it is not acknowledged or extended within this number of seconds. A consumer requires it."""
-    backoff: Backoff | None = None
-    max_deliveries: int | None = None
-    """An entry becomes a dead letter after this number of failed deliveries. Requires `dead_letter_stream`."""
-    dead_letter_stream: str | None = None
-    ordering_key: str | bytes | None = None
-    """Entries with the same value in this field are delivered in order, one at a time. Returned as text if it is UTF-8."""
-    max_in_flight: int | None = None
-    max_in_flight_per_consumer: int | None = None
-    jitter_percent: int | None = None
-    """Shortens each backoff by up to this many percent, 1 to 100. Requires `backoff`."""
-    circuit_breaker: CircuitBreaker | None = None
-    filter: Sequence[Condition] = ()
-    """The group receives only entries that meet all conditions; the others count as acknowledged. Returned as a tuple."""
-    rate_limit: RateLimit | None = None
-    priority_field: str | bytes | None = None
-    """Entries with a greater number in this field are delivered first. An entry without a number has the priority 0."""
-    fairness_field: str | bytes | None = None
-    """The values of this field take turns, so that the backlog of one does not delay the others."""
-    lookahead: int | None = None
-    """How many entries of one ordering key, or with one value and priority, may wait for their delivery. Default: 1,000."""
-    max_in_flight_per_tenant: int | None = None
-    """A tenant is a value of `fairness_field` or of the field of `rate_limit`, one of which is required."""
-
-
-@dataclass(frozen=True, kw_only=True)
-class PolicyInfo:
-    """The policy of a group, its pending and waiting entries by state, and its counters since it got a policy."""
-
-    policy: Policy | None
-    paused: bool
-    in_flight: int
-    """Entries that consumers have."""
-    ready: int
-    """Entries that the next reader gets."""
-    in_backoff: int
-    held: int
-    """Entries that wait for an earlier one with the same ordering key."""
-    dead: int
-    """Entries that wait for their append to the dead-letter stream."""
-    failed: int
-    """Failed deliveries, including expired leases."""
-    leases_expired: int
-    dead_lettered: int
-    redriven: int
-    filtered: int = 0
-    """Entries that the filter has skipped."""
-    deferred: int = 0
-    """Entries beyond the lookahead, which the group will read later. They are not pending, and count in the lag."""
-    circuit_open: bool = False
-    rate_limited: bool = False
-    """The rate limit holds entries back."""
-    waiting: int = 0
-    """The ready and held entries that no consumer has received yet. They are not pending, and count in the lag."""
 
 
 class Action(Enum):
@@ -297,3 +194,144 @@ class Redriven:
 
     redriven: int
     skipped: int
+
+
+# The rest of this file is generated from the .proto files by proto/generate.sh. Do not edit it.
+
+
+@dataclass(frozen=True, kw_only=True)
+class Capacity:
+    """A stream that has reached one of these limits refuses new entries with STREAM_FULL. Each is at least 1."""
+
+    max_length: int | None = None
+    """Number of entries. It must be greater than that of the retention. None: no limit."""
+    max_bytes: int | None = None
+    """Size of all entries in bytes; the last entry can exceed it. It must be greater than that of the retention. None:
+    no limit."""
+    max_unfinished: int | None = None
+    """The lag and the pending entries of the group that has the most. A stream without groups has none. None: no
+    limit."""
+
+
+@dataclass(frozen=True)
+class Backoff:
+    """An exponential backoff."""
+
+    min: float
+    """The pause after the first delivery. It doubles after each further one. In seconds."""
+    max: float
+    """The longest pause: at least the first one, and at most 30 days. In seconds."""
+
+
+@dataclass(frozen=True)
+class CircuitBreaker:
+    """Stops the deliveries of a group while they all fail. While it is open, the group delivers one entry after each
+    pause, and failed deliveries do not count against `max_deliveries`. The first acknowledgement closes it."""
+
+    failures: int
+    """It opens after this many failed deliveries without an acknowledgement between them: at least 1."""
+    pause: float
+    """The time between deliveries while it is open: 1 ms to 30 days. In seconds."""
+
+
+@dataclass(frozen=True)
+class RateLimit:
+    """Spreads deliveries evenly over time. Retries count, too."""
+
+    entries: int
+    """Deliveries per period: 1 to 1,000,000,000."""
+    period: float = 1.0
+    """The period: 1 ms to 30 days. In seconds."""
+    field: str | bytes | None = None
+    """The limit applies to each value of this field, and the values take turns. It must not differ from
+    `fairness_field`. None: the limit applies to the group. Returned as text if it is UTF-8."""
+    burst: int | None = None
+    """After a time without deliveries, this many entries may be delivered at once: 1 to `entries`. None: those of 4 %
+    of the period or of 40 ms, whichever is longer, and one more."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class Policy:
+    """How the server retries, limits and orders the deliveries of a group. Each setting is optional; a number that is
+    set must be at least 1, and durations count in whole milliseconds."""
+
+    lease: float | None = None
+    """A delivery fails if it is not acknowledged or extended within this time: at most 30 days. The consumers of the
+    libraries require it. In seconds."""
+    backoff: Backoff | None = None
+    """The pause between a failed delivery and the next one. None: no pause."""
+    max_deliveries: int | None = None
+    """An entry becomes a dead letter when this many deliveries have failed. Requires `dead_letter_stream`."""
+    dead_letter_stream: str | None = None
+    """The stream that receives the dead letters. It is created when it is needed, and must not be the group's
+    stream."""
+    ordering_key: str | bytes | None = None
+    """The name of a field, 1 to 1,024 bytes. Entries with the same value in it are delivered in order, one at a time.
+    It can only be changed while no entries are pending, waiting or deferred. Returned as text if it is UTF-8."""
+    max_in_flight: int | None = None
+    """Maximum number of entries that the consumers of the group have together."""
+    max_in_flight_per_consumer: int | None = None
+    """Maximum number of entries that one consumer has."""
+    jitter_percent: int | None = None
+    """Shortens each backoff by up to this many percent, 1 to 100, so that entries that failed together are not retried
+    together. Requires `backoff`."""
+    circuit_breaker: CircuitBreaker | None = None
+    """Stops the deliveries while they all fail. None: they continue."""
+    filter: Sequence[Condition] = ()
+    """The group receives only entries that meet all of these conditions, at most 16. The others count as acknowledged.
+    Returned as a tuple."""
+    rate_limit: RateLimit | None = None
+    """Limits the deliveries per period. None: no limit."""
+    priority_field: str | bytes | None = None
+    """The name of a field, 1 to 1,024 bytes. Entries with a greater number in it are delivered first. An entry without
+    a number has the priority 0. Returned as text if it is UTF-8."""
+    fairness_field: str | bytes | None = None
+    """The name of a field, 1 to 1,024 bytes. Its values take turns, so that the backlog of one does not delay the
+    others. Returned as text if it is UTF-8."""
+    lookahead: int | None = None
+    """How many entries of one ordering key, or with one value and priority, may wait for their delivery: 1 to 1,000.
+    Further ones are deferred: they stay in the stream until there is room. None: 1,000."""
+    max_in_flight_per_tenant: int | None = None
+    """Maximum number of entries of one tenant that the consumers have together. A tenant is a value of `fairness_field`
+    or of the field of `rate_limit`, one of which is required. Needs 0.5.0 on all members: nodes below feature level 11
+    ignore this field."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class PolicyInfo:
+    """The result of `get_policy`. With a policy, each pending or waiting entry counts in exactly one of `in_flight`,
+    `ready`, `in_backoff`, `held` and `dead`."""
+
+    policy: Policy | None
+    """None: the group has no policy."""
+    paused: bool
+    """The group delivers nothing."""
+    in_flight: int
+    """Entries that consumers have."""
+    ready: int
+    """Entries that the next reader gets."""
+    in_backoff: int
+    """Entries that wait for the end of their backoff."""
+    held: int
+    """Entries that wait for an earlier one with the same ordering key."""
+    dead: int
+    """Entries that wait for their append to the dead-letter stream."""
+    failed: int
+    """Deliveries that have failed since the group got a policy, including expired leases."""
+    leases_expired: int
+    """Leases that have expired since then."""
+    dead_lettered: int
+    """Entries that were appended to the dead-letter stream since then."""
+    redriven: int
+    """Dead letters that were returned to the group since then."""
+    filtered: int = 0
+    """Entries that the filter has skipped since then."""
+    deferred: int = 0
+    """Entries that the group has passed and will read later, because enough entries with their key or value wait. They
+    are not pending, and count in the lag."""
+    circuit_open: bool = False
+    """The circuit breaker is open."""
+    rate_limited: bool = False
+    """The rate limit holds entries back: those of the group, or those of at least one value."""
+    waiting: int = 0
+    """The `ready` and `held` entries that no consumer has received yet. They are not pending, and count in the lag."""
