@@ -1,6 +1,5 @@
 import { Batch, fromResult } from './batch.js';
 import { Calls } from './calls.js';
-import { fromCapacityInfo, toCapacity } from './capacity.js';
 import * as check from './check.js';
 import { fromId, toAppend, toGroup, toId, toIds, toSchedule, toStream, toTrim } from './convert.js';
 import type { Entry } from './entry.js';
@@ -12,7 +11,7 @@ import { StreamService } from './gen/millstream/v1/stream_service_pb.js';
 import type { ConsumeOptions, Handler } from './handler.js';
 import { optionsFromEnv, toSettings, type ClientOptions } from './options.js';
 import * as pages from './pages.js';
-import { emitWarnings, fromPolicyInfo, toPolicy, toUpdate } from './policy.js';
+import { emitWarnings, fromCapacityInfo, fromPolicyInfo, toCapacity, toPolicy, toUpdate } from './settings.js';
 import { Producer, type ProducerOptions } from './producer.js';
 import { Transport } from './transport.js';
 import type {

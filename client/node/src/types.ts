@@ -1,5 +1,9 @@
 // The arguments and results of calls. Durations are whole milliseconds.
 
+import type { Capacity, Policy } from './generated.js';
+
+export type * from './generated.js';
+
 /** The id of an entry as `ms-seq`, such as '1767225600000-0'. Each part has 64 bits. '0-0' precedes all entries. */
 export type EntryId = string;
 /** A string is stored as UTF-8, and a finite number as its text. */
@@ -82,15 +86,6 @@ export interface StreamInfo {
   groups: number;
 }
 
-/** A stream that has reached one of these limits refuses new entries. Each is at least 1. */
-export interface Capacity {
-  maxLength?: number;
-  /** The last entry can exceed it. */
-  maxBytes?: number;
-  /** The lag and the pending entries of the group that has the most. */
-  maxUnfinished?: number;
-}
-
 /** The capacity of a stream, and the numbers that it limits. */
 export interface CapacityInfo {
   capacity: Capacity;
@@ -128,68 +123,8 @@ export interface PendingEntry {
   deliveryCount: number;
 }
 
-/** One test of the first field with the name `field`. */
+/** One test of the first field with the name `field`. In results, values are strings, or buffers if not UTF-8. */
 export type Condition = { field: string } & ({ equals: Value } | { oneOf: readonly Value[] } | { prefix: Value } | { exists: true });
-
-/** How the server retries, limits and orders the deliveries of a group. Numbers are at least 1, and durations at most 30 days. */
-export interface Policy {
-  /** A delivery fails if it is neither settled nor extended for this time. `consume` requires it. */
-  leaseMs?: number;
-  /** The pause after a failed delivery. It doubles from `minMs` to `maxMs`. */
-  backoff?: { minMs: number; maxMs: number };
-  /** Shortens each backoff by up to this percentage. */
-  jitterPercent?: number;
-  /** An entry becomes a dead letter when this many deliveries have failed. Requires `deadLetterStream`. */
-  maxDeliveries?: number;
-  deadLetterStream?: string;
-  /** Entries with the same value in this field are delivered in order, one at a time. */
-  orderingKey?: string;
-  /** The maximum number of entries that all consumers have together. */
-  maxInFlight?: number;
-  maxInFlightPerConsumer?: number;
-  /** A tenant is a value of `fairnessField` or of `rateLimit.field`, one of which is required. */
-  maxInFlightPerTenant?: number;
-  /** After this many failures in a row, the group delivers one entry per pause until one succeeds. */
-  circuitBreaker?: { failures: number; pauseMs: number };
-  /** Entries that miss one of these conditions count as acknowledged. */
-  filter?: readonly Condition[];
-  /** Deliveries per period, for the group or for each value of `field`. `burst` entries may be delivered at once. */
-  rateLimit?: { entries: number; periodMs: number; field?: string; burst?: number };
-  /** Entries with a greater number in this field are delivered first. */
-  priorityField?: string;
-  /** The values of this field take turns. */
-  fairnessField?: string;
-  /** How many entries of one key or value may wait for their delivery: at most 1,000, which is the default. */
-  lookahead?: number;
-}
 
 /** Options to set. null removes an option. */
 export type PolicyChanges = { [Name in keyof Policy]?: Policy[Name] | null };
-
-export interface PolicyInfo {
-  /** Values in its filter are strings, or buffers if they are not UTF-8. */
-  policy?: Policy;
-  paused: boolean;
-  circuitOpen: boolean;
-  /** The rate limit holds entries back. */
-  rateLimited: boolean;
-  /** Entries that consumers have. */
-  inFlight: number;
-  /** Entries that the next reader gets. */
-  ready: number;
-  inBackoff: number;
-  /** Entries that wait for an earlier one with the same ordering key. */
-  held: number;
-  /** Entries that wait for their append to the dead-letter stream. */
-  dead: number;
-  /** The ready and held entries that no consumer has received yet. They are not pending, and count in the lag. */
-  waiting: number;
-  /** Entries beyond the lookahead, which the group will read later. */
-  deferred: number;
-  /** Failed deliveries. This and the following counters are totals since the group got a policy. */
-  failed: number;
-  leasesExpired: number;
-  deadLettered: number;
-  redriven: number;
-  filtered: number;
-}

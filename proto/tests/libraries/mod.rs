@@ -6,6 +6,7 @@ mod model;
 mod python;
 mod rust;
 mod rust_types;
+mod typescript;
 
 use std::io::{self, Write};
 use std::path::Path;
@@ -34,6 +35,7 @@ fn the_libraries_are_up_to_date() {
     let model = Model::compile();
     update("client/python/src/millstream/_types.py", &python::types(&model));
     update("client/python/src/millstream/__init__.py", &python::exports(&model));
+    update("client/node/src/generated.ts", &typescript::types(&model));
 
     let has_rustfmt = Command::new("rustfmt").arg("--version").output().is_ok_and(|output| output.status.success());
     if has_rustfmt {

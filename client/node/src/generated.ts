@@ -1,0 +1,145 @@
+// The rest of this file is generated from the .proto files by proto/generate.sh. Do not edit it.
+
+import type { Condition } from './types.js';
+
+/** A stream that has reached one of these limits refuses new entries with STREAM_FULL. Each is at least 1. */
+export interface Capacity {
+  /** Number of entries. It must be greater than that of the retention. Absent: no limit. */
+  maxLength?: number;
+  /**
+   * Size of all entries in bytes; the last entry can exceed it. It must be greater than that of the retention. Absent:
+   * no limit.
+   */
+  maxBytes?: number;
+  /**
+   * The lag and the pending entries of the group that has the most. A stream without groups has none. Absent: no limit.
+   */
+  maxUnfinished?: number;
+}
+
+/**
+ * How the server retries, limits and orders the deliveries of a group. Each setting is optional; a number that is set
+ * must be at least 1, and durations count in whole milliseconds.
+ */
+export interface Policy {
+  /**
+   * A delivery fails if it is not acknowledged or extended within this time: at most 30 days. The consumers of the
+   * libraries require it.
+   */
+  leaseMs?: number;
+  /** The pause between a failed delivery and the next one. Absent: no pause. */
+  backoff?: {
+    /** The pause after the first delivery. It doubles after each further one. */
+    minMs: number;
+    /** The longest pause: at least the first one, and at most 30 days. */
+    maxMs: number;
+  };
+  /** An entry becomes a dead letter when this many deliveries have failed. Requires `deadLetterStream`. */
+  maxDeliveries?: number;
+  /** The stream that receives the dead letters. It is created when it is needed, and must not be the group's stream. */
+  deadLetterStream?: string;
+  /**
+   * The name of a field, 1 to 1,024 bytes. Entries with the same value in it are delivered in order, one at a time. It
+   * can only be changed while no entries are pending, waiting or deferred.
+   */
+  orderingKey?: string;
+  /** Maximum number of entries that the consumers of the group have together. */
+  maxInFlight?: number;
+  /** Maximum number of entries that one consumer has. */
+  maxInFlightPerConsumer?: number;
+  /**
+   * Shortens each backoff by up to this many percent, 1 to 100, so that entries that failed together are not retried
+   * together. Requires `backoff`.
+   */
+  jitterPercent?: number;
+  /** Stops the deliveries while they all fail. Absent: they continue. */
+  circuitBreaker?: {
+    /** It opens after this many failed deliveries without an acknowledgement between them: at least 1. */
+    failures: number;
+    /** The time between deliveries while it is open: 1 ms to 30 days. */
+    pauseMs: number;
+  };
+  /**
+   * The group receives only entries that meet all of these conditions, at most 16. The others count as acknowledged.
+   */
+  filter?: readonly Condition[];
+  /** Limits the deliveries per period. Absent: no limit. */
+  rateLimit?: {
+    /** Deliveries per period: 1 to 1,000,000,000. */
+    entries: number;
+    /** The period: 1 ms to 30 days. */
+    periodMs: number;
+    /**
+     * The limit applies to each value of this field, and the values take turns. It must not differ from
+     * `fairnessField`. Absent: the limit applies to the group.
+     */
+    field?: string;
+    /**
+     * After a time without deliveries, this many entries may be delivered at once: 1 to `entries`. Absent: those of 4 %
+     * of the period or of 40 ms, whichever is longer, and one more.
+     */
+    burst?: number;
+  };
+  /**
+   * The name of a field, 1 to 1,024 bytes. Entries with a greater number in it are delivered first. An entry without a
+   * number has the priority 0.
+   */
+  priorityField?: string;
+  /**
+   * The name of a field, 1 to 1,024 bytes. Its values take turns, so that the backlog of one does not delay the others.
+   */
+  fairnessField?: string;
+  /**
+   * How many entries of one ordering key, or with one value and priority, may wait for their delivery: 1 to 1,000.
+   * Further ones are deferred: they stay in the stream until there is room. Absent: 1,000.
+   */
+  lookahead?: number;
+  /**
+   * Maximum number of entries of one tenant that the consumers have together. A tenant is a value of `fairnessField` or
+   * of the field of `rateLimit`, one of which is required. Needs 0.5.0 on all members: nodes below feature level 11
+   * ignore this field.
+   */
+  maxInFlightPerTenant?: number;
+}
+
+/**
+ * The result of `getPolicy`. With a policy, each pending or waiting entry counts in exactly one of `inFlight`, `ready`,
+ * `inBackoff`, `held` and `dead`.
+ */
+export interface PolicyInfo {
+  /** Absent: the group has no policy. */
+  policy?: Policy;
+  /** The group delivers nothing. */
+  paused: boolean;
+  /** Entries that consumers have. */
+  inFlight: number;
+  /** Entries that the next reader gets. */
+  ready: number;
+  /** Entries that wait for the end of their backoff. */
+  inBackoff: number;
+  /** Entries that wait for an earlier one with the same ordering key. */
+  held: number;
+  /** Entries that wait for their append to the dead-letter stream. */
+  dead: number;
+  /** Deliveries that have failed since the group got a policy, including expired leases. */
+  failed: number;
+  /** Leases that have expired since then. */
+  leasesExpired: number;
+  /** Entries that were appended to the dead-letter stream since then. */
+  deadLettered: number;
+  /** Dead letters that were returned to the group since then. */
+  redriven: number;
+  /** Entries that the filter has skipped since then. */
+  filtered: number;
+  /**
+   * Entries that the group has passed and will read later, because enough entries with their key or value wait. They
+   * are not pending, and count in the lag.
+   */
+  deferred: number;
+  /** The circuit breaker is open. */
+  circuitOpen: boolean;
+  /** The rate limit holds entries back: those of the group, or those of at least one value. */
+  rateLimited: boolean;
+  /** The `ready` and `held` entries that no consumer has received yet. They are not pending, and count in the lag. */
+  waiting: number;
+}

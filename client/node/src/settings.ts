@@ -1,0 +1,140 @@
+// Checks capacities and policies, and converts them to and from messages. The descriptors supply the fields.
+
+import { isUtf8 } from 'node:buffer';
+import { create, ScalarType, type DescField, type DescMessage, type Message } from '@bufbuild/protobuf';
+import * as check from './check.js';
+import { asBuffer, fromBytes, toBytes } from './convert.js';
+import { invalid } from './errors.js';
+import * as pb from './gen/millstream/v1/delivery_service_pb.js';
+import * as streams from './gen/millstream/v1/stream_service_pb.js';
+import type { Capacity, CapacityInfo, Condition, Policy, PolicyChanges, PolicyInfo, Value } from './types.js';
+
+type Properties = Record<string, unknown>;
+
+export function toCapacity(capacity: Capacity): streams.Capacity {
+  return toMessage(streams.CapacitySchema, 'capacity', capacity, '') as streams.Capacity;
+}
+
+export function toPolicy(policy: Policy): pb.Policy {
+  return toMessage(pb.PolicySchema, 'policy', policy, '') as pb.Policy;
+}
+
+export function toUpdate(changes: PolicyChanges): { policy: pb.Policy; update: pb.PolicyOption[] } {
+  check.object('changes', changes, names(pb.PolicySchema));
+  const changed = pb.PolicySchema.fields.filter((field) => changes[field.localName as keyof Policy] !== undefined);
+  // An option has the number of its field.
+  const update = changed.map((field) => field.number);
+  // With an empty list, the server would replace the whole policy.
+  if (update.length === 0) throw invalid('changes', 'at least one option is needed');
+  return { policy: toPolicy(present(changes) as Policy), update };
+}
+
+export function emitWarnings(
+  { stream, group }: { stream: string; group: string }, { warnings }: pb.SetPolicyResponse,
+): void {
+  for (const warning of warnings) {
+    process.emitWarning(`the policy of the group ${group} of ${stream}: ${warning}`, 'MillstreamWarning');
+  }
+}
+
+function names(schema: DescMessage): string[] {
+  return schema.fields.map((field) => field.localName);
+}
+
+/** Errors call the object `name`, and put `prefix` before the names of its properties. */
+function toMessage(schema: DescMessage, name: string, object: unknown, prefix: string): Message {
+  const properties = check.object(name, object as Properties, names(schema));
+  const message: Properties = {};
+  for (const field of schema.fields) {
+    const path = prefix + field.localName;
+    const value = properties[field.localName];
+    const isRequired = field.fieldKind === 'scalar' && !field.proto.proto3Optional;
+    if (value === undefined && !isRequired) continue;
+    message[field.localName] = field.fieldKind === 'list'
+      ? check.list(path, value as unknown[]).map((element) => toValue(field, path, element))
+      : toValue(field, path, value);
+  }
+  return create(schema, message);
+}
+
+function toValue(field: DescField, path: string, value: unknown): unknown {
+  if (field.message === pb.FieldConditionSchema) return toCondition(value as Condition);
+  if (field.message) return toMessage(field.message, path, value, `${path}.`);
+  switch (field.scalar) {
+    case ScalarType.UINT64: return check.uint64(path, value);
+    case ScalarType.UINT32: return check.integer(path, value, 0, 2 ** 32 - 1);
+    case ScalarType.STRING: return check.text(path, value);
+    case ScalarType.BYTES: return Buffer.from(check.text(path, value));
+    default:
+      if (typeof value !== 'boolean') throw invalid(path, 'must be true or false');
+      return value;
+  }
+}
+
+function toCondition(condition: Condition): pb.FieldCondition {
+  check.object('filter', condition, ['field', 'equals', 'oneOf', 'prefix', 'exists']);
+  const message = create(pb.FieldConditionSchema, { field: Buffer.from(check.text('filter.field', condition.field)) });
+  if (Object.keys(condition).length !== 2) {
+    throw invalid('filter', 'a condition needs exactly one of equals, oneOf, prefix and exists');
+  }
+  if ('equals' in condition) {
+    message.test = { case: 'equals', value: toBytes('filter.equals', condition.equals) };
+  } else if ('prefix' in condition) {
+    message.test = { case: 'prefix', value: toBytes('filter.prefix', condition.prefix) };
+  } else if ('oneOf' in condition) {
+    const values = check.list('filter.oneOf', condition.oneOf).map((value) => toBytes('filter.oneOf', value));
+    message.test = { case: 'oneOf', value: create(pb.FieldValuesSchema, { values }) };
+  } else {
+    if (condition.exists !== true) throw invalid('filter.exists', 'must be true');
+    message.test = { case: 'exists', value: true };
+  }
+  return message;
+}
+
+export function fromCapacityInfo(info: streams.GetCapacityResponse): CapacityInfo {
+  const { capacity, length, bytes, unfinished, full } = info;
+  const limits = fromMessage(streams.CapacitySchema, capacity ?? {}) as Capacity;
+  return { capacity: limits, length: Number(length), bytes: Number(bytes), unfinished: Number(unfinished), full };
+}
+
+export function fromPolicyInfo(info: pb.GetPolicyResponse): PolicyInfo {
+  const properties = fromMessage(pb.GetPolicyResponseSchema, { ...info, header: undefined });
+  return { policy: undefined, ...properties } as PolicyInfo;
+}
+
+/** Leaves out absent fields and empty lists. */
+function fromMessage(schema: DescMessage, message: Properties): object {
+  const object: Properties = {};
+  for (const field of schema.fields) {
+    const value = message[field.localName];
+    if (Array.isArray(value)) {
+      if (value.length > 0) object[field.localName] = value.map((element) => fromValue(field, element));
+    } else if (value !== undefined) {
+      object[field.localName] = fromValue(field, value);
+    }
+  }
+  return object;
+}
+
+function fromValue(field: DescField, value: unknown): unknown {
+  if (field.message === pb.FieldConditionSchema) return fromCondition(value as pb.FieldCondition);
+  if (field.message) return fromMessage(field.message, value as Properties);
+  if (field.scalar === ScalarType.BYTES) return fromBytes(value as Uint8Array);
+  return typeof value === 'bigint' ? Number(value) : value;
+}
+
+function fromCondition({ field: name, test }: pb.FieldCondition): Condition {
+  const field = fromBytes(name);
+  const value = (bytes: Uint8Array): Value => (isUtf8(bytes) ? fromBytes(bytes) : asBuffer(bytes));
+  switch (test.case) {
+    case 'equals': return { field, equals: value(test.value) };
+    case 'prefix': return { field, prefix: value(test.value) };
+    case 'oneOf': return { field, oneOf: test.value.values.map(value) };
+    default: return { field, exists: true };
+  }
+}
+
+/** Returns a copy without the properties that are undefined or null. */
+function present<T extends object>(object: T): T {
+  return Object.fromEntries(Object.entries(object).filter(([, value]) => value !== undefined && value !== null)) as T;
+}
