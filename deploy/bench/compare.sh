@@ -13,17 +13,18 @@ source "$here/systems.sh"
 
 usage() {
   cat <<'TEXT'
-Usage: deploy/bench/compare.sh [--seconds N] [--rounds N] [--other-node PROGRAM] [appends] [failover] [loads]
+Usage: deploy/bench/compare.sh [--seconds N] [--rounds N] [--other-node PROGRAM] [appends] [failover] [loads] [slow-disk]
 
 Measures the named sections, by default all, and prints their tables as Markdown. deploy/bench/README.md has the method.
 
   appends    entries of 100 bytes from 1, 16 and 256 clients: Millstream, Redis with WAITAOF, NATS JetStream, etcd, and one Redis
   failover   the pause of writes after the leader of each replicated system was killed or stopped
-  loads      pipelines, many streams, large entries, GET, a script and BullMQ: Millstream and one Redis
+  loads      pipelines, many streams, large entries, GET, a script, BullMQ, 100 groups and a replay: Millstream and one Redis
+  slow-disk  appends of nine clients if each sync takes 2 or 20 ms: Millstream and one Redis. It needs cc
 
   --seconds N            the shortest duration of a round [5]
   --rounds N             how often each measurement is made [3]
-  --other-node PROGRAM   also measures the appends and loads with this build of millstream-node
+  --other-node PROGRAM   also measures all but the failover with this build of millstream-node
 
 Downloads Redis 8.8 with micromamba, and BullMQ with npm. Builds Millstream, unless MILLSTREAM_NO_BUILD=1. NATS is left out unless
 nats-server is in the PATH, and etcd unless etcd and etcdctl are. The data is in TMPDIR, by default /var/tmp, which should be on a disk.
@@ -44,7 +45,7 @@ while (($# > 0)); do
       other_node=$(realpath "$2")
       shift
       ;;
-    appends | failover | loads) sections+=("$1") ;;
+    appends | failover | loads | slow-disk) sections+=("$1") ;;
     -h | --help) usage && exit ;;
     *)
       servers_fail "unknown argument $1" || usage >&2
@@ -53,7 +54,7 @@ while (($# > 0)); do
   esac
   shift
 done
-((${#sections[@]} > 0)) || sections=(appends failover loads)
+((${#sections[@]} > 0)) || sections=(appends failover loads slow-disk)
 
 declare -A names=(
   [nodes]=Millstream [other]='Millstream, other build' [redis]='one Redis' [waitaof]='Redis with WAITAOF'
@@ -69,6 +70,8 @@ loads=(
   'values-get:1:GET, pipelines of 100, 1 client'
   'values-writing:64:a script with four writes, 64 clients'
   'values-bullmq:50:BullMQ jobs, added and processed, 50 concurrent'
+  'groups:1:deliveries to 100 waiting groups, with XACK'
+  'replay:1:MB of a replay of 500 MB, after a restart'
 )
 # By measurement: a list with the result of each round. Pauses are in ms, and the other times in µs.
 declare -A rate p50 p99 cpu leader_cpu pauses
@@ -122,6 +125,16 @@ measure() {
   cpu[$1]+=" $(awk "BEGIN { print ($after - $before) / $operations }")"
   leader_cpu[$1]+=" $(awk "BEGIN { print ($leader_after - $leader_before) / $operations }")"
   servers_say "$1: $per_second per second"
+}
+
+is_loaded() { [[ $(redis-cli -h "$SERVERS_HOST" -p "${leader##*:}" ping) == PONG ]]; }
+
+# Writes the stream of the replay, and restarts the system $1, so that a node has no entries in its own cache.
+prepare_replay() {
+  timeout 300 "$generator" replay-fill "$leader" >/dev/null
+  servers_stop
+  "start_$1"
+  await "the server has not loaded its data" is_loaded
 }
 
 # ---- tables
@@ -201,6 +214,7 @@ compare_loads() {
     for ((round = 0; round < rounds; round++)); do
       for system in "${systems[@]}"; do
         "start_$system"
+        [[ $name != replay ]] || prepare_replay "$system"
         measure "$system,$name" "$name" "$count"
         remove_system
       done
@@ -210,6 +224,27 @@ compare_loads() {
     print_head "${table#*:}" load "${names[redis]}" "${names[nodes]}" ${other_node:+"${names[other]}"}
     for load in "${loads[@]}"; do print_row "${load##*:}" "${table%%:*}_cell" "${systems[@]/%/,${load%%:*}}"; done
   done
+}
+
+# The median latency as a number of syncs.
+syncs_cell() { grouped "$(median "${p50[$1]}") / ${1#*,}" 2; }
+
+compare_slow_disk() {
+  local systems=(redis "${builds[@]}") library=$SERVERS_DIR/.slow_disk.so round system test micros load
+  cc -O2 -shared -fPIC -o "$library" "$here/slow_disk.c"
+  for ((round = 0; round < rounds; round++)); do
+    for system in "${systems[@]}"; do
+      for test in 2000:xadd 20000:xadd-pauses; do
+        IFS=: read -r micros load <<<"$test"
+        LD_PRELOAD=$library SYNC_MICROS=$micros "start_$system"
+        measure "$system,$micros" "$load" 9
+        remove_system
+      done
+    done
+  done
+  print_head 'Nine clients and a slow disk' measurement "${names[redis]}" "${names[nodes]}" ${other_node:+"${names[other]}"}
+  print_row 'syncs of 2 ms: appends per second (ratio to Redis)' ratio_cell "${systems[@]/%/,2000}"
+  print_row 'syncs of 20 ms, clients with pauses: latency in syncs' syncs_cell "${systems[@]/%/,20000}"
 }
 
 create_servers_dir "${TMPDIR:-/var/tmp}"
@@ -231,6 +266,6 @@ else
   servers_say "etcd is left out, because etcd or etcdctl is not in the PATH"
 fi
 
-for section in "${sections[@]}"; do "compare_$section"; done
+for section in "${sections[@]}"; do "compare_${section/-/_}"; done
 printf '\n%d round(s) of %d s, %d cores for all processes, load %s; %s.\n' "$rounds" "$seconds" "$(nproc)" \
   "$(cut -d ' ' -f 2 /proc/loadavg)" "$versions"

@@ -6,13 +6,17 @@
 //! from the servers.
 //!
 //! `millstream-bench-load nats-create HOST:PORT` creates the stream of the load `nats`, and prints the name of its leader.
+//! `replay-fill` and `replay` take the same argument: they write a stream of 500 MB, and read it once.
 //!
 //! Millstream's gRPC loads are in `millstream bench`, which measures the client library with its sessions and retries. This
 //! program sends prepared bytes instead.
 
 mod etcd;
+mod groups;
 mod nats;
 mod pipelines;
+mod random;
+mod replay;
 mod resp;
 mod storage;
 
@@ -26,7 +30,7 @@ use std::time::{Duration, Instant};
 use hdrhistogram::Histogram;
 use tokio::task::LocalSet;
 
-use crate::pipelines::{MIXED, Pipeline, SyncedAppend};
+use crate::pipelines::{MIXED, OccasionalAppend, Pipeline, SyncedAppend};
 
 type Result<T> = std::result::Result<T, Box<dyn Error>>;
 
@@ -38,6 +42,11 @@ trait Peer: Sized + 'static {
     /// Commands sent by each call.
     fn commands(&self) -> u64 {
         1
+    }
+
+    /// The wait before the next call, which is no part of its latency.
+    fn pause(&mut self) -> Option<Duration> {
+        None
     }
 
     async fn call(&mut self) -> Result<()>;
@@ -82,8 +91,11 @@ fn run(args: &[String]) -> Result<String> {
     let [load, address, rest @ ..] = args else { return Err("expected LOAD HOST:PORT CLIENTS SECONDS".into()) };
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let local = LocalSet::new();
-    if load == "nats-create" {
-        return local.block_on(&runtime, nats::create_stream(address));
+    match load.as_str() {
+        "nats-create" => return local.block_on(&runtime, nats::create_stream(address)),
+        "replay-fill" => return local.block_on(&runtime, replay::fill(address)).map(|()| "filled".to_owned()),
+        "replay" => return local.block_on(&runtime, replay::read(address)),
+        _ => {}
     }
     let [clients, seconds] = rest else { return Err("expected CLIENTS SECONDS".into()) };
     let (clients, duration) = (clients.parse()?, Duration::from_secs(seconds.parse()?));
@@ -91,6 +103,8 @@ fn run(args: &[String]) -> Result<String> {
         let measured = match load.as_str() {
             "xadd" => measure(clients, duration, |_| Pipeline::appends(address, 1)).await,
             "xadd-waitaof" => measure(clients, duration, |n| SyncedAppend::connect(address, n)).await,
+            "xadd-pauses" => measure(clients, duration, |n| OccasionalAppend::connect(address, n)).await,
+            "groups" => measure(clients, duration, |n| groups::WaitingGroups::connect(address, n)).await,
             "pipeline" => measure(clients, duration, |_| Pipeline::appends(address, 16)).await,
             "nats" => measure(clients, duration, |n| nats::Publish::connect(address, n)).await,
             "etcd" => measure(clients, duration, |n| etcd::Put::connect(address, n)).await,
@@ -98,9 +112,8 @@ fn run(args: &[String]) -> Result<String> {
             "large" => measure(clients, duration, |n| storage::LargeEntry::connect(address, n)).await,
             name if MIXED.contains(&name) => measure(clients, duration, |n| Pipeline::mixed(name, address, n)).await,
             _ => {
-                let mixed = MIXED.join(", ");
-                Err(format!("the loads are xadd, xadd-waitaof, pipeline, nats, etcd, streams-pipeline, large, {mixed}")
-                    .into())
+                let loads = "xadd, xadd-waitaof, xadd-pauses, groups, pipeline, nats, etcd, streams-pipeline, large";
+                Err(format!("the loads are {loads}, {}", MIXED.join(", ")).into())
             }
         };
         Ok(measured?.to_string())
@@ -138,6 +151,9 @@ async fn call_until<P: Peer>(mut peer: P, end: Instant, latencies: Rc<RefCell<Hi
     {
         peer.call().await?;
         latencies.borrow_mut().record(started.elapsed().as_micros() as u64)?;
+        if let Some(pause) = peer.pause() {
+            tokio::time::sleep(pause).await;
+        }
     }
     Ok(())
 }

@@ -1,5 +1,8 @@
 //! Loads that repeat the same requests over RESP: appends, reads, and pipelines of several kinds of commands.
 
+use std::time::Duration;
+
+use crate::random::Random;
 use crate::resp::{Connection, request, words, xadd};
 use crate::{Peer, Result};
 
@@ -46,6 +49,25 @@ impl Peer for Pipeline {
 
     async fn call(&mut self) -> Result<()> {
         self.connection.exchange(&self.requests, self.commands).await
+    }
+}
+
+/// XADD after a random pause of up to 100 ms, so that the clients do not send in step.
+pub(crate) struct OccasionalAppend(Pipeline, Random);
+
+impl OccasionalAppend {
+    pub(crate) async fn connect(address: &str, client: usize) -> Result<Self> {
+        Ok(Self(Pipeline::appends(address, 1).await?, Random(client as u64)))
+    }
+}
+
+impl Peer for OccasionalAppend {
+    fn pause(&mut self) -> Option<Duration> {
+        Some(Duration::from_micros(self.1.next() % 100_000))
+    }
+
+    async fn call(&mut self) -> Result<()> {
+        self.0.call().await
     }
 }
 

@@ -21,10 +21,18 @@ impl Connection {
         Ok(Self { stream: BufReader::with_capacity(64 << 10, stream), line: Vec::new() })
     }
 
-    /// Sends a pipeline and then skips its `count` replies. Fails if one is an error. Allocates nothing for a reply, so that
-    /// the client does not limit fast loads.
+    /// Sends a pipeline and then skips its `count` replies.
     pub(crate) async fn exchange(&mut self, requests: &[u8], count: u64) -> Result<()> {
-        self.stream.get_mut().write_all(requests).await?;
+        self.send(requests).await?;
+        self.skip_replies(count).await
+    }
+
+    pub(crate) async fn send(&mut self, requests: &[u8]) -> Result<()> {
+        Ok(self.stream.get_mut().write_all(requests).await?)
+    }
+
+    /// Fails if a reply is an error. Allocates nothing, so that the client does not limit fast loads.
+    pub(crate) async fn skip_replies(&mut self, count: u64) -> Result<()> {
         let (mut missing, line) = (i64::try_from(count)?, &mut self.line);
         while 0 < missing {
             missing -= 1;

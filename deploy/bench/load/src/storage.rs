@@ -1,5 +1,6 @@
 //! Loads that stress the state store, over RESP: appends to many streams, and appends of large entries.
 
+use crate::random::Random;
 use crate::resp::{Connection, request, xadd};
 use crate::{Peer, Result};
 
@@ -8,18 +9,6 @@ const DIGITS: usize = 5;
 const STREAMS: u64 = 10_u64.pow(DIGITS as u32);
 /// Bytes of the value of a large entry.
 const LARGE_BYTES: usize = 8_192;
-
-/// The generator SplitMix64, seeded with the number of a client.
-struct Random(u64);
-
-impl Random {
-    fn next(&mut self) -> u64 {
-        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mixed = (self.0 ^ (self.0 >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        let mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        mixed ^ (mixed >> 31)
-    }
-}
 
 /// `N` XADD that are sent together, each to a random one of [`STREAMS`] streams.
 pub(crate) struct ManyStreams<const N: usize> {
