@@ -13,8 +13,36 @@ use tokio::time::{Instant, Sleep};
 pub(super) const COMMIT_DELAY: Duration = Duration::from_millis(1);
 /// How long entries wait for a follower that may lag. A commit waits as long, once, if the other follower fails.
 const PAUSE: Duration = Duration::from_millis(4);
+/// A follower gets one small request in flight for each such part of its round trip.
+const ROUND_TRIP_PER_REQUEST: Duration = Duration::from_micros(500);
+/// On a fast disk, the follower writes one request to its log while the next arrives.
+const WINDOW_MIN: usize = 2;
+const WINDOW_MAX: usize = 32;
 
 type Append = AppendEntriesRequest<TypeConfig>;
+
+/// How many small requests may be in flight. Entries that are proposed meanwhile share a request, which saves CPU time.
+///
+/// But a request that waits for an answer arrives just after the follower has begun its next sync, and so waits for one sync more. The
+/// window therefore grows with the round trip, which includes the sync. The rate of requests stays the same.
+#[derive(Default)]
+pub(super) struct Window {
+    /// The shortest of the recent ones, because a busy node also delays answers.
+    round_trip: Option<Duration>,
+}
+
+impl Window {
+    /// Notes the time from a small request to its answer.
+    pub(super) fn answered(&mut self, round_trip: Duration) {
+        let limit = self.round_trip.map_or(round_trip, |shortest| shortest + shortest.max(ROUND_TRIP_PER_REQUEST) / 8);
+        self.round_trip = Some(round_trip.min(limit));
+    }
+
+    pub(super) fn size(&self) -> usize {
+        let requests = self.round_trip.unwrap_or_default().div_duration_f64(ROUND_TRIP_PER_REQUEST);
+        (requests as usize).clamp(WINDOW_MIN, WINDOW_MAX)
+    }
+}
 
 /// The pause between requests to a follower that commits do not wait for.
 ///
@@ -117,6 +145,21 @@ mod tests {
         let began = Instant::now();
         std::future::poll_fn(|cx| pause.poll_end(cx)).await;
         began.elapsed()
+    }
+
+    #[test]
+    fn the_window_follows_a_slow_disk_but_not_a_single_late_answer() {
+        let mut window = Window::default();
+        let mut size_after = |answers: usize, round_trip: Duration| {
+            (0..answers).for_each(|_| window.answered(round_trip));
+            window.size()
+        };
+        assert_eq!(size_after(0, MS), 2);
+        assert_eq!(size_after(100, MS / 4), 2);
+        assert_eq!(size_after(1, 500 * MS), 2);
+        assert_eq!(size_after(50, 4 * MS), 8);
+        assert_eq!(size_after(50, 200 * MS), 32);
+        assert_eq!(size_after(1, MS), 2);
     }
 
     #[tokio::test(start_paused = true)]

@@ -26,13 +26,10 @@ use super::convert::{append_to_pb, result_from_pb, unreachable};
 use super::error::PeerError;
 use super::link::{Lane, Link};
 use super::options::NetworkOptions;
-use super::pacing::{Commits, Pause};
+use super::pacing::{Commits, Pause, Window};
 use super::peers::{Peers, Target, later};
 
-/// Maximum number of small requests in flight: the follower writes one to its log while the next arrives. Entries that are
-/// proposed meanwhile share a request.
-const SMALL_MAX: usize = 2;
-/// A request with more bytes than this is not small: 64 KiB. Many such requests fill a fast network.
+/// A request with more bytes than this is not small: 64 KiB. It ignores the [`Window`], since many such requests fill a fast network.
 const SMALL_BYTES_MAX: usize = 64 << 10;
 
 type Append = AppendEntriesRequest<TypeConfig>;
@@ -163,6 +160,7 @@ struct Shared<S> {
     is_over: bool,
     commits: Commits,
     pause: Pause,
+    window: Window,
     /// The requests without an answer.
     outstanding: VecDeque<Sent>,
     /// The time of the last answer, or of the end of the requests.
@@ -174,8 +172,9 @@ struct Shared<S> {
 }
 
 struct Sent {
-    /// For a large request a later time, when it should have arrived.
     at: Instant,
+    /// When it should have arrived, even on a slow connection.
+    arrived_at: Instant,
     has_entries: bool,
     /// It has entries, but few bytes.
     is_small: bool,
@@ -186,7 +185,7 @@ impl<S> Shared<S> {
     /// so it has to be computed again when it is reached.
     fn deadline(&self, timeout: Duration) -> Instant {
         let waiting_since = match self.outstanding.front() {
-            Some(sent) => sent.at.max(self.progress),
+            Some(sent) => sent.arrived_at.max(self.progress),
             // Everything is answered, and the peer should end the stream.
             None if self.input.is_none() => self.progress,
             None => Instant::now(),
@@ -199,6 +198,9 @@ impl<S> Shared<S> {
     fn answered(&mut self, may_lag: bool) -> Option<Option<Waker>> {
         self.progress = Instant::now();
         let sent = self.outstanding.pop_front()?;
+        if sent.is_small {
+            self.window.answered(self.progress.saturating_duration_since(sent.at));
+        }
         let ends_pause = sent.has_entries && self.pause.answered(may_lag);
         Some(if std::mem::take(&mut self.is_full) || ends_pause { self.waker.take() } else { None })
     }
@@ -255,6 +257,7 @@ impl<S> Guard<S> {
             is_over: false,
             commits,
             pause: Pause::default(),
+            window: Window::default(),
             outstanding,
             progress,
             waker: None,
@@ -314,7 +317,7 @@ impl<S: Stream<Item = Append> + Send + Unpin + 'static> Stream for Requests<S> {
             shared.waker = None;
             return Poll::Ready(held.take().map(|(request, _)| request));
         }
-        shared.is_full = SMALL_MAX <= shared.outstanding.iter().filter(|sent| sent.is_small).count();
+        shared.is_full = shared.window.size() <= shared.outstanding.iter().filter(|sent| sent.is_small).count();
         let request = if shared.is_full { Poll::Pending } else { shared.poll_request(cx) };
         let Poll::Ready(request) = request else {
             shared.waker = Some(cx.waker().clone());
@@ -328,11 +331,9 @@ impl<S: Stream<Item = Append> + Send + Unpin + 'static> Stream for Requests<S> {
         if has_entries && shared.pause.sent(request.entries.len(), is_small) {
             peers.world.probe.mark("replication_paused");
         }
-        shared.outstanding.push_back(Sent {
-            at: Instant::now() + NetworkOptions::time_for(bytes),
-            has_entries,
-            is_small,
-        });
+        let at = Instant::now();
+        let arrived_at = at + NetworkOptions::time_for(bytes);
+        shared.outstanding.push_back(Sent { at, arrived_at, has_entries, is_small });
         let envelope = Some(peers.context.envelope(*to));
         let request = pb::StreamAppendRequest { envelope, append: Some(append_to_pb(request)) };
         let sleep = match peers.world.rpc.request(RpcKind::Append, *to) {
