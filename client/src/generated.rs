@@ -27,7 +27,7 @@ pub struct Capacity {
 }
 
 impl Capacity {
-    /// Leaves all optional fields unset.
+    /// Creates the settings. Those that have no parameter here are unset.
     pub fn new() -> Self {
         Self { max_length: None, max_bytes: None, max_unfinished: None }
     }
@@ -109,7 +109,7 @@ pub struct OffloadLimits {
 }
 
 impl OffloadLimits {
-    /// Leaves all optional fields unset.
+    /// Creates the settings. Those that have no parameter here are unset.
     pub fn new() -> Self {
         Self { max_age: None, max_bytes: None }
     }
@@ -151,7 +151,7 @@ pub struct Defaults {
 }
 
 impl Defaults {
-    /// Leaves all optional fields unset.
+    /// Creates the settings. Those that have no parameter here are unset.
     pub fn new() -> Self {
         Self { retention: None, capacity: None, offload: None, policy: None }
     }
@@ -200,7 +200,7 @@ impl Defaults {
 }
 
 /// How the server retries, limits and orders the deliveries of a group. Each setting is optional; a number that is set
-/// must be at least 1, and durations count in whole milliseconds.
+/// must be at least 1. Durations have the precision of a millisecond.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 #[non_exhaustive]
 pub struct Policy {
@@ -245,7 +245,7 @@ pub struct Policy {
 }
 
 impl Policy {
-    /// Leaves all optional fields unset.
+    /// Creates the settings. Those that have no parameter here are unset.
     pub fn new() -> Self {
         Self {
             lease: None,
@@ -396,7 +396,7 @@ pub struct PolicyBackoff {
 }
 
 impl PolicyBackoff {
-    /// Leaves all optional fields unset.
+    /// Creates the settings. Those that have no parameter here are unset.
     pub fn new(min: Duration, max: Duration) -> Self {
         Self { min, max }
     }
@@ -422,7 +422,7 @@ pub struct CircuitBreaker {
 }
 
 impl CircuitBreaker {
-    /// Leaves all optional fields unset.
+    /// Creates the settings. Those that have no parameter here are unset.
     pub fn new(failures: u64, pause: Duration) -> Self {
         Self { failures, pause }
     }
@@ -453,7 +453,7 @@ pub struct RateLimit {
 }
 
 impl RateLimit {
-    /// Leaves all optional fields unset.
+    /// Creates the settings. Those that have no parameter here are unset.
     pub fn new(entries: u64, period: Duration) -> Self {
         Self { entries, period, field: None, burst: None }
     }
@@ -1288,8 +1288,8 @@ impl Response for pb::GetPolicyResponse {
 pub struct Redriven {
     /// Number of entries that were returned. Each is pending under its original id, with a delivery count of 0.
     pub redriven: u64,
-    /// Number of the group's dead letters that stay: the entry is pending, the group has not read it yet, or its fields
-    /// are neither in the dead letter nor in the stream.
+    /// Number of the group's dead letters that stay: the entry is pending, the group has not passed its id, or its
+    /// fields are neither in the dead letter nor in the stream.
     pub skipped: u64,
     /// The inclusive `start` with which to continue. `None` at the end of the range.
     pub next_start: Option<EntryId>,

@@ -19,7 +19,7 @@ export interface Capacity {
 
 /**
  * How the server retries, limits and orders the deliveries of a group. Each setting is optional; a number that is set
- * must be at least 1, and durations count in whole milliseconds.
+ * must be at least 1. Durations have the precision of a millisecond.
  */
 export interface Policy {
   /**

@@ -5241,7 +5241,7 @@ pub mod consumer_group_service_server {
     }
 }
 /// How the server retries, limits and orders the deliveries of a group. Each setting is optional; a number that is set
-/// must be at least 1, and durations count in whole milliseconds.
+/// must be at least 1. Durations have the precision of a millisecond.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Policy {
     /// A delivery fails if it is not acknowledged or extended within this time: at most 30 days. The consumers of the
@@ -5633,7 +5633,7 @@ pub struct RedriveResponse {
     /// Number of entries that were returned. Each is pending under its original id, with a delivery count of 0.
     #[prost(uint64, tag = "3")]
     pub redriven: u64,
-    /// Number of the group's dead letters that stay: the entry is pending, the group has not read it yet, or its fields are
+    /// Number of the group's dead letters that stay: the entry is pending, the group has not passed its id, or its fields are
     /// neither in the dead letter nor in the stream.
     #[prost(uint64, tag = "4")]
     pub skipped: u64,

@@ -183,7 +183,7 @@ fn builder(row: Struct, members: &[Member]) -> String {
         setters += &member.setter(row, &doc, &format!("self.{name}"), &value);
     }
     format!(
-        "/// Leaves all optional fields unset.\npub fn new({parameters}) -> Self {{ Self {{ {values} }} }}\n\n{setters}"
+        "/// Creates the settings. Those that have no parameter here are unset.\npub fn new({parameters}) -> Self {{ Self {{ {values} }} }}\n\n{setters}"
     )
 }
 

@@ -253,7 +253,7 @@ class RateLimit:
 @dataclass(frozen=True, kw_only=True)
 class Policy:
     """How the server retries, limits and orders the deliveries of a group. Each setting is optional; a number that is
-    set must be at least 1, and durations count in whole milliseconds."""
+    set must be at least 1. Durations have the precision of a millisecond."""
 
     lease: float | None = None
     """A delivery fails if it is not acknowledged or extended within this time: at most 30 days. The consumers of the
