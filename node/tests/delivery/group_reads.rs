@@ -170,6 +170,31 @@ fn a_large_reply_does_not_end_with_a_suspect() {
 }
 
 #[test]
+fn the_last_delivery_of_a_read_of_0_is_alone_in_its_stream_and_hides_no_other_stream() {
+    let cluster = start();
+    run(async {
+        let mut worker = Worker::new(&cluster);
+        let large = "x".repeat(900_000);
+        for path in PATHS {
+            worker.create(TWO_DELIVERIES).await;
+            worker.ask("XADD s 1 n 1; XADD s 2 n 1; XADD other 7 n 1; XREADGROUP GROUP g c STREAMS s other > >").await;
+            assert_eq!(worker.read(path, &["other", "s"], "0").await, [7, 1], "{path:?}");
+        }
+        for path in [Path::Plain, Path::Script] {
+            // The entry 2 has one delivery left, and the entry 1 has two. A reply needs several commands.
+            worker.create("MAXDELIVERIES 3 DEADLETTER dead").await;
+            worker.ask("XADD s 1 n 1; XADD s 2 n 1; XREADGROUP GROUP g c STREAMS s >; XCLAIM s g c 0 2").await;
+            for id in 7..=9 {
+                worker.ask(&format!("XADD other {id} n {large}; XREADGROUP GROUP g c STREAMS other >")).await;
+            }
+            for _ in 0..2 {
+                assert_eq!(worker.read(path, &["s", "other"], "0").await, [1, 7, 8, 9], "{path:?}");
+            }
+        }
+    });
+}
+
+#[test]
 fn a_repeated_read_returns_each_entry_with_its_fields_or_fails() {
     let cluster = start();
     run(async {

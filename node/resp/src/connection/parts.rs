@@ -155,7 +155,8 @@ async fn read_at_once(server: &Server, caller: &Caller, parts: &[ReadGroup]) -> 
         if has_suspect && !has_history(part) {
             break;
         }
-        let part = ReadGroup { is_continuation: if has_entries { Some(true) } else { None }, ..part.clone() };
+        let is_continuation = if has_entries && part.wants_new_entries() { Some(true) } else { None };
+        let part = ReadGroup { is_continuation, ..part.clone() };
         let at_once = Blocking::until(Instant::now(), std::future::pending());
         *result = server.service.execute_waiting(None, caller, &part.into(), at_once).await;
         if let Ok(Some(Committed { outcome: Ok(Reply::Delivered(delivered)), entries, .. })) = result {

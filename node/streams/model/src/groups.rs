@@ -215,7 +215,10 @@ impl Model {
                 GroupReadFrom::New if reader.group.policy.is_some() => {
                     reader.deliver_by_policy(count, *claim_min_idle_ms, *no_ack, is_current && has_others)
                 }
-                GroupReadFrom::PendingAfter(after) => reader.repeat(*after, count),
+                GroupReadFrom::PendingAfter(after) => {
+                    let has_new = streams.iter().any(|it| it.from == GroupReadFrom::New);
+                    reader.repeat(*after, count, command.is_continuation.is_some() && !has_new)
+                }
                 GroupReadFrom::New => {
                     let mut delivery = Delivery::default();
                     if let Some(min_idle_ms) = claim_min_idle_ms {
@@ -409,6 +412,9 @@ impl Model {
             let is_suspect = if is_loss { group.is_suspect_if_claimed(*id) } else { group.is_suspect(*id) };
             let is_suspect = is_suspect || is_own && delivery_count.is_none() && group.is_suspect_if_repeated(*id);
             if !ids_only && (group.keeps_apart(is_suspect, &suspects) || is_continuation && is_suspect) {
+                if Rules::V0_7 <= self.rules && !is_loss {
+                    group.put(*id, Some(consumer), delivered_ms, before);
+                }
                 continue;
             }
             if !group.may_claim(*id, consumer, !ids_only, &mut self.corners) {
@@ -530,7 +536,7 @@ pub(crate) struct Reader<'a, 'b> {
 
 impl Reader<'_, '_> {
     /// "Any other ID (history)".
-    fn repeat(&mut self, after: EntryId, count: usize) -> Delivery {
+    fn repeat(&mut self, after: EntryId, count: usize, is_continuation: bool) -> Delivery {
         let own = |pending: &&Pending| pending.consumer.as_ref() == Some(self.consumer) && pending.id > after;
         let own: Vec<Pending> = self.group.by_id().into_iter().filter(own).cloned().collect();
         let mut delivery = Delivery::default();
@@ -547,7 +553,9 @@ impl Reader<'_, '_> {
             }
             let fields = self.group.fields(self.stream, pending.id);
             let is_suspect = counts && fields.is_some() && self.group.is_suspect_if_repeated(pending.id);
-            if is_suspect && !delivery.ids.is_empty() {
+            if is_suspect
+                && (is_continuation || delivery.ids.iter().any(|id| self.group.fields(self.stream, *id).is_some()))
+            {
                 break;
             }
             if !self.budget.admit(fields.as_ref().map_or(0, packed_len)) {

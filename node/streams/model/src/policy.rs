@@ -502,7 +502,8 @@ impl Model {
             let Some((id, fields)) = open_letter(&letter.fields, stream, name) else { continue };
             let fields = fields.or_else(|| Some(self.streams[stream].entry(id)?.fields.clone()));
             let source = &self.streams[stream];
-            let is_trimmed = id <= source.last_id && source.entries.first().is_none_or(|first| id < first.id);
+            let is_between = source.entries.iter().any(|it| it.id <= id) && source.entries.iter().any(|it| id <= it.id);
+            let is_trimmed = id <= source.last_id && !is_between;
             let may_return = id <= group.last_id || Rules::V0_7 <= self.rules && is_trimmed;
             let fields = if may_return { fields } else { None };
             left -= u32::from(fields.is_some());

@@ -82,9 +82,12 @@ impl Reader<'_, '_> {
             self.corners.reach_if(is_probe, "policy: a probe was delivered");
             self.group.pause_if_open();
         }
-        // Up to 0.6.0, an entry that is no longer in the stream stayed pending. `Model::collect` has today's rule.
-        for id in delivery.ids.iter().filter(|id| no_ack && !is_current && self.stream.is_live(**id)) {
-            self.group.take(*id);
+        // The reply needs the copies. From 0.7.0 on, `Model::collect` acknowledges their entries.
+        for &id in &delivery.ids {
+            let has_copy = self.group.find(id).is_some_and(|it| it.copy.is_some());
+            if no_ack && (!has_copy || !is_current && self.stream.is_live(id)) {
+                self.group.take(id);
+            }
         }
         delivery
     }

@@ -146,7 +146,14 @@ impl Apply for Claim {
                 group.is_suspect_if_repeated(id)
             };
             let is_alone = ids.is_empty() && self.is_continuation.is_none();
-            if has_suspect || is_suspect && !is_alone || !group.admit_claim(id, consumer, !self.ids_only, now_ms) {
+            if has_suspect || is_suspect && !is_alone {
+                if is_renewal {
+                    // The consumer may still work on it.
+                    group.give_claimed(id, consumer, delivered_ms, count_before, false);
+                }
+                continue;
+            }
+            if !group.admit_claim(id, consumer, !self.ids_only, now_ms) {
                 continue;
             }
             if !self.ids_only && !budget.admit(packed_len) {

@@ -64,7 +64,8 @@ pub struct ReadGroup {
     /// [`GroupReadFrom::New`].
     #[n(7)]
     pub claim_min_idle_ms: Option<u64>,
-    /// `Some(true)`: the client gets these entries together with those of other commands, so none may be a suspect.
+    /// `Some(true)`: the client gets these entries together with those of other commands, so none may be a suspect. For the consumer's
+    /// own entries, that applies only if the read wants no new ones: it then continues the list of their stream.
     #[n(8)]
     pub is_continuation: Option<bool>,
 }
@@ -163,6 +164,11 @@ impl Obstacles {
 }
 
 impl ReadGroup {
+    /// Returns true if a stream is read with `>`.
+    pub fn wants_new_entries(&self) -> bool {
+        self.streams.iter().any(|read| read.from == GroupReadFrom::New)
+    }
+
     pub(crate) fn count(&self) -> usize {
         if self.count == 0 { COUNT_MAX as usize } else { self.count as usize }
     }

@@ -165,19 +165,16 @@ impl Progress {
             return None;
         };
         let wanted = self.operation.wanted_entries()??;
-        if all.has_suspect()
-            || read.claim_min_idle_ms.is_some()
-            || read.bytes_max != 0
-            || self.has_enough_entries()
-            || self.is_too_large()
-        {
+        if read.claim_min_idle_ms.is_some() || read.bytes_max != 0 || self.has_enough_entries() || self.is_too_large() {
             return None;
         }
         let total_left =
             if read.total_max == 0 { u64::MAX } else { u64::from(read.total_max).saturating_sub(entries.len() as u64) };
         for (GroupRead { stream, from }, delivery) in read.streams.iter().zip(&all.streams).skip(self.stream) {
             let count = wanted.saturating_sub(delivery.ids.len() as u64).min(total_left).min(COUNT_MAX.into()) as u32;
-            if 0 < count && (has_more || all.more || delivery.ids.len() == read.count as usize) {
+            let is_new = *from == GroupReadFrom::New;
+            let is_complete = if is_new { all.has_suspect() } else { delivery.is_suspect.is_some() };
+            if 0 < count && !is_complete && (has_more || all.more || delivery.ids.len() == read.count as usize) {
                 let from = match (from, delivery.ids.last()) {
                     (GroupReadFrom::PendingAfter(_), Some(last)) => GroupReadFrom::PendingAfter(*last),
                     (from, _) => *from,
@@ -189,7 +186,7 @@ impl Progress {
                         count,
                         group: read.group.clone(),
                         consumer: read.consumer.clone(),
-                        is_continuation: Some(true),
+                        is_continuation: if is_new || !delivery.ids.is_empty() { Some(true) } else { None },
                         ..*read
                     }
                     .into(),

@@ -143,6 +143,34 @@ fn a_repeated_suspect_hides_no_own_entries_and_gets_no_new_ones() {
 }
 
 #[test]
+fn a_deleted_entry_does_not_hide_a_repeated_suspect() {
+    let mut jobs = Jobs::checked_by(Some(Default::default()), "MAXDELIVERIES 2 DEADLETTER dead");
+    jobs.add(3, "n 1");
+    jobs.read("ada", 3);
+    jobs.run("XDEL s 1");
+    let entries = jobs.apply(redis_command(0, "XREADGROUP GROUP g ada STREAMS s 0")).entries;
+    assert_eq!(entries.iter().map(|it| it.as_ref().map(|entry| entry.id.ms)).collect::<Vec<_>>(), [None, Some(2)]);
+}
+
+#[test]
+fn a_renewal_that_returns_one_suspect_extends_all_leases() {
+    let mut jobs = Jobs::checked_by(Some(Default::default()), "LEASE 1000 MAXDELIVERIES 2 DEADLETTER dead");
+    jobs.add(3, "n 1");
+    jobs.read("ada", 3);
+    jobs.wait(600);
+    assert_eq!(jobs.apply(redis_command(0, "XCLAIM s g ada 0 1 2 3")).entries.len(), 1);
+    jobs.wait(600);
+    assert_eq!(jobs.info().in_flight, 3);
+}
+
+#[test]
+fn noack_returns_an_entry_once_if_its_stream_is_named_twice() {
+    let mut jobs = Jobs::checked_by(Some(Default::default()), "LEASE 100");
+    jobs.add(2, "n 1");
+    assert_eq!(jobs.apply(redis_command(0, "XREADGROUP GROUP g ada NOACK STREAMS s s > 0")).entries.len(), 2);
+}
+
+#[test]
 fn noack_acknowledges_the_retry_of_a_trimmed_entry() {
     let mut jobs = Jobs::checked_by(Some(Default::default()), "LEASE 100");
     jobs.add(1, "n 1");
@@ -157,7 +185,7 @@ fn noack_acknowledges_the_retry_of_a_trimmed_entry() {
 
 #[test]
 fn a_group_that_was_moved_back_gets_the_dead_letters_that_it_cannot_read_again() {
-    for (kept, expected) in [(0, 2), (1, 1), (2, 0)] {
+    for (deletion, expected) in [("XTRIM s MAXLEN 0", 2), ("XTRIM s MAXLEN 1", 1), ("XDEL s 2", 1), ("XDEL s 3", 0)] {
         let mut jobs =
             Jobs::checked_by(Some(Default::default()), "LEASE 100 MAXDELIVERIES 1 DEADLETTER dead ORDERBY n");
         jobs.add(2, "n 1");
@@ -165,16 +193,17 @@ fn a_group_that_was_moved_back_gets_the_dead_letters_that_it_cannot_read_again()
             jobs.read("ada", 1);
             jobs.wait(200);
         }
-        jobs.run(&format!("XTRIM s MAXLEN {kept}"));
+        jobs.run(deletion);
         jobs.run("XGROUP SETID s g 0");
         let Reply::Redriven(reply) = jobs.run("XREDRIVE dead s g") else { panic!() };
         assert_eq!((reply.redriven, reply.skipped), (expected, 2 - expected));
         jobs.restart();
-        for id in [1, 2] {
+        // A redrive does not wait for the entries that the group has not read.
+        for id in if deletion == "XDEL s 2" { [2, 1] } else { [1, 2] } {
             assert_eq!(jobs.read("ada", 9), [id]);
             jobs.ack(&[id]);
         }
-        assert_eq!((jobs.read("ada", 9), jobs.lag()), (vec![], Some(0)));
+        assert_eq!((jobs.read("ada", 9), jobs.report().pending), (vec![], 0));
     }
 }
 

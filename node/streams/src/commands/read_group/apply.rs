@@ -57,7 +57,7 @@ impl Apply for ReadGroup {
             match from {
                 // Also during a pause. A worker that starts would take an empty reply for the end of its entries.
                 GroupReadFrom::PendingAfter(after) => {
-                    *delivery = reader.repeat_pending(*after, self.count(), &mut budget)?;
+                    *delivery = reader.repeat_pending(*after, self, &mut budget)?;
                 }
                 GroupReadFrom::New if is_paused || suspects.is_delivered => {}
                 GroupReadFrom::New if reader.group.policy().is_some() => {
@@ -83,11 +83,12 @@ impl Apply for ReadGroup {
 }
 
 impl ReadGroup {
-    /// Acknowledges what a read with NOACK has delivered in groups with a policy. That must wait until the reply has its fields, because
-    /// such a group may have the only copy of a trimmed or redriven entry.
+    /// Acknowledges the trimmed and redriven entries that a read with NOACK has delivered. That must wait until the reply has their
+    /// fields, of which the group may have the only copy.
     pub(crate) fn acknowledge(&self, reply: &Delivered, context: &mut Context<'_>) {
         for (GroupRead { stream, .. }, delivery) in self.streams.iter().zip(&reply.streams) {
             if delivery.first_token.is_some()
+                && !delivery.claimed.is_empty()
                 && let Ok((_, group)) = context.state.keyspace.group_to_read(stream, &self.group)
             {
                 for &id in &delivery.ids {

@@ -64,14 +64,14 @@ impl Reader<'_> {
         let is_unfinished = scan.finish(budget);
 
         // 5. The consumer gets them.
-        let delivery = self.give(&selection.taken, new);
+        let delivery = self.give(&selection.taken, new, read.no_ack);
         if delivery.ids.is_empty() {
             obstacles.add(is_unfinished, missing);
         }
         Ok(Delivery { is_suspect: if selection.has_suspect { Some(true) } else { None }, ..delivery })
     }
 
-    fn give(self, selected: &[Pending], new: Vec<EntryId>) -> Delivery {
+    fn give(self, selected: &[Pending], new: Vec<EntryId>, no_ack: bool) -> Delivery {
         let Reader { entries, group, consumer, now_ms, .. } = self;
         // Nothing else changes a pending entry from here on, so the tokens are consecutive.
         let first_token = Some(group.next_token());
@@ -89,6 +89,14 @@ impl Reader<'_> {
         group.note_deliveries(ids.len() as u64, 0 < group.backlog(entries), now_ms);
         if ids.is_empty() {
             return Delivery::default();
+        }
+        if no_ack {
+            for &id in &ids {
+                // See `ReadGroup::acknowledge` for the others.
+                if group.copy_of(id).is_none() {
+                    group.remove_pending(id);
+                }
+            }
         }
         group.active(consumer, now_ms);
         Delivery { ids, claimed, first_token, is_suspect: None }

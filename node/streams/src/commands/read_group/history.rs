@@ -2,7 +2,7 @@
 
 use std::ops::Bound::{Excluded, Unbounded};
 
-use super::{Delivery, Reader, one_more};
+use super::{Delivery, ReadGroup, Reader, one_more};
 use crate::encoding::block::BlockError;
 use crate::types::budget::Budget;
 use crate::types::entry_id::EntryId;
@@ -10,22 +10,23 @@ use crate::types::entry_id::EntryId;
 impl Reader<'_> {
     /// Returns the consumer's own pending entries again. Deleted entries are included, but their deliveries are not counted.
     ///
-    /// A suspect is the only entry of its stream. The other streams of the read still return the consumer's entries, because a worker
+    /// A suspect is the only entry of its stream that has fields. The other streams of the read still return the consumer's entries, because a worker
     /// takes an empty list for their end.
     pub(super) fn repeat_pending(
         self,
         after: EntryId,
-        count: usize,
+        read: &ReadGroup,
         budget: &mut Budget,
     ) -> Result<Delivery, BlockError> {
         let Reader { entries, group, consumer, now_ms, blocks } = self;
         let mut delivery = Delivery::default();
         let Some(owner) = group.consumer(consumer) else { return Ok(delivery) };
         let mut cursor = entries.cursor(blocks);
+        let mut has_others = read.is_continuation.is_some() && !read.wants_new_entries();
         let mut counted = Vec::new();
         let mut exhausted = Vec::new();
         for pending in owner.pending().range((Excluded(after), Unbounded)).filter_map(|id| group.pending().get(*id)) {
-            if delivery.ids.len() == count || delivery.is_suspect.is_some() {
+            if delivery.ids.len() == read.count() || delivery.is_suspect.is_some() {
                 break;
             }
             let counts = group.counts_repetition(pending, now_ms) || crate::mutant!(RepetitionCounts);
@@ -39,10 +40,11 @@ impl Reader<'_> {
             let packed_len = group.packed_len(pending.id, &mut cursor)?;
             let is_delivery = counts && packed_len.is_some();
             let is_suspect = is_delivery && group.is_suspect_if_repeated(pending.id);
-            if is_suspect && !delivery.ids.is_empty() || !budget.admit(packed_len.unwrap_or(0)) {
+            if is_suspect && has_others || !budget.admit(packed_len.unwrap_or(0)) {
                 break;
             }
             delivery.ids.push(pending.id);
+            has_others |= packed_len.is_some();
             if is_delivery {
                 counted.push(*pending);
             }

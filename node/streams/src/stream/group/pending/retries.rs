@@ -269,11 +269,11 @@ impl Group {
         }
     }
 
-    /// Returns false if a read of new entries may still deliver the entry of a dead letter, because the group was moved back.
+    /// Returns false if the group was moved back, and its reads will pass the id of a dead letter again.
     pub(crate) fn may_redrive(&self, id: EntryId, entries: &Entries) -> bool {
         let counters = entries.counters();
-        let is_trimmed = if counters.length == 0 { id <= counters.last_id } else { id < counters.first_id };
-        is_trimmed || self.has_passed(id)
+        let is_outside = id < counters.first_id || entries.last_live() < Some(id);
+        is_outside && id <= counters.last_id || self.has_passed(id)
     }
 
     /// Returns a dead letter to the group. It precedes the later entries of its ordering key that no consumer has received.
