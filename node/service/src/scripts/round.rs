@@ -12,11 +12,10 @@ use millstream_streams::{
 };
 
 use super::host::{Node, ScriptHost};
-use super::stopwatch::Stopwatch;
+use super::stopwatch::{RoundTimer, Stopwatch};
 use crate::scripts::queue::ScriptRequest;
 
-/// A round starts no further request after this time, or with this many effects or bytes. Other commands wait for it.
-const ROUND_TIME: Duration = Duration::from_millis(10);
+/// A round starts no further request with this many effects or bytes, or when its [time](RoundTimer) is over. Other commands wait for it.
 const ROUND_EFFECTS: usize = 4_096;
 const ROUND_BYTES: usize = 1 << 20;
 
@@ -27,8 +26,7 @@ pub(super) struct Round<'a> {
     sandbox: &'a Sandbox<'a>,
     interpreter: &'a mut Interpreter,
     node: Node<'a>,
-    /// By the monotonic clock.
-    began: Duration,
+    timer: RoundTimer<'a>,
     /// Measures the current script, or all scripts of the current transaction.
     stopwatch: Stopwatch<'a>,
     /// See [`ScriptHost::write_overhead_bytes`].
@@ -41,13 +39,13 @@ pub(super) struct Round<'a> {
 
 impl<'a> Round<'a> {
     pub(super) fn new(sandbox: &'a Sandbox<'a>, interpreter: &'a mut Interpreter, node: Node<'a>) -> Self {
-        let began = sandbox.clock().monotonic();
+        let timer = RoundTimer::start(sandbox.clock());
         let stopwatch = Stopwatch::start(sandbox.clock(), node.service.limits.script_time_max);
         Round {
             sandbox,
             interpreter,
             node,
-            began,
+            timer,
             stopwatch,
             write_overhead_bytes: 0,
             result_bytes: 0,
@@ -157,8 +155,6 @@ impl Scripts for Round<'_> {
             return true;
         }
         self.changes_checked = changes.len();
-        ROUND_EFFECTS <= effects.len()
-            || ROUND_BYTES <= effects.bytes().max(self.result_bytes)
-            || self.began + ROUND_TIME <= self.sandbox.clock().monotonic()
+        ROUND_EFFECTS <= effects.len() || ROUND_BYTES <= effects.bytes().max(self.result_bytes) || self.timer.is_over()
     }
 }

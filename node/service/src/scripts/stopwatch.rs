@@ -1,4 +1,5 @@
-//! Measures the CPU time of a script, so that a busy or throttled machine does not stop scripts that would finish on an idle one.
+//! Measures the CPU time of scripts and rounds. By the monotonic clock, a busy or throttled machine would stop scripts that finish on
+//! an idle one, and would need a commit for each few scripts.
 
 use std::time::Duration;
 
@@ -6,6 +7,10 @@ use millstream_node_world::Clock;
 
 /// The CPU time takes a system call to read, so the first part of a script is not measured.
 const UNMEASURED: Duration = Duration::from_millis(1);
+/// The CPU time after which a round starts no further request.
+const ROUND_CPU_TIME: Duration = Duration::from_millis(10);
+/// The same by the monotonic clock, for a round that waits for the disk or a processor. Other writes must wait less than 200 ms.
+const ROUND_ELAPSED_TIME: Duration = Duration::from_millis(100);
 
 /// It must be used on one thread.
 pub(super) struct Stopwatch<'a> {
@@ -23,7 +28,10 @@ impl<'a> Stopwatch<'a> {
     }
 
     pub(super) fn has_reached_limit(&mut self) -> bool {
-        let now = self.clock.monotonic();
+        self.has_reached_limit_at(self.clock.monotonic())
+    }
+
+    fn has_reached_limit_at(&mut self, now: Duration) -> bool {
         if now < self.next_check {
             return false;
         }
@@ -34,34 +42,87 @@ impl<'a> Stopwatch<'a> {
     }
 }
 
+/// Tells when a round has had its time. It must be used on one thread.
+pub(super) struct RoundTimer<'a> {
+    stopwatch: Stopwatch<'a>,
+    /// By the monotonic clock.
+    deadline: Duration,
+}
+
+impl<'a> RoundTimer<'a> {
+    pub(super) fn start(clock: &'a dyn Clock) -> Self {
+        let stopwatch = Stopwatch::start(clock, ROUND_CPU_TIME);
+        Self { deadline: stopwatch.next_check - UNMEASURED + ROUND_ELAPSED_TIME, stopwatch }
+    }
+
+    pub(super) fn is_over(&mut self) -> bool {
+        let now = self.stopwatch.clock.monotonic();
+        self.deadline <= now || self.stopwatch.has_reached_limit_at(now)
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use std::sync::atomic::{AtomicU64, Ordering};
 
     use super::*;
 
-    /// A thread that gets a tenth of a processor.
-    struct Throttled(AtomicU64);
+    /// A thread that gets one part in `parts` of a processor.
+    struct Throttled {
+        parts: u32,
+        elapsed_ms: AtomicU64,
+        cpu_reads: AtomicU64,
+    }
+
+    impl Throttled {
+        fn new(parts: u32) -> Self {
+            Self { parts, elapsed_ms: AtomicU64::new(0), cpu_reads: AtomicU64::new(0) }
+        }
+
+        /// Lets time pass, and returns the milliseconds until the condition holds.
+        fn ms_until(&self, mut condition: impl FnMut() -> bool) -> u64 {
+            while !condition() {
+                self.elapsed_ms.fetch_add(1, Ordering::Relaxed);
+            }
+            self.elapsed_ms.load(Ordering::Relaxed)
+        }
+    }
 
     impl Clock for Throttled {
         fn wall(&self) -> Duration {
             self.monotonic()
         }
         fn monotonic(&self) -> Duration {
-            Duration::from_millis(self.0.load(Ordering::Relaxed))
+            Duration::from_millis(self.elapsed_ms.load(Ordering::Relaxed))
         }
         fn thread_cpu(&self) -> Duration {
-            self.monotonic() / 10
+            self.cpu_reads.fetch_add(1, Ordering::Relaxed);
+            self.monotonic() / self.parts
         }
+    }
+
+    /// Returns the milliseconds of a round, and how often it has read the CPU time.
+    fn round(parts: u32) -> (u64, u64) {
+        let clock = Throttled::new(parts);
+        let mut timer = RoundTimer::start(&clock);
+        (clock.ms_until(|| timer.is_over()), clock.cpu_reads.load(Ordering::Relaxed))
     }
 
     #[test]
     fn time_without_a_processor_does_not_count() {
-        let clock = Throttled(AtomicU64::new(0));
+        let clock = Throttled::new(10);
         let mut stopwatch = Stopwatch::start(&clock, Duration::from_millis(50));
-        while !stopwatch.has_reached_limit() {
-            clock.0.fetch_add(1, Ordering::Relaxed);
-        }
-        assert_eq!(clock.monotonic(), Duration::from_millis(501));
+        assert_eq!(clock.ms_until(|| stopwatch.has_reached_limit()), 501);
+    }
+
+    #[test]
+    fn a_round_ends_by_its_cpu_time_which_it_rarely_reads() {
+        assert_eq!(round(1), (11, 2));
+        assert_eq!(round(5).0, 51);
+    }
+
+    #[test]
+    fn a_round_that_waits_ends_by_the_monotonic_clock() {
+        assert_eq!(round(u32::MAX).0, 100);
     }
 }
