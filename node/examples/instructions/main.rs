@@ -28,6 +28,7 @@ mod log;
 mod pairs;
 mod permissions;
 mod resp;
+mod scripts;
 mod state;
 #[allow(dead_code, reason = "the tests of the state machine use the rest")]
 #[path = "../../streams/tests/support/mod.rs"]
@@ -42,7 +43,7 @@ const OPERATIONS: u64 = 1_000;
 
 const EXPECTED: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/instructions/expected.txt");
 
-const WORKLOADS: [(&str, fn()); 13] = [
+const WORKLOADS: [(&str, fn()); 14] = [
     ("apply-append", state::append),
     ("apply-group-read", state::group_read),
     ("apply-ack", state::ack),
@@ -56,6 +57,7 @@ const WORKLOADS: [(&str, fn()); 13] = [
     ("parse-request", resp::parse_request),
     ("encode-reply", resp::encode_reply),
     ("check-permission", permissions::check),
+    ("script-job", scripts::job),
 ];
 
 /// Callgrind counts only what happens in this function, so the preparation of a workload does not count.
