@@ -79,8 +79,8 @@ struct Runner(Interpreter);
 
 impl Scripts for Runner {
     fn run(&mut self, script: &RunScript, calls: &mut Calls<'_, '_>) -> Result<Blob, Stopped> {
-        let request: Vec<_> = script.request.iter().map(Bytes::from).collect();
-        let reply = self.0.execute(&request, &mut TrialHost(calls)).map_err(|Abort(text)| Stopped::Aborted(text))?;
+        let reply =
+            self.0.execute(&script.request, &mut TrialHost(calls)).map_err(|Abort(text)| Stopped::Aborted(text))?;
         let mut encoded = BytesMut::with_capacity(reply.bytes());
         reply.encode(Version::Two, &mut encoded);
         Ok((&encoded[..]).into())

@@ -27,7 +27,7 @@ mod lua;
 mod shebang;
 mod store;
 
-use bytes::Bytes;
+use millstream_streams::Blob;
 use millstream_streams::redis::Resp;
 
 use cache::Cache;
@@ -56,7 +56,7 @@ impl Interpreter {
     /// After `Err`, the host must discard all effects of the request. After `Ok(Resp::Error)` they stay, as in Redis.
     ///
     /// A script with the deepest nesting needs up to 4 MiB of the thread's stack, beside what the host needs for a command.
-    pub fn execute(&mut self, request: &[Bytes], host: &mut dyn Host) -> Result<Resp, Abort> {
+    pub fn execute(&mut self, request: &[Blob], host: &mut dyn Host) -> Result<Resp, Abort> {
         match commands::execute(&mut self.cache, request, host) {
             Ok(reply) => Ok(reply),
             Err(Failure::Reply(text)) => Ok(Resp::Error(text)),

@@ -2,9 +2,8 @@
 
 use std::sync::atomic::Ordering;
 
-use bytes::Bytes;
-use millstream_streams::parse_integer;
 use millstream_streams::redis::Resp;
+use millstream_streams::{Blob, parse_integer};
 
 use crate::cache::Cache;
 use crate::digest::{Sha, sha1};
@@ -18,9 +17,9 @@ const NOT_AN_INTEGER: &str = "value is not an integer or out of range";
 
 pub(super) fn eval(
     cache: &mut Cache,
-    body: &Bytes,
+    body: &Blob,
     key_count: &[u8],
-    rest: &[Bytes],
+    rest: &[Blob],
     read_only: bool,
     host: &mut dyn Host,
 ) -> Outcome<Resp> {
@@ -32,7 +31,7 @@ pub(super) fn eval(
     } else if read_only || script.flags.is_some_and(|flags| flags.has_no_writes()) || !host.accepts_writes() {
         script.is_local.store(true, Ordering::Relaxed);
     } else {
-        Store(host).add_evaluated_script(&sha, body, |other| cache.scripts.take_use(other))?;
+        Store(host).add_evaluated_script(&sha, &body.into(), |other| cache.scripts.take_use(other))?;
     }
     let flags = call_flags(script.flags, read_only, host)?;
     cache.engine()?.run_script(&script.chunk, &Invocation { name: &sha, keys, arguments, flags }, host)
@@ -42,7 +41,7 @@ pub(super) fn evalsha(
     cache: &mut Cache,
     sha: &[u8],
     key_count: &[u8],
-    rest: &[Bytes],
+    rest: &[Blob],
     read_only: bool,
     host: &mut dyn Host,
 ) -> Outcome<Resp> {
@@ -64,7 +63,7 @@ pub(super) fn fcall(
     cache: &mut Cache,
     name: &[u8],
     key_count: &[u8],
-    rest: &[Bytes],
+    rest: &[Blob],
     read_only: bool,
     host: &mut dyn Host,
 ) -> Outcome<Resp> {
@@ -82,7 +81,7 @@ pub(super) fn fcall(
     cache.engine()?.run_function(&library.chunk, &invocation, host)
 }
 
-fn split_keys<'r>(count: &[u8], rest: &'r [Bytes], invalid: &str) -> Outcome<(&'r [Bytes], &'r [Bytes])> {
+fn split_keys<'r>(count: &[u8], rest: &'r [Blob], invalid: &str) -> Outcome<(&'r [Blob], &'r [Blob])> {
     let count = parse_integer(count).ok_or_else(|| Failure::err(invalid))?;
     let count = usize::try_from(count).map_err(|_| Failure::err("Number of keys can't be negative"))?;
     rest.split_at_checked(count).ok_or_else(|| Failure::err("Number of keys can't be greater than number of args"))

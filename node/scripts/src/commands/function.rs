@@ -3,6 +3,7 @@
 use std::collections::HashSet;
 
 use bytes::Bytes;
+use millstream_streams::Blob;
 use millstream_streams::redis::{Resp, glob};
 
 use super::syntax::{help, is_flush_mode, not_busy, unknown_subcommand, wrong_arity};
@@ -44,7 +45,7 @@ enum Policy {
     Flush,
 }
 
-pub(super) fn execute(cache: &mut Cache, subcommand: &[u8], arguments: &[Bytes], host: &mut dyn Host) -> Outcome<Resp> {
+pub(super) fn execute(cache: &mut Cache, subcommand: &[u8], arguments: &[Blob], host: &mut dyn Host) -> Outcome<Resp> {
     match (&subcommand.to_ascii_lowercase()[..], arguments) {
         (b"load", [options @ .., code]) => load(cache, options, code, host),
         (b"list", _) => list(cache, arguments, host),
@@ -80,7 +81,7 @@ pub(super) fn execute(cache: &mut Cache, subcommand: &[u8], arguments: &[Bytes],
     }
 }
 
-fn load(cache: &mut Cache, options: &[Bytes], code: &Bytes, host: &mut dyn Host) -> Outcome<Resp> {
+fn load(cache: &mut Cache, options: &[Blob], code: &Blob, host: &mut dyn Host) -> Outcome<Resp> {
     if let Some(option) = options.iter().find(|option| !option.eq_ignore_ascii_case(b"replace")) {
         return Err(Failure::err(format!("Unknown option given: {}", excerpt(option))));
     }
@@ -88,18 +89,18 @@ fn load(cache: &mut Cache, options: &[Bytes], code: &Bytes, host: &mut dyn Host)
     if options.is_empty() && Store(host).library(name.as_bytes())?.is_some() {
         return Err(Failure::err(format!("Library '{name}' already exists")));
     }
-    add(cache, std::slice::from_ref(code), Policy::Replace, host)?;
+    add(cache, &[code.into()], Policy::Replace, host)?;
     Ok(Resp::text(name))
 }
 
-fn restore(cache: &mut Cache, payload: &Bytes, policy: &[u8], host: &mut dyn Host) -> Outcome<Resp> {
+fn restore(cache: &mut Cache, payload: &Blob, policy: &[u8], host: &mut dyn Host) -> Outcome<Resp> {
     let policy = match &policy.to_ascii_lowercase()[..] {
         b"append" => Policy::Append,
         b"replace" => Policy::Replace,
         b"flush" => Policy::Flush,
         _ => return Err(Failure::err("Wrong restore policy given, value should be either FLUSH, APPEND or REPLACE.")),
     };
-    add(cache, &dump::decode(payload, host)?, policy, host)?;
+    add(cache, &dump::decode(&payload.into(), host)?, policy, host)?;
     Ok(Resp::OK)
 }
 
@@ -142,7 +143,7 @@ fn add(cache: &mut Cache, codes: &[Bytes], policy: Policy, host: &mut dyn Host) 
     Ok(())
 }
 
-fn list(cache: &mut Cache, arguments: &[Bytes], host: &mut dyn Host) -> Outcome<Resp> {
+fn list(cache: &mut Cache, arguments: &[Blob], host: &mut dyn Host) -> Outcome<Resp> {
     let mut with_code = false;
     let mut pattern = None;
     let mut arguments = arguments.iter();

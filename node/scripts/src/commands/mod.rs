@@ -5,14 +5,14 @@ mod function;
 mod script;
 mod syntax;
 
-use bytes::Bytes;
+use millstream_streams::Blob;
 use millstream_streams::redis::Resp;
 
 use crate::cache::Cache;
 use crate::failure::{Failure, Outcome, excerpt};
 use crate::host::Host;
 
-pub(crate) fn execute(cache: &mut Cache, request: &[Bytes], host: &mut dyn Host) -> Outcome<Resp> {
+pub(crate) fn execute(cache: &mut Cache, request: &[Blob], host: &mut dyn Host) -> Outcome<Resp> {
     let (name, arguments) = request.split_first().ok_or_else(|| Failure::err("empty request"))?;
     let name = name.to_ascii_lowercase();
     let read_only = name.ends_with(b"_ro");

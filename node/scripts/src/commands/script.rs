@@ -3,6 +3,7 @@
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
+use millstream_streams::Blob;
 use millstream_streams::redis::Resp;
 
 use super::syntax::{help, is_flush_mode, not_busy, unknown_subcommand, wrong_arity};
@@ -25,19 +26,19 @@ LOAD <script>
 HELP
     Print this help.";
 
-pub(super) fn execute(cache: &mut Cache, subcommand: &[u8], arguments: &[Bytes], host: &mut dyn Host) -> Outcome<Resp> {
+pub(super) fn execute(cache: &mut Cache, subcommand: &[u8], arguments: &[Blob], host: &mut dyn Host) -> Outcome<Resp> {
     match (&subcommand.to_ascii_lowercase()[..], arguments) {
         (b"load", [body]) => {
             let sha = sha1(body, || host.poll())?;
             let script = cache.script(&sha, body, host)?;
             match host.accepts_writes() {
-                true => Store(host).add_loaded_script(&sha, body)?,
+                true => Store(host).add_loaded_script(&sha, &body.into())?,
                 false => script.is_local.store(true, Ordering::Relaxed),
             }
             Ok(Resp::Bulk(Bytes::copy_from_slice(&sha)))
         }
         (b"exists", [_, ..]) => {
-            let exists = |sha: &Bytes| {
+            let exists = |sha: &Blob| {
                 let sha = sha.to_ascii_lowercase();
                 Ok(Resp::Integer((cache.scripts.is_local(&sha) || Store(host).has_script(&sha)?).into()))
             };

@@ -1,6 +1,6 @@
 //! The arguments and replies that SCRIPT and FUNCTION have in common.
 
-use bytes::Bytes;
+use millstream_streams::Blob;
 use millstream_streams::redis::Resp;
 
 use crate::failure::{Failure, excerpt};
@@ -19,7 +19,7 @@ pub(super) fn not_busy() -> Failure {
 }
 
 /// Returns whether `arguments` are valid for FLUSH.
-pub(super) fn is_flush_mode(arguments: &[Bytes]) -> bool {
+pub(super) fn is_flush_mode(arguments: &[Blob]) -> bool {
     match arguments {
         [] => true,
         [mode] => mode.eq_ignore_ascii_case(b"sync") || mode.eq_ignore_ascii_case(b"async"),

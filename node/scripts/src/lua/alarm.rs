@@ -3,8 +3,8 @@
 //! Luau calls its interrupt function in each iteration of a loop and at each call, which takes ten times as long as a short iteration.
 //! So the function is installed only while a check is due.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, OnceLock};
 use std::thread::{self, Thread};
 use std::time::Duration;
 
@@ -14,10 +14,9 @@ use mlua::{Error, InterruptHandle, Result};
 const INTERVAL: Duration = Duration::from_millis(5);
 
 /// Tells whether a check is due, and then interrupts the script once.
-#[derive(Default)]
 pub(super) struct Due {
     is_due: AtomicBool,
-    interrupt: OnceLock<InterruptHandle>,
+    interrupt: InterruptHandle,
 }
 
 impl Due {
@@ -28,8 +27,8 @@ impl Due {
 
     pub(super) fn set(&self, is_due: bool) {
         self.is_due.store(is_due, Ordering::Relaxed);
-        if is_due && let Some(interrupt) = self.interrupt.get() {
-            interrupt.arm();
+        if is_due {
+            self.interrupt.arm();
         }
     }
 }
@@ -41,20 +40,24 @@ pub(super) struct Alarm {
 }
 
 struct Shared {
-    due: Arc<Due>,
+    due: Due,
     /// A script runs.
     is_on: AtomicBool,
     is_dropped: AtomicBool,
 }
 
 impl Alarm {
-    pub(super) fn new(interrupt: InterruptHandle, due: Arc<Due>) -> Result<Self> {
-        due.interrupt.get_or_init(|| interrupt);
+    pub(super) fn new(interrupt: InterruptHandle) -> Result<Self> {
+        let due = Due { is_due: AtomicBool::new(false), interrupt };
         let shared = Arc::new(Shared { due, is_on: AtomicBool::new(false), is_dropped: AtomicBool::new(false) });
         let ringing = shared.clone();
         let spawned = thread::Builder::new().name("lua-alarm".into()).spawn(move || ringing.run());
         let thread = spawned.map_err(Error::external)?.thread().clone();
         Ok(Self { shared, thread })
+    }
+
+    pub(super) fn due(&self) -> &Due {
+        &self.shared.due
     }
 
     /// Makes checks due regularly while `script` runs.

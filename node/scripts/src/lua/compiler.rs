@@ -51,6 +51,10 @@ pub(super) fn compile<E>(
 }
 
 impl Bytecode {
+    pub(super) fn as_bytes(&self) -> &[u8] {
+        &self.0
+    }
+
     /// Returns the code as a function that has `globals`, and `name` in the positions of its errors.
     pub(super) fn load(&self, lua: &Lua, name: &str, globals: Table) -> mlua::Result<Function> {
         let chunk = lua.load(&self.0).set_name(format!("@{name}"));

@@ -3,100 +3,126 @@
 //! An abort is recorded here, outside Lua. From then on every call, return and loop iteration raises an error, so a
 //! script that catches one of them cannot continue.
 
-use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::any::Any;
+use std::cell::{Cell, OnceCell, RefCell, RefMut};
+use std::panic::resume_unwind;
 
 use millstream_streams::ClusterLimit;
-use mlua::{Error, Function, Result};
-use parking_lot::Mutex;
+use mlua::{Error, Result};
 
 use super::alarm::Due;
-use crate::host::Abort;
+use crate::host::{Abort, Host};
 
-#[derive(Default)]
-pub(super) struct Control {
+/// The limits of one run, and its host.
+pub(super) struct Control<'a> {
+    host: RefCell<&'a mut dyn Host>,
     /// Set when the host must be polled, and after an abort.
-    pub(super) due: Arc<Due>,
-    memory_bytes_max: AtomicUsize,
-    run: Mutex<Run>,
+    due: &'a Due,
+    pub(super) memory_bytes_max: usize,
+    abort: OnceCell<Abort>,
+    /// A panic in a function that Lua has called.
+    panic: Cell<Option<Box<dyn Any + Send>>>,
     /// The first error that a script has got for a limit that Redis does not have, if that error does not abort it.
-    limit: Mutex<Option<String>>,
+    limit: OnceCell<String>,
 }
 
-#[derive(Default)]
-struct Run {
-    /// The function that polls the host.
-    poll: Option<Function>,
-    abort: Option<Abort>,
-}
-
-impl Control {
-    /// Starts a run. `poll` must not belong to the script's Lua state, where a call fails while the stack is full.
-    pub(super) fn start(&self, poll: Function, memory_bytes_max: usize) {
-        self.memory_bytes_max.store(memory_bytes_max, Ordering::Relaxed);
-        *self.run.lock() = Run { poll: Some(poll), abort: None };
+impl<'a> Control<'a> {
+    pub(super) fn new(host: &'a mut dyn Host, due: &'a Due) -> Self {
+        Self {
+            memory_bytes_max: host.memory_bytes_max(),
+            host: RefCell::new(host),
+            due,
+            abort: OnceCell::new(),
+            panic: Cell::new(None),
+            limit: OnceCell::new(),
+        }
     }
 
-    /// Ends a run, and returns its abort if it has one.
-    pub(super) fn finish(&self) -> Option<Abort> {
-        let mut run = self.run.lock();
-        run.poll = None;
-        run.abort.take()
+    /// The result must be dropped before the next call of a method.
+    pub(super) fn host(&self) -> RefMut<'_, &'a mut dyn Host> {
+        self.host.borrow_mut()
     }
 
-    /// Records an error for [`Host::limit_reached`](crate::Host::limit_reached).
+    /// Must be called when Lua has returned. Resumes a panic, returns an abort, or reports a limit to the host.
+    pub(super) fn finish(&self) -> std::result::Result<(), Abort> {
+        if let Some(panic) = self.panic.take() {
+            resume_unwind(panic);
+        }
+        if let Some(abort) = self.abort.get() {
+            return Err(abort.clone());
+        }
+        self.limit.get().map_or(Ok(()), |error| self.host().limit_reached(error))
+    }
+
+    /// Records an error for [`Host::limit_reached`].
     pub(super) fn note_limit(&self, error: &str) {
-        self.limit.lock().get_or_insert_with(|| error.to_owned());
-    }
-
-    /// Returns and forgets that error.
-    pub(super) fn take_limit(&self) -> Option<String> {
-        self.limit.lock().take()
+        self.limit.get_or_init(|| error.to_owned());
     }
 
     /// Polls the host if that is due. Fails if the script is aborted.
+    #[inline]
     pub(super) fn step(&self) -> Result<()> {
-        if !self.due.get() {
-            return Ok(());
-        }
-        let run = self.run.lock();
+        if self.due.get() { self.take_due() } else { Ok(()) }
+    }
+
+    #[cold]
+    fn take_due(&self) -> Result<()> {
         // A script can catch the error, so an aborted script is interrupted again and again.
-        self.due.set(run.abort.is_some());
-        if run.abort.is_some() {
-            return Err(aborted());
-        }
-        let poll = run.poll.clone();
-        drop(run);
-        poll.map_or(Ok(()), |poll| poll.call(())).map_err(|error| self.abort(self.abort_for(&error)))
+        self.due.set(self.is_aborted());
+        if self.is_aborted() { Err(aborted()) } else { self.poll() }
+    }
+
+    /// Aborts the script if the host reports the time limit.
+    pub(super) fn poll(&self) -> Result<()> {
+        self.host().poll().map_err(|abort| self.abort(abort))
     }
 
     /// Aborts the script if a buffer outside Lua's heap exceeds the memory limit.
+    #[inline]
     pub(super) fn check_size(&self, bytes: usize) -> Result<()> {
-        if bytes > self.memory_bytes_max.load(Ordering::Relaxed) {
-            Err(self.abort(self.out_of_memory()))
-        } else {
-            Ok(())
-        }
+        if bytes > self.memory_bytes_max { Err(self.abort_for_memory()) } else { Ok(()) }
+    }
+
+    pub(super) fn is_aborted(&self) -> bool {
+        self.abort.get().is_some()
     }
 
     /// Records the first abort of a run, and returns an error to raise in Lua.
+    #[cold]
     pub(super) fn abort(&self, abort: Abort) -> Error {
-        self.run.lock().abort.get_or_insert(abort);
+        self.abort.get_or_init(|| abort);
         self.due.set(true);
         aborted()
     }
 
-    pub(super) fn out_of_memory(&self) -> Abort {
-        let bytes_max = self.memory_bytes_max.load(Ordering::Relaxed);
-        Abort(format!("ERR {}", ClusterLimit::ScriptMemory.describe(bytes_max as u64)))
+    #[cold]
+    pub(super) fn abort_for_memory(&self) -> Error {
+        self.abort(out_of_memory(self.memory_bytes_max))
     }
 
-    /// Returns the abort for an error that the script must not handle.
+    /// Ends the script, so that [`Self::finish`] can resume the panic.
+    #[cold]
+    pub(super) fn abort_for_panic(&self, panic: Box<dyn Any + Send>) {
+        self.panic.set(Some(panic));
+        self.abort(Abort(String::new()));
+    }
+
+    /// Returns the recorded abort, or else the one for an error that the script must not handle.
     pub(super) fn abort_for(&self, error: &Error) -> Abort {
-        match cause(error) {
-            cause if is_memory_error(cause) => self.out_of_memory(),
-            cause => Abort(format!("ERR Script failed and had no effect: {}", message(cause))),
-        }
+        self.abort.get().cloned().unwrap_or_else(|| abort_for(error, self.memory_bytes_max))
+    }
+}
+
+fn out_of_memory(bytes_max: usize) -> Abort {
+    Abort(format!("ERR {}", ClusterLimit::ScriptMemory.describe(bytes_max as u64)))
+}
+
+/// Returns the abort for an error that no script must handle.
+pub(super) fn abort_for(error: &Error, memory_bytes_max: usize) -> Abort {
+    if is_memory_error(error) {
+        out_of_memory(memory_bytes_max)
+    } else {
+        Abort(format!("ERR Script failed and had no effect: {}", message(error)))
     }
 }
 
@@ -104,15 +130,8 @@ fn aborted() -> Error {
     Error::runtime("the script is aborted")
 }
 
-fn cause(mut error: &Error) -> &Error {
-    while let Error::CallbackError { cause, .. } = error {
-        error = cause;
-    }
-    error
-}
-
 pub(super) fn is_memory_error(error: &Error) -> bool {
-    match cause(error) {
+    match error {
         Error::MemoryError(_) | Error::StackError => true,
         Error::RuntimeError(text) => text.starts_with("not enough memory"),
         _ => false,
@@ -121,7 +140,7 @@ pub(super) fn is_memory_error(error: &Error) -> bool {
 
 /// Returns the text of an error without mlua's additions.
 pub(super) fn message(error: &Error) -> String {
-    match cause(error) {
+    match error {
         Error::RuntimeError(text) | Error::SyntaxError { message: text, .. } => {
             text.split("\nstack traceback:").next().unwrap_or_default().into()
         }

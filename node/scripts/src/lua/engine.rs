@@ -1,18 +1,15 @@
 //! Runs compiled scripts and libraries in one Lua state.
 
-use std::cell::RefCell;
-use std::sync::Arc;
-
-use bytes::Bytes;
-use millstream_streams::redis::{Resp, Version};
-use mlua::{Error, Function, IntoLuaMulti, Lua, LuaOptions, StdLib, Table, Value, VmState};
+use millstream_streams::Blob;
+use millstream_streams::redis::Resp;
+use mlua::{Error, Function, Lua, LuaOptions, StdLib, Table, VmState};
 
 use super::alarm::Alarm;
-use super::bridge::Bridge;
-use super::control::{Control, message};
+use super::control::{Control, abort_for, message};
 use super::libraries::{self, Context};
 use super::registration::{self, Registration};
-use super::value::bytes;
+use super::stack::{self, Stack};
+use super::value::Value;
 use super::{compiler, to_resp};
 use crate::failure::{Failure, Outcome};
 use crate::host::{Abort, CallFlags, Host};
@@ -35,18 +32,14 @@ pub(crate) struct Chunk(Function);
 pub(crate) struct Invocation<'a> {
     /// The SHA-1 of the script, or the name of the function.
     pub(crate) name: &'a [u8],
-    pub(crate) keys: &'a [Bytes],
-    pub(crate) arguments: &'a [Bytes],
+    pub(crate) keys: &'a [Blob],
+    pub(crate) arguments: &'a [Blob],
     pub(crate) flags: CallFlags,
 }
 
 pub(crate) struct Engine {
     lua: Lua,
-    /// An empty state for the function that polls the host. The interrupt outlives a request, so it reaches the
-    /// borrowed host only through a scoped function. In `lua`, that call would fail while a script's stack is full.
-    poll_lua: Lua,
     alarm: Alarm,
-    context: Arc<Context>,
     sandbox: Sandbox,
     /// The size of Lua's heap after the last complete collection.
     live_bytes: usize,
@@ -61,26 +54,29 @@ struct Sandbox {
     list_functions: Function,
 }
 
+/// What a run does with its chunk.
+#[derive(Clone, Copy)]
+enum Task<'a> {
+    RunScript(&'a Invocation<'a>),
+    RunFunction(&'a Invocation<'a>),
+    ListFunctions,
+}
+
 /// The end of a run that was not aborted.
-enum Ending {
-    /// The result, and the version that the script has chosen with `redis.setresp`.
-    Returned(Value, Version),
-    Raised {
-        message: String,
-        position: Option<String>,
-    },
+enum Ending<T> {
+    Returned(T),
+    Raised { message: String, position: Option<String> },
 }
 
 impl Engine {
     pub(crate) fn new() -> Result<Self, Abort> {
-        let context = Arc::new(Context::new(Control::default()));
-        Self::create(context.clone()).map_err(|error| context.control.abort_for(&error))
+        Self::create().map_err(|error| abort_for(&error, 0))
     }
 
-    fn create(context: Arc<Context>) -> mlua::Result<Self> {
+    fn create() -> mlua::Result<Self> {
         let opened = StdLib::COROUTINE | StdLib::TABLE | StdLib::STRING | StdLib::MATH | StdLib::OS | StdLib::DEBUG;
         let lua = Lua::new_with(opened, LuaOptions::new())?;
-        let native = libraries::create(&lua, &context)?;
+        let native = libraries::create(&lua)?;
         let standard: Table = lua.load(include_str!("standard.lua")).set_name("@sandbox").call(&native)?;
         let exports: Table = lua.load(include_str!("sandbox.lua")).set_name("@sandbox").call((native, standard))?;
         let sandbox = Sandbox {
@@ -90,11 +86,11 @@ impl Engine {
             run_function: exports.get("run_function")?,
             list_functions: exports.get("list_functions")?,
         };
-        let interrupted = context.clone();
-        let interrupt = lua.set_interrupt_oneshot(move |_| interrupted.control.step().map(|()| VmState::Continue));
-        let alarm = Alarm::new(interrupt, context.control.due.clone())?;
-        let poll_lua = Lua::new_with(StdLib::NONE, LuaOptions::new())?;
-        Ok(Self { live_bytes: lua.used_memory(), lua, poll_lua, alarm, context, sandbox })
+        let interrupt = lua.set_interrupt_oneshot(|_| {
+            stack::with_context(|context| context.control.step()).transpose().map(|_| VmState::Continue)
+        });
+        let alarm = Alarm::new(interrupt)?;
+        Ok(Self { live_bytes: lua.used_memory(), lua, alarm, sandbox })
     }
 
     pub(crate) fn compile(&mut self, kind: Kind, source: &[u8], host: &mut dyn Host) -> Outcome<Chunk> {
@@ -109,124 +105,99 @@ impl Engine {
             .map_err(|message| Failure::err(format!("Error compiling {subject}: {message}")))?;
         let function = bytecode.load(&self.lua, name, globals.clone());
         self.collect_garbage(host.memory_bytes_max());
-        Ok(Chunk(function.map_err(|error| self.context.control.abort_for(&error))?))
+        Ok(Chunk(function.map_err(|error| abort_for(&error, host.memory_bytes_max()))?))
     }
 
     pub(crate) fn run_script(&mut self, script: &Chunk, call: &Invocation, host: &mut dyn Host) -> Outcome<Resp> {
-        let ending = self.run(&self.sandbox.run_script, call.flags, host, || {
-            self.set_arguments(Some(self.strings(call.keys)?), Some(self.strings(call.arguments)?))?;
-            Ok(&script.0)
-        });
-        self.set_arguments(None, None).map_err(|error| self.context.control.abort_for(&error))?;
-        self.reply(ending, call, host)
+        reply(self.run(script, Task::RunScript(call), host, to_resp::convert)?, call)
     }
 
     /// Runs the library's code again before the function, so that its local variables keep nothing from an earlier
     /// call.
     pub(crate) fn run_function(&mut self, library: &Chunk, call: &Invocation, host: &mut dyn Host) -> Outcome<Resp> {
-        let ending = self.run(&self.sandbox.run_function, call.flags, host, || {
-            Ok((
-                &library.0,
-                self.lua.create_string(call.name)?,
-                self.strings(call.keys)?,
-                self.strings(call.arguments)?,
-            ))
-        });
-        self.reply(ending, call, host)
+        reply(self.run(library, Task::RunFunction(call), host, to_resp::convert)?, call)
     }
 
     /// Runs a library's code, and returns the functions that it registers.
     pub(crate) fn list_functions(&mut self, library: &Chunk, host: &mut dyn Host) -> Outcome<Vec<Registration>> {
         let failed = |message| Failure::err(format!("Error registering functions: {message}"));
-        let functions = match self.run(&self.sandbox.list_functions, CallFlags::default(), host, || Ok(&library.0)) {
-            Ok(Ending::Returned(Value::Table(tables), _)) => {
-                registration::read(&tables).map_err(|error| failed(format!("ERR {}", message(&error))))
-            }
-            Ok(Ending::Returned(..)) => Err(Failure::err("No functions registered")),
-            Ok(Ending::Raised { message, .. }) => Err(failed(message)),
-            Err(abort) => Err(abort.into()),
-        };
-        self.collect_garbage(host.memory_bytes_max());
-        functions
+        let ending = self.run(library, Task::ListFunctions, host, |tables, _| {
+            let tables = tables.table().ok_or_else(|| Failure::err("No functions registered"))?;
+            registration::read(tables).map_err(|error| failed(format!("ERR {}", message(&error))))
+        })?;
+        match ending {
+            Ending::Returned(functions) => Ok(functions),
+            Ending::Raised { message, .. } => Err(failed(message)),
+        }
     }
 
-    /// Calls an entry point of the sandbox under the limits.
-    fn run<A: IntoLuaMulti>(
-        &self,
-        entry: &Function,
-        flags: CallFlags,
+    /// Runs a chunk under the limits, and converts its result with `read`.
+    fn run<T>(
+        &mut self,
+        chunk: &Chunk,
+        task: Task,
         host: &mut dyn Host,
-        arguments: impl FnOnce() -> mlua::Result<A>,
-    ) -> Result<Ending, Abort> {
-        let lua = &self.lua;
-        let control = &self.context.control;
+        read: impl FnOnce(Value, &Context) -> Outcome<T>,
+    ) -> Outcome<Ending<T>> {
+        let (entry, flags) = match task {
+            Task::RunScript(call) => (&self.sandbox.run_script, call.flags),
+            Task::RunFunction(call) => (&self.sandbox.run_function, call.flags),
+            Task::ListFunctions => (&self.sandbox.list_functions, CallFlags::default()),
+        };
         let memory_bytes_max = host.memory_bytes_max();
-        let bridge = RefCell::new(Bridge { host, control, flags, version: Version::Two });
-        let borrow_bridge = || bridge.try_borrow_mut().map_err(|_| Error::RecursiveMutCallback);
-        self.context.reset();
-        let results = self.poll_lua.scope(|poll_scope| {
-            control.start(poll_scope.create_function(|_, ()| borrow_bridge()?.poll())?, memory_bytes_max);
-            lua.scope(|scope| {
-                let function =
-                    scope.create_function(|lua, (operation, values)| borrow_bridge()?.serve(lua, operation, values))?;
-                let memory_limit = lua.used_memory().saturating_add(memory_bytes_max);
-                self.alarm.during(|| {
-                    // Under a limit, mlua makes a protected call for each argument. The size of a request limits them anyway.
-                    let arguments = arguments()?;
-                    lua.set_memory_limit(memory_limit)?;
-                    entry.call::<(bool, Value, Option<String>)>((function, arguments))
+        let memory_limit = self.lua.used_memory().saturating_add(memory_bytes_max);
+        let context = Context::new(Control::new(host, self.alarm.due()), flags);
+        let control = &context.control;
+        let entered = stack::enter(&self.lua, &context, (entry, &chunk.0, &self.sandbox.globals), |stack| {
+            let called = self.alarm.during(|| self.call(stack, control, task, memory_limit));
+            control.finish()?;
+            called.map_err(|error| control.abort_for(&error))?;
+            stack.pop(|[has_returned, value, position]| {
+                if has_returned.is_true() {
+                    return read(value, &context).map(Ending::Returned);
+                }
+                Ok(Ending::Raised {
+                    message: value.bytes().map(text).unwrap_or_default(),
+                    position: position.bytes().map(text),
                 })
             })
         });
-        let unlimited = lua.set_memory_limit(0);
-        let limit = control.take_limit();
-        if let Some(abort) = control.finish() {
-            return Err(abort);
-        }
-        if let Some(error) = limit {
-            bridge.borrow_mut().host.limit_reached(&error)?;
-        }
-        match unlimited.and(results) {
-            Ok((true, value, _)) => Ok(Ending::Returned(value, bridge.into_inner().version)),
-            Ok((false, text, position)) => {
-                let text = bytes(&text);
-                let text = text.as_deref().unwrap_or_default();
-                let message = String::from_utf8_lossy(text.get(..ERROR_BYTES_MAX).unwrap_or(text)).into_owned();
-                Ok(Ending::Raised { message, position })
-            }
-            Err(error) => Err(control.abort_for(&error)),
-        }
+        let ending = entered.unwrap_or_else(|error| Err(control.abort_for(&error).into()));
+        drop(context);
+        self.collect_garbage(memory_bytes_max);
+        ending
     }
 
-    fn reply(&mut self, ending: Result<Ending, Abort>, call: &Invocation, host: &mut dyn Host) -> Outcome<Resp> {
-        let reply = ending.map_err(Failure::from).and_then(|ending| match ending {
-            Ending::Returned(value, version) => to_resp::convert(&value, version, &self.context.control, host),
-            Ending::Raised { message, position: None } => Err(Failure::Reply(message)),
-            Ending::Raised { message, position: Some(position) } => {
-                Err(Failure::Reply(format!("{message} script: {}, on @{position}.", call.name.escape_ascii())))
+    /// Calls an entry point of the sandbox, and pushes its three results. The arguments in `stack` are that function, the chunk,
+    /// and the globals. `memory_limit` is the greatest size of Lua's heap, in bytes.
+    fn call(&self, stack: &Stack, control: &Control, task: Task, memory_limit: usize) -> mlua::Result<()> {
+        // The limit does not apply to creating the arguments. The size of a request bounds them.
+        let call_limited = || {
+            self.lua.set_memory_limit(memory_limit)?;
+            let called = stack.call::<3>();
+            self.lua.set_memory_limit(0).and(called)
+        };
+        stack.push_argument(1)?;
+        stack.push_argument(2)?;
+        match task {
+            Task::RunScript(call) => {
+                let globals = stack.argument(3).table().ok_or_else(|| Error::runtime("the globals are not a table"))?;
+                let names = [c"KEYS", c"ARGV"];
+                push_strings(stack, control, call.keys)?;
+                push_strings(stack, control, call.arguments)?;
+                let called = globals.set_read_only_fields(&names).and_then(|()| call_limited());
+                stack.push_nil()?;
+                stack.push_nil()?;
+                globals.set_read_only_fields(&names).and(called)
             }
-        });
-        self.collect_garbage(host.memory_bytes_max());
-        reply
-    }
-
-    fn strings(&self, strings: &[Bytes]) -> mlua::Result<Table> {
-        let table = self.lua.create_table_with_capacity(strings.len(), 0)?;
-        for (index, string) in (1..).zip(strings) {
-            table.raw_seti(index, self.lua.create_string(string)?)?;
-            if index % 64 == 0 {
-                self.context.control.step()?;
+            Task::RunFunction(call) => {
+                stack.push_string(call.name)?;
+                push_strings(stack, control, call.keys)?;
+                push_strings(stack, control, call.arguments)?;
+                call_limited()
             }
+            Task::ListFunctions => call_limited(),
         }
-        Ok(table)
-    }
-
-    fn set_arguments(&self, keys: Option<Table>, arguments: Option<Table>) -> mlua::Result<()> {
-        let globals = &self.sandbox.globals;
-        globals.set_readonly(false);
-        let result = globals.raw_set("KEYS", keys).and_then(|()| globals.raw_set("ARGV", arguments));
-        globals.set_readonly(true);
-        result
     }
 
     /// Frees the garbage of a large script, because the limit of the next one is added to the size of the heap.
@@ -235,6 +206,33 @@ impl Engine {
         // A collection that fails is repeated after the next script.
         if self.live_bytes.saturating_add(slack) < self.lua.used_memory() && self.lua.gc_collect().is_ok() {
             self.live_bytes = self.lua.used_memory();
+        }
+    }
+}
+
+fn push_strings(stack: &Stack, control: &Control, strings: &[Blob]) -> mlua::Result<()> {
+    stack.push_table(strings.len(), 0)?;
+    for (index, string) in (1..).zip(strings) {
+        stack.push_string(string)?;
+        stack.set_item(index)?;
+        if index % 64 == 0 {
+            control.step()?;
+        }
+    }
+    Ok(())
+}
+
+/// Returns a part of an error as text.
+fn text(bytes: &[u8]) -> String {
+    String::from_utf8_lossy(bytes.get(..ERROR_BYTES_MAX).unwrap_or(bytes)).into_owned()
+}
+
+fn reply(ending: Ending<Resp>, call: &Invocation) -> Outcome<Resp> {
+    match ending {
+        Ending::Returned(reply) => Ok(reply),
+        Ending::Raised { message, position: None } => Err(Failure::Reply(message)),
+        Ending::Raised { message, position: Some(position) } => {
+            Err(Failure::Reply(format!("{message} script: {}, on @{position}.", call.name.escape_ascii())))
         }
     }
 }

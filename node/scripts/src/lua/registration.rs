@@ -3,9 +3,9 @@
 use std::collections::HashSet;
 
 use bytes::Bytes;
-use mlua::{Error, Result, Table, Value};
+use mlua::{Error, Result};
 
-use super::value::bytes;
+use super::stack::Table;
 use crate::limits::SOURCE_BYTES_MAX;
 use crate::shebang::{Flags, INVALID_NAME, valid_name};
 
@@ -23,30 +23,34 @@ impl Registration {
 }
 
 /// Reads a sequence of tables with the fields `function_name`, `description` and `flags`.
-pub(super) fn read(tables: &Table) -> Result<Vec<Registration>> {
+pub(super) fn read(tables: Table) -> Result<Vec<Registration>> {
     let mut functions = Vec::new();
     let mut names = HashSet::new();
     let mut size = 0;
-    for table in tables.sequence_values::<Table>() {
-        let table = table?;
-        let name = bytes(&table.raw_get("function_name")?).and_then(|name| valid_name(&name));
+    tables.sequence(|table| {
+        let table = table.table().ok_or_else(|| Error::runtime(INVALID_NAME))?;
+        let name = table.field(c"function_name", |name| name.bytes().and_then(valid_name))?;
         let name = name.ok_or_else(|| Error::runtime(INVALID_NAME))?;
         if !names.insert(name.clone()) {
             return Err(Error::runtime("Function already exists in the library"));
         }
-        let description = bytes(&table.raw_get("description")?).map(|text| Bytes::copy_from_slice(&text));
+        let description = table.field(c"description", |text| text.bytes().map(Bytes::copy_from_slice))?;
         let mut flags = Flags::default();
-        for flag in table.raw_get::<Option<Table>>("flags")?.iter().flat_map(Table::sequence_values::<Value>) {
-            let known = bytes(&flag?).and_then(|flag| flags.set(&flag.to_ascii_lowercase()));
-            known.ok_or_else(|| Error::runtime("unknown flag given"))?;
-            size += 1;
-        }
+        table.field(c"flags", |list| {
+            let Some(list) = list.table() else { return Ok(()) };
+            list.sequence(|flag| {
+                size += 1;
+                let known = flag.bytes().and_then(|flag| flags.set(&flag.to_ascii_lowercase()));
+                known.ok_or_else(|| Error::runtime("unknown flag given"))
+            })
+        })??;
         let function = Registration { name, description, flags };
         size += function.bytes();
         if size > SOURCE_BYTES_MAX {
             return Err(Error::runtime(format!("the names and descriptions exceed {SOURCE_BYTES_MAX} bytes")));
         }
         functions.push(function);
-    }
+        Ok(())
+    })?;
     Ok(functions)
 }

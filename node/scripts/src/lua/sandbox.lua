@@ -8,10 +8,6 @@ local error, pcall, xpcall, select, type, tostring, rawget = error, pcall, xpcal
 local find, match, sub = string.find, string.match, string.sub
 local resume = coroutine.resume
 
--- The operations of bridge.rs, and its function for the current run.
-local CALL, CHECK_PERMISSION, LOG, SET_VERSION = 1, 2, 3, 4
-local bridge
-
 local function pick(source, names)
     local result = {}
     for name in string.gmatch(names, "%S+") do
@@ -44,13 +40,10 @@ globals._VERSION = "Lua 5.1"
 
 -- Errors
 
--- Every caught error passes through this function before a script sees it. It aborts the script if memory is exhausted,
--- and converts the errors of Rust functions to strings.
+-- Every caught error passes through this function before a script sees it. It aborts the script if memory is exhausted.
 local function caught(err)
     if err == "not enough memory" or err == "memory allocation error: block too big" then
         native.abort_for_memory()
-    elseif type(err) == "userdata" then
-        return native.error_message(err)
     elseif type(err) == "string" and #err < 256 then
         local position = match(err, "^(.*)attempt to modify a readonly table$")
         if position then
@@ -156,29 +149,12 @@ local redis = {
     REPL_NONE = 0, REPL_AOF = 1, REPL_SLAVE = 2, REPL_REPLICA = 2, REPL_ALL = 3,
     REDIS_VERSION = native.version,
     REDIS_VERSION_NUM = native.version_number,
+    call = native.call,
+    pcall = native.pcall,
+    acl_check_cmd = native.acl_check_cmd,
 }
 globals.redis = redis
 globals.server = redis
-
-function redis.call(...)
-    local reply, failed = bridge(CALL, ...)
-    if failed then
-        error(reply)
-    end
-    return reply
-end
-
-function redis.pcall(...)
-    return (bridge(CALL, ...))
-end
-
-function redis.acl_check_cmd(...)
-    local reply, failed = bridge(CHECK_PERMISSION, ...)
-    if failed then
-        error(reply)
-    end
-    return reply
-end
 
 function redis.error_reply(...)
     local text = ...
@@ -222,7 +198,7 @@ function redis.log(level, ...)
     for index = 1, select("#", ...) do
         words[#words + 1] = as_text(values[index])
     end
-    bridge(LOG, level, table.concat(words, " "))
+    native.log(level, table.concat(words, " "))
 end
 
 function redis.setresp(...)
@@ -233,7 +209,7 @@ function redis.setresp(...)
     if version ~= 2 and version ~= 3 then
         raise("RESP version must be 2 or 3.")
     end
-    bridge(SET_VERSION, version)
+    native.setresp(version)
 end
 
 -- All writes are replicated, whatever the flags are.
@@ -361,8 +337,8 @@ local function describe(err)
 end
 
 -- Returns true and the result of the body, or false, the text of the error and its position.
-local function run(body, current_bridge, ...)
-    bridge, registered = current_bridge, nil
+local function run(body, ...)
+    registered = nil
     local ok, result = xpcall(body, describe, ...)
     if ok then
         return true, result
@@ -375,9 +351,7 @@ end
 return {
     globals = globals,
     library_globals = library_globals,
-    run_script = function(current_bridge, script)
-        return run(script, current_bridge)
-    end,
+    run_script = run,
     run_function = function(...)
         return run(run_function, ...)
     end,

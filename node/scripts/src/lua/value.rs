@@ -1,28 +1,72 @@
-//! Reads Lua values with the coercions of Lua 5.1.
+//! The Lua values that Rust reads, and the text of numbers in Lua 5.1.
 
-use mlua::{BorrowedBytes, Value};
+use mlua::Result;
 
-/// Returns the value of a number. mlua presents whole numbers as integers, although Lua has only one type.
-pub(super) fn number(value: &Value) -> Option<f64> {
-    match value {
-        Value::Integer(integer) => Some(*integer as f64),
-        Value::Number(number) => Some(*number),
-        _ => None,
+use super::stack::Table;
+
+/// A value on Luau's stack.
+#[derive(Clone, Copy)]
+pub(super) enum Value<'a> {
+    Nil,
+    /// `cjson.null`.
+    Null,
+    Boolean(bool),
+    Number(f64),
+    String(&'a [u8]),
+    Table(Table<'a>),
+    /// It has the name of the type.
+    Other(&'static str),
+}
+
+impl<'a> Value<'a> {
+    pub(super) fn number(self) -> Option<f64> {
+        if let Self::Number(number) = self { Some(number) } else { None }
+    }
+
+    pub(super) fn bytes(self) -> Option<&'a [u8]> {
+        if let Self::String(bytes) = self { Some(bytes) } else { None }
+    }
+
+    pub(super) fn table(self) -> Option<Table<'a>> {
+        if let Self::Table(table) = self { Some(table) } else { None }
+    }
+
+    /// Returns whether a condition accepts the value.
+    pub(super) fn is_true(self) -> bool {
+        !matches!(self, Self::Nil | Self::Boolean(false))
+    }
+
+    /// Returns the result of Lua's `type`.
+    pub(super) fn type_name(self) -> &'static str {
+        match self {
+            Self::Nil => "nil",
+            Self::Null => "userdata",
+            Self::Boolean(_) => "boolean",
+            Self::Number(_) => "number",
+            Self::String(_) => "string",
+            Self::Table(_) => "table",
+            Self::Other(name) => name,
+        }
     }
 }
 
-/// Returns the bytes of a string.
-pub(super) fn bytes(value: &Value) -> Option<BorrowedBytes> {
-    value.as_string().map(|string| string.as_bytes())
+impl Table<'_> {
+    /// Lends the values from index 1 to `read`, up to the first nil.
+    pub(super) fn sequence(self, mut read: impl FnMut(Value<'_>) -> Result<()>) -> Result<()> {
+        for index in 1.. {
+            match self.item(index, |item| (!matches!(item, Value::Nil)).then(|| read(item)))? {
+                Some(result) => result?,
+                None => break,
+            }
+        }
+        Ok(())
+    }
 }
 
-/// Returns the result of Lua's `type`.
-pub(super) fn type_name(value: &Value) -> &'static str {
-    match value {
-        Value::Integer(_) => "number",
-        Value::LightUserData(_) => "userdata",
-        _ => value.type_name(),
-    }
+/// Returns a whole number of at most 14 digits, but not -0. Such numbers are frequent, and their text is cheap.
+pub(super) fn small_integer(number: f64) -> Option<i64> {
+    let integer = number as i64;
+    ((integer as f64).to_bits() == number.to_bits() && number.abs() < 1e14).then_some(integer)
 }
 
 /// Formats a number as C's `%.{precision}g` does. Lua 5.1 uses the precision 14.
@@ -30,8 +74,12 @@ pub(super) fn format_number(number: f64, precision: usize) -> String {
     if number.is_nan() {
         return if number.is_sign_negative() { "-nan" } else { "nan" }.into();
     }
-    if number.fract() == 0.0 && number != 0.0 && number.abs() < 10f64.powi(precision as i32) {
-        return (number as i64).to_string();
+    if let Some(integer) = small_integer(number) {
+        let mut buffer = itoa::Buffer::new();
+        let text = buffer.format(integer);
+        if text.len() - usize::from(integer < 0) <= precision {
+            return text.into();
+        }
     }
     let decimals = precision.saturating_sub(1);
     let scientific = format!("{number:.decimals$e}");

@@ -1,5 +1,7 @@
 //! The limits of time, memory, size and depth.
 
+use std::panic::{AssertUnwindSafe, catch_unwind};
+
 use millstream_scripts::SOURCE_BYTES_MAX;
 
 use crate::server::Server;
@@ -59,6 +61,18 @@ fn the_time_limit_applies_while_the_stack_is_full() {
 #[test]
 fn an_abort_of_a_command_cannot_be_caught() {
     assert_aborts(&mut Server::new(), "redis.pcall('abort')", None, "by the host");
+}
+
+#[test]
+fn a_panic_of_the_host_cannot_be_caught_and_reaches_the_caller() {
+    let mut server = Server::new();
+    for catcher in CATCHERS {
+        let script = format!("local function f() redis.pcall('panic') end {catcher} redis.call('hset', 'h', 'a', 1)");
+        let panic = catch_unwind(AssertUnwindSafe(|| server.eval(&script))).expect_err(catcher);
+        assert!(panic.downcast_ref::<String>().is_some_and(|text| text.contains("a fault of the host")), "{catcher}");
+        assert_eq!(server.host.public.writes, 0, "{catcher}");
+        assert_eq!(server.eval("return #('x'):rep(4e6)"), ":4000000");
+    }
 }
 
 #[test]

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 use bytes::{Bytes, BytesMut};
 use millstream_scripts::{Abort, CallFlags, Host, Interpreter};
+use millstream_streams::Blob;
 use millstream_streams::redis::{Resp, Version};
 
 pub(crate) const MEMORY_BYTES_MAX: usize = 16 << 20;
@@ -19,7 +20,7 @@ impl Server {
     }
 
     pub(crate) fn execute(&mut self, request: &[impl AsRef<[u8]>]) -> Result<Resp, Abort> {
-        let request: Vec<_> = request.iter().map(|argument| Bytes::copy_from_slice(argument.as_ref())).collect();
+        let request: Vec<_> = request.iter().map(|argument| Blob::from(argument.as_ref())).collect();
         self.interpreter.execute(&request, &mut self.host)
     }
 
@@ -50,12 +51,25 @@ pub(crate) struct MemoryHost {
     pub(crate) polls_left: Option<u32>,
     pub(crate) is_out_of_memory: bool,
     pub(crate) log: Vec<(u8, String)>,
+    /// Replaces [`MEMORY_BYTES_MAX`].
+    pub(crate) memory_bytes_max: Option<usize>,
+    /// The reply to the command `reply`.
+    pub(crate) reply: Option<Resp>,
+    /// The arguments of each call of that command.
+    pub(crate) arguments: Vec<Vec<Bytes>>,
 }
 
 impl Host for MemoryHost {
     fn call(&mut self, request: &[Bytes], flags: CallFlags) -> Result<Resp, Abort> {
         if request[0] == "abort" {
             return Err(Abort("ERR by the host".into()));
+        }
+        assert_ne!(request[0], "panic", "a fault of the host");
+        if let Some(reply) = &self.reply
+            && request[0] == "reply"
+        {
+            self.arguments.push(request[1..].to_vec());
+            return Ok(reply.clone());
         }
         if flags.read_only && request[0] == "hset" {
             return Ok(Resp::Error("ERR Write commands are not allowed from read-only scripts.".into()));
@@ -76,7 +90,7 @@ impl Host for MemoryHost {
     }
 
     fn memory_bytes_max(&self) -> usize {
-        MEMORY_BYTES_MAX
+        self.memory_bytes_max.unwrap_or(MEMORY_BYTES_MAX)
     }
 
     fn check_reply(&self, bytes: usize) -> Result<(), Abort> {

@@ -123,15 +123,14 @@ impl Scripts for Round<'_> {
             self.stopwatch = Stopwatch::start(self.sandbox.clock(), time_max);
             self.write_overhead_bytes = 0;
         }
-        let request: Vec<_> = script.request.iter().map(Bytes::from).collect();
         let actions = self.node.actions.borrow().len();
         let mut host = ScriptHost::new(calls, self.sandbox, &mut self.stopwatch, account, self.node, script);
         host.write_overhead_bytes = self.write_overhead_bytes;
         let executed = match script.is_call() {
             true => host
-                .call(&request, CallFlags::default())
+                .call(&script.request.iter().map(Bytes::from).collect::<Vec<_>>(), CallFlags::default())
                 .and_then(|reply| host.check_reply(reply.bytes()).map(|()| reply)),
-            false => self.interpreter.execute(&request, &mut host),
+            false => self.interpreter.execute(&script.request, &mut host),
         };
         self.write_overhead_bytes = host.write_overhead_bytes;
         host.finish().map_err(Stopped::Failed)?;

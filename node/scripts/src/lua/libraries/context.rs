@@ -1,15 +1,24 @@
 //! The state of the libraries, which lasts for one run.
 
-use parking_lot::Mutex;
+use std::cell::{Cell, RefCell};
+use std::ffi::CStr;
 
+use millstream_streams::redis::Version;
+
+use super::redis::Request;
+use crate::host::CallFlags;
 use crate::limits::DEPTH_MAX;
 use crate::lua::control::Control;
 
-pub(in crate::lua) struct Context {
-    pub(in crate::lua) control: Control,
-    pub(super) json: Mutex<JsonSettings>,
+pub(in crate::lua) struct Context<'h> {
+    pub(in crate::lua) control: Control<'h>,
+    /// The version that the script has chosen with `redis.setresp`.
+    pub(in crate::lua) version: Cell<Version>,
+    pub(super) flags: CallFlags,
+    pub(super) request: RefCell<Request>,
+    pub(super) json: RefCell<JsonSettings>,
     /// The state of `math.random`, or `None` before its first use.
-    pub(super) random: Mutex<Option<u64>>,
+    pub(super) random: RefCell<Option<u64>>,
 }
 
 /// The settings of cjson, named as the functions that change them.
@@ -36,7 +45,7 @@ pub(super) enum Switch {
 }
 
 /// The field of a metatable that makes cjson encode a table as an array, even if it is empty.
-pub(super) const JSON_ARRAY_MARK: &str = "__is_cjson_array";
+pub(super) const JSON_ARRAY_MARK: &CStr = c"__is_cjson_array";
 
 const JSON_DEFAULTS: JsonSettings = JsonSettings {
     encode_max_depth: DEPTH_MAX,
@@ -51,13 +60,15 @@ const JSON_DEFAULTS: JsonSettings = JsonSettings {
     sparse_safe: 10,
 };
 
-impl Context {
-    pub(in crate::lua) fn new(control: Control) -> Self {
-        Self { control, json: Mutex::new(JSON_DEFAULTS), random: Mutex::new(None) }
-    }
-
-    pub(in crate::lua) fn reset(&self) {
-        *self.json.lock() = JSON_DEFAULTS;
-        *self.random.lock() = None;
+impl<'h> Context<'h> {
+    pub(in crate::lua) fn new(control: Control<'h>, flags: CallFlags) -> Self {
+        Self {
+            control,
+            version: Cell::new(Version::Two),
+            flags,
+            request: RefCell::default(),
+            json: RefCell::new(JSON_DEFAULTS),
+            random: RefCell::new(None),
+        }
     }
 }

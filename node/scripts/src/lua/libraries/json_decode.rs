@@ -1,33 +1,36 @@
 //! `cjson.decode`. JSON crates accept only UTF-8, while cjson passes any bytes through.
 
-use mlua::{Error, LuaString, MultiValue, Result, Value};
+use std::borrow::Cow;
+
+use mlua::{Error, Result};
 
 use super::call::{Call, Functions};
 use super::context::{JSON_ARRAY_MARK, JsonSettings, Switch};
+use crate::lua::stack::Exit;
 
 pub(super) const FUNCTIONS: Functions = &[("decode", decode)];
 
-fn decode(call: &Call) -> Result<MultiValue> {
-    if call.arguments.len() != 1 {
+fn decode(call: &Call) -> Result<Exit> {
+    if call.count() != 1 {
         return Err(call.bad_argument(1, "expected 1 argument"));
     }
     let text = call.string(1)?;
     if matches!(*text, [0, _, ..] | [_, 0, ..]) {
         return Err(Error::runtime("JSON parser does not support UTF-16 or UTF-32"));
     }
-    let mut decoder = Decoder { call, settings: *call.context.json.lock(), text: &text, offset: 0, start: 0 };
+    let mut decoder = Decoder { call, settings: *call.context.json.borrow(), text: &text, offset: 0, start: 0 };
     let first = decoder.token()?;
-    let value = decoder.value(first, 1)?;
+    decoder.value(first, 1)?;
     match decoder.token()? {
-        Token::End => call.returns(value),
+        Token::End => Ok(Exit::Return),
         other => Err(decoder.unexpected("the end", &other)),
     }
 }
 
-enum Token {
+enum Token<'a> {
     /// One of `{}[]:,`.
     Symbol(u8),
-    String(LuaString),
+    String(Cow<'a, [u8]>),
     Number(f64),
     Boolean(bool),
     Null,
@@ -35,8 +38,9 @@ enum Token {
     Invalid(&'static str),
 }
 
-struct Decoder<'a> {
-    call: &'a Call<'a>,
+/// Pushes the values that it reads.
+struct Decoder<'a, 'h> {
+    call: &'a Call<'a, 'h>,
     settings: JsonSettings,
     text: &'a [u8],
     offset: usize,
@@ -44,13 +48,14 @@ struct Decoder<'a> {
     start: usize,
 }
 
-impl<'a> Decoder<'a> {
-    fn value(&mut self, token: Token, depth: usize) -> Result<Value> {
+impl<'a> Decoder<'a, '_> {
+    fn value(&mut self, token: Token, depth: usize) -> Result<()> {
+        let stack = self.call.stack;
         match token {
-            Token::String(string) => Ok(Value::String(string)),
-            Token::Number(number) => Ok(Value::Number(number)),
-            Token::Boolean(value) => Ok(Value::Boolean(value)),
-            Token::Null => Ok(Value::NULL),
+            Token::String(string) => stack.push_string(&string),
+            Token::Number(number) => stack.push_number(number),
+            Token::Boolean(value) => stack.push_boolean(value),
+            Token::Null => stack.push_null(),
             Token::Symbol(b'{' | b'[') if depth > self.settings.decode_max_depth => {
                 self.call.note_depth(depth);
                 Err(Error::runtime(format!(
@@ -64,8 +69,9 @@ impl<'a> Decoder<'a> {
         }
     }
 
-    fn object(&mut self, depth: usize) -> Result<Value> {
-        let table = self.call.lua.create_table()?;
+    fn object(&mut self, depth: usize) -> Result<()> {
+        let stack = self.call.stack;
+        stack.push_table(0, 0)?;
         let mut next = self.first_item(b'}')?;
         while let Some(token) = next {
             let Token::String(key) = token else { return Err(self.unexpected("object key string", &token)) };
@@ -73,32 +79,39 @@ impl<'a> Decoder<'a> {
                 Token::Symbol(b':') => self.token()?,
                 other => return Err(self.unexpected("colon", &other)),
             };
-            table.raw_set(key, self.value(token, depth)?)?;
+            stack.push_string(&key)?;
+            self.value(token, depth)?;
+            stack.set_pair()?;
             next = self.next_item(b'}', "comma or object end")?;
         }
-        Ok(Value::Table(table))
+        Ok(())
     }
 
-    fn array(&mut self, depth: usize) -> Result<Value> {
-        let table = self.call.lua.create_table()?;
+    fn array(&mut self, depth: usize) -> Result<()> {
+        let stack = self.call.stack;
+        stack.push_table(0, 0)?;
         if self.settings.decode_array_with_array_mt != Switch::Off {
-            let metatable = self.call.lua.create_table_from([(JSON_ARRAY_MARK, true)])?;
-            metatable.set_readonly(true);
-            table.set_metatable(Some(metatable))?;
+            stack.push_table(0, 1)?;
+            stack.push_boolean(true)?;
+            stack.set_field(JSON_ARRAY_MARK)?;
+            stack.set_metatable()?;
         }
+        let mut length = 0;
         let mut next = self.first_item(b']')?;
         while let Some(token) = next {
-            table.raw_push(self.value(token, depth)?)?;
+            self.value(token, depth)?;
+            length += 1;
+            stack.set_item(length)?;
             next = self.next_item(b']', "comma or array end")?;
         }
-        Ok(Value::Table(table))
+        Ok(())
     }
 
-    fn first_item(&mut self, end: u8) -> Result<Option<Token>> {
+    fn first_item(&mut self, end: u8) -> Result<Option<Token<'a>>> {
         Ok(Some(self.token()?).filter(|token| !matches!(token, Token::Symbol(symbol) if *symbol == end)))
     }
 
-    fn next_item(&mut self, end: u8, expected: &str) -> Result<Option<Token>> {
+    fn next_item(&mut self, end: u8, expected: &str) -> Result<Option<Token<'a>>> {
         match self.token()? {
             Token::Symbol(b',') => self.token().map(Some),
             Token::Symbol(symbol) if symbol == end => Ok(None),
@@ -106,7 +119,7 @@ impl<'a> Decoder<'a> {
         }
     }
 
-    fn token(&mut self) -> Result<Token> {
+    fn token(&mut self) -> Result<Token<'a>> {
         self.call.step(0)?;
         self.take_while(|byte| matches!(byte, b' ' | b'\t' | b'\n' | b'\r'))?;
         self.start = self.offset;
@@ -123,7 +136,7 @@ impl<'a> Decoder<'a> {
         Ok(token)
     }
 
-    fn number(&mut self) -> Result<Token> {
+    fn number(&mut self) -> Result<Token<'a>> {
         let word = self.take_while(|byte| byte.is_ascii_alphanumeric() || matches!(byte, b'+' | b'-' | b'.'))?;
         let word = str::from_utf8(word).unwrap_or_default();
         let digits = word.strip_prefix('-').unwrap_or(word);
@@ -136,15 +149,20 @@ impl<'a> Decoder<'a> {
         })
     }
 
-    fn string(&mut self) -> Result<Token> {
+    fn string(&mut self) -> Result<Token<'a>> {
         let mut out = Vec::new();
         self.offset += 1;
         let reason = loop {
-            out.extend_from_slice(self.take_while(|byte| !matches!(byte, b'"' | b'\\' | 0))?);
+            let plain = self.take_while(|byte| !matches!(byte, b'"' | b'\\' | 0))?;
+            if out.is_empty() && self.rest().starts_with(b"\"") {
+                self.offset += 1;
+                return Ok(Token::String(plain.into()));
+            }
+            out.extend_from_slice(plain);
             let byte = match self.rest() {
                 [b'"', ..] => {
                     self.offset += 1;
-                    return self.call.lua.create_string(out).map(Token::String);
+                    return Ok(Token::String(out.into()));
                 }
                 [b'\\', b'u', ..] => {
                     let Some((character, length)) = unicode_escape(self.rest()) else {

@@ -1,34 +1,37 @@
 //! `cjson.encode`. JSON crates accept only UTF-8, while cjson passes any bytes through.
 
-use mlua::{Error, MultiValue, Result, Table, Value};
+use std::ops::ControlFlow::{Break, Continue};
+
+use mlua::{Error, Result};
 
 use super::call::{Call, Functions};
 use super::context::{JSON_ARRAY_MARK, JsonSettings, Switch};
-use crate::lua::value::{format_number, number, type_name};
+use crate::lua::stack::{Exit, Table};
+use crate::lua::value::{Value, format_number};
 
 pub(super) const FUNCTIONS: Functions = &[("encode", encode)];
 
-fn encode(call: &Call) -> Result<MultiValue> {
-    if call.arguments.len() != 1 {
+fn encode(call: &Call) -> Result<Exit> {
+    if call.count() != 1 {
         return Err(call.bad_argument(1, "expected 1 argument"));
     }
-    let mut encoder = Encoder { call, settings: *call.context.json.lock(), out: Vec::new() };
+    let mut encoder = Encoder { call, settings: *call.context.json.borrow(), out: Vec::with_capacity(128) };
     encoder.value(call.value(1), 1)?;
     call.returns_string(encoder.out)
 }
 
-struct Encoder<'a> {
-    call: &'a Call<'a>,
+struct Encoder<'a, 'h> {
+    call: &'a Call<'a, 'h>,
     settings: JsonSettings,
     out: Vec<u8>,
 }
 
-impl Encoder<'_> {
-    fn value(&mut self, value: &Value, depth: usize) -> Result<()> {
+impl Encoder<'_, '_> {
+    fn value(&mut self, value: Value, depth: usize) -> Result<()> {
         self.call.step(self.out.len())?;
         match value {
-            Value::String(string) => self.string(&string.as_bytes()),
-            Value::Boolean(value) => self.put(if *value { "true" } else { "false" }),
+            Value::String(string) => self.string(string),
+            Value::Boolean(value) => self.put(if value { "true" } else { "false" }),
             Value::Table(_) if depth > self.settings.encode_max_depth => {
                 self.call.note_depth(depth);
                 Err(Error::runtime(format!("Cannot serialise, excessive nesting ({depth})")))
@@ -37,27 +40,38 @@ impl Encoder<'_> {
                 Some(length) => self.array(table, length, depth + 1),
                 None => self.object(table, depth + 1),
             },
-            _ if value.is_nil() || value.is_null() => self.put("null"),
-            _ => self.number(number(value).ok_or_else(|| refusal(type_name(value), "type not supported"))?),
+            Value::Nil | Value::Null => self.put("null"),
+            Value::Number(number) => self.number(number),
+            Value::Other(type_name) => Err(refusal(type_name, "type not supported")),
         }
     }
 
     /// Returns the largest key if the table is encoded as an array.
-    fn array_length(&self, table: &Table) -> Result<Option<usize>> {
-        if let Some(metatable) = table.metatable()
-            && metatable.raw_get(JSON_ARRAY_MARK)?
-        {
-            return Ok(Some(table.raw_len()));
+    fn array_length(&self, table: Table) -> Result<Option<usize>> {
+        let is_marked = table.metatable(|metatable| match metatable {
+            Value::Table(metatable) => metatable.field(JSON_ARRAY_MARK, |mark| mark.is_true()),
+            _ => Ok(false),
+        })??;
+        if is_marked {
+            return Ok(Some(table.length()));
         }
         let mut largest = 0;
         let mut count = 0usize;
-        for pair in table.pairs::<Value, Value>() {
+        let mut is_object = false;
+        table.pairs(|key, _| {
             self.call.step(0)?;
             // As in Redis, a table with a key beyond 31 bits, such as a time in milliseconds, is an object.
             let is_index = |key: &f64| (1.0..=f64::from(i32::MAX)).contains(key) && key.fract() == 0.0;
-            let Some(key) = number(&pair?.0).filter(is_index) else { return Ok(None) };
+            let Some(key) = key.number().filter(is_index) else {
+                is_object = true;
+                return Ok(Break(()));
+            };
             largest = largest.max(key as usize);
             count += 1;
+            Ok(Continue(()))
+        })?;
+        if is_object {
+            return Ok(None);
         }
         let JsonSettings { sparse_convert, sparse_ratio, sparse_safe, .. } = self.settings;
         let is_sparse = sparse_ratio > 0 && largest > count.saturating_mul(sparse_ratio) && largest > sparse_safe;
@@ -67,33 +81,34 @@ impl Encoder<'_> {
         Ok((count > 0 && !is_sparse).then_some(largest))
     }
 
-    fn array(&mut self, table: &Table, length: usize, depth: usize) -> Result<()> {
+    fn array(&mut self, table: Table, length: usize, depth: usize) -> Result<()> {
         self.put("[")?;
         for index in 1..=length {
             self.put(if index == 1 { "" } else { "," })?;
-            self.value(&table.raw_get(index)?, depth)?;
+            table.item(index, |item| self.value(item, depth))??;
         }
         self.put("]")
     }
 
-    fn object(&mut self, table: &Table, depth: usize) -> Result<()> {
+    fn object(&mut self, table: Table, depth: usize) -> Result<()> {
         self.put("{")?;
-        for (index, pair) in table.pairs::<Value, Value>().enumerate() {
-            let (key, value) = pair?;
-            self.put(if index == 0 { "" } else { "," })?;
-            self.key(&key)?;
-            self.value(&value, depth)?;
-        }
+        let mut separator = "";
+        table.pairs(|key, value| {
+            self.put(separator)?;
+            separator = ",";
+            self.key(key)?;
+            self.value(value, depth).map(Continue)
+        })?;
         self.put("}")
     }
 
-    fn key(&mut self, key: &Value) -> Result<()> {
+    fn key(&mut self, key: Value) -> Result<()> {
         if let Value::String(string) = key {
-            self.string(&string.as_bytes())?;
+            self.string(string)?;
             return self.put(":");
         }
         self.put("\"")?;
-        self.number(number(key).ok_or_else(|| refusal(type_name(key), "table key must be a number or string"))?)?;
+        self.number(key.number().ok_or_else(|| refusal(key.type_name(), "table key must be a number or string"))?)?;
         self.put("\":")
     }
 

@@ -9,27 +9,26 @@ mod json_encode;
 mod json_settings;
 mod msgpack;
 mod random;
+mod redis;
 mod structs;
-
-use std::sync::Arc;
 
 use mlua::{Lua, Result, Table, Value};
 
 use call::library;
+pub(super) use call::{Definition, run};
 pub(super) use context::Context;
 
 use crate::limits::REDIS_VERSION;
 
 /// Returns the table that `sandbox.lua` receives.
-pub(super) fn create(lua: &Lua, context: &Arc<Context>) -> Result<Table> {
-    let native = library(lua, context, &[base::FUNCTIONS, random::FUNCTIONS].concat())?;
-    let cjson =
-        library(lua, context, &[json_encode::FUNCTIONS, json_decode::FUNCTIONS, json_settings::FUNCTIONS].concat())?;
+pub(super) fn create(lua: &Lua) -> Result<Table> {
+    let native = library(lua, &[base::FUNCTIONS, random::FUNCTIONS, redis::FUNCTIONS])?;
+    let cjson = library(lua, &[json_encode::FUNCTIONS, json_decode::FUNCTIONS, json_settings::FUNCTIONS])?;
     cjson.set("null", Value::NULL)?;
     native.set("cjson", cjson)?;
-    native.set("cmsgpack", library(lua, context, msgpack::FUNCTIONS)?)?;
-    native.set("bit", library(lua, context, bit::FUNCTIONS)?)?;
-    native.set("struct", library(lua, context, structs::FUNCTIONS)?)?;
+    native.set("cmsgpack", library(lua, &[msgpack::FUNCTIONS])?)?;
+    native.set("bit", library(lua, &[bit::FUNCTIONS])?)?;
+    native.set("struct", library(lua, &[structs::FUNCTIONS])?)?;
     native.set("version", REDIS_VERSION)?;
     let parts = REDIS_VERSION.split('.').filter_map(|part| part.parse::<u32>().ok());
     native.set("version_number", parts.fold(0, |number, part| number << 8 | part))?;

@@ -1,12 +1,15 @@
 //! The `cmsgpack` library. As in Redis, strings may hold any bytes, and the binary and extension types are not
 //! supported.
 
-use mlua::{Error, MultiValue, Result, Table, Value};
+use std::ops::ControlFlow::Continue;
+
+use mlua::{Error, Result};
 use rmp::{Marker, encode};
 
 use super::call::{Call, Functions};
 use crate::limits::DEPTH_MAX;
-use crate::lua::value::number;
+use crate::lua::stack::{Exit, Table};
+use crate::lua::value::Value;
 
 /// As in Redis, a table below this many others is packed as nil.
 const PACKED_DEPTH_MAX: usize = 16;
@@ -18,27 +21,26 @@ pub(super) const FUNCTIONS: Functions = &[
     ("unpack_limit", |call| unpack(call, call.integer(2)?, call.integer_or(3, 0)?)),
 ];
 
-fn pack(call: &Call) -> Result<MultiValue> {
-    if call.arguments.is_empty() {
+fn pack(call: &Call) -> Result<Exit> {
+    if call.count() == 0 {
         return Err(call.bad_argument(0, "MessagePack pack needs input."));
     }
     let mut out = Vec::new();
-    call.arguments.iter().try_for_each(|value| put_value(call, value, 0, &mut out))?;
+    (1..=call.count()).try_for_each(|position| put_value(call, call.value(position), 0, &mut out))?;
     call.returns_string(out)
 }
 
-fn put_value(call: &Call, value: &Value, depth: usize, out: &mut Vec<u8>) -> Result<()> {
+fn put_value(call: &Call, value: Value, depth: usize, out: &mut Vec<u8>) -> Result<()> {
     call.step(out.len())?;
-    match (value, number(value)) {
-        (Value::Table(table), _) if depth < PACKED_DEPTH_MAX => put_table(call, table, depth + 1, out),
-        (Value::String(string), _) => {
-            let string = string.as_bytes();
+    match value {
+        Value::Table(table) if depth < PACKED_DEPTH_MAX => put_table(call, table, depth + 1, out),
+        Value::String(string) => {
             encode::write_str_len(out, string.len() as u32).map_err(Error::runtime)?;
-            out.extend_from_slice(&string);
+            out.extend_from_slice(string);
             Ok(())
         }
-        (Value::Boolean(value), _) => encode::write_bool(out, *value).map_err(Error::runtime),
-        (_, Some(number)) => put_number(number, out).map_err(Error::runtime),
+        Value::Boolean(value) => encode::write_bool(out, value).map_err(Error::runtime),
+        Value::Number(number) => put_number(number, out).map_err(Error::runtime),
         _ => encode::write_nil(out).map_err(Error::runtime),
     }
 }
@@ -54,57 +56,58 @@ fn put_number(number: f64, out: &mut Vec<u8>) -> std::result::Result<(), encode:
 }
 
 /// A table is an array if its keys are the integers from 1 to their count.
-fn put_table(call: &Call, table: &Table, depth: usize, out: &mut Vec<u8>) -> Result<()> {
+fn put_table(call: &Call, table: Table, depth: usize, out: &mut Vec<u8>) -> Result<()> {
     let mut count = 0;
     let mut largest = 0.0;
-    for pair in table.pairs::<Value, Value>() {
+    table.pairs(|key, _| {
         call.step(0)?;
-        let index = number(&pair?.0).filter(|key| *key >= 1.0 && key.fract() == 0.0);
+        let index = key.number().filter(|key| *key >= 1.0 && key.fract() == 0.0);
         count += 1;
         largest = index.unwrap_or(f64::INFINITY).max(largest);
-    }
+        Ok(Continue(()))
+    })?;
     if largest == f64::from(count) {
         encode::write_array_len(out, count).map_err(Error::runtime)?;
-        return table.sequence_values().try_for_each(|item| put_value(call, &item?, depth, out));
+        return table.sequence(|item| put_value(call, item, depth, out));
     }
     encode::write_map_len(out, count).map_err(Error::runtime)?;
-    for pair in table.pairs() {
-        let (key, value) = pair?;
-        put_value(call, &key, depth, out)?;
-        put_value(call, &value, depth, out)?;
-    }
-    Ok(())
+    table.pairs(|key, value| {
+        put_value(call, key, depth, out)?;
+        put_value(call, value, depth, out).map(Continue)
+    })
 }
 
 /// Returns all values if `limit` and `offset` are 0. Otherwise returns the next offset, or -1 at the end, and up to
 /// `limit` values.
-fn unpack(call: &Call, limit: i64, offset: i64) -> Result<MultiValue> {
+fn unpack(call: &Call, limit: i64, offset: i64) -> Result<Exit> {
     let input = call.string(1)?;
     if offset < 0 || limit < 0 {
         return Err(Error::runtime(format!("Invalid request to unpack with offset of {offset} and limit of {limit}.")));
     }
     let beyond = || Error::runtime(format!("Start offset {offset} greater than input length {}.", input.len()));
     let mut decoder = Decoder { call, rest: input.get(offset as usize..).ok_or_else(beyond)? };
-    let mut values = MultiValue::new();
     let is_all = limit == 0 && offset == 0;
-    while !decoder.rest.is_empty() && (is_all || (values.len() as i64) < limit) {
-        call.step(values.len() * size_of::<Value>())?;
-        values.push_back(decoder.value(0)?);
+    while !decoder.rest.is_empty() && (is_all || (call.stack.pushed() as i64) < limit) {
+        call.step(0)?;
+        decoder.value(0)?;
     }
     if !is_all {
         let next = if decoder.rest.is_empty() { -1.0 } else { (input.len() - decoder.rest.len()) as f64 };
-        values.push_front(Value::Number(next));
+        call.stack.push_number(next)?;
+        call.stack.move_to_front();
     }
-    Ok(values)
+    Ok(Exit::Return)
 }
 
-struct Decoder<'a> {
-    call: &'a Call<'a>,
+/// Pushes the values that it reads.
+struct Decoder<'a, 'h> {
+    call: &'a Call<'a, 'h>,
     rest: &'a [u8],
 }
 
-impl<'a> Decoder<'a> {
-    fn value(&mut self, depth: usize) -> Result<Value> {
+impl<'a> Decoder<'a, '_> {
+    fn value(&mut self, depth: usize) -> Result<()> {
+        let stack = self.call.stack;
         let marker = Marker::from_u8(self.unsigned(1)? as u8);
         let length = match marker {
             Marker::FixStr(length) | Marker::FixArray(length) | Marker::FixMap(length) => length.into(),
@@ -114,26 +117,32 @@ impl<'a> Decoder<'a> {
             _ => return self.scalar(marker),
         } as usize;
         if matches!(marker, Marker::FixStr(_) | Marker::Str8 | Marker::Str16 | Marker::Str32) {
-            return self.call.lua.create_string(self.take(length)?).map(Value::String);
+            return stack.push_string(self.take(length)?);
         }
         if depth == DEPTH_MAX {
             self.call.note_depth(depth + 1);
             return Err(too_deep());
         }
-        let table = self.call.lua.create_table()?;
+        stack.push_table(0, 0)?;
+        let is_map = matches!(marker, Marker::FixMap(_) | Marker::Map16 | Marker::Map32);
         for index in 1..=length {
             self.call.step(0)?;
-            let is_map = matches!(marker, Marker::FixMap(_) | Marker::Map16 | Marker::Map32);
-            let key = if is_map { self.value(depth + 1)? } else { Value::Number(index as f64) };
-            table.raw_set(key, self.value(depth + 1)?)?;
+            self.value(depth + 1)?;
+            if is_map {
+                self.value(depth + 1)?;
+                stack.set_pair()?;
+            } else {
+                stack.set_item(index)?;
+            }
         }
-        Ok(Value::Table(table))
+        Ok(())
     }
 
-    fn scalar(&mut self, marker: Marker) -> Result<Value> {
-        Ok(Value::Number(match marker {
-            Marker::Null => return Ok(Value::Nil),
-            Marker::True | Marker::False => return Ok(Value::Boolean(marker == Marker::True)),
+    fn scalar(&mut self, marker: Marker) -> Result<()> {
+        let stack = self.call.stack;
+        stack.push_number(match marker {
+            Marker::Null => return stack.push_nil(),
+            Marker::True | Marker::False => return stack.push_boolean(marker == Marker::True),
             Marker::FixPos(number) => number.into(),
             Marker::FixNeg(number) => number.into(),
             Marker::U8 => self.unsigned(1)? as f64,
@@ -147,7 +156,7 @@ impl<'a> Decoder<'a> {
             Marker::F32 => f32::from_bits(self.unsigned(4)? as u32).into(),
             Marker::F64 => f64::from_bits(self.unsigned(8)?),
             _ => return Err(Error::runtime("Bad data format in input.")),
-        }))
+        })
     }
 
     fn unsigned(&mut self, bytes: usize) -> Result<u64> {

@@ -2,31 +2,32 @@
 
 use std::hash::{BuildHasher, RandomState};
 
-use mlua::{Error, MultiValue, Result};
+use mlua::{Error, Result};
 
 use super::call::{Call, Functions};
+use crate::lua::stack::Exit;
 
 pub(super) const FUNCTIONS: Functions = &[("random", random), ("randomseed", randomseed)];
 
-fn random(call: &Call) -> Result<MultiValue> {
-    let fraction = next(&mut call.context.random.lock());
+fn random(call: &Call) -> Result<Exit> {
+    let fraction = next(&mut call.context.random.borrow_mut());
     let bound = |position| call.integer(position).map(|bound| f64::from(bound as i32));
-    let (low, high) = match call.arguments.len() {
-        0 => return call.returns(fraction),
+    let (low, high) = match call.count() {
+        0 => return call.returns_number(fraction),
         1 => (1.0, bound(1)?),
         2 => (bound(1)?, bound(2)?),
         _ => return Err(Error::runtime("wrong number of arguments")),
     };
     if high < low {
-        return Err(call.bad_argument(call.arguments.len(), "interval is empty"));
+        return Err(call.bad_argument(call.count(), "interval is empty"));
     }
-    call.returns((fraction * (high - low + 1.0)).floor() + low)
+    call.returns_number((fraction * (high - low + 1.0)).floor() + low)
 }
 
-fn randomseed(call: &Call) -> Result<MultiValue> {
+fn randomseed(call: &Call) -> Result<Exit> {
     let seed = call.integer(1)? as u32;
-    *call.context.random.lock() = Some(u64::from(seed) << 16 | 0x330e);
-    call.returns(())
+    *call.context.random.borrow_mut() = Some(u64::from(seed) << 16 | 0x330e);
+    Ok(Exit::Return)
 }
 
 /// Returns a number from 0 to below 1. A script that sets no seed gets a random one.

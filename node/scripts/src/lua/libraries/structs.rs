@@ -1,8 +1,9 @@
 //! The `struct` library, with the sizes and the default byte order of x86-64.
 
-use mlua::{Error, MultiValue, Result, Value};
+use mlua::{Error, Result};
 
 use super::call::{Call, Functions};
+use crate::lua::stack::Exit;
 
 pub(super) const FUNCTIONS: Functions = &[("pack", pack), ("unpack", unpack), ("size", size)];
 
@@ -25,15 +26,15 @@ struct Field {
     offset: usize,
 }
 
-struct Format<'a> {
-    call: &'a Call<'a>,
+struct Format<'a, 'h> {
+    call: &'a Call<'a, 'h>,
     rest: &'a [u8],
     is_big_endian: bool,
     alignment: usize,
 }
 
-impl<'a> Format<'a> {
-    fn new(call: &'a Call, rest: &'a [u8]) -> Self {
+impl<'a, 'h> Format<'a, 'h> {
+    fn new(call: &'a Call<'a, 'h>, rest: &'a [u8]) -> Self {
         Self { call, rest, is_big_endian: false, alignment: 1 }
     }
 
@@ -98,7 +99,7 @@ impl<'a> Format<'a> {
     }
 }
 
-fn pack(call: &Call) -> Result<MultiValue> {
+fn pack(call: &Call) -> Result<Exit> {
     let text = call.string(1)?;
     let mut format = Format::new(call, &text);
     let mut out = Vec::new();
@@ -138,35 +139,30 @@ fn pack(call: &Call) -> Result<MultiValue> {
     call.returns_string(out)
 }
 
-fn unpack(call: &Call) -> Result<MultiValue> {
+fn unpack(call: &Call) -> Result<Exit> {
     let text = call.string(1)?;
     let data = call.string(2)?;
     let start = usize::try_from(call.integer_or(3, 1)?).ok().and_then(|start| start.checked_sub(1));
     let mut end = start.ok_or_else(|| call.bad_argument(3, "offset must be 1 or greater"))?;
     let mut format = Format::new(call, &text);
-    let mut values = MultiValue::new();
     while let Some(Field { kind, mut size, offset }) = format.next(end)? {
-        call.step(values.len() * size_of::<Value>())?;
         let too_short = || call.bad_argument(2, "data string too short");
         let rest = data.get(offset..).ok_or_else(too_short)?;
         if kind == Kind::Terminated {
             size = memchr::memchr(0, rest).ok_or_else(|| Error::runtime("unfinished string in data"))?;
         } else if size == 0 {
-            let Some(Value::Number(length)) = values.pop_back() else {
-                return Err(Error::runtime("format 'c0' needs a previous size"));
-            };
-            size = length as usize;
+            let previous = if call.stack.pushed() == 0 { None } else { call.stack.pop(|[length]| length.number()) };
+            size = previous.ok_or_else(|| Error::runtime("format 'c0' needs a previous size"))? as usize;
         }
         let bytes = rest.get(..size).ok_or_else(too_short)?;
         end = offset + size + usize::from(kind == Kind::Terminated);
         match kind {
             Kind::Padding => {}
-            Kind::Characters | Kind::Terminated => values.push_back(Value::String(call.lua.create_string(bytes)?)),
-            _ => values.push_back(Value::Number(read_number(kind, &format.ordered(bytes.into())))),
+            Kind::Characters | Kind::Terminated => call.stack.push_string(bytes)?,
+            _ => call.stack.push_number(read_number(kind, &format.ordered(bytes.into())))?,
         }
     }
-    values.push_back(Value::Number(end as f64 + 1.0));
-    Ok(values)
+    call.returns_number(end as f64 + 1.0)
 }
 
 fn read_number(kind: Kind, little_endian: &[u8]) -> f64 {
@@ -180,7 +176,7 @@ fn read_number(kind: Kind, little_endian: &[u8]) -> f64 {
     }
 }
 
-fn size(call: &Call) -> Result<MultiValue> {
+fn size(call: &Call) -> Result<Exit> {
     let text = call.string(1)?;
     let mut format = Format::new(call, &text);
     let mut end = 0;
@@ -191,5 +187,5 @@ fn size(call: &Call) -> Result<MultiValue> {
         }
         end = offset + size;
     }
-    call.returns(end as f64)
+    call.returns_number(end as f64)
 }
