@@ -1,5 +1,6 @@
 //! Tests of the interpreter with a host in memory.
 
+mod conversions;
 mod isolation;
 mod limits;
 mod replies;
