@@ -15,6 +15,7 @@ mod redb;
 mod rows;
 mod sled;
 mod sled_database;
+mod sled_eviction;
 mod sled_leaves;
 #[cfg(test)]
 #[cfg(target_os = "linux")]

@@ -23,6 +23,7 @@ use sled::IVec;
 use super::error::StoreError;
 use super::rows::{KeyRange, Obsolete, Piece, RawBatch, RawStore, RowLengths};
 use super::sled_database::{Database, LOG, guarded};
+use super::sled_eviction::look_up;
 use super::sled_leaves::Leaves;
 use super::sled_segments::Segments;
 use super::space_wait::SpaceWait;
@@ -30,9 +31,6 @@ use super::state_store::{Reusable, Rows};
 
 /// Size of sled's segments: 8 MiB. With our size of pieces, leaves stay inside them.
 const SEGMENT_BYTES: usize = 8 << 20;
-
-/// A value counts as one more access to its leaf for each of this many bytes: see [`hasten_eviction`].
-const BYTES_PER_ACCESS: usize = 1 << 10;
 
 /// Unit of [`MetadataExt::blocks`].
 const BLOCK_BYTES: u64 = 512;
@@ -149,9 +147,8 @@ impl RawStore for SledStore {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
         let tree = &self.database.tree;
         guarded(|| {
-            let Some(value) = tree.get(key)? else { return Ok(None) };
-            hasten_eviction(tree, key, &value)?;
-            Ok(Some(Bytes::from_owner(value)))
+            let row = look_up(tree, || Ok(tree.get(key)?.map(|value| (key, value))))?;
+            Ok(row.map(|(_, value)| Bytes::from_owner(value)))
         })
     }
 
@@ -169,9 +166,8 @@ impl RawStore for SledStore {
             let found = guarded(|| {
                 let is_spacer =
                     |row: &sled::Result<(IVec, IVec)>| row.as_ref().is_ok_and(|(_, value)| value.is_empty());
-                let Some((key, value)) = range.find(|row| !is_spacer(row)).transpose()? else { return Ok(None) };
-                hasten_eviction(tree, &key, &value)?;
-                Ok(Some((key.to_vec(), Bytes::from_owner(value))))
+                let row = look_up(tree, || range.find(|row| !is_spacer(row)).transpose())?;
+                Ok(row.map(|(key, value)| (key.to_vec(), Bytes::from_owner(value))))
             });
             failed = found.is_err();
             found.transpose()
@@ -249,12 +245,6 @@ impl RawStore for SledStore {
         }
         Ok(bytes)
     }
-}
-
-/// Accesses the leaf of a value again, more often for a larger value. sled evicts pages only after 64 accesses to one of its
-/// 256 cache shards, so reads that visit each leaf once would keep 16,384 leaves in memory: gigabytes.
-fn hasten_eviction(tree: &sled::Tree, key: &[u8], value: &[u8]) -> sled::Result<()> {
-    (0..value.len() / BYTES_PER_ACCESS).try_for_each(|_| tree.get(key).map(drop))
 }
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! Stops sled's recovery at a failed read.
+//! Observes sled's reads: stops its recovery at a failed one, and counts their bytes.
 //!
 //! sled takes a failed read for the end of its log, or for a free segment. It then writes a snapshot without that data, overwrites the
 //! data, and reports success. So a check after the recovery comes too late, and sled offers no way to observe its reads.
@@ -7,6 +7,7 @@
 //! file that sled is recovering, the call never returns. For sled's files that is the same as a crash at this point, so the next start
 //! finds all data. The recovery has its own thread, so that its caller can return the error.
 
+use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::ffi::{c_int, c_void};
 use std::fs::{File, Metadata};
@@ -34,6 +35,18 @@ static NEXT_PREAD: LazyLock<Option<Pread>> = LazyLock::new(|| {
     // SAFETY: the result is null, or a function with this signature.
     unsafe { std::mem::transmute::<*mut c_void, Option<Pread>>(libc::dlsym(libc::RTLD_NEXT, c"pread64".as_ptr())) }
 });
+
+thread_local! {
+    /// The bytes that this thread has read. The number wraps around.
+    static BYTES_READ: Cell<usize> = const { Cell::new(0) };
+}
+
+/// Calls `read`, and also returns the bytes that this thread has read from files meanwhile.
+pub(super) fn count_bytes<T>(read: impl FnOnce() -> T) -> (T, usize) {
+    let before = BYTES_READ.get();
+    let result = read();
+    (result, BYTES_READ.get().wrapping_sub(before))
+}
 
 /// Calls `recover`, which opens sled with the file `log`.
 ///
@@ -82,7 +95,8 @@ unsafe extern "C" fn pread64(file: c_int, buffer: *mut c_void, length: usize, of
             None => libc::preadv64(file, &libc::iovec { iov_base: buffer, iov_len: length }, 1, offset),
         }
     };
-    if 0 <= result {
+    if let Ok(bytes) = usize::try_from(result) {
+        BYTES_READ.set(BYTES_READ.get().wrapping_add(bytes));
         return result;
     }
     let errno = io::Error::last_os_error().raw_os_error().unwrap_or(libc::EIO);
