@@ -21,7 +21,8 @@ SMALL_NODE = [
 
 
 def value(number):
-    return random.Random(number).randbytes(VALUE_BYTES // 16).hex() * 8
+    """It has no repetitions, which the store would compress."""
+    return random.Random(number).randbytes(VALUE_BYTES // 2).hex()
 
 
 def append(redis, number):

@@ -13,7 +13,7 @@ use super::recover::recover;
 use super::restore::restore;
 use super::*;
 use crate::support::fs::delegate_to_real_fs;
-use crate::support::with_stable_leader;
+use crate::support::{incompressible, with_stable_leader};
 
 const ENTRIES: u64 = 3_001;
 
@@ -179,7 +179,7 @@ fn appends_and_returning_entries_use_the_space_of_offloaded_ones() {
     let cluster = Cluster::start_on(1, adjust, |_| disk.clone() as Arc<dyn Fs>);
     // `local` is too large for a compaction of the store.
     for (stream, entries) in [("small", 3), ("large", 130), ("local", 16)] {
-        write(&cluster, &vec![&*format!("XADD {stream} * f {}", "x".repeat(200_000)); entries]);
+        write(&cluster, &vec![&*format!("XADD {stream} * f {}", incompressible(200_000)); entries]);
     }
     let index = wait_until_restorable(&cluster);
     cluster.eventually("a checkpoint", || (index <= cluster.status(1).checkpoint_index + 10).then_some(()));

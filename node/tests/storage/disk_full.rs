@@ -13,7 +13,7 @@ use parking_lot::Mutex;
 use crate::api::support::eventually;
 use crate::resp::support::{Redis, with_resp};
 use crate::support::fs::delegate_to_real_fs;
-use crate::support::{Cluster, run};
+use crate::support::{Cluster, incompressible, run};
 use crate::wal::support::{Disk, entries, log_id, segments, small, world};
 use millstream_client::{
     Append, Client, CreateGroup, EntryId, Error, ErrorReason, GroupPosition, Range, ReadGroup, Trim,
@@ -405,7 +405,7 @@ fn fill_and_delete_twice(nodes: u64) {
     );
     let client = cluster.client(1..=nodes);
     let hurried = client.with_deadline(Duration::from_secs(5));
-    let value = vec![7; 200_000];
+    let value = incompressible(200_000);
     let kept = run(async {
         for n in 0..100 {
             client.append(Append::to("kept").field("n", n.to_string())).await.expect("appended");

@@ -511,3 +511,11 @@ pub(crate) fn write_image(path: &Path, files: &BTreeMap<PathBuf, Vec<u8>>) {
         std::fs::write(file, content).expect("writes");
     }
 }
+
+/// Random letters and digits, which take their full size in the store. LZ4 gains only from repetitions.
+pub(crate) fn incompressible(bytes: usize) -> String {
+    const SYMBOLS: &[u8] = b"0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz";
+    let random = World::real().random;
+    let numbers = std::iter::repeat_with(|| random.next_u64().to_le_bytes()).flatten();
+    numbers.take(bytes).map(|number| char::from(SYMBOLS[usize::from(number) % SYMBOLS.len()])).collect()
+}

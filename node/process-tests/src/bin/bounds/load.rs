@@ -4,10 +4,11 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-use bytes::Bytes;
 use futures::stream::{FuturesUnordered, StreamExt};
 use millstream_client::{Append, Batch, Client, EntryId, Error, OperationResult};
 use millstream_process_tests::Outcome;
+
+use crate::payloads::Payloads;
 
 /// Entries in a batch.
 pub(crate) const BATCH: u64 = 2_000;
@@ -46,7 +47,7 @@ pub(crate) fn slow(number: u64) -> String {
 /// Appends everything in concurrent batches, and prints the progress.
 pub(crate) async fn fill(client: &Client, filling: &Filling) -> Outcome<Filled> {
     let Filling { streams, slow_streams, slow_rounds, payload } = filling;
-    let value = Bytes::from(vec![b'x'; *payload]);
+    let payloads = Payloads::new(*payload);
     let total = streams.iter().map(|(_, entries)| entries).sum::<u64>();
     let slow_total = slow_streams * slow_rounds;
     let mut left: Vec<u64> = streams.iter().map(|(_, entries)| *entries).collect();
@@ -64,7 +65,7 @@ pub(crate) async fn fill(client: &Client, filling: &Filling) -> Outcome<Filled> 
             if slow_sent < slow_total && slow_sent * total.max(1) <= sent * slow_total {
                 let count = SLOW_BATCH.min(slow_total - slow_sent);
                 for number in slow_sent..slow_sent + count {
-                    batch = batch.add(Append::to(slow(number % slow_streams)).field("payload", value.clone()));
+                    batch = batch.add(Append::to(slow(number % slow_streams)).field("payload", payloads.get(number)));
                 }
                 slow_sent += count;
             } else {
@@ -74,8 +75,8 @@ pub(crate) async fn fill(client: &Client, filling: &Filling) -> Outcome<Filled> 
                     break;
                 };
                 let count = BATCH.min(left[at]);
-                for _ in 0..count {
-                    batch = batch.add(Append::to(&*streams[at].0).field("payload", value.clone()));
+                for number in sent..sent + count {
+                    batch = batch.add(Append::to(&*streams[at].0).field("payload", payloads.get(number)));
                 }
                 left[at] -= count;
                 sent += count;

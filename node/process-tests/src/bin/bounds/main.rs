@@ -17,6 +17,7 @@ mod idle;
 mod load;
 mod memory;
 mod offload;
+mod payloads;
 mod scaling;
 mod single;
 mod small_streams;

@@ -6,7 +6,6 @@
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use bytes::Bytes;
 use futures::stream::{self, StreamExt};
 use millstream_client::{Append, Batch, Client, Range};
 use millstream_process_tests::Outcome;
@@ -15,6 +14,7 @@ use millstream_process_tests::node::{Memory, NodeProcess, client};
 
 use crate::Cli;
 use crate::memory;
+use crate::payloads::Payloads;
 use crate::standalone::{self, TIMEOUT, settle};
 use crate::table::{Bound, Table, Unit};
 
@@ -91,9 +91,9 @@ impl Bench<'_> {
     }
 
     async fn fill(&mut self) -> Outcome<()> {
-        let (streams, client, value) = (self.streams, &self.client, Bytes::from(vec![b'x'; self.payload]));
+        let (streams, client, payloads) = (self.streams, &self.client, Payloads::new(self.payload));
         let batches = (0..streams).step_by(BATCH as usize).map(|first| {
-            let append = |number| Append::to(name(number)).field("payload", value.clone());
+            let append = |number| Append::to(name(number)).field("payload", payloads.get(number));
             let batch = (first..streams.min(first + BATCH)).map(append).fold(Batch::new(), Batch::add);
             async move {
                 let start = Instant::now();
