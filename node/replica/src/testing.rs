@@ -222,7 +222,7 @@ impl SingleNode {
         self.append_fields(name, 4 * mib, Fields::from_pairs([("n", value)]).unwrap()).await;
     }
 
-    async fn append_fields(&self, name: &str, entries: usize, fields: Fields) {
+    pub(super) async fn append_fields(&self, name: &str, entries: usize, fields: Fields) {
         for _ in 0..entries {
             let (stream, fields) = (stream(name), fields.clone());
             let append = Append {

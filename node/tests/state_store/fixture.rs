@@ -1,4 +1,5 @@
-//! Every version reads the stores that earlier versions have written: format 1 without packs, and format 2 with them.
+//! Every version reads the stores that earlier versions have written: format 1 without packs, and format 2 with them, also
+//! compressed.
 //!
 //! A fixture is a whole state directory as text, without its zeros: `file <name> <length>`, then `<offset> <up to 32
 //! bytes>` in hexadecimal digits. `MILLSTREAM_WRITE_FIXTURES=1` writes missing fixtures; existing ones are never
@@ -10,35 +11,42 @@ use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
 use millstream_node::config::Engine;
-use millstream_node::storage::{engine_of, verify_all};
+use millstream_node::storage::{VERSION_KEY, engine_of, verify_all};
 use millstream_node::world::World;
 
 use super::support::{ENGINES, all, files, name_of, open, open_packed, pattern, put, temporary};
 
 const CHUNK: usize = 32;
+const COMPRESSED: &str = "2-compressed";
 
-fn fixture(format: u32, engine: Engine) -> PathBuf {
+fn fixture(format: &str, engine: Engine) -> PathBuf {
     let name = format!("tests/fixtures/store-{format}/{}.txt", name_of(engine));
     Path::new(env!("CARGO_MANIFEST_DIR")).join(name)
 }
 
 /// The rows in the fixtures.
-fn rows() -> BTreeMap<Vec<u8>, Bytes> {
+fn rows(format: &str) -> BTreeMap<Vec<u8>, Bytes> {
     let mut rows: BTreeMap<Vec<u8>, Bytes> =
         (0..12_usize).map(|row| (vec![1, row as u8, 0, 0xff], pattern(row * row * 9, row))).collect();
     rows.insert(Vec::new(), Bytes::new());
     rows.insert(vec![0, 1], "what a checkpoint covers".into());
     rows.insert(b"in two pieces".to_vec(), pattern(25_000, 7));
+    if format == COMPRESSED {
+        rows.insert(VERSION_KEY.to_vec(), "finished".into());
+        // A pack of one body, and one of several.
+        rows.insert(vec![1, 0xf0, 0], "a large body ".repeat(1_000).into());
+        rows.extend((1..9).map(|row| (vec![1, 0xf0, row], "a small body ".repeat(40).into())));
+    }
     rows
 }
 
-fn write(state: &Path, format: u32, engine: Engine) {
-    let (_dir, store) = if format == 1 { open(state, engine) } else { open_packed(state, engine) }.expect("opens");
+fn write(state: &Path, format: &str, engine: Engine) {
+    let (_dir, store) = if format == "1" { open(state, engine) } else { open_packed(state, engine) }.expect("opens");
     store.commit(vec![put(b"gone", "soon"), put(b"in two pieces", "not yet")]).expect("commits");
-    let mut batch: Vec<_> = rows().into_iter().map(|(key, value)| (key, Some(value))).collect();
+    let mut batch: Vec<_> = rows(format).into_iter().map(|(key, value)| (key, Some(value))).collect();
     batch.push((b"gone".to_vec(), None));
     store.commit(batch).expect("commits");
-    if format == 2 {
+    if format != "1" {
         // Newer runs, one of them with a tombstone.
         store.commit(vec![put(b"deleted", "soon"), put(b"in two pieces", pattern(25_000, 7))]).expect("commits");
         store.commit(vec![(b"deleted".to_vec(), None)]).expect("commits");
@@ -90,7 +98,8 @@ fn from_text(text: &str, state: &Path) {
 
 #[test]
 fn stores_of_each_format_open_and_migrate() {
-    for (format, engine) in [1, 2].into_iter().flat_map(|format| ENGINES.map(|engine| (format, engine))) {
+    for (format, engine) in ["1", "2", COMPRESSED].into_iter().flat_map(|format| ENGINES.map(|engine| (format, engine)))
+    {
         let path = fixture(format, engine);
         if !path.exists() && std::env::var_os("MILLSTREAM_WRITE_FIXTURES").is_some() {
             let directory = temporary();
@@ -105,11 +114,13 @@ fn stores_of_each_format_open_and_migrate() {
             std::fs::create_dir_all(directory.path().join("1/sled/blobs")).expect("creates");
         }
         let (dir, store) = open(directory.path(), engine).expect("opens");
-        assert_eq!((all(&*store), store.needs_migration()), (rows(), format == 1), "{engine:?}");
+        assert_eq!((all(&*store), store.needs_migration()), (rows(format), format == "1"), "{engine:?}");
+        let sizes = store.pack_sizes().expect("is known");
+        assert_eq!(sizes.stored + 16_000 < sizes.uncompressed, format == COMPRESSED, "{engine:?}");
         drop((dir, store));
         drop(open_packed(directory.path(), engine).expect("migrates"));
         let (_dir, store) = open(directory.path(), engine).expect("opens");
-        assert_eq!((all(&*store), store.needs_migration()), (rows(), false), "{engine:?}");
+        assert_eq!((all(&*store), store.needs_migration()), (rows(format), false), "{engine:?}");
         assert_eq!(verify_all(&*store, |_| {}).expect("reads").damaged, Vec::<String>::new());
         store.commit(vec![put(b"new", "row")]).expect("commits");
         assert_eq!(store.get(b"new").expect("reads"), Some("row".into()));
@@ -120,8 +131,8 @@ fn stores_of_each_format_open_and_migrate() {
 #[test]
 fn a_store_that_is_not_migrated_is_written_as_in_the_first_version() {
     let directory = temporary();
-    write(directory.path(), 1, Engine::Memory);
-    let expected = std::fs::read_to_string(fixture(1, Engine::Memory)).expect("the fixture is there");
+    write(directory.path(), "1", Engine::Memory);
+    let expected = std::fs::read_to_string(fixture("1", Engine::Memory)).expect("the fixture is there");
     assert_eq!(to_text(directory.path()), expected);
 }
 
@@ -132,7 +143,7 @@ fn a_data_directory_names_its_engine() {
         let found = || engine_of(&world, data_dir.path());
         assert_eq!(found(), None, "it is new");
         let state = data_dir.path().join("state");
-        from_text(&std::fs::read_to_string(fixture(1, engine)).expect("reads"), &state);
+        from_text(&std::fs::read_to_string(fixture("1", engine)).expect("reads"), &state);
         assert_eq!(found(), Some(engine));
         std::fs::write(state.join("CURRENT"), "damaged").expect("writes");
         assert_eq!(found(), Some(engine), "by its files");

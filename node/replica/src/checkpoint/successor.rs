@@ -6,7 +6,7 @@
 
 use std::sync::Arc;
 
-use millstream_node_storage::{Batch, StateStore, StoreError};
+use millstream_node_storage::{Batch, StateStore, StoreError, VERSION_KEY};
 use millstream_streams::rows::body_of;
 
 use super::garbage::{self, GarbageRanges, garbage_rows, malformed};
@@ -58,6 +58,10 @@ impl Successor {
             return Ok(None);
         }
         let garbage = GarbageRanges::read(&*source)?;
+        // The steps reach this row after the bodies, but the target compresses nothing without it.
+        if let Some(version) = source.get(VERSION_KEY)? {
+            target.commit(vec![(VERSION_KEY.to_vec(), Some(version))])?;
+        }
         Ok(Some(Self { source, target, position: Vec::new(), garbage, garbage_rows, lag_bytes: 0, failure: None }))
     }
 

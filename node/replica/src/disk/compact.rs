@@ -17,7 +17,7 @@ use millstream_node_world::{File, is_disk_full, spawn};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use super::data_size::{data_bytes, store_bytes_for};
+use super::data_size::{copied_bytes, store_bytes_for, stored_bytes};
 use super::space::SLED_DELAY_BYTES;
 use crate::checkpoint::successor::{Progress, STEP_BYTES, Successor};
 use crate::shared::Shared;
@@ -124,7 +124,7 @@ impl Sizes {
     /// Blocks.
     fn read(shared: &Shared) -> Result<Self, StoreError> {
         let store = shared.blocks.store();
-        let copy = store_bytes_for(shared.config.engine, data_bytes(shared, &*store)?);
+        let copy = store_bytes_for(shared.config.engine, copied_bytes(shared, &*store)?);
         Ok(Self { store: store.disk_bytes().unwrap_or(0), copy, free: free_bytes(shared) })
     }
 
@@ -288,7 +288,7 @@ fn switch(shared: &Shared, next: NextGeneration, expected_bytes: u64) -> Result<
 /// The bytes by which a new copy is larger than its rows explain. What was deleted during the copy does not count, because
 /// another compaction can free that. Blocks.
 fn excess_bytes(engine: Engine, copy: &dyn StateStore, expected_bytes: u64) -> Result<u64, StoreError> {
-    let explained = store_bytes_for(engine, copy.packed_bytes(&[0xff])?).max(expected_bytes);
+    let explained = store_bytes_for(engine, stored_bytes(copy.pack_sizes()?)).max(expected_bytes);
     Ok(copy.disk_bytes().unwrap_or(0).saturating_sub(explained))
 }
 
@@ -303,8 +303,9 @@ fn shorten(file: &dyn File) -> io::Result<bool> {
 #[cfg(test)]
 #[allow(clippy::unwrap_used, reason = "in a test a panic is a failure")]
 mod tests {
-    use millstream_streams::DeleteStream;
+    use millstream_streams::{DeleteStream, Fields};
 
+    use super::super::data_size::data_bytes;
     use super::*;
     use crate::checkpoint::blocks::StoredBlocks;
     use crate::snapshot::install::restore_state;
@@ -342,6 +343,26 @@ mod tests {
         let store = shared.blocks.store();
         let stored = restore_state(&*store).unwrap().all_rows(&StoredBlocks::new(store)).unwrap();
         assert_eq!(stored, shared.machine().state.all_rows(&*shared.blocks).unwrap());
+    }
+
+    #[tokio::test]
+    async fn a_copy_is_compressed_and_a_snapshot_is_not() {
+        let node = SingleNode::start().await;
+        let shared = node.shared();
+        node.until(|_| !shared.blocks.store().needs_migration() && node.replica.members().is_upgrade_finished()).await;
+        node.append_fields("orders", 64, Fields::from_pairs([("n", [0; 16 << 10])]).unwrap()).await;
+        assert_stored(&node).await;
+        let store = shared.blocks.store();
+        assert!(MIB < data_bytes(shared, &*store).unwrap());
+        assert!(copied_bytes(shared, &*store).unwrap() < MIB / 16);
+
+        // The first step ends long before the row with the version.
+        let next = shared.state_dir.create_next().unwrap();
+        let mut successor = Successor::new(store, next.store.clone()).unwrap().unwrap();
+        while successor.step(MIB / 4).unwrap() != Progress::Complete {}
+        assert!(next.store.pack_sizes().unwrap().stored < MIB / 16);
+        drop((successor, next));
+        node.stop().await;
     }
 
     #[tokio::test]

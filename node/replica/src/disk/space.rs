@@ -17,12 +17,13 @@ use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering};
 use std::time::Duration;
 
 use millstream_node_config::Engine;
-use millstream_node_storage::Reusable;
+use millstream_node_storage::{PackSizes, Reusable};
 use millstream_node_types::NodeId;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
+use super::data_size::before_compression;
 use crate::shared::Shared;
 
 /// From this many times the reserve on, a node is not near any mark.
@@ -66,6 +67,8 @@ struct Measured {
     for_deletion: u64,
     /// The files of the store.
     store: u64,
+    /// The packs in those files.
+    packs: PackSizes,
     /// Whether a write waits for free space.
     waits: bool,
 }
@@ -212,8 +215,9 @@ impl FreeSpace {
 
     /// The bytes of users' data to delete, or of disk space to add, until this node accepts data again. 0 if it is not short.
     ///
-    /// This is an upper bound, which also holds for deletions that are spread over the whole store. If another program has made
-    /// this node [full](Self::is_full), only more disk space is sure to help: the log cannot use space within the store.
+    /// This is an upper bound, which also holds for deletions that are spread over the whole store, unless the deleted data
+    /// compresses better than the average. If another program has made this node [full](Self::is_full), only more disk space is
+    /// sure to help: the log cannot use space within the store.
     pub(crate) fn missing_bytes(&self) -> u64 {
         if !self.is_short() {
             return 0;
@@ -318,6 +322,7 @@ impl FreeSpace {
             free: self.left_after(0),
             for_deletion: needed_for(deletion_bytes) + rewritten_bytes(shared) + delay_bytes,
             store: store_bytes,
+            packs: store.pack_sizes().unwrap_or_default(),
             waits: shared.log.waits_for_disk_space() || store.waits_for_space(),
         };
         self.judge(measured, || returnable_bytes(shared) + self.copy_bytes.load(Ordering::Relaxed));
@@ -326,7 +331,7 @@ impl FreeSpace {
     /// Derives the level. `returnable_bytes` are the reusable bytes of the store and those of the log that can be purged; they
     /// are determined only when it matters.
     fn judge(&self, measured: Measured, returnable_bytes: impl FnOnce() -> u64) {
-        let Measured { free: free_bytes, for_deletion, store, waits } = measured;
+        let Measured { free: free_bytes, for_deletion, store, packs, waits } = measured;
         self.free_bytes.store(free_bytes, Ordering::Relaxed);
         let before = self.checked_level();
         let slack = self.reserve_bytes / SLACK_SHARE;
@@ -355,7 +360,7 @@ impl FreeSpace {
         };
         let now = if self.reserve_bytes == 0 && !waits { Level::Enough } else { now };
         let missing_bytes = resumes_at.saturating_sub(available).saturating_add(store / SCATTERED_SHARE);
-        self.missing_bytes.store(missing_bytes, Ordering::Relaxed);
+        self.missing_bytes.store(before_compression(missing_bytes, packs), Ordering::Relaxed);
         self.level.store(now as u8, Ordering::Relaxed);
         match now {
             _ if now == before => {}
@@ -435,6 +440,16 @@ mod tests {
             assert_eq!(free_space.missing_bytes(), missing);
             free_space.judge(Measured { store, ..measured(799) }, || missing - store / SCATTERED_SHARE);
             assert_eq!((free_space.level(), free_space.missing_bytes()), (Level::Enough, 0));
+        }
+    }
+
+    #[test]
+    fn more_data_must_be_deleted_if_it_is_compressed() {
+        // With their keys, the rows have 13,000 bytes.
+        for (stored, missing) in [(12_800, 1_101), (6_300, 2_202)] {
+            let free_space = FreeSpace::new(800);
+            free_space.judge(Measured { packs: PackSizes { uncompressed: 12_800, stored }, ..measured(799) }, || 0);
+            assert_eq!(free_space.missing_bytes(), missing);
         }
     }
 

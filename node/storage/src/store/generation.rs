@@ -36,7 +36,7 @@ use super::redb::RedbStore;
 use super::rows::{RawStore, RowStore};
 use super::sled::SledStore;
 use super::space_wait::{SpaceWait, Waiting};
-use super::state_store::{Batch, Migration, Reusable, Rows, StateStore, Verified};
+use super::state_store::{Batch, Migration, PackSizes, Reusable, Rows, StateStore, Verified};
 
 const CURRENT: &str = "CURRENT";
 /// The next pointer, until it is renamed to [`CURRENT`].
@@ -458,6 +458,10 @@ impl StateStore for Generation {
 
     fn packed_bytes(&self, end: &[u8]) -> Result<u64, StoreError> {
         self.store()?.packed_bytes(end)
+    }
+
+    fn pack_sizes(&self) -> Result<PackSizes, StoreError> {
+        self.store()?.pack_sizes()
     }
 
     fn verify(&self, start: &[u8], bytes_max: u64) -> Result<Verified, StoreError> {

@@ -62,7 +62,7 @@ impl Piece {
 /// key, the value that is replaced or deleted, and the new one.
 pub(super) type Obsolete = fn(&[u8], &[u8], Option<&[u8]>) -> Option<KeyRange>;
 
-/// The lengths of all packs, in bytes.
+/// The stored lengths of all packs, in bytes.
 pub(super) type RowLengths<'a> = &'a mut dyn Iterator<Item = u64>;
 
 /// An engine. Keys have at most a few KiB. Values are not empty, and have at most a little more than [`PIECE_BYTES`].

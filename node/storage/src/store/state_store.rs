@@ -49,14 +49,25 @@ pub trait StateStore: Send + Sync + 'static {
         false
     }
 
-    /// The length in bytes of the packs that begin before the key `end`, including the rows that no merge has removed yet. Visits
-    /// the description of each pack.
+    /// The uncompressed length in bytes of the packs that begin before the key `end`, including the rows that no merge has removed
+    /// yet. Visits the description of each pack.
     fn packed_bytes(&self, end: &[u8]) -> Result<u64, StoreError>;
+
+    /// The lengths of all packs, with and without compression. Visits each run of packs.
+    fn pack_sizes(&self) -> Result<PackSizes, StoreError>;
 
     /// One step of a scan that verifies all rows. Reads
     /// about `bytes_max` bytes from `start` on; [`Verified::next`] is the start of the next step. Fails only if the
     /// engine cannot read: damaged rows are listed in the result. May run during commits.
     fn verify(&self, start: &[u8], bytes_max: u64) -> Result<Verified, StoreError>;
+}
+
+/// The length of packs in bytes, including the rows that no merge has removed yet.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct PackSizes {
+    pub uncompressed: u64,
+    /// What the engine holds. It depends on the compressor, so it may differ between replicas.
+    pub stored: u64,
 }
 
 /// Unused bytes in the files of a store.

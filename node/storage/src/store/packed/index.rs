@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use minicbor::{Decode, Encode};
 
+use super::super::state_store::PackSizes;
 use super::pack::PackRef;
 
 /// A partition with more runs than this merges the newest of them. A read looks into each run.
@@ -63,12 +64,22 @@ pub(super) struct Run {
     pub(super) work: u64,
     #[n(4)]
     pub(super) packs: Vec<PackRef>,
+    /// The sum of those packs.
+    #[cbor(skip)]
+    pack_sizes: PackSizes,
+}
+
+fn sizes_of(packs: &[PackRef]) -> PackSizes {
+    PackSizes {
+        uncompressed: packs.iter().map(|pack| u64::from(pack.bytes)).sum(),
+        stored: packs.iter().map(|pack| u64::from(pack.stored_bytes())).sum(),
+    }
 }
 
 impl Run {
     pub(super) fn new(number: u64, partition: &[u8], deleted_bytes: u64, packs: Vec<PackRef>, sizes: Sizes) -> Self {
         let work = packs.iter().map(|pack| sizes.work(pack)).sum();
-        Self { number, partition: partition.to_vec(), deleted_bytes, work, packs }
+        Self { number, partition: partition.to_vec(), deleted_bytes, work, pack_sizes: sizes_of(&packs), packs }
     }
 
     /// The packs that may have `key` or greater keys.
@@ -141,7 +152,8 @@ impl Index {
     pub(super) fn new(mut runs: Vec<Run>) -> Self {
         runs.sort_by(|a, b| a.partition.cmp(&b.partition));
         let mut partitions = vec![Partition::default()];
-        for run in runs {
+        for mut run in runs {
+            run.pack_sizes = sizes_of(&run.packs);
             match partitions.last_mut() {
                 Some(last) if last.start == run.partition => last.runs.push(Arc::new(run)),
                 _ => partitions.push(Partition { start: run.partition.clone(), runs: vec![Arc::new(run)] }),
@@ -166,6 +178,13 @@ impl Index {
             (partition.work_from(0) / WORK_PER_RECLAIMED_BYTE).max(sizes.pack_bytes as u64) <= partition.deleted_bytes()
         };
         (0..self.0.len()).filter(|at| is_worth_it(&self.0[*at])).max_by_key(|at| self.0[*at].deleted_bytes())
+    }
+
+    pub(super) fn pack_sizes(&self) -> PackSizes {
+        PackSizes {
+            uncompressed: self.runs().map(|run| run.pack_sizes.uncompressed).sum(),
+            stored: self.runs().map(|run| run.pack_sizes.stored).sum(),
+        }
     }
 
     pub(super) fn runs(&self) -> impl Iterator<Item = &Arc<Run>> {

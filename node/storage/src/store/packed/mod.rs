@@ -10,10 +10,12 @@
 //!   written once ([`write`]).
 //! - Only the descriptions of the runs and the [`manifest`] are written atomically. New packs are written before that, and
 //!   obsolete ones are removed after it. The first commit after a start removes what a crash has left.
+//! - New packs with the bodies of blocks are [compressed](compression), once the store has the row [`VERSION_KEY`].
 //!
 //! A store of an earlier version has no packs. [`PackedStore::migrate`] packs its rows in steps, in the order of their keys,
 //! while it is in use. Before the first step, the store writes nothing that an earlier version could not read.
 
+mod compression;
 mod index;
 mod keys;
 mod manifest;
@@ -31,13 +33,15 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use bytes::Bytes;
 use parking_lot::{Mutex, RwLock};
 
+use self::compression::Compressor;
 use self::index::{Index, Sizes};
+pub use self::keys::VERSION_KEY;
 use self::manifest::Manifest;
 use self::read::{MergedRows, Packs, Unreadable, Value};
 use self::write::{Writer, Written};
 use super::error::StoreError;
 use super::rows::{RowStore, ScanError, last_values};
-use super::state_store::{Batch, Migration, Reusable, Rows, StateStore, Verified};
+use super::state_store::{Batch, Migration, PackSizes, Reusable, Rows, StateStore, Verified};
 
 /// A migration makes up for commits with this many steps in a row at most.
 const LAG_STEPS_MAX: usize = 32;
@@ -49,6 +53,8 @@ pub(super) struct PackedStore {
     version: RwLock<Arc<Version>>,
     /// Held during a commit.
     commits: Mutex<Commits>,
+    /// Set by the first commit that writes or finds the row [`VERSION_KEY`]. Locked only during a commit.
+    compressor: Mutex<Option<Compressor>>,
     /// The steps of the migration that the rows of commits have made necessary since it began. Changed only during a commit.
     lag_steps: AtomicUsize,
 }
@@ -92,7 +98,8 @@ impl PackedStore {
         let (manifest, index) = Manifest::read(&rows)?;
         let version = RwLock::new(Arc::new(Version { manifest, index }));
         let (commits, lag_steps) = (Mutex::new(Commits::None), AtomicUsize::new(0));
-        Ok(Self { packs: Packs::new(rows), sizes: Sizes::DEFAULT, version, commits, lag_steps })
+        let compressor = Mutex::new(None);
+        Ok(Self { packs: Packs::new(rows), sizes: Sizes::DEFAULT, version, commits, compressor, lag_steps })
     }
 
     /// The number of the last commit.
@@ -212,7 +219,12 @@ impl PackedStore {
         if commits == Commits::None {
             rows.remove(old.manifest.leftover_rows())?;
         }
-        let writer = Writer::new(&self.packs, self.sizes, old.index.clone(), old.manifest.next_number);
+        let mut compressor = self.compressor.lock();
+        if compressor.is_none() && self.get(VERSION_KEY)?.is_some() {
+            *compressor = Some(Compressor::default());
+        }
+        let writer =
+            Writer::new(&self.packs, self.sizes, compressor.as_mut(), old.index.clone(), old.manifest.next_number);
         let Written { index, next_number, obsolete } = pack(writer)?;
 
         let mut runs: BTreeMap<_, _> = index.runs().map(|run| (run.number, run)).collect();
@@ -271,6 +283,9 @@ impl StateStore for PackedStore {
                 return self.packs.rows.commit(batch);
             }
             let mut packed = last_values(batch);
+            if packed.iter().any(|(key, value)| key == VERSION_KEY && value.is_some()) {
+                self.compressor.lock().get_or_insert_default();
+            }
             let unpacked = packed.extract_if(.., |(key, _)| !old.manifest.is_packed(key)).collect();
             self.note_lag(&unpacked);
             self.write((old, commits), |writer| writer.write(packed), unpacked, old.manifest.packed_end.clone())
@@ -319,7 +334,7 @@ impl StateStore for PackedStore {
             return self.packs.rows.reusable(None);
         }
         let version = self.version();
-        let mut lengths = version.index.runs().flat_map(|run| &run.packs).map(|pack| u64::from(pack.bytes));
+        let mut lengths = version.index.runs().flat_map(|run| &run.packs).map(|pack| u64::from(pack.stored_bytes()));
         self.packs.rows.reusable(Some(&mut lengths))
     }
 
@@ -343,6 +358,10 @@ impl StateStore for PackedStore {
         let version = self.version();
         let packs = version.index.runs().flat_map(|run| &run.packs);
         Ok(packs.filter(|pack| *pack.first < *end).map(|pack| u64::from(pack.bytes)).sum())
+    }
+
+    fn pack_sizes(&self) -> Result<PackSizes, StoreError> {
+        Ok(self.version().index.pack_sizes())
     }
 
     fn verify(&self, start: &[u8], bytes_max: u64) -> Result<Verified, StoreError> {

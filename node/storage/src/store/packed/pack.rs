@@ -20,7 +20,7 @@ pub(super) struct PackRef {
     /// Part of the key of the pack. Numbers are not used twice.
     #[n(0)]
     pub(super) number: u64,
-    /// The length of the pack.
+    /// The length of the pack without compression.
     #[n(1)]
     pub(super) bytes: u32,
     /// The number of rows, including tombstones.
@@ -36,12 +36,21 @@ pub(super) struct PackRef {
     #[n(5)]
     #[cbor(with = "minicbor::bytes")]
     last: Vec<u8>,
+    /// The length in the engine, if the pack is [compressed](super::compression). `None` is not encoded.
+    #[n(6)]
+    pub(super) compressed_bytes: Option<u32>,
 }
 
 impl PackRef {
     /// Describes a pack that is the value of one row.
     pub(super) fn single(number: u64, key: &[u8], bytes: u32) -> Self {
-        Self { number, bytes, rows: 1, has_tombstones: false, first: key.to_vec(), last: Vec::new() }
+        let (first, last) = (key.to_vec(), Vec::new());
+        Self { number, bytes, rows: 1, has_tombstones: false, first, last, compressed_bytes: None }
+    }
+
+    /// The length of the pack in the engine.
+    pub(super) fn stored_bytes(&self) -> u32 {
+        self.compressed_bytes.unwrap_or(self.bytes)
     }
 
     /// Whether the pack is the value of one row.
@@ -163,6 +172,7 @@ impl PackBuilder {
                     has_tombstones: slots.iter().any(|slot| slot.value_len == TOMBSTONE),
                     first: first_key.to_vec(),
                     last: if slots.len() == 1 { Vec::new() } else { self.encoded[last.key()].to_vec() },
+                    compressed_bytes: None,
                 };
                 (described, &self.encoded[..])
             }
@@ -177,6 +187,14 @@ impl PackBuilder {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_pack_without_compression_is_described_as_by_earlier_versions() {
+        let described = PackRef::single(7, b"a", 9);
+        assert_eq!(minicbor::to_vec(&described).expect("encodes"), b"\x86\x07\x09\x01\xf4\x41a\x40");
+        let compressed = PackRef { compressed_bytes: Some(5), ..described };
+        assert_eq!(minicbor::to_vec(&compressed).expect("encodes"), b"\x87\x07\x09\x01\xf4\x41a\x40\x05");
+    }
 
     #[test]
     fn a_pack_is_decoded_only_if_it_matches_its_description() {

@@ -10,8 +10,8 @@ use parking_lot::{Mutex, MutexGuard};
 use super::super::error::StoreError;
 use super::super::rows::RowStore;
 use super::index::Run;
-use super::keys;
 use super::pack::{Pack, PackRef};
+use super::{compression, keys};
 
 /// Packs in the cache: about 10 MiB. It serves reads of neighbouring rows; callers cache what they need for longer.
 const CACHED_PACKS: NonZeroUsize = NonZeroUsize::new(512).expect("not zero");
@@ -47,8 +47,13 @@ impl Packs {
 
     fn read(&self, pack: &PackRef) -> Result<Bytes, Unreadable> {
         match self.rows.get(&keys::pack(pack.number)) {
-            Ok(Some(bytes)) if bytes.len() == pack.bytes as usize => Ok(bytes),
-            Ok(Some(_)) => Err(damaged(pack, "has the wrong length")),
+            Ok(Some(bytes)) if bytes.len() != pack.stored_bytes() as usize => {
+                Err(damaged(pack, "has the wrong length"))
+            }
+            Ok(Some(bytes)) if pack.compressed_bytes.is_some() => {
+                compression::expand(&bytes, pack.bytes as usize).ok_or_else(|| damaged(pack, "cannot be decompressed"))
+            }
+            Ok(Some(bytes)) => Ok(bytes),
             Ok(None) => Err(damaged(pack, "is missing")),
             Err(error) => Err(Unreadable { error, next_key: keys::after(pack.last()) }),
         }

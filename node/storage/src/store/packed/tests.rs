@@ -137,6 +137,15 @@ fn rows(store: &PackedStore) -> Model {
     store.scan(&[], keys::END).collect::<Result<_, _>>().unwrap()
 }
 
+fn version_row() -> (Vec<u8>, Option<Bytes>) {
+    (VERSION_KEY.to_vec(), Some(value(1, 0)))
+}
+
+fn compressed_packs(store: &PackedStore) -> Vec<pack::PackRef> {
+    let version = store.version();
+    version.index.runs().flat_map(|run| &run.packs).filter(|pack| pack.compressed_bytes.is_some()).cloned().collect()
+}
+
 /// Checks that the engine has the packs of the index and no others, and no migrated rows.
 fn check_nothing_is_left_over(store: &PackedStore) {
     let version = store.version();
@@ -155,6 +164,7 @@ enum Action {
     DeleteRange(u32, u32),
     Migrate,
     Reclaim,
+    FinishUpgrade,
 }
 
 fn action() -> impl Strategy<Value = Action> {
@@ -164,6 +174,7 @@ fn action() -> impl Strategy<Value = Action> {
         1 => (0..200_u32, 0..200_u32).prop_map(|(start, count)| Action::DeleteRange(start, count)),
         4 => Just(Action::Migrate),
         2 => Just(Action::Reclaim),
+        1 => Just(Action::FinishUpgrade),
     ]
 }
 
@@ -182,6 +193,7 @@ proptest! {
                 Action::Commit(rows) => rows.iter().map(|(n, length)| (key(*n), length.map(|l| value(l, seed)))).collect(),
                 Action::DeleteRange(start, count) => (*start..start + count).map(|n| (key(n), None)).collect(),
                 Action::Migrate | Action::Reclaim => Batch::new(),
+                Action::FinishUpgrade => vec![version_row()],
             };
             for (key, value) in batch.clone() {
                 match value {
@@ -204,6 +216,7 @@ proptest! {
                 prop_assert!(found == model || found == before);
                 model = found;
             }
+            prop_assert!(compressed_packs(&store).is_empty() || model.contains_key(VERSION_KEY));
             for key in (0..200).step_by(3).map(key) {
                 prop_assert_eq!(store.get(&key).unwrap(), model.get(&key).cloned());
             }
@@ -343,4 +356,54 @@ fn reclaiming_frees_rows_that_are_too_few_for_a_merge() {
     while store.reclaim(u64::MAX).unwrap() {}
     assert_eq!((store.packed_bytes(keys::END).unwrap(), rows(&store).len()), (900_000, 90));
     check_nothing_is_left_over(&store);
+}
+
+#[test]
+fn only_new_bodies_are_compressed_and_only_after_the_upgrade() {
+    let engine = Engine::default();
+    let row = |kind: u8, n: u8| (vec![1, kind, n], Some(value(12_000, 1)));
+    let compressed = |store: &PackedStore| compressed_packs(store).iter().map(|pack| pack.first[2]).collect::<Vec<_>>();
+    let store = engine.open_packed(Sizes::DEFAULT);
+    store.commit(vec![row(3, 0), row(240, 1)]).unwrap();
+    assert_eq!(compressed(&store), [0_u8; 0]);
+    store.commit(vec![row(3, 2), version_row(), row(240, 3)]).unwrap();
+    assert_eq!(compressed(&store), [3]);
+
+    let store = engine.open(Sizes::DEFAULT);
+    let random = Bytes::from(compression::tests::noise(12_000));
+    store.commit(vec![row(240, 4), (vec![1, 240, 5], Some(random.clone()))]).unwrap();
+    assert_eq!(compressed(&store), [3, 4]);
+    assert_eq!(store.get(&[1, 240, 3]).unwrap(), Some(value(12_000, 1)));
+    assert_eq!(store.get(&[1, 240, 5]).unwrap(), Some(random));
+    let PackSizes { uncompressed, stored } = store.pack_sizes().unwrap();
+    assert_eq!((uncompressed, store.packed_bytes(keys::END).unwrap()), (72_001, 72_001));
+    assert!((48_001..48_200).contains(&stored), "{stored}");
+}
+
+#[test]
+fn small_bodies_are_compressed_together_also_after_merges() {
+    let engine = Engine::default();
+    let store = engine.open_packed(Sizes::DEFAULT);
+    store.commit(vec![version_row()]).unwrap();
+    let key = |stream: u8, part: u8| vec![1, 240, stream, part];
+    for part in 0..20 {
+        store.commit((0..200).map(|stream| (key(stream, part), Some(value(500, stream.into())))).collect()).unwrap();
+    }
+    let store = engine.open(Sizes::DEFAULT);
+    store.commit((0..200).map(|stream| (key(stream, 0), None)).collect()).unwrap();
+    while store.reclaim(u64::MAX).unwrap() {}
+    assert!(store.disk_bytes().unwrap() < 200_000, "the rows have 1,900,000 bytes");
+    assert_eq!((rows(&store).len(), store.get(&key(7, 9)).unwrap()), (1 + 19 * 200, Some(value(500, 7))));
+}
+
+#[test]
+fn a_compressed_pack_that_is_malformed_is_damage() {
+    let store = Engine::default().open_packed(Sizes::DEFAULT);
+    store.commit(vec![version_row(), (vec![1, 240], Some(value(12_000, 1)))]).unwrap();
+    let pack = compressed_packs(&store).remove(0);
+    // The checksum of the row is correct.
+    let malformed = value(pack.stored_bytes() as usize, 0xff);
+    store.packs.rows.commit(vec![(keys::pack(pack.number), Some(malformed))]).unwrap();
+    assert!(matches!(store.get(&[1, 240]), Err(StoreError::Corrupt { what }) if what.contains("decompressed")));
+    assert_eq!(verify_all(&store, |_| {}).unwrap().damaged.len(), 1);
 }

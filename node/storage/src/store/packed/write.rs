@@ -9,6 +9,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::super::error::StoreError;
+use super::compression::Compressor;
 use super::index::{Index, Partition, Run, Sizes};
 use super::keys;
 use super::pack::{PackBuilder, PackRef};
@@ -30,6 +31,8 @@ pub(super) struct Written {
 pub(super) struct Writer<'s> {
     packs: &'s Packs,
     sizes: Sizes,
+    /// `None` while earlier versions must be able to read the store.
+    compressor: Option<&'s mut Compressor>,
     index: Index,
     /// The next number for a pack or a run.
     next_number: u64,
@@ -45,10 +48,17 @@ pub(super) struct Writer<'s> {
 }
 
 impl<'s> Writer<'s> {
-    pub(super) fn new(packs: &'s Packs, sizes: Sizes, index: Index, next_number: u64) -> Self {
+    pub(super) fn new(
+        packs: &'s Packs,
+        sizes: Sizes,
+        compressor: Option<&'s mut Compressor>,
+        index: Index,
+        next_number: u64,
+    ) -> Self {
         Self {
             packs,
             sizes,
+            compressor,
             index,
             next_number,
             obsolete: BTreeSet::new(),
@@ -192,11 +202,18 @@ impl<'s> Writer<'s> {
     }
 
     /// Adds a pack that has the next number.
-    fn add_pack(&mut self, pack: PackRef, bytes: Bytes) -> Result<(), StoreError> {
+    fn add_pack(&mut self, mut pack: PackRef, mut bytes: Bytes) -> Result<(), StoreError> {
         assert_eq!(pack.number, self.next_number, "each pack gets a new number");
         self.next_number += 1;
         debug_assert_eq!(pack.bytes as usize, bytes.len(), "a pack differs from its description");
         self.pending_bytes += bytes.len();
+        if *keys::FIRST_COMPRESSED <= *pack.first
+            && let Some(compressor) = &mut self.compressor
+            && let Some(compressed) = compressor.compress(&bytes)
+        {
+            pack.compressed_bytes = Some(compressed.len() as u32);
+            bytes = compressed;
+        }
         self.pending.push((keys::pack(pack.number), bytes));
         self.run.push(pack);
         let is_full = self.sizes.write_bytes <= self.pending_bytes || self.sizes.step_rows <= self.pending.len();
