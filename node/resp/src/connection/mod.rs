@@ -300,18 +300,18 @@ impl Connection {
     }
 
     /// Replies, unless CLIENT REPLY says otherwise.
-    fn reply(&mut self, reply: &Resp) {
+    fn reply(&mut self, reply: Resp) {
         let mut advised = None;
         if reply.is_error() {
-            self.count_error(reply);
-            advised = self.note_hold(reply);
-            if let (Some(sink), Resp::Error(error)) = (&mut self.debezium, advised.as_ref().unwrap_or(reply)) {
+            self.count_error(&reply);
+            advised = self.note_hold(&reply);
+            if let (Some(sink), Resp::Error(error)) = (&mut self.debezium, advised.as_ref().unwrap_or(&reply)) {
                 advised = Some(sink.fail_batch(error, &self.client.address()));
             }
         }
         match self.replies {
             Replies::On => {
-                self.wire.put(advised.as_ref().unwrap_or(reply), self.version);
+                self.wire.put_owned(advised.unwrap_or(reply), self.version);
                 self.report_memory();
             }
             Replies::Off => {}
@@ -367,9 +367,7 @@ impl Connection {
     /// Replies after the waiting messages, and sends the replies if they have many bytes.
     async fn send(&mut self, reply: Resp) -> io::Result<()> {
         self.deliver_messages().await;
-        self.reply(&reply);
-        // Only its encoding is counted, so only that may stay in memory while the client reads.
-        drop(reply);
+        self.reply(reply);
         if self.wire.send_much().await? {
             Box::pin(self.wait_while_client_reads()).await?;
         }

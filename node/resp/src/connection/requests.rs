@@ -72,7 +72,7 @@ impl Connection {
                 }
                 Err(error) => {
                     self.finish(&mut pipeline).await?;
-                    self.reply(&Resp::Error(format!("ERR Protocol error: {error}")));
+                    self.reply(Resp::Error(format!("ERR Protocol error: {error}")));
                     self.closing = true;
                 }
             }

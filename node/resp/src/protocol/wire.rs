@@ -15,7 +15,7 @@ use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use millstream_node_world::BoxedIo;
-use millstream_streams::redis::{Resp, Version};
+use millstream_streams::redis::{Resp, Version, Written};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, ReadBuf};
 use tokio::time::{Instant, timeout, timeout_at};
 
@@ -35,6 +35,9 @@ const AHEAD_MAX: usize = 64 << 10;
 /// With more bytes of replies than this, the next request waits if the client reads its replies: they need not be buffered
 /// then.
 const UNSENT_MAX: usize = 1 << 20;
+/// From this many bytes on, entries are sent from their own buffer. The header before them needs another write, which costs less
+/// than a copy.
+const UNCOPIED_MIN: usize = 256 << 10;
 
 /// The bytes of all connections, without those of TLS.
 #[derive(Debug, Default)]
@@ -225,6 +228,29 @@ impl Wire {
         self.unsent += self.output.len() - before;
     }
 
+    /// Like [`put`](Self::put), but does not copy the entries of a long reply to XRANGE, or to XREAD of one stream.
+    pub(crate) fn put_owned(&mut self, reply: Resp, version: Version) {
+        let is_long = |entries: &Written| UNCOPIED_MIN <= entries.len();
+        match reply {
+            Resp::Written(entries) if is_long(&entries) => {
+                let before = self.output.len();
+                let items = entries.into_items(&mut self.output);
+                self.unsent += self.output.len() - before + items.len();
+                self.begin_piece();
+                self.add_piece(items);
+            }
+            Resp::Pairs(streams) if matches!(&streams[..], [(_, Resp::Written(entries))] if is_long(entries)) => {
+                let header: &[u8] = if version == Version::Three { b"%1\r\n" } else { b"*1\r\n*2\r\n" };
+                self.put(&Resp::Encoded(Bytes::from_static(header)), version);
+                for (name, entries) in streams {
+                    self.put(&name, version);
+                    self.put_owned(entries, version);
+                }
+            }
+            reply => self.put(&reply, version),
+        }
+    }
+
     /// Adds a message to the output, which may never become empty. The parts that have been sent are freed meanwhile.
     pub(crate) fn push(&mut self, message: &Resp, version: Version) {
         self.put(message, version);
@@ -366,6 +392,31 @@ impl Wire {
                 Ok(1..) => {}
                 Ok(0) | Err(_) => return Poll::Ready(()),
             }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn long_entries_are_sent_from_their_own_buffer_with_the_same_bytes() {
+        let mut written = Written::default();
+        written.push_entry((1, 0), 1, [(&b"f"[..], &vec![7; UNCOPIED_MIN][..])].into_iter());
+        let (items, entries) = (written.len(), Resp::Written(written));
+        let read = Resp::Pairs(vec![(Resp::text("orders"), entries.clone())]);
+        for (reply, version) in [(entries, Version::Two), (read.clone(), Version::Two), (read, Version::Three)] {
+            let bounds = Bounds { arguments_max: 1, argument_bytes_max: 1, request_bytes_max: 1 };
+            let mut wire = Wire::new(BoxedIo::new(tokio::io::empty()), bounds, Duration::MAX, Arc::default());
+            let mut expected = BytesMut::new();
+            for reply in [Resp::OK, reply, Resp::OK] {
+                reply.encode(version, &mut expected);
+                wire.put_owned(reply, version);
+            }
+            assert_eq!(wire.waiting.back().map(Bytes::len), Some(items));
+            assert_eq!([&wire.waiting.make_contiguous().concat(), &wire.output[..]].concat(), expected);
+            assert_eq!(wire.unsent(), expected.len());
         }
     }
 }

@@ -99,6 +99,12 @@ impl Written {
         self.bytes.len()
     }
 
+    /// Adds the header of the array to `out`, and returns the bytes that must follow it, without copying them.
+    pub fn into_items(self, out: &mut BytesMut) -> Bytes {
+        put_number(out, b'*', self.items as i64);
+        self.bytes.freeze()
+    }
+
     /// Allocated bytes.
     pub fn held(&self) -> usize {
         self.bytes.capacity()
