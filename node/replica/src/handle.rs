@@ -17,6 +17,7 @@ use super::hold::HoldKind;
 use super::leader::leadership::{ServerMetrics, View};
 use super::parts::ReplicaParts;
 use super::read::barrier::ReadIndex;
+use super::read::readers::Readers;
 use super::start_error::StartError;
 use super::state_machine::Raft;
 use super::stopping::until_stopping;
@@ -42,6 +43,7 @@ pub(super) struct Inner {
     pub(super) read_index: ReadIndex,
     /// One permit for each query that reads from the store.
     pub(super) disk_reads: Arc<Semaphore>,
+    pub(super) readers: Readers,
     pub(super) server: ServerMetrics,
     pub(super) view: watch::Receiver<View>,
     /// Held while this node changes the membership or transfers leadership.

@@ -64,6 +64,7 @@ pub use membership::join::choose_id;
 pub use outcome::{Committed, Freshness, LeaderHint, Leadership, Unavailable};
 pub use parts::ReplicaParts;
 pub use probe::{StateAccess, StateProbe};
+pub use read::readers::PageSource;
 pub use snapshot::backup::{Backup, BackupError, Restore, RestoreError, Restored, restore};
 pub use snapshot::export::Export;
 pub use snapshot::replay::{Replayed, replay_to_file};

@@ -27,6 +27,7 @@ use super::parts::ReplicaParts;
 use super::probe::StateAccess;
 use super::probes;
 use super::read::barrier::ReadIndex;
+use super::read::readers::Readers;
 use super::shared::{Parts, Shared};
 use super::snapshot::{room, send};
 use super::start_error::StartError;
@@ -110,6 +111,7 @@ impl Replica {
             queues,
             read_index,
             disk_reads,
+            readers: Readers::new(),
             server,
             view,
             membership,

@@ -1,5 +1,8 @@
-//! Reads: access to the state, the read barrier, and the confirmation of leadership that the barrier needs.
+//! Reads: access to the state, the read barrier with its confirmation of leadership, and reading ahead for replays.
 
 pub(super) mod barrier;
 pub(super) mod confirmation;
+pub(super) mod readers;
+pub(super) mod replay_buffer;
+mod replays;
 mod state;

@@ -8,7 +8,7 @@ use millstream_streams::{BlockKey, Blocks, State};
 use tokio::sync::watch;
 
 use super::barrier;
-use crate::checkpoint::blocks::Cached;
+use super::replay_buffer::InMemory;
 use crate::handle::{Reads, Replica};
 use crate::integrity::scrub;
 use crate::outcome::{Freshness, Leadership, Unavailable};
@@ -54,7 +54,8 @@ impl Reads<'_> {
 
     /// The stored blocks that are in memory.
     pub fn cached_blocks(self) -> impl Blocks {
-        Cached(&self.replica.inner.shared.blocks)
+        let shared = &self.replica.inner.shared;
+        InMemory(&shared.blocks, &shared.replay_buffer)
     }
 
     /// Keeps the stored blocks of later clones of the state until the result is dropped. No disk space is freed meanwhile.

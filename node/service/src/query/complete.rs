@@ -6,11 +6,13 @@
 use std::sync::Arc;
 
 use millstream_node_archive::ArchiveError;
+use millstream_node_replica::PageSource;
 use millstream_streams::redis::Resp;
 use millstream_streams::redis::call::Operation;
 use millstream_streams::redis::complete::{Progress, Recipient};
-use millstream_streams::{BlockError, ClusterLimit, Command, Query, State};
+use millstream_streams::{BlockError, Blocks, ClusterLimit, Command, Query, State};
 
+use super::replay::with_blocks_for;
 use super::{Answered, run};
 use crate::{Error, Result, Service};
 
@@ -71,15 +73,21 @@ impl Service {
         let bytes_max = query.answer_bytes_max(self.limits.response_bytes_max as u64) as usize;
         let plan =
             move |state: &State, query: &Query| state.plan_query(query, now_ms, bytes_max as u64).map_err(Error::from);
-        let cached = if query.examines_all_keys() { None } else { self.run_cached(plan(state, query), bytes_max) };
+        let run_cached = || self.run_cached(query, plan(state, query), bytes_max);
+        let mut cached = if query.examines_all_keys() { None } else { run_cached() };
+        let is_replay = cached.is_none() && Box::pin(self.join_replay(query)).await;
+        if is_replay {
+            cached = run_cached();
+        }
         let mut answered = match cached {
             Some(answered) => answered?,
             None => {
-                let (state, query) = (state.clone(), query.clone());
-                let reading = self.archiver.with_segments(move |_, blocks, segments| {
-                    run(plan(&state, &query)?, &segments.with(blocks), bytes_max)
+                let (state, owned) = (state.clone(), query.clone());
+                let reading = self.archiver.with_segments(move |replica, blocks, segments| {
+                    let read = |blocks: &dyn Blocks| run(plan(&state, &owned)?, &segments.with(blocks), bytes_max);
+                    with_blocks_for(is_replay, replica, blocks, read)
                 });
-                Box::pin(reading).await??
+                Box::pin(reading).await?.inspect(|answered| self.note_page(query, answered, PageSource::Store))?
             }
         };
         self.update_idle_times(query, &mut answered.answer).await;

@@ -2,13 +2,15 @@
 
 mod complete;
 mod read;
+mod replay;
 
 use millstream_node_archive::ArchiveError;
-use millstream_node_replica::{Freshness, Replica};
+use millstream_node_replica::{Freshness, PageSource, Replica};
 use millstream_streams::commands::values::ValueRead;
 use millstream_streams::redis::call::Executed;
 use millstream_streams::{Answer, BlockError, Blocks, Entry, Query, QueryPlan};
 
+use self::replay::with_blocks_for;
 use crate::{Error, Result, Service};
 
 /// How often a query is planned again because its blocks were rewritten meanwhile.
@@ -66,16 +68,19 @@ impl Service {
 
     /// Answers from the state as it is, unless that needs another thread.
     pub fn look_up_quickly(&self, query: &Query, bytes_max: usize) -> Option<Result<Answered>> {
-        self.run_cached(plan(&self.replica, query, bytes_max), bytes_max)
+        self.run_cached(query, plan(&self.replica, query, bytes_max), bytes_max)
     }
 
     /// Returns `None` if the plan takes long, or needs a block that is not in memory.
-    fn run_cached(&self, plan: Result<QueryPlan>, bytes_max: usize) -> Option<Result<Answered>> {
+    fn run_cached(&self, query: &Query, plan: Result<QueryPlan>, bytes_max: usize) -> Option<Result<Answered>> {
         let answered = match plan {
             Ok(plan) if plan.is_heavy() => return None,
             Ok(plan) => run(plan, &self.replica.reads().cached_blocks(), bytes_max),
             Err(error) => Err(error),
         };
+        if let Ok(answered) = &answered {
+            self.note_page(query, answered, PageSource::Memory);
+        }
         Some(answered).filter(|answered| {
             !matches!(answered, Err(Error::Storage(BlockError::Missing { .. } | BlockError::Offloaded(_))))
         })
@@ -83,12 +88,16 @@ impl Service {
 
     /// Answers from the state as it is, on another thread. Downloads the segments that the query needs.
     async fn look_up_slowly(&self, query: &Query, bytes_max: usize) -> Result<Answered> {
-        let query = query.clone();
-        self.archiver
-            .with_segments(move |replica, blocks, segments| {
-                run_stored(replica, &segments.with(blocks), &query, bytes_max)
-            })
-            .await?
+        let is_replay = self.join_replay(query).await;
+        if is_replay && let Some(answered) = self.look_up_quickly(query, bytes_max) {
+            return answered;
+        }
+        let owned = query.clone();
+        let reading = self.archiver.with_segments(move |replica, blocks, segments| {
+            let read = |blocks: &dyn Blocks| run_stored(replica, &segments.with(blocks), &owned, bytes_max);
+            with_blocks_for(is_replay, replica, blocks, read)
+        });
+        reading.await?.inspect(|answered| self.note_page(query, answered, PageSource::Store))
     }
 }
 

@@ -2,7 +2,7 @@
 
 use minicbor::{Decode, Encode};
 
-use crate::encoding::block::{Block, BlockError, Blocks, EntryRef};
+use crate::encoding::block::{Block, BlockError, BlockKey, Blocks, EntryRef};
 use crate::limits::PLAN_BLOCKS_MAX;
 use crate::state::State;
 use crate::stream::Stream;
@@ -118,6 +118,11 @@ impl EntryPlan {
             !page.is_full
         })?;
         Ok(page)
+    }
+
+    /// The stored blocks of the plan, in the order in which they are read: the arguments for [`Blocks::get`].
+    pub fn stored_blocks(&self) -> impl Iterator<Item = (BlockKey, u32)> {
+        self.parts.iter().filter_map(|part| part.stored)
     }
 
     /// Whether no block overlaps with the range.
