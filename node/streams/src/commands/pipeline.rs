@@ -31,7 +31,8 @@ pub struct Pipeline {
     #[cbor(decode_with = "decode_requests")]
     pub requests: Vec<Command>,
     /// Set if the requests are at most [`SHARED_READS_MAX`] group reads of different clients: the id of each. Such a pipeline never ends
-    /// early. A read that is not new, or may need a segment, is refused as `Outdated`, and must be proposed alone.
+    /// early. A read that is not new, may need a segment, or follows reads with much work, is refused as `Outdated`, and must be proposed
+    /// alone.
     #[n(1)]
     pub request_ids: Option<Vec<Option<RequestId>>>,
 }
@@ -137,7 +138,13 @@ impl Pipeline {
     fn apply_shared(&self, ids: &[Option<RequestId>], context: &mut Context<'_>) -> Result<Pipelined, Stop> {
         let full_budget = context.budget;
         let mut results = Vec::with_capacity(ids.len());
+        let mut work = 0;
         for (read, id) in self.requests.iter().zip(ids) {
+            // Behind a new backlog, each read would look ahead by that much, and the node would serve nothing meanwhile.
+            if WORK_MAX / 2 <= work {
+                results.push(Err(Refusal::Outdated));
+                continue;
+            }
             let request = id.map(|id| (id, read.fingerprint()));
             let is_new =
                 request.is_none_or(|(id, hash)| matches!(context.state.admit_request(id, hash), Admission::New));
@@ -148,6 +155,7 @@ impl Pipeline {
             }
             context.budget = full_budget;
             let outcome = read.run(context)?;
+            work += context.budget.used_of(&full_budget).work;
             if let Some((id, hash)) = request {
                 context.state.record_request(id, hash, read, &outcome, context.index);
             }

@@ -65,6 +65,21 @@ fn a_new_retention_examines_a_backlog_once_and_in_steps() {
 }
 
 #[test]
+fn reads_that_share_a_log_entry_look_ahead_only_once() {
+    let mut jobs = Jobs::newest("FAIRBY tenant");
+    jobs.add(4_000, &format!("tenant a filler {}", "x".repeat(3_900)));
+    jobs.restart();
+    let requests = vec![redis_command(0, "XREADGROUP GROUP g ada COUNT 1 STREAMS s >"); 3];
+    let mut share = || {
+        let shared = Pipeline { requests: requests.clone(), request_ids: Some(vec![None; 3]) };
+        let Ok(Reply::Pipelined(Pipelined { results })) = jobs.apply(shared.into()).outcome else { panic!() };
+        assert!(jobs.bytes_read.take() < 6_500_000);
+        results.iter().filter(|result| **result == Err(Refusal::Outdated)).count()
+    };
+    assert_eq!([share(), share(), share()], [2, 2, 0]);
+}
+
+#[test]
 fn tenants_of_unequal_size_do_not_read_the_entries_of_others() {
     for policy in ["FAIRBY tenant LOOKAHEAD 8", "FAIRBY tenant ORDERBY key PRIORITY urgency LOOKAHEAD 8"] {
         let mut jobs = Jobs::newest(policy);
