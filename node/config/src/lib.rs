@@ -20,6 +20,7 @@ pub use advertise::{Advertised, Told, advertised, with_host_of};
 pub use archive::ArchiveOptions;
 pub use conflicts::{check_initial_members, check_listeners};
 pub use member_warnings::{forms_own_cluster, unreachable_peer_port};
+pub use memory::BLOCK_CACHE_BYTES_MIN;
 use millstream_node_types::NodeId;
 pub use restore::{RestoreOptions, RestorePoint};
 pub use security::{Administrator, ClientCertificates, SECRET_BYTES_MIN, Secret, Security, TlsFiles};

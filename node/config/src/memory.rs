@@ -9,12 +9,27 @@ const MIB: u64 = 1 << 20;
 const BUFFER_BYTES: u64 = 500 * MIB;
 /// The buffers are not all full at the same time, so values fit into 1/N of any limit.
 const VALUE_SHARE_MIN: u64 = 8;
+/// The bytes of stored blocks that any node caches. They are a part of its buffers.
+pub const BLOCK_CACHE_BYTES_MIN: usize = 64 << 20;
+/// The default limits need this much memory, so only a share of what exceeds it enlarges that cache.
+const RESERVED_BYTES: u64 = 6_144 * MIB;
+const CACHE_SHARE: u64 = 8;
+const EXTRA_CACHE_BYTES_MAX: u64 = 4_096 * MIB;
 const SIZING: &str = "see docs/operations/sizing.md";
 
 impl Config {
     /// The lower of the memory limit and the machine's memory, in bytes. `None` if neither is known.
     pub fn usable_memory(&self) -> Option<u64> {
         self.limits.memory_bytes_max.into_iter().chain(self.limits.machine_memory_bytes).min()
+    }
+
+    /// The bytes to which the cache of stored blocks may grow.
+    pub fn block_cache_bytes(&self) -> usize {
+        BLOCK_CACHE_BYTES_MIN.saturating_add(self.extra_cache_bytes().try_into().unwrap_or(0))
+    }
+
+    fn extra_cache_bytes(&self) -> u64 {
+        (self.usable_memory().unwrap_or(0).saturating_sub(RESERVED_BYTES) / CACHE_SHARE).min(EXTRA_CACHE_BYTES_MAX)
     }
 
     /// What messages call that memory, in full and when they repeat it.
@@ -30,7 +45,14 @@ impl Config {
     fn buffer_bytes(&self) -> u64 {
         let cache = if self.archive.locations().is_empty() { 0 } else { self.archive.cache_bytes as u64 };
         let others = BUFFER_BYTES - CheckpointOptions::default().dirty_bytes_max;
-        others.saturating_add(self.checkpoint.dirty_bytes_max).saturating_add(cache)
+        (others + self.extra_cache_bytes()).saturating_add(self.checkpoint.dirty_bytes_max).saturating_add(cache)
+    }
+
+    /// The memory that a `maxmemory` needs, in bytes. It includes the larger cache that a node with that memory has.
+    fn bytes_needed_for(&self, maxmemory: u64) -> u64 {
+        let others = (self.buffer_bytes() - self.extra_cache_bytes()).saturating_add(maxmemory.saturating_mul(2));
+        others
+            .saturating_add(others.saturating_sub(RESERVED_BYTES).div_ceil(CACHE_SHARE - 1).min(EXTRA_CACHE_BYTES_MAX))
     }
 
     /// The largest `maxmemory` for a limit, in whole MiB. A checkpoint keeps the old versions of values, so they count twice.
@@ -47,7 +69,7 @@ impl Config {
         if values_fit && buffers <= limit {
             return None;
         }
-        let needed = buffers.saturating_add(maxmemory.saturating_mul(2)).div_ceil(MIB);
+        let needed = self.bytes_needed_for(maxmemory).div_ceil(MIB);
         let (demand, raise) = match maxmemory {
             0 => ("maxmemory is unlimited".to_owned(), None),
             _ => (
@@ -120,6 +142,16 @@ mod tests {
             assert!(config.memory_problem(263 * MIB).is_some_and(|it| it.contains(expected)), "{limit:?}");
             assert_eq!(config.memory_warning(200 * MIB), None);
         }
+    }
+
+    #[test]
+    fn the_cache_of_blocks_gets_an_eighth_of_the_memory_above_6_gib() {
+        let cache_mib = [400, 6_144, 16_384, 100_000].map(|mib| limited_to(mib).block_cache_bytes() >> 20);
+        assert_eq!(cache_mib, [64, 64, 1_344, 4_160]);
+        assert_eq!(Config::single_node().block_cache_bytes(), BLOCK_CACHE_BYTES_MIN);
+        let warning = |limit| limited_to(limit).memory_warning(4_096 * MIB).unwrap_or_default();
+        assert!(warning(8_192).contains("raise the limit to 9056 MiB, or run CONFIG SET maxmemory 3718mb;"));
+        assert_eq!(warning(9_056), "");
     }
 
     #[test]

@@ -132,7 +132,7 @@ impl Shared {
         let may_have_capacities = AtomicBool::new(machine.state.may_have_capacities());
         let state_dir = Arc::new(state_dir);
         let failure = Arc::new(NodeFailure::new(world.clone(), state_dir.clone()));
-        let blocks = StoredBlocks::new(store).reporting_to(Arc::downgrade(&failure));
+        let blocks = StoredBlocks::with_cache(store, config.block_cache_bytes()).reporting_to(Arc::downgrade(&failure));
         let shared = Arc::new(Self {
             clock: ClusterClock::new(world.clock.clone(), config.raft.lease()),
             hold: Hold::new(hold, &machine.state),

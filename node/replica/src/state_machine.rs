@@ -183,6 +183,10 @@ impl StateMachine {
                 if let Some(applied) = &mut applied {
                     changes.append(&mut applied.changes);
                     identities_changed |= changes_identities(applied);
+                    // Under the lock, so before a checkpoint can take the deletion of those entries.
+                    if let Some(stored) = &mut applied.stored {
+                        stored.hold = Some(Arc::new(self.shared.checkpoints.pins.begin_reply()));
+                    }
                 }
                 if let Some(responder) = responder {
                     answers.push((responder, applied));

@@ -13,6 +13,7 @@ use millstream_node_storage::{Batch, DataDir, StateDir, StateStore, Wal, WalOpti
 use millstream_node_types::{CommittedLeaderId, LogId, SnapshotMeta};
 use millstream_node_watch::Watch;
 use millstream_node_world::{Abort, File, Fs, OpenMode, RealFs, World};
+use millstream_streams::redis::dispatch;
 use millstream_streams::{
     Append, Blocks, Command, Fields, FrozenBody, FrozenRows, NewId, Proposal, RowKey, State, StreamName,
 };
@@ -55,6 +56,11 @@ impl StoredState {
             Proposal { at_ms: self.index, request: None, command: command.into(), bytes_max: 0, users_at: 0 };
         let applied = self.state.apply(self.index, &proposal.encode(), &self.blocks, true).unwrap();
         applied.outcome.unwrap();
+    }
+
+    /// Runs Redis requests that are separated by semicolons.
+    pub(super) fn redis(&mut self, requests: &str) {
+        requests.split("; ").for_each(|request| self.run(redis_command(request)));
     }
 
     pub(super) fn append(&mut self, name: &str, entries: usize) {
@@ -243,6 +249,13 @@ impl SingleNode {
         self.replica.shutdown().await.unwrap();
         self.wal.close().await;
     }
+}
+
+/// The command of a Redis request whose words are separated by spaces.
+pub(super) fn redis_command(request: &str) -> Command {
+    let words: Vec<_> = request.split(' ').map(|word| Bytes::copy_from_slice(word.as_bytes())).collect();
+    let spec = dispatch::find(&words).unwrap();
+    dispatch::without_waiting(spec, dispatch::parse(spec, &words, 0).unwrap()).to_command().unwrap()
 }
 
 pub(super) fn stream(name: &str) -> StreamName {

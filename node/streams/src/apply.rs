@@ -11,6 +11,7 @@ use bytes::Bytes;
 
 use crate::cluster::sessions::Admission;
 use crate::commands::common::apply::Context;
+use crate::commands::common::stored_entries::StoredEntries;
 use crate::commands::{Applied, ApplyError, Decoded, Proposal, decode_outcome};
 use crate::encoding::block::{BlockError, Blocks};
 use crate::encoding::digest::{self, Summary};
@@ -34,10 +35,13 @@ impl State {
         blocks: &dyn Blocks,
         has_client: bool,
     ) -> Result<Applied, ApplyError> {
-        self.apply_decoded(index, Decoded::new(proposal)?, blocks, has_client)
+        let mut applied = self.apply_decoded(index, Decoded::new(proposal)?, blocks, has_client)?;
+        applied.read_stored(blocks)?;
+        Ok(applied)
     }
 
-    /// Applies a proposal that is decoded already. See [`State::apply`].
+    /// Applies a proposal that is decoded already, like [`State::apply`]. With `has_client`, the caller must complete the result with
+    /// [`Applied::read_stored`], for which it needs no state.
     pub fn apply_decoded(
         &mut self,
         index: u64,
@@ -58,6 +62,7 @@ impl State {
 
         let mut changes = Vec::new();
         let mut entries = Vec::new();
+        let mut stored = Vec::new();
         let mut repeated = false;
         // A command is refused if an entry of its reply is offloaded. So all replicas must look for these entries, even without a client.
         let reads_entries = has_client || command.may_need_segments(self);
@@ -67,6 +72,7 @@ impl State {
                 let mut context = Context::new(self, index, now_ms, blocks, &mut changes, proposal.bytes_max);
                 if reads_entries {
                     context.payloads = Some(&mut entries);
+                    context.stored = Some(&mut stored);
                 }
                 if !has_client && context.state.rule_set().limits_records {
                     context.budget.omit_large_results();
@@ -87,7 +93,9 @@ impl State {
                 // The record has only the ids of the entries in the reply, so their fields are read again.
                 let outcome = decode_outcome(&recorded)?;
                 let read = match &outcome {
-                    Ok(reply) if reads_entries => command.collect_payloads(reply, self, blocks, &mut entries),
+                    Ok(reply) if reads_entries => {
+                        command.collect_payloads(reply, self, blocks, &mut entries, Some(&mut stored))
+                    }
                     _ => Ok(()),
                 };
                 match read {
@@ -110,8 +118,13 @@ impl State {
                     "the payloads do not match the ids of the reply"
                 );
             }
-            _ => entries.clear(),
+            _ => {
+                entries.clear();
+                stored.clear();
+            }
         }
+        let stored =
+            if stored.is_empty() { None } else { Some(Box::new(StoredEntries { entries: stored, hold: None })) };
         self.keyspace.check_invariants();
 
         let mut summary = Summary::new();
@@ -120,7 +133,7 @@ impl State {
         self.meta.applied = index;
         self.command_bytes += (bytes.len() + summary.len()) as u64 + DIRTY_OVERHEAD;
 
-        Ok(Applied { index, outcome, repeated, entries, changes })
+        Ok(Applied { index, outcome, repeated, entries, stored, changes })
     }
 
     /// Decides whether the command runs. A refusal here is not recorded, so the same request can succeed later.

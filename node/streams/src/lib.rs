@@ -51,6 +51,7 @@ pub use commands::*;
 pub use encoding::block::{Block, BlockError, BlockFormatError, BlockKey, Blocks, NoBlocks};
 pub use encoding::codec::DecodeError;
 pub use encoding::freeze::{Frozen, FrozenBody, FrozenRows};
+pub use encoding::outline::{FieldNames, Outline};
 pub use encoding::row::RowKey;
 pub use keyspace::defaults::Defaults;
 pub use queries::*;

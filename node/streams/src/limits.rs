@@ -63,7 +63,7 @@ pub const PIPELINE_UNCOUNTED_BYTES_MAX: u64 = 16 << 20;
 pub const PIPELINE_ELEMENTS_MAX: u64 = 20_000;
 /// Redis scans a collection in one step while none of its few items is longer than this.
 pub const SHORT_ITEM_BYTES_MAX: usize = 64;
-/// Group reads of different clients in one log entry. Each has its own limits, so this bounds the time for which the entry blocks the log.
+/// Group reads of different clients in one log entry. Each has its own limit on the size of its reply.
 pub const SHARED_READS_MAX: usize = 32;
 /// Streams in one enforcement of retention.
 pub const RETENTION_STREAMS_MAX: usize = 1_000;
@@ -194,6 +194,8 @@ pub const REQUEST_KEYS_BYTES_MAX: u64 = 256 << 20;
 pub const BLOCK_ENTRIES: usize = 100;
 /// Bytes of entries in one block, unless it has a single larger entry: the store is efficient with values of 12 KiB.
 pub const BLOCK_BYTES: usize = 12 * 1024;
+/// The newest bodies of a stream that a node probably has in memory: at most 24 MiB, unless entries are larger than a block.
+pub const RECENT_BODIES: u64 = 2_048;
 /// Pending entries in one row.
 pub const PAGE_ENTRIES: usize = 128;
 /// Blocks in one query plan: limits the time for which a query locks the state.

@@ -5,19 +5,14 @@ use std::io;
 use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
-use lru::LruCache;
+use millstream_node_config::BLOCK_CACHE_BYTES_MIN;
 use millstream_node_storage::{StateStore, StoreError};
-use millstream_streams::{Block, BlockError, BlockKey, Blocks, FrozenBody};
+use millstream_streams::{Block, BlockError, BlockKey, Blocks, FieldNames, FrozenBody, Outline, RowKey};
 use parking_lot::{Mutex, MutexGuard, RwLock};
 
+use super::cache::Cache;
 use super::rows;
 use crate::integrity::failure::NodeFailure;
-
-/// Bytes of cached blocks: 64 MiB, some 5,000 blocks.
-const CACHE_BYTES_MAX: usize = 64 << 20;
-
-/// Memory that a cached block takes beside its entries.
-const BLOCK_OVERHEAD_BYTES: usize = 192;
 
 /// Blocks that are put into the cache at a time: readers wait for its lock meanwhile.
 const KEEP_CHUNK: usize = 64;
@@ -42,51 +37,14 @@ pub(crate) struct Replaced {
     _cache: Cache,
 }
 
-struct Cache {
-    blocks: LruCache<BlockKey, CachedBlock>,
-    bytes: usize,
-}
-
-struct CachedBlock {
-    block: Arc<Block>,
-    /// A reader has used it since a checkpoint last added entries to it.
-    was_read: bool,
-}
-
-impl CachedBlock {
-    fn bytes(&self) -> usize {
-        self.block.heap_bytes() + BLOCK_OVERHEAD_BYTES
-    }
-}
-
-impl Cache {
-    fn new() -> Self {
-        // Bounded in bytes, not in number.
-        Self { blocks: LruCache::unbounded(), bytes: 0 }
-    }
-
-    fn insert(&mut self, key: BlockKey, block: Arc<Block>, was_read: bool) {
-        let cached = CachedBlock { block, was_read };
-        self.bytes += cached.bytes();
-        if let Some((_, replaced)) = self.blocks.push(key, cached) {
-            self.bytes -= replaced.bytes();
-        }
-        while self.bytes > CACHE_BYTES_MAX {
-            let Some((_, evicted)) = self.blocks.pop_lru() else { break };
-            self.bytes -= evicted.bytes();
-        }
-    }
-
-    fn get(&mut self, key: BlockKey, entries: u32) -> Option<Arc<Block>> {
-        let cached = self.blocks.get_mut(&key)?;
-        cached.was_read = true;
-        cached.block.cut(entries)
-    }
-}
-
 impl StoredBlocks {
     pub fn new(store: Arc<dyn StateStore>) -> Self {
-        Self { store: RwLock::new(store), cache: Mutex::new(Cache::new()), failure: Weak::new() }
+        Self::with_cache(store, BLOCK_CACHE_BYTES_MIN)
+    }
+
+    /// The [cache](super::cache) may grow to this many bytes.
+    pub(crate) fn with_cache(store: Arc<dyn StateStore>, bytes_max: usize) -> Self {
+        Self { store: RwLock::new(store), cache: Mutex::new(Cache::new(bytes_max)), failure: Weak::new() }
     }
 
     /// Reports damage, which stops the node. Without this, reads only fail.
@@ -103,7 +61,7 @@ impl StoredBlocks {
     /// closes it and removes its files.
     pub(crate) fn replace(&self, store: Arc<dyn StateStore>) -> Replaced {
         let before = std::mem::replace(&mut *self.store.write(), store);
-        let cache = std::mem::replace(&mut *self.cache(), Cache::new());
+        let cache = self.cache().take();
         Replaced { _store: before, _cache: cache }
     }
 
@@ -114,13 +72,14 @@ impl StoredBlocks {
 
     /// Caches entries that a checkpoint has just stored, so that the newest stay in memory. Skips a block whose first
     /// entries are not cached. Of many bodies, it skips the small ones that have no readers: they would displace all
-    /// other blocks.
+    /// other blocks. It also caches the outlines that commands are going to need.
     pub(crate) fn keep(&self, bodies: &[FrozenBody]) {
         let is_many = MANY_BODIES < bodies.len();
         for chunk in bodies.chunks(KEEP_CHUNK) {
+            let mut outlined = Vec::new();
             let mut cache = self.cache();
             for body in chunk {
-                let cached = cache.blocks.peek(&body.key).filter(|_| 0 < body.held_from);
+                let cached = cache.peek(body.key).filter(|_| 0 < body.held_from);
                 let is_small = body.entries.heap_bytes() < SMALL_BODY_BYTES;
                 if is_many && is_small && !cached.is_some_and(|cached| cached.was_read) {
                     continue;
@@ -130,10 +89,42 @@ impl StoredBlocks {
                     from => cached.and_then(|cached| join(&*cached.block.cut(from)?, from, &body.entries)),
                 };
                 if let Some(whole) = whole {
+                    if let Some(names) = &body.outlined_fields {
+                        outlined.push((body.key, whole.clone(), names));
+                    }
                     cache.insert(body.key, whole, false);
                 }
             }
+            drop(cache);
+            for (key, whole, names) in outlined {
+                let outline = Outline::new(&whole, names);
+                self.cache().insert_outline(key, outline);
+            }
         }
+    }
+
+    /// Removes the outlines of the bodies that a checkpoint deletes. They would displace those of a backlog, which are older.
+    pub(crate) fn forget_deleted(&self, rows: &[(RowKey, Option<Bytes>)]) {
+        if self.cache().has_outlines() {
+            let deleted = rows.iter().filter(|(_, row)| row.is_none()).filter_map(|(key, _)| key.body_part());
+            deleted.for_each(|(key, _)| self.cache().remove_outlined(key));
+        }
+    }
+
+    /// Returns a cached outline, or makes and caches one of the body in `blocks`.
+    fn outline_from(
+        &self,
+        blocks: &dyn Blocks,
+        key: BlockKey,
+        entries: u32,
+        names: &FieldNames,
+    ) -> Result<Outline, BlockError> {
+        let cached = self.cache().outline(key, entries, names);
+        cached.or_else(|names| {
+            let outline = Outline::new(&*blocks.get(key, entries)?, &names);
+            self.cache().insert_outline(key, outline.clone());
+            Ok(outline)
+        })
     }
 
     fn cache(&self) -> MutexGuard<'_, Cache> {
@@ -228,6 +219,10 @@ impl Blocks for Cached<'_> {
     fn get(&self, key: BlockKey, entries: u32) -> Result<Arc<Block>, BlockError> {
         self.0.cache().get(key, entries).ok_or(BlockError::Missing { key })
     }
+
+    fn outline(&self, key: BlockKey, entries: u32, names: &FieldNames) -> Result<Option<Outline>, BlockError> {
+        self.0.outline_from(self, key, entries, names).map(Some)
+    }
 }
 
 /// Reads blocks that are needed only once, without putting them into the cache.
@@ -249,6 +244,10 @@ impl Blocks for StoredBlocks {
         self.cache().insert(key, block.clone(), true);
         block.cut(entries).ok_or_else(|| BlockError::Corrupt { key, problem: format!("less than {entries} entries") })
     }
+
+    fn outline(&self, key: BlockKey, entries: u32, names: &FieldNames) -> Result<Option<Outline>, BlockError> {
+        self.outline_from(self, key, entries, names).map(Some)
+    }
 }
 
 #[cfg(test)]
@@ -258,6 +257,35 @@ mod tests {
 
     use super::*;
     use crate::testing::{StoredState, stream};
+
+    impl StoredBlocks {
+        /// Leaves only the outlines in the cache.
+        pub(crate) fn forget_blocks(&self) {
+            self.cache().evict_blocks(0);
+        }
+    }
+
+    #[test]
+    fn a_checkpoint_caches_the_outlines_for_groups_that_reorder_until_their_bodies_are_deleted() {
+        let mut fixture = StoredState::new();
+        fixture.redis("XADD plain 1 t a; XADD s 1 t a; XGROUP CREATE s g 0; XGROUP POLICY s g FAIRBY t");
+        fixture.redis("XGROUP CREATE plain g 0; XGROUP POLICY plain g LEASE 1000");
+        let bodies = fixture.write(false);
+        fixture.blocks.keep(&bodies);
+        fixture.blocks.forget_blocks();
+        let names = bodies[1].outlined_fields.clone().unwrap();
+        let cached = |blocks: &StoredBlocks| [0, 1].map(|n| Cached(blocks).outline(bodies[n].key, 1, &names).is_ok());
+        assert_eq!(cached(&fixture.blocks), [false, true]);
+
+        let cold = StoredBlocks::new(fixture.store());
+        assert!(cold.outline(bodies[1].key, 1, &names).unwrap().is_some());
+        cold.forget_blocks();
+        assert_eq!(cached(&cold), [false, true]);
+
+        fixture.redis("XTRIM s MAXLEN 0");
+        fixture.blocks.forget_deleted(&fixture.state.freeze().into_rows().rows);
+        assert_eq!(cached(&fixture.blocks), [false, false]);
+    }
 
     /// A block of 90 entries in three parts, and its keys.
     fn parted() -> (StoredState, BlockKey) {
@@ -310,7 +338,7 @@ mod tests {
             let bodies = fixture.write(false);
             fixture.blocks.keep(&bodies);
             fixture.blocks.get(bodies[0].key, 1).unwrap();
-            [0, 1].map(|n| fixture.blocks.cache().blocks.peek(&bodies[n].key).map(|cached| cached.block.len()))
+            [0, 1].map(|n| fixture.blocks.cache().peek(bodies[n].key).map(|cached| cached.block.len()))
         };
         assert_eq!(checkpoint(), [Some(1), None]);
         assert_eq!(checkpoint(), [Some(2), None]);

@@ -5,24 +5,31 @@
 //!
 //! Most of a snapshot are block bodies. They are immutable, so checkpoints continue while they are copied. It is enough
 //! that none is deleted meanwhile: a task that copies bodies pins them.
+//!
+//! A reply reads a few bodies after its command was applied. Replies may overlap all the time, so a writer waits only for those that
+//! have begun before it. Later ones need no body that it deletes.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
-#[derive(Default)]
+#[derive(Debug, Default)]
 pub(crate) struct Pins {
     state: Mutex<PinState>,
     changed: Notify,
 }
 
-#[derive(Default)]
+#[derive(Debug, Default)]
 struct PinState {
     readers: usize,
     writing: bool,
     /// Number of [`HeldBodies`].
     holders: usize,
+    /// The numbers of the [`OpenReply`]s, and the next one.
+    replies: BTreeSet<u64>,
+    next_reply: u64,
 }
 
 /// The store does not change while this lives.
@@ -30,6 +37,10 @@ pub(crate) struct Pin(Arc<Pins>);
 
 /// No block body is deleted from the store while this lives.
 pub(crate) struct HeldBodies(Arc<Pins>);
+
+/// The bodies that the state had at its creation stay in the store while this lives.
+#[derive(Debug)]
+pub(crate) struct OpenReply(Arc<Pins>, u64);
 
 /// The right to write: no task reads the store as a whole while this lives.
 pub(crate) struct WriteTurn(Arc<Pins>);
@@ -46,8 +57,10 @@ impl Pins {
         Pin(self.clone())
     }
 
-    /// Waits until there is no reader and no writer.
+    /// Waits until the replies that are open now have ended, and there is no reader and no writer.
     pub(crate) async fn write(self: &Arc<Self>) -> WriteTurn {
+        let later = self.state.lock().next_reply;
+        self.wait_for(|state| state.replies.first().is_none_or(|oldest| later <= *oldest)).await;
         self.wait_for(|state| {
             let free = !state.writing && state.readers == 0;
             state.writing |= free;
@@ -62,6 +75,15 @@ impl Pins {
     pub(crate) fn hold_bodies(self: &Arc<Self>) -> HeldBodies {
         self.state.lock().holders += 1;
         HeldBodies(self.clone())
+    }
+
+    /// Call it while the state is locked, and drop the result soon: checkpoints wait for it.
+    pub(crate) fn begin_reply(self: &Arc<Self>) -> OpenReply {
+        let mut state = self.state.lock();
+        let number = state.next_reply;
+        state.next_reply += 1;
+        state.replies.insert(number);
+        OpenReply(self.clone(), number)
     }
 
     /// Whether block bodies must stay. Check this during a [`WriteTurn`] before deleting any: no task can pin the store,
@@ -104,6 +126,12 @@ impl Drop for HeldBodies {
     }
 }
 
+impl Drop for OpenReply {
+    fn drop(&mut self) {
+        self.0.leave(|state| _ = state.replies.remove(&self.1));
+    }
+}
+
 impl Drop for WriteTurn {
     fn drop(&mut self) {
         self.0.leave(|state| state.writing = false);
@@ -130,6 +158,17 @@ mod tests {
         assert!(pin.as_mut().now_or_never().is_none());
         drop(turn);
         pin.await;
+    }
+
+    #[tokio::test]
+    async fn a_writer_waits_only_for_earlier_replies() {
+        let pins = Arc::new(Pins::default());
+        let earlier = pins.begin_reply();
+        let mut write = Box::pin(pins.write());
+        assert!(write.as_mut().now_or_never().is_none());
+        let _later = pins.begin_reply();
+        drop(earlier);
+        assert!(write.now_or_never().is_some());
     }
 
     #[tokio::test]

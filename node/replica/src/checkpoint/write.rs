@@ -367,7 +367,9 @@ impl Checkpoints {
             let covers = meta.clone();
             let deletions_max = self.deletions_max();
             let successor = self.successor.clone();
+            let blocks = shared.blocks.clone();
             let commit = move || {
+                blocks.forget_deleted(&rows);
                 let batch = batch(rows, &covers, deletions_max, held);
                 let is_copied = successor.lock().as_ref().is_some_and(|successor| successor.is_of(&store));
                 if !is_copied {

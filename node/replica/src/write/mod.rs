@@ -13,5 +13,6 @@ pub(super) mod proposer;
 pub(super) mod queues;
 pub(super) mod sandbox;
 mod shared_reads;
+mod stored_entries;
 pub(super) mod timers;
 mod upgrade;

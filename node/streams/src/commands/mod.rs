@@ -80,6 +80,7 @@ pub use common::proposal::{
 };
 pub use common::read_ahead::ReadAhead;
 pub use common::removal::Takes;
+pub use common::stored_entries::StoredEntries;
 pub use create_group::GroupPosition;
 pub use defaults::{Setting, SettingChange};
 pub use fire_timers::DeliveriesFired;

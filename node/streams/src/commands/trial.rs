@@ -62,7 +62,7 @@ impl State {
         };
         let mut entries = Vec::new();
         if let Ok(reply) = &outcome {
-            match command.collect_payloads(reply, self, blocks, &mut entries) {
+            match command.collect_payloads(reply, self, blocks, &mut entries, None) {
                 Err(BlockError::Offloaded(segment)) => {
                     return Ok(Some(Tried { outcome: Err(Refusal::Offloaded(segment)), entries: Vec::new() }));
                 }

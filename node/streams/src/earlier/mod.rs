@@ -42,6 +42,7 @@ impl State {
 
 const V0_6: RuleSet = RuleSet {
     apply: commands::apply,
+    trims_scattered: false,
     set_policy: groups::set_policy_of_0_6,
     // The read did that itself, except for the entries that were no longer in the stream.
     acknowledge_read: |_, _, _| {},

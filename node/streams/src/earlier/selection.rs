@@ -117,7 +117,7 @@ impl Selection<'_> {
             group.skip_turn(id);
             return Ok(self.skipped < SKIPPED_OFFLOADED_MAX);
         }
-        match self.cursor.get(id)? {
+        match self.cursor.get_outlined(id, || group.outlined_fields())? {
             None => _ = group.forget_waiting(id),
             Some(entry) if budget.admit(entry.packed_len() as u64) => {
                 group.take_waiting(id);

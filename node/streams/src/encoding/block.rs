@@ -6,7 +6,7 @@
 //! ```
 //!
 //! A written body never changes: deletions are marked in the block's index row. A block in which most entries are deleted
-//! is written again as a new version; a stream never uses a version number twice. While a block is open, each checkpoint can
+//! is usually written again as a new version; a stream never uses a version number twice. While a block is open, each checkpoint can
 //! write its new entries as a separate part: the parts together are the body.
 
 use std::ops::Range;
@@ -14,6 +14,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
+use super::outline::{FieldNames, Outline};
 use super::row::{KeyPart, RowKey, RowKind, encode_key};
 use crate::limits::{BLOCK_BYTES, BLOCK_ENTRIES, COMMAND_BYTES_MAX};
 use crate::types::entry::{Entry, Fields};
@@ -383,6 +384,12 @@ pub enum BlockError {
 pub trait Blocks {
     /// Returns exactly the first `entries` entries of the body, verified. A body with fewer is [`BlockError::Corrupt`].
     fn get(&self, key: BlockKey, entries: u32) -> Result<Arc<Block>, BlockError>;
+
+    /// Returns an outline that [covers](Outline::covers) the first `entries` entries of the body and these fields. Fails like
+    /// [`Blocks::get`]. `None`: no outlines are kept, so the caller gets the body.
+    fn outline(&self, _key: BlockKey, _entries: u32, _names: &FieldNames) -> Result<Option<Outline>, BlockError> {
+        Ok(None)
+    }
 
     /// Returns the blocks of a segment, for a query. `next` is the segment that the reader will probably need after it. The blocks
     /// with which commands are applied must keep this default, because the outcome of a command cannot depend on a cache.

@@ -13,6 +13,7 @@ use minicbor::Encode;
 
 use super::block::{Block, BlockKey};
 use super::codec;
+use super::outline::FieldNames;
 use super::row::{RowKey, RowKind};
 use crate::types::names::GroupName;
 
@@ -127,6 +128,8 @@ pub struct FrozenBody {
     pub held_from: u32,
     /// Entries of the body up to the last one to write.
     pub entries: Arc<Block>,
+    /// Set if commands are going to ask for the body's outline with these fields.
+    pub outlined_fields: Option<FieldNames>,
     /// For a block with deferred ids: the incarnation of the stream, and the group.
     pub(crate) group: Option<Box<(u64, GroupName)>>,
 }

@@ -4,5 +4,6 @@ pub(crate) mod block;
 pub(crate) mod codec;
 pub(crate) mod digest;
 pub(crate) mod freeze;
+pub(crate) mod outline;
 pub(crate) mod row;
 pub(crate) mod tracked;

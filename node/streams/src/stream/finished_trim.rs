@@ -3,7 +3,8 @@
 use super::Stream;
 use super::entries::BlockSpan;
 use super::trim::{Bound, Verdict};
-use crate::encoding::block::{BlockError, BlockKey, Blocks};
+use crate::encoding::block::{BlockError, Blocks};
+use crate::encoding::outline::{FieldNames, OutlinedEntry};
 use crate::limits::{BLOCK_ENTRIES, RETENTION_BYTES_PER_SKIP, SCAN_BYTES_PER_WORK};
 use crate::types::entry_id::EntryId;
 
@@ -14,11 +15,11 @@ const READ_SEGMENTS_MAX: usize = 32;
 
 /// What counts against the entries that a trim may skip.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Charge {
+pub(super) enum Charge<'a> {
     /// A client's trim deletes all that it can, as in Redis.
     Kept,
-    /// A retention continues in the next command.
-    Read,
+    /// A retention continues in the next command. With the names of the fields that the groups examine, it trims by outlines.
+    Read(Option<&'a FieldNames>),
 }
 
 /// What a trim has done with one block.
@@ -43,7 +44,7 @@ impl Stream {
         &mut self,
         (bound, limit): (Bound, Option<u64>),
         passes: &mut u64,
-        charge: Charge,
+        charge: Charge<'_>,
         blocks: &dyn Blocks,
     ) -> Result<u64, BlockError> {
         let Some(end) = self.referenced_after() else { return self.entries.trim(bound, limit, blocks) };
@@ -59,7 +60,7 @@ impl Stream {
             let limit = limit.map(|limit| limit.saturating_sub(length - counters.length));
             let block = self.entries.spans_from(first).next().filter(|block| block.first <= last);
             let step = match block {
-                None => Step::up_to(last, u64::from(charge == Charge::Read)),
+                None => Step::up_to(last, u64::from(charge != Charge::Kept)),
                 Some(block)
                     if limit == Some(0) || bound.holds(counters.length, counters.bytes, block.first.max(first)) =>
                 {
@@ -100,7 +101,7 @@ impl Stream {
         (first, last): (EntryId, EntryId),
         (bound, limit): (Bound, Option<u64>),
         (read_by_all, end): (EntryId, EntryId),
-        charge: Charge,
+        charge: Charge<'_>,
         blocks: &dyn Blocks,
     ) -> Result<Step, BlockError> {
         let has_pending = self.has_pending(block.first, block.last);
@@ -124,8 +125,8 @@ impl Stream {
             return Ok(Step::up_to(last, block.entries));
         }
         let (groups, mut reached, mut kept) = (&self.groups, None, 0);
-        let range = (first.prev().unwrap_or_default(), last);
-        let removed = self.entries.trim_where(range, bound, limit, blocks, |entry| {
+        let after = first.prev().unwrap_or_default();
+        let judge = |entry: OutlinedEntry<'_>| {
             let id = entry.id();
             reached = Some(id.min(last));
             if last < id {
@@ -137,9 +138,15 @@ impl Stream {
             }
             kept += 1 + entry.packed_len() as u64 / SCAN_BYTES_PER_WORK;
             Verdict::PassOver
-        })?;
+        };
+        let removed = match charge {
+            Charge::Read(Some(names)) => {
+                self.entries.trim_scattered((block.key, after), (bound, limit), names, blocks, judge)?
+            }
+            _ => self.entries.trim_where((after, last), bound, limit, blocks, judge)?,
+        };
         let cost = match charge {
-            Charge::Read => kept.max(1 + block.bytes / RETENTION_BYTES_PER_SKIP),
+            Charge::Read(_) => kept.max(1 + block.bytes / RETENTION_BYTES_PER_SKIP),
             Charge::Kept if removed == 0 => kept.max(1 + block.bytes / SCAN_BYTES_PER_WORK),
             Charge::Kept => kept,
         };
@@ -151,8 +158,8 @@ impl Stream {
         Ok(Step { examined, cost, is_last })
     }
 
-    /// The stored blocks that the next trim with ACKED probably reads. `None` if the stream does not track finished entries.
-    pub(crate) fn blocks_of_finished(&self, bounds: impl Iterator<Item = Bound>) -> Option<Vec<(BlockKey, u32)>> {
+    /// The blocks that the next trim with ACKED probably examines. `None` if the stream does not track finished entries.
+    pub(crate) fn blocks_of_finished(&self, bounds: impl Iterator<Item = Bound>) -> Option<Vec<BlockSpan>> {
         let finished = self.finished()?;
         let (read_by_all, counters) = (self.smallest_position()?, self.entries.counters());
         let end_of = |bound| match bound {
@@ -165,6 +172,6 @@ impl Stream {
             self.entries.spans_from(first).take_while(move |block| block.first <= last.min(end))
         };
         let is_read = |block: &BlockSpan| read_by_all < block.last || self.has_pending(block.first, block.last);
-        Some(ranges.flat_map(of_range).take(READ_AHEAD_BLOCKS).filter(is_read).filter_map(|it| it.stored).collect())
+        Some(ranges.flat_map(of_range).take(READ_AHEAD_BLOCKS).filter(is_read).collect())
     }
 }

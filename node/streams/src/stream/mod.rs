@@ -15,6 +15,7 @@ pub(crate) mod idempotency;
 mod kept_fields;
 mod merge;
 pub(crate) mod node_size;
+mod outlined;
 pub(crate) mod producers;
 pub(crate) mod references;
 pub(crate) mod removal;

@@ -16,6 +16,8 @@ use crate::types::segment::SegmentRef;
 #[derive(Clone, Copy)]
 pub(crate) struct Trimming<'a> {
     pub(crate) unix_ms: u64,
+    /// A retention [trims by outlines](super::entries::Entries::trim_scattered) where groups reorder entries.
+    pub(crate) trims_scattered: bool,
     pub(crate) blocks: &'a dyn Blocks,
 }
 
@@ -105,7 +107,7 @@ impl Stream {
         (bounds, limit): (&[Bound], Option<u64>),
         references: References,
         passes: &mut u64,
-        Trimming { unix_ms, blocks }: Trimming<'_>,
+        Trimming { unix_ms, blocks, .. }: Trimming<'_>,
         mut trim: impl FnMut(&mut Stream, Option<u64>, &mut u64) -> Result<u64, BlockError>,
     ) -> Result<u64, BlockError> {
         if self.groups.is_empty() {
@@ -149,7 +151,7 @@ impl Stream {
         if policy.references == References::Acked
             && let Some(blocks) = self.blocks_of_finished([policy.threshold.into()].into_iter())
         {
-            return blocks;
+            return blocks.iter().filter_map(|block| block.stored).collect();
         }
         let counters = self.entries.counters();
         let limit = policy.limit().unwrap_or(u64::MAX);

@@ -3,12 +3,13 @@
 
 use super::config::{Retention, StreamConfig};
 use super::counters::Counters;
+use super::entries::BlockSpan;
 use super::finished_trim::Charge;
 use super::idempotency::{IdempotencyKey, ProducerId};
 use super::references::References;
 use super::removal::Trimming;
 use super::trim::Bound;
-use crate::encoding::block::{BlockError, BlockKey};
+use crate::encoding::block::BlockError;
 use crate::limits::{FEW_GROUPS, RETENTION_INTERVAL_MS, URGENT_FINISHED_RANGES, URGENT_RETENTION_INTERVAL_MS};
 use crate::stream::Stream;
 use crate::types::entry_id::EntryId;
@@ -105,8 +106,8 @@ impl Stream {
         }
     }
 
-    /// The stored blocks that the retention reads at `now_ms`. `None`: only enforcing it on a clone shows that.
-    pub(crate) fn blocks_for_retention(&self, now_ms: u64) -> Option<Vec<(BlockKey, u32)>> {
+    /// The stored blocks that the retention examines at `now_ms`. `None`: only enforcing it on a clone shows that.
+    pub(crate) fn blocks_for_retention(&self, now_ms: u64) -> Option<Vec<BlockSpan>> {
         let retention = Some(&self.config.retention).filter(|it| it.references == References::Acked)?;
         self.blocks_of_finished(retention.bounds(now_ms))
     }
@@ -147,8 +148,9 @@ impl Stream {
         passes: &mut u64,
         trimming: Trimming<'_>,
     ) -> Result<(u64, u64), BlockError> {
-        let Trimming { unix_ms: now_ms, blocks } = trimming;
+        let Trimming { unix_ms: now_ms, trims_scattered, blocks } = trimming;
         let references = self.config.retention.references;
+        let names = if trims_scattered && references == References::Acked { self.outlined_fields() } else { None };
         let bounds: Vec<_> = self.config.retention.bounds(now_ms).filter(|_| !self.waits_for_group()).collect();
         let trimmed =
             self.trim_for_groups((&bounds, Some(limit)), references, passes, trimming, |stream, limit, passes| {
@@ -156,7 +158,7 @@ impl Stream {
                 for &bound in &bounds {
                     let left = limit.map(|limit| limit.saturating_sub(trimmed));
                     let trim = |stream: &mut Stream| match references == References::Acked {
-                        true => stream.trim_finished((bound, left), passes, Charge::Read, blocks),
+                        true => stream.trim_finished((bound, left), passes, Charge::Read(names.as_ref()), blocks),
                         false => stream.trim_to(bound, left, references, passes, blocks),
                     };
                     trimmed += stream.trim_locally(bound, references, trim)?;

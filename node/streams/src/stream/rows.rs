@@ -138,7 +138,13 @@ impl Stream {
         if std::mem::take(&mut self.dirty_head) || dirty_counters {
             self.put_head(info, frozen);
         }
+        let earlier = frozen.bodies.len();
         self.entries.freeze(frozen);
+        if earlier < frozen.bodies.len()
+            && let Some(names) = self.outlined_fields()
+        {
+            frozen.bodies.iter_mut().skip(earlier).for_each(|body| body.outlined_fields = Some(names.clone()));
+        }
         if let Some(finished) = self.finished_mut() {
             finished.freeze(info.incarnation, frozen);
         }

@@ -6,6 +6,7 @@ mod capacity;
 mod changes;
 mod defaults;
 mod failures;
+mod outlines;
 mod pairs;
 mod repetitions;
 mod trims;

@@ -9,7 +9,7 @@ use millstream_streams::commands::values::KeyWrite;
 use millstream_streams::redis::dispatch;
 use millstream_streams::rows::{Garbage, garbage_range};
 use millstream_streams::{
-    Block, BlockError, BlockKey, Blocks, Command, Frozen, FrozenBody, RowKey, State, WriteValues,
+    Block, BlockError, BlockKey, Blocks, Command, FieldNames, Frozen, FrozenBody, Outline, RowKey, State, WriteValues,
 };
 
 /// The number in a variable of the environment.
@@ -49,6 +49,10 @@ impl Blocks for Store {
         Arc::new(body)
             .cut(entries)
             .ok_or_else(|| BlockError::Corrupt { key, problem: format!("less than {entries} entries") })
+    }
+
+    fn outline(&self, key: BlockKey, entries: u32, names: &FieldNames) -> Result<Option<Outline>, BlockError> {
+        Ok(Some(Outline::new(&*self.get(key, entries)?, names)))
     }
 }
 

@@ -3,6 +3,7 @@
 use bytes::Bytes;
 
 use super::proposal::{Proposal, decode_proposal};
+use super::stored_entries::StoredEntries;
 use crate::commands::Outcome;
 use crate::encoding::block::BlockError;
 use crate::encoding::codec::DecodeError;
@@ -58,6 +59,8 @@ pub struct Applied {
     /// The payloads of the ids in the reply, in the same order; `None` for an entry that was deleted. Only if
     /// requested, and only for group reads, queries, claims and auto-claims without `ids_only`, and batches of these.
     pub entries: Vec<Option<Entry>>,
+    /// Set while some of those payloads are `None` only because they are not read yet. See [`Applied::read_stored`].
+    pub stored: Option<Box<StoredEntries>>,
     /// Events for waiting readers and subscribers. A repeated command has none, and a refused one only those of expired keys.
     pub changes: Vec<Change>,
 }

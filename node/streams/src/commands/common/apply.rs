@@ -9,6 +9,7 @@ use crate::encoding::digest::Summary;
 use crate::keyspace::Keyspace;
 use crate::limits::IDS_MAX;
 use crate::state::State;
+use crate::stream::entries::StoredEntry;
 use crate::stream::removal::Trimming;
 use crate::types::blob::Blob;
 use crate::types::budget::Budget;
@@ -70,6 +71,8 @@ pub(crate) struct Context<'a> {
     pub(crate) budget: Budget,
     /// Receives the payloads of the reply; `None` if no client waits for them.
     pub(crate) payloads: Option<&'a mut Vec<Option<Entry>>>,
+    /// If set, it receives the positions and places of payloads that are read after the command. They are `None` until then.
+    pub(crate) stored: Option<&'a mut Vec<(usize, StoredEntry)>>,
     /// Set for the effects of a script, which must not fail halfway because of that limit.
     pub(crate) ignores_memory_limit: bool,
     /// Only in a [`Trial`](crate::Trial).
@@ -102,6 +105,7 @@ impl<'a> Context<'a> {
             changes,
             budget,
             payloads: None,
+            stored: None,
             ignores_memory_limit: false,
             effects: None,
             scripts: None,
@@ -120,7 +124,11 @@ impl<'a> Context<'a> {
 
     #[inline]
     pub(crate) fn trimming(&self) -> Trimming<'a> {
-        Trimming { unix_ms: self.unix_ms(), blocks: self.blocks }
+        Trimming {
+            unix_ms: self.unix_ms(),
+            trims_scattered: self.state.rule_set().trims_scattered,
+            blocks: self.blocks,
+        }
     }
 
     /// Runs a transaction or a script, and refuses it if it has added to a [full stream](super::full_streams). The caller undoes it.
@@ -185,6 +193,9 @@ impl<'a> Context<'a> {
         self.changes.truncate(changes);
         if let Some(collected) = &mut self.payloads {
             collected.truncate(payloads);
+        }
+        if let Some(stored) = &mut self.stored {
+            stored.truncate(stored.partition_point(|(position, _)| *position < payloads));
         }
         if let Some(collected) = &mut self.effects
             && !crate::mutant!(StoppedScriptKept)

@@ -10,6 +10,7 @@ use crate::encoding::digest::Summary;
 use crate::levels;
 use crate::limits::IDS_MAX;
 use crate::state::State;
+use crate::stream::entries::StoredEntry;
 use crate::stream::settings::StreamSettings;
 use crate::timers::Timer;
 use crate::types::cluster_limits::ClusterLimit;
@@ -228,7 +229,7 @@ impl Command {
         if let Some(payloads) = &mut context.payloads
             && !matches!(self, Command::Batch(_) | Command::Pipeline(_))
         {
-            self.collect_payloads(&reply, context.state, context.blocks, payloads)?;
+            self.collect_payloads(&reply, context.state, context.blocks, payloads, context.stored.as_deref_mut())?;
         }
         if let (Command::ReadGroup(read), Reply::Delivered(delivered)) = (self, &reply)
             && read.no_ack
@@ -323,13 +324,15 @@ impl Command {
         }
     }
 
-    /// Adds the current payloads of the ids in a reply, in the same order.
+    /// Adds the current payloads of the ids in a reply, in the same order. With `stored`, it reads no block for a group that reorders
+    /// entries: see [`Context::stored`].
     pub(crate) fn collect_payloads(
         &self,
         reply: &Reply,
         state: &State,
         blocks: &dyn Blocks,
         payloads: &mut Vec<Option<Entry>>,
+        mut stored: Option<&mut Vec<(usize, StoredEntry)>>,
     ) -> Result<(), BlockError> {
         // These are recorded replies. Each operation has its own group.
         if let (Command::Batch(Batch { operations: commands, .. }), Reply::Batched(Batched { results }))
@@ -338,7 +341,9 @@ impl Command {
         {
             let mut replies =
                 commands.iter().zip(results).filter_map(|(command, result)| Some((command, result.as_ref().ok()?)));
-            return replies.try_for_each(|(command, reply)| command.collect_payloads(reply, state, blocks, payloads));
+            return replies.try_for_each(|(command, reply)| {
+                command.collect_payloads(reply, state, blocks, payloads, stored.as_deref_mut())
+            });
         }
         for (stream, ids) in self.delivered(reply) {
             // The stream may have been deleted if the reply is a recorded one.
@@ -349,6 +354,14 @@ impl Command {
             for id in ids {
                 if let Some(fields) = group.and_then(|group| group.copy_of(*id)) {
                     payloads.push(Some(Entry { id: *id, fields: fields.clone() }));
+                    continue;
+                }
+                if let Some(stored) = &mut stored
+                    && group.is_some_and(|group| group.reorders())
+                    && let Some(entry) = cursor.as_ref().and_then(|cursor| cursor.find_stored(*id))
+                {
+                    stored.push((payloads.len(), entry));
+                    payloads.push(None);
                     continue;
                 }
                 payloads.push(match &mut cursor {

@@ -8,12 +8,15 @@ use crate::commands::{
     AckAndDelete, AutoClaim, Claim, Command, DeleteEntries, GroupReadFrom, Nack, Offload, ReadGroup,
 };
 use crate::encoding::block::{BlockError, BlockKey, Blocks};
+use crate::encoding::outline::FieldNames;
 use crate::limits::{
-    AUTOCLAIM_SCAN_FACTOR, FIRED_ENTRIES_MAX, HOLD_WORK, RETENTION_ENTRIES_MAX, SKIPS_PER_WORK, TRIM_SCAN_MAX, WORK_MAX,
+    AUTOCLAIM_SCAN_FACTOR, FIRED_ENTRIES_MAX, HOLD_WORK, RETENTION_ENTRIES_MAX, SCAN_BYTES_PER_WORK, SKIPS_PER_WORK,
+    TRIM_SCAN_MAX, WORK_MAX,
 };
 use crate::queries::ReadQuery;
 use crate::state::State;
 use crate::stream::Stream;
+use crate::stream::group::Group;
 use crate::stream::removal::Trimming;
 use crate::stream::trim::TrimPolicy;
 use crate::timers::Timer;
@@ -23,23 +26,57 @@ use crate::types::names::{GroupName, StreamName};
 /// The entries that are loaded for a read that may skip many.
 const SKIPPED_ENTRIES: u32 = 10_000;
 
+/// The bytes of blocks that a look-ahead or a retention reads at most, however small replies are.
+const SCANNED_BYTES: usize = (WORK_MAX / 2 * SCAN_BYTES_PER_WORK) as usize;
+
 /// What commands are going to read.
 #[derive(Debug, Clone, Default)]
 pub struct ReadAhead {
     /// Stored blocks with their numbers of entries: one list for each reader, in the order in which it needs them.
-    lists: Vec<Vec<(BlockKey, u32)>>,
+    lists: Vec<(Vec<(BlockKey, u32)>, Need)>,
     /// Clones of the streams whose retention is due, with the Unix time in milliseconds. Enforcing it reads the same blocks.
     retained: Vec<(Stream, u64)>,
+    /// See [`Trimming::trims_scattered`].
+    trims_scattered: bool,
+}
+
+/// What a reader needs of its blocks.
+#[derive(Debug, Clone)]
+enum Need {
+    /// The bodies, up to the size of a reply.
+    Bodies,
+    /// The bodies, up to [`SCANNED_BYTES`].
+    Scan,
+    Outlines(FieldNames),
+}
+
+impl Need {
+    /// For the entries that a group delivers.
+    fn of(group: &Group) -> Need {
+        group.outlined_fields().map_or(Need::Bodies, Need::Outlines)
+    }
+
+    /// Gets what is needed of a block, and returns the bytes that count against the reader's limit.
+    fn get(&self, key: BlockKey, entries: u32, blocks: &dyn Blocks) -> Result<usize, BlockError> {
+        if let Need::Outlines(names) = self
+            && let Some(outline) = blocks.outline(key, entries, names)?
+        {
+            // The reader takes about one entry of each block.
+            return Ok(outline.iter().next().map_or(0, |entry| entry.packed_len()));
+        }
+        Ok(blocks.get(key, entries)?.heap_bytes())
+    }
 }
 
 impl ReadAhead {
-    /// Gets the first blocks of each reader, until they have `bytes_max` bytes. Fails at the first block that is missing or
-    /// damaged.
+    /// Gets the first blocks or outlines of each reader, until they suffice for a reply of `bytes_max` bytes. Fails at the first block
+    /// that is missing or damaged.
     pub fn run(&self, blocks: &dyn Blocks, bytes_max: usize) -> Result<(), BlockError> {
-        for keys in &self.lists {
+        for (keys, need) in &self.lists {
+            let bytes_max = if matches!(need, Need::Scan) { bytes_max.max(SCANNED_BYTES) } else { bytes_max };
             let mut bytes = 0;
             for &(key, entries) in keys {
-                bytes += blocks.get(key, entries)?.heap_bytes();
+                bytes += need.get(key, entries, blocks)?;
                 if bytes_max <= bytes {
                     break;
                 }
@@ -48,37 +85,54 @@ impl ReadAhead {
         let mut left = RETENTION_ENTRIES_MAX;
         let mut passes = TRIM_SCAN_MAX * SKIPS_PER_WORK;
         for (stream, unix_ms) in &self.retained {
-            let (trimmed, expired) =
-                stream.clone().enforce_retention(left, &mut passes, Trimming { unix_ms: *unix_ms, blocks })?;
+            let trimming = Trimming { unix_ms: *unix_ms, trims_scattered: self.trims_scattered, blocks };
+            let (trimmed, expired) = stream.clone().enforce_retention(left, &mut passes, trimming)?;
             left = left.saturating_sub(trimmed + expired);
         }
         Ok(())
     }
 
-    fn add(&mut self, keys: impl Iterator<Item = (BlockKey, u32)>) {
+    fn add(&mut self, keys: impl Iterator<Item = (BlockKey, u32)>, need: Need) {
         let mut keys: Vec<_> = keys.collect();
         keys.dedup();
         if !keys.is_empty() {
-            self.lists.push(keys);
+            self.lists.push((keys, need));
         }
     }
 
     /// As [`ReadAhead::add_ids`], but faster for entries that share a few blocks, like the next ones of interleaved tenants.
-    fn add_nearby_ids(&mut self, stream: &Stream, ids: Vec<EntryId>, work_left: &mut usize) {
+    fn add_nearby_ids(&mut self, stream: &Stream, ids: Vec<EntryId>, need: Need, work_left: &mut usize) {
         let Some((first, last)) = ids.iter().min().zip(ids.iter().max()) else { return };
         let blocks: Vec<_> =
             stream.entries.plan(*first, *last, false).take(ids.len() / 2 + 1).map(|part| part.stored).collect();
         if ids.len() / 2 < blocks.len() {
-            return self.add_ids(stream, ids.into_iter(), work_left);
+            return self.add_ids(stream, ids.into_iter(), need, work_left);
         }
         *work_left -= ids.len();
-        self.add(blocks.into_iter().flatten());
+        self.add(blocks.into_iter().flatten(), need);
     }
 
     /// Adds the blocks of single entries, and subtracts their number from `work_left`.
-    fn add_ids(&mut self, stream: &Stream, ids: impl Iterator<Item = EntryId>, work_left: &mut usize) {
+    fn add_ids(&mut self, stream: &Stream, ids: impl Iterator<Item = EntryId>, need: Need, work_left: &mut usize) {
         let ids = ids.take(*work_left).inspect(|_| *work_left -= 1);
-        self.add(ids.filter_map(|id| stream.entries.plan(id, id, false).next()?.stored));
+        self.add(ids.filter_map(|id| stream.entries.plan(id, id, false).next()?.stored), need);
+    }
+
+    /// Adds what the retention of a stream reads at this Unix time in milliseconds.
+    fn add_retention(&mut self, stream: &Stream, unix_ms: u64) {
+        let Some(blocks) = stream.blocks_for_retention(unix_ms) else {
+            return self.retained.push((stream.clone(), unix_ms));
+        };
+        let names = if self.trims_scattered { stream.outlined_fields() } else { None };
+        let Some(names) = names else { return self.add(blocks.iter().filter_map(|block| block.stored), Need::Scan) };
+        let (recent, old): (Vec<_>, Vec<_>) =
+            blocks.into_iter().filter(|block| block.stored.is_some()).partition(|block| block.is_recent);
+        // Only a run shows which of the old blocks are rewritten.
+        if !old.is_empty() && stream.entries.is_mostly_deleted_after(2 * SCANNED_BYTES as u64) {
+            return self.retained.push((stream.clone(), unix_ms));
+        }
+        self.add(recent.iter().filter_map(|block| block.stored), Need::Scan);
+        self.add(old.iter().filter_map(|block| block.stored), Need::Outlines(names));
     }
 }
 
@@ -86,7 +140,7 @@ impl State {
     /// Plans the blocks for commands that are going to be applied one after the other, at `now_ms`. Examines at most
     /// [`WORK_MAX`] pending entries.
     pub fn read_ahead<'a>(&self, commands: impl Iterator<Item = &'a Command>, now_ms: u64) -> ReadAhead {
-        let mut ahead = ReadAhead::default();
+        let mut ahead = ReadAhead { trims_scattered: self.rule_set().trims_scattered, ..ReadAhead::default() };
         let mut work_left = WORK_MAX as usize;
         // Each read of new entries continues where the one before it has ended.
         let mut new: BTreeMap<(&StreamName, &GroupName), u32> = BTreeMap::new();
@@ -111,37 +165,43 @@ impl State {
                     self.add_pending(&mut ahead, read, now_ms, &mut work_left);
                 }
                 Command::Offload(Offload::LookAhead(stream, group)) => _ = new.entry((stream, group)).or_default(),
-                Command::Claim(Claim { stream, ids, .. })
-                | Command::Nack(Nack { stream, ids, force: true, .. })
+                Command::Claim(Claim { stream, group, ids, .. }) => {
+                    let Ok((stream, group)) = self.keyspace.find_group(stream, group) else { continue };
+                    ahead.add_ids(stream, ids.iter().copied(), Need::of(group), &mut work_left);
+                }
+                Command::Nack(Nack { stream, ids, force: true, .. })
                 | Command::DeleteEntries(DeleteEntries { stream, ids, .. })
                 | Command::AckAndDelete(AckAndDelete { stream, ids, .. }) => {
                     let Some(stream) = self.keyspace.stream(stream) else { continue };
-                    ahead.add_ids(stream, ids.iter().copied(), &mut work_left);
+                    ahead.add_ids(stream, ids.iter().copied(), Need::Bodies, &mut work_left);
                 }
                 Command::AutoClaim(AutoClaim { stream, group, start, count, .. }) => {
                     let Ok((stream, group)) = self.keyspace.find_group(stream, group) else { continue };
                     let examined = group.pending().iter_from(*start).take(*count as usize * AUTOCLAIM_SCAN_FACTOR);
-                    ahead.add_ids(stream, examined.map(|pending| pending.id), &mut work_left);
+                    ahead.add_ids(stream, examined.map(|pending| pending.id), Need::of(group), &mut work_left);
                 }
                 _ => {}
             }
         }
         for ((stream, group), count) in new {
             let Ok((found, group)) = self.keyspace.find_group(stream, group) else { continue };
-            ahead.add_nearby_ids(found, group.first_ready(count as usize).take(work_left).collect(), &mut work_left);
-            ahead.add_ids(found, group.to_reclassify().take((WORK_MAX / HOLD_WORK) as usize), &mut work_left);
+            let ready = group.first_ready(count as usize).take(work_left).collect();
+            ahead.add_nearby_ids(found, ready, Need::of(group), &mut work_left);
+            let reclassified = group.to_reclassify().take((WORK_MAX / HOLD_WORK) as usize);
+            ahead.add_ids(found, reclassified, Need::Bodies, &mut work_left);
             // A filter skips entries, and a group with priorities or fairness reads all that it can.
             let reads_more = group.policy().is_some_and(|policy| policy.filter.is_some() || policy.looks_ahead());
             let new = (group.last_id(), if reads_more { count.max(SKIPPED_ENTRIES) } else { count });
             let deferred = group.rebuild_after().map(|after| (after, SKIPPED_ENTRIES));
+            let need = if group.must_look_ahead() { Need::Scan } else { Need::Bodies };
             for (after, count) in deferred.into_iter().chain([new]) {
                 let plan = self.read(&ReadQuery { stream: stream.clone(), after, count });
-                ahead.add(plan.parts.iter().filter_map(|part| part.stored));
+                ahead.add(plan.parts.iter().filter_map(|part| part.stored), need.clone());
             }
         }
         for (stream, (policy, appended)) in trims {
             let Some(stream) = self.keyspace.stream(stream) else { continue };
-            ahead.add(stream.blocks_for_trim(policy, appended).into_iter());
+            ahead.add(stream.blocks_for_trim(policy, appended).into_iter(), Need::Bodies);
         }
         ahead
     }
@@ -153,16 +213,13 @@ impl State {
                 let Some(stream) = self.keyspace.stream(key) else { return };
                 let unix_ms = self.time_offset().to_unix(now_ms);
                 if stream.deadline_ms().is_some_and(|deadline_ms| deadline_ms <= unix_ms) {
-                    match stream.blocks_for_retention(unix_ms) {
-                        Some(blocks) => ahead.add(blocks.into_iter()),
-                        None => ahead.retained.push((stream.clone(), unix_ms)),
-                    }
+                    ahead.add_retention(stream, unix_ms);
                 }
             }
             Timer::DeadLetters { stream, group } => {
                 let Ok((stream, group)) = self.keyspace.find_group(stream, group) else { return };
                 let dead = group.queue().into_iter().flat_map(|queue| queue.index.dead.iter().copied());
-                ahead.add_ids(stream, dead.take(FIRED_ENTRIES_MAX as usize), work_left);
+                ahead.add_ids(stream, dead.take(FIRED_ENTRIES_MAX as usize), Need::Bodies, work_left);
             }
             _ => {}
         }
@@ -177,11 +234,11 @@ impl State {
                 (GroupReadFrom::PendingAfter(after), _) => {
                     let Some(owner) = group.number(&read.consumer).and_then(|it| group.consumer(it)) else { continue };
                     let own = owner.pending().range((Excluded(after), Unbounded));
-                    ahead.add_ids(stream, own.take(count).copied(), work_left);
+                    ahead.add_ids(stream, own.take(count).copied(), Need::of(group), work_left);
                 }
                 (GroupReadFrom::New, Some(min_idle_ms)) => {
                     let idle = group.pending().in_order().take_while(|it| it.is_claimable(min_idle_ms, now_ms));
-                    ahead.add_ids(stream, idle.take(count).map(|pending| pending.id), work_left);
+                    ahead.add_ids(stream, idle.take(count).map(|pending| pending.id), Need::of(group), work_left);
                 }
                 (GroupReadFrom::New, None) => {}
             }

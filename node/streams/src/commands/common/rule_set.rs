@@ -40,6 +40,8 @@ pub(crate) struct RuleSet {
     pub(crate) trim: Trim,
     pub(crate) enforce_retention: fn(&StreamName, &mut Context<'_>, &mut RetentionEnforced) -> Result<(), BlockError>,
     pub(crate) skips_per_work: u64,
+    /// See [`Trimming::trims_scattered`].
+    pub(crate) trims_scattered: bool,
 
     pub(crate) set_policy: fn(&mut Group, Option<&Policy>, u64) -> Result<(), Refusal>,
     pub(crate) acknowledge_read: fn(&ReadGroup, &Delivered, &mut Context<'_>),
@@ -79,6 +81,7 @@ impl RuleSet {
         trim: Stream::trim,
         enforce_retention: enforce_retention::enforce,
         skips_per_work: SKIPS_PER_WORK,
+        trims_scattered: true,
 
         set_policy: Group::set_policy,
         acknowledge_read: ReadGroup::acknowledge,

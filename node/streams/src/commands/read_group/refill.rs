@@ -96,7 +96,7 @@ impl Scan<'_> {
             *block_end = self.entries.round_up(id, true);
             self.work += BLOCK_BYTES as u64 / SCAN_BYTES_PER_WORK;
         }
-        let Some(entry) = cursor.get(id)? else { return Ok(None) };
+        let Some(entry) = cursor.get_outlined(id, || group.outlined_fields())? else { return Ok(None) };
         self.examine(entry);
         Ok(group.classify(entry.packed()))
     }

@@ -1,6 +1,7 @@
 //! The work of a read for entries that it does not deliver. It is limited, so a long backlog takes several reads.
 
-use crate::encoding::block::{BlockError, Blocks, EntryRef};
+use crate::encoding::block::{BlockError, Blocks};
+use crate::encoding::outline::OutlinedEntry;
 use crate::limits::{SCAN_BYTES_PER_WORK, WAITING_WORK};
 use crate::stream::entries::Entries;
 use crate::stream::group::Group;
@@ -50,11 +51,11 @@ impl<'a> Scan<'a> {
     }
 
     /// Counts the work of reading an entry. Returns false if none is left.
-    pub(crate) fn examine(&mut self, entry: EntryRef<'_>) -> bool {
+    pub(crate) fn examine<'e>(&mut self, entry: impl Into<OutlinedEntry<'e>>) -> bool {
         if self.is_spent() {
             return false;
         }
-        self.work += 1 + entry.packed_len() as u64 / SCAN_BYTES_PER_WORK;
+        self.work += 1 + entry.into().packed_len() as u64 / SCAN_BYTES_PER_WORK;
         true
     }
 

@@ -153,7 +153,7 @@ impl<'a> Selection<'a> {
             group.skip_turn(id);
             return Ok(self.skipped < SKIPPED_OFFLOADED_MAX);
         }
-        match self.cursor.get(id)? {
+        match self.cursor.get_outlined(id, || group.outlined_fields())? {
             None => _ = group.forget_waiting(id),
             // The reads have not applied a new filter to all waiting entries yet.
             Some(entry) if group.reclassify_after().is_some() && group.filter_waiting(entry) => {}

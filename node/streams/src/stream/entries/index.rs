@@ -110,8 +110,8 @@ pub(super) struct GoneBlock {
 
 impl GoneBlock {
     /// The number of rows to delete.
-    pub(super) fn rows(&self) -> u64 {
-        u64::from(self.index) + u64::from(self.parts.count_ones())
+    pub(super) fn rows(&self) -> u32 {
+        u32::from(self.index) + self.parts.count_ones()
     }
 
     /// For a deleted block; `None` if nothing of it was passed on for writing.
@@ -193,6 +193,16 @@ impl BlockMeta {
     /// Number of entries that are not deleted, at least 1.
     pub(super) fn live(&self) -> u64 {
         u64::from(self.entries.saturating_sub(self.dead.count_ones()))
+    }
+
+    /// Bytes of the deleted entries.
+    pub(super) fn deleted_bytes(&self) -> u64 {
+        self.bytes.saturating_sub(self.live_bytes).into()
+    }
+
+    /// Whether more than half of the entries are deleted if the marked ones are.
+    pub(super) fn is_mostly_dead_with(&self, marks: u128) -> bool {
+        (self.dead | marks).count_ones() * 2 > self.entries
     }
 
     /// Whether `id` is between the first and the last entry that are not deleted, inclusive.

@@ -11,8 +11,10 @@
 //! blocks.
 
 mod block_map;
+mod cursor;
 mod index;
 mod rows;
+mod scattered;
 pub(crate) mod segment_records;
 pub(crate) mod segments;
 mod spans;
@@ -24,12 +26,14 @@ use self::segment_records::Segments;
 use super::counters::Counters;
 use super::trim::{Bound, Verdict};
 use crate::encoding::block::{Block, BlockError, BlockKey, Blocks, EntryRef};
+use crate::encoding::outline::OutlinedEntry;
 use crate::limits::ENTRIES_ADDED_MAX;
 use crate::types::cow_map::{CowMap, CowSet};
 use crate::types::entry::Fields;
 use crate::types::entry_id::EntryId;
 use crate::types::segment::{SegmentId, SegmentRef};
 use block_map::BlockMap;
+pub(crate) use cursor::{Cursor, StoredEntry};
 pub(crate) use index::{BlockIndexKey, IndexRow, is_dead, size};
 use index::{GoneBlock, IndexedBlock, Open, View};
 pub(crate) use spans::BlockSpan;
@@ -50,10 +54,21 @@ pub(crate) struct Entries {
     /// Obsolete blocks and bodies that a freeze has passed on for writing, so that their rows must be deleted.
     gone: CowMap<usize, GoneBlock>,
     /// The number of those rows.
-    gone_rows: u64,
+    gone_rows: u32,
     /// The size of the entries that the next freeze writes although no command since the last one contains them.
     copied_bytes: u64,
+    /// The size of the deleted entries that are still in bodies.
+    deleted_bytes: u64,
     segments: Option<Box<Segments>>,
+}
+
+/// The entries that are deleted from one block.
+struct Deletion {
+    /// Bit n is the n-th entry of the body.
+    marks: u128,
+    bytes: u64,
+    /// The ids of the first and the last entry that remain.
+    ends: Option<(EntryId, EntryId)>,
 }
 
 /// What a query plan needs of one block.
@@ -84,6 +99,7 @@ impl Entries {
             gone: CowMap::default(),
             gone_rows: 0,
             copied_bytes: 0,
+            deleted_bytes: 0,
             segments: None,
         }
     }
@@ -369,42 +385,22 @@ impl Entries {
         bound: Bound,
         limit: Option<u64>,
         blocks: &dyn Blocks,
-        mut judge: impl FnMut(EntryRef<'_>) -> Verdict,
+        mut judge: impl FnMut(OutlinedEntry<'_>) -> Verdict,
     ) -> Result<u64, BlockError> {
         let mut removed = 0;
         let later = || self.blocks_from(after).find(|(_, block)| after < block.meta.last_live);
         let mut next = if after.is_zero() { self.blocks.first() } else { later() }.map(|(first, _)| first);
         while let Some(first) = next {
             let Some(block) = self.blocks.get(first).filter(|block| block.meta.first_live <= last) else { break };
-            let Counters { mut length, mut bytes, .. } = self.counters;
-            let is_done = |length: u64, bytes: u64, oldest: EntryId, removed: u64| {
-                bound.holds(length, bytes, oldest) || limit.is_some_and(|limit| limit <= removed)
-            };
-            if is_done(length, bytes, block.meta.first_live, removed) {
+            let Counters { length, bytes, .. } = self.counters;
+            let left = limit.map(|limit| limit.saturating_sub(removed));
+            if bound.holds(length, bytes, block.meta.first_live) || left == Some(0) {
                 break;
             }
             let body = self.view(first, block, blocks)?;
-            let mut marks = 0u128;
-            let mut stopped = false;
-            for (position, entry) in body.live(block.meta.dead).filter(|(_, entry)| after < entry.id()) {
-                stopped = is_done(length, bytes, entry.id(), removed);
-                if stopped {
-                    break;
-                }
-                match judge(entry) {
-                    Verdict::Remove => {
-                        marks |= 1u128 << position;
-                        length = length.saturating_sub(1);
-                        bytes = bytes.saturating_sub(size(entry.packed_len()));
-                        removed += 1;
-                    }
-                    Verdict::PassOver => {}
-                    Verdict::Stop => {
-                        stopped = true;
-                        break;
-                    }
-                }
-            }
+            let later = body.live(block.meta.dead).filter(|(_, entry)| after < entry.id());
+            let (marks, stopped) = self.select(later, bound, left, &mut judge);
+            removed += u64::from(marks.count_ones());
             next = self.blocks.range((Excluded(first), Unbounded)).next().map(|(first, _)| first);
             if marks != 0 {
                 self.mark_deleted(first, &body, marks);
@@ -414,6 +410,35 @@ impl Entries {
             }
         }
         Ok(removed)
+    }
+
+    /// Returns the positions of the entries of one block that a trim deletes, as bits, and whether the trim ends in this block.
+    fn select<'a>(
+        &self,
+        entries: impl Iterator<Item = (usize, impl Into<OutlinedEntry<'a>>)>,
+        bound: Bound,
+        limit: Option<u64>,
+        judge: &mut impl FnMut(OutlinedEntry<'_>) -> Verdict,
+    ) -> (u128, bool) {
+        let Counters { mut length, mut bytes, .. } = self.counters;
+        let (mut marks, mut removed) = (0u128, 0);
+        for (position, entry) in entries {
+            let entry = entry.into();
+            if bound.holds(length, bytes, entry.id()) || limit.is_some_and(|limit| limit <= removed) {
+                return (marks, true);
+            }
+            match judge(entry) {
+                Verdict::Remove => {
+                    marks |= 1u128 << position;
+                    length = length.saturating_sub(1);
+                    bytes = bytes.saturating_sub(size(entry.packed_len()));
+                    removed += 1;
+                }
+                Verdict::PassOver => {}
+                Verdict::Stop => return (marks, true),
+            }
+        }
+        (marks, false)
     }
 
     /// Sets the last id, which must not be smaller than that of the last entry, and the counters that clients can set;
@@ -442,45 +467,55 @@ impl Entries {
 
     /// Marks entries of a block as deleted. Removes the block if none are left, and rewrites it if most are deleted.
     fn mark_deleted(&mut self, first: EntryId, body: &View, marks: u128) {
-        let is_last = self.is_last(first);
+        let Some(meta) = self.blocks.get(first).map(|block| block.meta) else { return };
+        let left = || body.live(meta.dead | marks).map(|(_, entry)| entry.id());
+        let ends = left().next().zip(left().next_back());
+        let bytes = body.marked(marks).map(|entry| size(entry.packed_len())).sum();
+        self.apply_deletion(first, Deletion { marks, bytes, ends });
+        if ends.is_some() && meta.is_mostly_dead_with(marks) {
+            self.rewrite(first, body);
+        }
+    }
+
+    /// Marks entries of a block as deleted, and removes the block if none are left.
+    fn apply_deletion(&mut self, first: EntryId, Deletion { marks, bytes, ends }: Deletion) {
         let Some(block) = self.blocks.get_mut(first) else { return };
         if let Some(segments) = &mut self.segments
             && !crate::mutant!(ChangedSegmentEvicted)
         {
             segments.forget(block.meta.first_live);
         }
-        let dead = block.meta.dead | marks;
-        let (Some((_, oldest)), Some((_, newest))) = (body.live(dead).next(), body.live(dead).next_back()) else {
-            self.drop_block(first);
-            self.refresh_first_id();
-            return;
-        };
-        let bytes: u64 = body.marked(marks).map(|entry| size(entry.packed_len())).sum();
-        block.meta.dead = dead;
+        let Some((oldest, newest)) = ends else { return self.delete_block(first) };
+        block.meta.dead |= marks;
         block.meta.live_bytes = block.meta.live_bytes.saturating_sub(bytes as u32);
-        block.meta.first_live = oldest.id();
-        block.meta.last_live = newest.id();
+        block.meta.first_live = oldest;
+        block.meta.last_live = newest;
         self.counters.length = self.counters.length.saturating_sub(marks.count_ones().into());
         self.counters.bytes = self.counters.bytes.saturating_sub(bytes);
+        self.deleted_bytes += bytes;
         self.dirty_blocks.insert(first);
-        let mostly_dead = dead.count_ones() * 2 > block.meta.entries;
-        if mostly_dead {
-            let mut rewritten = Block::from_entries(body.live(dead).map(|(_, entry)| entry));
-            rewritten.seal();
-            if let Some(gone) = GoneBlock::body(first, block) {
-                self.gone_rows += gone.rows();
-                self.copied_bytes += u64::from(block.meta.live_bytes);
-                self.gone.push(gone);
-            }
-            self.counters.bodies += 1;
-            if let Some(rewritten) = IndexedBlock::of(rewritten, self.counters.bodies) {
-                *block = IndexedBlock { indexed: block.indexed, ..rewritten };
-            }
-            if is_last && let Some(open) = &mut self.open {
-                *open = Open { last: newest.id(), last_stored: EntryId::MIN };
-            }
-        }
         self.refresh_first_id();
+    }
+
+    /// Replaces the body of a changed block by one without the deleted entries.
+    fn rewrite(&mut self, first: EntryId, body: &View) {
+        let is_last = self.is_last(first);
+        let Some(block) = self.blocks.get_mut(first) else { return };
+        let mut rewritten = Block::from_entries(body.live(block.meta.dead).map(|(_, entry)| entry));
+        rewritten.seal();
+        if let Some(gone) = GoneBlock::body(first, block) {
+            self.gone_rows = self.gone_rows.saturating_add(gone.rows());
+            self.copied_bytes += u64::from(block.meta.live_bytes);
+            self.gone.push(gone);
+        }
+        self.deleted_bytes = self.deleted_bytes.saturating_sub(block.meta.deleted_bytes());
+        self.counters.bodies += 1;
+        if let Some(rewritten) = IndexedBlock::of(rewritten, self.counters.bodies) {
+            *block = IndexedBlock { indexed: block.indexed, ..rewritten };
+        }
+        if is_last && let Some(open) = &mut self.open {
+            *open = Open { last: block.meta.last_live, last_stored: EntryId::MIN };
+        }
     }
 
     fn drop_block(&mut self, first: EntryId) {
@@ -492,8 +527,9 @@ impl Entries {
         self.forget_segment(block.meta.first_live);
         self.counters.length = self.counters.length.saturating_sub(block.meta.live());
         self.counters.bytes = self.counters.bytes.saturating_sub(block.meta.live_bytes.into());
+        self.deleted_bytes = self.deleted_bytes.saturating_sub(block.meta.deleted_bytes());
         if let Some(gone) = GoneBlock::whole(first, &block) {
-            self.gone_rows += gone.rows();
+            self.gone_rows = self.gone_rows.saturating_add(gone.rows());
             self.gone.push(gone);
         }
         if block.written == 0 {
@@ -591,11 +627,6 @@ impl Entries {
         Ok(())
     }
 
-    /// Looks up entries by id. The last block is cached, since ids are mostly in order.
-    pub(crate) fn cursor<'a>(&'a self, blocks: &'a dyn Blocks) -> Cursor<'a> {
-        Cursor { entries: self, blocks, at: None }
-    }
-
     /// The first entry after `after` that is known without a read from the store. It is in the same block as the very first.
     pub(crate) fn early_id_after(&self, after: EntryId) -> Option<EntryId> {
         let start = after.next().filter(|start| *start <= self.counters.last_id)?;
@@ -640,38 +671,6 @@ pub(crate) fn get(blocks: &dyn Blocks, key: BlockKey, entries: u32) -> Result<Ar
         return Err(BlockError::Corrupt { key, problem });
     }
     Ok(body)
-}
-
-/// Looks up entries of one stream by id.
-pub(crate) struct Cursor<'a> {
-    entries: &'a Entries,
-    blocks: &'a dyn Blocks,
-    at: Option<(EntryId, &'a IndexedBlock, View)>,
-}
-
-impl Cursor<'_> {
-    /// Returns the entry; `None` if it is not in the stream.
-    pub(crate) fn get(&mut self, id: EntryId) -> Result<Option<EntryRef<'_>>, BlockError> {
-        let (first, block) = match self.at {
-            // The ranges of live ids do not overlap.
-            Some((first, block, _)) if block.meta.spans(id) => (first, block),
-            _ => match self.entries.blocks.containing(id) {
-                Some((first, block)) if block.meta.spans(id) => (first, block),
-                _ => return Ok(None),
-            },
-        };
-        let is_there = |at: &View| at.is_whole() || self.entries.stored_from(id, first, block).is_none();
-        if !self.at.as_ref().is_some_and(|(at, _, body)| *at == first && is_there(body)) {
-            self.at = Some((first, block, self.entries.view_from(id, first, block, self.blocks)?));
-        }
-        let Some((_, block, body)) = &self.at else { return Ok(None) };
-        let live = body.position(id).filter(|position| !is_dead(block.meta.dead, *position));
-        Ok(live.and_then(|position| body.get(position)))
-    }
-
-    pub(crate) fn contains(&mut self, id: EntryId) -> Result<bool, BlockError> {
-        Ok(self.get(id)?.is_some())
-    }
 }
 
 #[cfg(test)]

@@ -20,7 +20,7 @@ impl Entries {
     /// The approximate size of the rows that the next freeze takes, besides the entries in the commands since the last one.
     pub(crate) fn dirty_bytes(&self) -> u64 {
         INDEX_ROW_BYTES * self.dirty_blocks.len() as u64
-            + KEY_BYTES * self.gone_rows
+            + KEY_BYTES * u64::from(self.gone_rows)
             + self.copied_bytes
             + self.segments().map_or(0, |segments| segments.dirty_bytes())
     }
@@ -49,7 +49,14 @@ impl Entries {
                 let key = BlockKey { stream: self.stream, first, version: block.meta.version };
                 let written_from = block.written.into();
                 let held_from = block.held_from.into();
-                frozen.bodies.push(FrozenBody { key, written_from, held_from, entries: held.clone(), group: None });
+                frozen.bodies.push(FrozenBody {
+                    key,
+                    written_from,
+                    held_from,
+                    entries: held.clone(),
+                    outlined_fields: None,
+                    group: None,
+                });
                 block.parts |= 1u128 << block.written;
                 block.written = block.meta.entries as u8;
             }
@@ -88,7 +95,14 @@ impl Entries {
             let body = Block::from_entries(self.view(first, block, blocks)?.iter().map(|(_, entry)| entry));
             let key = self.key(first, block);
             let entries = Arc::new(body);
-            frozen.bodies.push(FrozenBody { key, written_from: 0, held_from: 0, entries, group: None });
+            frozen.bodies.push(FrozenBody {
+                key,
+                written_from: 0,
+                held_from: 0,
+                entries,
+                outlined_fields: None,
+                group: None,
+            });
         }
         Ok(())
     }
@@ -120,6 +134,7 @@ impl Entries {
             return Err(malformed(format!("open block {first} does not end before the last id {last_id}")));
         }
         self.open = open;
+        self.deleted_bytes += meta.deleted_bytes();
         self.blocks.insert(first, block);
         Ok(())
     }

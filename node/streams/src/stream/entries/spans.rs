@@ -18,6 +18,8 @@ pub(crate) struct BlockSpan {
     pub(crate) entries: u64,
     /// The size of its body, with the deleted entries.
     pub(crate) bytes: u64,
+    /// Its body is among the [newest](crate::limits::RECENT_BODIES) of the stream.
+    pub(crate) is_recent: bool,
     /// The body and the number of its entries that are not in memory.
     pub(crate) stored: Option<(BlockKey, u32)>,
     pub(crate) segment: Option<SegmentRef>,
@@ -32,6 +34,7 @@ impl Entries {
             last: block.meta.last_live,
             entries: block.meta.live(),
             bytes: block.meta.bytes.into(),
+            is_recent: self.is_recent(block),
             stored: self.stored_from(EntryId::MIN, key, block),
             segment: self.segment_of(key, block),
         })

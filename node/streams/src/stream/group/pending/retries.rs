@@ -122,7 +122,7 @@ impl Group {
     pub(crate) fn packed_len(&self, id: EntryId, cursor: &mut Cursor<'_>) -> Result<Option<u64>, BlockError> {
         Ok(match self.copy_of(id) {
             Some(fields) => Some(fields.packed_len() as u64),
-            None => cursor.get(id)?.map(|entry| entry.packed_len() as u64),
+            None => cursor.get_outlined(id, || self.outlined_fields())?.map(|entry| entry.packed_len() as u64),
         })
     }
 

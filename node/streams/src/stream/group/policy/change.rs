@@ -2,6 +2,7 @@
 
 use super::{Class, Policy};
 use crate::encoding::block::EntryRef;
+use crate::encoding::outline::OutlinedEntry;
 use crate::limits::WORK_MAX;
 use crate::stream::group::Group;
 use crate::stream::group::queue::{PolicyRow, Queue, Replay, Stage};
@@ -129,7 +130,8 @@ impl Group {
     }
 
     /// Skips a waiting entry if it does not pass the filter, and returns true then.
-    pub(crate) fn filter_waiting(&mut self, entry: EntryRef<'_>) -> bool {
+    pub(crate) fn filter_waiting<'e>(&mut self, entry: impl Into<OutlinedEntry<'e>>) -> bool {
+        let entry = entry.into();
         let is_filtered = self.policy().is_some_and(|policy| policy.admit(entry.packed()).is_none());
         if is_filtered {
             self.forget_waiting(entry.id());

@@ -302,6 +302,12 @@ impl Policy {
         [self.ordering_key.as_deref(), self.priority_field.as_deref(), self.turn_field()]
     }
 
+    /// The names of all fields that [`Policy::admit`] examines.
+    pub(crate) fn field_names(&self) -> impl Iterator<Item = &[u8]> {
+        let filtered = self.filter.iter().flatten().map(|condition| &condition.field[..]);
+        self.partition_fields().into_iter().flatten().chain(filtered)
+    }
+
     /// Returns true if entries may wait while later ones are delivered.
     pub(crate) fn reorders(&self) -> bool {
         self.ordering_key.is_some() || self.looks_ahead()
