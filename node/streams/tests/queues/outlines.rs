@@ -121,11 +121,15 @@ impl Cluster {
             let (stream, group) = names();
             self.apply(Ack { stream, group, ids: entries.iter().map(|entry| entry.id).collect() }.into());
         }
+        self.fire_timers();
+        entries.len()
+    }
+
+    fn fire_timers(&mut self) {
         while let Some((at_ms, timer)) = self.next_timer() {
             self.now_ms = self.now_ms.max(at_ms);
             self.apply(FireTimers { timers: vec![timer] }.into());
         }
-        entries.len()
     }
 
     fn next_timer(&self) -> Option<(u64, Timer)> {
@@ -178,6 +182,27 @@ fn old_blocks_are_rewritten_when_most_of_the_stream_is_deleted() {
         assert!(cluster.leader.body_bytes() <= 3 * live_bytes + 100_000, "{live_bytes}");
     }
     assert_eq!(cluster.leader.state.stream_info(&names().0).unwrap().length, 0);
+}
+
+#[test]
+fn an_old_block_is_rewritten_at_the_latest_when_a_quarter_is_left() {
+    let jobs = 3 * (RECENT_BODIES + 10);
+    let mut cluster = Cluster::new(Rules::NEWEST, "FAIRBY tenant", 0);
+    cluster.run("XADD s 1 tenant a");
+    cluster.run(&format!("XADD s 2 tenant b body {}", "x".repeat(5_000)));
+    cluster.run(&format!("XADD s 3 tenant c body {}", "x".repeat(5_000)));
+    for id in 4..jobs {
+        cluster.run(&format!("XADD s {id} tenant a body {}", "x".repeat(JOB_BYTES)));
+    }
+    cluster.checkpoint();
+    // The first job stays pending.
+    cluster.run("XREADGROUP GROUP g slow COUNT 1 STREAMS s >");
+    cluster.run("XREADGROUP GROUP g c COUNT 5 STREAMS s >");
+    let before = cluster.leader.body_bytes();
+    cluster.run("XACK s g 2 3");
+    cluster.fire_timers();
+    cluster.checkpoint();
+    assert!(cluster.leader.body_bytes() + 10_000 <= before);
 }
 
 #[test]

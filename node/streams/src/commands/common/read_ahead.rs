@@ -128,7 +128,8 @@ impl ReadAhead {
         let (recent, old): (Vec<_>, Vec<_>) =
             blocks.into_iter().filter(|block| block.stored.is_some()).partition(|block| block.is_recent);
         // Only a run shows which of the old blocks are rewritten.
-        if !old.is_empty() && stream.entries.is_mostly_deleted_after(2 * SCANNED_BYTES as u64) {
+        let is_mostly_deleted = stream.entries.is_mostly_deleted_after(2 * SCANNED_BYTES as u64);
+        if old.iter().any(|block| is_mostly_deleted || block.is_mostly_dead) {
             return self.retained.push((stream.clone(), unix_ms));
         }
         self.add(recent.iter().filter_map(|block| block.stored), Need::Scan);

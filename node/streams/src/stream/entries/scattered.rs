@@ -1,7 +1,8 @@
 //! Deletes the scattered entries that a group has taken out of a backlog, without reading their blocks.
 //!
 //! The [outline](crate::encoding::outline) of a block suffices to mark entries as deleted. Only rewriting the block needs its body. The
-//! other entries of a backlog are going to be deleted too, so an old block is rewritten only while the stream as a whole is mostly deleted.
+//! other entries of a backlog are going to be deleted too, so an old block that is half deleted waits, unless the stream as a whole is
+//! mostly deleted. It is rewritten at the latest when a quarter is left, which bounds the disk space of entries that stay for long.
 
 use super::index::{IndexedBlock, View, is_dead, size};
 use super::{Deletion, Entries};
@@ -44,9 +45,10 @@ impl Entries {
                 deletion.ends.get_or_insert((entry.id(), entry.id())).1 = entry.id();
             }
         }
+        let is_sparse = 4 * u64::from(block.meta.live_bytes).saturating_sub(deletion.bytes) <= block.meta.bytes.into();
         let is_rewritten = deletion.ends.is_some()
             && block.meta.is_mostly_dead_with(marks)
-            && (self.is_recent(block) || self.is_mostly_deleted_after(deletion.bytes));
+            && (self.is_recent(block) || is_sparse || self.is_mostly_deleted_after(deletion.bytes));
         let body = if is_rewritten { Some(self.view(first, block, blocks)?) } else { None };
         self.apply_deletion(first, deletion);
         if let Some(body) = body {

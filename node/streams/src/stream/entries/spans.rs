@@ -20,6 +20,8 @@ pub(crate) struct BlockSpan {
     pub(crate) bytes: u64,
     /// Its body is among the [newest](crate::limits::RECENT_BODIES) of the stream.
     pub(crate) is_recent: bool,
+    /// More than half of its entries are deleted, so the next deletion may rewrite it.
+    pub(crate) is_mostly_dead: bool,
     /// The body and the number of its entries that are not in memory.
     pub(crate) stored: Option<(BlockKey, u32)>,
     pub(crate) segment: Option<SegmentRef>,
@@ -35,6 +37,7 @@ impl Entries {
             entries: block.meta.live(),
             bytes: block.meta.bytes.into(),
             is_recent: self.is_recent(block),
+            is_mostly_dead: block.meta.is_mostly_dead_with(0),
             stored: self.stored_from(EntryId::MIN, key, block),
             segment: self.segment_of(key, block),
         })
