@@ -43,6 +43,8 @@ pub(super) struct Inner {
     pub(super) read_index: ReadIndex,
     /// One permit for each query that reads from the store.
     pub(super) disk_reads: Arc<Semaphore>,
+    /// The same for the replies to commands. Scripts and checkpoints wait for those, so they must not queue behind queries.
+    pub(super) reply_reads: Arc<Semaphore>,
     pub(super) readers: Readers,
     pub(super) server: ServerMetrics,
     pub(super) view: watch::Receiver<View>,

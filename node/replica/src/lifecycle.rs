@@ -111,6 +111,7 @@ impl Replica {
             queues,
             read_index,
             disk_reads,
+            reply_reads: Arc::new(Semaphore::new(DISK_READS_MAX)),
             readers: Readers::new(),
             server,
             view,

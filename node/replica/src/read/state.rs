@@ -1,11 +1,12 @@
 //! Gives the services access to the state: after a read barrier, or with stored blocks.
 
 use std::io;
+use std::sync::Arc;
 use std::time::Duration;
 
 use millstream_node_config::Config;
 use millstream_streams::{BlockKey, Blocks, State};
-use tokio::sync::watch;
+use tokio::sync::{Semaphore, watch};
 
 use super::barrier;
 use super::replay_buffer::InMemory;
@@ -68,8 +69,17 @@ impl Reads<'_> {
         self,
         read: impl FnOnce(&Replica, &dyn Blocks) -> R + Send + 'static,
     ) -> io::Result<R> {
+        self.with_blocks_limited_by(&self.replica.inner.disk_reads, read).await
+    }
+
+    /// The same with one of these permits.
+    pub(crate) async fn with_blocks_limited_by<R: Send + 'static>(
+        self,
+        permits: &Arc<Semaphore>,
+        read: impl FnOnce(&Replica, &dyn Blocks) -> R + Send + 'static,
+    ) -> io::Result<R> {
         let replica = self.replica.clone();
-        let permit = self.replica.inner.disk_reads.clone().acquire_owned().await;
+        let permit = permits.clone().acquire_owned().await;
         let job = move || {
             let _permit = permit;
             Ok(read(&replica, &*replica.inner.shared.blocks))

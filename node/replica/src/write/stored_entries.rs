@@ -13,13 +13,14 @@ impl Writes<'_> {
         if applied.read_stored(&Cached(&self.replica.inner.shared.blocks)).is_ok() {
             return Ok(applied);
         }
-        let read = self.replica.reads().with_blocks(move |replica, blocks| {
-            let read = applied.read_stored(blocks);
-            if let Err(BlockError::Missing { key }) = read {
-                replica.reads().lost_block(key);
-            }
-            read.map(|()| applied)
-        });
+        let read =
+            self.replica.reads().with_blocks_limited_by(&self.replica.inner.reply_reads, move |replica, blocks| {
+                let read = applied.read_stored(blocks);
+                if let Err(BlockError::Missing { key }) = read {
+                    replica.reads().lost_block(key);
+                }
+                read.map(|()| applied)
+            });
         match read.await {
             Ok(Ok(applied)) => Ok(applied),
             _ => Err(Unavailable::CommitUnknown("the entries of the reply could not be read".into())),
@@ -56,8 +57,9 @@ mod tests {
         shared.blocks.forget_blocks();
 
         // No reader gets a thread, so the reply waits for the disk.
-        let disk_reads = &node.replica.inner.disk_reads;
-        let permits = disk_reads.acquire_many(disk_reads.available_permits() as u32).await.unwrap();
+        let (of_queries, of_replies) = (&node.replica.inner.disk_reads, &node.replica.inner.reply_reads);
+        let _queries = of_queries.acquire_many(of_queries.available_permits() as u32).await.unwrap();
+        let permits = of_replies.acquire_many(of_replies.available_permits() as u32).await.unwrap();
         let mut reading = pin!(run("XREADGROUP GROUP g c COUNT 1 STREAMS s >"));
         assert!(futures::poll!(reading.as_mut()).is_pending());
         run("XADD other 1 n 1").await;
