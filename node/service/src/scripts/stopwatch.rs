@@ -51,8 +51,9 @@ pub(super) struct RoundTimer<'a> {
 
 impl<'a> RoundTimer<'a> {
     pub(super) fn start(clock: &'a dyn Clock) -> Self {
-        let stopwatch = Stopwatch::start(clock, ROUND_CPU_TIME);
-        Self { deadline: stopwatch.next_check - UNMEASURED + ROUND_ELAPSED_TIME, stopwatch }
+        // The first check follows the first request, which may be long.
+        let stopwatch = Stopwatch { cpu_start: Some(clock.thread_cpu()), ..Stopwatch::start(clock, ROUND_CPU_TIME) };
+        Self { stopwatch, deadline: clock.monotonic() + ROUND_ELAPSED_TIME }
     }
 
     pub(super) fn is_over(&mut self) -> bool {
@@ -117,8 +118,16 @@ mod tests {
 
     #[test]
     fn a_round_ends_by_its_cpu_time_which_it_rarely_reads() {
-        assert_eq!(round(1), (11, 2));
-        assert_eq!(round(5).0, 51);
+        assert_eq!(round(1), (10, 3));
+        assert_eq!(round(5).0, 50);
+    }
+
+    #[test]
+    fn a_long_first_request_ends_its_round() {
+        let clock = Throttled::new(1);
+        let mut timer = RoundTimer::start(&clock);
+        clock.elapsed_ms.store(50, Ordering::Relaxed);
+        assert!(timer.is_over());
     }
 
     #[test]
