@@ -213,17 +213,20 @@ impl<'a> Cluster<'a> {
         if full.is_empty() || voters_needed == 0 {
             return None;
         }
-        let mut missing: Vec<u64> = full.iter().filter_map(|id| self.missing_bytes(*id)).collect();
-        missing.sort_unstable();
-        let amount =
-            missing.get(voters_needed - 1).map(|bytes| format!("{} of ", rounded_up(*bytes))).unwrap_or_default();
+        let amount = |bytes_of: fn(&HealthFacts) -> u64| {
+            let nodes = full.iter().filter_map(|id| self.nodes.get(id));
+            let mut amounts: Vec<u64> = nodes.map(|node| bytes_of(node)).filter(|bytes| 0 < *bytes).collect();
+            amounts.sort_unstable();
+            amounts.get(voters_needed - 1).map(|bytes| format!("{} of ", rounded_up(*bytes))).unwrap_or_default()
+        };
+        let (space, data) = (amount(|node| node.disk_missing_bytes), amount(|node| node.data_to_delete_bytes));
         let mut text =
-            format!("WRITES THAT ADD DATA ARE REFUSED for lack of disk space on {}; add {amount}space", nodes(&full));
+            format!("WRITES THAT ADD DATA ARE REFUSED for lack of disk space on {}; add {space}space", nodes(&full));
         let exhausted = full.iter().filter(|id| self.nodes.get(id).is_some_and(|node| node.disk_exhausted)).count();
         if 0 < exhausted && full.len() - exhausted < voters_needed {
             text += ", or remove other files; the reserve is used up, so deleting data may not help";
         } else {
-            text += &format!(", or delete {amount}data");
+            text += &format!(", or delete {data}data");
         }
         if let Some(node) = self.nodes.values().find(|node| !node.largest_streams.is_empty()) {
             let streams: Vec<String> = node.largest_streams.iter().map(describe_size).collect();

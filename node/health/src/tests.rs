@@ -151,11 +151,13 @@ fn refused_writes_name_the_amount_that_gives_a_majority_room() {
         let mut facts = cluster(3, 3, down);
         for (node, mib) in facts.iter_mut().zip(missing_mib).filter(|(_, mib)| 0 < *mib) {
             (node.nodes_without_room, node.disk_missing_bytes) = (vec![node.node_id], (mib << 20) - 1);
+            node.data_to_delete_bytes = 2 * node.disk_missing_bytes;
         }
         let text = problems(&facts, LAG_MAX).into_iter().find(|problem| problem.kind == Kind::Writes)?.text;
         Some(text.replace("WRITES THAT ADD DATA ARE REFUSED for lack of disk space on ", ""))
     };
-    let expected = |nodes, mib| Some(format!("{nodes}; add {mib} MiB of space, or delete {mib} MiB of data"));
+    let expected =
+        |nodes, mib: u64| Some(format!("{nodes}; add {mib} MiB of space, or delete {} MiB of data", 2 * mib));
     assert_eq!([refusal(&[], [0, 9, 0]), refusal(&[2, 3], [0; 3])], [None, None]);
     assert_eq!(refusal(&[3], [0, 9, 0]), expected("node 2", 9));
     assert_eq!(refusal(&[], [0, 900, 7]), expected("nodes 2, 3", 7));

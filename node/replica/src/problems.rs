@@ -107,6 +107,7 @@ impl Health<'_> {
         facts.members = status.members.iter().map(member).collect();
         facts.nodes_without_room.clone_from(&status.nodes_without_room);
         facts.disk_missing_bytes = shared.free_space.missing_bytes();
+        facts.data_to_delete_bytes = shared.free_space.data_to_delete_bytes();
         facts.disk_exhausted = shared.free_space.is_full();
         facts.states_disputed = status.comparison.disputed.clone().unwrap_or_default();
         facts.removed = status.removed;

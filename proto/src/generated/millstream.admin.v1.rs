@@ -190,7 +190,7 @@ pub struct HealthFacts {
     /// The limit on that memory. 0 up to feature level 11.
     #[prost(uint64, tag = "26")]
     pub request_key_bytes_max: u64,
-    /// The bytes of data that must be deleted, or of disk space that must be added, until this node has room for new data.
+    /// The bytes of disk space that must be added or freed until this node has room for new data.
     /// 0 if it has room, and up to feature level 12.
     #[prost(uint64, tag = "27")]
     pub disk_missing_bytes: u64,
@@ -210,6 +210,9 @@ pub struct HealthFacts {
     /// Even the log or the next checkpoint lacks disk space, so deleting data may not make room.
     #[prost(bool, tag = "32")]
     pub disk_exhausted: bool,
+    /// The bytes of data whose deletion frees `disk_missing_bytes`, if they compress like the rest of the store.
+    #[prost(uint64, tag = "33")]
+    pub data_to_delete_bytes: u64,
 }
 /// The size of a stream on the disks of the nodes.
 #[non_exhaustive]

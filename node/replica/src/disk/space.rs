@@ -94,6 +94,8 @@ pub(crate) struct FreeSpace {
     mark_bytes: AtomicU64,
     /// See [`Self::missing_bytes`]; as of the last check.
     missing_bytes: AtomicU64,
+    /// How much more data than that must be deleted, because the store compresses it.
+    compressed_away_bytes: AtomicU64,
     /// The free bytes that this node lacks to install a snapshot of its data.
     missing_for_snapshot: AtomicU64,
     /// Less than twice the reserve is free in the file system, not counting unused space of the store.
@@ -133,6 +135,7 @@ impl FreeSpace {
             copy_bytes: AtomicU64::new(0),
             mark_bytes: AtomicU64::new(reserve_bytes),
             missing_bytes: AtomicU64::new(0),
+            compressed_away_bytes: AtomicU64::new(0),
             missing_for_snapshot: AtomicU64::new(0),
             short_of_disk: AtomicBool::new(false),
             store_waits: AtomicBool::new(false),
@@ -213,10 +216,10 @@ impl FreeSpace {
         self.free_bytes.load(Ordering::Relaxed)
     }
 
-    /// The bytes of users' data to delete, or of disk space to add, until this node accepts data again. 0 if it is not short.
+    /// The bytes of disk space to add or to free until this node accepts data again. 0 if it is not short.
     ///
-    /// This is an upper bound, which also holds for deletions that are spread over the whole store, unless the deleted data
-    /// compresses better than the average. If another program has made this node [full](Self::is_full), only more disk space is
+    /// This is an upper bound, which also holds for deletions that are spread over the whole store.
+    /// If another program has made this node [full](Self::is_full), only more disk space is
     /// sure to help: the log cannot use space within the store.
     pub(crate) fn missing_bytes(&self) -> u64 {
         if !self.is_short() {
@@ -225,6 +228,14 @@ impl FreeSpace {
         let for_checkpoint = needed_for(self.frozen_bytes.load(Ordering::Relaxed));
         let lacked = for_checkpoint.saturating_sub(self.unused_bytes.load(Ordering::Relaxed));
         self.missing_bytes.load(Ordering::Relaxed).saturating_add(lacked).max(1)
+    }
+
+    /// The bytes of users' data whose deletion frees that space, unless it compresses better than the average.
+    pub(crate) fn data_to_delete_bytes(&self) -> u64 {
+        match self.missing_bytes() {
+            0 => 0,
+            bytes => bytes.saturating_add(self.compressed_away_bytes.load(Ordering::Relaxed)),
+        }
     }
 
     /// The bytes that deletions may use up before they must free some, if the store has room for `room_bytes`.
@@ -360,7 +371,9 @@ impl FreeSpace {
         };
         let now = if self.reserve_bytes == 0 && !waits { Level::Enough } else { now };
         let missing_bytes = resumes_at.saturating_sub(available).saturating_add(store / SCATTERED_SHARE);
-        self.missing_bytes.store(before_compression(missing_bytes, packs), Ordering::Relaxed);
+        self.missing_bytes.store(missing_bytes, Ordering::Relaxed);
+        self.compressed_away_bytes
+            .store(before_compression(missing_bytes, packs).saturating_sub(missing_bytes), Ordering::Relaxed);
         self.level.store(now as u8, Ordering::Relaxed);
         match now {
             _ if now == before => {}
@@ -449,7 +462,7 @@ mod tests {
         for (stored, missing) in [(12_800, 1_101), (6_300, 2_202)] {
             let free_space = FreeSpace::new(800);
             free_space.judge(Measured { packs: PackSizes { uncompressed: 12_800, stored }, ..measured(799) }, || 0);
-            assert_eq!(free_space.missing_bytes(), missing);
+            assert_eq!((free_space.missing_bytes(), free_space.data_to_delete_bytes()), (1_101, missing));
         }
     }
 
