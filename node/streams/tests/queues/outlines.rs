@@ -195,14 +195,14 @@ fn an_old_block_is_rewritten_at_the_latest_when_a_quarter_is_left() {
         cluster.run(&format!("XADD s {id} tenant a body {}", "x".repeat(JOB_BYTES)));
     }
     cluster.checkpoint();
-    // The first job stays pending.
-    cluster.run("XREADGROUP GROUP g slow COUNT 1 STREAMS s >");
-    cluster.run("XREADGROUP GROUP g c COUNT 5 STREAMS s >");
-    let before = cluster.leader.body_bytes();
-    cluster.run("XACK s g 2 3");
+    // The first job of each tenant is in the first block. That of `a` stays pending.
+    (0..4).for_each(|_| _ = cluster.run("XREADGROUP GROUP g c COUNT 1 STREAMS s >"));
+    assert!(matches!(cluster.run("XACK s g 2 3").outcome, Ok(Reply::Acked(Acked { acknowledged: 2 }))));
     cluster.fire_timers();
     cluster.checkpoint();
-    assert!(cluster.leader.body_bytes() + 10_000 <= before);
+    let mut bodies = cluster.leader.blocks.store.rows.keys().filter_map(RowKey::body_part);
+    let (first, _) = bodies.find(|(key, _)| key.first == EntryId::new(1, 0)).unwrap();
+    assert!(RECENT_BODIES < first.version);
 }
 
 #[test]
