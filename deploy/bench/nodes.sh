@@ -1,4 +1,4 @@
-# shellcheck shell=bash
+# shellcheck shell=bash disable=SC2153
 # Starts the nodes of a benchmark. Sourced by common.sh.
 
 # Starts a cluster named $1 of $2 nodes. Sets SERVERS_CLIENT_PORTS and SERVERS_RESP_PORTS to the ports of their gRPC and

@@ -3,7 +3,7 @@
 import math
 from collections.abc import Iterable, Mapping
 from datetime import datetime
-from typing import Any
+from typing import TYPE_CHECKING, Any, TypeAlias
 
 from google.protobuf.descriptor import FieldDescriptor
 from google.protobuf.message import Message
@@ -32,16 +32,22 @@ from .v1 import consumer_group_service_pb2 as groups
 from .v1 import delivery_service_pb2 as delivery
 from .v1 import stream_service_pb2 as streams
 
+if TYPE_CHECKING:
+    from google._upb import _message as native
+
+# Each implementation of protobuf has its own class.
+Field: TypeAlias = "FieldDescriptor | native.FieldDescriptor"
+
 # Ten years, the longest duration that the server accepts anywhere.
 SECONDS_MAX = 3650 * 86400
 KEY_BYTES_MAX = 1024
 
 
-def is_duration(field: FieldDescriptor) -> bool:
+def is_duration(field: Field) -> bool:
     return bool(field.type == field.TYPE_UINT64 and field.name.endswith("_ms"))
 
 
-def attribute_name(field: FieldDescriptor) -> str:
+def attribute_name(field: Field) -> str:
     name: str = field.name
     return name.removesuffix("_ms") if is_duration(field) else name
 
@@ -166,7 +172,7 @@ def to_condition(condition: Condition) -> delivery.FieldCondition:
     return message
 
 
-def to_arguments(fields: Iterable[FieldDescriptor], settings: object, option: str | None = None) -> dict[str, Any]:
+def to_arguments(fields: Iterable[Field], settings: object, option: str | None = None) -> dict[str, Any]:
     """Converts a generated dataclass to the arguments of its message. Errors name the `option` that contains it."""
     arguments: dict[str, Any] = {}
     for field in fields:
@@ -180,7 +186,7 @@ def to_arguments(fields: Iterable[FieldDescriptor], settings: object, option: st
     return arguments
 
 
-def to_argument(field: FieldDescriptor, value: Any, option: str) -> Any:
+def to_argument(field: Field, value: Any, option: str) -> Any:
     if field.message_type is delivery.FieldCondition.DESCRIPTOR:
         return to_condition(value)
     if field.message_type is not None:
@@ -328,7 +334,7 @@ def from_message(message: Message) -> dict[str, Any]:
     return arguments
 
 
-def from_value(field: FieldDescriptor, value: Any) -> Any:
+def from_value(field: Field, value: Any) -> Any:
     if isinstance(value, delivery.FieldCondition):
         return from_condition(value)
     if isinstance(value, Message):
