@@ -11,8 +11,7 @@ use bytes::Bytes;
 
 use crate::cluster::sessions::Admission;
 use crate::commands::common::apply::Context;
-use crate::commands::common::stored_entries::StoredEntries;
-use crate::commands::{Applied, ApplyError, Decoded, Proposal, decode_outcome};
+use crate::commands::{Applied, ApplyError, Decoded, Proposal, StoredEntries, decode_outcome};
 use crate::encoding::block::{BlockError, Blocks};
 use crate::encoding::digest::{self, Summary};
 use crate::state::State;

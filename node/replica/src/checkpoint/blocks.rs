@@ -97,7 +97,7 @@ impl StoredBlocks {
             }
             drop(cache);
             for (key, whole, names) in outlined {
-                let outline = Outline::new(&whole, names);
+                let outline = whole.outline(names);
                 self.cache().insert_outline(key, outline);
             }
         }
@@ -121,7 +121,7 @@ impl StoredBlocks {
     ) -> Result<Outline, BlockError> {
         let cached = self.cache().outline(key, entries, names);
         cached.or_else(|names| {
-            let outline = Outline::new(&*blocks.get(key, entries)?, &names);
+            let outline = blocks.get(key, entries)?.outline(&names);
             self.cache().insert_outline(key, outline.clone());
             Ok(outline)
         })

@@ -133,7 +133,7 @@ mod tests {
         fixture.redis("XGROUP CREATE s g 0 MKSTREAM; XGROUP POLICY s g FAIRBY t");
         fixture.redis(&format!("XADD s * t 1 body {}", "x".repeat(1_000_000)));
         let body = fixture.write(false).remove(0);
-        let outline = Outline::new(&body.entries, &body.outlined_fields.unwrap());
+        let outline = body.entries.outline(&body.outlined_fields.unwrap());
         let key = |version| BlockKey { version, ..body.key };
 
         let mut cache = Cache::new(100_500_000);

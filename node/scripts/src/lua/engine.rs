@@ -5,11 +5,11 @@ use millstream_streams::redis::Resp;
 use mlua::{Error, Function, Lua, LuaOptions, StdLib, Table, VmState};
 
 use super::alarm::Alarm;
+use super::context::Context;
 use super::control::{Control, abort_for, message};
-use super::libraries::{self, Context};
+use super::libraries;
 use super::registration::{self, Registration};
-use super::stack::{self, Stack};
-use super::value::Value;
+use super::stack::{self, Stack, Value};
 use super::{compiler, to_resp};
 use crate::failure::{Failure, Outcome};
 use crate::host::{Abort, CallFlags, Host};

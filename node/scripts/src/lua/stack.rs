@@ -28,8 +28,7 @@ use mlua::ffi::{self, lua_State};
 use mlua::{Error, Function, IntoLuaMulti, Lua, Result};
 
 use super::compiler::Bytecode;
-use super::libraries::{self, Context, Definition};
-use super::value::Value;
+use super::context::Context;
 
 unsafe extern "C-unwind" {
     /// Calls `work` in a `try` block, and returns the status. Unlike `lua_pcall`, it needs no closure and no frame. It is internal
@@ -84,23 +83,28 @@ pub(super) enum Exit {
     Raise,
 }
 
-/// Returns a Lua function that passes its calls to [`libraries::run`].
-pub(super) fn function(lua: &Lua, definition: &'static Definition) -> Result<Function> {
+/// A function in Rust that Lua can call.
+pub(super) trait Native {
+    fn run(&self, stack: &Stack, context: &Context) -> Exit;
+}
+
+/// Returns a Lua function that passes its calls to `definition`.
+pub(super) fn function<N: Native>(lua: &Lua, definition: &'static N) -> Result<Function> {
     // SAFETY: mlua protects the closure, which owns nothing. A C function has room for these values.
     unsafe {
         lua.exec_raw((), |state| {
             ffi::lua_pushlightuserdata(state, ptr::from_ref(definition).cast_mut().cast());
-            ffi::lua_pushcclosure(state, trampoline, 1);
+            ffi::lua_pushcclosure(state, trampoline::<N>, 1);
         })
     }
 }
 
-unsafe extern "C-unwind" fn trampoline(state: *mut lua_State) -> c_int {
+unsafe extern "C-unwind" fn trampoline<N: Native>(state: *mut lua_State) -> c_int {
     // SAFETY: Luau has just called a closure of `function`, whose upvalue no script can change. No local has a destructor.
     unsafe {
-        let definition = &*ffi::lua_tolightuserdata(state, ffi::lua_upvalueindex(1)).cast::<Definition>();
+        let definition = &*ffi::lua_tolightuserdata(state, ffi::lua_upvalueindex(1)).cast::<N>();
         let stack = Stack::new(state);
-        match with_context(|context| libraries::run(definition, &stack, context)) {
+        match with_context(|context| definition.run(&stack, context)) {
             Some(Exit::Return) => return stack.top.get() - stack.arguments,
             Some(Exit::Raise) if stack.arguments < stack.top.get() => {}
             _ => {
@@ -398,6 +402,20 @@ impl Stack {
 
 fn to_int(size: usize) -> Result<c_int> {
     c_int::try_from(size).map_err(|_| Error::StackError)
+}
+
+/// A value on Luau's stack.
+#[derive(Clone, Copy)]
+pub(super) enum Value<'a> {
+    Nil,
+    /// `cjson.null`.
+    Null,
+    Boolean(bool),
+    Number(f64),
+    String(&'a [u8]),
+    Table(Table<'a>),
+    /// It has the name of the type.
+    Other(&'static str),
 }
 
 /// A table in a slot that is lent. No method calls a metamethod.

@@ -6,7 +6,7 @@ use millstream_streams::format_float;
 use millstream_streams::redis::{Resp, Version};
 use mlua::{Error, Result};
 
-use super::libraries::Context;
+use super::context::Context;
 use super::stack::Stack;
 
 /// The values between polls.

@@ -8,10 +8,9 @@ use millstream_streams::limits::REPLY_ELEMENT_BYTES;
 use millstream_streams::redis::{Resp, Version};
 use mlua::{Error, Result};
 
+use super::context::Context;
 use super::control::{Control, message};
-use super::libraries::Context;
-use super::stack::Table;
-use super::value::Value;
+use super::stack::{Table, Value};
 use crate::failure::{Failure, Outcome};
 use crate::limits::DEPTH_MAX;
 

@@ -1,22 +1,8 @@
-//! The Lua values that Rust reads, and the text of numbers in Lua 5.1.
+//! Reads Lua values, and formats numbers as Lua 5.1 does.
 
 use mlua::Result;
 
-use super::stack::Table;
-
-/// A value on Luau's stack.
-#[derive(Clone, Copy)]
-pub(super) enum Value<'a> {
-    Nil,
-    /// `cjson.null`.
-    Null,
-    Boolean(bool),
-    Number(f64),
-    String(&'a [u8]),
-    Table(Table<'a>),
-    /// It has the name of the type.
-    Other(&'static str),
-}
+use super::stack::{Table, Value};
 
 impl<'a> Value<'a> {
     pub(super) fn number(self) -> Option<f64> {

@@ -70,7 +70,7 @@ pub mod values;
 pub use append::NewId;
 pub use batch::{BatchMode, Guard};
 pub use claim::DeliveryTime;
-pub use common::applied::{Applied, ApplyError, Decoded};
+pub use common::applied::{Applied, ApplyError, Decoded, StoredEntries};
 pub use common::apply::{Calls, Scripts, Stopped};
 pub use common::command::*;
 pub use common::effects::Effects;
@@ -80,7 +80,6 @@ pub use common::proposal::{
 };
 pub use common::read_ahead::ReadAhead;
 pub use common::removal::Takes;
-pub use common::stored_entries::StoredEntries;
 pub use create_group::GroupPosition;
 pub use defaults::{Setting, SettingChange};
 pub use fire_timers::DeliveriesFired;

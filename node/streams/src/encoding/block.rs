@@ -14,7 +14,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::outline::{FieldNames, Outline};
+use super::outline::{FieldNames, Outline, OutlinedEntry};
 use super::row::{KeyPart, RowKey, RowKind, encode_key};
 use crate::limits::{BLOCK_BYTES, BLOCK_ENTRIES, COMMAND_BYTES_MAX};
 use crate::types::entry::{Entry, Fields};
@@ -378,6 +378,20 @@ pub enum BlockError {
     /// The entries are only in the object store. For a command, this is equal on all replicas, and becomes a refusal.
     #[error("the entries are in the segment {}", .0.id)]
     Offloaded(SegmentRef),
+}
+
+impl<'a> From<EntryRef<'a>> for OutlinedEntry<'a> {
+    #[inline]
+    fn from(entry: EntryRef<'a>) -> Self {
+        OutlinedEntry { id: entry.id(), packed_len: entry.packed_len(), packed: entry.packed() }
+    }
+}
+
+impl Block {
+    /// The outline of this body, with the first field of each of these names.
+    pub fn outline(&self, names: &FieldNames) -> Outline {
+        Outline::new(self.iter().map(OutlinedEntry::from), names)
+    }
 }
 
 /// Reads stored bodies.

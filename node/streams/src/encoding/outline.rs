@@ -10,7 +10,6 @@
 
 use std::sync::Arc;
 
-use super::block::{Block, EntryRef};
 use crate::types::blob::Blob;
 use crate::types::entry::Fields;
 use crate::types::entry_id::EntryId;
@@ -51,10 +50,12 @@ pub struct Outline {
 
 impl Outline {
     /// Keeps the first field with each of these names.
-    pub fn new(body: &Block, names: &FieldNames) -> Outline {
+    pub(super) fn new<'a>(body: impl Iterator<Item = OutlinedEntry<'a>>, names: &FieldNames) -> Outline {
         let (mut encoded, mut found, mut packed) = (Vec::new(), Vec::new(), Vec::new());
         let mut previous = EntryId::MIN;
-        for entry in body.iter() {
+        let mut entries = 0;
+        for entry in body {
+            entries += 1;
             found.extend(names.iter().filter_map(|name| Some((name, Fields::find_packed(entry.packed(), name)?))));
             packed.clear();
             varint::put(&mut packed, found.len() as u64);
@@ -69,7 +70,7 @@ impl Outline {
             varint::put_bytes(&mut encoded, &packed);
             previous = id;
         }
-        Outline { names: names.clone(), entries: body.len() as u32, encoded: encoded.into() }
+        Outline { names: names.clone(), entries, encoded: encoded.into() }
     }
 
     /// The names of the fields that it keeps.
@@ -105,9 +106,9 @@ impl Outline {
 /// An entry that may lack the fields that were not asked for.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct OutlinedEntry<'a> {
-    id: EntryId,
-    packed_len: usize,
-    packed: &'a [u8],
+    pub(super) id: EntryId,
+    pub(super) packed_len: usize,
+    pub(super) packed: &'a [u8],
 }
 
 impl<'a> OutlinedEntry<'a> {
@@ -126,16 +127,10 @@ impl<'a> OutlinedEntry<'a> {
     }
 }
 
-impl<'a> From<EntryRef<'a>> for OutlinedEntry<'a> {
-    #[inline]
-    fn from(entry: EntryRef<'a>) -> Self {
-        OutlinedEntry { id: entry.id(), packed_len: entry.packed_len(), packed: entry.packed() }
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::encoding::block::Block;
 
     fn names(names: &[&str]) -> FieldNames {
         FieldNames::new(names.iter().map(|name| name.as_bytes()))
@@ -147,7 +142,7 @@ mod tests {
         let pairs = [vec![("body", "xxx"), ("t", "a"), ("t", "b")], vec![("body", "x")], vec![("", "c"), ("t", "")]];
         let mut body = Block::default();
         ids.into_iter().zip(pairs).for_each(|(id, pairs)| body.push(id, &Fields::from_pairs(pairs).unwrap()));
-        let outline = Outline::new(&body, &names(&["t", "", "t"]));
+        let outline = body.outline(&names(&["t", "", "t"]));
         let found: Vec<_> = outline.iter().map(|entry| (entry.id(), entry.packed_len(), entry.packed())).collect();
         let expected: [(_, _, &[u8]); 3] =
             [(ids[0], 18, b"\x01\x01t\x01a"), (ids[1], 8, b"\x00"), (ids[2], 7, b"\x02\x00\x01c\x01t\x00")];

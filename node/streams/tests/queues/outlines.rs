@@ -31,7 +31,7 @@ impl Blocks for Caching {
 
     fn outline(&self, key: BlockKey, entries: u32, names: &FieldNames) -> Result<Option<Outline>, BlockError> {
         if self.keeps_outlines && !self.outlines.borrow().get(&key).is_some_and(|it| it.covers(entries, names)) {
-            self.outlines.borrow_mut().insert(key, Outline::new(&*self.get(key, entries)?, names));
+            self.outlines.borrow_mut().insert(key, self.get(key, entries)?.outline(names));
         }
         Ok(self.outlines.borrow().get(&key).cloned())
     }

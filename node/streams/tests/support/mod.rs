@@ -52,7 +52,7 @@ impl Blocks for Store {
     }
 
     fn outline(&self, key: BlockKey, entries: u32, names: &FieldNames) -> Result<Option<Outline>, BlockError> {
-        Ok(Some(Outline::new(&*self.get(key, entries)?, names)))
+        Ok(Some(self.get(key, entries)?.outline(names)))
     }
 }
 

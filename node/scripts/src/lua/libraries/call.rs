@@ -4,11 +4,11 @@ use std::borrow::Cow;
 
 use mlua::{Error, Lua, Result, Table};
 
-use super::context::Context;
 use crate::limits::DEPTH_MAX;
+use crate::lua::context::Context;
 use crate::lua::control::{is_memory_error, message};
-use crate::lua::stack::{self, Exit, Stack};
-use crate::lua::value::{Value, format_number};
+use crate::lua::stack::{self, Exit, Native, Stack, Value};
+use crate::lua::value::format_number;
 
 /// A function with its name.
 pub(in crate::lua) type Definition = (&'static str, fn(&Call) -> Result<Exit>);
@@ -29,17 +29,20 @@ pub(super) fn library(lua: &Lua, parts: &[Functions]) -> Result<Table> {
     Ok(table)
 }
 
-/// Runs a function that Lua has called. Its error becomes a string with the position of the caller, or aborts the script.
-#[inline]
-pub(in crate::lua) fn run(&(name, function): &Definition, stack: &Stack, context: &Context) -> Exit {
-    let control = &context.control;
-    // Luau has no interrupt before a call that comes from one of its own functions, such as `pcall`.
-    control.step().and_then(|()| function(&Call { stack, context, name })).unwrap_or_else(|error| {
-        if !control.is_aborted() && (is_memory_error(&error) || push_message(stack, &error).is_err()) {
-            control.abort_for_memory();
-        }
-        Exit::Raise
-    })
+impl Native for Definition {
+    /// An error becomes a string with the position of the caller, or aborts the script.
+    #[inline]
+    fn run(&self, stack: &Stack, context: &Context) -> Exit {
+        let &(name, function) = self;
+        let control = &context.control;
+        // Luau has no interrupt before a call that comes from one of its own functions, such as `pcall`.
+        control.step().and_then(|()| function(&Call { stack, context, name })).unwrap_or_else(|error| {
+            if !control.is_aborted() && (is_memory_error(&error) || push_message(stack, &error).is_err()) {
+                control.abort_for_memory();
+            }
+            Exit::Raise
+        })
+    }
 }
 
 #[cold]

@@ -5,7 +5,7 @@ use std::borrow::Cow;
 use mlua::{Error, Result};
 
 use super::call::{Call, Functions};
-use super::context::{JSON_ARRAY_MARK, JsonSettings, Switch};
+use crate::lua::context::{JSON_ARRAY_MARK, JsonSettings, Switch};
 use crate::lua::stack::Exit;
 
 pub(super) const FUNCTIONS: Functions = &[("decode", decode)];

@@ -5,9 +5,9 @@ use std::ops::ControlFlow::{Break, Continue};
 use mlua::{Error, Result};
 
 use super::call::{Call, Functions};
-use super::context::{JSON_ARRAY_MARK, JsonSettings, Switch};
-use crate::lua::stack::{Exit, Table};
-use crate::lua::value::{Value, format_number};
+use crate::lua::context::{JSON_ARRAY_MARK, JsonSettings, Switch};
+use crate::lua::stack::{Exit, Table, Value};
+use crate::lua::value::format_number;
 
 pub(super) const FUNCTIONS: Functions = &[("encode", encode)];
 

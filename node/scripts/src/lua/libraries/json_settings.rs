@@ -3,10 +3,9 @@
 use mlua::Result;
 
 use super::call::{Call, Functions};
-use super::context::Switch;
 use crate::limits::DEPTH_MAX;
-use crate::lua::stack::Exit;
-use crate::lua::value::Value;
+use crate::lua::context::Switch;
+use crate::lua::stack::{Exit, Value};
 
 const INTEGER_MAX: usize = i32::MAX as usize;
 

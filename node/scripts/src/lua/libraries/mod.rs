@@ -3,7 +3,6 @@
 mod base;
 mod bit;
 mod call;
-mod context;
 mod json_decode;
 mod json_encode;
 mod json_settings;
@@ -15,8 +14,6 @@ mod structs;
 use mlua::{Lua, Result, Table, Value};
 
 use call::library;
-pub(super) use call::{Definition, run};
-pub(super) use context::Context;
 
 use crate::limits::REDIS_VERSION;
 

@@ -8,8 +8,7 @@ use rmp::{Marker, encode};
 
 use super::call::{Call, Functions};
 use crate::limits::DEPTH_MAX;
-use crate::lua::stack::{Exit, Table};
-use crate::lua::value::Value;
+use crate::lua::stack::{Exit, Table, Value};
 
 /// As in Redis, a table below this many others is packed as nil.
 const PACKED_DEPTH_MAX: usize = 16;

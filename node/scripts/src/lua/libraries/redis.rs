@@ -6,9 +6,10 @@ use millstream_streams::redis::{Resp, Version};
 use mlua::Result;
 
 use super::call::{Call, Functions};
-use crate::lua::stack::Exit;
+use crate::lua::context::Request;
+use crate::lua::stack::{Exit, Value};
 use crate::lua::to_lua;
-use crate::lua::value::{Value, format_number, small_integer};
+use crate::lua::value::{format_number, small_integer};
 
 /// The longest message of `redis.log`, in bytes. The rest is left out.
 const LOG_BYTES_MAX: usize = 1024;
@@ -26,13 +27,6 @@ pub(super) const FUNCTIONS: Functions = &[
     ("log", log),
     ("setresp", setresp),
 ];
-
-/// The arguments of a call. The calls of a script share its memory, so most of them allocate nothing.
-#[derive(Default)]
-pub(super) struct Request {
-    words: Vec<Bytes>,
-    buffer: BytesMut,
-}
 
 impl Request {
     /// Copies the arguments of `call`. The inner error is the reply to invalid ones.

@@ -1,12 +1,15 @@
 //! The input and the results of [`State::apply`](crate::State::apply).
 
+use std::fmt::Debug;
+use std::sync::Arc;
+
 use bytes::Bytes;
 
 use super::proposal::{Proposal, decode_proposal};
-use super::stored_entries::StoredEntries;
 use crate::commands::Outcome;
-use crate::encoding::block::BlockError;
+use crate::encoding::block::{BlockError, Blocks};
 use crate::encoding::codec::DecodeError;
+use crate::stream::entries::StoredEntry;
 use crate::types::change::Change;
 use crate::types::entry::Entry;
 
@@ -63,6 +66,31 @@ pub struct Applied {
     pub stored: Option<Box<StoredEntries>>,
     /// Events for waiting readers and subscribers. A repeated command has none, and a refused one only those of expired keys.
     pub changes: Vec<Change>,
+}
+
+/// The entries that [`Applied::entries`] still lacks. They are read after the command, so that other commands do not wait for the disk.
+#[derive(Debug, Clone, Default)]
+pub struct StoredEntries {
+    /// Each with its position in the reply.
+    pub(crate) entries: Vec<(usize, StoredEntry)>,
+    /// The node's means to keep their bodies in the store. It is dropped when all are read.
+    pub hold: Option<Arc<dyn Debug + Send + Sync>>,
+}
+
+impl Applied {
+    /// Completes [`Applied::entries`] with the fields that the entries had when the command was applied. `blocks` must still have the
+    /// bodies of that time. Fails at the first block that is missing or damaged; another call continues there.
+    pub fn read_stored(&mut self, blocks: &dyn Blocks) -> Result<(), BlockError> {
+        let Some(stored) = &mut self.stored else { return Ok(()) };
+        while let Some((position, entry)) = stored.entries.last() {
+            if let Some(payload) = self.entries.get_mut(*position) {
+                *payload = entry.read(blocks)?;
+            }
+            stored.entries.pop();
+        }
+        self.stored = None;
+        Ok(())
+    }
 }
 
 /// Why this replica cannot continue. Never a refusal, since other replicas may have applied the command. The state may

@@ -2,8 +2,7 @@
 //!
 //! - [`apply`]: the trait that a command implements. [`command`]: the enums of all commands and replies.
 //! - [`proposal`], [`parts`], [`nesting`] and [`earlier_versions`]: the encoding of commands in the log.
-//! - [`applied`]: the results of a log entry. [`read_ahead`] finds the blocks that an entry will need, and [`stored_entries`]
-//!   reads those that only its reply needs.
+//! - [`applied`]: the results of a log entry. [`read_ahead`] finds the blocks that an entry will need.
 //! - [`requests`] applies each request once. [`rule_set`] lists the steps and limits that earlier releases replace.
 //! - [`effects`]: the writes of scripts.
 //! - [`expiry`] deletes what has expired. [`notify`] and [`stream_events`] publish keyspace notifications.
@@ -27,7 +26,6 @@ pub(super) mod read_ahead;
 pub(super) mod removal;
 mod requests;
 pub(crate) mod rule_set;
-pub(crate) mod stored_entries;
 mod stream_events;
 mod transaction_limits;
 pub(super) mod transaction_memory;

@@ -3,22 +3,29 @@
 use std::cell::{Cell, RefCell};
 use std::ffi::CStr;
 
+use bytes::{Bytes, BytesMut};
 use millstream_streams::redis::Version;
 
-use super::redis::Request;
+use super::control::Control;
 use crate::host::CallFlags;
 use crate::limits::DEPTH_MAX;
-use crate::lua::control::Control;
 
-pub(in crate::lua) struct Context<'h> {
-    pub(in crate::lua) control: Control<'h>,
+pub(super) struct Context<'h> {
+    pub(super) control: Control<'h>,
     /// The version that the script has chosen with `redis.setresp`.
-    pub(in crate::lua) version: Cell<Version>,
+    pub(super) version: Cell<Version>,
     pub(super) flags: CallFlags,
     pub(super) request: RefCell<Request>,
     pub(super) json: RefCell<JsonSettings>,
     /// The state of `math.random`, or `None` before its first use.
     pub(super) random: RefCell<Option<u64>>,
+}
+
+/// The arguments of a call. The calls of a script share its memory, so most of them allocate nothing.
+#[derive(Default)]
+pub(super) struct Request {
+    pub(super) words: Vec<Bytes>,
+    pub(super) buffer: BytesMut,
 }
 
 /// The settings of cjson, named as the functions that change them.
@@ -61,7 +68,7 @@ const JSON_DEFAULTS: JsonSettings = JsonSettings {
 };
 
 impl<'h> Context<'h> {
-    pub(in crate::lua) fn new(control: Control<'h>, flags: CallFlags) -> Self {
+    pub(super) fn new(control: Control<'h>, flags: CallFlags) -> Self {
         Self {
             control,
             version: Cell::new(Version::Two),
