@@ -153,7 +153,12 @@ fn a_large_reply_does_not_end_with_a_suspect() {
                 worker.ask(&format!("XADD s {id} n {large}; XREADGROUP GROUP g c STREAMS s >")).await;
             }
             worker.add_suspect(4).await;
-            assert_eq!(ids_in(&worker.ask_by(path, "XCLAIM s g c 0 1 2 4 3").await), [1, 2, 3], "{path:?}");
+            // Without RETRYCOUNT, this would be the last delivery of each entry.
+            assert_eq!(
+                ids_in(&worker.ask_by(path, "XCLAIM s g c 0 1 2 4 3 RETRYCOUNT 1").await),
+                [1, 2, 3],
+                "{path:?}"
+            );
 
             // The suspect follows a retry, so only a continuation reaches it.
             worker.create(TWO_DELIVERIES).await;

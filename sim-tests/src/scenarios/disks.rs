@@ -125,10 +125,16 @@ fn full(cluster: &mut Cluster, all: bool) -> Result<(), Failure> {
             cluster.nemesis(format_args!("{node} has room for {bytes_left} bytes"));
             cluster.disk(node).inject(DiskFault::Full { bytes_left });
         }
-        cluster.run_until(Check::FullDisksRefuseWrites, secs(20), |cluster| {
+        let has_reacted = |cluster: &Cluster| {
             let moved = cluster.leader().is_some_and(|leader| !nodes.contains(&leader));
             refused < marks(cluster, "disk_full_refused") || moved
-        })?;
+        };
+        // The entries of the clients compress so well that the store may not fill that room.
+        if !all && !steps_until(cluster, secs(10), has_reacted)? {
+            cluster.nemesis(format_args!("another program takes most of that room"));
+            nodes.iter().for_each(|node| cluster.disk(node).inject(DiskFault::Full { bytes_left: 256 << 10 }));
+        }
+        cluster.run_until(Check::FullDisksRefuseWrites, secs(20), has_reacted)?;
         let before = cluster.tally();
         cluster.run_until(Check::FullDisksServeReads, secs(10), |cluster| {
             let Tally { read, acknowledged, .. } = cluster.tally();
