@@ -62,7 +62,8 @@ impl Quota {
         self.files.lock().retain(|file, pages| {
             let stays = !file.starts_with(path);
             if !stays {
-                self.give_back(pages.lock().len() as u64);
+                // A compaction shortens its old files after their removal, which must not free the pages again.
+                self.give_back(std::mem::take(&mut *pages.lock()).len() as u64);
             }
             stays
         });
