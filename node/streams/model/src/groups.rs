@@ -540,7 +540,7 @@ impl Reader<'_, '_> {
         let own = |pending: &&Pending| pending.consumer.as_ref() == Some(self.consumer) && pending.id > after;
         let own: Vec<Pending> = self.group.by_id().into_iter().filter(own).cloned().collect();
         let mut delivery = Delivery::default();
-        let mut live = Vec::new();
+        let (mut live, mut deleted, mut exhausted) = (Vec::new(), Vec::new(), Vec::new());
         let counted: Vec<_> =
             own.iter().map(|pending| !self.group.paused && self.group.counts_repetition(pending)).collect();
         for (pending, counts) in own.into_iter().zip(counted) {
@@ -548,14 +548,13 @@ impl Reader<'_, '_> {
                 break;
             }
             self.corners.reach_if(!counts, "policy: a repeated read did not count");
-            if counts && self.group.give_up_if_exhausted(pending.id, self.corners) {
+            if counts && self.group.is_exhausted(pending.delivery_count) {
+                exhausted.push(pending.id);
                 continue;
             }
             let fields = self.group.fields(self.stream, pending.id);
             let is_suspect = counts && fields.is_some() && self.group.is_suspect_if_repeated(pending.id);
-            if is_suspect
-                && (is_continuation || delivery.ids.iter().any(|id| self.group.fields(self.stream, *id).is_some()))
-            {
+            if is_suspect && (is_continuation || !delivery.ids.is_empty()) {
                 break;
             }
             if !self.budget.admit(fields.as_ref().map_or(0, packed_len)) {
@@ -567,8 +566,13 @@ impl Reader<'_, '_> {
                 delivery.is_suspect = Some(true);
             }
             self.corners.reach_if(fields.is_none(), "4.11 history of a dangling one");
+            if fields.is_none() && counts && self.group.policy.is_some() && Rules::V0_7 <= self.group.rules {
+                deleted.push(pending.id);
+            }
             live.extend(fields.and(counts.then_some(pending)));
         }
+        deleted.into_iter().for_each(|id| self.group.discard(id, self.corners));
+        exhausted.into_iter().for_each(|id| _ = self.group.give_up_if_exhausted(id, self.corners));
         for pending in live {
             self.group.put(pending.id, Some(self.consumer), self.now_ms, one_more(pending.delivery_count));
         }

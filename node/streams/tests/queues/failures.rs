@@ -143,13 +143,17 @@ fn a_repeated_suspect_hides_no_own_entries_and_gets_no_new_ones() {
 }
 
 #[test]
-fn a_deleted_entry_does_not_hide_a_repeated_suspect() {
+fn a_deleted_entry_is_repeated_once_and_without_a_suspect() {
     let mut jobs = Jobs::checked_by(Some(Default::default()), "MAXDELIVERIES 2 DEADLETTER dead");
     jobs.add(3, "n 1");
     jobs.read("ada", 3);
     jobs.run("XDEL s 1");
-    let entries = jobs.apply(redis_command(0, "XREADGROUP GROUP g ada STREAMS s 0")).entries;
-    assert_eq!(entries.iter().map(|it| it.as_ref().map(|entry| entry.id.ms)).collect::<Vec<_>>(), [None, Some(2)]);
+    for expected in [None, Some(2)] {
+        let entries = jobs.apply(redis_command(0, "XREADGROUP GROUP g ada STREAMS s 0")).entries;
+        assert_eq!(entries.iter().map(|it| it.as_ref().map(|entry| entry.id.ms)).collect::<Vec<_>>(), [expected]);
+    }
+    jobs.wait(100);
+    assert_eq!(jobs.dead_letters(), [(1, 0, "entry deleted".to_owned())]);
 }
 
 #[test]

@@ -10,7 +10,7 @@ use crate::types::entry_id::EntryId;
 impl Reader<'_> {
     /// Returns the consumer's own pending entries again. Deleted entries are included, but their deliveries are not counted.
     ///
-    /// A suspect is the only entry of its stream that has fields. The other streams of the read still return the consumer's entries, because a worker
+    /// A suspect is the only entry of its stream. The other streams of the read still return the consumer's entries, because a worker
     /// takes an empty list for their end.
     pub(super) fn repeat_pending(
         self,
@@ -24,6 +24,7 @@ impl Reader<'_> {
         let mut cursor = entries.cursor(blocks);
         let mut has_others = read.is_continuation.is_some() && !read.wants_new_entries();
         let mut counted = Vec::new();
+        let mut deleted = Vec::new();
         let mut exhausted = Vec::new();
         for pending in owner.pending().range((Excluded(after), Unbounded)).filter_map(|id| group.pending().get(*id)) {
             if delivery.ids.len() == read.count() || delivery.is_suspect.is_some() {
@@ -44,13 +45,19 @@ impl Reader<'_> {
                 break;
             }
             delivery.ids.push(pending.id);
-            has_others |= packed_len.is_some();
+            has_others = true;
             if is_delivery {
                 counted.push(*pending);
+            } else if counts && group.policy().is_some() {
+                deleted.push(pending.id);
             }
             if is_suspect {
                 delivery.is_suspect = Some(true);
             }
+        }
+        // No lease ends these, and each further reply would begin with them.
+        for id in deleted {
+            group.discard_deleted(id, now_ms);
         }
         for id in exhausted {
             group.give_up_if_exhausted(id, now_ms);
