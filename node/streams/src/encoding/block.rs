@@ -179,8 +179,7 @@ impl Block {
             [_, count, ..] => *count += 1,
             _ => out.extend([VERSION, 1]),
         }
-        varint::put(&mut out, id.ms - previous.ms);
-        varint::put(&mut out, if id.ms == previous.ms { id.seq - previous.seq } else { id.seq });
+        varint::put_id(&mut out, previous, id);
         varint::put_bytes(&mut out, packed);
         self.slots.push(Slot { id, start: (out.len() - packed.len()) as u32, end: out.len() as u32 });
         // No entry follows one so large, and each reader would copy it.
@@ -251,13 +250,7 @@ fn decode_slots(row_len: usize, rest: &mut &[u8]) -> Option<Vec<Slot>> {
     let mut slots = Vec::with_capacity(count);
     let mut previous = EntryId::MIN;
     for _ in 0..count {
-        let ms_step = varint::take(rest)?;
-        let seq = varint::take(rest)?;
-        let id = if ms_step == 0 {
-            EntryId::new(previous.ms, previous.seq.checked_add(seq)?)
-        } else {
-            EntryId::new(previous.ms.checked_add(ms_step)?, seq)
-        };
+        let id = varint::take_id(rest, previous)?;
         let packed = varint::take_bytes(rest)?;
         if id <= previous || !Fields::is_well_formed(packed) {
             return None;

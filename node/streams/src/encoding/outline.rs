@@ -64,8 +64,7 @@ impl Outline {
                 varint::put_bytes(&mut packed, value);
             }
             let id = entry.id();
-            varint::put(&mut encoded, id.ms - previous.ms);
-            varint::put(&mut encoded, if id.ms == previous.ms { id.seq - previous.seq } else { id.seq });
+            varint::put_id(&mut encoded, previous, id);
             varint::put(&mut encoded, entry.packed_len() as u64);
             varint::put_bytes(&mut encoded, &packed);
             previous = id;
@@ -93,10 +92,7 @@ impl Outline {
     pub(crate) fn iter(&self) -> impl Iterator<Item = OutlinedEntry<'_>> {
         let (mut rest, mut id) = (&self.encoded[..], EntryId::MIN);
         std::iter::from_fn(move || {
-            id = match (varint::take(&mut rest)?, varint::take(&mut rest)?) {
-                (0, step) => EntryId::new(id.ms, id.seq + step),
-                (step, seq) => EntryId::new(id.ms + step, seq),
-            };
+            id = varint::take_id(&mut rest, id)?;
             let packed_len = varint::take(&mut rest)? as usize;
             Some(OutlinedEntry { id, packed_len, packed: varint::take_bytes(&mut rest)? })
         })

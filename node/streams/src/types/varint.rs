@@ -1,4 +1,6 @@
-//! LEB128 numbers and byte strings, for packed fields and blocks, which do not use minicbor.
+//! LEB128 numbers, byte strings and ascending ids, for packed fields and blocks, which do not use minicbor.
+
+use super::entry_id::EntryId;
 
 /// The number of bytes that [`put`] appends.
 pub(crate) fn len(number: usize) -> usize {
@@ -52,4 +54,20 @@ pub(crate) fn take_bytes<'a>(rest: &mut &'a [u8]) -> Option<&'a [u8]> {
     let (bytes, tail) = rest.split_at_checked(length)?;
     *rest = tail;
     Some(bytes)
+}
+
+/// Appends an id that is not below `previous`: the step of the milliseconds, and the sequence number, or its step within a millisecond.
+#[inline]
+pub(crate) fn put_id(out: &mut Vec<u8>, previous: EntryId, id: EntryId) {
+    put(out, id.ms - previous.ms);
+    put(out, if id.ms == previous.ms { id.seq - previous.seq } else { id.seq });
+}
+
+/// Removes the id that follows `previous` from the front. `None` if the bytes are incomplete or a part of the id exceeds 2^64-1.
+#[inline]
+pub(crate) fn take_id(rest: &mut &[u8], previous: EntryId) -> Option<EntryId> {
+    match (take(rest)?, take(rest)?) {
+        (0, step) => Some(EntryId::new(previous.ms, previous.seq.checked_add(step)?)),
+        (step, seq) => Some(EntryId::new(previous.ms.checked_add(step)?, seq)),
+    }
 }

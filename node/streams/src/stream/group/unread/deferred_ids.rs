@@ -67,16 +67,8 @@ pub(crate) struct DeferredIds {
     group: u64,
 }
 
-fn put_id(out: &mut Vec<u8>, previous: EntryId, id: EntryId) {
-    varint::put(out, id.ms - previous.ms);
-    varint::put(out, if id.ms == previous.ms { id.seq - previous.seq } else { id.seq });
-}
-
 fn decode_ids(first: EntryId, mut rest: &[u8]) -> impl Iterator<Item = EntryId> {
-    std::iter::successors(Some(first), move |previous| match (varint::take(&mut rest)?, varint::take(&mut rest)?) {
-        (0, step) => Some(EntryId::new(previous.ms, previous.seq.checked_add(step)?)),
-        (step, seq) => Some(EntryId::new(previous.ms.checked_add(step)?, seq)),
-    })
+    std::iter::successors(Some(first), move |previous| varint::take_id(&mut rest, *previous))
 }
 
 impl DeferredIds {
@@ -102,7 +94,7 @@ impl DeferredIds {
                 continue;
             }
             match &mut open {
-                Some((_, bytes)) if bytes.len() < DEFERRED_PAGE_BYTES => put_id(bytes, last, id),
+                Some((_, bytes)) if bytes.len() < DEFERRED_PAGE_BYTES => varint::put_id(bytes, last, id),
                 _ => {
                     if let Some((first, bytes)) = open.replace((id, Vec::new())) {
                         self.close(partition, (first, last), &bytes);
