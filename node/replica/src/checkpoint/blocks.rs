@@ -79,7 +79,7 @@ impl StoredBlocks {
             let mut outlined = Vec::new();
             let mut cache = self.cache();
             for body in chunk {
-                let cached = cache.peek(body.key).filter(|_| 0 < body.held_from);
+                let cached = if 0 < body.held_from { cache.peek(body.key) } else { None };
                 let is_small = body.entries.heap_bytes() < SMALL_BODY_BYTES;
                 if is_many && is_small && !cached.is_some_and(|cached| cached.was_read) {
                     continue;

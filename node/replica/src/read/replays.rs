@@ -101,10 +101,9 @@ mod tests {
         RangeQuery { stream: stream(name), start: EntryId::MIN, end: EntryId::MAX, reverse, count }
     }
 
-    /// Reads a stream in pages of 1 MiB, as the service does. Returns the source of each page.
-    async fn read_pages(node: &SingleNode, reverse: bool) -> Vec<PageSource> {
+    /// Reads a range in pages of 1 MiB, as the service does. Returns the source of each page.
+    async fn read_pages(node: &SingleNode, mut range: RangeQuery) -> Vec<PageSource> {
         let reads = node.replica.reads();
-        let mut range = all("orders", reverse, ENTRIES_PER_MIB as u32);
         let mut sources = Vec::new();
         loop {
             let is_replay = reads.join_replay(&range).await;
@@ -131,11 +130,11 @@ mod tests {
         node.append_large("orders", 30).await;
         assert!(shared.checkpoints.write().await.unwrap());
         let plan = node.replica.with_state(|state| state.range(&all("orders", false, 1_000)));
-        for reverse in [false, true] {
+        for range in [all("orders", false, ENTRIES_PER_MIB as u32), all("orders", true, ENTRIES_PER_MIB as u32)] {
             drop(shared.blocks.replace(shared.blocks.store()));
             shared.replay_buffer.clear();
             let expected = [vec![PageSource::Store; 8], vec![PageSource::Memory; 22]].concat();
-            assert_eq!(read_pages(&node, reverse).await, expected);
+            assert_eq!(read_pages(&node, range).await, expected);
             let is_cached = |(key, entries): &_| Cached(&shared.blocks).get(*key, *entries).is_ok();
             // A page also needs the block after it, to know that there are more entries.
             assert_eq!(plan.stored_blocks().filter(is_cached).count(), 8 * ENTRIES_PER_MIB + 1);
