@@ -22,12 +22,13 @@ async fn collect(metrics: MetricsPage, logging: Arc<dyn Logging>) -> BTreeMap<St
     let service = &metrics.admin.service;
     let cores = std::thread::available_parallelism().map_or(0, usize::from);
     let kernel = std::fs::read_to_string("/proc/sys/kernel/osrelease").unwrap_or_default();
+    let info = service.node().redis_server().map(|server| server.info(&INFO_SECTIONS.map(Bytes::from)));
     let sections = [
         ("system", format!("{OS} {} on {ARCH}; cores: {cores}; log filter: {}", kernel.trim(), logging.filter())),
         // The types of secrets and of object stores hide their keys in this format.
         ("configuration", format!("{:#?}", service.node().config())),
         ("limits", format!("{:#?}", service.node().cluster_limits())),
-        ("info", service.redis_info(&INFO_SECTIONS.map(Bytes::from)).unwrap_or_default().replace('\r', "")),
+        ("info", info.unwrap_or_default().replace('\r', "")),
         ("metrics", crate::http::metrics_text(&metrics).await),
         ("log", logging.recent()),
     ];

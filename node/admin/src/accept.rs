@@ -24,13 +24,13 @@ impl Admin {
             AcceptableProblem::EmptyStart => "empty-start".to_owned(),
         };
         let action = Action::administrative("cluster|accept", detail);
-        let committed = self.service.execute_for_node(&command.into()).await;
+        let committed = self.service.internal().execute_for_node(&command.into()).await;
         if let Err(Error::Unavailable(Unavailable::CommitUnknown(_))) = committed {
-            self.service.audit(caller, action.clone(), Effect::Unknown);
+            self.service.records().audit(caller, action.clone(), Effect::Unknown);
         }
         match committed?.outcome? {
             Reply::ExpectationsSet(ExpectationsSet { is_set: true }) => {
-                self.service.audit(caller, action, Effect::Done(None))
+                self.service.records().audit(caller, action, Effect::Done(None))
             }
             // The record has changed meanwhile. The client repeats the call, which then sees that.
             _ => return Err(Unavailable::NotReady.into()),

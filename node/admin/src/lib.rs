@@ -4,6 +4,7 @@
 //! - [`diagnostics`] explains entries and groups, and reads for the console.
 //! - [`archive`] reads the archive, recovers keys from it, undoes mistakes, and switches between sites.
 //! - [`audit_search`] reads the archived audit records.
+//! - [`members`] changes the members.
 //! - [`accept`] ends the report of a problem, and [`upgrade`] finishes an upgrade.
 //! - [`login`] checks the user of a browser.
 
@@ -12,6 +13,7 @@ mod archive;
 mod audit_search;
 mod diagnostics;
 mod login;
+mod members;
 mod upgrade;
 
 use std::sync::Arc;

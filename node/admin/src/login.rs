@@ -19,6 +19,7 @@ impl Admin {
     pub async fn begin_login(&self, address: Option<IpAddr>, user: &str, password: &[u8]) -> Result<Login, Denied> {
         let caller = self
             .service
+            .accounts()
             .log_in(address, user, password)
             .await
             .inspect_err(|denied| self.report_denied(user, denied))?;

@@ -23,12 +23,12 @@ impl Admin {
         let command = FinishUpgrade { version: Version::NEWEST }.into();
         // The leader checks that too, but one of an earlier version would not name the node.
         self.replica.members().check_supported(&command)?;
-        let committed = self.service.execute_for_node(&command).await;
+        let committed = self.service.internal().execute_for_node(&command).await;
         if let Err(Error::Unavailable(Unavailable::CommitUnknown(_))) = committed {
-            self.service.audit(caller, action.clone(), Effect::Unknown);
+            self.service.records().audit(caller, action.clone(), Effect::Unknown);
         }
         committed?.outcome?;
-        self.service.audit(caller, action, Effect::Done(None));
+        self.service.records().audit(caller, action, Effect::Done(None));
         Ok(true)
     }
 }

@@ -177,7 +177,7 @@ impl Api {
     #[cold]
     pub(super) fn failed(&self, caller: &Caller, error: Error) -> ApiError {
         let Error::Refused(refusal @ Refusal::TooManyRequestKeys) = error else { return error.into() };
-        self.service.note_refusal(ClusterLimit::RequestKeys, caller.name(), &refusal.to_string());
+        self.service.records().note_refusal(ClusterLimit::RequestKeys, caller.name(), &refusal.to_string());
         let memory = self.service.node().request_key_memory();
         let wait_ms = memory.next_expiry_ms.unwrap_or(0).saturating_sub(self.admin.now_ms());
         ApiError::too_many_request_keys(memory.bytes_max, Duration::from_millis(wait_ms))

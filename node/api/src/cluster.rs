@@ -147,7 +147,7 @@ impl Api {
         change: MemberChange,
     ) -> Result<MembersChanged, ApiError> {
         let action = super::credentials::permission_of(caller, &format!("/millstream.admin.v1.ClusterService/{rpc}"))?;
-        self.service.change_members(caller, action, &change).await
+        self.admin.change_members(caller, action, &change).await
     }
 }
 
@@ -157,7 +157,11 @@ pub(super) fn backups(admin: Admin) -> Handler {
         let admin = admin.clone();
         let backup = tower::service_fn(move |request: Request<Bytes>| {
             ready(credentials::of(&request).and_then(|caller| {
-                admin.service.audit(&caller, Action::administrative("cluster|backup", ""), Effect::Done(None));
+                admin.service.records().audit(
+                    &caller,
+                    Action::administrative("cluster|backup", ""),
+                    Effect::Done(None),
+                );
                 let pb::BackupRequest {} = decode(request.into_inner())?;
                 let parts = begin_backup(admin.clone(), caller);
                 Ok(Response::new(parts.map(|part| part.map(|part| part.encode_to_vec()))))

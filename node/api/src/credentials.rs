@@ -28,7 +28,7 @@ struct Known {
 pub(super) fn caller<B>(service: &Service, request: &Request<B>, connection: &Connection) -> Option<Caller> {
     let caller = match request.headers().get(AUTHORIZATION) {
         Some(header) => authenticated(service, header, connection),
-        None => service.anonymous(),
+        None => service.accounts().anonymous(),
     };
     caller.ok().filter(|caller| check_rpc(caller, request.uri().path()).is_ok())
 }
@@ -45,10 +45,10 @@ pub(super) fn check_again<B>(
     async move {
         let caller = match header {
             Some(header) => log_in(&service, &header, address).await?,
-            None => match service.anonymous() {
+            None => match service.accounts().anonymous() {
                 Err(denied) if service.access.depends_on_users(&denied) => {
-                    service.update_users().await;
-                    service.anonymous()?
+                    service.accounts().update_users().await;
+                    service.accounts().anonymous()?
                 }
                 anonymous => anonymous?,
             },
@@ -67,7 +67,7 @@ pub(super) async fn permit_again(
     action: &str,
     check: impl FnOnce(&Caller) -> Result<(), Denied>,
 ) -> Result<Caller, Denied> {
-    service.update_users().await;
+    service.accounts().update_users().await;
     let caller = caller.current(&service.node().users())?;
     check(&caller).inspect_err(|denied| {
         service.access.log.add(denied, caller.name(), action, RefusedIn::Request, String::new())
@@ -123,7 +123,7 @@ async fn log_in(service: &Service, header: &HeaderValue, address: Option<IpAddr>
         service.access.report_failed_login(&service.node().users(), address, "", &Denied::Malformed);
         return Err(Denied::Malformed);
     };
-    let caller = service.log_in(address, &user, &password).await;
+    let caller = service.accounts().log_in(address, &user, &password).await;
     caller.inspect_err(|denied| service.access.log.add(denied, &user, "grpc", RefusedIn::Request, String::new()))
 }
 
@@ -139,7 +139,7 @@ fn authenticated(service: &Service, header: &HeaderValue, connection: &Connectio
     }
     let address = connection.peer.map(|peer| peer.ip());
     let (user, password) = parse(header).ok_or(Denied::Malformed)?;
-    let caller = service.authenticate(address, &user, &password)?;
+    let caller = service.accounts().authenticate(address, &user, &password)?;
     *memory = Some(Box::new(Known { header: header.clone(), caller: caller.clone() }));
     Ok(caller)
 }

@@ -20,7 +20,7 @@ impl UserService for Api {
             let invalid = |(n, error)| ApiError::invalid(format!("rules[{n}]"), format!("{error}"));
             Ok(ChangeUsers { set: vec![users.changed(&name, &rules).map_err(invalid)?], delete: Vec::new() })
         };
-        self.service.change_users::<ApiError>(&caller, change).await?;
+        self.service.accounts().change_users::<ApiError>(&caller, change).await?;
         let users = self.service.node().users();
         let user = users.get(&name).map(|account| described(&account.user));
         Ok(Response::new(pb::SetUserResponse { user }))
@@ -32,13 +32,13 @@ impl UserService for Api {
         names.sort_unstable();
         names.dedup();
         let change = |_: &Users| Ok(ChangeUsers { set: Vec::new(), delete: names.clone() });
-        let changed = self.service.change_users::<ApiError>(&caller, change).await?;
+        let changed = self.service.accounts().change_users::<ApiError>(&caller, change).await?;
         Ok(Response::new(pb::DeleteUsersResponse { deleted: changed.deleted }))
     }
 
     async fn list_users(&self, request: Request<pb::ListUsersRequest>) -> RpcResult<pb::ListUsersResponse> {
         let caller = credentials::of(&request)?;
-        self.service.update_users().await;
+        self.service.accounts().update_users().await;
         let users = self.service.node().users();
         // The update may have withdrawn the permission.
         let action = const { table::named("acl|list") };

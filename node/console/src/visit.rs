@@ -101,7 +101,7 @@ impl Console {
     /// Returns the user of the session, or else the default user if that needs no password.
     fn caller(&self, headers: &HeaderMap) -> Option<Caller> {
         let logged_in = self.sessions.find(headers).and_then(|login| self.admin.caller_of(&login).ok());
-        logged_in.or_else(|| self.admin.service.anonymous().ok())
+        logged_in.or_else(|| self.admin.service.accounts().anonymous().ok())
     }
 }
 

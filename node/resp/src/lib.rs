@@ -53,7 +53,7 @@ pub fn serve(
     stop: watch::Receiver<bool>,
 ) -> (JoinHandle<()>, Subscribers) {
     let server = Server::new(service, world, options, keepalive);
-    local::offer_info_to_scripts(&server);
+    server.service.node().set_redis_server(Arc::<Server>::downgrade(&server));
     let is_advertised = server.options.advertise.is_some();
     let subscribers = Subscribers(server.clone());
     let listener = spawn(async move {

@@ -133,7 +133,7 @@ impl Connection {
         let caller = match &self.caller {
             _ if self.server.options.sentinel_without_auth => return Ok(()),
             Some(caller) => caller.current(&service.node().users()),
-            None => service.anonymous(),
+            None => service.accounts().anonymous(),
         };
         caller.map(drop).map_err(|why| ErrorReply::new(errors::denied(&why)))
     }
@@ -192,7 +192,7 @@ impl Connection {
             _ => return Err(ErrorReply::syntax()),
         };
         let service = &self.server.service;
-        let caller = service.log_in(self.client.peer_ip(), &user, password).await.map_err(|why| {
+        let caller = service.accounts().log_in(self.client.peer_ip(), &user, password).await.map_err(|why| {
             service.access.log.add(&why, &user, found.command, RefusedIn::Request, self.client.line());
             ErrorReply::new(errors::denied(&why))
         })?;

@@ -7,28 +7,28 @@
 //! | [`Service::execute_waiting`] | a write that may wait: a group read or a blocking pop | [`routing::waiting`] |
 //! | [`Service::query`] | a read | [`query`] |
 //! | [`Service::read`] | XREAD, which may wait | [`query`] |
-//! | [`Service::log_in`] | the user of a connection | [`users`] |
+//! | [`Service::barrier`] | one read barrier for all pipelined reads of a connection, before it [answers](LocalNode::answer) each | |
 //! | [`Service::node`] | what this node knows without a call, such as its leader | [`local_node`], [`local_state`] |
-//!
-//! A Redis connection passes one [read barrier](Service::barrier) for all its pipelined reads, and then [answers](Service::answer) each.
+//! | [`Service::accounts`] | logins, and changes of the users | [`users`] |
+//! | [`Service::records`] | metrics, and audit records of destructive and administrative commands | [`measure`], [`audit`] |
+//! | [`Service::internal`] | the commands that the node makes itself | [`routing::internal`] |
 //!
 //! [`routing`] sends a command to the leader, where [`leader`] proposes it, or [`scripts`] runs it. The request id of the client, or for
 //! clients of Redis one from a session of this node, makes it safe to send the command again after a lost answer or a change of leaders.
 //!
 //! - [`obstacle`] decides when the clients of this node should go elsewhere, and [`serving`] tells them.
-//! - [`membership`] changes the members and registers their addresses. [`named_clients`] fetches the connections of other nodes.
-//! - [`audit`] records destructive and administrative commands, and [`measure`] counts calls and refusals.
+//! - [`redis_address`] registers the addresses of this node. [`redis_server`] provides INFO, and the connections of other nodes.
 
 pub mod audit;
 mod leader;
 mod local_node;
 mod local_state;
 mod measure;
-mod membership;
-mod named_clients;
 mod obstacle;
 mod pipeline;
 mod query;
+mod redis_address;
+mod redis_server;
 mod routing;
 mod scripts;
 mod serving;
@@ -45,8 +45,8 @@ use leader::questions::Followers;
 pub use local_node::LocalNode;
 pub use local_state::{ClusterSettings, DatabaseFigures, ValueFigures};
 use measure::limit_refusals::LimitWarnings;
-pub use measure::operations;
 use measure::redeliveries::Redeliveries;
+pub use measure::{Records, operations};
 use millstream_node_access::Access;
 pub use millstream_node_access::{Caller, Denied, Origin};
 use millstream_node_archive::ArchiveError;
@@ -61,11 +61,13 @@ pub use millstream_node_replica::{
 use millstream_node_transport::Tls;
 use millstream_node_watch::Full;
 use millstream_node_world::spawn;
-use millstream_streams::{BlockError, ClusterLimit, Refusal};
-use named_clients::{ListOwn, NamedClients};
+use millstream_streams::{BlockError, Refusal};
 pub use obstacle::{CONNECTION_AGE_MIN, Obstacle};
 use pipeline::coalesce_queue::CoalesceQueue;
 pub use query::Answered;
+pub use redis_server::RedisServer;
+use redis_server::RedisState;
+pub use routing::internal::Internal;
 pub use routing::segments::NO_ARCHIVE;
 use routing::sessions::Sessions;
 pub use routing::waiting::Blocking;
@@ -74,6 +76,7 @@ use scripts::queue::Scripts;
 use tokio::sync::{Semaphore, watch};
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
+pub use users::Accounts;
 
 use audit::log::AuditLog;
 
@@ -174,7 +177,7 @@ pub struct Service {
     /// One permit for each command that waits for another node.
     remote_calls: Arc<Semaphore>,
     followers: Arc<Followers>,
-    named_clients: Arc<NamedClients>,
+    redis: Arc<RedisState>,
     scripts: Arc<Scripts<Result<Committed>>>,
     limit_warnings: Arc<LimitWarnings>,
     redeliveries: Arc<Redeliveries>,
@@ -218,7 +221,7 @@ impl Service {
             coalesce_queue: Arc::new(CoalesceQueue::new()),
             remote_calls,
             followers: Arc::default(),
-            named_clients: Arc::default(),
+            redis: Arc::default(),
             scripts: Arc::new(Scripts::new()),
             limit_warnings: Arc::default(),
             redeliveries: Arc::default(),
@@ -243,34 +246,32 @@ impl Service {
     pub fn start_tasks(&self, stopping: &watch::Receiver<bool>) -> JoinHandle<()> {
         if let Some(administrator) = self.replica.config().security.administrator.clone() {
             let service = self.clone();
-            spawn_until(stopping.clone(), async move { service.check_administrator(&administrator).await });
+            spawn_until(stopping.clone(), async move { service.accounts().check_administrator(&administrator).await });
         }
         let service = self.clone();
         spawn_until(stopping.clone(), async move { service.register_redis_address().await });
         spawn(self.clone().run_audit_log(stopping.clone()))
     }
 
-    /// Logs and counts that a client of this node was refused at a limit, with the error `text`.
-    pub fn note_refusal(&self, limit: ClusterLimit, user: &str, text: &str) {
-        self.limit_warnings.note(self.metrics.as_deref(), limit, user, text);
+    pub fn node(&self) -> LocalNode<'_> {
+        LocalNode(self)
+    }
+
+    pub fn accounts(&self) -> Accounts<'_> {
+        Accounts(self)
+    }
+
+    pub fn records(&self) -> Records<'_> {
+        Records(self)
+    }
+
+    pub fn internal(&self) -> Internal<'_> {
+        Internal(self)
     }
 
     /// Waits until the state of this node is as fresh as asked.
     pub async fn barrier(&self, freshness: Freshness) -> Result<()> {
         self.barrier_within(freshness, self.timeouts.leader).await
-    }
-
-    /// Waits until this node has applied a committed entry, as long as it would wait for a leader.
-    pub async fn applied(&self, index: u64) -> Result<()> {
-        let applied = self.replica.reads().barrier(Freshness::Local { min_applied_index: index });
-        let mut applied = std::pin::pin!(applied);
-        loop {
-            match tokio::time::timeout(self.timeouts.leader, &mut applied).await {
-                Ok(result) => return Ok(result?),
-                Err(_) if self.is_behind_for_heavy_command(self.timeouts.leader) => {}
-                Err(_) => return Err(Unavailable::NotReady.into()),
-            }
-        }
     }
 
     /// Whether the clients repeat their calls at another node, so that a node that is cut off should end them. Most Redis clients
@@ -313,16 +314,6 @@ impl Service {
                 () = tokio::time::sleep_until(pause) => {}
             }
         }
-    }
-
-    /// Lets other nodes list the named Redis connections of this node.
-    pub fn offer_named_clients(&self, list_own: ListOwn) {
-        self.named_clients.offer(list_own);
-    }
-
-    /// The lines of CLIENT LIST for the named connections of the other members that answer.
-    pub async fn named_clients_of_others(&self) -> Arc<str> {
-        self.named_clients.of_others(&self.replica).await
     }
 }
 

@@ -6,22 +6,16 @@ use std::time::Duration;
 use millstream_node_access::Users;
 use millstream_node_config::Config;
 use millstream_node_network::{NodeDescription, Stored};
-use millstream_node_replica::{Health, HoldKind, Leadership, Position, Status};
+use millstream_node_replica::{Freshness, Health, HoldKind, Leadership, Position, Status, Unavailable};
 use millstream_node_watch::Watch;
 use millstream_streams::ClusterLimits;
-use tokio::sync::watch;
+use tokio::sync::{SemaphorePermit, watch};
 
-use crate::Service;
+use crate::{Result, Service, remote_calls_max};
 
 /// A view of this node. Its state may be outdated, unless the caller has passed a [barrier](Service::barrier).
 #[derive(Clone, Copy)]
 pub struct LocalNode<'a>(pub(crate) &'a Service);
-
-impl Service {
-    pub fn node(&self) -> LocalNode<'_> {
-        LocalNode(self)
-    }
-}
 
 impl<'a> LocalNode<'a> {
     pub fn config(self) -> &'a Config {
@@ -56,6 +50,19 @@ impl<'a> LocalNode<'a> {
         self.0.replica.time().unix_us()
     }
 
+    /// Waits until this node has applied a committed entry, as long as it would wait for a leader.
+    pub async fn applied(self, index: u64) -> Result<()> {
+        let applied = self.0.replica.reads().barrier(Freshness::Local { min_applied_index: index });
+        let mut applied = std::pin::pin!(applied);
+        loop {
+            match tokio::time::timeout(self.0.timeouts.leader, &mut applied).await {
+                Ok(result) => return Ok(result?),
+                Err(_) if self.0.is_behind_for_heavy_command(self.0.timeouts.leader) => {}
+                Err(_) => return Err(Unavailable::NotReady.into()),
+            }
+        }
+    }
+
     /// Who leads and can serve calls.
     pub fn leadership(self) -> Leadership {
         self.0.replica.leader().current()
@@ -79,6 +86,27 @@ impl<'a> LocalNode<'a> {
     /// Resolves when this node [is cut off](Self::is_cut_off), which may be at once.
     pub async fn cut_off(self) {
         self.0.replica.leader().cut_off().await;
+    }
+
+    /// Resolves when a client should ask another node for the outcome of a call in progress. A leader that has lost its majority
+    /// keeps its proposals until it hears of its successor.
+    pub async fn leader_lost(self) -> Unavailable {
+        tokio::select! {
+            biased;
+            () = self.0.replica.leader().cut_off() => {}
+            () = self.0.replica.leader().without_leader_for(self.0.timeouts.outcome) => {}
+        }
+        if millstream_streams::mutant!(TimeoutMeansNothing) {
+            return Unavailable::NoLeader;
+        }
+        self.0.replica.mark("commit_unknown");
+        Unavailable::CommitUnknown(Unavailable::CUT_OFF.into())
+    }
+
+    /// Must be held while a call waits for another node. Fails if too many wait.
+    pub fn permit_remote_call(self) -> std::result::Result<SemaphorePermit<'a>, Unavailable> {
+        let limit = remote_calls_max(&self.0.limits) as u64;
+        self.0.remote_calls.try_acquire().map_err(|_| Unavailable::Overloaded { limit })
     }
 
     pub fn position(self) -> Position {

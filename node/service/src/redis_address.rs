@@ -48,7 +48,7 @@ impl Service {
     }
 
     async fn register(&self, command: RegisterRedisAddress) -> Result<()> {
-        self.execute_for_node(&command.into()).await?.outcome?;
+        self.internal().execute_for_node(&command.into()).await?.outcome?;
         Ok(())
     }
 

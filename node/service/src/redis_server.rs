@@ -1,45 +1,53 @@
-//! The named Redis connections of the other nodes, for CLIENT LIST. BullMQ finds its workers by those names.
+//! What the service needs from the server for Redis clients, which is above it: INFO, and the named connections for CLIENT LIST.
 //!
-//! A node asks the others only when one of its clients wants the list, so nothing enters the log.
+//! BullMQ finds its workers by those names. A node asks the others only when one of its clients wants the list, so nothing enters the log.
 
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
+use bytes::Bytes;
 use futures::future::join_all;
-use millstream_node_replica::Replica;
 use tokio::sync::Mutex;
 use tokio::time::Instant;
+
+use crate::LocalNode;
 
 /// How long a member may take to send its list. Some clients wait only 2 s for a reply.
 const ANSWER_TIME_MAX: Duration = Duration::from_secs(1);
 /// How long the lists are reused. A dashboard asks once for each of its queues, and a list can have megabytes.
 const LIST_AGE_MAX: Duration = Duration::from_secs(1);
 
-/// Returns the lines with which other nodes show the named connections of this node.
-pub(crate) type ListOwn = Box<dyn Fn() -> String + Send + Sync>;
+/// The server for the Redis clients of this node.
+pub trait RedisServer: Send + Sync {
+    /// These sections of INFO.
+    fn info(&self, sections: &[Bytes]) -> String;
+    /// The lines with which other nodes show the named connections of this node.
+    fn named_clients(&self) -> String;
+}
 
 #[derive(Default)]
-pub(crate) struct NamedClients {
-    list_own: OnceLock<ListOwn>,
+pub(crate) struct RedisState {
+    server: OnceLock<Weak<dyn RedisServer>>,
     /// When the other nodes last answered, and their lines. Locked while they are asked, so concurrent callers share the answers.
     of_others: Mutex<Option<(Instant, Arc<str>)>>,
 }
 
-impl NamedClients {
-    /// Empty if this node serves no Redis clients.
-    pub(crate) fn own(&self) -> String {
-        self.list_own.get().map(|list| list()).unwrap_or_default()
+impl LocalNode<'_> {
+    /// Only the first call has an effect.
+    pub fn set_redis_server(self, server: Weak<dyn RedisServer>) {
+        self.0.redis.server.get_or_init(|| server);
     }
 
-    /// Only the first call has an effect.
-    pub(crate) fn offer(&self, list_own: ListOwn) {
-        self.list_own.get_or_init(|| list_own);
+    /// `None` if this node serves no Redis clients.
+    pub fn redis_server(self) -> Option<Arc<dyn RedisServer>> {
+        self.0.redis.server.get()?.upgrade()
     }
 
     /// The lines of CLIENT LIST for the named connections of the other members. A member is left out if it does not answer in time,
     /// or has a version before 0.7.0.
-    pub(crate) async fn of_others(&self, replica: &Replica) -> Arc<str> {
-        let mut cached = self.of_others.lock().await;
+    pub async fn named_clients_of_others(self) -> Arc<str> {
+        let replica = &self.0.replica;
+        let mut cached = self.0.redis.of_others.lock().await;
         if let Some((at, lines)) = &*cached
             && at.elapsed() < LIST_AGE_MAX
         {

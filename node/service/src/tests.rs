@@ -55,7 +55,7 @@ async fn start_in(directory: TempDir) -> (SingleNode, Service, Caller) {
         }
     };
     tokio::time::timeout(Duration::from_secs(30), registered).await.unwrap();
-    let caller = service.anonymous().unwrap();
+    let caller = service.accounts().anonymous().unwrap();
     (SingleNode { replica, wal, directory }, service, caller)
 }
 
@@ -86,8 +86,8 @@ fn log_entries(results: &[Result<Committed>]) -> usize {
 async fn set_user(service: &Service, name: &str, rules: &str) -> Caller {
     let rules: Vec<_> = rules.split(' ').map(str::to_owned).collect();
     let change = |users: &Users| Ok(ChangeUsers { set: vec![users.changed(name, &rules).unwrap()], delete: vec![] });
-    service.change_users::<Error>(&service.anonymous().unwrap(), change).await.unwrap();
-    service.authenticate(None, name, b"").unwrap()
+    service.accounts().change_users::<Error>(&service.accounts().anonymous().unwrap(), change).await.unwrap();
+    service.accounts().authenticate(None, name, b"").unwrap()
 }
 
 #[tokio::test]
@@ -156,7 +156,7 @@ async fn reads_under_a_policy_share_an_entry() {
 async fn a_shared_entry_is_small_and_has_one_user_and_one_kind_of_command() {
     let (node, service, _) = start().await;
     let ada = set_user(&service, "ada", "on nopass ~* +@all").await;
-    let default = service.anonymous().unwrap();
+    let default = service.accounts().anonymous().unwrap();
     let sizes = ["a", "b", "c", "d", "e"].map(|name| (&ada, append(name, 1, 1_500)));
     assert_eq!(log_entries(&together(&service, &sizes).await), 3);
 

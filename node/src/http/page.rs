@@ -212,7 +212,7 @@ async fn data(admin: &Admin, replica: &Replica) -> Vec<Family> {
         (state.stream_count(), info.collect::<Vec<_>>())
     });
     let of_stream = |stream: &StreamName| [("stream", stream.to_string())];
-    let redeliveries = admin.service.redeliveries();
+    let redeliveries = admin.service.records().redeliveries();
     let (mut groups, mut policies, mut trimmed, mut redelivered) = (Vec::new(), Vec::new(), Vec::new(), Vec::new());
     for name @ (stream, group) in chosen_groups {
         let now_ms = admin.now_ms();
@@ -335,7 +335,9 @@ fn seconds(ms: u64) -> f64 {
 /// Returns `None` if the stream has no scheduled entries, and 0 if one is overdue.
 fn seconds_until_due(admin: &Admin, stream: &StreamName) -> Option<f64> {
     let query = Query::Scheduled { stream: stream.clone(), start: EntryId::MIN, count: 1 };
-    let Answer::Scheduled(page) = admin.service.look_up_quickly(&query, usize::MAX)?.ok()?.answer else { return None };
+    let Answer::Scheduled(page) = admin.service.node().look_up_quickly(&query, usize::MAX)?.ok()?.answer else {
+        return None;
+    };
     page.entries.first().map(|(ticket, _)| ticket.ms.saturating_sub(admin.now_ms()) as f64 / 1_000.0)
 }
 

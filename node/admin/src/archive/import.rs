@@ -49,7 +49,7 @@ impl Drop for Unfinished<'_> {
 
 /// If this fails, the key expires.
 async fn delete_temporary(service: Service, caller: Caller, key: Key) {
-    let _ = service.execute_permitted(None, &caller, &DeleteStream { stream: key }.into()).await;
+    let _ = service.internal().execute_permitted(None, &caller, &DeleteStream { stream: key }.into()).await;
 }
 
 pub(super) fn refused(field: &str, problem: impl Into<String>) -> Error {
@@ -173,7 +173,7 @@ impl Importer<'_> {
             }
         };
         if let Some(limits) = limits.take() {
-            self.admin.service.execute_for_node(&Offload::Configure(key.clone(), limits).into()).await?;
+            self.admin.service.internal().execute_for_node(&Offload::Configure(key.clone(), limits).into()).await?;
         }
         Ok(())
     }

@@ -20,9 +20,10 @@ impl Admin {
         if let Some(limits) = limits {
             caller.check(const { table::named("xcfgset") }, [stream.as_bytes()].into_iter())?;
             let detail = if limits == LocalLimits::default() { "off" } else { self.archive().map(|_| "on")? };
-            let committed = self.service.execute_for_node(&Offload::Configure(stream.clone(), limits).into()).await?;
+            let committed =
+                self.service.internal().execute_for_node(&Offload::Configure(stream.clone(), limits).into()).await?;
             let action = Action::administrative("offload", detail).on_key(stream.clone());
-            self.service.audit(caller, action, Effect::Done(Some(committed.log_index)));
+            self.service.records().audit(caller, action, Effect::Done(Some(committed.log_index)));
         }
         self.service.barrier(Freshness::Linearizable).await?;
         Ok(self.offload_info(stream).ok_or_else(|| Refusal::StreamNotFound { stream: stream.clone() })?)

@@ -93,7 +93,7 @@ impl Importer<'_> {
         let log_index = self.import(&copy, target.db()).await?;
         let detail = format!("{} at log index {}", text(key.as_bytes()), from.log_index);
         let action = Action::administrative("cluster|recover", detail).on_key(target.clone());
-        admin.service.audit(caller, action, Effect::Done(Some(log_index)));
+        admin.service.records().audit(caller, action, Effect::Done(Some(log_index)));
         notes.extend(summary.has_expiry.then(|| "the expiry of the key or of its fields was removed".to_owned()));
         notes.extend(describe_retention(summary.retention, millstream_text::duration::exact));
         Ok(Recovery { from, summary, was_present: false, notes })
@@ -112,7 +112,8 @@ impl Importer<'_> {
                 reverse: false,
                 count: entries.len() as u32,
             });
-            let found = retries.run(store_outage, || self.admin.service.answer(&query, PAGE_BYTES)).await?.entries;
+            let found =
+                retries.run(store_outage, || self.admin.service.node().answer(&query, PAGE_BYTES)).await?.entries;
             let Some(last) = found.last().filter(|_| entries.starts_with(&found)) else { return Ok(false) };
             next = last.id.next();
         }

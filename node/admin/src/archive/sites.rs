@@ -52,7 +52,11 @@ impl Admin {
             self.set_hold(Some(hold), None).await?;
         }
         if let Some(kind) = released.kind {
-            self.service.audit(caller, Action::administrative("cluster|release", kind.name()), Effect::Done(None));
+            self.service.records().audit(
+                caller,
+                Action::administrative("cluster|release", kind.name()),
+                Effect::Done(None),
+            );
         }
         Ok(released)
     }
@@ -101,7 +105,7 @@ impl Admin {
                 self.decide(step, site.switch.filter(|it| it.successor_id == switch.successor_id)).await
             }
         }?;
-        self.service.audit(
+        self.service.records().audit(
             caller,
             Action::administrative("cluster|switch", format!("{done}; standby {}", switch.standby)),
             Effect::Done(None),
@@ -179,7 +183,7 @@ impl Admin {
     }
 
     async fn set_hold(&self, expected: Option<ClusterHold>, hold: Option<ClusterHold>) -> Result<()> {
-        match self.service.execute_for_node(&SetHold { expected, hold }.into()).await?.outcome? {
+        match self.service.internal().execute_for_node(&SetHold { expected, hold }.into()).await?.outcome? {
             Reply::HoldSet(HoldSet { is_set: true }) => Ok(()),
             // Another call has changed the hold. The client repeats this one, which then sees that.
             _ => Err(Unavailable::NotReady.into()),

@@ -264,7 +264,7 @@ impl Admin {
             _ => {}
         }
         self.service.barrier(Freshness::Linearizable).await?;
-        self.service.request_rules(Rules::supported_at(self.replica.members().feature_level())).await;
+        self.service.internal().request_rules(Rules::supported_at(self.replica.members().feature_level())).await;
         let is_supported = Rules::V0_5 <= self.replica.with_state(State::rules)
             || levels::VERSION_0_5 <= self.replica.members().feature_level();
         is_supported.then_some(()).ok_or_else(|| refused("selection", "this needs version 0.5.0 on all members"))
@@ -283,7 +283,7 @@ impl Admin {
         replayer.discard(replay.catch_up(end.unwrap_or(0)).await?).await;
         let commands = losses.lock().take_late_commands();
         for command in commands {
-            self.service.execute_permitted(None, caller, &command).await?;
+            self.service.internal().execute_permitted(None, caller, &command).await?;
         }
         end.map(drop).ok_or_else(|| ArchiveError::Unavailable(BEHIND.to_owned()).into())
     }
@@ -327,7 +327,7 @@ impl Importer<'_> {
             self.caller.check(const { table::named("xadd") }, [key.as_bytes()].into_iter())?;
             if replaying.is_present && !undo.is_dry_run {
                 for command in loss.missed_commands() {
-                    self.admin.service.execute_permitted(None, self.caller, &command).await?;
+                    self.admin.service.internal().execute_permitted(None, self.caller, &command).await?;
                 }
             }
             let plan = match !replaying.is_present && state.value_type(key).is_some() {
@@ -369,7 +369,7 @@ impl Importer<'_> {
                     retention: Some(Retention::default()),
                 };
                 self.admin.service.execute(None, self.caller, &remove.into()).await?;
-                self.admin.service.audit(self.caller, action, Effect::Done(None));
+                self.admin.service.records().audit(self.caller, action, Effect::Done(None));
             }
             return Ok(None);
         }
@@ -431,7 +431,7 @@ impl Importer<'_> {
                 let action =
                     Action::administrative("cluster|recover", format!("undoes log index {}", result.log_index));
                 let action = action.on_key(result.key.clone());
-                self.admin.service.audit(self.caller, action, Effect::Done(log_index));
+                self.admin.service.records().audit(self.caller, action, Effect::Done(log_index));
                 return Ok(());
             }
             Err(Error::Refused(Refusal::InvalidArgument { problem, .. })) => problem,

@@ -43,7 +43,7 @@ impl Admin {
         let command = Command::Query(query.clone());
         caller.check_command(&command)?;
         command.check()?;
-        self.service.answer(query, self.service.limits.response_bytes_max).await
+        self.service.node().answer(query, self.service.limits.response_bytes_max).await
     }
 
     /// Answers a query of a request that may last long, with the permissions that the caller has by now.

@@ -31,7 +31,7 @@ impl Admin {
         let consumers =
             Query::Consumers { stream: stream.clone(), group: group.clone(), after: None, count: CONSUMERS_MAX };
         let Answer::Consumers { consumers, .. } =
-            self.service.answer(&consumers, self.service.limits.response_bytes_max).await?.answer
+            self.service.node().answer(&consumers, self.service.limits.response_bytes_max).await?.answer
         else {
             return Err(Error::Internal("the answer does not fit the query"));
         };
@@ -93,7 +93,7 @@ impl Admin {
 
     async fn range_of(&self, stream: &StreamName, start: EntryId, end: EntryId, count: u32) -> Result<Answered> {
         let query = Query::Range(RangeQuery { stream: stream.clone(), start, end, reverse: false, count });
-        self.service.answer(&query, self.service.limits.response_bytes_max).await
+        self.service.node().answer(&query, self.service.limits.response_bytes_max).await
     }
 
     /// No index leads from an entry to its dead letter. But that is usually appended soon after the time in the entry's id.

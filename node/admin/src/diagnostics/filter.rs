@@ -66,6 +66,7 @@ impl Admin {
         }
         let query = RangeQuery { stream: stream.clone(), start: EntryId::MIN, end: EntryId::MAX, reverse: true, count };
         self.service
+            .node()
             .answer(&Query::Range(query), SAMPLE_BYTES_MAX)
             .await
             .map(|answered| answered.entries)

@@ -22,8 +22,11 @@ impl Admin {
         let mut left = count.unwrap_or(u64::MAX);
         loop {
             query.count = u32::try_from(left).unwrap_or(u32::MAX).min(PAGE_ENTRIES.min(COUNT_MAX));
-            let page =
-                self.service.answer(&Query::Range(query.clone()), self.service.limits.response_bytes_max).await?;
+            let page = self
+                .service
+                .node()
+                .answer(&Query::Range(query.clone()), self.service.limits.response_bytes_max)
+                .await?;
             let Answered { answer: Answer::Entries { more, .. }, entries } = page else {
                 return Err(Error::Internal("the answer does not fit the query"));
             };

@@ -117,6 +117,6 @@ async fn step(visit: &Visit, action: Action, form: &Form) -> Result<Step> {
 
 async fn run(visit: &Visit, command: &Command, outcome: &mut Outcome) -> Result<()> {
     let committed = visit.admin.service.execute(None, &visit.caller, command).await?;
-    let _ = tokio::time::timeout(APPLY_TIME_MAX, visit.admin.service.applied(committed.log_index)).await;
+    let _ = tokio::time::timeout(APPLY_TIME_MAX, visit.admin.service.node().applied(committed.log_index)).await;
     outcome.add(command, committed.outcome?)
 }

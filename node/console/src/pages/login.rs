@@ -67,6 +67,6 @@ fn refused(denied: Denied) -> Failure {
 }
 
 pub(crate) async fn log_out(State(console): State<Arc<Console>>, headers: HeaderMap) -> Response {
-    let next = if console.admin.service.anonymous().is_ok() { "/" } else { "/login" };
+    let next = if console.admin.service.accounts().anonymous().is_ok() { "/" } else { "/login" };
     ([(SET_COOKIE, console.sessions.close(&headers))], Redirect::to(next)).into_response()
 }

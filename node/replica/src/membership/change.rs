@@ -15,10 +15,10 @@ use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
-use millstream_node_network::AddressError;
 pub use millstream_node_network::MembershipError;
+use millstream_node_network::{AddressError, ChangeOutcome, MemberChange, MembersChanged};
 use millstream_node_types::{NodeId, PeerNode, StoredMembership, TypeConfig};
-use millstream_streams::{Command, RegisterNode};
+use millstream_streams::{Command, Refusal, RegisterNode};
 use openraft::ChangeMembers;
 use openraft::async_runtime::WatchReceiver;
 use openraft::errors::{ChangeMembershipError, ClientWriteError, RaftError};
@@ -79,8 +79,40 @@ impl LoggedMembers {
 }
 
 impl<'a> Members<'a> {
+    /// Makes a change if this node leads, and the users have not changed after the log index `users_at`.
+    pub async fn change_for_client(
+        self,
+        change: &MemberChange,
+        users_at: u64,
+    ) -> Result<ChangeOutcome, MembershipError> {
+        let replica = self.replica;
+        if replica.standby().hold_of_node().is_some() {
+            return Err(MembershipError::Refused {
+                node_id: replica.config().node_id,
+                problem: Refusal::Held.to_string(),
+            });
+        }
+        // A new leader may not have applied the last change of the users yet.
+        replica.reads().barrier(Freshness::Linearizable).await?;
+        let changed_at = replica.reads().users_changed_at();
+        if users_at < changed_at {
+            return Ok(ChangeOutcome::UsersChanged(changed_at));
+        }
+        let term = match change {
+            MemberChange::AddLearner { node_id, peer_address } => {
+                self.add_learner(*node_id, peer_address).await.map(|()| 0)
+            }
+            MemberChange::ChangeVoters { add, remove, wait } => {
+                self.change_voters(add, remove, *wait).await.map(|()| 0)
+            }
+            MemberChange::TransferLeader { node_id } => self.transfer_leader(*node_id).await,
+        }?;
+        let members = replica.status().members.into_iter().map(Into::into).collect();
+        Ok(ChangeOutcome::Changed(MembersChanged { members, term }))
+    }
+
     /// Adds a node that was started with `--join` as a learner. Leader only.
-    pub async fn add_learner(self, node_id: u64, peer_address: &str) -> Result<(), MembershipError> {
+    pub(crate) async fn add_learner(self, node_id: u64, peer_address: &str) -> Result<(), MembershipError> {
         let _one_at_a_time = self.begin_change().await?;
         if let Some(node) = self.applied_members().node(node_id) {
             return match node.peer_address == peer_address {

@@ -52,7 +52,7 @@ impl Connection {
         if let Some(subscriptions) = self.subscriptions.as_mut().filter(|it| it.delivered_to < self.last_write) {
             subscriptions.delivered_to = self.last_write;
             // After a timeout, the messages follow later replies.
-            let _ = self.server.service.applied(self.last_write).await;
+            let _ = self.server.service.node().applied(self.last_write).await;
         }
     }
 

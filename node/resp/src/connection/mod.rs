@@ -165,7 +165,7 @@ pub(crate) async fn serve(server: Arc<Server>, io: BoxedIo, mut stop: watch::Rec
         watched: Vec::new(),
         subscriptions: None,
         users_at: server.service.node().users_changed_at(),
-        caller: server.service.anonymous(),
+        caller: server.service.accounts().anonymous(),
         last_write: 0,
         deliveries: Deliveries::default(),
         deadline: Deadline::default(),
@@ -338,7 +338,7 @@ impl Connection {
         let text = String::from_utf8_lossy(text.get(..LIMIT_ERROR_BYTES_MAX).unwrap_or(text));
         if let Some(limit) = ClusterLimit::named_by(&text) {
             let user = self.caller.as_ref().map_or("", Caller::name);
-            self.server.service.note_refusal(limit, user, text.trim_end());
+            self.server.service.records().note_refusal(limit, user, text.trim_end());
         }
     }
 

@@ -26,7 +26,7 @@ impl Connection {
         if written.is_none_or(|index| self.server.service.node().applied_index() < index) {
             let began = self.begin_wait().await?;
             let result = match written {
-                Some(index) => Box::pin(self.server.service.applied(index)).await,
+                Some(index) => Box::pin(self.server.service.node().applied(index)).await,
                 None => self.server.service.barrier(Freshness::Linearizable).await,
             };
             self.deadline.note(&result, began, self.server.options.wait);
@@ -43,7 +43,7 @@ impl Connection {
         {
             return encode::refused(&refusal);
         }
-        let measured = self.server.service.measure(operation.commands.first().map_or("", name_of));
+        let measured = self.server.service.records().measure(operation.commands.first().map_or("", name_of));
         let reply = match self.barrier().await {
             Ok(()) if millstream_streams::mutant!(ReadsExpireLocally) && self.names_expired_key(&operation) => {
                 Resp::Null
@@ -111,7 +111,7 @@ impl Connection {
             _ => return Box::pin(self.answer_completely(&operation, false)).await,
         };
         let must_wait = |answered: &Answered| self.server.clients.is_crowded() && is_large(answered);
-        match self.server.service.look_up_quickly(query, 0) {
+        match self.server.service.node().look_up_quickly(query, 0) {
             Some(answered) if !answered.as_ref().is_ok_and(must_wait) => {
                 return match Answered::to_executed(answered) {
                     Ok(executed) => operation.reply_to_command(executed),
@@ -138,7 +138,7 @@ impl Connection {
                 }
                 may_grow
             };
-            match self.server.service.answer_completely(operation, &may_grow).await {
+            match self.server.service.node().answer_completely(operation, &may_grow).await {
                 Ok(Some(reply)) => return reply,
                 Ok(None) => is_large = true,
                 Err(error) => return self.failed(&error),

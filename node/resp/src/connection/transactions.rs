@@ -188,7 +188,7 @@ impl Connection {
             return Resp::Error(format!("ERR at most {BATCH_GUARDS_MAX} keys can be watched in Millstream"));
         }
         let names = keys::names(names);
-        Box::pin(self.server.service.request_rules(Rules::V0_5)).await;
+        Box::pin(self.server.service.internal().request_rules(Rules::V0_5)).await;
         if let Err(error) = self.barrier_with_expiry(names.clone()).await {
             return self.failed(&error);
         }

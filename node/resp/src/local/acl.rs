@@ -39,7 +39,7 @@ impl Connection {
     fn caller_among(&self, users: &Users) -> Result<Caller, Denied> {
         match &self.caller {
             Ok(caller) if !caller.is_anonymous => Ok(caller.refreshed(users)),
-            _ => self.server.service.anonymous(),
+            _ => self.server.service.accounts().anonymous(),
         }
     }
 
@@ -52,7 +52,7 @@ impl Connection {
     pub(crate) async fn update_caller(&mut self) {
         // Requests that arrived together share one update.
         if std::mem::take(&mut self.wire.has_new_input) {
-            self.server.service.update_users().await;
+            self.server.service.accounts().update_users().await;
         }
         self.refresh_caller();
     }
@@ -115,7 +115,7 @@ impl Connection {
             _ => return Err(ErrorReply::syntax()),
         };
         let address = self.client.peer_ip();
-        match self.server.service.log_in(address, &user, password).await {
+        match self.server.service.accounts().log_in(address, &user, password).await {
             Ok(caller) => {
                 self.users_at = caller.users_at;
                 self.caller = Ok(self.server.service.access.for_redis(caller));
@@ -213,7 +213,8 @@ impl Connection {
     /// Returns the number of deleted users.
     async fn change_users(&mut self, change: impl Fn(&Users) -> Parsed<ChangeUsers>) -> Parsed<u64> {
         let caller = self.caller.clone().map_err(|why| ErrorReply::new(errors::denied(&why)))?;
-        let changed = self.server.service.change_users(&caller, |users| change(users).map_err(NotChanged)).await;
+        let changed =
+            self.server.service.accounts().change_users(&caller, |users| change(users).map_err(NotChanged)).await;
         let changed = changed.map_err(|NotChanged(reply)| reply)?;
         // The next request on this connection may need the new permissions.
         self.refresh_caller();

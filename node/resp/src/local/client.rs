@@ -57,7 +57,7 @@ impl Connection {
             ClientCommand::SetInfo => self.set_info(left),
             ClientCommand::Info => Ok(Resp::Verbatim(format!("{}\n", self.client.line()))),
             ClientCommand::List if left.is_empty() => {
-                let of_others = Box::pin(self.server.service.named_clients_of_others()).await;
+                let of_others = Box::pin(self.server.service.node().named_clients_of_others()).await;
                 Ok(Resp::Verbatim(self.list(left)? + &of_others))
             }
             ClientCommand::List => self.list(left).map(Resp::Verbatim),

@@ -1,13 +1,12 @@
 //! INFO, with the fields that Redis clients and dashboards read.
 
 use std::fmt::Write;
-use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 use millstream_node_config::RespMode;
 use millstream_node_metrics::{cpu_times, resident_bytes};
-use millstream_node_service::{DatabaseFigures, Leadership, Role, ValueFigures};
+use millstream_node_service::{DatabaseFigures, Leadership, RedisServer, Role, ValueFigures};
 use millstream_streams::ClusterLimit;
 use millstream_streams::SubscriptionKind;
 use millstream_streams::redis::arguments::is_word;
@@ -50,10 +49,14 @@ pub(super) fn for_debezium(server: &Server, asked: &[Bytes]) -> String {
     sections(&SECTIONS.map(|section| if section.0 == MEMORY { unlimited } else { section }), server, asked)
 }
 
-/// Lets the scripts that this node runs call INFO, as long as the server exists.
-pub(crate) fn offer_info_to_scripts(server: &Arc<Server>) {
-    let weak = Arc::downgrade(server);
-    server.service.set_script_info(Box::new(move |asked| weak.upgrade().map(|server| info(&server, asked))));
+impl RedisServer for Server {
+    fn info(&self, sections: &[Bytes]) -> String {
+        info(self, sections)
+    }
+
+    fn named_clients(&self) -> String {
+        self.clients.list_for_other_nodes(self.service.node().config().node_id)
+    }
 }
 
 /// The requested sections among `all`.

@@ -28,7 +28,6 @@ use tokio::time::Instant;
 
 pub(super) use self::client::client_name;
 pub(super) use self::hello::Hello;
-pub(super) use self::info::offer_info_to_scripts;
 use crate::connection::{Connection, Replies};
 use crate::server::clients::Blocked;
 
@@ -119,7 +118,7 @@ impl Connection {
         };
         let reply = answered.unwrap_or_else(Resp::from);
         if let (Some(action), Ok(caller), false) = (audited(local, arguments), &self.caller, reply.is_error()) {
-            self.server.service.audit(caller, action, Effect::Done(None));
+            self.server.service.records().audit(caller, action, Effect::Done(None));
         }
         Some(reply)
     }
@@ -153,7 +152,7 @@ impl Connection {
         self.db = DEFAULT_DB;
         self.watched.clear();
         self.debezium = None;
-        self.caller = self.server.service.anonymous();
+        self.caller = self.server.service.accounts().anonymous();
         self.publish_user();
         self.client.with_info(|info| {
             info.name.clear();

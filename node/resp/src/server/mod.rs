@@ -60,8 +60,6 @@ impl Server {
         });
         let clients = Arc::new(Clients::of(service.node().position().node_id, options.clients_bytes_max));
         follow_users(&service, clients.clone());
-        let (listed, node_id) = (clients.clone(), service.node().config().node_id);
-        service.offer_named_clients(Box::new(move || listed.list_for_other_nodes(node_id)));
         Arc::new(Self {
             settings: Settings::new(&options, world.logging.clone()).with("tcp-keepalive", keepalive.to_string()),
             clients,

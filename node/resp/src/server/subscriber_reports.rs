@@ -119,7 +119,11 @@ impl SubscriberReports {
             let version = progress.sent;
             let base = progress.applied;
             let report = ReportSubscribers { node_id, version, base, counts: next.to_vec() };
-            self.service.execute_for_node(&report.into()).await.inspect_err(|_| self.channels.mark_changed(left))?;
+            self.service
+                .internal()
+                .execute_for_node(&report.into())
+                .await
+                .inspect_err(|_| self.channels.mark_changed(left))?;
             progress.applied = Some(version);
             left = later;
             if left.is_empty() {
@@ -137,7 +141,7 @@ impl SubscriberReports {
         progress.sent += 1;
         let node_id = self.service.node().config().node_id;
         let report = ReportSubscribers { node_id, version: progress.sent, base: None, counts: Vec::new() };
-        self.service.execute_for_node(&report.into()).await?;
+        self.service.internal().execute_for_node(&report.into()).await?;
         progress.applied = None;
         Ok(true)
     }

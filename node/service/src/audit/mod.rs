@@ -17,7 +17,7 @@ use crate::audit::log::Loss;
 pub use crate::audit::log::{Action, Effect, Record, text};
 use crate::audit::rules::{Overwrite, join_losses};
 pub use crate::audit::upload::{OBJECT_SPAN_MS, objects};
-use crate::{Caller, Error, Origin, Result, Service, Unavailable};
+use crate::{Caller, Error, Origin, Records, Result, Service, Unavailable};
 
 /// The actions of commands in progress. If it is dropped, because the client has left, their outcome is recorded as unknown.
 pub(crate) struct Audited<'a> {
@@ -27,12 +27,14 @@ pub(crate) struct Audited<'a> {
     actions: Vec<(usize, usize, Action)>,
 }
 
-impl Service {
+impl Records<'_> {
     /// Records an action that is no command of a client.
-    pub fn audit(&self, caller: &Caller, action: Action, effect: Effect) {
-        self.audit_as(caller.name(), caller.origin, action, effect);
+    pub fn audit(self, caller: &Caller, action: Action, effect: Effect) {
+        self.0.audit_as(caller.name(), caller.origin, action, effect);
     }
+}
 
+impl Service {
     pub(crate) fn audit_as(&self, user: &str, origin: Origin, action: Action, effect: Effect) {
         self.audit_log.add(user, origin, action, effect, || self.present_point());
     }
@@ -101,7 +103,7 @@ impl Audited<'_> {
         while let Some(&(position, ..)) = actions.peek() {
             let of_command = std::iter::from_fn(|| actions.next_if(|(next, ..)| *next == position));
             for action in join_losses(of_command.filter_map(|(_, n, action)| complete(position, n, action)).collect()) {
-                self.service.audit(self.caller, action, effect(position));
+                self.service.records().audit(self.caller, action, effect(position));
             }
         }
     }

@@ -42,7 +42,7 @@ impl CommandCalls for LeaderCalls {
         change: MemberChange,
         users_at: u64,
     ) -> std::result::Result<ChangeOutcome, MembershipError> {
-        self.0.change_members_here(&change, users_at).await
+        self.0.replica.members().change_for_client(&change, users_at).await
     }
 
     fn stored(&self, log_index: u64) -> Option<Stored> {
@@ -54,7 +54,7 @@ impl CommandCalls for LeaderCalls {
     }
 
     fn named_clients(&self) -> String {
-        self.0.named_clients.own()
+        self.0.node().redis_server().map(|server| server.named_clients()).unwrap_or_default()
     }
 }
 
@@ -129,7 +129,7 @@ impl Service {
             Leadership::Follower { leader } => return Err(Unavailable::NotLeader(leader).into()),
             Leadership::NoLeader => return Err(Unavailable::NoLeader.into()),
         }
-        let Answered { answer, entries } = self.answer(query, self.limits.response_bytes_max).await?;
+        let Answered { answer, entries } = self.node().answer(query, self.limits.response_bytes_max).await?;
         let entries = entries.into_iter().map(Some).collect();
         Ok(Committed::without_entry(Ok(answer.into()), entries))
     }

@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use millstream_node_metrics::{Metrics, Outcome};
 use millstream_node_replica::{Committed, Unavailable};
-use millstream_streams::{Command, GroupName, Query, Refusal, StreamName};
+use millstream_streams::{ClusterLimit, Command, GroupName, Query, Refusal, StreamName};
 use tokio::time::Instant;
 
 use crate::{Error, Result, Service};
@@ -28,23 +28,32 @@ pub struct Measured {
     has_waited: AtomicBool,
 }
 
-impl Service {
+/// Metrics, warnings and audit records of this node.
+#[derive(Clone, Copy)]
+pub struct Records<'a>(pub(crate) &'a Service);
+
+impl Records<'_> {
+    /// Logs and counts that a client of this node was refused at a limit, with the error `text`.
+    pub fn note_refusal(self, limit: ClusterLimit, user: &str, text: &str) {
+        self.0.limit_warnings.note(self.0.metrics.as_deref(), limit, user, text);
+    }
+
     /// For each group, the entries that clients of this node have received again since its start. Forgets deleted groups.
-    pub fn redeliveries(&self) -> BTreeMap<(StreamName, GroupName), u64> {
-        let mut counts = self.redeliveries.0.lock();
-        self.replica.with_state(|state| counts.retain(|(stream, group), _| state.policy_info(stream, group).is_ok()));
+    pub fn redeliveries(self) -> BTreeMap<(StreamName, GroupName), u64> {
+        let mut counts = self.0.redeliveries.0.lock();
+        self.0.replica.with_state(|state| counts.retain(|(stream, group), _| state.policy_info(stream, group).is_ok()));
         counts.clone()
     }
 
     /// Measures a call with everything that it needs, such as a read barrier.
-    pub fn measure(&self, operation: &'static str) -> Measured {
-        let metrics = self.metrics.clone().map(|metrics| (metrics, Instant::now()));
+    pub fn measure(self, operation: &'static str) -> Measured {
+        let metrics = self.0.metrics.clone().map(|metrics| (metrics, Instant::now()));
         Measured { metrics, operation, has_waited: AtomicBool::new(false) }
     }
 
     /// Measures each command of a pipeline as a call of its own.
-    pub(crate) fn measure_pipeline(&self, commands: &[Command]) -> MeasuredPipeline {
-        if self.metrics.is_none() {
+    pub(crate) fn measure_pipeline(self, commands: &[Command]) -> MeasuredPipeline {
+        if self.0.metrics.is_none() {
             return MeasuredPipeline(Vec::new());
         }
         let measure = |command: &Command| match command {

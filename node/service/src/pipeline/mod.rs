@@ -21,7 +21,7 @@ impl Service {
         mut commands: Vec<Command>,
         mode: BatchMode,
     ) -> Result<Vec<Committed>> {
-        let measured = self.measure_pipeline(&commands);
+        let measured = self.records().measure_pipeline(&commands);
         let audited = self.begin_audit(caller, &commands);
         let result = self.execute_together(caller, &mut commands, mode).await;
         audited.end_all(result.as_deref());
@@ -58,9 +58,9 @@ impl Service {
 
     /// Executes one command without a request id, and without counting the call.
     async fn execute_alone(&self, caller: &Caller, command: &Command) -> Result<Committed> {
-        match (self.execute_permitted(None, caller, command).await, command) {
+        match (self.internal().execute_permitted(None, caller, command).await, command) {
             (Err(Error::Refused(refusal)), Command::Batch(batch)) if refusal.is_unsupported() => {
-                Box::pin(self.execute_permitted(None, caller, &batch.clone().without_lengths())).await
+                Box::pin(self.internal().execute_permitted(None, caller, &batch.clone().without_lengths())).await
             }
             (result, _) => result,
         }
@@ -68,7 +68,7 @@ impl Service {
 
     /// Executes a pipeline or a batch, and returns the outcome of each of its commands with their entries.
     async fn execute_split(&self, caller: &Caller, all: &Command) -> Result<Vec<Committed>> {
-        let executed = self.execute_permitted(None, caller, all).await;
+        let executed = self.internal().execute_permitted(None, caller, all).await;
         let Committed { log_index, term, outcome, entries, repeated } = executed.map_err(unknown_if_applied)?;
         let reply = outcome.map_err(|refusal| unknown_if_applied(Error::Refused(refusal)))?;
         let ((Command::Pipeline(Pipeline { requests: commands, .. }), Reply::Pipelined(Pipelined { results }))

@@ -14,33 +14,35 @@ use millstream_streams::{BlockError, Blocks, ClusterLimit, Command, Query, State
 
 use super::replay::with_blocks_for;
 use super::{Answered, run};
-use crate::{Error, Result, Service};
+use crate::{Error, LocalNode, Result, Service};
 
-impl Service {
+impl LocalNode<'_> {
     /// Returns the reply to a request that only reads. The caller has passed a read barrier. `may_grow` gets the bytes of the reply
     /// after each page; if it returns false, the result is `None`.
     pub async fn answer_completely(
-        &self,
+        self,
         operation: &Operation,
         may_grow: &(dyn Fn(usize) -> bool + Sync),
     ) -> Result<Option<Resp>> {
-        match self.answer_from_clone(operation, may_grow).await {
+        match self.0.answer_from_clone(operation, may_grow).await {
             // The entries of a damaged segment may have returned to this node, or may be deleted, since the clone was made.
             Err(Error::Storage(BlockError::Missing { .. }) | Error::Archive(ArchiveError::Damaged(_))) => {}
             reply => return reply,
         }
         // Checkpoints must not delete a block of the next clone. If every read held its blocks, overlapping reads would never let them go.
-        let _held = self.replica.reads().hold_blocks();
-        match self.answer_from_clone(operation, may_grow).await {
+        let _held = self.0.replica.reads().hold_blocks();
+        match self.0.answer_from_clone(operation, may_grow).await {
             // The store was replaced by a snapshot, or is damaged.
             Err(Error::Storage(BlockError::Missing { key })) => {
-                self.archiver.with_segments(move |replica, _, _| replica.reads().lost_block(key)).await?;
-                self.answer_from_clone(operation, may_grow).await
+                self.0.archiver.with_segments(move |replica, _, _| replica.reads().lost_block(key)).await?;
+                self.0.answer_from_clone(operation, may_grow).await
             }
             reply => reply,
         }
     }
+}
 
+impl Service {
     async fn answer_from_clone(
         &self,
         operation: &Operation,

@@ -11,7 +11,7 @@ use millstream_streams::redis::call::Executed;
 use millstream_streams::{Answer, BlockError, Blocks, Entry, Query, QueryPlan};
 
 use self::replay::with_blocks_for;
-use crate::{Error, Result, Service};
+use crate::{Error, LocalNode, Result, Service};
 
 /// How often a query is planned again because its blocks were rewritten meanwhile.
 const PLANS_MAX: usize = 16;
@@ -38,25 +38,18 @@ impl Service {
     /// Answers a query. The answer has at most `bytes_max` bytes of entries and as many of other rows, but at least one entry
     /// if there is any.
     pub async fn query(&self, query: &Query, freshness: Freshness, bytes_max: usize) -> Result<Answered> {
-        let measured = self.measure(query.name());
+        let measured = self.records().measure(query.name());
         let answered = async {
             self.barrier(freshness).await?;
-            self.answer(query, bytes_max).await
+            self.node().answer(query, bytes_max).await
         };
         measured.end(answered.await)
-    }
-
-    /// Answers a query after the caller has passed a read barrier.
-    pub async fn answer(&self, query: &Query, bytes_max: usize) -> Result<Answered> {
-        let mut answered = self.look_up(query, bytes_max).await?;
-        self.update_idle_times(query, &mut answered.answer).await;
-        Ok(answered)
     }
 
     /// Answers from the state as it is. Another thread reads large values and the blocks that are not in memory, because writes and
     /// heartbeats need this one.
     pub(crate) async fn look_up(&self, query: &Query, bytes_max: usize) -> Result<Answered> {
-        match self.look_up_quickly(query, bytes_max) {
+        match self.node().look_up_quickly(query, bytes_max) {
             Some(answered) => answered,
             None => match Box::pin(self.look_up_slowly(query, bytes_max)).await {
                 // The entries may have returned to this node, or may be deleted, since the download began.
@@ -64,11 +57,6 @@ impl Service {
                 answered => answered,
             },
         }
-    }
-
-    /// Answers from the state as it is, unless that needs another thread.
-    pub fn look_up_quickly(&self, query: &Query, bytes_max: usize) -> Option<Result<Answered>> {
-        self.run_cached(query, plan(&self.replica, query, bytes_max), bytes_max)
     }
 
     /// Returns `None` if the plan takes long, or needs a block that is not in memory.
@@ -89,7 +77,7 @@ impl Service {
     /// Answers from the state as it is, on another thread. Downloads the segments that the query needs.
     async fn look_up_slowly(&self, query: &Query, bytes_max: usize) -> Result<Answered> {
         let is_replay = self.join_replay(query).await;
-        if is_replay && let Some(answered) = self.look_up_quickly(query, bytes_max) {
+        if is_replay && let Some(answered) = self.node().look_up_quickly(query, bytes_max) {
             return answered;
         }
         let owned = query.clone();
@@ -98,6 +86,20 @@ impl Service {
             with_blocks_for(is_replay, replica, blocks, read)
         });
         reading.await?.inspect(|answered| self.note_page(query, answered, PageSource::Store))
+    }
+}
+
+impl LocalNode<'_> {
+    /// Answers a query after the caller has passed a read barrier.
+    pub async fn answer(self, query: &Query, bytes_max: usize) -> Result<Answered> {
+        let mut answered = self.0.look_up(query, bytes_max).await?;
+        self.0.update_idle_times(query, &mut answered.answer).await;
+        Ok(answered)
+    }
+
+    /// Answers from the state as it is, unless that needs another thread.
+    pub fn look_up_quickly(self, query: &Query, bytes_max: usize) -> Option<Result<Answered>> {
+        self.0.run_cached(query, plan(&self.0.replica, query, bytes_max), bytes_max)
     }
 }
 

@@ -24,7 +24,7 @@ impl Service {
         deadline: Option<Instant>,
         on_blocked: impl Fn(),
     ) -> Result<Answered> {
-        let measured = self.measure("read");
+        let measured = self.records().measure("read");
         let on_blocked = || {
             measured.waits();
             on_blocked();
@@ -54,9 +54,10 @@ impl Service {
             deadline.map(|_| watch.permits().acquire(streams.clone()).map(|permit| (permit, watch.reader(streams))));
         let query = Query::Read(read);
         let mut answered = self.look_up(&query, bytes_max).await?;
-        let (Some(reader), Some(deadline)) = (reader.filter(|_| answered.entries.is_empty()), deadline) else {
+        let (Some(reader), Some(deadline)) = (reader, deadline) else { return Ok(answered) };
+        if !answered.entries.is_empty() {
             return Ok(answered);
-        };
+        }
         // Only a call that must wait is refused.
         let (_permit, reader) = reader?;
         on_blocked();

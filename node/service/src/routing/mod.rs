@@ -9,88 +9,45 @@
 //! command under that id. Group reads and blocking pops pass through [`waiting`] between these two steps.
 
 mod borrow;
+pub(crate) mod internal;
 mod retries;
 pub(crate) mod segments;
 pub(crate) mod sessions;
 pub(crate) mod waiting;
 
 use std::ops::ControlFlow;
-use std::pin::Pin;
 
 use borrow::ends_session;
 use millstream_node_access::Caller;
 use millstream_node_network::Committed;
 use millstream_node_replica::HoldKind;
-use millstream_streams::commands::values::KeyWrite;
-use millstream_streams::{Command, Delivered, Delivery, Refusal, Reply, RequestId, Rules, State, WriteValues};
+use millstream_streams::{Command, Refusal, RequestId};
 use retries::Routed;
 use tokio::time::Instant;
 use waiting::Wait;
 
 use super::{Error, Result, Service};
 
-const NO_OUTCOME: Error = Error::Internal("a command without an outcome");
-
 impl Service {
     /// Executes a command on the leader, for a caller that may do this as far as this node knows. The outcome is a
     /// reply; a refusal is an error.
     pub async fn execute(&self, request: Option<RequestId>, caller: &Caller, command: &Command) -> Result<Committed> {
-        let measured = self.measure(command.name());
+        let measured = self.records().measure(command.name());
         let audited = self.begin_audit(caller, std::slice::from_ref(command));
         let result = if self.coalesces && request.is_none() && !matches!(command, Command::ChangeUsers(_)) {
             self.coalesce(caller, command).await
         } else {
             // Boxed, so that the future of a command that shares an entry stays small.
-            Box::pin(self.execute_permitted(request, caller, command)).await
+            Box::pin(self.internal().execute_permitted(request, caller, command)).await
         };
         audited.end(&result);
         // A Redis connection notes such errors itself, also those within transactions and scripts.
         if !self.coalesces
             && let Err(Error::Refused(refusal @ Refusal::LimitReached { limit, .. })) = &result
         {
-            self.note_refusal(*limit, caller.name(), &refusal.to_string());
+            self.records().note_refusal(*limit, caller.name(), &refusal.to_string());
         }
         measured.end(result)
-    }
-
-    /// Executes a command like [`Service::execute`], in a log entry of its own, and without metrics or an audit record.
-    pub async fn execute_permitted(
-        &self,
-        request: Option<RequestId>,
-        caller: &Caller,
-        command: &Command,
-    ) -> Result<Committed> {
-        let mut never = std::future::pending();
-        let wait = match command {
-            Command::ReadGroup(_) => Some(Wait::new(Instant::now(), Pin::new(&mut never), &|| {})),
-            _ => None,
-        };
-        match (self.route(request, caller, command, wait).await?, command) {
-            (Some(committed), _) => Ok(committed),
-            // A group read that finds nothing has no log entry.
-            (None, Command::ReadGroup(read)) => {
-                let nothing = Delivered { streams: vec![Delivery::default(); read.streams.len()], more: false };
-                Ok(Committed::without_entry(Ok(Reply::Delivered(nothing)), Vec::new()))
-            }
-            (None, _) => Err(NO_OUTCOME),
-        }
-    }
-
-    /// Executes a command of this node that needs no permission. It has no request id, so its outcome may remain
-    /// unknown.
-    pub async fn execute_for_node(&self, command: &Command) -> Result<Committed> {
-        command.check()?;
-        self.send_with_retries(&mut Routed::new(None, command, 0), Instant::now()).await?.ok_or(NO_OUTCOME)
-    }
-
-    /// Makes the leader switch the state to these rules if all members support them. The caller must work with earlier rules too.
-    pub async fn request_rules(&self, rules: Rules) {
-        if self.replica.with_state(State::rules) < rules
-            && rules.feature_level() <= self.replica.members().feature_level()
-        {
-            // The leader switches before any write of a value.
-            let _ = self.execute_for_node(&WriteValues::internal(Vec::new(), KeyWrite::Nothing).into()).await;
-        }
     }
 
     /// Gives a command a request id if it has none, and executes it. If the users have changed or a borrowed session
@@ -135,7 +92,7 @@ impl Service {
                 (Err(Error::Refused(Refusal::UsersChanged { changed_at })), _)
                     if !matches!(command, Command::ChangeUsers(_)) =>
                 {
-                    users_at = Box::pin(self.renewed(caller, changed_at, command)).await?.users_at;
+                    users_at = Box::pin(self.accounts().renewed(caller, changed_at, command)).await?.users_at;
                 }
                 (Err(Error::Refused(refusal)), Some(session)) if ends_session(&refusal) => session.discard(),
                 (result, _) => return result,

@@ -11,7 +11,7 @@ use millstream_streams::{Command, Refusal, RequestId};
 use tokio::time::Instant;
 
 use super::segments::Needed;
-use crate::{Error, Result, Service, remote_calls_max};
+use crate::{Error, Result, Service};
 
 /// The shortest and the longest pause before a command is sent again. A change of leaders ends the pause.
 const PAUSE_MIN: Duration = Duration::from_millis(10);
@@ -184,23 +184,8 @@ impl Service {
         tokio::select! {
             biased;
             () = late => Failed::OutcomeUnknown("no answer in time".into()),
-            unavailable = self.leader_lost(), if self.clients_fail_over() => Failed::Final(unavailable.into()),
+            unavailable = self.node().leader_lost(), if self.clients_fail_over() => Failed::Final(unavailable.into()),
         }
-    }
-
-    /// Resolves when a client should ask another node for the outcome of a call in progress. A leader that has lost its majority
-    /// keeps its proposals until it hears of its successor.
-    pub(crate) async fn leader_lost(&self) -> Unavailable {
-        tokio::select! {
-            biased;
-            () = self.replica.leader().cut_off() => {}
-            () = self.replica.leader().without_leader_for(self.timeouts.outcome) => {}
-        }
-        if millstream_streams::mutant!(TimeoutMeansNothing) {
-            return Unavailable::NoLeader;
-        }
-        self.replica.mark("commit_unknown");
-        Unavailable::CommitUnknown(Unavailable::CUT_OFF.into())
     }
 
     /// Returns true if a command that was sent under this leadership, and is late since `answer_by`, will probably still be answered.
@@ -229,10 +214,7 @@ impl Service {
             Leadership::Follower { leader } => {
                 let readable = self.replica.members().check_leader_can_read(leader.node_id, execute.command);
                 readable.map_err(|refusal| Failed::Final(refusal.into()))?;
-                let Ok(_permit) = self.remote_calls.try_acquire() else {
-                    let limit = remote_calls_max(&self.limits) as u64;
-                    return Err(Failed::NotProposed(Unavailable::Overloaded { limit }));
-                };
+                let _permit = self.node().permit_remote_call().map_err(Failed::NotProposed)?;
                 self.replica.mark("forwarded");
                 let time = execute.wait.saturating_add(ANSWER_TIME_MAX);
                 // The connection to a silent leader stays open for seconds after its successor was elected.

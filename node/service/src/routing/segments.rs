@@ -81,7 +81,7 @@ impl Service {
             }
             let load = Offload::load(segment, &self.archiver.segment(segment, None).await?);
             self.replica.mark("offload_loaded");
-            match self.execute_for_node(&load.into()).await {
+            match self.internal().execute_for_node(&load.into()).await {
                 Ok(_) | Err(Error::Refused(Refusal::Outdated) | Error::Unavailable(Unavailable::CommitUnknown(_))) => {
                     Ok(())
                 }

@@ -62,7 +62,7 @@ impl Service {
         command: &Command,
         Blocking { deadline, cancel, on_blocked, permit }: Blocking<'_, impl Future<Output = ()>>,
     ) -> Result<Option<Committed>> {
-        let measured = self.measure(command.name());
+        let measured = self.records().measure(command.name());
         let on_blocked = || {
             measured.waits();
             on_blocked();

@@ -134,7 +134,7 @@ impl<'h, 'r, 'a, 'c> ScriptHost<'h, 'r, 'a, 'c> {
             Call::Local(Local::Echo) => Resp::Bulk(arguments.next()?.clone()),
             Call::Local(Local::Time) => local::time(self.time_us()),
             Call::Local(Local::Info) => {
-                let text = self.node.service.scripts.info.get().and_then(|info| info(arguments.rest()));
+                let text = self.node.service.node().redis_server().map(|server| server.info(arguments.rest()));
                 Resp::Verbatim(text.ok_or_else(|| ErrorReply::err("INFO needs a leader that serves Redis clients"))?)
             }
             Call::Local(Local::Command(subcommand)) => describe::answer(subcommand, arguments.rest())?,

@@ -31,7 +31,7 @@ use self::round::Round;
 pub use self::round::SCRIPTS_DISABLED;
 use super::{Error, Result, Service};
 use crate::audit::log::{Action, Effect};
-use crate::scripts::queue::{Info, ScriptRequest, Waiting};
+use crate::scripts::queue::{ScriptRequest, Waiting};
 
 /// Rounds that run ahead continue one clone, which keeps all their changes in memory. After this many, a new clone is made.
 const ROUNDS_AHEAD_MAX: u32 = 32;
@@ -51,16 +51,6 @@ struct Ran {
 }
 
 impl Service {
-    /// Sets what answers INFO in scripts. Later calls have no effect.
-    pub fn set_script_info(&self, info: Info) {
-        self.scripts.info.get_or_init(|| info);
-    }
-
-    /// These sections of INFO; `None` if the node serves no Redis clients.
-    pub fn redis_info(&self, sections: &[bytes::Bytes]) -> Option<String> {
-        self.scripts.info.get()?(sections)
-    }
-
     /// Executes a script, a batch or a pipeline in a round, if this node leads.
     pub(super) async fn run_scripts(&self, call: Execute<'_>) -> Result<Committed> {
         let Execute { request: id, command, users_at, is_first_attempt, .. } = call;

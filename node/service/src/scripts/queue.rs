@@ -1,24 +1,18 @@
 //! The requests with scripts that wait for a round, and the interpreter that runs them.
 
 use std::collections::VecDeque;
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 
-use bytes::Bytes;
 use millstream_scripts::Interpreter;
 use millstream_streams::{Command, RequestId};
 use parking_lot::Mutex;
 use tokio::sync::{Notify, oneshot};
-
-/// Returns the text of INFO for its arguments; `None` once the server for Redis clients has stopped.
-pub(crate) type Info = Box<dyn Fn(&[Bytes]) -> Option<String> + Send + Sync>;
 
 /// `R` is the result of a request.
 pub(crate) struct Scripts<R> {
     pub(crate) queue: Mutex<Queue<R>>,
     pub(crate) arrival: Notify,
     pub(crate) interpreter: Mutex<Interpreter>,
-    /// Empty on a node that serves no Redis clients.
-    pub(crate) info: OnceLock<Info>,
 }
 
 pub(crate) struct Queue<R> {
@@ -45,7 +39,7 @@ pub(crate) struct ScriptRequest {
 impl<R> Scripts<R> {
     pub(crate) fn new() -> Self {
         let queue = Mutex::new(Queue { waiting: VecDeque::new(), is_served: false });
-        Self { queue, arrival: Notify::new(), interpreter: Mutex::default(), info: OnceLock::new() }
+        Self { queue, arrival: Notify::new(), interpreter: Mutex::default() }
     }
 
     /// Takes the requests whose callers still wait.

@@ -10,44 +10,49 @@ use millstream_streams::{ChangeUsers, Command, Refusal, Reply, UserRecord, Users
 
 use crate::{BARRIER_PAUSE, Error, Result, Service};
 
-impl Service {
+/// Logins, and changes of the users.
+#[derive(Clone, Copy)]
+pub struct Accounts<'a>(pub(crate) &'a Service);
+
+impl Accounts<'_> {
     /// The caller of a client that has not authenticated.
-    pub fn anonymous(&self) -> std::result::Result<Caller, Denied> {
-        self.access.anonymous(&self.replica.reads().users())
+    pub fn anonymous(self) -> std::result::Result<Caller, Denied> {
+        self.0.access.anonymous(&self.0.replica.reads().users())
     }
 
     /// Checks a password that came from `address`, by the users that this node knows.
     pub fn authenticate(
-        &self,
+        self,
         address: Option<IpAddr>,
         user: &str,
         password: &[u8],
     ) -> std::result::Result<Caller, Denied> {
-        self.access.authenticate(&self.replica.reads().users(), address, user, password)
+        self.0.access.authenticate(&self.0.replica.reads().users(), address, user, password)
     }
 
     /// The same, but refuses only after [`Self::update_users`], and reports the refusal.
     pub async fn log_in(
-        &self,
+        self,
         address: Option<IpAddr>,
         user: &str,
         password: &[u8],
     ) -> std::result::Result<Caller, Denied> {
         let mut result = self.authenticate(address, user, password);
-        if result.as_ref().is_err_and(|denied| self.access.depends_on_users(denied)) {
+        if result.as_ref().is_err_and(|denied| self.0.access.depends_on_users(denied)) {
             self.update_users().await;
             result = self.authenticate(address, user, password);
         }
-        result
-            .inspect_err(|denied| self.access.report_failed_login(&self.replica.reads().users(), address, user, denied))
+        result.inspect_err(|denied| {
+            self.0.access.report_failed_login(&self.0.replica.reads().users(), address, user, denied)
+        })
     }
 
     /// Waits until this node knows every change of the users that was acknowledged before this call. Gives up after two
     /// seconds, or earlier if the node has been without a leader for longer.
-    pub async fn update_users(&self) {
+    pub async fn update_users(self) {
         let update = |may_wait: bool| async move {
-            while self.replica.reads().barrier(Freshness::Linearizable).await.is_err() {
-                if !may_wait || !self.replica.is_ready() {
+            while self.0.replica.reads().barrier(Freshness::Linearizable).await.is_err() {
+                if !may_wait || !self.0.replica.is_ready() {
                     return false;
                 }
                 tokio::time::sleep(BARRIER_PAUSE).await;
@@ -55,16 +60,16 @@ impl Service {
             true
         };
         // Boxed, as the futures of all calls would otherwise be as large.
-        Box::pin(self.access.updates.join(update)).await;
+        Box::pin(self.0.access.updates.join(update)).await;
     }
 
     /// Waits until the cluster has users, and warns if the administrator of the configuration cannot log in.
-    pub(crate) async fn check_administrator(&self, Administrator { name, password }: &Administrator) {
-        if self.replica.reads().watch_users().wait_for(|users| 0 < users.changed_at).await.is_err() {
+    pub(crate) async fn check_administrator(self, Administrator { name, password }: &Administrator) {
+        if self.0.replica.reads().watch_users().wait_for(|users| 0 < users.changed_at).await.is_err() {
             return;
         }
         self.update_users().await;
-        match self.replica.reads().users().authenticate(name, password.as_bytes()) {
+        match self.0.replica.reads().users().authenticate(name, password.as_bytes()) {
             Ok(_) => tracing::info!(user = name, "the cluster has the administrator of the configuration"),
             Err(_) => tracing::warn!(
                 "--admin-file or MILLSTREAM_ADMIN is ignored: the cluster has users already, and none with this name and \
@@ -76,16 +81,16 @@ impl Service {
     /// Changes the users by a command that `change` makes from the current ones. It is called again if another
     /// command has changed them meanwhile.
     pub async fn change_users<E: From<Error>>(
-        &self,
+        self,
         caller: &Caller,
         change: impl Fn(&Users) -> std::result::Result<ChangeUsers, E>,
     ) -> std::result::Result<UsersChanged, E> {
         loop {
             let prepare = || {
-                let users = self.replica.reads().users();
+                let users = self.0.replica.reads().users();
                 let caller = caller.current(&users).map_err(Error::from)?;
                 let change = change(&users)?;
-                if !self.access.has_administrator(&after(&users, &change)) {
+                if !self.0.access.has_administrator(&after(&users, &change)) {
                     let problem =
                         "no user could change the users any more: first create another one that can".to_owned();
                     return Err(Error::from(Refusal::InvalidArgument { field: "users".to_owned(), problem }).into());
@@ -102,18 +107,18 @@ impl Service {
                     prepare()?
                 }
             };
-            match self.execute(None, &caller, &command).await {
+            match self.0.execute(None, &caller, &command).await {
                 Ok(committed) => {
                     let Ok(Reply::UsersChanged(changed)) = committed.outcome else {
                         return Err(Error::Internal("the reply does not fit the command").into());
                     };
                     self.report_change(&caller, &command);
                     // The client may look at the user next, on this node. If that takes too long, the change is done anyway.
-                    let _ = self.barrier(Freshness::Local { min_applied_index: committed.log_index }).await;
+                    let _ = self.0.barrier(Freshness::Local { min_applied_index: committed.log_index }).await;
                     return Ok(changed);
                 }
                 Err(Error::Refused(Refusal::UsersChanged { changed_at })) => {
-                    self.barrier(Freshness::Local { min_applied_index: changed_at }).await?;
+                    self.0.barrier(Freshness::Local { min_applied_index: changed_at }).await?;
                 }
                 Err(error) => return Err(error.into()),
             }
@@ -121,9 +126,9 @@ impl Service {
     }
 
     /// Logs and counts a change of the users, without passwords and their hashes.
-    fn report_change(&self, caller: &Caller, command: &Command) {
+    fn report_change(self, caller: &Caller, command: &Command) {
         let Command::ChangeUsers(ChangeUsers { set, delete }) = command else { return };
-        self.access.user_changes.fetch_add(1, Ordering::Relaxed);
+        self.0.access.user_changes.fetch_add(1, Ordering::Relaxed);
         for user in set {
             tracing::info!(
                 user = user.name,
@@ -143,10 +148,10 @@ impl Service {
     }
 
     /// The caller after a change of the users at the log index `changed_at`, if it may still execute the command.
-    pub(crate) async fn renewed(&self, caller: &Caller, changed_at: u64, command: &Command) -> Result<Caller> {
-        self.barrier(Freshness::Local { min_applied_index: changed_at }).await?;
-        self.replica.mark("permission_renewed");
-        Ok(caller.renewed(&self.replica.reads().users(), command)?)
+    pub(crate) async fn renewed(self, caller: &Caller, changed_at: u64, command: &Command) -> Result<Caller> {
+        self.0.barrier(Freshness::Local { min_applied_index: changed_at }).await?;
+        self.0.replica.mark("permission_renewed");
+        Ok(caller.renewed(&self.0.replica.reads().users(), command)?)
     }
 }
 

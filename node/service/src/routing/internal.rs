@@ -1,0 +1,61 @@
+//! The commands that the node makes itself, such as the steps of an undo. They have no metrics and no audit records.
+
+use std::pin::Pin;
+
+use millstream_node_access::Caller;
+use millstream_node_network::Committed;
+use millstream_streams::commands::values::KeyWrite;
+use millstream_streams::{Command, Delivered, Delivery, Reply, RequestId, Rules, State, WriteValues};
+use tokio::time::Instant;
+
+use super::retries::Routed;
+use super::waiting::Wait;
+use crate::{Error, Result, Service};
+
+const NO_OUTCOME: Error = Error::Internal("a command without an outcome");
+
+/// Executes commands that no client has sent in this form.
+#[derive(Clone, Copy)]
+pub struct Internal<'a>(pub(crate) &'a Service);
+
+impl Internal<'_> {
+    /// Executes a command like [`Service::execute`], in a log entry of its own, and without metrics or an audit record.
+    pub async fn execute_permitted(
+        self,
+        request: Option<RequestId>,
+        caller: &Caller,
+        command: &Command,
+    ) -> Result<Committed> {
+        let mut never = std::future::pending();
+        let wait = match command {
+            Command::ReadGroup(_) => Some(Wait::new(Instant::now(), Pin::new(&mut never), &|| {})),
+            _ => None,
+        };
+        match (self.0.route(request, caller, command, wait).await?, command) {
+            (Some(committed), _) => Ok(committed),
+            // A group read that finds nothing has no log entry.
+            (None, Command::ReadGroup(read)) => {
+                let nothing = Delivered { streams: vec![Delivery::default(); read.streams.len()], more: false };
+                Ok(Committed::without_entry(Ok(Reply::Delivered(nothing)), Vec::new()))
+            }
+            (None, _) => Err(NO_OUTCOME),
+        }
+    }
+
+    /// Executes a command of this node that needs no permission. It has no request id, so its outcome may remain
+    /// unknown.
+    pub async fn execute_for_node(self, command: &Command) -> Result<Committed> {
+        command.check()?;
+        self.0.send_with_retries(&mut Routed::new(None, command, 0), Instant::now()).await?.ok_or(NO_OUTCOME)
+    }
+
+    /// Makes the leader switch the state to these rules if all members support them. The caller must work with earlier rules too.
+    pub async fn request_rules(self, rules: Rules) {
+        if self.0.replica.with_state(State::rules) < rules
+            && rules.feature_level() <= self.0.replica.members().feature_level()
+        {
+            // The leader switches before any write of a value.
+            let _ = self.execute_for_node(&WriteValues::internal(Vec::new(), KeyWrite::Nothing).into()).await;
+        }
+    }
+}
