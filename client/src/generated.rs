@@ -7,7 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use millstream_proto::v1 as pb;
 
-use crate::types::{Response, ms};
+use crate::types::{Response, from_seconds, ms, seconds};
 use crate::{
     ConfigureStream, Entry, EntryId, FieldCondition, References, Removal, ReportCursor, ScheduledEntry, StreamConfig,
 };
@@ -480,6 +480,29 @@ impl RateLimit {
             period: Duration::from_millis(message.period_ms),
             field: message.field,
             burst: message.burst,
+        }
+    }
+}
+
+/// The settings of a stream.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct StreamSettings {
+    /// How long an idempotency key is remembered, in seconds: 1 to 86,400; 100 by default (IDMP-DURATION). Counted from
+    /// the millisecond part of the entry's id.
+    pub idempotency_duration: Duration,
+    /// How many idempotency keys are remembered per producer: 1 to 10,000; 100 by default (IDMP-MAXSIZE).
+    pub idempotency_keys_max: u32,
+    /// Which entries the server deletes by itself. Default: none.
+    pub retention: Retention,
+}
+
+impl StreamSettings {
+    pub(crate) fn from_message(message: pb::StreamConfig) -> Self {
+        Self {
+            idempotency_duration: from_seconds(message.idempotency_duration_s),
+            idempotency_keys_max: message.idempotency_keys_max,
+            retention: Retention::from_message(message.retention.unwrap_or_default()),
         }
     }
 }
@@ -1625,7 +1648,13 @@ impl Response for pb::ReportResponse {
 }
 
 impl ConfigureStream {
-    /// See StreamConfig. A change of the value discards all remembered keys of the stream.
+    /// See StreamSettings. A change of the value discards all remembered keys of the stream.
+    pub fn idempotency_duration(mut self, idempotency_duration: Duration) -> Self {
+        self.0.idempotency_duration_s = Some(seconds(idempotency_duration));
+        self
+    }
+
+    /// See StreamSettings. A change of the value discards all remembered keys of the stream.
     pub fn idempotency_keys_max(mut self, idempotency_keys_max: u32) -> Self {
         self.0.idempotency_keys_max = Some(idempotency_keys_max);
         self

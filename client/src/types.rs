@@ -234,6 +234,15 @@ pub(crate) fn ms(duration: Duration) -> u64 {
     u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }
 
+/// Rounds up to whole seconds.
+pub(crate) fn seconds(duration: Duration) -> u32 {
+    u32::try_from(duration.as_nanos().div_ceil(1_000_000_000)).unwrap_or(u32::MAX)
+}
+
+pub(crate) fn from_seconds(seconds: u32) -> Duration {
+    Duration::from_secs(seconds.into())
+}
+
 pub(crate) fn receipt(receipt: Option<pb::Receipt>) -> Receipt {
     Receipt::from_message(receipt.unwrap_or_default())
 }

@@ -1,6 +1,18 @@
 // The rest of this file is generated from the .proto files by proto/generate.sh. Do not edit it.
 
-import type { Condition } from './types.js';
+import type { Condition, EntryId } from './types.js';
+
+/**
+ * What happens to the references of consumer groups when an entry is deleted from its stream. A group refers to an
+ * entry that it has not delivered yet, and to one that is pending.
+ */
+export type References =
+  /** References are kept: a pending entry stays pending although it is deleted (KEEPREF). */
+  | 'keep'
+  /** References are deleted: the entry is no longer pending in any group (DELREF). */
+  | 'delete'
+  /** Entries that a group refers to are not deleted (ACKED). */
+  | 'acked';
 
 /** A stream that has reached one of these limits refuses new entries with STREAM_FULL. Each is at least 1. */
 export interface Capacity {
@@ -142,4 +154,76 @@ export interface PolicyInfo {
   rateLimited: boolean;
   /** The `ready` and `held` entries that no consumer has received yet. They are not pending, and count in the lag. */
   waiting: number;
+}
+
+/**
+ * Automatic trimming. The server deletes the oldest entries within about a second until every limit that is set holds.
+ * It retries for entries that are kept because a group refers to them: after one second at first, later every 30
+ * seconds.
+ */
+export interface Retention {
+  /** Maximum number of entries. Absent: no limit. */
+  maxLength?: number;
+  /** Delete entries with ids smaller than this. Absent: no such limit. */
+  minId?: EntryId;
+  /** Maximum age, at least 1 ms, by the millisecond part of the entry's id. Absent: no limit. */
+  maxAgeMs?: number;
+  /** Maximum size in bytes, as in StreamInfo.bytes. Absent: no limit. */
+  maxBytes?: number;
+  /** What happens to the groups' references. With ACKED, entries that a group refers to are kept. Default: KEEP. */
+  references?: References;
+}
+
+/** The settings of a stream. */
+export interface StreamSettings {
+  /**
+   * How long an idempotency key is remembered, in seconds: 1 to 86,400; 100 by default (IDMP-DURATION). Counted from
+   * the millisecond part of the entry's id.
+   */
+  idempotencyDurationS: number;
+  /** How many idempotency keys are remembered per producer: 1 to 10,000; 100 by default (IDMP-MAXSIZE). */
+  idempotencyKeysMax: number;
+  /** Which entries the server deletes by itself. Default: none. */
+  retention: Retention;
+}
+
+/** The settings for `configureStream`. At least one setting is required; absent settings are unchanged. */
+export interface StreamChanges {
+  /** See StreamSettings. A change of the value discards all remembered keys of the stream. */
+  idempotencyDurationS?: number;
+  /** See StreamSettings. A change of the value discards all remembered keys of the stream. */
+  idempotencyKeysMax?: number;
+  /** Replaces all limits of the retention. One without limits removes them. */
+  retention?: Retention;
+}
+
+/** How much of a stream stays on the nodes. An entry moves to the object store when it is beyond one of the limits. */
+export interface OffloadLimits {
+  /** By the time in an entry's id. Absent: no limit. */
+  maxAgeMs?: number;
+  /** The size of the newest entries in bytes. Absent: no limit. */
+  maxBytes?: number;
+}
+
+/**
+ * The settings for one pattern. A stream gets each setting from the longest matching pattern that has it. A setting
+ * without any limit or option therefore makes an exception from a shorter pattern, and an absent one does not.
+ */
+export interface Defaults {
+  /** Which entries the server deletes by itself. */
+  retention?: Retention;
+  /** When the stream refuses new entries. */
+  capacity?: Capacity;
+  /** Which entries move to the object store. A node without an archive refuses limits with INVALID_ARGUMENT. */
+  offload?: OffloadLimits;
+  /** For new groups. The first `*` in `deadLetterStream` stands for the name of the group's stream. */
+  policy?: Policy;
+}
+
+/** A pattern in a list. */
+export interface PatternDefaults {
+  /** The pattern. */
+  pattern: string;
+  /** Its settings. */
+  defaults: Defaults;
 }

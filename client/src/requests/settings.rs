@@ -6,7 +6,7 @@ use bytes::Bytes;
 use millstream_proto::v1 as pb;
 
 use super::messages;
-use crate::{Client, EntryId, Error, IdempotencyRecorded, Retention, StreamConfigured};
+use crate::{Client, EntryId, Error, IdempotencyRecorded, Retention, StreamConfigured, StreamSettings};
 
 impl From<Retention> for pb::Retention {
     fn from(retention: Retention) -> Self {
@@ -20,7 +20,7 @@ impl From<pb::Retention> for Retention {
     }
 }
 
-/// The settings of a stream.
+/// The settings of a stream. This struct gets no further fields; [`StreamSettings`] has all settings.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct StreamConfig {
     /// How long idempotency keys are remembered, from the millisecond part of the entry's id: 1 to 86,400 whole
@@ -40,13 +40,13 @@ impl From<pb::StreamConfig> for StreamConfig {
 
 impl StreamConfig {
     pub(crate) fn from_message(config: pb::StreamConfig) -> Self {
-        let pb::StreamConfig { idempotency_duration_s, idempotency_keys_max, retention, .. } = config;
-        let idempotency_duration = Duration::from_secs(idempotency_duration_s.into());
-        Self { idempotency_duration, idempotency_keys_max, retention: retention.unwrap_or_default().into() }
+        let StreamSettings { idempotency_duration, idempotency_keys_max, retention, .. } =
+            StreamSettings::from_message(config);
+        Self { idempotency_duration, idempotency_keys_max, retention }
     }
 }
 
-/// Settings to change (XCFGSET), at least one. The others are unchanged.
+/// Settings to change (XCFGSET), at least one. The others are unchanged. Fractions of a second are rounded up.
 #[derive(Debug, Clone, PartialEq)]
 pub struct ConfigureStream(pub(crate) pb::ConfigureStreamRequest);
 
@@ -61,19 +61,18 @@ impl ConfigureStream {
         self.0.create_stream = true;
         self
     }
-
-    /// See [`StreamConfig`]. Fractions of a second are rounded up. A new value discards all keys of the stream.
-    pub fn idempotency_duration(mut self, duration: Duration) -> Self {
-        let seconds = duration.as_secs().saturating_add((0 < duration.subsec_nanos()).into());
-        self.0.idempotency_duration_s = Some(u32::try_from(seconds).unwrap_or(u32::MAX));
-        self
-    }
 }
 
 impl Client {
     /// Changes a stream's settings: retention and idempotent production.
     pub async fn configure_stream(&self, configure: ConfigureStream) -> Result<StreamConfigured, Error> {
         self.send(configure.0).await
+    }
+
+    /// Returns the settings that [`configure_stream`](Self::configure_stream) changes. Errors: STREAM_NOT_FOUND.
+    pub async fn get_stream_settings(&self, stream: impl Into<String>) -> Result<StreamSettings, Error> {
+        let described = self.call(messages::get_stream(stream)).await?;
+        Ok(StreamSettings::from_message(described.config.unwrap_or_default()))
     }
 
     /// Records that `producer` appended the entry `id` with `key`, for migrations (XIDMPRECORD). The entry must be in
@@ -106,6 +105,21 @@ mod tests {
         for retention in [Retention::default(), all] {
             assert_eq!(Retention::from(pb::Retention::from(retention)), retention);
         }
+    }
+
+    #[test]
+    fn both_structs_have_the_reported_settings() {
+        let retention = Retention { max_length: Some(3), ..Default::default() };
+        let message = || {
+            let mut message = pb::StreamConfig { retention: Some(retention.into()), ..Default::default() };
+            (message.idempotency_duration_s, message.idempotency_keys_max) = (60, 7);
+            message
+        };
+        let expected = (Duration::from_secs(60), 7, retention);
+        let settings = StreamSettings::from_message(message());
+        assert_eq!((settings.idempotency_duration, settings.idempotency_keys_max, settings.retention), expected);
+        let config = StreamConfig::from(message());
+        assert_eq!((config.idempotency_duration, config.idempotency_keys_max, config.retention), expected);
     }
 
     #[test]

@@ -46,13 +46,24 @@ fn the_libraries_are_up_to_date() {
     }
 }
 
-/// Programs that were written before a setting existed do not set it.
+/// Programs that were written before a setting existed do not set it, and older nodes do not report it.
 #[test]
 fn each_setting_is_optional() {
     let model = Model::compile();
-    for name in ["Capacity", "Defaults", "OffloadLimits", "Policy"] {
+    // Each message with the highest number of the fields that it has always required.
+    let messages = [
+        ("Capacity", 0),
+        ("ConfigureStreamRequest", 2),
+        ("Defaults", 0),
+        ("OffloadLimits", 0),
+        ("Policy", 0),
+        ("Retention", 5),
+        ("StreamConfig", 2),
+    ];
+    for (name, last_required) in messages {
         for field in model.message(name).fields {
-            assert!(field.presence != Presence::Required, "{name}.{} must be optional", field.name);
+            let is_allowed = field.presence != Presence::Required || field.number <= last_required;
+            assert!(is_allowed, "{name}.{} must be optional", field.name);
         }
     }
 }

@@ -28,6 +28,8 @@ pub(super) enum Kind {
     U64,
     /// A `uint64` whose name ends in `_ms`.
     Milliseconds,
+    /// A `uint32` whose name ends in `_s`.
+    Seconds,
     Text,
     Bytes,
     Enum(String),
@@ -69,6 +71,23 @@ impl Model {
         Message { name: name.to_owned(), comment, fields: fields.map(Field::new).collect() }
     }
 
+    /// A message as a type of Python and Node.js.
+    pub(super) fn plain_message(&self, name: &str) -> Message {
+        let mut message = self.message(name);
+        if name == "ConfigureStreamRequest" {
+            // These are arguments of the method.
+            message.fields.retain(|field| !["stream", "create_stream"].contains(&&field.name[..]));
+        }
+        for field in &mut message.fields {
+            // Each node sends these, also if they are empty.
+            if [("StreamConfig", "retention"), ("PatternDefaults", "defaults")].contains(&(name, &field.name)) {
+                field.presence = Presence::Required;
+            }
+            field.comment = field.comment.replace("StreamConfig", "StreamSettings");
+        }
+        message
+    }
+
     pub(super) fn enumeration(&self, name: &str) -> Enum {
         let descriptor = self.0.get_enum_by_name(&format!("millstream.v1.{name}")).expect(name);
         let (file, prefix) = (descriptor.parent_file(), snake_case(name) + "_");
@@ -86,6 +105,7 @@ impl Field {
         use prost_reflect::Kind as Wire;
         let kind = match field.kind() {
             Wire::Bool => Kind::Bool,
+            Wire::Uint32 if field.name().ends_with("_s") => Kind::Seconds,
             Wire::Uint32 => Kind::U32,
             Wire::Uint64 if field.name().ends_with("_ms") => Kind::Milliseconds,
             Wire::Uint64 => Kind::U64,
@@ -112,11 +132,15 @@ impl Field {
 
     /// The name in a language whose type for durations determines the unit.
     pub(super) fn name_without_unit(&self) -> &str {
-        if self.kind == Kind::Milliseconds { self.name.trim_end_matches("_ms") } else { &self.name }
+        match self.kind {
+            Kind::Milliseconds => self.name.trim_end_matches("_ms"),
+            Kind::Seconds => self.name.trim_end_matches("_s"),
+            _ => &self.name,
+        }
     }
 }
 
-/// The comment above an item, as one line. It names the response of an RPC by the method of the libraries.
+/// The comment above an item, as one line. It names the messages of an RPC by the method of the libraries.
 fn comment(file: &FileDescriptor, path: &[i32]) -> String {
     let locations = &file.file_descriptor_proto().source_code_info.as_ref().expect("comments").location;
     let location = locations.iter().find(|location| location.path == path).expect("a location");
@@ -124,6 +148,9 @@ fn comment(file: &FileDescriptor, path: &[i32]) -> String {
     match text.splitn(3, '.').collect::<Vec<_>>()[..] {
         [start, rpc, rest] if start.starts_with("Response of ") => {
             format!("The result of `{}`.{rest}", snake_case(rpc))
+        }
+        [start, rpc, rest] if start.starts_with("Request of ") => {
+            format!("The settings for `{}`.{rest}", snake_case(rpc))
         }
         _ => text,
     }

@@ -3,7 +3,9 @@
 use super::model::{Field, Kind, Message, Model, Presence, wrap};
 
 /// The messages in their fields get classes, too.
-const ROOTS: [&str; 2] = ["Capacity", "GetPolicyResponse"];
+const ROOTS: [&str; 5] = ["Capacity", "GetPolicyResponse", "StreamConfig", "ConfigureStreamRequest", "Defaults"];
+/// The messages whose classes are handwritten.
+const HANDWRITTEN: [&str; 2] = ["EntryId", "FieldCondition"];
 /// The released classes that take positional arguments.
 const POSITIONAL: [&str; 3] = ["Backoff", "CircuitBreaker", "RateLimit"];
 /// The fields of `PolicyInfo` with higher numbers were added after its release, so they have defaults.
@@ -11,14 +13,24 @@ const POLICY_INFO_REQUIRED_MAX: u32 = 12;
 
 pub(super) fn types(model: &Model) -> String {
     let classes: Vec<_> = messages(model).iter().map(class).collect();
-    format!("\n{}", classes.join("\n\n"))
+    format!("\n{}\n\n{}", references(model), classes.join("\n\n"))
+}
+
+fn references(model: &Model) -> String {
+    let source = model.enumeration("References");
+    let mut code = format!("class References(Enum):\n{}\n", docstring(&source.comment));
+    for value in &source.values {
+        code += &format!("    {} = {}\n{}", value.name.to_uppercase(), value.number, docstring(&value.comment));
+    }
+    code
 }
 
 pub(super) fn exports(model: &Model) -> String {
     let (mut imports, mut all) = (String::new(), String::new());
-    for message in messages(model) {
-        imports += &format!("    {},\n", class_name(&message.name));
-        all += &format!("    \"{}\",\n", class_name(&message.name));
+    let messages = messages(model);
+    for name in messages.iter().map(|message| class_name(&message.name)).chain(["References"]) {
+        imports += &format!("    {name},\n");
+        all += &format!("    \"{name}\",\n");
     }
     format!("from ._types import (\n{imports})\n\n__all__ += [\n{all}]\n")
 }
@@ -26,11 +38,10 @@ pub(super) fn exports(model: &Model) -> String {
 /// Each message follows those that it contains.
 fn messages(model: &Model) -> Vec<Message> {
     fn visit(model: &Model, name: &str, found: &mut Vec<Message>) {
-        // `Condition` is handwritten.
-        if name == "FieldCondition" || found.iter().any(|message| message.name == name) {
+        if HANDWRITTEN.contains(&name) || found.iter().any(|message| message.name == name) {
             return;
         }
-        let message = model.message(name);
+        let message = model.plain_message(name);
         for field in &message.fields {
             if let Kind::Message(inner) = &field.kind {
                 visit(model, inner, found);
@@ -47,8 +58,10 @@ fn messages(model: &Model) -> Vec<Message> {
 
 fn class_name(message: &str) -> &str {
     match message {
+        "ConfigureStreamRequest" => "StreamChanges",
         "FieldCondition" => "Condition",
         "GetPolicyResponse" => "PolicyInfo",
+        "StreamConfig" => "StreamSettings",
         other => other,
     }
 }
@@ -60,11 +73,13 @@ fn class(message: &Message) -> String {
     for field in &message.fields {
         let (annotation, note) = match &field.kind {
             Kind::Bool => ("bool", ""),
-            Kind::U32 | Kind::U64 => ("int", ""),
+            Kind::U32 | Kind::U64 | Kind::Seconds => ("int", ""),
             Kind::Milliseconds => ("float", " In seconds."),
             Kind::Text => ("str", ""),
             Kind::Bytes => ("str | bytes", " Returned as text if it is UTF-8."),
+            Kind::Message(inner) if inner == "EntryId" => ("EntryId | str", " Returned as an EntryId."),
             Kind::Message(inner) => (class_name(inner), ""),
+            Kind::Enum(inner) if inner == "References" => ("References", ""),
             Kind::Enum(inner) => panic!("the Python library has no type for {inner}"),
         };
         let (annotation, note) = match field.presence {
@@ -85,6 +100,7 @@ fn default(class: &str, field: &Field) -> &'static str {
         ("PolicyInfo", Presence::Required, Kind::Bool) => " = False",
         ("PolicyInfo", Presence::Required, Kind::Text | Kind::Bytes) => " = \"\"",
         ("PolicyInfo", Presence::Required, _) => " = 0",
+        (_, Presence::Required, Kind::Enum(_)) => " = References.KEEP",
         (_, Presence::Required, _) => "",
         (_, Presence::Optional, _) => " = None",
         (_, Presence::Repeated, _) => " = ()",
@@ -92,5 +108,6 @@ fn default(class: &str, field: &Field) -> &'static str {
 }
 
 fn docstring(comment: &str) -> String {
-    wrap("    ", &format!("\"\"\"{}\"\"\"", comment.replace("Absent", "None").replace("_ms`", "`")))
+    let text = comment.replace("Absent", "None").replace("_ms`", "`");
+    wrap("    ", &format!("\"\"\"{}\"\"\"", text.replace("GetStreamResponse.bytes", "StreamInfo.size")))
 }

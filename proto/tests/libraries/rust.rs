@@ -10,7 +10,7 @@ use super::rust_types::{HANDWRITTEN, HANDWRITTEN_SETTERS, STRUCTS, Struct, resul
 pub(super) fn types(model: &Model) -> String {
     let mut code = format!(
         "use std::time::Duration;\n\nuse bytes::Bytes;\nuse millstream_proto::v1 as pb;\n\n\
-         use crate::types::{{Response, ms}};\nuse crate::{{ConfigureStream, References, Removal, {}}};\n\n",
+         use crate::types::{{Response, from_seconds, ms, seconds}};\nuse crate::{{ConfigureStream, References, Removal, {}}};\n\n",
         HANDWRITTEN.join(", ")
     );
     let mut written = BTreeSet::new();
@@ -48,8 +48,11 @@ impl Member {
         let mut presence = field.presence;
         let (element, conversions) = match &field.kind {
             Kind::Bool => ("bool", None),
-            Kind::U32 => ("u32", None),
-            Kind::Milliseconds if row.is_setting => ("Duration", Some(("Duration::from_millis".into(), "ms".into()))),
+            Kind::Seconds if row.has_durations => ("Duration", Some(("from_seconds".into(), "seconds".into()))),
+            Kind::U32 | Kind::Seconds => ("u32", None),
+            Kind::Milliseconds if row.has_durations => {
+                ("Duration", Some(("Duration::from_millis".into(), "ms".into())))
+            }
             Kind::U64 | Kind::Milliseconds => ("u64", None),
             Kind::Text => ("String", None),
             Kind::Bytes => ("Bytes", None),
@@ -58,11 +61,14 @@ impl Member {
                 if presence == Presence::Optional && !row.is_setting && !row.optional.contains(&&field.name[..]) {
                     presence = Presence::Required;
                 }
-                let name = STRUCTS.iter().find(|row| row.message == message).map_or(&message[..], |row| row.name);
+                let name = match STRUCTS.iter().find(|row| row.message == message) {
+                    Some(row) if !HANDWRITTEN.contains(&row.message) => row.name,
+                    _ => message,
+                };
                 (name, Some((format!("{name}::from_message"), format!("{name}::into_message"))))
             }
         };
-        let name = if row.is_setting { field.name_without_unit() } else { &field.name };
+        let name = if row.has_durations { field.name_without_unit() } else { &field.name };
         Self { name: name.to_owned(), element: element.to_owned(), conversions, presence, field }
     }
 
@@ -157,7 +163,8 @@ fn inner_structures(model: &Model, outer: Struct, members: &[Member], written: &
             && !STRUCTS.iter().any(|row| row.message == name)
             && written.insert(name.clone())
         {
-            let row = Struct { is_setting: outer.is_setting, is_copy: outer.is_copy, ..result(name, name) };
+            let Struct { is_setting, has_durations, is_copy, .. } = outer;
+            let row = Struct { is_setting, has_durations, is_copy, ..result(name, name) };
             code += &structure(model, Struct { is_default: true, ..row }, written);
         }
     }

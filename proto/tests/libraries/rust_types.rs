@@ -9,6 +9,7 @@ pub(super) const STRUCTS: &[Struct] = &[
     setting("Backoff", "PolicyBackoff").copy(),
     setting("CircuitBreaker", "CircuitBreaker").copy(),
     setting("RateLimit", "RateLimit"),
+    result("StreamConfig", "StreamSettings").durations(),
     result("Receipt", "Receipt").copy().default().exhaustive(3),
     result("AppendResponse", "Appended").copy().exhaustive(5),
     result("RangeResponse", "RangePage").exhaustive(3),
@@ -49,24 +50,26 @@ pub(super) const STRUCTS: &[Struct] = &[
 ];
 
 /// These have the names of their messages, and `from_message`. Any other message in a field gets a struct.
+/// Released results contain `StreamConfig`, which is exhaustive. `StreamSettings` has all fields of that message.
 pub(super) const HANDWRITTEN: [&str; 6] =
     ["Entry", "EntryId", "FieldCondition", "ReportCursor", "ScheduledEntry", "StreamConfig"];
 
 /// The fields whose methods take other arguments than the value of the field.
-pub(super) const HANDWRITTEN_SETTERS: [&str; 5] = [
+pub(super) const HANDWRITTEN_SETTERS: [&str; 4] = [
     "Policy.backoff",
     "Policy.circuit_breaker",
     "ConfigureStreamRequest.stream",
     "ConfigureStreamRequest.create_stream",
-    "ConfigureStreamRequest.idempotency_duration_s",
 ];
 
 #[derive(Clone, Copy)]
 pub(super) struct Struct<'a> {
     pub(super) message: &'a str,
     pub(super) name: &'a str,
-    /// A setting is also sent, has builder methods, and has a `Duration` for a number of milliseconds.
+    /// A setting is also sent, and has builder methods.
     pub(super) is_setting: bool,
+    /// It has a `Duration` for a number of seconds or milliseconds, and no unit in the name of that member.
+    pub(super) has_durations: bool,
     pub(super) is_copy: bool,
     pub(super) is_default: bool,
     /// For a struct that was released without `#[non_exhaustive]`: its highest field number. It gets no later fields.
@@ -76,16 +79,29 @@ pub(super) struct Struct<'a> {
 }
 
 pub(super) const fn result<'a>(message: &'a str, name: &'a str) -> Struct<'a> {
-    Struct { message, name, is_setting: false, is_copy: false, is_default: false, last_field: None, optional: &[] }
+    Struct {
+        message,
+        name,
+        is_setting: false,
+        has_durations: false,
+        is_copy: false,
+        is_default: false,
+        last_field: None,
+        optional: &[],
+    }
 }
 
 pub(super) const fn setting<'a>(message: &'a str, name: &'a str) -> Struct<'a> {
-    Struct { is_setting: true, ..result(message, name) }
+    Struct { is_setting: true, ..result(message, name).durations() }
 }
 
 impl<'a> Struct<'a> {
     const fn copy(self) -> Self {
         Self { is_copy: true, ..self }
+    }
+
+    const fn durations(self) -> Self {
+        Self { has_durations: true, ..self }
     }
 
     const fn default(self) -> Self {

@@ -3,11 +3,21 @@
 use super::model::{Kind, Model, Presence, pascal_case, wrap};
 
 /// Pairs of message and interface. Other messages in their fields become types without a name.
-const INTERFACES: [(&str, &str); 3] =
-    [("Capacity", "Capacity"), ("Policy", "Policy"), ("GetPolicyResponse", "PolicyInfo")];
+const INTERFACES: [(&str, &str); 9] = [
+    ("Capacity", "Capacity"),
+    ("Policy", "Policy"),
+    ("GetPolicyResponse", "PolicyInfo"),
+    ("Retention", "Retention"),
+    ("StreamConfig", "StreamSettings"),
+    ("ConfigureStreamRequest", "StreamChanges"),
+    ("OffloadLimits", "OffloadLimits"),
+    ("Defaults", "Defaults"),
+    ("PatternDefaults", "PatternDefaults"),
+];
 
 pub(super) fn types(model: &Model) -> String {
-    let mut code = "import type { Condition } from './types.js';\n".to_owned();
+    let mut code = "import type { Condition, EntryId } from './types.js';\n".to_owned();
+    code += &references(model);
     for (message, name) in INTERFACES {
         let comment = doc("", &model.message(message).comment);
         code += &format!("\n{comment}export interface {name} {}\n", object(model, message, ""));
@@ -15,24 +25,37 @@ pub(super) fn types(model: &Model) -> String {
     code
 }
 
+fn references(model: &Model) -> String {
+    let source = model.enumeration("References");
+    let mut code = format!("\n{}export type References =", doc("", &source.comment));
+    for value in &source.values {
+        code += &format!("\n{}  | '{}'", doc("  ", &value.comment), value.name);
+    }
+    code + ";\n"
+}
+
 fn object(model: &Model, message: &str, outer_indent: &str) -> String {
     let indent = format!("{outer_indent}  ");
     let mut code = "{\n".to_owned();
-    for field in model.message(message).fields {
+    for field in model.plain_message(message).fields {
         let kind = match &field.kind {
             Kind::Bool => "boolean".to_owned(),
-            Kind::U32 | Kind::U64 | Kind::Milliseconds => "number".to_owned(),
+            Kind::U32 | Kind::U64 | Kind::Milliseconds | Kind::Seconds => "number".to_owned(),
             Kind::Text | Kind::Bytes => "string".to_owned(),
             Kind::Message(inner) if inner == "FieldCondition" => "Condition".to_owned(),
+            Kind::Message(inner) if inner == "EntryId" => inner.clone(),
             Kind::Message(inner) => match INTERFACES.iter().find(|(message, _)| message == inner) {
                 Some((_, name)) => (*name).to_owned(),
                 None => object(model, inner, &indent),
             },
+            Kind::Enum(inner) if inner == "References" => inner.clone(),
             Kind::Enum(inner) => panic!("the Node.js library has no type for {inner}"),
         };
         let name = camel_case(&field.name);
         code += &doc(&indent, &field.comment);
         code += &match field.presence {
+            // An enum has a default.
+            Presence::Required if matches!(field.kind, Kind::Enum(_)) => format!("{indent}{name}?: {kind};\n"),
             Presence::Required => format!("{indent}{name}: {kind};\n"),
             Presence::Optional => format!("{indent}{name}?: {kind};\n"),
             Presence::Repeated => format!("{indent}{name}?: readonly {kind}[];\n"),
@@ -47,7 +70,7 @@ fn doc(indent: &str, comment: &str) -> String {
     for name in parts.iter_mut().skip(1).step_by(2) {
         *name = camel_case(name);
     }
-    let text = parts.join("`");
+    let text = parts.join("`").replace("GetStreamResponse", "StreamInfo");
     let short = wrap(indent, &format!("/** {text} */"));
     if short.lines().count() == 1 {
         return short;

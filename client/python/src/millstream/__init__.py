@@ -91,6 +91,12 @@ from ._types import (
     RateLimit,
     Policy,
     PolicyInfo,
+    Retention,
+    StreamSettings,
+    StreamChanges,
+    OffloadLimits,
+    Defaults,
+    References,
 )
 
 __all__ += [
@@ -100,4 +106,10 @@ __all__ += [
     "RateLimit",
     "Policy",
     "PolicyInfo",
+    "Retention",
+    "StreamSettings",
+    "StreamChanges",
+    "OffloadLimits",
+    "Defaults",
+    "References",
 ]

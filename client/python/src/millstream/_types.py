@@ -199,6 +199,18 @@ class Redriven:
 # The rest of this file is generated from the .proto files by proto/generate.sh. Do not edit it.
 
 
+class References(Enum):
+    """What happens to the references of consumer groups when an entry is deleted from its stream. A group refers to an
+    entry that it has not delivered yet, and to one that is pending."""
+
+    KEEP = 1
+    """References are kept: a pending entry stays pending although it is deleted (KEEPREF)."""
+    DELETE = 2
+    """References are deleted: the entry is no longer pending in any group (DELREF)."""
+    ACKED = 3
+    """Entries that a group refers to are not deleted (ACKED)."""
+
+
 @dataclass(frozen=True, kw_only=True)
 class Capacity:
     """A stream that has reached one of these limits refuses new entries with STREAM_FULL. Each is at least 1."""
@@ -335,3 +347,72 @@ class PolicyInfo:
     """The rate limit holds entries back: those of the group, or those of at least one value."""
     waiting: int = 0
     """The `ready` and `held` entries that no consumer has received yet. They are not pending, and count in the lag."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class Retention:
+    """Automatic trimming. The server deletes the oldest entries within about a second until every limit that is set
+    holds. It retries for entries that are kept because a group refers to them: after one second at first, later every
+    30 seconds."""
+
+    max_length: int | None = None
+    """Maximum number of entries. None: no limit."""
+    min_id: EntryId | str | None = None
+    """Delete entries with ids smaller than this. None: no such limit. Returned as an EntryId."""
+    max_age: float | None = None
+    """Maximum age, at least 1 ms, by the millisecond part of the entry's id. None: no limit. In seconds."""
+    max_bytes: int | None = None
+    """Maximum size in bytes, as in StreamInfo.size. None: no limit."""
+    references: References = References.KEEP
+    """What happens to the groups' references. With ACKED, entries that a group refers to are kept. Default: KEEP."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class StreamSettings:
+    """The settings of a stream."""
+
+    idempotency_duration: int
+    """How long an idempotency key is remembered, in seconds: 1 to 86,400; 100 by default (IDMP-DURATION). Counted from
+    the millisecond part of the entry's id."""
+    idempotency_keys_max: int
+    """How many idempotency keys are remembered per producer: 1 to 10,000; 100 by default (IDMP-MAXSIZE)."""
+    retention: Retention
+    """Which entries the server deletes by itself. Default: none."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class StreamChanges:
+    """The settings for `configure_stream`. At least one setting is required; absent settings are unchanged."""
+
+    idempotency_duration: int | None = None
+    """See StreamSettings. A change of the value discards all remembered keys of the stream."""
+    idempotency_keys_max: int | None = None
+    """See StreamSettings. A change of the value discards all remembered keys of the stream."""
+    retention: Retention | None = None
+    """Replaces all limits of the retention. One without limits removes them."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class OffloadLimits:
+    """How much of a stream stays on the nodes. An entry moves to the object store when it is beyond one of the
+    limits."""
+
+    max_age: float | None = None
+    """By the time in an entry's id. None: no limit. In seconds."""
+    max_bytes: int | None = None
+    """The size of the newest entries in bytes. None: no limit."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class Defaults:
+    """The settings for one pattern. A stream gets each setting from the longest matching pattern that has it. A setting
+    without any limit or option therefore makes an exception from a shorter pattern, and an absent one does not."""
+
+    retention: Retention | None = None
+    """Which entries the server deletes by itself."""
+    capacity: Capacity | None = None
+    """When the stream refuses new entries."""
+    offload: OffloadLimits | None = None
+    """Which entries move to the object store. A node without an archive refuses limits with INVALID_ARGUMENT."""
+    policy: Policy | None = None
+    """For new groups. The first `*` in `dead_letter_stream` stands for the name of the group's stream."""
