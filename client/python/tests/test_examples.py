@@ -11,7 +11,8 @@ from cluster import PATIENCE, ROOT, Case, until
 class Examples(Case):
     def test_readme(self):
         text = (ROOT / "client/python/README.md").read_text()
-        producer, keys, worker, results, reading, async_worker, other_calls = re.findall(r"```python\n(.*?)```", text, re.DOTALL)
+        examples = re.findall(r"```python\n(.*?)```", text, re.DOTALL)
+        producer, keys, worker, results, reading, settings, async_worker, other_calls = examples
         self.assertLessEqual(len(worker.splitlines()), 10)
 
         def output(program, stop_after_lines=0):
@@ -30,6 +31,7 @@ class Examples(Case):
         self.assertEqual(output(async_worker, 1), f"shipped {letter.text('dead-letter-id')}\n")
         self.assertEqual(output(keys), f"the last id is {self.client.range('account:7')[1].id}\n")
         self.assertEqual(output(reading), "21.5\n2\n1\n")
+        self.assertEqual(output(settings), "604800.0\n['uploads:*']\n")
 
         order = self.client.append("orders", {"customer": "c-17"})
         self.start(sys.executable, "-c", results)

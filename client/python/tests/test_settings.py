@@ -1,4 +1,4 @@
-"""The conversions of capacities and policies. These tests need no server."""
+"""The conversions of the settings of streams and groups. These tests need no server."""
 
 import dataclasses
 import unittest
@@ -7,6 +7,7 @@ from typing import Any
 import millstream as m
 from google.protobuf.descriptor import Descriptor
 from millstream import _convert as convert
+from millstream.v1 import defaults_service_pb2 as patterns
 from millstream.v1 import delivery_service_pb2 as delivery
 from millstream.v1 import stream_service_pb2 as streams
 
@@ -20,6 +21,8 @@ def sample(message: Descriptor) -> dict[str, Any]:
             value = {"field": b"kind", "one_of": {"values": [b"a", b"\xff"]}}
         elif field.message_type is not None:
             value = sample(field.message_type)
+        elif field.enum_type is not None:
+            value = field.enum_type.values[-1].number
         else:
             others = {field.TYPE_BOOL: True, field.TYPE_STRING: field.name, field.TYPE_BYTES: field.name.encode()}
             value = others.get(field.type, 1100 + field.number)
@@ -37,6 +40,26 @@ class Settings(unittest.TestCase):
         for message in (streams.Capacity(), streams.Capacity(**sample(streams.Capacity.DESCRIPTOR))):
             capacity = convert.from_capacity_info(streams.GetCapacityResponse(capacity=message)).capacity
             self.assertEqual(convert.to_capacity(capacity), message)
+
+    def test_each_field_of_the_defaults_survives_a_round_trip(self) -> None:
+        for message in (patterns.Defaults(), patterns.Defaults(**sample(patterns.Defaults.DESCRIPTOR))):
+            self.assertEqual(convert.to_defaults(m.Defaults(**convert.from_message(message))), message)
+
+    def test_each_change_of_a_stream_is_sent(self) -> None:
+        request = streams.ConfigureStreamRequest(**sample(streams.ConfigureStreamRequest.DESCRIPTOR))
+        request.ClearField("request")
+        values = convert.from_message(request)
+        stream, create_stream, _ = values.pop("stream"), values.pop("create_stream"), values.pop("request")
+        self.assertEqual(convert.to_configure(stream, m.StreamChanges(**values), create_stream), request)
+
+    def test_each_setting_of_a_stream_is_returned(self) -> None:
+        settings = m.StreamSettings(**convert.from_message(streams.StreamConfig(**sample(streams.StreamConfig.DESCRIPTOR))))
+        self.assertEqual((settings.idempotency_duration, settings.retention.max_age), (1101, 1.103))
+        self.assertNotIn(None, vars(settings).values())
+
+    def test_unknown_references_are_read_as_the_default(self) -> None:
+        for number in (0, 99):
+            self.assertEqual(m.Retention(**convert.from_message(streams.Retention(references=number))), m.Retention())
 
     def test_each_counter_is_returned(self) -> None:
         response = delivery.GetPolicyResponse(**sample(delivery.GetPolicyResponse.DESCRIPTOR))

@@ -19,6 +19,7 @@ from ._types import (
     Appended,
     Capacity,
     CapacityInfo,
+    Defaults,
     Delivery,
     Entry,
     EntryId,
@@ -30,11 +31,14 @@ from ._types import (
     Redriven,
     Scheduled,
     Settlement,
+    StreamChanges,
     StreamInfo,
+    StreamSettings,
 )
 from .v1 import batch_service_pb2 as batches
 from .v1 import common_pb2 as common
 from .v1 import consumer_group_service_pb2 as groups
+from .v1 import defaults_service_pb2 as patterns
 from .v1 import delivery_service_pb2 as delivery
 from .v1 import stream_service_pb2 as streams
 
@@ -269,6 +273,45 @@ class AsyncClient:
             its_groups.extend(page.groups)
             if not page.next_page_token:
                 return convert.from_stream_info(description, its_groups)
+            request.page_token = page.next_page_token
+
+    async def configure_stream(self, stream: str, changes: StreamChanges, *, create_stream: bool = False) -> StreamSettings:
+        """Changes at least one setting, keeps the others, and returns all. A missing stream needs `create_stream`."""
+        with encoding():
+            request = convert.to_configure(stream, changes, create_stream)
+        return StreamSettings(**convert.from_message((await self.call(request, streams.ConfigureStreamResponse)).config))
+
+    async def get_stream_settings(self, stream: str) -> StreamSettings:
+        """Returns the settings that `configure_stream` changes. Raises NotFoundError for a missing stream."""
+        with encoding():
+            request = streams.GetStreamRequest(stream=stream)
+        return StreamSettings(**convert.from_message((await self.call(request, streams.GetStreamResponse)).config))
+
+    async def set_defaults(self, pattern: str | bytes, defaults: Defaults) -> bool:
+        """Replaces the defaults for a pattern of 1 to 256 bytes, such as "jobs:*". Returns True if it had defaults before.
+
+        Existing streams and groups keep their settings. All calls for defaults need administrative rights, and version 0.5.0.
+        """
+        with encoding():
+            request = patterns.SetDefaultsRequest(pattern=convert.to_bytes(pattern), defaults=convert.to_defaults(defaults))
+        return (await self.call(request, patterns.SetDefaultsResponse)).replaced
+
+    async def delete_defaults(self, pattern: str | bytes) -> bool:
+        """Deletes the defaults for a pattern. Returns False if it had none."""
+        with encoding():
+            request = patterns.DeleteDefaultsRequest(pattern=convert.to_bytes(pattern))
+        return (await self.call(request, patterns.DeleteDefaultsResponse)).deleted
+
+    async def list_defaults(self) -> dict[str | bytes, Defaults]:
+        """Returns the defaults of all patterns, in byte order. A pattern is text if it is UTF-8."""
+        request = patterns.ListDefaultsRequest()
+        found: dict[str | bytes, Defaults] = {}
+        while True:
+            page = await self.call(request, patterns.ListDefaultsResponse)
+            for item in page.patterns:
+                found[convert.from_bytes(item.pattern)] = Defaults(**convert.from_message(item.defaults))
+            if not page.next_page_token:
+                return found
             request.page_token = page.next_page_token
 
     async def set_capacity(self, stream: str, capacity: Capacity | None) -> None:

@@ -14,6 +14,7 @@ from ._types import (
     Capacity,
     CapacityInfo,
     Condition,
+    Defaults,
     Delivery,
     Entry,
     EntryId,
@@ -23,12 +24,15 @@ from ._types import (
     PendingEntry,
     Policy,
     PolicyInfo,
+    References,
     Settlement,
+    StreamChanges,
     StreamInfo,
     Value,
 )
 from .v1 import common_pb2 as common
 from .v1 import consumer_group_service_pb2 as groups
+from .v1 import defaults_service_pb2 as patterns
 from .v1 import delivery_service_pb2 as delivery
 from .v1 import stream_service_pb2 as streams
 
@@ -49,6 +53,8 @@ def is_duration(field: Field) -> bool:
 
 def attribute_name(field: Field) -> str:
     name: str = field.name
+    if field.type == field.TYPE_UINT32:
+        return name.removesuffix("_s")
     return name.removesuffix("_ms") if is_duration(field) else name
 
 
@@ -189,6 +195,10 @@ def to_arguments(fields: Iterable[Field], settings: object, option: str | None =
 def to_argument(field: Field, value: Any, option: str) -> Any:
     if field.message_type is delivery.FieldCondition.DESCRIPTOR:
         return to_condition(value)
+    if field.message_type is common.EntryId.DESCRIPTOR:
+        return to_id(value)
+    if field.enum_type is common.References.DESCRIPTOR:
+        return References(value).value
     if field.message_type is not None:
         return to_arguments(field.message_type.fields, value, option)
     if is_duration(field):
@@ -198,6 +208,16 @@ def to_argument(field: Field, value: Any, option: str) -> Any:
 
 def to_capacity(capacity: Capacity) -> streams.Capacity:
     return streams.Capacity(**to_arguments(streams.Capacity.DESCRIPTOR.fields, capacity))
+
+
+def to_configure(stream: str, changes: StreamChanges, create_stream: bool) -> streams.ConfigureStreamRequest:
+    others = ("stream", "create_stream", "request")
+    settings = [field for field in streams.ConfigureStreamRequest.DESCRIPTOR.fields if field.name not in others]
+    return streams.ConfigureStreamRequest(stream=stream, create_stream=create_stream, **to_arguments(settings, changes))
+
+
+def to_defaults(defaults: Defaults) -> patterns.Defaults:
+    return patterns.Defaults(**to_arguments(patterns.Defaults.DESCRIPTOR.fields, defaults))
 
 
 def options_of(policy: Policy) -> set[delivery.PolicyOption]:
@@ -339,6 +359,8 @@ def from_value(field: Field, value: Any) -> Any:
         return from_condition(value)
     if isinstance(value, Message):
         return getattr(_types, value.DESCRIPTOR.name)(**from_message(value))
+    if field.enum_type is common.References.DESCRIPTOR:
+        return next((known for known in References if known.value == value), References.KEEP)
     if is_duration(field):
         return value / 1000
     return from_bytes(value) if isinstance(value, bytes) else value
