@@ -12,6 +12,11 @@ export function text(field: string, value: unknown): string {
   return value;
 }
 
+export function boolean(field: string, value: unknown): boolean {
+  if (typeof value !== 'boolean') throw invalid(field, 'must be true or false');
+  return value;
+}
+
 export function integer(field: string, value: unknown, min: number, max = Number.MAX_SAFE_INTEGER): number {
   if (typeof value !== 'number' || !Number.isInteger(value) || value < min || value > max) {
     throw invalid(field, `must be an integer from ${min} to ${max}`);

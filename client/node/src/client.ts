@@ -6,17 +6,21 @@ import type { Entry } from './entry.js';
 import { invalid, RefusedError } from './errors.js';
 import { BatchService } from './gen/millstream/v1/batch_service_pb.js';
 import { ConsumerGroupService, type GroupPosition } from './gen/millstream/v1/consumer_group_service_pb.js';
+import { DefaultsService } from './gen/millstream/v1/defaults_service_pb.js';
 import { DeliveryService } from './gen/millstream/v1/delivery_service_pb.js';
 import { StreamService } from './gen/millstream/v1/stream_service_pb.js';
 import type { ConsumeOptions, Handler } from './handler.js';
 import { optionsFromEnv, toSettings, type ClientOptions } from './options.js';
 import * as pages from './pages.js';
-import { emitWarnings, fromCapacityInfo, fromPolicyInfo, toCapacity, toPolicy, toUpdate } from './settings.js';
+import {
+  emitWarnings, fromCapacityInfo, fromPolicyInfo, fromStreamSettings, toCapacity, toChanges, toDefaults, toPolicy, toUpdate,
+} from './settings.js';
 import { Producer, type ProducerOptions } from './producer.js';
 import { Transport } from './transport.js';
 import type {
-  AppendOptions, AppendResult, CallOptions, Capacity, CapacityInfo, ConsumerInfo, Due, EntryId, Fields, GroupInfo, IdempotencyWindow,
-  ListOptions, PendingEntry, Policy, PolicyChanges, PolicyInfo, RangeOptions, StreamInfo, Threshold, WriteOptions,
+  AppendOptions, AppendResult, CallOptions, Capacity, CapacityInfo, ConsumerInfo, Defaults, Due, EntryId, Fields, GroupInfo,
+  IdempotencyWindow, ListOptions, PatternDefaults, PendingEntry, Policy, PolicyChanges, PolicyInfo, RangeOptions, StreamChanges, StreamInfo,
+  StreamSettings, Threshold, WriteOptions,
 } from './types.js';
 import { Worker } from './worker.js';
 
@@ -118,6 +122,40 @@ export class Client {
   async trim(stream: string, threshold: Threshold, options: WriteOptions = {}): Promise<number> {
     const request = { ...toStream(stream), policy: toTrim(threshold) };
     return Number((await this.#calls.write(StreamService.method.trim, request, options)).trimmed);
+  }
+
+  /** Changes at least one setting, keeps the others, and returns all. A missing stream needs `createStream`. */
+  async configureStream(
+    stream: string, changes: StreamChanges, options: WriteOptions & { createStream?: boolean } = {},
+  ): Promise<StreamSettings> {
+    const { createStream = false, ...write } = check.options(options, 'createStream', 'key');
+    const request = { ...toStream(stream), ...toChanges(changes), createStream: check.boolean('createStream', createStream) };
+    return fromStreamSettings(await this.#calls.write(StreamService.method.configureStream, request, write));
+  }
+
+  /** Returns the settings that `configureStream` changes. Fails with NotFoundError if the stream is missing. */
+  async getStreamSettings(stream: string, options: CallOptions = {}): Promise<StreamSettings> {
+    return fromStreamSettings(await this.#calls.read(StreamService.method.getStream, toStream(stream), options));
+  }
+
+  /**
+   * Replaces the defaults for a pattern of 1 to 256 bytes, such as 'jobs:*'. Returns true if it had defaults before.
+   * Existing streams and groups keep their settings. All calls for defaults need administrative rights.
+   */
+  async setDefaults(pattern: string, defaults: Defaults, options: WriteOptions = {}): Promise<boolean> {
+    const request = { pattern: Buffer.from(check.text('pattern', pattern)), defaults: toDefaults(defaults) };
+    return (await this.#calls.write(DefaultsService.method.setDefaults, request, options)).replaced;
+  }
+
+  /** Deletes the defaults for a pattern. Returns false if it had none. */
+  async deleteDefaults(pattern: string, options: WriteOptions = {}): Promise<boolean> {
+    const request = { pattern: Buffer.from(check.text('pattern', pattern)) };
+    return (await this.#calls.write(DefaultsService.method.deleteDefaults, request, options)).deleted;
+  }
+
+  /** Yields all patterns in byte order, each with its defaults. */
+  listDefaults(options: CallOptions = {}): AsyncGenerator<PatternDefaults, void> {
+    return pages.defaults(this.#calls, options);
   }
 
   /** Replaces the limits at which a stream refuses new entries. null removes them. Fails with NotFoundError if it is missing. */

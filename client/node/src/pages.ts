@@ -7,10 +7,12 @@ import { bound, fromId, optional, toBound, toGroup, toId, toStream } from './con
 import { Entry } from './entry.js';
 import { invalid, UnavailableError } from './errors.js';
 import { ConsumerGroupService } from './gen/millstream/v1/consumer_group_service_pb.js';
+import { DefaultsService } from './gen/millstream/v1/defaults_service_pb.js';
 import { DeliveryService } from './gen/millstream/v1/delivery_service_pb.js';
 import { StreamService, type ReadPosition } from './gen/millstream/v1/stream_service_pb.js';
+import { fromPatternDefaults } from './settings.js';
 import { throwIfAborted } from './signals.js';
-import type { CallOptions, ConsumerInfo, EntryId, GroupInfo, ListOptions, PendingEntry, RangeOptions } from './types.js';
+import type { CallOptions, ConsumerInfo, EntryId, GroupInfo, ListOptions, PatternDefaults, PendingEntry, RangeOptions } from './types.js';
 
 const PAGE_ITEMS_MAX = 1000;
 const TAIL_WAIT_MS = 10_000;
@@ -102,6 +104,13 @@ export function consumers(calls: Calls, stream: string, group: string, options: 
     const page = await calls.read(ConsumerGroupService.method.listConsumers, { ...toGroup(stream, group), pageToken }, options);
     const items = page.consumers.map((info) => ({ name: info.consumer, pending: Number(info.pending), idleMs: Number(info.idleMs) }));
     return [items, page.nextPageToken.length > 0 ? page.nextPageToken : undefined];
+  });
+}
+
+export function defaults(calls: Calls, options: CallOptions): AsyncGenerator<PatternDefaults, void> {
+  return paged<PatternDefaults, Uint8Array>(check.options(options), undefined, async (pageToken) => {
+    const page = await calls.read(DefaultsService.method.listDefaults, { pageToken }, options);
+    return [page.patterns.map(fromPatternDefaults), page.nextPageToken.length > 0 ? page.nextPageToken : undefined];
   });
 }
 

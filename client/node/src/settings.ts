@@ -1,15 +1,34 @@
-// Checks capacities and policies, and converts them to and from messages. The descriptors supply the fields.
+// Checks the settings of streams and groups, and converts them to and from messages. The descriptors supply the fields.
 
 import { isUtf8 } from 'node:buffer';
 import { create, ScalarType, type DescField, type DescMessage, type Message } from '@bufbuild/protobuf';
 import * as check from './check.js';
-import { asBuffer, fromBytes, toBytes } from './convert.js';
+import { asBuffer, fromBytes, fromId, toBytes, toId } from './convert.js';
 import { invalid } from './errors.js';
+import * as common from './gen/millstream/v1/common_pb.js';
+import * as patterns from './gen/millstream/v1/defaults_service_pb.js';
 import * as pb from './gen/millstream/v1/delivery_service_pb.js';
 import * as streams from './gen/millstream/v1/stream_service_pb.js';
-import type { Capacity, CapacityInfo, Condition, Policy, PolicyChanges, PolicyInfo, Value } from './types.js';
+import type {
+  Capacity, CapacityInfo, Condition, Defaults, EntryId, PatternDefaults, Policy, PolicyChanges, PolicyInfo, StreamChanges, StreamSettings,
+  Value,
+} from './types.js';
 
 type Properties = Record<string, unknown>;
+
+/** The names by their numbers, without the unspecified value. */
+const REFERENCES = new Map(common.ReferencesSchema.values.slice(1).map(({ number, localName }) => [number, localName.toLowerCase()]));
+
+/** Returns the settings in a request of ConfigureStream. */
+export function toChanges(changes: StreamChanges): Properties {
+  const others = ['stream', 'createStream', 'request'];
+  const settings = streams.ConfigureStreamRequestSchema.fields.filter((field) => !others.includes(field.localName));
+  return toProperties(settings, 'changes', changes, '');
+}
+
+export function toDefaults(defaults: Defaults): patterns.Defaults {
+  return toMessage(patterns.DefaultsSchema, 'defaults', defaults, '') as patterns.Defaults;
+}
 
 export function toCapacity(capacity: Capacity): streams.Capacity {
   return toMessage(streams.CapacitySchema, 'capacity', capacity, '') as streams.Capacity;
@@ -20,7 +39,7 @@ export function toPolicy(policy: Policy): pb.Policy {
 }
 
 export function toUpdate(changes: PolicyChanges): { policy: pb.Policy; update: pb.PolicyOption[] } {
-  check.object('changes', changes, names(pb.PolicySchema));
+  check.object('changes', changes, names(pb.PolicySchema.fields));
   const changed = pb.PolicySchema.fields.filter((field) => changes[field.localName as keyof Policy] !== undefined);
   // An option has the number of its field.
   const update = changed.map((field) => field.number);
@@ -37,15 +56,19 @@ export function emitWarnings(
   }
 }
 
-function names(schema: DescMessage): string[] {
-  return schema.fields.map((field) => field.localName);
+function names(fields: DescField[]): string[] {
+  return fields.map((field) => field.localName);
+}
+
+function toMessage(schema: DescMessage, name: string, object: unknown, prefix: string): Message {
+  return create(schema, toProperties(schema.fields, name, object, prefix));
 }
 
 /** Errors call the object `name`, and put `prefix` before the names of its properties. */
-function toMessage(schema: DescMessage, name: string, object: unknown, prefix: string): Message {
-  const properties = check.object(name, object as Properties, names(schema));
+function toProperties(fields: DescField[], name: string, object: unknown, prefix: string): Properties {
+  const properties = check.object(name, object as Properties, names(fields));
   const message: Properties = {};
-  for (const field of schema.fields) {
+  for (const field of fields) {
     const path = prefix + field.localName;
     const value = properties[field.localName];
     const isRequired = field.fieldKind === 'scalar' && !field.proto.proto3Optional;
@@ -54,21 +77,26 @@ function toMessage(schema: DescMessage, name: string, object: unknown, prefix: s
       ? check.list(path, value as unknown[]).map((element) => toValue(field, path, element))
       : toValue(field, path, value);
   }
-  return create(schema, message);
+  return message;
 }
 
 function toValue(field: DescField, path: string, value: unknown): unknown {
   if (field.message === pb.FieldConditionSchema) return toCondition(value as Condition);
+  if (field.message === common.EntryIdSchema) return toId(path, value as EntryId);
+  if (field.enum === common.ReferencesSchema) return toReferences(path, value);
   if (field.message) return toMessage(field.message, path, value, `${path}.`);
   switch (field.scalar) {
     case ScalarType.UINT64: return check.uint64(path, value);
     case ScalarType.UINT32: return check.integer(path, value, 0, 2 ** 32 - 1);
     case ScalarType.STRING: return check.text(path, value);
     case ScalarType.BYTES: return Buffer.from(check.text(path, value));
-    default:
-      if (typeof value !== 'boolean') throw invalid(path, 'must be true or false');
-      return value;
+    default: return check.boolean(path, value);
   }
+}
+
+function toReferences(path: string, value: unknown): number {
+  for (const [number, name] of REFERENCES) if (name === value) return number;
+  throw invalid(path, `must be one of ${[...REFERENCES.values()].join(', ')}`);
 }
 
 function toCondition(condition: Condition): pb.FieldCondition {
@@ -89,6 +117,14 @@ function toCondition(condition: Condition): pb.FieldCondition {
     message.test = { case: 'exists', value: true };
   }
   return message;
+}
+
+export function fromStreamSettings({ config }: { config?: streams.StreamConfig }): StreamSettings {
+  return fromMessage(streams.StreamConfigSchema, config ?? {}) as StreamSettings;
+}
+
+export function fromPatternDefaults(item: patterns.PatternDefaults): PatternDefaults {
+  return fromMessage(patterns.PatternDefaultsSchema, item) as PatternDefaults;
 }
 
 export function fromCapacityInfo(info: streams.GetCapacityResponse): CapacityInfo {
@@ -118,6 +154,8 @@ function fromMessage(schema: DescMessage, message: Properties): object {
 
 function fromValue(field: DescField, value: unknown): unknown {
   if (field.message === pb.FieldConditionSchema) return fromCondition(value as pb.FieldCondition);
+  if (field.message === common.EntryIdSchema) return fromId(value as common.EntryId);
+  if (field.enum === common.ReferencesSchema) return REFERENCES.get(value as number) ?? 'keep';
   if (field.message) return fromMessage(field.message, value as Properties);
   if (field.scalar === ScalarType.BYTES) return fromBytes(value as Uint8Array);
   return typeof value === 'bigint' ? Number(value) : value;

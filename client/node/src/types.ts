@@ -1,4 +1,4 @@
-// The arguments and results of calls. Durations are whole milliseconds.
+// The arguments and results of calls. Durations are whole milliseconds, or seconds if the name ends in `S`.
 
 import type { Capacity, Policy } from './generated.js';
 

@@ -37,7 +37,7 @@ scenario('the examples of the README run and end', async ({ t, client }) => {
   const examples = [...readFileSync('node_modules/millstream-client/README.md', 'utf8').matchAll(/```js\n(.*?)```/gs)];
   const outputs = [
     /^\d+-0\n$/, /^billed c-17\n$/, /^invoicing \d+-0\n$/, /^5002\n$/, /^.*4999.*\n.*4998.*\n$/,
-    /^false true\nthe last id is now \d+-\d\n$/,
+    /^false true\nthe last id is now \d+-\d\n$/, /^604800000\nuploads:\* { maxUnfinished: 10000 }\n$/,
   ];
   assert.equal(examples.length, outputs.length);
   for (const [index, [, source]] of examples.entries()) {

@@ -1,4 +1,4 @@
-// The conversions of capacities and policies. These tests need no server.
+// The conversions of the settings of streams and groups. These tests need no server.
 
 import assert from 'node:assert/strict';
 import { createRequire } from 'node:module';
@@ -8,6 +8,7 @@ import { test } from 'node:test';
 const require = createRequire(createRequire(import.meta.url).resolve('millstream-client'));
 const { create, ScalarType } = require('@bufbuild/protobuf');
 const settings = require('./settings.js');
+const patterns = require('./gen/millstream/v1/defaults_service_pb.js');
 const pb = require('./gen/millstream/v1/delivery_service_pb.js');
 const streams = require('./gen/millstream/v1/stream_service_pb.js');
 
@@ -25,7 +26,7 @@ function sample(schema) {
       [ScalarType.STRING]: field.name,
       [ScalarType.BYTES]: Buffer.from(field.name),
     };
-    const value = field.message ? sample(field.message) : scalars[field.scalar];
+    const value = field.message ? sample(field.message) : field.enum?.values.at(-1).number ?? scalars[field.scalar];
     message[field.localName] = field.fieldKind === 'list' ? [value] : value;
   }
   return message;
@@ -38,6 +39,24 @@ test('each field survives a round trip', () => {
   assert.deepEqual(settings.toPolicy(policyInfo(policy).policy), policy);
   const response = sample(streams.GetCapacityResponseSchema);
   assert.deepEqual(settings.toCapacity(settings.fromCapacityInfo(response).capacity), response.capacity);
+  const item = sample(patterns.PatternDefaultsSchema);
+  assert.deepEqual(settings.toDefaults(settings.fromPatternDefaults(item).defaults), item.defaults);
+});
+
+test('each setting of a stream is returned, and can be sent again', () => {
+  const config = sample(streams.StreamConfigSchema);
+  const returned = settings.fromStreamSettings({ config });
+  assert.deepEqual(Object.keys(returned), streams.StreamConfigSchema.fields.map((field) => field.localName));
+  for (const { localName } of streams.ConfigureStreamRequestSchema.fields.filter((field) => field.localName in returned)) {
+    assert.deepEqual(settings.toChanges({ [localName]: returned[localName] }), { [localName]: config[localName] });
+  }
+});
+
+test('unknown references are read as the default', () => {
+  for (const references of [0, 99]) {
+    const config = create(streams.StreamConfigSchema, { retention: { references } });
+    assert.deepEqual(settings.fromStreamSettings({ config }).retention, { references: 'keep' });
+  }
 });
 
 test('results have numbers and strings, and neither absent options nor a header', () => {
