@@ -1660,7 +1660,7 @@ impl ConfigureStream {
         self
     }
 
-    /// Replaces all limits of the retention. One without limits removes them.
+    /// Replaces the whole retention, including `references`. One without limits removes them.
     pub fn retention(mut self, retention: Retention) -> Self {
         self.0.retention = Some(Retention::into_message(retention));
         self

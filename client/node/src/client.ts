@@ -13,7 +13,7 @@ import type { ConsumeOptions, Handler } from './handler.js';
 import { optionsFromEnv, toSettings, type ClientOptions } from './options.js';
 import * as pages from './pages.js';
 import {
-  emitWarnings, fromCapacityInfo, fromPolicyInfo, fromStreamSettings, toCapacity, toChanges, toDefaults, toPolicy, toUpdate,
+  emitWarnings, fromCapacityInfo, fromPolicyInfo, fromStreamSettings, toCapacity, toChanges, toDefaults, toPattern, toPolicy, toUpdate,
 } from './settings.js';
 import { Producer, type ProducerOptions } from './producer.js';
 import { Transport } from './transport.js';
@@ -142,14 +142,14 @@ export class Client {
    * Replaces the defaults for a pattern of 1 to 256 bytes, such as 'jobs:*'. Returns true if it had defaults before.
    * Existing streams and groups keep their settings. All calls for defaults need administrative rights.
    */
-  async setDefaults(pattern: string, defaults: Defaults, options: WriteOptions = {}): Promise<boolean> {
-    const request = { pattern: Buffer.from(check.text('pattern', pattern)), defaults: toDefaults(defaults) };
+  async setDefaults(pattern: string | Uint8Array, defaults: Defaults, options: WriteOptions = {}): Promise<boolean> {
+    const request = { pattern: toPattern(pattern), defaults: toDefaults(defaults) };
     return (await this.#calls.write(DefaultsService.method.setDefaults, request, options)).replaced;
   }
 
   /** Deletes the defaults for a pattern. Returns false if it had none. */
-  async deleteDefaults(pattern: string, options: WriteOptions = {}): Promise<boolean> {
-    const request = { pattern: Buffer.from(check.text('pattern', pattern)) };
+  async deleteDefaults(pattern: string | Uint8Array, options: WriteOptions = {}): Promise<boolean> {
+    const request = { pattern: toPattern(pattern) };
     return (await this.#calls.write(DefaultsService.method.deleteDefaults, request, options)).deleted;
   }
 

@@ -193,7 +193,7 @@ export interface StreamChanges {
   idempotencyDurationS?: number;
   /** See StreamSettings. A change of the value discards all remembered keys of the stream. */
   idempotencyKeysMax?: number;
-  /** Replaces all limits of the retention. One without limits removes them. */
+  /** Replaces the whole retention, including `references`. One without limits removes them. */
   retention?: Retention;
 }
 
@@ -218,12 +218,4 @@ export interface Defaults {
   offload?: OffloadLimits;
   /** For new groups. The first `*` in `deadLetterStream` stands for the name of the group's stream. */
   policy?: Policy;
-}
-
-/** A pattern in a list. */
-export interface PatternDefaults {
-  /** The pattern. */
-  pattern: string;
-  /** Its settings. */
-  defaults: Defaults;
 }

@@ -1,6 +1,7 @@
 // Checks the settings of streams and groups, and converts them to and from messages. The descriptors supply the fields.
 
 import { isUtf8 } from 'node:buffer';
+import { isUint8Array } from 'node:util/types';
 import { create, ScalarType, type DescField, type DescMessage, type Message } from '@bufbuild/protobuf';
 import * as check from './check.js';
 import { asBuffer, fromBytes, fromId, toBytes, toId } from './convert.js';
@@ -11,7 +12,6 @@ import * as pb from './gen/millstream/v1/delivery_service_pb.js';
 import * as streams from './gen/millstream/v1/stream_service_pb.js';
 import type {
   Capacity, CapacityInfo, Condition, Defaults, EntryId, PatternDefaults, Policy, PolicyChanges, PolicyInfo, StreamChanges, StreamSettings,
-  Value,
 } from './types.js';
 
 type Properties = Record<string, unknown>;
@@ -24,6 +24,10 @@ export function toChanges(changes: StreamChanges): Properties {
   const others = ['stream', 'createStream', 'request'];
   const settings = streams.ConfigureStreamRequestSchema.fields.filter((field) => !others.includes(field.localName));
   return toProperties(settings, 'changes', changes, '');
+}
+
+export function toPattern(pattern: string | Uint8Array): Buffer {
+  return toBytes('pattern', isUint8Array(pattern) ? pattern : check.text('pattern', pattern));
 }
 
 export function toDefaults(defaults: Defaults): patterns.Defaults {
@@ -123,8 +127,8 @@ export function fromStreamSettings({ config }: { config?: streams.StreamConfig }
   return fromMessage(streams.StreamConfigSchema, config ?? {}) as StreamSettings;
 }
 
-export function fromPatternDefaults(item: patterns.PatternDefaults): PatternDefaults {
-  return fromMessage(patterns.PatternDefaultsSchema, item) as PatternDefaults;
+export function fromPatternDefaults({ pattern, defaults }: patterns.PatternDefaults): PatternDefaults {
+  return { pattern: textOrBytes(pattern), defaults: fromMessage(patterns.DefaultsSchema, defaults ?? {}) as Defaults };
 }
 
 export function fromCapacityInfo(info: streams.GetCapacityResponse): CapacityInfo {
@@ -161,13 +165,16 @@ function fromValue(field: DescField, value: unknown): unknown {
   return typeof value === 'bigint' ? Number(value) : value;
 }
 
+function textOrBytes(bytes: Uint8Array): string | Uint8Array {
+  return isUtf8(bytes) ? fromBytes(bytes) : asBuffer(bytes);
+}
+
 function fromCondition({ field: name, test }: pb.FieldCondition): Condition {
   const field = fromBytes(name);
-  const value = (bytes: Uint8Array): Value => (isUtf8(bytes) ? fromBytes(bytes) : asBuffer(bytes));
   switch (test.case) {
-    case 'equals': return { field, equals: value(test.value) };
-    case 'prefix': return { field, prefix: value(test.value) };
-    case 'oneOf': return { field, oneOf: test.value.values.map(value) };
+    case 'equals': return { field, equals: textOrBytes(test.value) };
+    case 'prefix': return { field, prefix: textOrBytes(test.value) };
+    case 'oneOf': return { field, oneOf: test.value.values.map(textOrBytes) };
     default: return { field, exists: true };
   }
 }

@@ -1,6 +1,6 @@
 // The arguments and results of calls. Durations are whole milliseconds, or seconds if the name ends in `S`.
 
-import type { Capacity, Policy } from './generated.js';
+import type { Capacity, Defaults, Policy } from './generated.js';
 
 export type * from './generated.js';
 
@@ -128,3 +128,10 @@ export type Condition = { field: string } & ({ equals: Value } | { oneOf: readon
 
 /** Options to set. null removes an option. */
 export type PolicyChanges = { [Name in keyof Policy]?: Policy[Name] | null };
+
+/** A pattern with its defaults. */
+export interface PatternDefaults {
+  /** A string if the pattern is UTF-8. */
+  pattern: string | Uint8Array;
+  defaults: Defaults;
+}

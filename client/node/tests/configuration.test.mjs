@@ -74,6 +74,14 @@ scenario('new streams and groups get the defaults', async ({ client, stream, oth
   assert.deepEqual((await client.getPolicy(other, 'g')).policy, defaults.policy);
 });
 
+scenario('a listed pattern that is not UTF-8 can be deleted', async ({ client }) => {
+  const pattern = Buffer.from([0xff, 0x2a]);
+  await client.setDefaults(pattern, { capacity: { maxLength: 1 } });
+  const [listed] = await all(client.listDefaults());
+  assert.equal(await client.deleteDefaults(listed.pattern), true);
+  assert.deepEqual(listed.pattern, pattern);
+});
+
 scenario('the list has the patterns of all pages', async ({ client, stream }) => {
   // Together they exceed the 2 MiB of a page.
   const defaults = { policy: { filter: [{ field: 'n', oneOf: [...'abcdefghijklmnop'].map((letter) => letter.repeat(1000)) }] } };

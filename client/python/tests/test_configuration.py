@@ -38,6 +38,7 @@ class StreamSettings(Case):
     def test_invalid_changes_are_refused(self) -> None:
         before = self.client.get_stream_settings(self.stream)
         retentions: list[dict[str, Any]] = [{"max_length": -1}, {"max_age": 0}, {"min_id": "7"}, {"references": "all"}]
+        retentions += [{"max_length": False}, {"max_bytes": False}, {"max_age": True}]
         for invalid in (
             None,
             m.StreamChanges(),
@@ -55,6 +56,12 @@ class StreamDefaults(Case):
     def set_defaults(self, pattern: str | bytes, defaults: m.Defaults) -> bool:
         self.addCleanup(self.client.delete_defaults, pattern)
         return self.client.set_defaults(pattern, defaults)
+
+    def test_a_setting_of_another_class_is_refused(self) -> None:
+        wrong: Any = m.Retention(max_length=5)
+        with self.assertRaisesRegex(m.InvalidArgumentError, "expected OffloadLimits, not Retention"):
+            self.set_defaults(self.stream, m.Defaults(offload=wrong))
+        self.assertEqual(self.client.list_defaults(), {})
 
     def test_new_streams_and_groups_get_the_defaults(self) -> None:
         pattern, new = f"{self.stream}:*", f"{self.stream}:new"

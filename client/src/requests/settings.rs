@@ -46,7 +46,8 @@ impl StreamConfig {
     }
 }
 
-/// Settings to change (XCFGSET), at least one. The others are unchanged. Fractions of a second are rounded up.
+/// Settings to change (XCFGSET), at least one. The others are unchanged. The duration of idempotency keys is rounded up
+/// to whole seconds.
 #[derive(Debug, Clone, PartialEq)]
 pub struct ConfigureStream(pub(crate) pb::ConfigureStreamRequest);
 

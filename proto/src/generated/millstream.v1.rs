@@ -1387,7 +1387,7 @@ pub struct ConfigureStreamRequest {
     /// See StreamConfig. A change of the value discards all remembered keys of the stream.
     #[prost(uint32, optional, tag = "4")]
     pub idempotency_keys_max: ::core::option::Option<u32>,
-    /// Replaces all limits of the retention. One without limits removes them.
+    /// Replaces the whole retention, including `references`. One without limits removes them.
     #[prost(message, optional, tag = "5")]
     pub retention: ::core::option::Option<Retention>,
     /// Makes the call safe to retry. Absent: a repeated call is applied again.

@@ -79,8 +79,8 @@ impl Model {
             message.fields.retain(|field| !["stream", "create_stream"].contains(&&field.name[..]));
         }
         for field in &mut message.fields {
-            // Each node sends these, also if they are empty.
-            if [("StreamConfig", "retention"), ("PatternDefaults", "defaults")].contains(&(name, &field.name)) {
+            // Each node sends it, also if it is empty.
+            if name == "StreamConfig" && field.name == "retention" {
                 field.presence = Presence::Required;
             }
             field.comment = field.comment.replace("StreamConfig", "StreamSettings");

@@ -3,7 +3,7 @@
 use super::model::{Kind, Model, Presence, pascal_case, wrap};
 
 /// Pairs of message and interface. Other messages in their fields become types without a name.
-const INTERFACES: [(&str, &str); 9] = [
+const INTERFACES: [(&str, &str); 8] = [
     ("Capacity", "Capacity"),
     ("Policy", "Policy"),
     ("GetPolicyResponse", "PolicyInfo"),
@@ -12,7 +12,6 @@ const INTERFACES: [(&str, &str); 9] = [
     ("ConfigureStreamRequest", "StreamChanges"),
     ("OffloadLimits", "OffloadLimits"),
     ("Defaults", "Defaults"),
-    ("PatternDefaults", "PatternDefaults"),
 ];
 
 pub(super) fn types(model: &Model) -> String {

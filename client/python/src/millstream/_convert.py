@@ -193,6 +193,9 @@ def to_arguments(fields: Iterable[Field], settings: object, option: str | None =
 
 
 def to_argument(field: Field, value: Any, option: str) -> Any:
+    # Python takes False for 0, and a retention of 0 entries empties the stream.
+    if isinstance(value, bool) and field.type != field.TYPE_BOOL:
+        raise invalid(option, f"{attribute_name(field)} cannot be {value}")
     if field.message_type is delivery.FieldCondition.DESCRIPTOR:
         return to_condition(value)
     if field.message_type is common.EntryId.DESCRIPTOR:
@@ -200,6 +203,9 @@ def to_argument(field: Field, value: Any, option: str) -> Any:
     if field.enum_type is common.References.DESCRIPTOR:
         return References(value).value
     if field.message_type is not None:
+        # Different settings have attributes with the same names.
+        if not isinstance(value, getattr(_types, field.message_type.name)):
+            raise invalid(option, f"expected {field.message_type.name}, not {type(value).__name__}")
         return to_arguments(field.message_type.fields, value, option)
     if is_duration(field):
         return to_ms(option, value)

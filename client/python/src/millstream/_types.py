@@ -389,7 +389,7 @@ class StreamChanges:
     idempotency_keys_max: int | None = None
     """See StreamSettings. A change of the value discards all remembered keys of the stream."""
     retention: Retention | None = None
-    """Replaces all limits of the retention. One without limits removes them."""
+    """Replaces the whole retention, including `references`. One without limits removes them."""
 
 
 @dataclass(frozen=True, kw_only=True)
