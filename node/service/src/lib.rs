@@ -8,7 +8,7 @@
 //! | [`Service::query`] | a read | [`query`] |
 //! | [`Service::read`] | XREAD, which may wait | [`query`] |
 //! | [`Service::barrier`] | one read barrier for all pipelined reads of a connection, before it [answers](LocalNode::answer) each | |
-//! | [`Service::node`] | what this node knows without a call, such as its leader | [`local_node`], [`local_state`] |
+//! | [`Service::node`] | what this node knows, such as its leader, and the reads of its state | [`local_node`], [`local_state`] |
 //! | [`Service::accounts`] | logins, and changes of the users | [`users`] |
 //! | [`Service::records`] | metrics, and audit records of destructive and administrative commands | [`measure`], [`audit`] |
 //! | [`Service::internal`] | the commands that the node makes itself | [`routing::internal`] |

@@ -1,4 +1,4 @@
-//! What the protocols may know about their node. They cannot reach its replica, so all their commands pass through the [`Service`].
+//! The protocols' view of their node. They cannot reach its replica, so all their commands pass through the [`Service`].
 
 use std::sync::Arc;
 use std::time::Duration;
