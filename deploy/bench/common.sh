@@ -21,6 +21,19 @@ create_servers_dir() {
   trap 'exit 143' TERM
 }
 
+# Waits until no sync has taken 50 ms for 5 s, but at most a minute. A disk can free the blocks of deleted files for half a minute.
+# Meanwhile, some syncs take hundreds of milliseconds, which would count against the next system.
+await_quiet_disk() {
+  local started=$SECONDS quiet_since=$SECONDS before
+  sync "$SERVERS_DIR"
+  while ((SECONDS - quiet_since < 5 && SECONDS - started < 60)); do
+    before=${EPOCHREALTIME//[.,]/}
+    dd if=/dev/zero of="$SERVERS_DIR/.probe" count=1 conv=notrunc,fdatasync status=none
+    ((${EPOCHREALTIME//[.,]/} - before < 50000)) || quiet_since=$SECONDS
+    sleep 0.02
+  done
+}
+
 # Builds the node, the command line and the load generator.
 build_with_load() {
   cluster_build -p millstream-bench-load </dev/null >&2

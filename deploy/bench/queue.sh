@@ -72,6 +72,7 @@ status=0
 remove_servers() {
   servers_stop
   rm -rf "${SERVERS_DIR:?}"/{nodes,archive,redis}
+  await_quiet_disk
 }
 
 # Runs the program $1 with the other arguments, and writes its output to the file `result`. It is a background job, because the shell

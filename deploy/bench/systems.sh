@@ -133,7 +133,5 @@ remove_system() {
     servers_stop
   } 2>/dev/null
   rm -rf "${SERVERS_DIR:?}"/*
-  sync "$SERVERS_DIR"
-  # A file system with `discard` frees the blocks after the sync.
-  sleep 2
+  await_quiet_disk
 }
