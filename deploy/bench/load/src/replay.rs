@@ -42,7 +42,8 @@ pub(crate) async fn read(address: &str) -> Result<String> {
     let mut connection = Connection::open(address).await?;
     let started = Instant::now();
     for page in 0..PAGES {
-        connection.exchange(&words(&format!("XRANGE bench-replay {} + COUNT {PAGE}", page * PAGE + 1)), 1).await?;
+        // As the documentation of Redis shows it, a page begins after the last id of the one before.
+        connection.exchange(&words(&format!("XRANGE bench-replay ({}-0 + COUNT {PAGE}", page * PAGE)), 1).await?;
         if !connection.last_line().starts_with(b"{") {
             return Err("the stream lacks entries".into());
         }
