@@ -128,7 +128,7 @@ export function fromStreamSettings({ config }: { config?: streams.StreamConfig }
 }
 
 export function fromPatternDefaults({ pattern, defaults }: patterns.PatternDefaults): PatternDefaults {
-  return { pattern: textOrBytes(pattern), defaults: fromMessage(patterns.DefaultsSchema, defaults ?? {}) as Defaults };
+  return { pattern: textOrBytes(pattern), defaults: fromMessage(patterns.DefaultsSchema, defaults ?? {}) };
 }
 
 export function fromCapacityInfo(info: streams.GetCapacityResponse): CapacityInfo {
