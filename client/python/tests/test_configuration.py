@@ -35,6 +35,11 @@ class StreamSettings(Case):
         self.client.configure_stream(self.dead, changes, create_stream=True)
         self.assertEqual(self.client.get_stream_settings(self.dead).idempotency_keys_max, 7)
 
+    def test_a_limit_that_is_no_integer_is_named(self) -> None:
+        limit: Any = 1e6
+        with self.assertRaisesRegex(m.InvalidArgumentError, "max_length must be an integer, not float"):
+            self.client.configure_stream(self.stream, m.StreamChanges(retention=m.Retention(max_length=limit)))
+
     def test_invalid_changes_are_refused(self) -> None:
         before = self.client.get_stream_settings(self.stream)
         retentions: list[dict[str, Any]] = [{"max_length": -1}, {"max_age": 0}, {"min_id": "7"}, {"references": "all"}]

@@ -3,7 +3,7 @@
 import math
 from collections.abc import Iterable, Mapping
 from datetime import datetime
-from typing import TYPE_CHECKING, Any, TypeAlias
+from typing import TYPE_CHECKING, Any, SupportsIndex, TypeAlias
 
 from google.protobuf.descriptor import FieldDescriptor
 from google.protobuf.message import Message
@@ -209,6 +209,8 @@ def to_argument(field: Field, value: Any, option: str) -> Any:
         return to_arguments(field.message_type.fields, value, option)
     if is_duration(field):
         return to_ms(option, value)
+    if field.type in (field.TYPE_UINT32, field.TYPE_UINT64) and not isinstance(value, SupportsIndex):
+        raise invalid(option, f"{attribute_name(field)} must be an integer, not {type(value).__name__}")
     return to_bytes(value) if field.type == field.TYPE_BYTES else value
 
 
