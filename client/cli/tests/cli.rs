@@ -415,6 +415,16 @@ async fn a_removal_that_would_end_the_majority_is_refused_even_with_yes() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn no_node_is_removed_without_the_status() {
+    let cluster = Cluster::default();
+    let node = cluster.start_tcp().await;
+    cluster.script("tcp", "get_status", [Step::Refuse(ErrorReason::PermissionDenied, &[])]);
+    let (code, _, stderr) = millstream(&node, &["cluster", "remove", "2", "--yes"]);
+    assert_eq!((code, stderr.contains("PERMISSION_DENIED")), (3, true), "{stderr}");
+    assert!(cluster.seen("change_voters").is_empty());
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_node_that_refuses_its_status_is_not_reported_as_down() {
     let cluster = Cluster::default();
     let node = cluster.start_tcp().await;

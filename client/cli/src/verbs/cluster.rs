@@ -97,6 +97,8 @@ impl Cluster {
             Self::Promote { node_id, wait } => members(client.change_voters([node_id], [], wait).await?, out),
             Self::Remove { node_id, yes } => {
                 let view = View::when_reachable(client, reach).await?;
+                // Without a status, such as for lack of a permission, both checks below would find nothing.
+                view.require_status()?;
                 // The removal could not be committed, and no write after it. So --yes does not allow it.
                 if let Some(down) = view.voters_needed_to_remove(node_id) {
                     let down = millstream_health::nodes(&down);
