@@ -67,7 +67,7 @@ use pipeline::coalesce_queue::CoalesceQueue;
 pub use query::Answered;
 pub use redis_server::RedisServer;
 use redis_server::RedisState;
-pub use routing::internal::Internal;
+pub use routing::internal::InternalCommands;
 pub use routing::segments::NO_ARCHIVE;
 use routing::sessions::Sessions;
 pub use routing::waiting::Blocking;
@@ -251,22 +251,6 @@ impl Service {
         let service = self.clone();
         spawn_until(stopping.clone(), async move { service.register_redis_address().await });
         spawn(self.clone().run_audit_log(stopping.clone()))
-    }
-
-    pub fn node(&self) -> LocalNode<'_> {
-        LocalNode(self)
-    }
-
-    pub fn accounts(&self) -> Accounts<'_> {
-        Accounts(self)
-    }
-
-    pub fn records(&self) -> Records<'_> {
-        Records(self)
-    }
-
-    pub fn internal(&self) -> Internal<'_> {
-        Internal(self)
     }
 
     /// Waits until the state of this node is as fresh as asked.

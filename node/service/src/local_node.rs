@@ -1,6 +1,6 @@
 //! The protocols' view of their node. They cannot reach its replica, so all their commands pass through the [`Service`].
 
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use millstream_node_access::Users;
@@ -11,11 +11,17 @@ use millstream_node_watch::Watch;
 use millstream_streams::ClusterLimits;
 use tokio::sync::{SemaphorePermit, watch};
 
-use crate::{Result, Service, remote_calls_max};
+use crate::{RedisServer, Result, Service, remote_calls_max};
 
 /// A view of this node. Its state may be outdated, unless the caller has passed a [barrier](Service::barrier).
 #[derive(Clone, Copy)]
 pub struct LocalNode<'a>(pub(crate) &'a Service);
+
+impl Service {
+    pub fn node(&self) -> LocalNode<'_> {
+        LocalNode(self)
+    }
+}
 
 impl<'a> LocalNode<'a> {
     pub fn config(self) -> &'a Config {
@@ -135,6 +141,21 @@ impl<'a> LocalNode<'a> {
     /// On which nodes a log entry is on stable storage, according to the leader; `None` if no leader answers.
     pub async fn stored(self, log_index: u64) -> Option<Stored> {
         self.0.replica.remote().stored(log_index).await
+    }
+
+    /// Only the first call has an effect.
+    pub fn set_redis_server(self, server: Weak<dyn RedisServer>) {
+        self.0.redis.server.get_or_init(|| server);
+    }
+
+    /// `None` if this node serves no Redis clients.
+    pub fn redis_server(self) -> Option<Arc<dyn RedisServer>> {
+        self.0.redis.server.get()?.upgrade()
+    }
+
+    /// The lines of CLIENT LIST for the named connections of the other members that answer.
+    pub async fn named_clients_of_others(self) -> Arc<str> {
+        self.0.redis.named_clients_of_others(&self.0.replica).await
     }
 
     /// What the other members and the console show of this node.

@@ -7,10 +7,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::join_all;
+use millstream_node_replica::Replica;
 use tokio::sync::Mutex;
 use tokio::time::Instant;
-
-use crate::LocalNode;
 
 /// How long a member may take to send its list. Some clients wait only 2 s for a reply.
 const ANSWER_TIME_MAX: Duration = Duration::from_secs(1);
@@ -27,27 +26,16 @@ pub trait RedisServer: Send + Sync {
 
 #[derive(Default)]
 pub(crate) struct RedisState {
-    server: OnceLock<Weak<dyn RedisServer>>,
+    pub(crate) server: OnceLock<Weak<dyn RedisServer>>,
     /// When the other nodes last answered, and their lines. Locked while they are asked, so concurrent callers share the answers.
     of_others: Mutex<Option<(Instant, Arc<str>)>>,
 }
 
-impl LocalNode<'_> {
-    /// Only the first call has an effect.
-    pub fn set_redis_server(self, server: Weak<dyn RedisServer>) {
-        self.0.redis.server.get_or_init(|| server);
-    }
-
-    /// `None` if this node serves no Redis clients.
-    pub fn redis_server(self) -> Option<Arc<dyn RedisServer>> {
-        self.0.redis.server.get()?.upgrade()
-    }
-
+impl RedisState {
     /// The lines of CLIENT LIST for the named connections of the other members. A member is left out if it does not answer in time,
     /// or has a version before 0.7.0.
-    pub async fn named_clients_of_others(self) -> Arc<str> {
-        let replica = &self.0.replica;
-        let mut cached = self.0.redis.of_others.lock().await;
+    pub(crate) async fn named_clients_of_others(&self, replica: &Replica) -> Arc<str> {
+        let mut cached = self.of_others.lock().await;
         if let Some((at, lines)) = &*cached
             && at.elapsed() < LIST_AGE_MAX
         {

@@ -32,6 +32,12 @@ pub struct Measured {
 #[derive(Clone, Copy)]
 pub struct Records<'a>(pub(crate) &'a Service);
 
+impl Service {
+    pub fn records(&self) -> Records<'_> {
+        Records(self)
+    }
+}
+
 impl Records<'_> {
     /// Logs and counts that a client of this node was refused at a limit, with the error `text`.
     pub fn note_refusal(self, limit: ClusterLimit, user: &str, text: &str) {

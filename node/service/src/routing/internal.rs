@@ -16,9 +16,15 @@ const NO_OUTCOME: Error = Error::Internal("a command without an outcome");
 
 /// Executes commands that no client has sent in this form.
 #[derive(Clone, Copy)]
-pub struct Internal<'a>(pub(crate) &'a Service);
+pub struct InternalCommands<'a>(pub(crate) &'a Service);
 
-impl Internal<'_> {
+impl Service {
+    pub fn internal(&self) -> InternalCommands<'_> {
+        InternalCommands(self)
+    }
+}
+
+impl InternalCommands<'_> {
     /// Executes a command like [`Service::execute`], in a log entry of its own, and without metrics or an audit record.
     pub async fn execute_permitted(
         self,

@@ -14,6 +14,12 @@ use crate::{BARRIER_PAUSE, Error, Result, Service};
 #[derive(Clone, Copy)]
 pub struct Accounts<'a>(pub(crate) &'a Service);
 
+impl Service {
+    pub fn accounts(&self) -> Accounts<'_> {
+        Accounts(self)
+    }
+}
+
 impl Accounts<'_> {
     /// The caller of a client that has not authenticated.
     pub fn anonymous(self) -> std::result::Result<Caller, Denied> {
