@@ -1,4 +1,5 @@
-//! The commands that the node makes itself, such as the steps of an undo. They have no metrics and no audit records.
+//! Executes commands without metrics and audit records. The node uses that for its own commands, such as the steps of an undo.
+//! [`Service::execute`] adds both for the command of a client.
 
 use std::pin::Pin;
 
@@ -14,7 +15,7 @@ use crate::{Error, Result, Service};
 
 const NO_OUTCOME: Error = Error::Internal("a command without an outcome");
 
-/// Executes commands that no client has sent in this form.
+/// Executes commands without metrics and audit records.
 #[derive(Clone, Copy)]
 pub struct InternalCommands<'a>(pub(crate) &'a Service);
 
