@@ -8,6 +8,7 @@
 //! state/<generation>/FROM_LOG     empty; present in the copies of the first generation, and in their copies
 //! state/broken-<generation>/      a corrupt store, kept for the operator
 //! state/broken-<n>/REPLACED       empty; present since the node has had a complete state again
+//! state/FINAL                     "<log index> <crc32c>\n"; no file has data that was deleted up to that index
 //! state/PACKED                    empty; present since all members can read a store with packs
 //! state/REBUILD                   why the current store is incomplete or corrupt (`rebuild.rs`)
 //! ```
@@ -43,6 +44,7 @@ const CURRENT: &str = "CURRENT";
 const CURRENT_NEW: &str = "CURRENT.new";
 const BATCHES: &str = "BATCHES";
 const FROM_LOG: &str = "FROM_LOG";
+const FINAL: &str = "FINAL";
 const PACKED: &str = "PACKED";
 const BROKEN: &str = "broken-";
 const REPLACED: &str = "REPLACED";
@@ -248,6 +250,32 @@ impl StateDir {
     /// format; existing ones need [`StateStore::migrate`]. Blocks on files.
     pub fn allow_packs(&self) -> Result<(), StoreError> {
         if self.allows_packs()? { Ok(()) } else { Ok(self.world.fs.write_atomically(&self.path.join(PACKED), &[])?) }
+    }
+
+    /// The log index of the last [`StateDir::set_final_index`]; 0 if there was none, or if its file is damaged. Blocks on files.
+    pub fn final_index(&self) -> u64 {
+        let content = self.world.fs.read_durably(&self.path.join(FINAL)).unwrap_or_default();
+        unchecked(&content).and_then(|index| index.parse().ok()).unwrap_or(0)
+    }
+
+    /// Records that no file of this node has data that was deleted up to this log index. Blocks on files.
+    pub fn set_final_index(&self, index: u64) -> Result<(), StoreError> {
+        Ok(self.world.fs.write_atomically(&self.path.join(FINAL), checked(&index.to_string()).as_bytes())?)
+    }
+
+    /// Removes the corrupt stores that a complete state has replaced. Returns a directory that is left beside the current generation,
+    /// if there is one. Blocks on files.
+    pub fn remove_replaced_stores(&self) -> Result<Option<PathBuf>, StoreError> {
+        for broken in broken_stores(&self.world, &self.path)? {
+            // Without the file, it may be the only copy of the data.
+            if !self.world.fs.exists(&broken.join(REPLACED))? {
+                return Ok(Some(broken));
+            }
+            self.world.fs.remove_dir_all(&broken)?;
+        }
+        let current = self.state().current.number;
+        let older = generations(&self.world, &self.path)?.into_iter().find(|number| *number < current);
+        Ok(older.map(|number| self.path.join(number.to_string())))
     }
 
     fn state(&self) -> MutexGuard<'_, State> {

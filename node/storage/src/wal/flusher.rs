@@ -135,6 +135,17 @@ impl Files {
         }
     }
 
+    /// Returns the place of the first frame, if there is any. After an error it may be called again with the same chunk.
+    fn write_chunk(&mut self, chunk: &mut Chunk) -> Result<Option<Place>, Unwritten> {
+        if chunk.begins_segment {
+            self.begin_segment()?;
+            self.roll(0)?;
+            chunk.begins_segment = false;
+            self.remove_purged();
+        }
+        if chunk.is_empty() { Ok(None) } else { self.write(&mut chunk.bytes).map(Some) }
+    }
+
     /// Writes a batch whose frames start at byte [`BATCH_HEADER`] of `bytes`. All earlier batches must be on stable
     /// storage; this one is after [`Self::sync`]. Returns the place of its first frame.
     fn write(&mut self, bytes: &mut [u8]) -> Result<Place, Unwritten> {
@@ -290,7 +301,7 @@ impl Flusher {
             return Err(io::Error::other("the directory of the log could not be synced"));
         }
         let waited = self.files.counters.waits_for_space.load(Ordering::Relaxed);
-        let written = if chunk.is_empty() { Ok(None) } else { self.files.write(&mut chunk.bytes).map(Some) };
+        let written = self.files.write_chunk(chunk);
         let waits = &self.files.counters.waits_for_space;
         match written {
             Ok(place) => {
@@ -331,7 +342,7 @@ impl Flusher {
 
     /// Records the changes of a batch that is on stable storage, and notifies its waiters in order.
     fn complete(&mut self, chunk: Chunk, place: Option<Place>) {
-        let Chunk { bytes, changes, done } = chunk;
+        let Chunk { bytes, changes, done, .. } = chunk;
         debug_assert!(place.is_some() || changes.is_empty(), "changes are reported as durable, but were not written");
         let mut purges = false;
         if let Some(place) = place {

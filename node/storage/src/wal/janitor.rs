@@ -40,6 +40,10 @@ struct State {
     retired: VecDeque<Retired>,
     /// Files that can become new segments.
     spares: Vec<PathBuf>,
+    /// While this is false, each new segment gets a new file.
+    reuses_files: bool,
+    /// The sequence of the segment that the flusher writes.
+    active: u64,
     /// A removal has failed: the next one is tried after the next change.
     removal_failed: bool,
     /// The directory could not be synced: no file is renamed or removed any more.
@@ -70,6 +74,8 @@ impl Housekeeping {
             next: Next::Nothing,
             retired: VecDeque::new(),
             spares: Vec::new(),
+            reuses_files: true,
+            active: 0,
             removal_failed: false,
             broken: false,
             closed: false,
@@ -85,7 +91,9 @@ impl Housekeeping {
     fn make(&self, sequence: u64, size: u64, fill: Fill) -> io::Result<Segment> {
         let fs = &*self.world.fs;
         let header = SegmentHeader { sequence, salt: self.world.random.next_u64(), size };
-        let spare = if size == self.segment_bytes { self.lock().spares.pop() } else { None };
+        let mut state = self.lock();
+        let spare = if size == self.segment_bytes && state.reuses_files { state.spares.pop() } else { None };
+        drop(state);
         if let Some(spare) = spare {
             match segment::reuse(fs, &self.directory, &spare, &header) {
                 Err(error) if is_disk_full(&error) => fs.remove_file(&spare)?,
@@ -98,9 +106,11 @@ impl Housekeeping {
         segment::create(fs, &self.directory, &header, fill)
     }
 
-    /// Asks the janitor to create segment `sequence`.
+    /// Asks the janitor to create segment `sequence`, which follows the active one.
     pub(super) fn prepare(&self, sequence: u64, fill: Fill) {
-        self.lock().next = Next::Wanted(sequence, fill);
+        let mut state = self.lock();
+        (state.next, state.active) = (Next::Wanted(sequence, fill), sequence - 1);
+        drop(state);
         self.changed.notify_all();
     }
 
@@ -128,6 +138,26 @@ impl Housekeeping {
                 tracing::warn!(path = %path.display(), %error, "an old log file could not be removed");
             }
         }
+    }
+
+    /// A reused file still has most of its old batches, so reuse must stop until the old files are gone.
+    pub(super) fn set_reuse(&self, reuses_files: bool) {
+        self.lock().reuses_files = reuses_files;
+    }
+
+    /// The sequence of the segment that is written.
+    pub(super) fn active(&self) -> u64 {
+        self.lock().active
+    }
+
+    /// Removes the spare files, and returns true if no file of a segment before `sequence` is left, even after a power failure. Blocks.
+    pub(super) fn begins_at(&self, sequence: u64) -> io::Result<bool> {
+        self.remove_spares();
+        let names = self.world.fs.list(&self.directory)?;
+        if names.iter().filter_map(|name| segment::sequence_of_any(name)).any(|other| other < sequence) {
+            return Ok(false);
+        }
+        self.world.fs.sync_dir(&self.directory).map(|()| true)
     }
 
     /// Whether a sync of the directory has failed. Then it is not known which file names are durable, and nothing may be

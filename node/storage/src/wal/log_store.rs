@@ -45,6 +45,17 @@ impl LogStore {
         self.log.remove_spares();
     }
 
+    /// Continues the log in a file that has no earlier content, and returns its sequence. Until
+    /// [`LogStore::remove_old_files`] returns true, no file is reused.
+    pub async fn begin_new_file(&self) -> io::Result<u64> {
+        self.log.begin_new_file().await
+    }
+
+    /// Returns true if no file before the one with this sequence is left. That needs the purge of their entries. Blocks.
+    pub fn remove_old_files(&self, first_new: u64) -> io::Result<bool> {
+        self.log.remove_old_files(first_new)
+    }
+
     /// Whether the log waits for free disk space. Until there is some, nothing becomes durable.
     pub fn waits_for_disk_space(&self) -> bool {
         self.log.waits_for_disk_space()

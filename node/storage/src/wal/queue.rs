@@ -77,13 +77,15 @@ pub(super) struct Chunk {
     pub(super) bytes: Vec<u8>,
     pub(super) changes: Vec<Change>,
     pub(super) done: Vec<Done>,
+    /// A new segment must begin before the frames.
+    pub(super) begins_segment: bool,
 }
 
 impl Chunk {
     fn new(mut bytes: Vec<u8>) -> Self {
         bytes.clear();
         bytes.resize(BATCH_HEADER, 0);
-        Self { bytes, changes: Vec::new(), done: Vec::new() }
+        Self { bytes, changes: Vec::new(), done: Vec::new(), begins_segment: false }
     }
 
     /// Whether there are no frames, only waiters.

@@ -87,6 +87,33 @@ impl RaftGroupLog {
         self.shared.housekeeping.remove_spares();
     }
 
+    /// See [`LogStore::begin_new_file`](super::LogStore::begin_new_file).
+    pub(super) async fn begin_new_file(&self) -> io::Result<u64> {
+        let housekeeping = &self.shared.housekeeping;
+        housekeeping.set_reuse(false);
+        // The next segment may be prepared already, in a reused file.
+        self.begin_segment().await?;
+        self.begin_segment().await?;
+        Ok(housekeeping.active())
+    }
+
+    async fn begin_segment(&self) -> io::Result<()> {
+        let (done, flushed) = oneshot::channel();
+        {
+            let mut push = self.shared.queue.push()?;
+            push.chunk().begins_segment = true;
+            push.end_with(Done::Waiter(done));
+        }
+        flushed.await.map_err(|_| closed())?
+    }
+
+    /// See [`LogStore::remove_old_files`](super::LogStore::remove_old_files).
+    pub(super) fn remove_old_files(&self, first_new: u64) -> io::Result<bool> {
+        let is_done = self.shared.housekeeping.begins_at(first_new)?;
+        self.shared.housekeeping.set_reuse(is_done);
+        Ok(is_done)
+    }
+
     /// Whether the log waits for free disk space.
     pub(super) fn waits_for_disk_space(&self) -> bool {
         self.shared.counters.waits_for_space.load(Ordering::Relaxed)

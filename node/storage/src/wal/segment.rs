@@ -108,6 +108,11 @@ pub(super) fn is_spare(name: &str) -> bool {
     number_of(name, ".spare").is_some()
 }
 
+/// The sequence in the name of a segment or of a spare file.
+pub(super) fn sequence_of_any(name: &str) -> Option<u64> {
+    sequence_of(name).or_else(|| number_of(name, ".spare"))
+}
+
 fn number_of(name: &str, extension: &str) -> Option<u64> {
     let digits = name.strip_suffix(extension).filter(|digits| digits.len() == 16)?;
     u64::from_str_radix(digits, 16).ok()
