@@ -148,12 +148,15 @@ pub struct Defaults {
     pub offload: Option<OffloadLimits>,
     /// For new groups. The first `*` in `dead_letter_stream` stands for the name of the group's stream.
     pub policy: Option<Policy>,
+    /// The field by which the stream indexes its entries, at most 1,024 bytes. Empty: none. Nodes before 0.7.0 ignore
+    /// it.
+    pub key_field: Option<Bytes>,
 }
 
 impl Defaults {
     /// Creates the settings. Those that have no parameter here are unset.
     pub fn new() -> Self {
-        Self { retention: None, capacity: None, offload: None, policy: None }
+        Self { retention: None, capacity: None, offload: None, policy: None, key_field: None }
     }
 
     /// Sets [`retention`](field@Self::retention).
@@ -180,12 +183,19 @@ impl Defaults {
         self
     }
 
+    /// Sets [`key_field`](field@Self::key_field).
+    pub fn key_field(mut self, key_field: impl Into<Bytes>) -> Self {
+        self.key_field = Some(key_field.into());
+        self
+    }
+
     pub(crate) fn into_message(self) -> pb::Defaults {
         pb::Defaults {
             retention: self.retention.map(Retention::into_message),
             capacity: self.capacity.map(Capacity::into_message),
             offload: self.offload.map(OffloadLimits::into_message),
             policy: self.policy.map(Policy::into_message),
+            key_field: self.key_field,
         }
     }
 
@@ -195,6 +205,7 @@ impl Defaults {
             capacity: message.capacity.map(Capacity::from_message),
             offload: message.offload.map(OffloadLimits::from_message),
             policy: message.policy.map(Policy::from_message),
+            key_field: message.key_field,
         }
     }
 }
@@ -1457,7 +1468,7 @@ impl Response for pb::RunScheduledResponse {
 pub struct SettingChange {
     /// The stream's name.
     pub stream: String,
-    /// The field of Defaults: "retention", "capacity", "offload" or "policy".
+    /// The field of Defaults: "retention", "capacity", "offload", "policy" or "key_field".
     pub setting: String,
     /// For a policy: the group's name.
     pub group: Option<String>,

@@ -218,4 +218,8 @@ export interface Defaults {
   offload?: OffloadLimits;
   /** For new groups. The first `*` in `deadLetterStream` stands for the name of the group's stream. */
   policy?: Policy;
+  /**
+   * The field by which the stream indexes its entries, at most 1,024 bytes. Empty: none. Nodes before 0.7.0 ignore it.
+   */
+  keyField?: string;
 }

@@ -121,8 +121,10 @@ rpcs! {
     "millstream.v1.StreamService" pb {
         "Append" AppendRequest => AppendResponse: mutation;
         "Range" RangeRequest => RangeResponse: query;
+        "History" HistoryRequest => HistoryResponse: query;
         "Read" ReadRequest => ReadResponse: query waiting;
         "DeleteEntries" DeleteEntriesRequest => DeleteEntriesResponse: mutation;
+        "EraseKey" EraseKeyRequest => EraseKeyResponse: mutation;
         "Trim" TrimRequest => TrimResponse: mutation;
         "GetStream" GetStreamRequest => GetStreamResponse: query;
         "InspectStream" InspectStreamRequest => InspectStreamResponse: query;
@@ -130,6 +132,8 @@ rpcs! {
         "ConfigureStream" ConfigureStreamRequest => ConfigureStreamResponse: mutation;
         "SetCapacity" SetCapacityRequest => SetCapacityResponse: mutation;
         "GetCapacity" GetCapacityRequest => GetCapacityResponse: query;
+        "SetKeyField" SetKeyFieldRequest => SetKeyFieldResponse: mutation;
+        "GetKeyField" GetKeyFieldRequest => GetKeyFieldResponse: query;
         "RecordIdempotency" RecordIdempotencyRequest => RecordIdempotencyResponse: mutation;
         "ListStreams" ListStreamsRequest => ListStreamsResponse: query;
         "DeleteStream" DeleteStreamRequest => DeleteStreamResponse: mutation;
@@ -189,6 +193,8 @@ rpcs! {
         "TransferLeader" TransferLeaderRequest => TransferLeaderResponse: plain;
         "AcceptProblem" AcceptProblemRequest => AcceptProblemResponse: plain;
         "FinishUpgrade" FinishUpgradeRequest => FinishUpgradeResponse: plain;
+        "FinalizeDeletions" FinalizeDeletionsRequest => FinalizeDeletionsResponse: plain;
+        "GetDeletions" GetDeletionsRequest => GetDeletionsResponse: plain;
         "GetBugReport" GetBugReportRequest => GetBugReportResponse: plain;
     }
     "millstream.admin.v1.UserService" admin {

@@ -30,6 +30,9 @@ impl Client {
     ///
     /// Errors: INVALID_ARGUMENT without a setting, or with an invalid one; LIMIT_EXCEEDED beyond 2,000 patterns.
     pub async fn set_defaults(&self, pattern: impl Into<Bytes>, defaults: Defaults) -> Result<DefaultsChanged, Error> {
+        if defaults.key_field.is_some() {
+            self.require_version::<pb::GetKeyFieldRequest>("0.7.0", "defaults.key_field").await?;
+        }
         let defaults = Some(defaults.into_message());
         let done = self.call(pb::SetDefaultsRequest { pattern: pattern.into(), defaults, request: None }).await?;
         Ok(DefaultsChanged { existed: done.replaced, receipt: receipt(done.receipt) })

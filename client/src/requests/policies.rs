@@ -161,7 +161,7 @@ impl Client {
     ///
     /// The version in the status needs a permission of its own. An empty request `R` of that version needs none, and
     /// changes nothing.
-    async fn require_version<R: Rpc + Default>(&self, version: &str, field: &str) -> Result<(), Error> {
+    pub(super) async fn require_version<R: Rpc + Default>(&self, version: &str, field: &str) -> Result<(), Error> {
         match self.call(R::default()).await {
             Err(error) if retry::is_unimplemented(&error) => {
                 Err(invalid(field, &format!("needs version {version} or later on all nodes")))

@@ -3,6 +3,7 @@
 use std::ops::Bound;
 use std::time::Duration;
 
+use bytes::Bytes;
 use futures_util::Stream;
 use millstream_proto::v1 as pb;
 
@@ -122,11 +123,37 @@ impl Client {
     /// error. The pages are read at different times, so entries appended or removed in the meantime may be missing or
     /// included.
     pub fn range_all(&self, range: Range) -> impl Stream<Item = Result<Entry, Error>> + Send + use<> {
+        self.pages_of(None, range)
+    }
+
+    /// Returns the first page of the entries in a range that have this value in the stream's key field (XHISTORY).
+    ///
+    /// Errors: INVALID_ARGUMENT if the stream has no key field, or is still being indexed.
+    pub async fn history(&self, key: impl Into<Bytes>, range: Range) -> Result<RangePage, Error> {
+        let pb::RangeRequest { stream, start, end, reverse, count, options } = range.0;
+        let page =
+            self.call(pb::HistoryRequest { stream, key: key.into(), start, end, reverse, count, options }).await?;
+        Ok(pb::RangeResponse { header: page.header, entries: page.entries, more: page.more }.value())
+    }
+
+    /// Returns all such entries, page by page like [`Client::range_all`].
+    pub fn history_all<K: Into<Bytes>>(
+        &self,
+        key: K,
+        range: Range,
+    ) -> impl Stream<Item = Result<Entry, Error>> + Send + use<K> {
+        self.pages_of(Some(key.into()), range)
+    }
+
+    fn pages_of(&self, key: Option<Bytes>, range: Range) -> impl Stream<Item = Result<Entry, Error>> + Send + use<> {
         let client = self.clone();
         pages::items(range, move |range| {
-            let client = client.clone();
+            let (client, key) = (client.clone(), key.clone());
             async move {
-                let page = client.range(range.clone()).await?;
+                let page = match key {
+                    Some(key) => client.history(key, range.clone()).await?,
+                    None => client.range(range.clone()).await?,
+                };
                 let next = page.entries.last().filter(|_| page.more).map(|last| {
                     let beyond = Bound::Excluded(last.id);
                     if range.0.reverse { range.end(beyond) } else { range.start(beyond) }

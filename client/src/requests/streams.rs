@@ -55,6 +55,13 @@ impl Append {
         self.idempotent(producer, pb::idempotency::KeyChoice::FromFields(true))
     }
 
+    /// Appends the entry only if `id` is that of the last entry with the same value in the stream's key field; with 0-0, only if there
+    /// is no such entry. Otherwise the call fails with GUARD_FAILED, whose metadata `key_last_id` has the present id (IFKEYLAST).
+    pub fn if_key_last_id(mut self, id: EntryId) -> Self {
+        self.0.if_key_last_id = Some(to_id(id));
+        self
+    }
+
     /// Also trims the stream, after the append.
     pub fn trim(mut self, trim: Trim) -> Self {
         self.0.trim = Some(trim.into());

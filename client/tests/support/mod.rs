@@ -385,6 +385,10 @@ impl StreamService for Node {
         configure_stream(ConfigureStreamRequest) -> ConfigureStreamResponse,
         set_capacity(SetCapacityRequest) -> SetCapacityResponse,
         get_capacity(GetCapacityRequest) -> GetCapacityResponse,
+        set_key_field(SetKeyFieldRequest) -> SetKeyFieldResponse,
+        get_key_field(GetKeyFieldRequest) -> GetKeyFieldResponse,
+        history(HistoryRequest) -> HistoryResponse,
+        erase_key(EraseKeyRequest) -> EraseKeyResponse,
         record_idempotency(RecordIdempotencyRequest) -> RecordIdempotencyResponse,
         delete_all(DeleteAllRequest) -> DeleteAllResponse,
         list_streams(ListStreamsRequest) -> ListStreamsResponse,
@@ -695,6 +699,28 @@ impl admin::v1::cluster_service_server::ClusterService for Node {
         Self: 'b,
     {
         Box::pin(self.step("finish_upgrade", None, None, |_| Default::default()))
+    }
+
+    fn finalize_deletions<'a, 'b>(
+        &'a self,
+        _: Request<admin::v1::FinalizeDeletionsRequest>,
+    ) -> Answer<'b, admin::v1::FinalizeDeletionsResponse>
+    where
+        'a: 'b,
+        Self: 'b,
+    {
+        Box::pin(self.step("finalize_deletions", None, None, |_| Default::default()))
+    }
+
+    fn get_deletions<'a, 'b>(
+        &'a self,
+        _: Request<admin::v1::GetDeletionsRequest>,
+    ) -> Answer<'b, admin::v1::GetDeletionsResponse>
+    where
+        'a: 'b,
+        Self: 'b,
+    {
+        Box::pin(self.step("get_deletions", None, None, |_| Default::default()))
     }
 
     fn get_bug_report<'a, 'b>(

@@ -6,11 +6,13 @@
 //! - [`audit_search`] reads the archived audit records.
 //! - [`members`] changes the members.
 //! - [`accept`] ends the report of a problem, and [`upgrade`] finishes an upgrade.
+//! - [`deletions`] makes deletions final.
 //! - [`login`] checks the user of a browser.
 
 mod accept;
 mod archive;
 mod audit_search;
+mod deletions;
 mod diagnostics;
 mod login;
 mod members;
@@ -23,6 +25,7 @@ pub use archive::recover::Recovery;
 pub use archive::sites::SwitchStep;
 pub use archive::undo::{Undo, UndoOutcome, Undone, UndoneKey};
 pub use audit_search::AuditRecords;
+pub use deletions::Deletions;
 pub use diagnostics::{Amount, ClusterView, Examined, Explanation, NodeView, Report, words};
 use diagnostics::{LetterCounts, ReportCache, Trends};
 pub use login::Login;

@@ -50,6 +50,8 @@ pub(super) const RPCS: Rpcs = &[
     ("TransferLeader", |api, caller, request| Box::pin(api.transfer_leader(caller, request))),
     ("AcceptProblem", |api, caller, request| Box::pin(api.accept_problem(caller, request))),
     ("FinishUpgrade", |api, caller, request| Box::pin(api.finish_upgrade(caller, request))),
+    ("FinalizeDeletions", |api, caller, request| Box::pin(api.finalize_deletions(caller, request))),
+    ("GetDeletions", |api, _, request| Box::pin(api.get_deletions(request))),
 ];
 
 /// The path of the streaming RPC, whose handler is [`backups`].

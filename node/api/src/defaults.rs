@@ -25,12 +25,13 @@ impl Call for pb::SetDefaultsRequest {
     write_call!("set_defaults", pb::SetDefaultsResponse);
 
     fn command(self, _: &Limits) -> Result<Command> {
-        let pb::Defaults { retention, capacity, offload, policy } = required("defaults", self.defaults)?;
+        let pb::Defaults { retention, capacity, offload, policy, key_field } = required("defaults", self.defaults)?;
         let defaults = Defaults {
             retention: retention.map(streams::retention).transpose()?,
             capacity: capacity.map(capacity::parse),
             offload: offload.map(|it| LocalLimits { max_age_ms: it.max_age_ms, max_bytes: it.max_bytes }),
             policy: policy.map(policy::parse).transpose()?,
+            key_field: key_field.as_ref().map(Blob::from),
         };
         Ok(SetDefaults { pattern: Blob::from(&self.pattern), defaults: Some(Box::new(defaults)) }.into())
     }
@@ -105,6 +106,7 @@ fn pattern_message((pattern, defaults): (Blob, Defaults)) -> pb::PatternDefaults
         capacity: defaults.capacity.map(capacity::message),
         offload: defaults.offload.map(|it| pb::OffloadLimits { max_age_ms: it.max_age_ms, max_bytes: it.max_bytes }),
         policy: defaults.policy.map(policy::message),
+        key_field: defaults.key_field.as_ref().map(Bytes::from),
     };
     pb::PatternDefaults { pattern: Bytes::from(&pattern), defaults: Some(defaults) }
 }

@@ -240,7 +240,13 @@ impl From<Refusal> for ApiError {
             Refusal::NodeIncarnationMismatch { .. } => Self::invalid("node_id", message),
             Refusal::Offloaded(_) | Refusal::Held => Self::new(ErrorReason::NotReady, message),
             Refusal::GroupPaused { .. } => Self::invalid("group", message).with("paused", true),
-            Refusal::WrongType { .. } => Self::invalid("stream", message),
+            Refusal::KeyLastIdDiffers { last_id } => {
+                Self::new(ErrorReason::GuardFailed, message).with("key_last_id", last_id)
+            }
+            Refusal::Indexing { indexed, length, .. } => {
+                Self::invalid("stream", message).with("indexed", indexed).with("length", length)
+            }
+            Refusal::WrongType { .. } | Refusal::NoKeyField { .. } => Self::invalid("stream", message),
             // Only commands of Redis clients get these.
             Refusal::OutOfMemory | Refusal::Value(_) | Refusal::Outdated | Refusal::ReplyNotKept => {
                 Self::invalid("message", message)

@@ -30,8 +30,10 @@ const ROW_BYTES: usize = 64;
 pub(super) const RPCS: Rpcs = &[
     ("Append", call::<pb::AppendRequest>),
     ("Range", call::<pb::RangeRequest>),
+    ("History", call::<pb::HistoryRequest>),
     ("Read", |api, caller, request| Box::pin(api.read_streams(caller, request))),
     ("DeleteEntries", call::<pb::DeleteEntriesRequest>),
+    ("EraseKey", call::<pb::EraseKeyRequest>),
     ("Trim", call::<pb::TrimRequest>),
     ("GetStream", call::<pb::GetStreamRequest>),
     ("InspectStream", call::<pb::InspectStreamRequest>),
@@ -39,6 +41,8 @@ pub(super) const RPCS: Rpcs = &[
     ("ConfigureStream", call::<pb::ConfigureStreamRequest>),
     ("SetCapacity", call::<pb::SetCapacityRequest>),
     ("GetCapacity", call::<pb::GetCapacityRequest>),
+    ("SetKeyField", call::<pb::SetKeyFieldRequest>),
+    ("GetKeyField", call::<pb::GetKeyFieldRequest>),
     ("RecordIdempotency", call::<pb::RecordIdempotencyRequest>),
     ("ListStreams", |api, caller, request| Box::pin(api.list_all_streams(caller, request))),
     ("DeleteStream", call::<pb::DeleteStreamRequest>),
@@ -60,6 +64,7 @@ impl Call for pb::AppendRequest {
             trim: self.trim.map(|policy| trim_policy("trim", policy)).transpose()?,
             idempotency: self.idempotency.map(idempotency).transpose()?,
             defaults: None,
+            if_key_last_id: self.if_key_last_id.map(id),
         };
         Ok(append.into())
     }
@@ -85,6 +90,7 @@ impl Call for pb::RangeRequest {
             end: range_end(self.end)?,
             reverse: self.reverse,
             count: count("count", self.count, PAGE_DEFAULT)?,
+            key: None,
         };
         Ok(Query::Range(query).into())
     }

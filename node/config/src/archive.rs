@@ -72,9 +72,15 @@ impl ArchiveOptions {
         150 * self.interval
     }
 
-    /// A base is also due after this time, if anything has changed. Deleted data stays at most this long beyond the window.
+    /// A base is also due after this time, if anything has changed.
     pub fn base_interval(&self) -> Duration {
         (self.window / 2).min(Duration::from_secs(24 * 3_600))
+    }
+
+    /// The longest time for which deleted data stays in the archive of a running cluster. It leaves an hour for the checks, which find
+    /// unused segments, upload the next base, and delete the older objects.
+    pub fn deleted_data_time(&self) -> Duration {
+        self.window.saturating_add(self.base_interval() + Duration::from_secs(3_600))
     }
 }
 

@@ -13,7 +13,7 @@ use millstream_streams::{Answer, Entry, EntryId, Query, RangeQuery, StreamName};
 use serde_json::{Value, json};
 
 use super::failure::{Failure, Result};
-use super::filters::{EntryFilter, LetterFilter};
+use super::filters::{EntryFilter, LetterFilter, key_of};
 use super::pages::heads::dead_letter_stream;
 use super::position;
 use super::visit::Visit;
@@ -48,7 +48,7 @@ async fn begin(visit: &Visit, stream: StreamName, matches: Matches) -> Result<Re
     let end = parameters.optional_id("to")?.unwrap_or(EntryId::MAX);
     let disposition = format!("attachment; filename=\"{}.jsonl\"", file_name(&stream));
     // This checks the permission while an error can still be a page. The newest entry is the end, so producers cannot prolong it.
-    let newest = RangeQuery { stream, start, end, reverse: true, count: 1 };
+    let newest = RangeQuery { stream, start, end, reverse: true, count: 1, key: key_of(parameters) };
     let last = admin.answer_for(caller, &Query::Range(newest.clone())).await?.entries.pop();
     let rest = last.map(|last| RangeQuery { end: last.id, reverse: false, count: PAGE_ENTRIES, ..newest });
     let download = Download { admin: admin.clone(), caller: caller.clone(), rest, matches };

@@ -1,7 +1,7 @@
 //! Which entries and dead letters an address asks for. A page, its download and its actions use the same filter.
 
 use memchr::memmem::Finder;
-use millstream_streams::{DeadLetter, Entry, GroupName, StreamName};
+use millstream_streams::{DeadLetter, Entry, GroupName, KeyHash, StreamName};
 
 use super::failure::Result;
 use super::parameters::Parameters;
@@ -9,6 +9,11 @@ use super::reason;
 
 fn finder(text: &str) -> Finder<'static> {
     Finder::new(text).into_owned()
+}
+
+/// The value of the key field whose entries are meant.
+pub(super) fn key_of(parameters: &Parameters) -> Option<KeyHash> {
+    parameters.get("key").map(|key| KeyHash::of(key.as_bytes()))
 }
 
 /// Entries with a field, or with a value that contains a text.

@@ -48,7 +48,8 @@ pub(super) fn notice(done: &str, count: u64) -> Option<String> {
         ("policy", _) => "The policy was changed.".to_owned(),
         ("retention", _) => "The retention was changed.".to_owned(),
         ("move", _) => "The group was moved.".to_owned(),
-        ("trim", _) => format!("{entries} deleted."),
+        ("key-field", _) => "The key field was changed.".to_owned(),
+        ("trim" | "erase", _) => format!("{entries} deleted."),
         _ => return None,
     };
     let rest = match done {

@@ -91,6 +91,7 @@ pub(crate) fn append_command() -> Append {
         trim: None,
         idempotency: None,
         defaults: None,
+        if_key_last_id: None,
     }
 }
 

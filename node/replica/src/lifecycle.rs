@@ -12,7 +12,7 @@ use tokio::sync::{Semaphore, watch};
 use super::calls::Calls;
 use super::checkpoint::blocks::Uncached;
 use super::checkpoint::{gc, migrate, schedule};
-use super::disk::{compact, pressure, watchdog};
+use super::disk::{compact, finalize, pressure, watchdog};
 use super::expectations;
 use super::handle::{ArchiverCalls, Inner, Remote, Replica};
 use super::integrity::recover::{self, Recovered};
@@ -158,6 +158,7 @@ impl Replica {
         watchdog::watch_disk(self);
         pressure::watch_space(shared, raft, ready.subscribe());
         compact::compact_when_unused(shared, ready.subscribe());
+        finalize::finalize_deletions(shared, ready.subscribe());
         room::watch_room(shared, ready.subscribe());
         bootstrap::stop_serving_on_failure(self);
         scrub::start_scrub(&shared.data, &shared.scrub, ready.subscribe());

@@ -1,5 +1,6 @@
 //! The problems of the cluster, from the facts of this node and those that its [probes](super::probes) have collected.
 
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use millstream_health::{Kind, LAG_MAX, Problem};
@@ -110,6 +111,12 @@ impl Health<'_> {
         facts.data_to_delete_bytes = shared.free_space.data_to_delete_bytes();
         facts.disk_exhausted = shared.free_space.is_full();
         facts.states_disputed = status.comparison.disputed.clone().unwrap_or_default();
+        facts.final_deletions_index = shared.finalization.final_index.load(Ordering::Acquire);
+        facts.finalization_waits_for.clone_from(&shared.finalization.waits_for.lock());
+        if shared.config.archive.store.is_some() {
+            facts.archive_keeps_deleted_ms =
+                shared.config.archive.deleted_data_time().as_millis().try_into().unwrap_or(u64::MAX);
+        }
         facts.removed = status.removed;
         facts.preferred_leader = shared.config.preferred_leader;
         facts.members_of_other_clusters.clone_from(&status.members_of_other_clusters);

@@ -50,6 +50,8 @@ pub(crate) struct Shared {
     pub(crate) applied: watch::Sender<u64>,
     /// The first deadline of the state's timers after the last applied entry. A change wakes the task that fires them.
     pub(crate) first_deadline_ms: watch::Sender<Option<u64>>,
+    /// The log index of the state's last finalization of deletions; 0 if there was none.
+    pub(crate) finalization_index: watch::Sender<u64>,
     identities: RwLock<Identities>,
     /// Copied from the state, like the identities.
     pub(super) users: watch::Sender<Arc<Users>>,
@@ -124,6 +126,7 @@ impl Shared {
         // The data directory knows the cluster's id even while the state, which is rebuilt, does not.
         let cluster_id: Arc<str> = data_dir.identity().cluster_id.as_deref().unwrap_or_default().into();
         let applied = watch::Sender::new(machine.applied_index());
+        let finalization_index = watch::Sender::new(finalization_index(&machine.state));
         let users = Users::of(&machine.state);
         let limits = RwLock::new(limits_of(&machine.state));
         let rules = RwLock::new(machine.state.rules());
@@ -151,6 +154,7 @@ impl Shared {
             readers_until_ms: AtomicU64::new(0),
             applied,
             first_deadline_ms: watch::Sender::new(None),
+            finalization_index,
             identities: RwLock::new(Identities { cluster_id, nodes: BTreeMap::new() }),
             users_changed_at: AtomicU64::new(users.changed_at),
             users: watch::Sender::new(Arc::new(users)),
@@ -276,6 +280,9 @@ impl Shared {
         self.feature_level.store(state.feature_level(), Ordering::Release);
         self.streams_depend_on_rules.store(state.streams_depend_on_rules(), Ordering::Release);
         self.may_have_capacities.store(state.may_have_capacities(), Ordering::Release);
+        if *self.finalization_index.borrow() != finalization_index(state) {
+            self.finalization_index.send_replace(finalization_index(state));
+        }
         if self.hold.refresh(state) {
             self.clock.set_stopped(self.hold.stops_clock());
         }
@@ -337,4 +344,8 @@ impl Shared {
 
 fn limits_of(state: &State) -> Option<ClusterLimits> {
     (Rules::V0_4 <= state.rules()).then(|| *state.limits())
+}
+
+fn finalization_index(state: &State) -> u64 {
+    state.finalization().map_or(0, |finalization| finalization.log_index)
 }

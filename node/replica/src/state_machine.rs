@@ -303,7 +303,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
     }
 
     async fn install_snapshot(&mut self, meta: &SnapshotMeta, snapshot: SnapshotData) -> io::Result<()> {
-        install::install(&self.shared, &self.shared.digests, meta, snapshot).await?;
+        install::install(&self.shared, &self.shared.digests, &self.shared.finalization, meta, snapshot).await?;
         self.shared.checkpoints.set_dirty(&self.shared.machine().state);
         Ok(())
     }

@@ -16,6 +16,7 @@ use parking_lot::Mutex;
 
 use super::archive::{ArchivedIndex, Observations};
 use super::checkpoint::write::Checkpoints;
+use super::disk::finalization::Finalization;
 use super::disk::latency::SyncLatency;
 use super::disk::space::FreeSpace;
 use super::integrity::digests::Digests;
@@ -41,6 +42,7 @@ pub(crate) struct Subsystems {
     /// No sync of the log has returned for several seconds.
     pub(crate) disk_hangs: AtomicBool,
     pub(crate) sync_latency: SyncLatency,
+    pub(crate) finalization: Finalization,
     pub(crate) outgoing: Arc<Outgoing>,
     pub(crate) incoming: Incoming,
     pub(crate) busy: Busy,
@@ -71,6 +73,7 @@ impl Subsystems {
             free_space,
             disk_hangs: AtomicBool::new(false),
             sync_latency: SyncLatency::default(),
+            finalization: Finalization::default(),
             incoming: Incoming::default(),
             busy: Busy::default(),
             contact: Contact::default(),

@@ -75,6 +75,7 @@ impl StoredState {
                 trim: None,
                 idempotency: None,
                 defaults: None,
+                if_key_last_id: None,
             });
         }
     }
@@ -239,6 +240,7 @@ impl SingleNode {
                 trim: None,
                 idempotency: None,
                 defaults: None,
+                if_key_last_id: None,
             };
             self.replica.writes().propose(None, append.into()).await.unwrap().outcome.unwrap();
         }

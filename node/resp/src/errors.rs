@@ -62,6 +62,8 @@ pub(crate) fn failed(error: &Error) -> Resp {
             | Refusal::Held
             | Refusal::ReplyNotKept
             | Refusal::GroupPaused { .. }
+            | Refusal::Indexing { .. }
+            | Refusal::KeyLastIdDiffers { .. }
             | Refusal::StreamFull { .. }),
         ) => {
             return encode::refused(refusal);

@@ -65,7 +65,17 @@ fn stream(name: &str) -> StreamName {
 
 fn append(name: &str, ms: u64, bytes: usize) -> Command {
     let (id, fields) = (NewId::Explicit(EntryId::new(ms, 0)), Fields::from_pairs([("", vec![b'x'; bytes])]).unwrap());
-    Append { stream: stream(name), id, fields, no_create: false, trim: None, idempotency: None, defaults: None }.into()
+    Append {
+        stream: stream(name),
+        id,
+        fields,
+        no_create: false,
+        trim: None,
+        idempotency: None,
+        defaults: None,
+        if_key_last_id: None,
+    }
+    .into()
 }
 
 /// Executes commands at the same time, while another one is in progress.

@@ -173,6 +173,30 @@ pub const KEPT_ENTRY_BYTES: u64 = 128;
 /// How far in the future a scheduled entry can be due, in milliseconds: ten years.
 pub const SCHEDULE_MS_MAX: u64 = 3_650 * 86_400_000;
 
+/// The buffer of a key index has updates for up to 1/N of the stream's entries. With half as many, the sweep writes twice as much.
+pub const KEY_BUFFER_SHARE: u64 = 32;
+/// The updates that such a buffer may have however short its stream is.
+pub const KEY_BUFFER_MIN: u64 = 256;
+/// Bytes from which a page of a key index is full. Three pages fit into a block.
+pub const KEY_PAGE_BYTES: usize = 4_000;
+/// The pages and the updates that one step of a sweep merges.
+pub const SWEPT_PAGES_MAX: usize = 256;
+pub const SWEPT_UPDATES_MAX: usize = 20_000;
+/// The cost of merging a page, in work units.
+pub const SWEPT_PAGE_WORK: u64 = 100;
+/// The entries of an existing stream that one step indexes, and their bytes: 4 MiB.
+pub const INDEXED_ENTRIES_MAX: u64 = 10_000;
+pub const INDEXED_BYTES_MAX: u64 = 4 << 20;
+/// The cost of indexing an entry, in work units.
+pub const INDEXING_WORK: u64 = 5;
+/// The cost of an entry in the history of a key, in work units. Each may be in another block.
+pub const HISTORY_WORK: u64 = 20;
+/// Offloaded segments that one page of a history reads.
+pub const HISTORY_SEGMENTS_MAX: usize = 4;
+/// The entries that one step of an erasure deletes, and the bytes of their blocks: 8 MiB.
+pub const ERASED_ENTRIES_MAX: u64 = 1_000;
+pub const ERASED_BYTES_MAX: u64 = 8 << 20;
+
 /// How far a request's sequence can be ahead of the session's floor: limits the outcomes recorded per session.
 pub const SESSION_WINDOW: u64 = 4096;
 /// Open sessions. Opening another one closes the least recently active.

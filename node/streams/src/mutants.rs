@@ -157,6 +157,10 @@ table! {
     ScheduledEarly: "When one scheduled entry is due, the later ones are appended, too.";
     RetriesWakeNoReader: "Blocked readers are not woken for retries and for entries that their key has held back.";
 
+    // Key fields.
+    KeyConditionAcceptsOlderId: "The condition of an append also holds for an earlier id of its key than the last one.";
+    DeletedEntryStaysIndexed: "The key index keeps the id of a deleted entry.";
+
     // Values, expiry, blocking pops and scripts.
     ScriptsAheadChooseEarly: "Scripts that ran ahead are committed although SPOP has chosen by the digest of an earlier state.";
     OutdatedScriptsCommitted: "The effects of scripts are applied after another state than the one on which the scripts ran.";

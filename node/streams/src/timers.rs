@@ -52,12 +52,15 @@ pub enum Timer {
     /// The first expiry of a value that is not a stream.
     #[n(5)]
     Values,
+    /// The key index of a stream lacks entries, or needs a sweep.
+    #[n(6)]
+    KeyIndex(#[n(0)] StreamName),
 }
 
 impl Timer {
-    /// Returns true if the timer appends entries. Such a timer waits while disks are nearly full.
+    /// Returns true if the timer appends entries, or pages of an index. Such a timer waits while disks are nearly full.
     pub fn appends(&self) -> bool {
-        matches!(self, Timer::DeadLetters { .. } | Timer::Schedule(_))
+        matches!(self, Timer::DeadLetters { .. } | Timer::Schedule(_) | Timer::KeyIndex(_))
     }
 
     /// The feature level that a node needs to decode the timer.
@@ -66,6 +69,7 @@ impl Timer {
             Timer::Key(_) | Timer::Sessions => levels::WITH_TIMERS,
             Timer::Retries { .. } | Timer::DeadLetters { .. } | Timer::Schedule(_) => levels::WITH_POLICIES,
             Timer::Values => levels::WITH_VALUES,
+            Timer::KeyIndex(_) => levels::VERSION_0_7,
         }
     }
 }

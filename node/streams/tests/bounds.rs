@@ -95,12 +95,21 @@ fn billing() -> GroupName {
 
 fn append(trim: Option<TrimPolicy>) -> Append {
     let fields = Fields::from_pairs([("n", "1")]).unwrap();
-    Append { stream: orders(), id: NewId::Auto, fields, no_create: false, trim, idempotency: None, defaults: None }
+    Append {
+        stream: orders(),
+        id: NewId::Auto,
+        fields,
+        no_create: false,
+        trim,
+        idempotency: None,
+        defaults: None,
+        if_key_last_id: None,
+    }
 }
 
 fn range(count: u32) -> Command {
     let (start, end) = (EntryId::MIN, EntryId::MAX);
-    Query::Range(RangeQuery { stream: orders(), start, end, reverse: false, count }).into()
+    Query::Range(RangeQuery { stream: orders(), start, end, reverse: false, count, key: None }).into()
 }
 
 fn found(result: &Outcome) -> (usize, bool) {
@@ -158,7 +167,7 @@ fn a_batch_examines_a_limited_number_of_entries_and_reports_the_cut() {
     // Only existing entries count, not the requested number.
     let nowhere = StreamName::new("nowhere").unwrap();
     let (start, end) = (EntryId::MIN, EntryId::MAX);
-    let empty = Query::Range(RangeQuery { stream: nowhere, start, end, reverse: false, count: 10_000 });
+    let empty = Query::Range(RangeQuery { stream: nowhere, start, end, reverse: false, count: 10_000, key: None });
     let mut operations = vec![Command::from(empty); 50];
     operations.push(range(10));
     let batch = Batch { operations, guards: Vec::new(), mode: BatchMode::AllOrNothing };

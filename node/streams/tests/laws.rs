@@ -98,7 +98,7 @@ fn append() -> impl Strategy<Value = Command> {
     let idempotency = prop_oneof![4 => Just(None), 1 => key.prop_map(Some)];
     (stream(), new_id, fields(), any::<bool>(), trim, idempotency).prop_map(
         |(stream, id, fields, no_create, trim, idempotency)| {
-            Append { stream, id, fields, no_create, trim, idempotency, defaults: None }.into()
+            Append { stream, id, fields, no_create, trim, idempotency, defaults: None, if_key_last_id: None }.into()
         },
     )
 }
@@ -235,10 +235,17 @@ fn job_command(state: &State, (kind, number, consumer, action): (u8, u64, Consum
     let ids = pending.iter().map(|pending| pending.id).skip(number as usize % 5).take(2).collect();
     let (count, ids_only) = (1 + number as u32 % 4, number.is_multiple_of(3));
     match kind {
-        0..6 => {
-            Append { stream, id: NewId::Auto, fields, no_create: false, trim: None, idempotency: None, defaults: None }
-                .into()
+        0..6 => Append {
+            stream,
+            id: NewId::Auto,
+            fields,
+            no_create: false,
+            trim: None,
+            idempotency: None,
+            defaults: None,
+            if_key_last_id: None,
         }
+        .into(),
         6..12 => {
             let from = if kind == 6 { GroupReadFrom::PendingAfter(EntryId::MIN) } else { GroupReadFrom::New };
             let (streams, claim_min_idle_ms) = (vec![GroupRead { stream, from }], (kind == 7).then_some(5));
@@ -285,7 +292,7 @@ fn job_command(state: &State, (kind, number, consumer, action): (u8, u64, Consum
 
 fn query() -> impl Strategy<Value = Command> {
     let range = (stream(), id(), id(), any::<bool>(), 0u32..20).prop_map(|(stream, start, end, reverse, count)| {
-        Query::Range(RangeQuery { stream, start, end, reverse, count })
+        Query::Range(RangeQuery { stream, start, end, reverse, count, key: None })
     });
     let from = prop_oneof![id().prop_map(ReadFrom::After), Just(ReadFrom::New), Just(ReadFrom::Last)];
     let reads = prop::collection::vec((stream(), from).prop_map(|(stream, from)| StreamRead { stream, from }), 0..3);
@@ -416,8 +423,14 @@ fn rows_without(state: &State, prefixes: &[u8]) -> Vec<(RowKey, Bytes)> {
 /// The results of different queries must be consistent.
 fn check_queries(state: &State, blocks: &dyn Blocks) {
     for StreamSummary { stream, length, .. } in state.list_streams(None, None, 10) {
-        let all =
-            RangeQuery { stream: stream.clone(), start: EntryId::MIN, end: EntryId::MAX, reverse: false, count: 9999 };
+        let all = RangeQuery {
+            stream: stream.clone(),
+            start: EntryId::MIN,
+            end: EntryId::MAX,
+            reverse: false,
+            count: 9999,
+            key: None,
+        };
         let entries = state.range(&all).run(blocks, usize::MAX).unwrap().entries;
         assert!(entries.is_sorted_by(|a, b| a.id < b.id));
         assert_eq!(entries.len() as u64, length);
@@ -473,8 +486,17 @@ fn a_body_with_later_entries_than_the_index_is_corrupt() {
     let append = |ms| {
         let (stream, fields) = (StreamName::new("orders").unwrap(), Fields::from_pairs([("n", "1")]).unwrap());
         let id = NewId::Explicit(EntryId::new(ms, 0));
-        let command =
-            Append { stream, id, fields, no_create: false, trim: None, idempotency: None, defaults: None }.into();
+        let command = Append {
+            stream,
+            id,
+            fields,
+            no_create: false,
+            trim: None,
+            idempotency: None,
+            defaults: None,
+            if_key_last_id: None,
+        }
+        .into();
         Proposal { at_ms: 1, request: None, command, bytes_max: 0, users_at: 0 }
     };
     let stored = |ms| {

@@ -38,7 +38,17 @@ fn apply_all(state: &mut State, every: u64) -> Store {
         let to = if number % 10 < 8 { 0 } else { number % 6 };
         let fields = Fields::from_pairs([("number", format!("{number:04}"))]).unwrap();
         let (stream, id) = (stream(to), NewId::Auto);
-        run(Append { stream, id, fields, no_create: false, trim: None, idempotency: None, defaults: None }.into());
+        run(Append {
+            stream,
+            id,
+            fields,
+            no_create: false,
+            trim: None,
+            idempotency: None,
+            defaults: None,
+            if_key_last_id: None,
+        }
+        .into());
         if number % 100 == 60 {
             run(ReadGroup {
                 group: billing(),

@@ -238,6 +238,7 @@ fn proposals_above_the_byte_limit_are_refused() {
         trim: None,
         idempotency: None,
         defaults: None,
+        if_key_last_id: None,
     };
     run(async {
         assert!(

@@ -33,7 +33,16 @@ fn append_with_retention(cluster: &Cluster, max_age_ms: u64) {
     let (trim, idempotency, defaults) = (None, None, None);
     propose(
         cluster,
-        Append { stream: orders(), id: NewId::Auto, fields, no_create: false, trim, idempotency, defaults },
+        Append {
+            stream: orders(),
+            id: NewId::Auto,
+            fields,
+            no_create: false,
+            trim,
+            idempotency,
+            defaults,
+            if_key_last_id: None,
+        },
     )
     .expect("appended");
 }

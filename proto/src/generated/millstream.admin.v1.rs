@@ -213,6 +213,15 @@ pub struct HealthFacts {
     /// The bytes of data whose deletion frees `disk_missing_bytes`, if they compress like the rest of the store.
     #[prost(uint64, tag = "33")]
     pub data_to_delete_bytes: u64,
+    /// The node's files have no data that was deleted up to this log index.
+    #[prost(uint64, tag = "34")]
+    pub final_deletions_index: u64,
+    /// While it makes deletions final: what it is waiting for.
+    #[prost(string, tag = "35")]
+    pub finalization_waits_for: ::prost::alloc::string::String,
+    /// For how long its archive can keep deleted data. 0 without an archive.
+    #[prost(uint64, tag = "36")]
+    pub archive_keeps_deleted_ms: u64,
 }
 /// The size of a stream on the disks of the nodes.
 #[non_exhaustive]
@@ -307,6 +316,60 @@ pub struct FinishUpgradeResponse {
     /// False if the upgrade was finished before.
     #[prost(bool, tag = "1")]
     pub changed: bool,
+}
+/// Request of ClusterService.FinalizeDeletions.
+#[non_exhaustive]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct FinalizeDeletionsRequest {}
+/// Response of ClusterService.FinalizeDeletions.
+#[non_exhaustive]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct FinalizeDeletionsResponse {
+    /// It concerns the deletions up to this log index.
+    #[prost(uint64, tag = "1")]
+    pub log_index: u64,
+}
+/// Request of ClusterService.GetDeletions.
+#[non_exhaustive]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GetDeletionsRequest {}
+/// Response of ClusterService.GetDeletions. All fields are empty if deletions were never finalized.
+#[non_exhaustive]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct GetDeletionsResponse {
+    /// The last FinalizeDeletions concerns the deletions up to this log index.
+    #[prost(uint64, tag = "1")]
+    pub log_index: u64,
+    /// Its time, in milliseconds since the Unix epoch.
+    #[prost(uint64, tag = "2")]
+    pub unix_ms: u64,
+    /// The members whose files may still have that data, each with what it is waiting for.
+    #[prost(btree_map = "uint64, string", tag = "3")]
+    pub unfinished_nodes: ::prost::alloc::collections::BTreeMap<
+        u64,
+        ::prost::alloc::string::String,
+    >,
+    /// The time from which the archive does not have that data, in milliseconds since the Unix epoch. It is later by the
+    /// time for which the cluster is stopped or cannot use the archive. 0 without an archive.
+    #[prost(uint64, tag = "4")]
+    pub archive_final_unix_ms: u64,
+    /// When all members have finished: the first 1,000 streams that may have copies of deleted entries.
+    #[prost(message, repeated, tag = "5")]
+    pub streams_with_copies: ::prost::alloc::vec::Vec<StreamWithCopies>,
+    /// The number of all such streams.
+    #[prost(uint64, tag = "6")]
+    pub streams_with_copies_count: u64,
+}
+/// A stream that may have copies of entries.
+#[non_exhaustive]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct StreamWithCopies {
+    /// The stream's name.
+    #[prost(string, tag = "1")]
+    pub stream: ::prost::alloc::string::String,
+    /// "dead_letters", "scheduled", or "pending" for the trimmed and redriven entries that a group keeps.
+    #[prost(string, tag = "2")]
+    pub kind: ::prost::alloc::string::String,
 }
 /// Request of ClusterService.GetBugReport.
 #[non_exhaustive]
@@ -783,6 +846,65 @@ pub mod cluster_service_client {
                 );
             self.inner.unary(req, path, codec).await
         }
+        /// Makes each member remove all data that was deleted so far from its files. That continues after the call, and
+        /// GetDeletions reports its end. Each member copies its whole store once.
+        /// Errors: INVALID_ARGUMENT on a standby, and below feature level 13.
+        pub async fn finalize_deletions(
+            &mut self,
+            request: impl tonic::IntoRequest<super::FinalizeDeletionsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::FinalizeDeletionsResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::SmallBuffers::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/millstream.admin.v1.ClusterService/FinalizeDeletions",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new(
+                        "millstream.admin.v1.ClusterService",
+                        "FinalizeDeletions",
+                    ),
+                );
+            self.inner.unary(req, path, codec).await
+        }
+        /// Describes how far the last FinalizeDeletions has come. A standby reports only the node that is called.
+        pub async fn get_deletions(
+            &mut self,
+            request: impl tonic::IntoRequest<super::GetDeletionsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::GetDeletionsResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::SmallBuffers::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/millstream.admin.v1.ClusterService/GetDeletions",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("millstream.admin.v1.ClusterService", "GetDeletions"),
+                );
+            self.inner.unary(req, path, codec).await
+        }
         /// Returns this node's part of a bug report, without secrets, entries or values. Never passed on to another node;
         /// available without a leader.
         pub async fn get_bug_report(
@@ -915,6 +1037,24 @@ pub mod cluster_service_server {
             request: tonic::Request<super::FinishUpgradeRequest>,
         ) -> std::result::Result<
             tonic::Response<super::FinishUpgradeResponse>,
+            tonic::Status,
+        >;
+        /// Makes each member remove all data that was deleted so far from its files. That continues after the call, and
+        /// GetDeletions reports its end. Each member copies its whole store once.
+        /// Errors: INVALID_ARGUMENT on a standby, and below feature level 13.
+        async fn finalize_deletions(
+            &self,
+            request: tonic::Request<super::FinalizeDeletionsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::FinalizeDeletionsResponse>,
+            tonic::Status,
+        >;
+        /// Describes how far the last FinalizeDeletions has come. A standby reports only the node that is called.
+        async fn get_deletions(
+            &self,
+            request: tonic::Request<super::GetDeletionsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::GetDeletionsResponse>,
             tonic::Status,
         >;
         /// Returns this node's part of a bug report, without secrets, entries or values. Never passed on to another node;
@@ -1274,6 +1414,97 @@ pub mod cluster_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = FinishUpgradeSvc(inner);
+                        let codec = crate::codec::SmallBuffers::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/millstream.admin.v1.ClusterService/FinalizeDeletions" => {
+                    #[allow(non_camel_case_types)]
+                    struct FinalizeDeletionsSvc<T: ClusterService>(pub Arc<T>);
+                    impl<
+                        T: ClusterService,
+                    > tonic::server::UnaryService<super::FinalizeDeletionsRequest>
+                    for FinalizeDeletionsSvc<T> {
+                        type Response = super::FinalizeDeletionsResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::FinalizeDeletionsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as ClusterService>::finalize_deletions(&inner, request)
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = FinalizeDeletionsSvc(inner);
+                        let codec = crate::codec::SmallBuffers::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/millstream.admin.v1.ClusterService/GetDeletions" => {
+                    #[allow(non_camel_case_types)]
+                    struct GetDeletionsSvc<T: ClusterService>(pub Arc<T>);
+                    impl<
+                        T: ClusterService,
+                    > tonic::server::UnaryService<super::GetDeletionsRequest>
+                    for GetDeletionsSvc<T> {
+                        type Response = super::GetDeletionsResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::GetDeletionsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as ClusterService>::get_deletions(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = GetDeletionsSvc(inner);
                         let codec = crate::codec::SmallBuffers::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

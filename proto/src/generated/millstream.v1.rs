@@ -71,7 +71,8 @@ pub enum ErrorReason {
     /// A guard of a batch does not hold, so no operation was applied. Metadata: "guard", its index from 0;
     /// "last_change_index", the current one of the stream, absent if the stream does not exist; for Guard.last_id,
     /// "last_id" instead. Or the batch settles a delivery that the consumer no longer has. Metadata: "operation"; "id",
-    /// the id of the entry.
+    /// the id of the entry. Or the condition of an append does not hold. Metadata: "key_last_id", the id of the key's last
+    /// entry, or 0-0 if it has none.
     GuardFailed = 22,
     /// Too many voters have nearly full disks: commands that add data are refused. Acknowledging, deleting and trimming
     /// are still possible; group reads and claims as well, until a disk is full. The cluster accepts data again as soon as
@@ -950,6 +951,11 @@ pub struct AppendRequest {
     /// Append only if the producer has not used this key before. Cannot be combined with `id`. Absent: always append.
     #[prost(message, optional, tag = "7")]
     pub idempotency: ::core::option::Option<Idempotency>,
+    /// Append only if this is the id of the last entry with the same value in the stream's key field; 0-0: only if there
+    /// is no such entry (IFKEYLAST). A repeated idempotency key or request key returns the first result instead. Nodes
+    /// before 0.7.0 ignore this field, but no such node is in a cluster whose streams have key fields. Absent: no condition.
+    #[prost(message, optional, tag = "8")]
+    pub if_key_last_id: ::core::option::Option<EntryId>,
 }
 /// Response of StreamService.Append.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -1006,6 +1012,74 @@ pub struct RangeResponse {
     /// There may be more entries in the range. To continue, repeat the call with the last entry's id as exclusive `start`
     /// (in descending order: `end`).
     #[prost(bool, tag = "3")]
+    pub more: bool,
+}
+/// Request of StreamService.History.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct HistoryRequest {
+    /// The stream's name, 1 to 1,024 bytes.
+    #[prost(string, tag = "1")]
+    pub stream: ::prost::alloc::string::String,
+    /// The value of the key field.
+    #[prost(bytes = "bytes", tag = "2")]
+    pub key: ::prost::bytes::Bytes,
+    /// The lower bound. Absent: from the key's first entry.
+    #[prost(message, optional, tag = "3")]
+    pub start: ::core::option::Option<IdBound>,
+    /// The upper bound. Absent: to the key's last entry.
+    #[prost(message, optional, tag = "4")]
+    pub end: ::core::option::Option<IdBound>,
+    /// Return the entries in descending order.
+    #[prost(bool, tag = "5")]
+    pub reverse: bool,
+    /// Maximum number of entries in the response: 1 to 10,000; 0 means 1,000. The response can hold fewer: check `more`.
+    #[prost(uint32, tag = "6")]
+    pub count: u32,
+    /// How current the answer must be. Absent: linearizable.
+    #[prost(message, optional, tag = "7")]
+    pub options: ::core::option::Option<ReadOptions>,
+}
+/// Response of StreamService.History.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct HistoryResponse {
+    /// The answering node and the log index of its state.
+    #[prost(message, optional, tag = "1")]
+    pub header: ::core::option::Option<ResponseHeader>,
+    /// The entries, in the requested order.
+    #[prost(message, repeated, tag = "2")]
+    pub entries: ::prost::alloc::vec::Vec<Entry>,
+    /// The key has more entries in the range. To continue, repeat the call with the last entry's id as exclusive `start`
+    /// (in descending order: `end`).
+    #[prost(bool, tag = "3")]
+    pub more: bool,
+}
+/// Request of StreamService.EraseKey.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct EraseKeyRequest {
+    /// The stream's name, 1 to 1,024 bytes.
+    #[prost(string, tag = "1")]
+    pub stream: ::prost::alloc::string::String,
+    /// The value of the key field.
+    #[prost(bytes = "bytes", tag = "2")]
+    pub key: ::prost::bytes::Bytes,
+    /// Makes the call safe to retry. Absent: a repeated call is applied again.
+    #[prost(message, optional, tag = "3")]
+    pub request: ::core::option::Option<RequestIdentity>,
+}
+/// Response of StreamService.EraseKey.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct EraseKeyResponse {
+    /// The answering node and the log index of its state.
+    #[prost(message, optional, tag = "1")]
+    pub header: ::core::option::Option<ResponseHeader>,
+    /// The position of the command in the log.
+    #[prost(message, optional, tag = "2")]
+    pub receipt: ::core::option::Option<Receipt>,
+    /// Number of deleted entries: the oldest of the key, and at most 1,000.
+    #[prost(uint64, tag = "3")]
+    pub erased: u64,
+    /// The key has more entries.
+    #[prost(bool, tag = "4")]
     pub more: bool,
 }
 /// The position from which to read one stream.
@@ -1479,6 +1553,61 @@ pub struct GetCapacityResponse {
     #[prost(bool, tag = "7")]
     pub waits_for_group: bool,
 }
+/// Request of StreamService.SetKeyField.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SetKeyFieldRequest {
+    /// The stream's name, 1 to 1,024 bytes.
+    #[prost(string, tag = "1")]
+    pub stream: ::prost::alloc::string::String,
+    /// The name of the field, at most 1,024 bytes. Empty: removes the key field and its index.
+    #[prost(bytes = "bytes", tag = "2")]
+    pub key_field: ::prost::bytes::Bytes,
+    /// Create the stream if it does not exist (MKSTREAM).
+    #[prost(bool, tag = "3")]
+    pub create_stream: bool,
+    /// Makes the call safe to retry. Absent: a repeated call is applied again.
+    #[prost(message, optional, tag = "4")]
+    pub request: ::core::option::Option<RequestIdentity>,
+}
+/// Response of StreamService.SetKeyField.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SetKeyFieldResponse {
+    /// The answering node and the log index of its state.
+    #[prost(message, optional, tag = "1")]
+    pub header: ::core::option::Option<ResponseHeader>,
+    /// The position of the command in the log.
+    #[prost(message, optional, tag = "2")]
+    pub receipt: ::core::option::Option<Receipt>,
+}
+/// Request of StreamService.GetKeyField.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GetKeyFieldRequest {
+    /// The stream's name, 1 to 1,024 bytes.
+    #[prost(string, tag = "1")]
+    pub stream: ::prost::alloc::string::String,
+    /// How current the answer must be. Absent: linearizable.
+    #[prost(message, optional, tag = "2")]
+    pub options: ::core::option::Option<ReadOptions>,
+}
+/// Response of StreamService.GetKeyField.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GetKeyFieldResponse {
+    /// The answering node and the log index of its state.
+    #[prost(message, optional, tag = "1")]
+    pub header: ::core::option::Option<ResponseHeader>,
+    /// The name of the field. Empty if the stream has no key field.
+    #[prost(bytes = "bytes", tag = "2")]
+    pub key_field: ::prost::bytes::Bytes,
+    /// While the stream is being indexed: about how many of its entries are done. Absent afterwards.
+    #[prost(uint64, optional, tag = "3")]
+    pub indexed: ::core::option::Option<u64>,
+    /// Number of entries.
+    #[prost(uint64, tag = "4")]
+    pub length: u64,
+    /// Size of the index on the disk of each node, in bytes.
+    #[prost(uint64, tag = "5")]
+    pub index_bytes: u64,
+}
 /// Request of StreamService.RecordIdempotency.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RecordIdempotencyRequest {
@@ -1692,7 +1821,8 @@ pub mod stream_service_client {
             self
         }
         /// Appends one entry (XADD). Returns when a majority of the voters has the entry on stable storage.
-        /// Errors: ID_ZERO, ID_NOT_GREATER, ID_EXHAUSTED, STREAM_NOT_FOUND (only with no_create), STREAM_FULL.
+        /// Errors: ID_ZERO, ID_NOT_GREATER, ID_EXHAUSTED, STREAM_NOT_FOUND (only with no_create), STREAM_FULL, GUARD_FAILED
+        /// (only with if_key_last_id).
         pub async fn append(
             &mut self,
             request: impl tonic::IntoRequest<super::AppendRequest>,
@@ -1735,6 +1865,33 @@ pub mod stream_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("millstream.v1.StreamService", "Range"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Returns the entries with one value in the stream's key field, like Range (XHISTORY). A missing stream is treated as
+        /// empty.
+        /// Errors: INVALID_ARGUMENT if the stream has no key field, or is still being indexed.
+        pub async fn history(
+            &mut self,
+            request: impl tonic::IntoRequest<super::HistoryRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::HistoryResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::SmallBuffers::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/millstream.v1.StreamService/History",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("millstream.v1.StreamService", "History"));
             self.inner.unary(req, path, codec).await
         }
         /// Returns the entries after given ids from several streams; can wait for the first one (XREAD). A missing stream is
@@ -1783,6 +1940,34 @@ pub mod stream_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("millstream.v1.StreamService", "DeleteEntries"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Deletes the entries with one value in the stream's key field, and the groups' references to them (XERASE). Repeat
+        /// the call while `more` is set. A missing stream is treated as empty. ClusterService.FinalizeDeletions then removes
+        /// them from the files.
+        /// Errors: INVALID_ARGUMENT if the stream has no key field, or is still being indexed.
+        pub async fn erase_key(
+            &mut self,
+            request: impl tonic::IntoRequest<super::EraseKeyRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::EraseKeyResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::SmallBuffers::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/millstream.v1.StreamService/EraseKey",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("millstream.v1.StreamService", "EraseKey"));
             self.inner.unary(req, path, codec).await
         }
         /// Deletes the oldest entries (XTRIM). A missing stream is treated as empty.
@@ -1965,6 +2150,59 @@ pub mod stream_service_client {
                 .insert(GrpcMethod::new("millstream.v1.StreamService", "GetCapacity"));
             self.inner.unary(req, path, codec).await
         }
+        /// Sets, changes or removes the field by which a stream indexes its entries (XKEYFIELD). Existing entries are indexed
+        /// after the call. Needs feature level 13.
+        /// Errors: STREAM_NOT_FOUND (only without create_stream); INVALID_ARGUMENT if the stream has offloaded entries.
+        pub async fn set_key_field(
+            &mut self,
+            request: impl tonic::IntoRequest<super::SetKeyFieldRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::SetKeyFieldResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::SmallBuffers::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/millstream.v1.StreamService/SetKeyField",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("millstream.v1.StreamService", "SetKeyField"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Returns the key field of a stream, and how far it is indexed (XINFO KEYFIELD).
+        /// Errors: STREAM_NOT_FOUND.
+        pub async fn get_key_field(
+            &mut self,
+            request: impl tonic::IntoRequest<super::GetKeyFieldRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::GetKeyFieldResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::SmallBuffers::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/millstream.v1.StreamService/GetKeyField",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("millstream.v1.StreamService", "GetKeyField"));
+            self.inner.unary(req, path, codec).await
+        }
         /// Records that an existing entry was appended under an idempotency key (XIDMPRECORD). Used to migrate data. Errors:
         /// STREAM_NOT_FOUND, ENTRY_NOT_FOUND, IDEMPOTENCY_CONFLICT.
         pub async fn record_idempotency(
@@ -2086,7 +2324,8 @@ pub mod stream_service_server {
     #[async_trait]
     pub trait StreamService: std::marker::Send + std::marker::Sync + 'static {
         /// Appends one entry (XADD). Returns when a majority of the voters has the entry on stable storage.
-        /// Errors: ID_ZERO, ID_NOT_GREATER, ID_EXHAUSTED, STREAM_NOT_FOUND (only with no_create), STREAM_FULL.
+        /// Errors: ID_ZERO, ID_NOT_GREATER, ID_EXHAUSTED, STREAM_NOT_FOUND (only with no_create), STREAM_FULL, GUARD_FAILED
+        /// (only with if_key_last_id).
         async fn append(
             &self,
             request: tonic::Request<super::AppendRequest>,
@@ -2097,6 +2336,13 @@ pub mod stream_service_server {
             &self,
             request: tonic::Request<super::RangeRequest>,
         ) -> std::result::Result<tonic::Response<super::RangeResponse>, tonic::Status>;
+        /// Returns the entries with one value in the stream's key field, like Range (XHISTORY). A missing stream is treated as
+        /// empty.
+        /// Errors: INVALID_ARGUMENT if the stream has no key field, or is still being indexed.
+        async fn history(
+            &self,
+            request: tonic::Request<super::HistoryRequest>,
+        ) -> std::result::Result<tonic::Response<super::HistoryResponse>, tonic::Status>;
         /// Returns the entries after given ids from several streams; can wait for the first one (XREAD). A missing stream is
         /// treated as empty.
         async fn read(
@@ -2109,6 +2355,17 @@ pub mod stream_service_server {
             request: tonic::Request<super::DeleteEntriesRequest>,
         ) -> std::result::Result<
             tonic::Response<super::DeleteEntriesResponse>,
+            tonic::Status,
+        >;
+        /// Deletes the entries with one value in the stream's key field, and the groups' references to them (XERASE). Repeat
+        /// the call while `more` is set. A missing stream is treated as empty. ClusterService.FinalizeDeletions then removes
+        /// them from the files.
+        /// Errors: INVALID_ARGUMENT if the stream has no key field, or is still being indexed.
+        async fn erase_key(
+            &self,
+            request: tonic::Request<super::EraseKeyRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::EraseKeyResponse>,
             tonic::Status,
         >;
         /// Deletes the oldest entries (XTRIM). A missing stream is treated as empty.
@@ -2168,6 +2425,25 @@ pub mod stream_service_server {
             request: tonic::Request<super::GetCapacityRequest>,
         ) -> std::result::Result<
             tonic::Response<super::GetCapacityResponse>,
+            tonic::Status,
+        >;
+        /// Sets, changes or removes the field by which a stream indexes its entries (XKEYFIELD). Existing entries are indexed
+        /// after the call. Needs feature level 13.
+        /// Errors: STREAM_NOT_FOUND (only without create_stream); INVALID_ARGUMENT if the stream has offloaded entries.
+        async fn set_key_field(
+            &self,
+            request: tonic::Request<super::SetKeyFieldRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::SetKeyFieldResponse>,
+            tonic::Status,
+        >;
+        /// Returns the key field of a stream, and how far it is indexed (XINFO KEYFIELD).
+        /// Errors: STREAM_NOT_FOUND.
+        async fn get_key_field(
+            &self,
+            request: tonic::Request<super::GetKeyFieldRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::GetKeyFieldResponse>,
             tonic::Status,
         >;
         /// Records that an existing entry was appended under an idempotency key (XIDMPRECORD). Used to migrate data. Errors:
@@ -2378,6 +2654,51 @@ pub mod stream_service_server {
                     };
                     Box::pin(fut)
                 }
+                "/millstream.v1.StreamService/History" => {
+                    #[allow(non_camel_case_types)]
+                    struct HistorySvc<T: StreamService>(pub Arc<T>);
+                    impl<
+                        T: StreamService,
+                    > tonic::server::UnaryService<super::HistoryRequest>
+                    for HistorySvc<T> {
+                        type Response = super::HistoryResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::HistoryRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as StreamService>::history(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = HistorySvc(inner);
+                        let codec = crate::codec::SmallBuffers::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
                 "/millstream.v1.StreamService/Read" => {
                     #[allow(non_camel_case_types)]
                     struct ReadSvc<T: StreamService>(pub Arc<T>);
@@ -2452,6 +2773,51 @@ pub mod stream_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = DeleteEntriesSvc(inner);
+                        let codec = crate::codec::SmallBuffers::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/millstream.v1.StreamService/EraseKey" => {
+                    #[allow(non_camel_case_types)]
+                    struct EraseKeySvc<T: StreamService>(pub Arc<T>);
+                    impl<
+                        T: StreamService,
+                    > tonic::server::UnaryService<super::EraseKeyRequest>
+                    for EraseKeySvc<T> {
+                        type Response = super::EraseKeyResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::EraseKeyRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as StreamService>::erase_key(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = EraseKeySvc(inner);
                         let codec = crate::codec::SmallBuffers::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
@@ -2767,6 +3133,96 @@ pub mod stream_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = GetCapacitySvc(inner);
+                        let codec = crate::codec::SmallBuffers::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/millstream.v1.StreamService/SetKeyField" => {
+                    #[allow(non_camel_case_types)]
+                    struct SetKeyFieldSvc<T: StreamService>(pub Arc<T>);
+                    impl<
+                        T: StreamService,
+                    > tonic::server::UnaryService<super::SetKeyFieldRequest>
+                    for SetKeyFieldSvc<T> {
+                        type Response = super::SetKeyFieldResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::SetKeyFieldRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as StreamService>::set_key_field(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = SetKeyFieldSvc(inner);
+                        let codec = crate::codec::SmallBuffers::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/millstream.v1.StreamService/GetKeyField" => {
+                    #[allow(non_camel_case_types)]
+                    struct GetKeyFieldSvc<T: StreamService>(pub Arc<T>);
+                    impl<
+                        T: StreamService,
+                    > tonic::server::UnaryService<super::GetKeyFieldRequest>
+                    for GetKeyFieldSvc<T> {
+                        type Response = super::GetKeyFieldResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::GetKeyFieldRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as StreamService>::get_key_field(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = GetKeyFieldSvc(inner);
                         let codec = crate::codec::SmallBuffers::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
@@ -7886,6 +8342,9 @@ pub struct Defaults {
     /// For new groups. The first `*` in `dead_letter_stream` stands for the name of the group's stream.
     #[prost(message, optional, tag = "4")]
     pub policy: ::core::option::Option<Policy>,
+    /// The field by which the stream indexes its entries, at most 1,024 bytes. Empty: none. Nodes before 0.7.0 ignore it.
+    #[prost(bytes = "bytes", optional, tag = "5")]
+    pub key_field: ::core::option::Option<::prost::bytes::Bytes>,
 }
 /// How much of a stream stays on the nodes. An entry moves to the object store when it is beyond one of the limits.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -7985,7 +8444,7 @@ pub struct SettingChange {
     /// The stream's name.
     #[prost(string, tag = "1")]
     pub stream: ::prost::alloc::string::String,
-    /// The field of Defaults: "retention", "capacity", "offload" or "policy".
+    /// The field of Defaults: "retention", "capacity", "offload", "policy" or "key_field".
     #[prost(string, tag = "2")]
     pub setting: ::prost::alloc::string::String,
     /// For a policy: the group's name.

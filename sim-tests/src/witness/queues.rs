@@ -179,7 +179,8 @@ impl Ledger {
     fn remove_filtered_and_dead(&mut self, View { state, report, policy, .. }: &View<'_>) -> Checked {
         self.unfinished.retain(|id, fields| report.position < *id || policy.accepts(fields));
         let Some(stream) = policy.dead_letter_stream.clone() else { return Ok(()) };
-        let all = RangeQuery { stream, start: EntryId::MIN, end: EntryId::MAX, reverse: false, count: u32::MAX };
+        let all =
+            RangeQuery { stream, start: EntryId::MIN, end: EntryId::MAX, reverse: false, count: u32::MAX, key: None };
         let [_, id_field, ..] = DEAD_LETTER_FIELDS;
         for letter in state.range(&all).run(&NoBlocks, usize::MAX)?.entries {
             self.unfinished.remove(&field(&letter.fields, id_field).unwrap_or_default().parse::<EntryId>()?);

@@ -147,6 +147,7 @@ mod tests {
             trim: None,
             idempotency: None,
             defaults: None,
+            if_key_last_id: None,
         });
         let proposal = Proposal { at_ms: 1, request, command, bytes_max: 0, users_at: 0 };
         let mut state = State::new();

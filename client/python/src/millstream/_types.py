@@ -416,3 +416,6 @@ class Defaults:
     """Which entries move to the object store. A node without an archive refuses limits with INVALID_ARGUMENT."""
     policy: Policy | None = None
     """For new groups. The first `*` in `dead_letter_stream` stands for the name of the group's stream."""
+    key_field: str | bytes | None = None
+    """The field by which the stream indexes its entries, at most 1,024 bytes. Empty: none. Nodes before 0.7.0 ignore
+    it. Returned as text if it is UTF-8."""

@@ -111,6 +111,7 @@ impl Importer<'_> {
                 end: EntryId::MAX,
                 reverse: false,
                 count: entries.len() as u32,
+                key: None,
             });
             let found =
                 retries.run(store_outage, || self.admin.service.node().answer(&query, PAGE_BYTES)).await?.entries;

@@ -9,7 +9,7 @@ use millstream_node_archiver::{OnProgress, Replay, Replayer};
 use millstream_node_replica::Freshness;
 use millstream_streams::redis::table;
 use millstream_streams::undo::{KeyCopy, Loss, Losses, Plan, Planner, Selection, describe_retention, key_named_by};
-use millstream_streams::{ConfigureStream, Key, Refusal, Retention, Rules, State, ValueType, levels};
+use millstream_streams::{ConfigureStream, Key, Refusal, Reply, Retention, Rules, State, ValueType, levels};
 use parking_lot::Mutex;
 
 use super::import::{Importer, refused};
@@ -283,7 +283,8 @@ impl Admin {
         replayer.discard(replay.catch_up(end.unwrap_or(0)).await?).await;
         let commands = losses.lock().take_late_commands();
         for command in commands {
-            self.service.internal().execute_permitted(None, caller, &command).await?;
+            let execute = async || self.service.internal().execute_permitted(None, caller, &command).await;
+            while matches!(execute().await?.outcome, Ok(Reply::KeyErased(erased)) if erased.more) {}
         }
         end.map(drop).ok_or_else(|| ArchiveError::Unavailable(BEHIND.to_owned()).into())
     }

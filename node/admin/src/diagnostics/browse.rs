@@ -59,7 +59,9 @@ impl Admin {
         query: RangeQuery,
         matches: impl Fn(&Entry) -> bool,
     ) -> Result<Searched> {
-        caller.check(const { table::named("xrange") }, [query.stream.as_bytes()].into_iter())?;
+        let action =
+            if query.key.is_some() { const { table::named("xhistory") } } else { const { table::named("xrange") } };
+        caller.check(action, [query.stream.as_bytes()].into_iter())?;
         let count = query.count as usize;
         let end = Instant::now() + SEARCH_TIME_MAX;
         let mut searched = Searched::default();

@@ -3,7 +3,9 @@
 use std::collections::BTreeSet;
 
 use millstream_proto::v1::Finding;
-use millstream_streams::{Capacity, CapacityLimit, References, ReportQuery, State, StreamInfo, StreamName};
+use millstream_streams::{
+    Capacity, CapacityLimit, KeyFieldInfo, References, ReportQuery, State, StreamInfo, StreamName,
+};
 
 use super::explanation::{Explanation, quoted};
 use super::words::counted;
@@ -13,6 +15,11 @@ impl Admin {
     /// Returns `None` if the stream has no capacity. It checks no permission.
     pub fn capacity_of(&self, stream: &StreamName) -> Option<Capacity> {
         self.replica.with_state(|state| state.capacity(stream))
+    }
+
+    /// Returns `None` if the stream has no key field. It checks no permission.
+    pub fn key_field_of(&self, stream: &StreamName) -> Option<KeyFieldInfo> {
+        self.replica.with_state(|state| state.key_field_info(stream)).ok().filter(|info| info.field.is_some())
     }
 
     /// Returns `None` unless the stream is full. It checks no permission.

@@ -39,7 +39,7 @@ impl Admin {
     async fn continue_count(&self, counts: &mut Counts, stream: StreamName, info: &StreamInfo, deadline: Instant) {
         let tally = &mut counts.current;
         if let Some(start) = tally.last.next().filter(|start| Some(*start) <= info.last) {
-            let query = RangeQuery { stream, start, end: info.last_id, reverse: false, count: 0 };
+            let query = RangeQuery { stream, start, end: info.last_id, reverse: false, count: 0, key: None };
             let examined = self.examine(query, deadline, |entry| tally.add(entry)).await;
             // A stream that cannot be read must not keep a report from showing the other groups.
             if !examined.is_ok_and(|examined| examined.next.is_none()) {

@@ -97,7 +97,7 @@ impl Admin {
         if READ_ENTRIES_MAX < estimate {
             return Ok(Amount::About(estimate));
         }
-        let query = RangeQuery { stream: stream.clone(), start, end, reverse: false, count: 0 };
+        let query = RangeQuery { stream: stream.clone(), start, end, reverse: false, count: 0, key: None };
         let examined = self.examine(query, Instant::now() + READ_TIME_MAX, |_| {}).await?;
         Ok(if examined.next.is_none() { Amount::Exactly(examined.count) } else { Amount::About(estimate) })
     }

@@ -92,7 +92,7 @@ impl Admin {
     }
 
     async fn range_of(&self, stream: &StreamName, start: EntryId, end: EntryId, count: u32) -> Result<Answered> {
-        let query = Query::Range(RangeQuery { stream: stream.clone(), start, end, reverse: false, count });
+        let query = Query::Range(RangeQuery { stream: stream.clone(), start, end, reverse: false, count, key: None });
         self.service.node().answer(&query, self.service.limits.response_bytes_max).await
     }
 
@@ -113,7 +113,7 @@ impl Admin {
         let mut examined = 0;
         let mut is_complete = true;
         for (start, end, reverse) in [(middle, EntryId::MAX, false), (EntryId::MIN, middle, true)] {
-            let query = RangeQuery { stream: letters.clone(), start, end, reverse, count: 1 };
+            let query = RangeQuery { stream: letters.clone(), start, end, reverse, count: 1, key: None };
             let searched = match self.search(caller, query, matches).await {
                 Err(Error::Denied(_)) => return Ok(Letter::NotPermitted),
                 // The key of the dead-letter stream has another type.

@@ -64,7 +64,14 @@ impl Admin {
         if count == 0 {
             return Vec::new();
         }
-        let query = RangeQuery { stream: stream.clone(), start: EntryId::MIN, end: EntryId::MAX, reverse: true, count };
+        let query = RangeQuery {
+            stream: stream.clone(),
+            start: EntryId::MIN,
+            end: EntryId::MAX,
+            reverse: true,
+            count,
+            key: None,
+        };
         self.service
             .node()
             .answer(&Query::Range(query), SAMPLE_BYTES_MAX)

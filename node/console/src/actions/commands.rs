@@ -3,14 +3,15 @@
 use millstream_streams::limits::COUNT_MAX;
 use millstream_streams::{
     Ack, Append, Batch, BatchMode, CancelScheduled, Command, ConfigureStream, ConsumerName, DeleteEntries, EntryId,
-    Fields, GroupPosition, Nack, NackMode, NewId, PauseGroup, Redrive, References, RunScheduled, SetGroupPosition,
-    SetPolicy, StreamName, Trim, TrimPolicy, TrimThreshold, age_ms,
+    EraseKey, Fields, GroupPosition, Nack, NackMode, NewId, PauseGroup, Redrive, References, RunScheduled,
+    SetGroupPosition, SetKeyField, SetPolicy, StreamName, Trim, TrimPolicy, TrimThreshold, age_ms,
 };
 
 use super::action::Action;
 use super::letters::{Part, Selection};
 use super::{pending, policy, retention};
 use crate::failure::{Failure, Result, if_permitted, sentence};
+use crate::filters::key_of;
 use crate::pages::heads::policy_info;
 use crate::parameters::Parameters;
 use crate::visit::Visit;
@@ -38,6 +39,14 @@ pub(super) async fn plan(visit: &Visit, action: Action, values: &Parameters) -> 
             retention: Some(retention::parse(values, frame.now_ms)?),
         }
         .into(),
+        Action::KeyField => {
+            SetKeyField { stream: parameters.stream()?, field: values.text("field").into(), create_stream: false }
+                .into()
+        }
+        Action::Erase => {
+            let key = key_of(values).ok_or_else(|| Failure::invalid("Enter the key to erase."))?;
+            EraseKey { stream: parameters.stream()?, key, last_id: EntryId::MAX }.into()
+        }
         Action::Run => RunScheduled { stream: parameters.stream()?, tickets: parameters.ids()? }.into(),
         Action::Cancel => CancelScheduled { stream: parameters.stream()?, tickets: parameters.ids()? }.into(),
         Action::Acknowledge => {
@@ -128,7 +137,16 @@ fn append(Visit { parameters, form, admin, .. }: &Visit) -> Result<Append> {
     if bytes_max < fields.byte_len() {
         return Err(Failure::invalid(format!("An entry can have at most {}.", text::size(bytes_max as u64))));
     }
-    Ok(Append { stream, id: NewId::Auto, fields, no_create: false, trim: None, idempotency: None, defaults: None })
+    Ok(Append {
+        stream,
+        id: NewId::Auto,
+        fields,
+        no_create: false,
+        trim: None,
+        idempotency: None,
+        defaults: None,
+        if_key_last_id: None,
+    })
 }
 
 /// Returns the first id that a group reads after a move.

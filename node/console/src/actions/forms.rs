@@ -39,6 +39,30 @@ pub(super) async fn form(visit: &Visit, action: Action) -> Result<Form> {
                 ..of_stream(parameters, "/stream")?
             }
         }
+        Action::KeyField => {
+            let stream = parameters.stream()?;
+            visit.admin.stream_for(&visit.caller, &stream)?;
+            let field = visit.admin.key_field_of(&stream).and_then(|info| info.field);
+            let field = field.map(|field| String::from_utf8_lossy(&field).into_owned());
+            Form {
+                title: "Change the key field",
+                effect: "The stream indexes all its entries by this field. Until that is done, it refuses lookups by key and \
+                         conditional appends. Without a field, it refuses them for good.",
+                controls: vec![input("field", "Key field", "The name of a field, such as order", field)],
+                button: "Save the key field",
+                ..of_stream(parameters, "/stream")?
+            }
+        }
+        Action::Erase => Form {
+            title: "Erase a key?",
+            effect: "This deletes all entries of the key for good, also pending ones. Their text stays in the files of the nodes \
+                     until an administrator runs \"millstream deletions finalize\".",
+            controls: vec![input("key", "Key", "The value of the key field", parameters.get("key").map(str::to_owned))],
+            needs_review: true,
+            button: "Erase the key",
+            is_destructive: true,
+            ..of_stream(parameters, "/stream")?
+        },
         Action::Run => Form {
             title: "Run these scheduled entries now?",
             effect: "They are appended before they are due, and every group of the stream receives them.",

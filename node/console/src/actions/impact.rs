@@ -1,9 +1,10 @@
 //! Says how many entries an action affects, before it is executed.
 
 use millstream_node_admin::Amount;
+use millstream_streams::limits::ERASED_ENTRIES_MAX;
 use millstream_streams::{
-    Answer, Command, ConfigureStream, EntryId, GroupPosition, Query, References, Retention, SetGroupPosition,
-    StreamName, Trim, TrimThreshold,
+    Answer, Command, ConfigureStream, EntryId, EraseKey, GroupPosition, Query, RangeQuery, References, Retention,
+    SetGroupPosition, StreamName, Trim, TrimThreshold,
 };
 
 use super::action::Action;
@@ -50,8 +51,8 @@ pub(super) async fn add(visit: &Visit, action: Action, form: &mut Form) -> Resul
         Action::Run | Action::Cancel => {
             form.impact.push(affects(still_scheduled(visit).await?, "scheduled entry", "scheduled entries"));
         }
-        Action::Append | Action::Pause | Action::Resume | Action::Policy => {}
-        Action::Trim | Action::Retention | Action::Move => {}
+        Action::Append | Action::Pause | Action::Resume | Action::Policy | Action::KeyField => {}
+        Action::Erase | Action::Trim | Action::Retention | Action::Move => {}
     }
     Ok(())
 }
@@ -87,6 +88,19 @@ pub(super) async fn of_command(visit: &Visit, command: &Command) -> Result<Vec<S
         }
         Command::ConfigureStream(ConfigureStream { stream, retention: Some(limits), .. }) => {
             deletion(visit, stream, limits).await
+        }
+        Command::EraseKey(EraseKey { stream, key, last_id }) => {
+            let (stream, key, count) = (stream.clone(), Some(*key), ERASED_ENTRIES_MAX as u32);
+            let query =
+                Query::Range(RangeQuery { stream, start: EntryId::MIN, end: *last_id, reverse: false, count, key });
+            let Answer::Entries { ids, more } = visit.admin.answer_for(&visit.caller, &query).await?.answer else {
+                return Err(Failure::mismatched());
+            };
+            let found = ids.len() as u64;
+            Ok(vec![format!(
+                "The key has {}.",
+                entries(if more { Amount::MoreThan(found) } else { Amount::Exactly(found) })
+            )])
         }
         Command::SetGroupPosition(command) => movement(visit, command).await,
         _ => Err(Failure::mismatched()),

@@ -42,7 +42,7 @@ impl Selection {
         let ids = parameters.ids()?;
         let start = ids.first().copied().max(parameters.optional_id("from")?).unwrap_or(EntryId::MIN);
         let end = ids.last().copied().or(parameters.optional_id("to")?).unwrap_or(EntryId::MAX).min(last);
-        let query = RangeQuery { stream: source.clone(), start, end, reverse: false, count: 0 };
+        let query = RangeQuery { stream: source.clone(), start, end, reverse: false, count: 0, key: None };
         let mut selection = Self { source, parts: Vec::new(), examined: Examined::default(), last: EntryId::MIN };
         let mut follows_selected = false;
         let pass = admin.examine_for(caller, query, EXAMINE_TIME_MAX, |entry| {

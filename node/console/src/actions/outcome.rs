@@ -45,7 +45,11 @@ impl Outcome {
             (_, Reply::ScheduledRun(run)) => run.ids.len() as u64,
             (_, Reply::ScheduledCancelled(cancelled)) => cancelled.cancelled,
             (_, Reply::GroupPaused(_) | Reply::PolicySet(_) | Reply::GroupPositionSet(_)) => 1,
-            (_, Reply::StreamConfigured(_)) => 1,
+            (_, Reply::StreamConfigured(_) | Reply::KeyFieldSet(_)) => 1,
+            (_, Reply::KeyErased(done)) => {
+                self.is_partial |= done.more;
+                done.erased
+            }
             _ => return Err(Failure::mismatched()),
         };
         Ok(())

@@ -139,8 +139,14 @@ pub(crate) async fn show(visit: &Visit) -> Result<Response> {
     let mut found = Found::default();
     let mut examined = Examined::default();
     if let Some(stream) = source.clone() {
-        let query =
-            RangeQuery { stream, start: EntryId::MIN, end: end.unwrap_or(EntryId::MAX), reverse: true, count: 0 };
+        let query = RangeQuery {
+            stream,
+            start: EntryId::MIN,
+            end: end.unwrap_or(EntryId::MAX),
+            reverse: true,
+            count: 0,
+            key: None,
+        };
         let pass = admin.examine_for(caller, query, EXAMINE_TIME_MAX, |entry| {
             if let Some(letter) = filter.letter(entry) {
                 found.add(entry.id, letter);

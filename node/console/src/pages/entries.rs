@@ -1,4 +1,4 @@
-//! The entries of a stream: the newest ones as they arrive, those from a time on, or those with a field.
+//! The entries of a stream: the newest ones as they arrive, those from a time on, or those with a key or a field.
 
 use askama::Template;
 use axum::response::Response;
@@ -7,7 +7,7 @@ use millstream_streams::{EntryId, RangeQuery};
 use super::ROWS;
 use super::heads::StreamHead;
 use crate::failure::Result;
-use crate::filters::EntryFilter;
+use crate::filters::{EntryFilter, key_of};
 use crate::frame::Frame;
 use crate::parameters::Parameters;
 use crate::text::Preview;
@@ -46,6 +46,7 @@ pub(crate) async fn show(visit: &Visit) -> Result<Response> {
         end: end.unwrap_or(EntryId::MAX),
         reverse: start.is_none(),
         count: ROWS as u32,
+        key: key_of(parameters),
     };
     let filter = EntryFilter::of(parameters);
     let searched = admin.search(caller, query, |entry| filter.matches(entry)).await?;
@@ -57,11 +58,11 @@ pub(crate) async fn show(visit: &Visit) -> Result<Response> {
         problem,
         entries: searched.entries.iter().map(|entry| (entry.id, Preview::of(entry.fields.iter()))).collect(),
         is_newest_first: start.is_none(),
-        is_tail: start.is_none() && end.is_none() && !filter.is_search(),
+        is_tail: start.is_none() && end.is_none() && parameters.get("key").is_none() && !filter.is_search(),
         examined: filter.is_search().then_some(searched.examined),
-        download: parameters.link("/stream/download", &["stream", "field", "value", "from", "to"], &[]),
+        download: parameters.link("/stream/download", &["stream", "key", "field", "value", "from", "to"], &[]),
         next: searched
             .next
-            .map(|id| parameters.link("/stream", &["stream", "field", "value"], &[(bound, &id.to_string())])),
+            .map(|id| parameters.link("/stream", &["stream", "key", "field", "value"], &[(bound, &id.to_string())])),
     }))
 }

@@ -89,7 +89,8 @@ fn badge(finding: &Finding) -> (&'static str, &'static str) {
 pub(crate) async fn show(visit: &Visit) -> Result<Response> {
     let Visit { admin, caller, frame, parameters, .. } = visit;
     let (stream, id, group) = (parameters.stream()?, parameters.id()?, parameters.optional_group("group")?);
-    let query = Query::Range(RangeQuery { stream: stream.clone(), start: id, end: id, reverse: false, count: 1 });
+    let query =
+        Query::Range(RangeQuery { stream: stream.clone(), start: id, end: id, reverse: false, count: 1, key: None });
     let answered = admin.answer_for(caller, &query).await;
     let (mut explanations, mut has_more_groups) = (Vec::new(), false);
     let answered = if let Some(group) = &group {

@@ -4,12 +4,13 @@ use millstream_node_admin::Explanation;
 use millstream_proto::v1::Finding;
 use millstream_streams::redis::{CommandSpec, table};
 use millstream_streams::{
-    Answer, GroupHealth, GroupName, GroupReport, OffloadInfo, PolicyInfo, Query, RECENT_LOSS_MS, StreamInfo, StreamName,
+    Answer, GroupHealth, GroupName, GroupReport, KeyFieldInfo, OffloadInfo, PolicyInfo, Query, RECENT_LOSS_MS,
+    StreamInfo, StreamName,
 };
 
 use crate::failure::{Failure, Result, if_permitted};
 use crate::visit::Visit;
-use crate::{links, retention};
+use crate::{links, retention, text};
 
 pub(super) struct StreamHead {
     pub(super) name: StreamName,
@@ -19,11 +20,15 @@ pub(super) struct StreamHead {
     pub(super) offload: Option<OffloadInfo>,
     /// The capacity as a sentence; `None` if there is none, or if the user may not see the counters.
     pub(super) capacity: Option<String>,
+    /// `None` if there is no key field, or if the user may not see the counters.
+    pub(super) key_field: Option<KeyFieldInfo>,
     /// `None` unless the stream is full.
     pub(super) full: Option<Explanation>,
     pub(super) may_append: bool,
     pub(super) may_trim: bool,
     pub(super) may_configure: bool,
+    pub(super) may_set_key_field: bool,
+    pub(super) may_erase: bool,
 }
 
 impl StreamHead {
@@ -32,6 +37,7 @@ impl StreamHead {
         let info = if_permitted(visit.admin.stream_for(&visit.caller, &name))?;
         let capacity = visit.admin.capacity_of(&name).filter(|_| info.is_some());
         Ok(Self {
+            key_field: visit.admin.key_field_of(&name).filter(|_| info.is_some()),
             info,
             capacity: capacity.map(retention::describe_capacity),
             full: capacity.and_then(|_| visit.admin.explain_full_stream(&name)),
@@ -39,12 +45,28 @@ impl StreamHead {
             may_append: may(visit, const { table::named("xadd") }, &name),
             may_trim: may(visit, const { table::named("xtrim") }, &name),
             may_configure: may(visit, const { table::named("xcfgset") }, &name),
+            may_set_key_field: may(visit, const { table::named("xkeyfield") }, &name),
+            may_erase: may(visit, const { table::named("xerase") }, &name),
             name,
         })
     }
 
     pub(super) fn retention(&self) -> Option<String> {
         self.info.as_ref().map(|(info, _)| retention::describe(&info.config.retention))
+    }
+
+    pub(super) fn key_field_sentence(&self) -> Option<String> {
+        let KeyFieldInfo { field, indexed, length, .. } = self.key_field.as_ref()?;
+        let field = text::line(field.as_ref()?, 200);
+        Some(match indexed {
+            Some(indexed) => {
+                let (indexed, length) = (text::number(*indexed), text::number(*length));
+                format!(
+                    "The key field is {field}. Lookups are refused until all entries are indexed: {indexed} of {length}."
+                )
+            }
+            None => format!("The key field is {field}."),
+        })
     }
 
     pub(super) fn link(&self, path: &str) -> String {

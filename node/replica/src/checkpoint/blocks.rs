@@ -6,7 +6,8 @@ use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
 use millstream_node_config::BLOCK_CACHE_BYTES_MIN;
-use millstream_node_storage::{StateStore, StoreError};
+use millstream_node_storage::{StateStore, StoreError, VERSION_KEY};
+use millstream_streams::rows::NamedBody;
 use millstream_streams::{Block, BlockError, BlockKey, Blocks, FieldNames, FrozenBody, Outline, RowKey};
 use parking_lot::{Mutex, MutexGuard, RwLock};
 
@@ -144,21 +145,41 @@ impl StoredBlocks {
 
 /// Reads the rows of a body up to that number of entries, without a cache. `None`: there is no such body.
 pub(crate) fn read_body(store: &dyn StateStore, key: BlockKey, entries: u32) -> Result<Option<Block>, StoreError> {
-    walk_body(store, key, entries, |_, _| Ok(()))
+    walk_body(store, key, entries, |_, _, _, _| Ok(()))
 }
 
-/// Reads the body of a block and passes each row to `each`. An error of `each` ends the read.
-pub(crate) fn walk_body(
+/// Returns true if the copies of this store have [blanks](Block::with_blanks). Versions before 0.7.0 could return one to a reader.
+pub(crate) fn copies_blanks(store: &dyn StateStore) -> Result<bool, StoreError> {
+    Ok(store.get(VERSION_KEY)?.is_some())
+}
+
+/// Verifies a body, and passes the key and the value of each of its rows to `each`. With `blanks`, the deleted entries lose their
+/// fields. An error of `each` ends the copy.
+pub(crate) fn copy_body(
+    store: &dyn StateStore,
+    NamedBody { key, entries, deleted }: NamedBody,
+    blanks: bool,
+    mut each: impl FnMut(&[u8], &Bytes) -> io::Result<()>,
+) -> Result<(), StoreError> {
+    let copy_row = |stored_key: &[u8], row: &Bytes, position: u32, part: &Block| match deleted.checked_shr(position) {
+        Some(marks @ 1..) if blanks => each(stored_key, &part.with_blanks(marks).encode()),
+        _ => each(stored_key, row),
+    };
+    walk_body(store, key, entries, copy_row)?.map(drop).ok_or_else(|| missing_body(key))
+}
+
+/// Reads the body of a block. It passes each row to `each`: its key and value, the position of its first entry, and its entries.
+fn walk_body(
     store: &dyn StateStore,
     key: BlockKey,
     entries: u32,
-    mut each: impl FnMut(&[u8], &Bytes) -> io::Result<()>,
+    mut each: impl FnMut(&[u8], &Bytes, u32, &Block) -> io::Result<()>,
 ) -> Result<Option<Block>, StoreError> {
     let damaged = |problem: String| StoreError::Corrupt { what: format!("block {key:?}: {problem}") };
     let first_key = rows::core_key(&key.row_key());
     let Some(row) = store.get(&first_key)? else { return Ok(None) };
-    each(&first_key, &row)?;
-    let mut block = Block::decode(row).map_err(|error| damaged(error.to_string()))?;
+    let mut block = Block::decode(row.clone()).map_err(|error| damaged(error.to_string()))?;
+    each(&first_key, &row, 0, &block)?;
     let length = |block: &Block| block.len() as u32;
     if entries <= length(&block) {
         return Ok(Some(block));
@@ -169,8 +190,8 @@ pub(crate) fn walk_body(
             let (stored_key, row) = row?;
             let part = rows::from_core_key(&stored_key).and_then(|key| key.body_part());
             let (_, position) = part.ok_or_else(|| damaged("one of its parts has a malformed key".to_owned()))?;
-            each(&stored_key, &row)?;
-            let part = Block::decode(row).map_err(|error| damaged(error.to_string()))?;
+            let part = Block::decode(row.clone()).map_err(|error| damaged(error.to_string()))?;
+            each(&stored_key, &row, position, &part)?;
             block.append_part(position, &part).map_err(|error| damaged(error.to_string()))?;
             if entries <= length(&block) {
                 block.seal();
@@ -358,7 +379,7 @@ mod tests {
                 remove(&fixture, &from);
             });
             let (start, end) = (EntryId::MIN, EntryId::MAX);
-            let query = RangeQuery { stream: stream("orders"), start, end, reverse: true, count: 40 };
+            let query = RangeQuery { stream: stream("orders"), start, end, reverse: true, count: 40, key: None };
             let page = fixture.state.range(&query).run(&fixture.blocks, usize::MAX).unwrap();
             assert_eq!(page.entries.len(), 40.min(30 * (round + 1)));
         }

@@ -15,6 +15,7 @@
 //! free.
 
 use std::collections::BTreeMap;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use millstream_node_types::NodeId;
@@ -166,14 +167,17 @@ fn purgeable(shared: &Subsystems, floor: Option<u64>) -> Option<u64> {
     let bytes_beside_reserve = beside(reserve_bytes.saturating_add(reserve_bytes / 2));
     let bytes_kept = options.bytes_kept.min(bytes_beside_reserve);
     let bytes_kept_for_transfer = options.bytes_kept_for_transfer.min(beside(reserve_bytes / 2));
-    let wanted = kept(bytes_kept).max(by_entries);
+    let is_finalizing = shared.finalization.purges_log.load(Ordering::Acquire);
+    let wanted = if is_finalizing { last + 1 } else { kept(bytes_kept).max(by_entries) };
     let needed = floor.into_iter().chain(shared.outgoing.needs_log_from()).min().map(|index| index + 1);
     let next = match needed {
         Some(needed) => next_kept(wanted, needed, kept(bytes_kept_for_transfer)),
         None => wanted,
     };
     // Unlike followers, the archive must not take the reserve, because writes would then wait for it.
-    let next = match shared.config.archive.store.is_some() && !millstream_streams::mutant!(LogNotKeptForArchive) {
+    // A standby uploads nothing, so it would wait forever.
+    let uploads = shared.config.archive.store.is_some() && !(is_finalizing && shared.hold.is_standby());
+    let next = match uploads && !millstream_streams::mutant!(LogNotKeptForArchive) {
         true => next_kept(
             next,
             shared.archive.index.get() + 1,

@@ -1,4 +1,4 @@
-//! A copy of the store without its garbage, which is made in steps while checkpoints continue.
+//! A copy of the store without its garbage and the fields of deleted entries, which is made in steps while checkpoints continue.
 //!
 //! The steps copy the rows in the order of their keys, and each body together with its index row. A checkpoint writes its rows
 //! to the copy too, if the steps have passed them. So each row is copied once, and after the last step both stores have the same
@@ -20,6 +20,8 @@ const ROW_BYTES_MIN: u64 = 256;
 const SKIP_BYTES: u64 = 16 << 10;
 /// With more rows that name garbage, their ranges would take too much memory. Garbage collection has to delete some first.
 const GARBAGE_ROWS_MAX: usize = 10_000;
+/// The same for a copy that must end although clients keep deleting streams and groups.
+const REQUIRED_GARBAGE_ROWS_MAX: usize = 250_000;
 
 pub(crate) struct Successor {
     source: Arc<dyn StateStore>,
@@ -28,6 +30,9 @@ pub(crate) struct Successor {
     position: Vec<u8>,
     garbage: GarbageRanges,
     garbage_rows: usize,
+    garbage_rows_max: usize,
+    /// See [`blocks::copies_blanks`].
+    blanks: bool,
     /// Bytes that checkpoints have written behind `position`, and that no step has made up for.
     lag_bytes: u64,
     /// Why the target lacks the rows of a checkpoint.
@@ -62,7 +67,18 @@ impl Successor {
         if let Some(version) = source.get(VERSION_KEY)? {
             target.commit(vec![(VERSION_KEY.to_vec(), Some(version))])?;
         }
-        Ok(Some(Self { source, target, position: Vec::new(), garbage, garbage_rows, lag_bytes: 0, failure: None }))
+        let blanks = blocks::copies_blanks(&*source)?;
+        Ok(Some(Self {
+            source,
+            target,
+            position: Vec::new(),
+            garbage,
+            garbage_rows,
+            garbage_rows_max: GARBAGE_ROWS_MAX,
+            blanks,
+            lag_bytes: 0,
+            failure: None,
+        }))
     }
 
     /// Whether garbage collection must delete some before a copy can begin. Blocks.
@@ -72,7 +88,12 @@ impl Successor {
 
     /// Whether too much garbage has accumulated since the copy began.
     pub(crate) fn is_overrun(&self) -> bool {
-        GARBAGE_ROWS_MAX < self.garbage_rows
+        self.garbage_rows_max < self.garbage_rows
+    }
+
+    /// Lets the copy use more memory before it is given up.
+    pub(crate) fn require(&mut self) {
+        self.garbage_rows_max = REQUIRED_GARBAGE_ROWS_MAX;
     }
 
     /// Whether this is a copy of that store.
@@ -147,13 +168,12 @@ impl Successor {
                 return Ok(after.to_vec());
             }
             let named = rows::from_core_key(&key).map_or(Ok(None), |key| body_of(&key, &value));
-            if let Some((body, entries)) = named.map_err(malformed)? {
-                let block = blocks::walk_body(&*self.source, body, entries, |key, value| {
+            if let Some(body) = named.map_err(malformed)? {
+                blocks::copy_body(&*self.source, body, self.blanks, |key, value| {
                     *bytes += work(key, value);
                     batch.push((key.to_vec(), Some(value.clone())));
                     Ok(())
                 })?;
-                block.ok_or_else(|| blocks::missing_body(body))?;
             }
             *bytes += work(&key, &value);
             batch.push((key, Some(value)));

@@ -517,7 +517,7 @@ mod tests {
         assert_eq!(restored.digest(), shared.machine().state.digest());
         let cold = StoredBlocks::new(shared.blocks.store());
         let (start, end) = (EntryId::MIN, EntryId::MAX);
-        let query = RangeQuery { stream: stream("orders"), start, end, reverse: false, count: 1_000 };
+        let query = RangeQuery { stream: stream("orders"), start, end, reverse: false, count: 1_000, key: None };
         assert_eq!(restored.range(&query).run(&cold, usize::MAX).unwrap().entries.len(), 50);
         assert_eq!(node.aborts.reasons(), [""; 0]);
         node.stop().await;

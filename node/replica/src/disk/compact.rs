@@ -4,6 +4,8 @@
 //! and sled reads it at each start. So once most of the store is unused, its rows are [copied](Successor) to a new generation,
 //! which replaces the old one as an installed snapshot does; then the old files are removed. Reads and checkpoints continue
 //! meanwhile. After a crash one of the two generations is there.
+//!
+//! To [make deletions final](super::finalize), a store is copied however little that frees.
 
 use std::io;
 use std::path::PathBuf;
@@ -57,8 +59,8 @@ pub(crate) fn compact_when_unused(shared: &Arc<Subsystems>, mut ready: watch::Re
                 stopping = ready.wait_for(|ready| !ready) => { drop(stopping); return }
                 () = tokio::time::sleep(SHORT_INTERVAL) => {}
             }
-            let is_short = shared.free_space.is_short_of_disk();
-            if last.elapsed() < if is_short { pause.min(RETRY_PAUSE) } else { pause.max(INTERVAL) } {
+            let is_urgent = shared.free_space.is_short_of_disk() || shared.finalization.needs_compaction();
+            if last.elapsed() < if is_urgent { pause.min(RETRY_PAUSE) } else { pause.max(INTERVAL) } {
                 continue;
             }
             let outcome = compactor.compact_if_due().await;
@@ -69,6 +71,11 @@ pub(crate) fn compact_when_unused(shared: &Arc<Subsystems>, mut ready: watch::Re
                 Ok(Outcome::GivenUp) => {
                     let retry_in_s = retry_pause.as_secs();
                     tracing::warn!(retry_in_s, "the compaction of the state store was interrupted by many deletions");
+                    if shared.finalization.needs_compaction() {
+                        shared
+                            .finalization
+                            .wait_for("fewer deletions, which have interrupted the compaction of its store");
+                    }
                     (pause, retry_pause) = (retry_pause, RETRY_PAUSE_MAX.min(retry_pause * 2));
                 }
                 // Nothing refers to the copy yet.
@@ -128,14 +135,18 @@ impl Sizes {
         Ok(Self { store: store.disk_bytes().unwrap_or(0), copy, free: free_bytes(shared) })
     }
 
-    /// Whether most of the store is unused, and the copy leaves half of the free space or twice the reserve. A fifth is enough if
-    /// a copy would soon not fit any more, because a snapshot would then not fit either.
+    /// The bytes that a copy may take. It leaves half of the free space or twice the reserve.
+    fn room(self, reserve_bytes: u64) -> u64 {
+        self.free - (self.free / 2).min(reserve_bytes.saturating_mul(2).max(GAIN_BYTES_MIN))
+    }
+
+    /// Whether most of the store is unused, and the copy has room. A fifth is enough if a copy would soon not fit any more, because
+    /// a snapshot would then not fit either.
     fn is_due(self, engine: Engine, reserve_bytes: u64, is_short: bool) -> bool {
         // Reclaiming lets a new file of sled grow by this much, which must not cause the next compaction.
         let growth = if engine == Engine::Sled { self.copy.min(SLED_DELAY_BYTES) } else { 0 };
         let gain_min = if is_short { growth.max(reserve_bytes / SHORT_GAIN_SHARE) } else { GAIN_BYTES_MIN };
-        let left = (self.free / 2).min(reserve_bytes.saturating_mul(2).max(GAIN_BYTES_MIN));
-        let room = self.free - left;
+        let room = self.room(reserve_bytes);
         let copy_max = if room < self.copy + self.copy / 2 { self.store / 5 * 4 } else { self.store / 2 };
         self.copy <= copy_max && gain_min <= self.store - self.copy && self.copy <= room
     }
@@ -144,12 +155,19 @@ impl Sizes {
 impl Compactor {
     async fn compact_if_due(&mut self) -> Result<Outcome, StoreError> {
         let shared = self.shared.clone();
-        if shared.config.engine == Engine::Memory || !self.may_continue() || shared.checkpoints.pins.bodies_held() {
+        let (engine, reserve_bytes) = (shared.config.engine, shared.config.log.reserve_bytes);
+        let is_needed = shared.finalization.needs_compaction();
+        if engine == Engine::Memory && !is_needed || !self.may_continue() || shared.checkpoints.pins.bodies_held() {
             return Ok(Outcome::NotDue);
         }
         let before = self.blocking(|shared| Sizes::read(shared)).await?;
         let expected = Sizes { copy: before.copy + self.excess_bytes, ..before };
-        if !expected.is_due(shared.config.engine, shared.config.log.reserve_bytes, shared.free_space.is_short_of_disk())
+        let has_room = expected.copy <= expected.room(reserve_bytes);
+        if is_needed {
+            let space = || format!("free disk space for a copy of its store, which takes {} MiB", expected.copy >> 20);
+            shared.finalization.wait_for(if has_room { "the compaction of its store".to_owned() } else { space() });
+        }
+        if !(is_needed && has_room || expected.is_due(engine, reserve_bytes, shared.free_space.is_short_of_disk()))
             || self.blocking(|shared| Ok(Successor::has_too_much_garbage(&*shared.blocks.store()))).await?
         {
             return Ok(Outcome::NotDue);
@@ -163,7 +181,7 @@ impl Compactor {
 
     async fn compact(&mut self, before: Sizes) -> Result<Outcome, StoreError> {
         let shared = self.shared.clone();
-        let started = Instant::now();
+        let (started, covered) = (Instant::now(), shared.checkpoint_index());
         let mut next = Some(self.blocking(|shared| shared.state_dir.create_next()).await?);
         let switched = self.copy_and_switch(&mut next, before).await;
         let successor = {
@@ -176,6 +194,7 @@ impl Compactor {
         let Some(replaced) = switched? else { return Ok(if is_overrun { Outcome::GivenUp } else { Outcome::NotDue }) };
         self.excess_bytes = replaced.excess_bytes;
         self.shorten(replaced).await?;
+        shared.finalization.note_copy(covered);
         let bytes = self.blocking(|shared| shared.blocks.store().disk_bytes()).await.unwrap_or(0);
         let took_ms = started.elapsed().as_millis();
         tracing::info!(bytes_before = before.store, bytes, took_ms, "compacted the state store");
@@ -219,7 +238,10 @@ impl Compactor {
         let Some(target) = next.as_ref().map(|next| next.store.clone()) else { return Ok(None) };
         {
             let _writer = checkpoints.lock_writer_unless_full().await?;
-            let successor = self.blocking(|shared| Successor::new(shared.blocks.store(), target)).await?;
+            let mut successor = self.blocking(|shared| Successor::new(shared.blocks.store(), target)).await?;
+            if self.shared.finalization.needs_compaction() {
+                successor.iter_mut().for_each(Successor::require);
+            }
             *checkpoints.successor.lock() = successor;
         }
         loop {

@@ -63,7 +63,7 @@ pub fn blocks(store: &dyn StateStore, mut progress: impl FnMut(u64)) -> Result<B
         let Ok((stored, value)) = row else { continue };
         let Some(key) = rows::from_core_key(&stored) else { continue };
         match body_of(&key, &value) {
-            Ok(Some((body, entries))) => drop(named.insert(body, Named { entries, row: value })),
+            Ok(Some(body)) => drop(named.insert(body.key, Named { entries: body.entries, row: value })),
             Ok(None) => {}
             Err(error) => found.wrong(format!("{key:?}: {error}")),
         }

@@ -162,7 +162,7 @@ fn read_body(store: &dyn StateStore, key: &[u8], value: &Bytes) -> Result<u64, S
 
 fn named_body(key: &[u8], value: &Bytes) -> Result<Option<(BlockKey, u32)>, StoreError> {
     let Some(key) = rows::from_core_key(key) else { return Ok(None) };
-    let body = body_of(&key, value);
+    let body = body_of(&key, value).map(|body| body.map(|body| (body.key, body.entries)));
     body.map_err(|error| StoreError::Corrupt { what: format!("row {key:?}: {error}") })
 }
 

@@ -120,6 +120,7 @@ mod tests {
                 trim: Some(policy),
                 idempotency: None,
                 defaults,
+                if_key_last_id: None,
             }
             .into(),
             CreateGroup {

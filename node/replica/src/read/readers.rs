@@ -131,7 +131,7 @@ mod tests {
     }
 
     fn all(name: &str, reverse: bool, count: u32) -> RangeQuery {
-        RangeQuery { stream: stream(name), start: EntryId::MIN, end: EntryId::MAX, reverse, count }
+        RangeQuery { stream: stream(name), start: EntryId::MIN, end: EntryId::MAX, reverse, count, key: None }
     }
 
     #[test]

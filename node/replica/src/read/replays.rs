@@ -98,7 +98,7 @@ mod tests {
     const ENTRIES_PER_MIB: usize = 4;
 
     fn all(name: &str, reverse: bool, count: u32) -> RangeQuery {
-        RangeQuery { stream: stream(name), start: EntryId::MIN, end: EntryId::MAX, reverse, count }
+        RangeQuery { stream: stream(name), start: EntryId::MIN, end: EntryId::MAX, reverse, count, key: None }
     }
 
     /// Reads a range in pages of 1 MiB, as the service does. Returns the source of each page.

@@ -9,8 +9,8 @@ use std::sync::atomic::AtomicU64;
 
 use millstream_node_archive::{Point, push_item};
 use millstream_node_storage::{SnapshotFile, StateStore, StoreError};
-use millstream_streams::rows::META_PREFIX;
-use millstream_streams::{BlockKey, RowKey, State};
+use millstream_streams::rows::{META_PREFIX, NamedBody};
+use millstream_streams::{RowKey, State};
 
 use super::send::{self, Spool};
 use crate::checkpoint::pins::HeldBodies;
@@ -29,7 +29,9 @@ pub struct Export {
     shared: Arc<Shared>,
     store: Arc<dyn StateStore>,
     index: SnapshotFile,
-    bodies: std::vec::IntoIter<(BlockKey, u32)>,
+    bodies: std::vec::IntoIter<NamedBody>,
+    /// See [`blocks::copies_blanks`].
+    blanks: bool,
     _spool: Spool,
     _held: HeldBodies,
 }
@@ -54,6 +56,7 @@ impl Export {
             Ok(Self {
                 point,
                 shared: data.clone(),
+                blanks: blocks::copies_blanks(&*store)?,
                 store,
                 index,
                 bodies: bodies.into_iter(),
@@ -80,9 +83,8 @@ impl Export {
             };
             if let Some((key, value)) = self.index.next().transpose()? {
                 push(&key, &value)?;
-            } else if let Some((body, entries)) = self.bodies.next() {
-                let block = blocks::walk_body(&*self.store, body, entries, |key, value| push(key, value))?;
-                block.ok_or_else(|| blocks::missing_body(body))?;
+            } else if let Some(body) = self.bodies.next() {
+                blocks::copy_body(&*self.store, body, self.blanks, |key, value| push(key, value))?;
             } else {
                 return Ok((content, true));
             }

@@ -17,6 +17,7 @@ use tokio::sync::OwnedMutexGuard;
 use crate::checkpoint::blocks::Uncached;
 use crate::checkpoint::pins::WriteTurn;
 use crate::checkpoint::rows;
+use crate::disk::finalization::Finalization;
 use crate::integrity::digests::Digests;
 use crate::shared::{Machine, Shared};
 
@@ -73,6 +74,7 @@ impl SnapshotSource for ReadySnapshot {
 pub(crate) async fn install(
     shared: &Shared,
     digests: &Digests,
+    finalization: &Finalization,
     meta: &SnapshotMeta,
     snapshot: SnapshotData,
 ) -> io::Result<()> {
@@ -87,6 +89,7 @@ pub(crate) async fn install(
     digests.clear();
     let machine = Machine::new(state, meta.last_log_id, meta.last_membership.clone());
     let index = meta.last_log_id.map_or(0, |id| id.index);
+    finalization.note_copy(index);
     let before = {
         let mut current = shared.machine_mut();
         let before = std::mem::replace(&mut *current, machine);

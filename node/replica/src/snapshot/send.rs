@@ -16,8 +16,7 @@ use millstream_node_network::{SnapshotBytes, SnapshotSource};
 use millstream_node_storage::{DataDir, SnapshotWriter, StateStore, StoreError};
 use millstream_node_types::SnapshotMeta;
 use millstream_node_world::{File, OpenMode, World};
-use millstream_streams::BlockKey;
-use millstream_streams::rows::body_of;
+use millstream_streams::rows::{NamedBody, body_of};
 use openraft::storage::Snapshot;
 use parking_lot::Mutex;
 use tokio::sync::OwnedMutexGuard;
@@ -392,14 +391,14 @@ pub(super) fn copy_all(world: &World, store: &dyn StateStore, engine: Engine, pa
     copy_bodies(writer, store, bodies, &copied)
 }
 
-/// Copies all rows but bodies and garbage. Returns the bodies that these rows name, with their numbers of entries.
+/// Copies all rows but bodies and garbage. Returns the bodies that these rows name.
 pub(crate) fn copy_index(
     world: &World,
     store: &dyn StateStore,
     engine: Engine,
     path: &Path,
     copied: &AtomicU64,
-) -> Result<(SnapshotWriter, Vec<(BlockKey, u32)>), StoreError> {
+) -> Result<(SnapshotWriter, Vec<NamedBody>), StoreError> {
     let mut writer = SnapshotWriter::create(world, path)?;
     let mut bodies = Vec::new();
     let garbage = GarbageRanges::read(store)?;
@@ -427,17 +426,15 @@ pub(crate) fn copy_index(
 fn copy_bodies(
     mut writer: SnapshotWriter,
     store: &dyn StateStore,
-    bodies: Vec<(BlockKey, u32)>,
+    bodies: Vec<NamedBody>,
     copied: &AtomicU64,
 ) -> Result<u64, StoreError> {
-    for (body, entries) in bodies {
-        let block = blocks::walk_body(store, body, entries, |key, value| {
+    let blanks = blocks::copies_blanks(store)?;
+    for body in bodies {
+        blocks::copy_body(store, body, blanks, |key, value| {
             copied.fetch_add((key.len() + value.len()) as u64, Ordering::Relaxed);
             writer.row(key, value)
         })?;
-        if block.is_none() {
-            return Err(blocks::missing_body(body));
-        }
     }
     Ok(writer.finish()?)
 }

@@ -258,8 +258,17 @@ mod tests {
         let append = |bytes| {
             let fields = Fields::from_pairs([("f", vec![b'x'; bytes])]).unwrap();
             let stream = stream("large");
-            Append { stream, id: NewId::Auto, fields, no_create: false, trim: None, idempotency: None, defaults: None }
-                .into()
+            Append {
+                stream,
+                id: NewId::Auto,
+                fields,
+                no_create: false,
+                trim: None,
+                idempotency: None,
+                defaults: None,
+                if_key_last_id: None,
+            }
+            .into()
         };
         let operations = vec![append(bytes / 2), append(bytes - bytes / 2)];
         Batch { operations, guards: Vec::new(), mode: BatchMode::AllOrNothing }.into()

@@ -84,9 +84,12 @@ async fn fire_due(replica: &Replica, appends_wait_until: &mut Instant) -> Option
 fn retention_only(timers: &[Timer]) -> Command {
     let stream = |timer: &Timer| match timer {
         Timer::Key(key) => Some(key.clone()),
-        Timer::Sessions | Timer::Values | Timer::Retries { .. } | Timer::DeadLetters { .. } | Timer::Schedule(_) => {
-            None
-        }
+        Timer::Sessions
+        | Timer::Values
+        | Timer::Retries { .. }
+        | Timer::DeadLetters { .. }
+        | Timer::Schedule(_)
+        | Timer::KeyIndex(_) => None,
     };
     EnforceRetention { streams: timers.iter().filter_map(stream).collect() }.into()
 }

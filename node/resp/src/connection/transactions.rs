@@ -61,11 +61,13 @@ fn discarded(error: &str) -> String {
     format!("EXECABORT Transaction discarded because of: {}", error.strip_prefix("ERR ").unwrap_or(error))
 }
 
-/// Describes the limit that an operation has reached.
+/// Describes the limit that an operation has reached, or the condition that does not hold.
 fn describe_limit(limit: Refusal) -> String {
     match limit {
         Refusal::InvalidArgument { problem, .. } => problem,
         Refusal::OutOfMemory => encode::OUT_OF_MEMORY.to_owned(),
+        conflict @ Refusal::KeyLastIdDiffers { .. } => format!("CONFLICT {conflict}"),
+        indexing @ Refusal::Indexing { .. } => format!("INDEXING {indexing}"),
         limit => limit.to_string(),
     }
 }

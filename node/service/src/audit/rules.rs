@@ -103,6 +103,8 @@ impl Action {
             Command::Append(append) => trim("xadd", &append.stream),
             Command::Trim(it) => trim("xtrim", &it.stream),
             Command::DeleteEntries(it) => trim("xdel", &it.stream),
+            Command::EraseKey(it) => trim("xerase", &it.stream),
+            Command::SetKeyField(it) => on_key("xkeyfield", &it.stream, &it.field),
             // With ACKED, it deletes only what all groups have finished.
             Command::AckAndDelete(it) if it.references == References::Acked => return None,
             Command::AckAndDelete(it) => trim("xackdel", &it.stream),
@@ -167,6 +169,7 @@ impl Action {
             Reply::Trimmed(it) => it.trimmed,
             Reply::EntriesDeleted(it) => deleted(&it.results),
             Reply::AckedAndDeleted(it) => deleted(&it.results),
+            Reply::KeyErased(it) => it.erased,
             Reply::ScheduledCancelled(it) => it.cancelled,
             Reply::ConsumerDeleted(it) => it.pending,
             Reply::StreamDeleted(it) => return it.existed.then_some(self),

@@ -39,11 +39,11 @@ pub(super) fn with_blocks_for<R>(
 /// The range of a query that reads the entries of one stream from a given id on.
 fn range_of(query: &Query) -> Option<RangeQuery> {
     match query {
-        Query::Range(range) => Some(range.clone()),
+        Query::Range(range) if range.key.is_none() => Some(range.clone()),
         Query::Read(read) => {
             let [StreamRead { stream, from: ReadFrom::After(after) }] = &read.streams[..] else { return None };
             let (stream, start) = (stream.clone(), after.next()?);
-            Some(RangeQuery { stream, start, end: EntryId::MAX, reverse: false, count: read.count })
+            Some(RangeQuery { stream, start, end: EntryId::MAX, reverse: false, count: read.count, key: None })
         }
         _ => None,
     }

@@ -198,8 +198,9 @@ impl<'h, 'r, 'a, 'c> ScriptHost<'h, 'r, 'a, 'c> {
         }
         match command.reached_limit(&outcome, false, false) {
             Some(limit @ Refusal::LimitReached { .. }) => return Err(aborted(&limit)),
+            // The script decides what follows from a condition that fails.
+            Some(Refusal::KeyLastIdDiffers { .. }) | None => {}
             Some(limit) => self.limit_reached(&limit.to_string())?,
-            None => {}
         }
         *entry_bytes += encode::entry_bytes(&entries);
         if let Ok(Reply::Answer(page)) = &outcome {

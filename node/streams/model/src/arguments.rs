@@ -71,6 +71,9 @@ pub(crate) fn check(command: &Command) -> Vec<Refusal> {
         Command::SetCapacity(SetCapacity { capacity, .. }) => {
             require(![capacity.max_length, capacity.max_bytes, capacity.max_unfinished].contains(&Some(0)), invalid());
         }
+        Command::SetKeyField(SetKeyField { field, .. }) => {
+            require(field.len() <= NAME_BYTES_MAX, too_large(NAME_BYTES_MAX as u64));
+        }
         Command::EnforceRetention(EnforceRetention { streams }) => {
             require(!streams.is_empty(), invalid());
             require(streams.len() <= RETENTION_STREAMS_MAX, too_large(RETENTION_STREAMS_MAX as u64));
@@ -173,6 +176,7 @@ fn count_of(query: &Query) -> u32 {
         | Query::PendingSummary { .. }
         | Query::Policy { .. }
         | Query::Capacity(_)
+        | Query::KeyField(_)
         | Query::Defaults { .. }
         | Query::Values(_) => 0,
     }
@@ -198,6 +202,7 @@ fn may_be_in_batch(command: &Command) -> bool {
             | Command::SetHold(_)
             | Command::SetExpectations(_)
             | Command::FinishUpgrade(_)
+            | Command::FinalizeDeletions(_)
             | Command::RecordRefusal(_)
             | Command::Import(_)
             | Command::Offload(_)

@@ -37,7 +37,7 @@ fn require(holds: bool, problem: impl FnOnce() -> String) -> Result<(), String> 
 
 fn entries(state: &State, stream: &StreamName) -> Vec<Entry> {
     let (start, end) = (EntryId::MIN, EntryId::MAX);
-    let all = RangeQuery { stream: stream.clone(), start, end, reverse: false, count: u32::MAX };
+    let all = RangeQuery { stream: stream.clone(), start, end, reverse: false, count: u32::MAX, key: None };
     state.range(&all).run(&NoBlocks, usize::MAX).unwrap().entries
 }
 

@@ -65,8 +65,10 @@ impl Model {
             }
             self.corners.reach_if(self.shared.full, "batch: bounded in bytes");
             self.corners.reach_if(was_full && outcome.is_ok(), "batch: went on without room");
-            let limits = match mode {
-                BatchMode::Transaction { wants_more } => {
+            let is_conditional = matches!(operation, Command::Append(append) if append.if_key_last_id.is_some());
+            let limits = match (mode, &outcome) {
+                (BatchMode::Transaction { .. }, Err(Stop::Refused(refusals))) if is_conditional => refusals.clone(),
+                (BatchMode::Transaction { wants_more }, _) => {
                     self.reached_limits(&outcome, wants_more.contains(&(at as u32)))
                 }
                 _ => Vec::new(),

@@ -331,8 +331,17 @@ mod tests {
     fn append() -> Command {
         let fields = Fields::from_pairs([("a", "b")]).unwrap();
         let stream = StreamName::new("orders").unwrap();
-        Append { stream, fields, id: NewId::Auto, no_create: false, trim: None, idempotency: None, defaults: None }
-            .into()
+        Append {
+            stream,
+            fields,
+            id: NewId::Auto,
+            no_create: false,
+            trim: None,
+            idempotency: None,
+            defaults: None,
+            if_key_last_id: None,
+        }
+        .into()
     }
 
     #[test]

@@ -30,6 +30,7 @@ mod flow;
 mod flow_state;
 mod groups;
 mod idempotency;
+mod key_field;
 mod lag;
 mod lists;
 mod outcome;

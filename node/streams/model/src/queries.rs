@@ -21,7 +21,7 @@ impl Model {
     fn answer(&mut self, query: &Query, shared: &mut ByteLimit) -> Step<Answer> {
         let mut budget = Budget::new(0, 0, shared);
         Ok(match query {
-            Query::Range(range) => self.range(range, &mut budget),
+            Query::Range(range) => self.range(range, &mut budget)?,
             Query::Read(read) => {
                 let mut budget = Budget::new(read.total_max.into(), read.bytes_max, shared);
                 Answer::Read(self.read(read, &mut budget))
@@ -37,7 +37,7 @@ impl Model {
             Query::Waiting { stream, group, start, count } => Answer::Waiting(
                 self.group(stream, group)?.waiting.range(start..).map(|(id, _)| *id).take(*count as usize).collect(),
             ),
-            Query::Capacity(_) | Query::Defaults { .. } => panic!("not of the model"),
+            Query::Capacity(_) | Query::KeyField(_) | Query::Defaults { .. } => panic!("not of the model"),
             Query::Scheduled { stream, start, count } => {
                 Answer::Scheduled(self.list_scheduled(stream, *start, *count, &mut budget))
             }
@@ -93,16 +93,21 @@ impl Model {
         found.ok_or_else(|| Refusal::GroupNotFound { stream: stream.clone(), group: group.clone() })
     }
 
-    /// XRANGE and XREVRANGE.
-    fn range(&mut self, query: &RangeQuery, budget: &mut Budget<'_>) -> Answer {
-        let RangeQuery { stream, start, end, reverse, count } = query;
-        let entries = self.streams.get(stream).map_or(&[][..], |stream| &stream.entries);
-        let mut entries: Vec<&Entry> = entries.iter().filter(|entry| *start <= entry.id && entry.id <= *end).collect();
+    /// XRANGE, XREVRANGE and XHISTORY.
+    fn range(&mut self, query: &RangeQuery, budget: &mut Budget<'_>) -> Result<Answer, Refusal> {
+        let RangeQuery { stream: name, start, end, reverse, count, key } = query;
+        let mut entries = match (self.streams.get(name), key) {
+            (None, _) => Vec::new(),
+            (Some(stream), None) => stream.entries.iter().collect(),
+            (Some(stream), Some(key)) => stream.history(name, *key)?,
+        };
+        entries.retain(|entry| *start <= entry.id && entry.id <= *end);
+        self.corners.reach_if(key.is_some() && 1 < entries.len(), "key: a history was read");
         if *reverse {
             entries.reverse();
         }
         let ids = admitted(entries.iter().copied().take(*count as usize), budget);
-        Answer::Entries { more: ids.len() < entries.len(), ids }
+        Ok(Answer::Entries { more: ids.len() < entries.len(), ids })
     }
 
     /// XREAD.

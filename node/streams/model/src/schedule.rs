@@ -61,8 +61,16 @@ impl Model {
 
     fn append_plainly(&mut self, index: u64, stream: &StreamName, fields: Fields) -> Step<Appended> {
         let stream = stream.clone();
-        let append =
-            Append { stream, id: NewId::Auto, fields, no_create: false, trim: None, idempotency: None, defaults: None };
+        let append = Append {
+            stream,
+            id: NewId::Auto,
+            fields,
+            no_create: false,
+            trim: None,
+            idempotency: None,
+            defaults: None,
+            if_key_last_id: None,
+        };
         self.append_unchecked(index, &append, None)
     }
 
@@ -108,6 +116,7 @@ impl Model {
                 Timer::Values | Timer::Sessions => {}
                 Timer::Retries { stream, group } => self.fire_retries(index, stream, group, &mut fired),
                 Timer::DeadLetters { stream, group } => self.fire_dead_letters(index, stream, group, &mut fired),
+                Timer::KeyIndex(stream) => self.fire_key_index(stream),
                 Timer::Schedule(stream) => self.fire_schedule(index, stream, &mut fired),
             }
         }

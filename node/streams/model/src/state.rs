@@ -83,6 +83,9 @@ pub struct Stream {
     pub scheduled: Vec<(EntryId, Fields)>,
     /// Number of entries ever scheduled.
     pub tickets: u64,
+    pub key_field: Option<Blob>,
+    /// The stream had entries when it got its key field, and the timer of the index has not fired since.
+    pub is_indexing: bool,
 }
 
 /// The idempotency keys of a stream.

@@ -86,6 +86,9 @@ impl Model {
             Command::ConfigureStream(command) => self.configure_stream(index, command)?.into(),
             Command::RecordIdempotency(command) => self.record_idempotency(index, command)?.into(),
             Command::SetCapacity(command) => self.set_capacity(index, command)?.into(),
+            Command::SetKeyField(command) => self.set_key_field(index, command)?.into(),
+            Command::EraseKey(command) => self.erase_key(index, command)?.into(),
+            Command::FinalizeDeletions(_) => DeletionsFinalized {}.into(),
             Command::DeleteAll(command) => self.delete_all(command)?.into(),
             Command::EnforceRetention(command) => self.enforce_retention(index, command)?.into(),
             Command::FireTimers(command) => {

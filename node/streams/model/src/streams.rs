@@ -41,7 +41,7 @@ impl Model {
         command: &Append,
         observed: Option<&Outcome>,
     ) -> Step<Appended> {
-        let Append { stream: name, id, fields, no_create, trim, idempotency, defaults } = command;
+        let Append { stream: name, id, fields, no_create, trim, idempotency, defaults, if_key_last_id } = command;
         let now_ms = self.unix_ms();
         let new = Stream::new(*defaults);
         let stream = match self.streams.get(name) {
@@ -64,6 +64,10 @@ impl Model {
             return Ok(Appended { id, trimmed: 0, duplicate: true });
         }
 
+        if let Some(expected) = *if_key_last_id {
+            stream.check_key_last_id(name, fields, expected)?;
+            self.corners.reach_if(!expected.is_zero(), "key: a condition on an id held");
+        }
         let id = choose_id(stream.last_id, *id, now_ms, &mut self.corners)?;
 
         let stream = self.streams.entry(name.clone()).or_insert(new);
@@ -173,13 +177,14 @@ impl Model {
         if *last_id < stream.max_deleted_id {
             return Err(too_small(LastIdBound::MaxDeletedId, stream.max_deleted_id).into());
         }
-        if let Some(last) = stream.entries.last() {
-            if *last_id < last.id {
-                return Err(too_small(LastIdBound::LastEntry, last.id).into());
-            }
-            if entries_added.is_some_and(|added| added < stream.length()) {
-                return Err(Refusal::EntriesAddedTooSmall { length: stream.length() }.into());
-            }
+        if let Some(last) = stream.entries.last().filter(|last| *last_id < last.id) {
+            return Err(too_small(LastIdBound::LastEntry, last.id).into());
+        }
+        if *last_id < stream.last_id && stream.key_field.is_some() {
+            return Err(invalid().into());
+        }
+        if entries_added.is_some_and(|added| added < stream.length()) {
+            return Err(Refusal::EntriesAddedTooSmall { length: stream.length() }.into());
         }
         self.corners.reach_if(*last_id < stream.last_id, "4.8 last id lowered");
         self.corners.reach_if(*last_id > stream.last_id, "4.8 last id raised");

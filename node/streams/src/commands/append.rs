@@ -17,6 +17,7 @@ use crate::types::capacity::CapacityLimit;
 use crate::types::change::Change;
 use crate::types::entry::Fields;
 use crate::types::entry_id::EntryId;
+use crate::types::key_hash::KeyHash;
 use crate::types::names::StreamName;
 use crate::types::refusal::Refusal;
 
@@ -42,6 +43,10 @@ pub struct Append {
     /// The settings of the stream if this command creates it. `None`: [`StreamDefaults::BUILT_IN`].
     #[n(6)]
     pub defaults: Option<StreamDefaults>,
+    /// Append only if the last entry with the same value in the stream's key field has this id; 0-0: only if there is none. A repeated
+    /// idempotency key ignores this. `None`: always append.
+    #[n(7)]
+    pub if_key_last_id: Option<EntryId>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
@@ -115,11 +120,20 @@ impl Apply for Append {
                     stream.touch(index);
                     return Ok(Appended { id, trimmed: 0, duplicate: true });
                 }
+                if let Some(expected) = self.if_key_last_id {
+                    let key = self.key_in(&stream.entries.require_key_index(&self.stream)?.field)?;
+                    check_key_last_id(stream.entries.last_id_of(key, trimming.blocks)?, expected)?;
+                }
                 (self.id.resolve(stream.entries.counters().last_id, now_ms)?, stream)
             }
             None if self.no_create => return Err(Refusal::StreamNotFound { stream: self.stream.clone() }.into()),
             None => {
-                // The id is checked before the stream is created: a refusal must not leave an empty stream.
+                // The checks come before the stream is created: a refusal must not leave an empty stream.
+                if let Some(expected) = self.if_key_last_id {
+                    let field = keyspace.defaults.for_stream(&self.stream, None).key_field.filter(|it| !it.is_empty());
+                    self.key_in(&field.ok_or_else(|| Refusal::NoKeyField { stream: self.stream.clone() })?)?;
+                    check_key_last_id(EntryId::MIN, expected)?;
+                }
                 let id = self.id.resolve(EntryId::MIN, now_ms)?;
                 (id, keyspace.stream_or_create_with_defaults(&self.stream, self.defaults, None))
             }
@@ -164,7 +178,23 @@ impl Apply for Append {
     }
 }
 
+fn check_key_last_id(last_id: EntryId, expected: EntryId) -> Result<(), Refusal> {
+    if last_id == expected || crate::mutant!(KeyConditionAcceptsOlderId) && !expected.is_zero() && expected < last_id {
+        Ok(())
+    } else {
+        Err(Refusal::KeyLastIdDiffers { last_id })
+    }
+}
+
 impl Append {
+    /// The key of the new entry in a stream with this key field. Refuses an entry that lacks the field.
+    pub(super) fn key_in(&self, field: &[u8]) -> Result<KeyHash, Refusal> {
+        let lacks = || format!("an entry with a condition needs the key field \"{}\"", field.escape_ascii());
+        Fields::find_packed(self.fields.packed(), field)
+            .map(KeyHash::of)
+            .ok_or_else(|| Refusal::invalid("fields", lacks()))
+    }
+
     /// Returns true if its own trim deletes entries. A stream that only such appends trim must not stay full.
     #[cold]
     fn makes_room(

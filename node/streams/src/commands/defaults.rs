@@ -3,6 +3,7 @@
 use minicbor::{Decode, Encode};
 
 use super::common::apply::{Apply, Context, Stop};
+use super::key_field::check_key_field;
 use super::set_policy::SetPolicy;
 use crate::encoding::block::BlockError;
 use crate::encoding::digest::Summary;
@@ -66,6 +67,7 @@ impl Apply for SetDefaults {
         if *defaults == Defaults::default() {
             return Err(Refusal::invalid("defaults", "at least one setting is needed"));
         }
+        defaults.key_field.as_ref().map_or(Ok(()), check_key_field)?;
         let retention = defaults.retention.unwrap_or_default();
         retention.check()?;
         defaults.capacity.unwrap_or_default().check(&retention)?;
@@ -139,6 +141,8 @@ pub enum Setting {
     Offload,
     #[n(3)]
     Policy(#[n(0)] GroupName),
+    #[n(4)]
+    KeyField,
 }
 
 impl Setting {
@@ -149,6 +153,7 @@ impl Setting {
             Self::Capacity => "capacity",
             Self::Offload => "offload",
             Self::Policy(_) => "policy",
+            Self::KeyField => "key_field",
         }
     }
 }
@@ -236,6 +241,13 @@ impl ApplyDefaults {
         }
         if new.offload.is_some() {
             note(Setting::Offload, offload != LocalLimits::default(), None);
+        }
+        let key_field = stream.entries.key_field();
+        new.key_field.take_if(|new| key_field.map_or(new.is_empty(), |own| own == new));
+        if let Some(field) = new.key_field.take() {
+            let refusal = if field.is_empty() { None } else { stream.check_indexable().err() };
+            note(Setting::KeyField, key_field.is_some(), refusal.as_ref());
+            new.key_field = refusal.is_none().then_some(field);
         }
         if conflict.is_some() {
             (new.retention, new.capacity) = (None, None);

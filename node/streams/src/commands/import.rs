@@ -62,6 +62,9 @@ pub(crate) enum Step {
     Finish(#[n(0)] Key, #[n(1)] Vec<(GroupName, Policy)>),
     #[n(3)]
     Merge(#[n(0)] Merge),
+    /// Creates a stream with a key field, so that its entries are indexed as they arrive.
+    #[n(4)]
+    KeyField(#[n(0)] Blob),
 }
 
 /// The parts of a stream.
@@ -85,7 +88,7 @@ pub(crate) enum StreamPart {
 }
 
 impl ImportStep {
-    /// Appends entries. Only groups may come before these steps.
+    /// Appends entries. Only the key field and groups may come before these steps.
     pub fn entries(entries: Vec<Entry>) -> ImportStep {
         Self::of(Step::Stream(StreamPart::Entries(entries.into_iter().map(|it| (it.id, it.fields)).collect())))
     }
@@ -98,6 +101,11 @@ impl ImportStep {
 
     fn is_merge(&self) -> bool {
         self.variant() == Some(3)
+    }
+
+    /// Returns true if 0.6.0 cannot decode it.
+    pub(crate) fn is_of_0_7(&self) -> bool {
+        self.variant() == Some(4)
     }
 
     /// Returns true if 0.4.0 cannot decode it. It decodes no entries.
@@ -173,6 +181,12 @@ impl Import {
                 let mut stream = keyspace.stream_or_create(&self.key, None);
                 part.add_to(&mut stream, incarnation, first_token).ok_or_else(changed)?;
                 stream.touch(context.index);
+            }
+            Step::KeyField(field) => {
+                keyspace.check_stream(&self.key)?;
+                keyspace.stream_or_create(&self.key, None).check_indexable()?;
+                keyspace.set_key_field(&self.key, Some(&field));
+                keyspace.touch(&self.key, context.index);
             }
             Step::Value(write) => {
                 WriteValues { may_grow: true, ..WriteValues::internal(vec![self.key.clone()], write) }

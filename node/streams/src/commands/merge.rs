@@ -219,6 +219,9 @@ impl StreamMerge {
         if !merged.groups.is_empty() {
             return Err(changed("a group of the temporary key"));
         }
+        if live.entries.key_field().is_some_and(|field| merged.entries.key_field() != Some(field)) {
+            return Err(changed("the key field"));
+        }
         groups.into_iter().for_each(|(group, name)| merged.add_group(name, group));
         merged.set_config(self.config.unwrap_or(*live.config()));
         let (restored, current) = (merged.extensions(), live.extensions());

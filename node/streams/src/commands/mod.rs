@@ -37,9 +37,11 @@ mod delete_entries;
 mod delete_group;
 mod delete_stream;
 pub(crate) mod enforce_retention;
+mod finalize_deletions;
 mod finish_upgrade;
 mod fire_timers;
 pub(crate) mod import;
+mod key_field;
 pub(crate) mod merge;
 mod nack;
 mod offload;
@@ -105,7 +107,8 @@ macro_rules! command_table {
                     .docs("stream", "5.0.0", "Appends an entry.",
                         "key [NOMKSTREAM] [references(KEEPREF|DELREF|ACKED)] [idempotency(IDMPAUTO \
                          producer-id|IDMP ids(producer-id idempotent-id))] [trim(strategy(MAXLEN|MINID) \
-                         [operator(=|~)] threshold [LIMIT count:integer])] selector(*|id) data(field value) ..."),
+                         [operator(=|~)] threshold [LIMIT count:integer])] [IFKEYLAST key-last-id] selector(*|id) \
+                         data(field value) ..."),
             ]
             /// Deletes entries by id.
             1 "delete_entries" delete_entries::DeleteEntries => EntriesDeleted,
@@ -404,7 +407,7 @@ macro_rules! command_table {
                 spec("xdefaults|set", -5, "admin noscript", Parse(defaults::set, encode::ok))
                     .rpcs(&["DefaultsService/SetDefaults"])
                     .docs("server", "0.5.0", "Millstream only: sets what new streams and groups get, for a pattern of names.",
-                        "pattern [RETENTION retention] [CAPACITY capacity] [OFFLOAD offload] [POLICY policy]"),
+                        "pattern [RETENTION retention] [CAPACITY capacity] [OFFLOAD offload] [POLICY policy] [KEYFIELD field]"),
                 spec("xdefaults|del", 3, "admin noscript", Parse(defaults::delete, encode::number_or_zero))
                     .rpcs(&["DefaultsService/DeleteDefaults"])
                     .docs("server", "0.5.0", "Millstream only: deletes the defaults for a pattern.", "pattern"),
@@ -430,6 +433,24 @@ macro_rules! command_table {
             /// Lets the cluster use the formats of a new version.
             51 "finish_upgrade" finish_upgrade::FinishUpgrade => UpgradeFinished,
                 Node, None, Refused, NotAudited, VERSION_0_7 []
+            /// Sets or removes the key field of a stream.
+            52 "set_key_field" key_field::SetKeyField => KeyFieldSet,
+                Keys("xkeyfield"), Unbounded, Refused, Audited, VERSION_0_7 [
+                spec("xkeyfield", -3, "write denyoom @stream", Parse(key_field::set, encode::ok))
+                    .keys(FIRST, WRITE).rpcs(&["StreamService/SetKeyField"])
+                    .docs("stream", "0.7.0", "Millstream only: sets the field by which a stream indexes its entries.",
+                        "key field [MKSTREAM]"),
+            ]
+            /// Deletes the entries of a key.
+            53 "erase_key" key_field::EraseKey => KeyErased, Keys("xerase"), None, Refused, Audited, VERSION_0_7 [
+                spec("xerase", 3, "write @stream", Parse(key_field::erase, key_field::erase_reply))
+                    .keys(FIRST, WRITE).rpcs(&["StreamService/EraseKey"])
+                    .docs("stream", "0.7.0", "Millstream only: deletes all entries with a value of the key field.",
+                        "key value"),
+            ]
+            /// Makes the nodes remove deleted data from their files.
+            54 "finalize_deletions" finalize_deletions::FinalizeDeletions => DeletionsFinalized,
+                Node, None, Refused, NotAudited, VERSION_0_7 []
         }
         queries {
             /// The entries between two ids. Answered with [`Answer::Entries`].
@@ -441,6 +462,10 @@ macro_rules! command_table {
                     .keys(FIRST, READ)
                     .docs("stream", "5.0.0", "Returns entries between two ids, newest first.",
                         "key end start [COUNT count:integer]"),
+                spec("xhistory", -3, "readonly @stream", Parse(key_field::history, reads::range_reply))
+                    .keys(FIRST, READ).rpcs(&["StreamService/History"])
+                    .docs("stream", "0.7.0", "Millstream only: returns the entries with a value of the key field.",
+                        "key value [START start] [END end] [REV] [COUNT count:integer]"),
             ]
             /// The entries after given ids; does not wait. Answered with [`Answer::Read`].
             1 "read" Read(#[n(0)] ReadStreams), "xread", FIRST_RELEASE [
@@ -546,6 +571,13 @@ macro_rules! command_table {
                     .docs("stream", "0.5.0", "Millstream only: returns the ids that wait for their turns or ordering keys.",
                         "key group start count:integer"),
             ]
+            /// The key field of a stream, and the state of its index. Answered with [`Answer::KeyField`].
+            15 "get_key_field" KeyField(#[n(0)] StreamName), "xinfo|keyfield", VERSION_0_7 [
+                spec("xinfo|keyfield", 3, "readonly @stream", Parse(key_field::info, key_field::info_reply))
+                    .keys(SECOND, READ).rpcs(&["StreamService/GetKeyField"])
+                    .docs("stream", "0.7.0", "Millstream only: returns the key field of a stream, and how far it is indexed.",
+                        "key"),
+            ]
         }
         others [
             spec("xdefaults", -2, "", Container)
@@ -621,6 +653,8 @@ macro_rules! command_table {
                     "ArchiveService/ConfigureOffload", "ArchiveService/ListAuditRecords"]),
             spec("cluster|backup", 0, "admin", GrpcOnly)
                 .rpcs(&["ClusterService/Backup", "ClusterService/GetBugReport"]),
+            spec("cluster|deletions", 0, "admin", GrpcOnly)
+                .rpcs(&["ClusterService/FinalizeDeletions", "ClusterService/GetDeletions"]),
             spec("cluster|members", 0, "admin", GrpcOnly)
                 .rpcs(&["ClusterService/AddLearner", "ClusterService/ChangeVoters", "ClusterService/TransferLeader",
                     "ClusterService/AcceptProblem", "ClusterService/FinishUpgrade"]),

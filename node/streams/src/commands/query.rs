@@ -10,10 +10,12 @@ use super::common::apply::{Apply, Context, Stop};
 use super::values::{KeyRead, ReadValues, ValuePlan, ValueRead, encoded_len};
 use crate::encoding::block::{BlockError, Blocks, EntryRef};
 use crate::levels;
-use crate::limits::{COUNT_MAX, ENTRY_REPLY_BYTES_MAX, READ_STREAMS_MAX, REPLY_ELEMENT_BYTES};
+use crate::limits::{
+    COUNT_MAX, ENTRY_REPLY_BYTES_MAX, HISTORY_WORK, PIPELINE_LARGE_WORK, READ_STREAMS_MAX, REPLY_ELEMENT_BYTES,
+};
 use crate::queries::{
-    CapacityInfo, ConsumerInfo, DefaultsPage, EntryPlan, GroupInfo, PendingPage, PendingQuery, PendingSummary,
-    PolicyInfo, RangeQuery, ReadQuery, ScheduledPage, StreamDetails, StreamInfo,
+    CapacityInfo, ConsumerInfo, DefaultsPage, EntryPlan, GroupInfo, KeyFieldInfo, PendingPage, PendingQuery,
+    PendingSummary, PolicyInfo, RangeQuery, ReadQuery, ScheduledPage, StreamDetails, StreamInfo,
 };
 use crate::state::State;
 use crate::types::blob::Blob;
@@ -164,6 +166,8 @@ pub enum Answer {
     /// In ascending order.
     #[n(14)]
     Waiting(#[n(0)] Vec<EntryId>),
+    #[n(15)]
+    KeyField(#[n(0)] KeyFieldInfo),
 }
 
 /// What a read returns of one stream.
@@ -198,6 +202,7 @@ impl Apply for Query {
             | Query::Scheduled { stream, .. }
             | Query::Waiting { stream, .. }
             | Query::Capacity(stream)
+            | Query::KeyField(stream)
             | Query::Length(stream) => vec![stream],
             Query::Defaults { .. } => Vec::new(),
         }
@@ -226,6 +231,11 @@ impl Apply for Query {
         plan.read_values_within(&mut budget)?;
         let answer = plan.run_within(context.blocks, &mut budget, |_| {})?;
         context.budget.settle(&budget);
+        if let (Query::Range(RangeQuery { key: Some(_), count, .. }), Answer::Entries { ids, more }) = (self, &answer) {
+            // A pipeline must leave out a page that has ended early.
+            let least = if *more && ids.len() < *count as usize { PIPELINE_LARGE_WORK } else { 0 };
+            context.budget.spend_work(least.max(HISTORY_WORK * ids.len() as u64));
+        }
         Ok(answer)
     }
 
@@ -279,6 +289,7 @@ impl Query {
             | Query::PendingSummary { .. }
             | Query::Policy { .. }
             | Query::Capacity(_)
+            | Query::KeyField(_)
             | Query::Defaults { .. }
             | Query::Values(_) => 1,
         }
@@ -383,6 +394,7 @@ impl QueryPlan {
             | Answer::Values(_)
             | Answer::Policy(_)
             | Answer::Capacity(_)
+            | Answer::KeyField(_)
             | Answer::Defaults(_)
             | Answer::Waiting(_)
             | Answer::Scheduled(_)
@@ -435,7 +447,7 @@ impl State {
         let all = |stream: &StreamName, reverse: bool, count: u32| {
             let start = EntryId::MIN;
             let end = EntryId::MAX;
-            self.range(&RangeQuery { stream: stream.clone(), start, end, reverse, count })
+            self.range(&RangeQuery { stream: stream.clone(), start, end, reverse, count, key: None })
         };
         let ids = Vec::new();
         if !self.keyspace.values.is_unused() && !matches!(query, Query::Values(_)) {
@@ -451,7 +463,10 @@ impl State {
                     limits: Limits::default(),
                 });
             }
-            Query::Range(query) => (Answer::Entries { ids, more: false }, vec![self.range(query)]),
+            Query::Range(query) => {
+                self.check_history(query)?;
+                (Answer::Entries { ids, more: false }, vec![self.range(query)])
+            }
             Query::Read(read) => {
                 let plan = |StreamRead { stream, from }: &StreamRead| {
                     let after = self.read_after(stream, *from);
@@ -470,6 +485,7 @@ impl State {
             }
             Query::Policy { stream, group } => (Answer::Policy(Box::new(self.policy_info(stream, group)?)), Vec::new()),
             Query::Capacity(stream) => (Answer::Capacity(Box::new(self.capacity_info(stream)?)), Vec::new()),
+            Query::KeyField(stream) => (Answer::KeyField(self.key_field_info(stream)?), Vec::new()),
             Query::Defaults { start } => (Answer::Defaults(self.defaults_within(start, budget)), Vec::new()),
             Query::Waiting { stream, group, start, count } => {
                 let ids = self.waiting_ids(stream, group, *start)?.take(*count as usize);

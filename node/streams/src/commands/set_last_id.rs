@@ -58,6 +58,9 @@ impl Apply for SetLastId {
                 return Err(Refusal::LastIdTooSmall { bound, id }.into());
             }
         }
+        if self.last_id < stream.entries.counters().last_id && stream.entries.key_index().is_some() {
+            return Err(Refusal::invalid("last_id", "cannot be lowered in a stream with a key field").into());
+        }
         let entries_added = self.entries_added.unwrap_or(entries_added);
         if entries_added < length {
             return Err(Refusal::EntriesAddedTooSmall { length }.into());

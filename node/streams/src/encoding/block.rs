@@ -8,6 +8,8 @@
 //! A written body never changes: deletions are marked in the block's index row. A block in which most entries are deleted
 //! is usually written again as a new version; a stream never uses a version number twice. While a block is open, each checkpoint can
 //! write its new entries as a separate part: the parts together are the body.
+//!
+//! A copy of a body has [blanks](Block::with_blanks) in place of its deleted entries.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -31,6 +33,9 @@ const _: () = assert!(BLOCK_ENTRIES < 0x80);
 /// Bytes of an entry before its fields, at most: the two parts of its id, and the length.
 const ENTRY_HEADER_BYTES_MAX: usize = 10 + 10 + 4;
 const _: () = assert!(BLOCK_ENTRIES * COMMAND_BYTES_MAX < u32::MAX as usize, "an offset in a body is a u32");
+
+/// The number of fields of a blank entry. It is a 1 with a superfluous byte, which no other entry has.
+const BLANK: [u8; 2] = [0x81, 0];
 
 /// The body of a block: 1 to [`BLOCK_ENTRIES`] entries with ascending ids. It includes entries that were deleted after
 /// it was written; only the state knows which.
@@ -95,6 +100,12 @@ impl<'a> EntryRef<'a> {
             Buffer::Growing(bytes) => &bytes[self.range()],
             Buffer::Sealed(bytes) => &bytes[self.range()],
         }
+    }
+
+    /// Fails for a [blank](Block::with_blanks). Only a plan from before the entry's deletion can reach one, so that plan is stale.
+    #[inline]
+    pub(crate) fn check_not_blank(self, key: BlockKey) -> Result<(), BlockError> {
+        if self.packed().starts_with(&BLANK) { Err(BlockError::Missing { key }) } else { Ok(()) }
     }
 
     fn range(self) -> Range<usize> {
@@ -232,6 +243,20 @@ impl Block {
         Ok(())
     }
 
+    /// A copy in which the marked entries have lost their fields: bit n is the n-th entry. Each keeps its id and its size, so the index
+    /// row still describes the body.
+    pub fn with_blanks(&self, marks: u128) -> Block {
+        let mut block = Block::default();
+        for (position, entry) in self.iter().enumerate() {
+            let is_marked = marks >> position & 1 == 1;
+            match is_marked.then(|| blank(entry.packed_len())).flatten() {
+                Some(blank) => block.push_packed(entry.id(), &blank),
+                None => block.push_packed(entry.id(), entry.packed()),
+            }
+        }
+        block
+    }
+
     /// The first `entries` entries. `None` if there are fewer.
     pub fn cut(self: &Arc<Self>, entries: u32) -> Option<Arc<Block>> {
         match self.len().checked_sub(entries as usize)? {
@@ -239,6 +264,20 @@ impl Block {
             _ => Some(Arc::new(Block::from_entries(self.iter().take(entries as usize)))),
         }
     }
+}
+
+/// Packed fields of this size: an empty name with a value of zeros. `None` for the smallest entry, which has no text.
+fn blank(packed_len: usize) -> Option<Vec<u8>> {
+    let after_name = packed_len.checked_sub(BLANK.len() + 1).filter(|bytes| 0 < *bytes)?;
+    // The length of the value has a fixed width, so that every size can be reached.
+    let width = after_name.min(4);
+    let mut packed = [&BLANK[..], &[0]].concat();
+    for digit in 0..width {
+        let continuation = if digit + 1 < width { 0x80 } else { 0 };
+        packed.push(((after_name - width) >> (7 * digit)) as u8 & 0x7f | continuation);
+    }
+    packed.resize(packed_len, 0);
+    Some(packed)
 }
 
 /// `rest` is what follows the version in a row of `row_len` bytes.
@@ -462,6 +501,23 @@ mod tests {
             assert_eq!(block.row_from(0), ROW);
         }
         assert!(whole.cut(4).is_none());
+    }
+
+    #[test]
+    fn a_blank_has_the_size_of_its_entry_and_none_of_its_text() {
+        let key = BlockKey { stream: 1, first: EntryId::MIN, version: 1 };
+        for length in (0..300).chain([16_380, 16_384, 100_000]) {
+            let mut block = Block::default();
+            let all = [entry(1, 0, "kept"), entry(2, 0, vec![b'~'; length])];
+            all.iter().for_each(|entry| block.push(entry.id, &entry.fields));
+            let row = block.with_blanks(0b10).encode();
+            assert_eq!(row.len(), block.encode().len());
+            assert!(!row.ends_with(b"~"), "{length}");
+            let copy = Block::decode(row).unwrap();
+            assert_eq!(entries(&copy)[0], all[0]);
+            let checks: Vec<_> = copy.iter().map(|entry| entry.check_not_blank(key)).collect();
+            assert_eq!(checks, [Ok(()), Err(BlockError::Missing { key })]);
+        }
     }
 
     #[test]

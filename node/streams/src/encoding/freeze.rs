@@ -33,6 +33,8 @@ pub(crate) struct Piece {
     /// One list for each type of change, so that a single change needs no allocation.
     lists: Vec<(TypeId, Box<dyn List>)>,
     pub(crate) bodies: Vec<FrozenBody>,
+    /// Asks [`State::all_rows`](crate::State::all_rows) for [blanks](Block::with_blanks) in place of deleted entries.
+    pub(crate) has_blanks: bool,
 }
 
 /// Something that was deleted from the state, and whose rows a checkpoint must delete. It is freed without the lock.
@@ -130,8 +132,15 @@ pub struct FrozenBody {
     pub entries: Arc<Block>,
     /// Set if commands are going to ask for the body's outline with these fields.
     pub outlined_fields: Option<FieldNames>,
-    /// For a block with deferred ids: the incarnation of the stream, and the group.
-    pub(crate) group: Option<Box<(u64, GroupName)>>,
+    /// `None` for a block with the entries of a stream.
+    pub(crate) owner: Option<Box<BodyOwner>>,
+}
+
+/// The part of a stream that has blocks of its own. The number is the incarnation of the stream.
+#[derive(Debug, Clone)]
+pub(crate) enum BodyOwner {
+    DeferredIds(u64, GroupName),
+    KeyIndex(u64),
 }
 
 impl FrozenBody {

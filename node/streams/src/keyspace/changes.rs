@@ -1,5 +1,7 @@
 //! Tracks the changes of objects for checkpoints and timers.
 
+use std::num::NonZeroU64;
+
 use super::object::Object;
 use crate::encoding::freeze::{Frozen, Piece};
 use crate::types::cow_map::CowSet;
@@ -13,7 +15,7 @@ const OBJECT_FREED_BYTES: u64 = 1 << 10;
 
 #[derive(Debug, Clone, Default)]
 pub(super) struct Changes {
-    /// The number of the next freeze.
+    /// The number of freezes that have begun.
     pub(super) freeze: u64,
     /// Incarnations of objects that may have changed since the last freeze, including deleted ones.
     pub(super) dirty: CowSet<u64>,
@@ -80,7 +82,7 @@ impl Changes {
         // The current freeze must get the object before this change.
         self.take(object);
         if object.dirty_for.is_none() {
-            object.dirty_for = Some(self.freeze);
+            object.dirty_for = Some(self.next_freeze());
             self.dirty.insert(object.info.incarnation);
             self.earlier_bytes += object.freeable_bytes();
         }
@@ -103,7 +105,7 @@ impl Changes {
 
     /// Updates what an object adds to the dirty bytes.
     fn count_dirty(&mut self, object: &mut Object) {
-        if object.dirty_for == Some(self.freeze) {
+        if object.dirty_for == Some(self.next_freeze()) {
             let bytes = OBJECT_DIRTY_BYTES + object.info.key.as_bytes().len() as u64 + object.stream.dirty_bytes();
             self.dirty_bytes = self.dirty_bytes + bytes - std::mem::replace(&mut object.counted_bytes, bytes);
         }
@@ -117,21 +119,26 @@ impl Changes {
     }
 
     pub(super) fn count_deletion(&mut self, object: &Object) {
-        let counted = if object.dirty_for == Some(self.freeze) { object.counted_bytes } else { 0 };
+        let counted = if object.dirty_for == Some(self.next_freeze()) { object.counted_bytes } else { 0 };
         let deletion = object.info.key.as_bytes().len() as u64 + object.stream.deletion_bytes();
         self.dirty_bytes = self.dirty_bytes + deletion - counted;
         self.count += 1;
         self.deleted_bytes += counted;
         self.earlier_bytes += OBJECT_FREED_BYTES;
-        if object.dirty_for != Some(self.freeze) {
+        if object.dirty_for != Some(self.next_freeze()) {
             self.earlier_bytes += object.freeable_bytes();
         }
         self.scheduled_bytes -= u64::from(object.scheduled_bytes);
     }
 
+    /// The number of the next freeze. It is not 0, which saves a word in each object.
+    fn next_freeze(&self) -> NonZeroU64 {
+        NonZeroU64::MIN.saturating_add(self.freeze)
+    }
+
     /// Returns true if the current freeze has not taken the changes of an object yet.
     pub(super) fn awaits(&self, object: &Object) -> bool {
-        object.dirty_for.is_some_and(|freeze| freeze < self.freeze)
+        object.dirty_for.is_some_and(|freeze| freeze < self.next_freeze())
     }
 
     /// Passes the changes of an object to the current freeze, if that awaits them.

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use super::{Keyspace, Objects, object_mut};
 use crate::encoding::block::{Block, BlockError, Blocks};
-use crate::encoding::freeze::{Deleted, Frozen, FrozenBody, Piece, Rows};
+use crate::encoding::freeze::{BodyOwner, Deleted, Frozen, FrozenBody, Piece, Rows};
 use crate::types::cow_map::CowMap;
 
 impl Deleted for CowMap<usize, Objects> {
@@ -72,11 +72,16 @@ impl Keyspace {
     /// See [`crate::State::thaw`].
     pub(crate) fn thaw(&mut self, body: &FrozenBody) -> Option<Arc<Block>> {
         // This is not a change: the stream does not have to be written again.
-        let Some((stream, group)) = body.group.as_deref() else {
-            return object_mut(&mut self.objects, body.key.stream)?.stream.entries.thaw(body);
-        };
-        let group = object_mut(&mut self.objects, *stream)?.stream.groups.get_mut(group)?;
-        Arc::make_mut(group).deferred_ids_mut(body.key.stream)?.stored.thaw(body)
+        match body.owner.as_deref() {
+            None => object_mut(&mut self.objects, body.key.stream)?.stream.entries.thaw(body),
+            Some(BodyOwner::KeyIndex(stream)) => {
+                object_mut(&mut self.objects, *stream)?.stream.entries.key_index.as_mut()?.thaw(body)
+            }
+            Some(BodyOwner::DeferredIds(stream, group)) => {
+                let group = object_mut(&mut self.objects, *stream)?.stream.groups.get_mut(group)?;
+                Arc::make_mut(group).deferred_ids_mut(body.key.stream)?.stored.thaw(body)
+            }
+        }
     }
 
     /// The rows of the streams and of the defaults.

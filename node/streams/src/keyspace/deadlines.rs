@@ -100,10 +100,10 @@ impl Keyspace {
     }
 
     /// See [`Stream::postpone`](crate::stream::Stream::postpone).
-    pub(crate) fn postpone(&mut self, stream: &StreamName, timer: &Timer, timers: &mut Timers, now_ms: u64) {
+    pub(crate) fn postpone(&mut self, stream: &StreamName, timer: &Timer, timers: &mut Timers, until_ms: u64) {
         let incarnation = self.incarnation(stream);
         if let Some(object) = incarnation.and_then(|incarnation| object_mut(&mut self.objects, incarnation)) {
-            object.stream.postpone(timer, timers, now_ms);
+            object.stream.postpone(timer, timers, until_ms);
         }
     }
 

@@ -19,7 +19,7 @@ use crate::types::names::StreamName;
 use crate::types::segment::LocalLimits;
 
 row_kind! {
-    30 "Defaults" DefaultsKey { pattern: Blob } => Defaults, ["retention", "capacity", "offload", "policy"]
+    30 "Defaults" DefaultsKey { pattern: Blob } => Defaults, ["retention", "capacity", "offload", "policy", "key_field"]
 }
 
 /// The settings for one pattern. A stream gets each setting from the longest matching pattern that has it. A setting without any limit
@@ -35,6 +35,9 @@ pub struct Defaults {
     /// For new groups. The first `*` in the name of its dead-letter stream stands for the name of the group's stream.
     #[n(3)]
     pub policy: Option<Policy>,
+    /// See [`SetKeyField`](crate::SetKeyField). Empty: none.
+    #[n(4)]
+    pub key_field: Option<Blob>,
 }
 
 impl Defaults {
@@ -42,7 +45,7 @@ impl Defaults {
         Some(self.policy.as_ref()?.dead_letter_stream.as_ref()?.as_bytes())
     }
 
-    /// Gives a stream all settings but the policy. The caller registers a stream that is offloaded.
+    /// Gives a stream all settings but the policy and the key field. The caller registers a stream that is offloaded.
     pub(crate) fn configure(&self, stream: &mut Stream) {
         if let Some(retention) = self.retention {
             stream.set_config(StreamConfig { retention, ..*stream.config() });
@@ -132,6 +135,7 @@ impl Patterns {
             capacity: capacity.map(|capacity| above(capacity, kept)),
             offload: longest(|it| it.offload.is_some()).and_then(|it| it.offload),
             policy: policy.filter(|policy| *policy != Policy::default()).map(|policy| for_groups_of(stream, policy)),
+            key_field: longest(|it| it.key_field.is_some()).and_then(|it| it.key_field.clone()),
         }
     }
 

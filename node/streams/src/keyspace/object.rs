@@ -1,5 +1,6 @@
 //! A stream with the properties of its key.
 
+use std::num::NonZeroU64;
 use std::sync::Arc;
 
 use crate::encoding::freeze::{Piece, Rows};
@@ -14,7 +15,7 @@ pub(crate) struct Object {
     pub(crate) info: KeyInfo,
     pub(crate) stream: Stream,
     /// The number of the freeze that will take its changes; `None`: there are none.
-    pub(super) dirty_for: Option<u64>,
+    pub(super) dirty_for: Option<NonZeroU64>,
     /// What it adds to the dirty bytes of the key space until that freeze.
     pub(super) counted_bytes: u64,
     /// What it adds to the size of all scheduled entries; at most [`SCHEDULED_BYTES_MAX`](crate::limits::SCHEDULED_BYTES_MAX).

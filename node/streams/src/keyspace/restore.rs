@@ -11,6 +11,8 @@ use super::{Keyspace, object_mut};
 use crate::encoding::codec::DecodeError;
 use crate::encoding::row::{DeletedKey, RowError, RowKind};
 use crate::stream::Stream;
+use crate::stream::entries::KeyIndex;
+use crate::stream::entries::key_index::{JournalKey, PageKey};
 use crate::stream::entries::segment_records::SegmentKey;
 use crate::stream::entries::{BlockIndexKey, IndexRow};
 use crate::stream::finished_ranges::FinishedKey;
@@ -36,6 +38,8 @@ pub(crate) struct KeyspaceBuilder {
     keyspace: Keyspace,
     /// The stream and the name of each group by its incarnation, which is all that consumers and pending entries have of it.
     groups: BTreeMap<u64, (u64, GroupName)>,
+    /// The incarnation of each stream with a key field, by that of its index.
+    key_indexes: BTreeMap<u64, u64>,
     /// The pages of idempotency keys of one stream, with its incarnation.
     producers: Option<(u64, BTreeMap<u64, Bytes>)>,
     /// Incarnations of streams and groups that have rows but no head. These rows are garbage if a row says so.
@@ -65,6 +69,7 @@ impl KeyspaceBuilder {
         if stream.entries.segments().is_some() {
             keyspace.offloading.insert(incarnation);
         }
+        self.key_indexes.extend(stream.entries.key_index().map(|index| (index.incarnation(), incarnation)));
         let is_new = incarnation <= keyspace.incarnations
             && keyspace.link(&info.key, incarnation)
             && keyspace.objects.insert(incarnation, Object::new(info, stream)).is_none();
@@ -79,6 +84,10 @@ impl KeyspaceBuilder {
         BlockIndexKey { stream, first }: BlockIndexKey,
         row: &[u8],
     ) -> Result<(), RowError> {
+        if self.key_indexes.contains_key(&stream) {
+            return self
+                .add_to_key_index(stream, |index| index.restore_block(first, BlockIndexKey::decode_value(row)?));
+        }
         let Some(object) = self.owner(stream, "blocks of stream") else {
             if first.ms == 0 {
                 self.blocks_of_groups.entry(stream).or_default().push((first, BlockIndexKey::decode_value(row)?));
@@ -174,6 +183,14 @@ impl KeyspaceBuilder {
         })
     }
 
+    pub(crate) fn add_key_page(&mut self, key: PageKey, row: &[u8]) -> Result<(), RowError> {
+        self.add_to_key_index(key.index, |index| index.restore_page(&key, row))
+    }
+
+    pub(crate) fn add_key_journal(&mut self, key: JournalKey, row: &[u8]) -> Result<(), RowError> {
+        self.add_to_key_index(key.index, |index| index.restore_journal(&key, row))
+    }
+
     pub(crate) fn add_finished(
         &mut self,
         FinishedKey { stream, first }: FinishedKey,
@@ -216,6 +233,9 @@ impl KeyspaceBuilder {
         }
         if let Some((_, name)) = self.groups.get(&incarnation) {
             return Err(format!("group {name:?} exists although it is marked as deleted").into());
+        }
+        if self.key_indexes.contains_key(&incarnation) {
+            return Err(format!("the key index {incarnation} exists although it is marked as deleted").into());
         }
         self.finish_producers()?;
         self.deleted.insert(incarnation);
@@ -268,6 +288,21 @@ impl KeyspaceBuilder {
             None => drop(self.orphans.insert(incarnation, what)),
         }
         Ok(())
+    }
+
+    /// Passes the key index with this incarnation to `add`.
+    fn add_to_key_index(
+        &mut self,
+        incarnation: u64,
+        add: impl FnOnce(&mut KeyIndex) -> Result<(), DecodeError>,
+    ) -> Result<(), RowError> {
+        let stream = self.key_indexes.get(&incarnation);
+        let Some(object) = stream.and_then(|stream| object_mut(&mut self.keyspace.objects, *stream)) else {
+            self.orphans.insert(incarnation, "rows of key index");
+            return Ok(());
+        };
+        let added = object.stream.entries.key_index.as_deref_mut().map_or(Ok(()), add);
+        Ok(added.map_err(|error| in_stream(object, &error))?)
     }
 
     /// Passes the collected pages of idempotency keys to their stream.

@@ -10,6 +10,7 @@ use crate::stream::Stream;
 use crate::stream::config::{StreamConfig, StreamDefaults};
 use crate::stream::entries::Entries;
 use crate::stream::group::Group;
+use crate::types::blob::Blob;
 use crate::types::key_info::KeyInfo;
 use crate::types::names::{GroupName, StreamName};
 use crate::types::refusal::Refusal;
@@ -125,6 +126,19 @@ impl Keyspace {
         if settings.offload.is_some() {
             self.offloading.insert(incarnation);
         }
+        if let Some(field) = &settings.key_field {
+            self.set_key_field(name, Some(field).filter(|field| !field.is_empty()));
+        }
+    }
+
+    /// Gives a stream a key field, or removes it. Returns false if nothing changes. The caller has
+    /// [checked](Stream::check_indexable) the stream, and touches it.
+    pub(crate) fn set_key_field(&mut self, name: &StreamName, field: Option<&Blob>) -> bool {
+        if self.stream(name).is_none_or(|stream| stream.entries.key_field() == field) {
+            return false;
+        }
+        let new = field.map(|field| (field.clone(), self.next_incarnation()));
+        self.stream_mut(name).map(|mut stream| stream.set_key_field(new)).is_some()
     }
 
     /// Refuses with `GroupNotFound` if the stream or the group does not exist.

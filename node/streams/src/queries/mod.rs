@@ -1,6 +1,7 @@
 //! Queries, which do not change the state. Each has bounded costs and reads no stored block: a query that needs blocks
 //! returns an [`EntryPlan`], which runs after the lock on the state is released.
 
+mod copies;
 mod entries;
 mod entry_status;
 mod groups;
@@ -16,6 +17,7 @@ mod sample;
 mod settings;
 mod streams;
 
+pub use copies::{Copies, CopyKind};
 pub use entries::{EntryPage, EntryPlan, RangeQuery, ReadQuery};
 pub use entry_status::{EntryStatus, PendingStage, PendingStatus};
 pub use groups::{COUNTED_MAX, ConsumerInfo, GroupInfo};
@@ -31,5 +33,5 @@ pub use report::{
     age_ms,
 };
 pub use sample::{SAMPLE_VERSION, SamplePlan};
-pub use settings::{CapacityInfo, DefaultsPage};
+pub use settings::{CapacityInfo, DefaultsPage, KeyFieldInfo};
 pub use streams::{StreamInfo, StreamSummary};

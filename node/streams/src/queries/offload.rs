@@ -70,8 +70,7 @@ pub struct SegmentPlan {
 impl SegmentPlan {
     fn new(incarnation: u64, stream: &Stream, range: BlockRange) -> Self {
         let (start, end) = (range.first, range.last);
-        let plan =
-            |part| EntryPlan { parts: vec![part], start, end, reverse: false, count: u32::MAX, truncated: false };
+        let plan = |part| EntryPlan { parts: vec![part], ..EntryPlan::of(None, start, end, false, u32::MAX) };
         Self { stream: incarnation, range, blocks: stream.entries.plan(start, end, false).map(plan).collect() }
     }
 
@@ -81,7 +80,9 @@ impl SegmentPlan {
             if let [part] = &plan.parts[..]
                 && let (Some((key, entries)), None, 0) = (part.stored, &part.held, part.dead)
             {
-                return blocks.get(key, entries).map(std::sync::Arc::unwrap_or_clone);
+                let block = blocks.get(key, entries)?;
+                block.iter().try_for_each(|entry| entry.check_not_blank(key))?;
+                return Ok(std::sync::Arc::unwrap_or_clone(block));
             }
             let mut block = Block::default();
             plan.run(blocks, usize::MAX)?.entries.iter().for_each(|entry| block.push(entry.id, &entry.fields));
@@ -276,6 +277,9 @@ impl Planner<'_> {
 
     /// Divides the old blocks into segments. The rest stays until it fills one, unless it lies before another segment.
     fn uploads(&self) -> Vec<SegmentPlan> {
+        if self.stream.entries.is_indexing() {
+            return Vec::new();
+        }
         let LocalLimits { max_age_ms, max_bytes } = self.segments.limits;
         let mut newer_bytes = self.stream.entries.local_bytes();
         let mut tasks = Vec::new();

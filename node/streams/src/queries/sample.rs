@@ -9,6 +9,8 @@
 //!
 //! Sessions and idempotency keys are not sampled: a difference shows in the digest as soon as it affects a decision.
 
+use std::ops::ControlFlow;
+
 use xxhash_rust::xxh3::{Xxh3Default, xxh3_64};
 
 use super::entries::{EntryPlan, RangeQuery};
@@ -17,8 +19,11 @@ use crate::keyspace::object::Object;
 use crate::limits::CURSOR_BITS;
 use crate::state::State;
 use crate::stream::Stream;
+use crate::stream::entries::Entries;
 use crate::stream::group::Group;
+use crate::types::entry::{Entry, Fields};
 use crate::types::entry_id::EntryId;
+use crate::types::key_hash::KeyHash;
 use crate::types::key_info::KeyInfo;
 use crate::types::names::ALL_DATABASES;
 use crate::value::record::Value;
@@ -33,6 +38,8 @@ const STREAMS: u64 = 4;
 const ENTRIES: u32 = 100;
 /// Maximum packed bytes of a range.
 const BYTES: usize = 256 << 10;
+/// Maximum number of keys of a range whose newest ids are looked up in the key index.
+const KEYS: usize = 4;
 /// Maximum number of items of a collection.
 const VALUE_ITEMS: usize = 16;
 /// Maximum number of pending entries of a group.
@@ -42,14 +49,19 @@ const PENDING: usize = 100;
 pub struct SamplePlan {
     hash: Hash,
     ranges: Vec<EntryPlan>,
+    /// The ranges of streams with a key field, by their positions, and clones of those streams' entries.
+    indexed: Vec<(usize, Entries)>,
 }
 
 impl SamplePlan {
     /// Reads blocks and returns the hash. Not under the lock of the state. [`BlockError::Missing`]: the plan is stale,
     /// and there is no sample for this index.
     pub fn finish(mut self, blocks: &dyn Blocks) -> Result<u128, BlockError> {
-        for range in &self.ranges {
+        for (position, range) in self.ranges.iter().enumerate() {
             let page = range.run(blocks, BYTES)?;
+            if let Some((_, entries)) = self.indexed.iter().find(|(of_range, _)| *of_range == position) {
+                sample_index(entries, &page.entries, blocks, &mut self.hash)?;
+            }
             self.hash.number(page.entries.len() as u64);
             for entry in &page.entries {
                 self.hash.id(entry.id);
@@ -63,7 +75,7 @@ impl SamplePlan {
 impl State {
     /// Starts the sample of a log index. Replicas that have applied the log up to this index have equal samples.
     pub fn sample(&self, index: u64) -> SamplePlan {
-        let mut plan = SamplePlan { hash: Hash(Xxh3Default::new()), ranges: Vec::new() };
+        let mut plan = SamplePlan { hash: Hash(Xxh3Default::new()), ranges: Vec::new(), indexed: Vec::new() };
         plan.hash.number(self.clock_ms());
         for nth in 0..STREAMS {
             let mut rng = Rng { index, nth, draws: 0 };
@@ -115,11 +127,16 @@ impl State {
         let place = rng.between(counters.first_id, counters.last_id);
         let reverse = rng.below(2) == 1;
         let (start, end) = if reverse { (EntryId::MIN, place) } else { (place, EntryId::MAX) };
-        let query = RangeQuery { stream: name.clone(), start, end, reverse, count: ENTRIES };
+        let query = RangeQuery { stream: name.clone(), start, end, reverse, count: ENTRIES, key: None };
         let mut range = self.range(&query);
         // The replicas share the segments.
         range.parts.retain(|part| part.segment.is_none());
         plan.ranges.push(range);
+        // Streams of earlier versions have no key field, so their hash is unchanged.
+        if let Some(field) = stream.entries.key_field() {
+            plan.hash.bytes(field);
+            plan.indexed.push((plan.ranges.len() - 1, stream.entries.clone()));
+        }
 
         let groups = stream.groups.len() as u64;
         let nth = usize::try_from(rng.below(groups)).unwrap_or_default();
@@ -129,6 +146,20 @@ impl State {
             sample_group(group, from, &mut plan.hash);
         }
     }
+}
+
+/// Adds what the key index has for the keys of some sampled entries.
+fn sample_index(entries: &Entries, sampled: &[Entry], blocks: &dyn Blocks, hash: &mut Hash) -> Result<(), BlockError> {
+    let key_of = |entry| Fields::find_packed(Fields::packed(entry), entries.key_field()?);
+    for key in sampled.iter().filter_map(|entry| key_of(&entry.fields)).take(KEYS) {
+        let mut left = ENTRIES;
+        entries.visit_key(KeyHash::of(key), (EntryId::MIN, EntryId::MAX), true, blocks, |id| {
+            hash.id(id);
+            left -= 1;
+            if left == 0 { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+        })?;
+    }
+    Ok(())
 }
 
 fn sample_group(group: &Group, from: EntryId, hash: &mut Hash) {

@@ -1,4 +1,4 @@
-//! The capacity of a stream, and the defaults.
+//! The capacity and the key field of a stream, and the defaults.
 
 use std::convert::Infallible;
 
@@ -54,6 +54,22 @@ impl CapacityInfo {
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode)]
+pub struct KeyFieldInfo {
+    /// `None` if the stream has no key field.
+    #[n(0)]
+    pub field: Option<Blob>,
+    /// While the index is incomplete: about how many entries it has read.
+    #[n(1)]
+    pub indexed: Option<u64>,
+    /// The number of entries in the stream.
+    #[n(2)]
+    pub length: u64,
+    /// The size of the index on the disk of each node.
+    #[n(3)]
+    pub index_bytes: u64,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode)]
 pub struct DefaultsPage {
     /// In byte order of the patterns.
     #[n(0)]
@@ -74,10 +90,24 @@ impl State {
         Some(self.keyspace.stream(stream)?.extensions().capacity).filter(|it| *it != Capacity::default())
     }
 
+    /// Refuses with `StreamNotFound`.
+    pub fn key_field_info(&self, stream: &StreamName) -> Result<KeyFieldInfo, Refusal> {
+        let entries = &self.keyspace.find_stream(stream)?.entries;
+        let (index, length) = (entries.key_index(), entries.counters().length);
+        Ok(KeyFieldInfo {
+            field: entries.key_field().cloned(),
+            indexed: index.and_then(|index| index.indexing).map(|indexing| indexing.entries.min(length)),
+            length,
+            index_bytes: index.map_or(0, |index| index.stored_bytes()),
+        })
+    }
+
     pub(crate) fn defaults_within(&self, start: &Blob, budget: &mut Budget) -> DefaultsPage {
         let mut page = DefaultsPage::default();
         for (pattern, defaults) in self.keyspace.defaults.iter_from(start) {
-            let bytes = DEFAULTS_BYTES + pattern.len() + defaults.policy.as_ref().map_or(0, |policy| policy.byte_len());
+            let policy_bytes = defaults.policy.as_ref().map_or(0, |policy| policy.byte_len());
+            let bytes =
+                DEFAULTS_BYTES + pattern.len() + policy_bytes + defaults.key_field.as_deref().map_or(0, <[u8]>::len);
             if !budget.admit(bytes as u64) {
                 page.next = Some(pattern.clone());
                 break;

@@ -215,10 +215,13 @@ impl Operation {
         Self { commands: vec![read.into()], encode: Encode::Entries(encode, count), is_split: false }
     }
 
-    /// Returns true if it may need several log entries: it names too many ids for one, or delivers entries.
+    /// Returns true if it may need several log entries: it names too many ids for one, delivers entries, or erases a key.
     pub fn takes_several(&self) -> bool {
         let returns = |command: &Command| {
-            matches!(command, Command::ReadGroup(_) | Command::Claim(Claim { ids_only: false, .. }))
+            matches!(
+                command,
+                Command::ReadGroup(_) | Command::Claim(Claim { ids_only: false, .. }) | Command::EraseKey(_)
+            )
         };
         self.is_split || self.commands.iter().all(returns)
     }

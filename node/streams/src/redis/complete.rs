@@ -109,6 +109,10 @@ impl Progress {
         self.results.push(executed);
         match (self.operation.commands.get(position)?, self.results.last()?.0.as_ref().ok()?) {
             (Command::Query(query), Reply::Answer(answer)) => return pages::rest(query, answer).map(Command::from),
+            // All steps of a script would be in one log entry.
+            (erase, Reply::KeyErased(done)) if done.more && self.recipient != Recipient::Script => {
+                return Some(erase.clone());
+            }
             (Command::ReadGroup(_), _) => return self.rest_of_group_read(false),
             (Command::Claim(_), Reply::Claimed(claimed))
                 if claimed.is_suspect.is_some() || self.has_enough_entries() =>
@@ -138,6 +142,10 @@ impl Progress {
                 let rest = pages::rest(query, &page);
                 self.counted_bytes += pages::extend(all, page) as u64;
                 rest.map(Command::from)
+            }
+            (erase, Reply::KeyErased(all), Reply::KeyErased(step)) => {
+                (all.erased, all.more) = (all.erased + step.erased, step.more);
+                step.more.then(|| erase.clone())
             }
             (Command::ReadGroup(read), Reply::Delivered(all), Reply::Delivered(mut page)) => {
                 let new = page.streams.pop()?;

@@ -145,6 +145,8 @@ pub fn refused(refusal: &Refusal) -> Resp {
         Refusal::Offloaded(_) => format!("TRYAGAIN {refusal}"),
         Refusal::StreamFull { .. } => format!("FULL {refusal}"),
         Refusal::GroupPaused { .. } => format!("PAUSED {refusal}"),
+        Refusal::KeyLastIdDiffers { .. } => format!("CONFLICT {refusal}"),
+        Refusal::Indexing { .. } => format!("INDEXING {refusal}"),
         Refusal::Held => format!("READONLY {refusal}"),
         Refusal::ReplyNotKept => format!("UNKNOWN {refusal}"),
         other => format!("ERR {other}"),

@@ -68,8 +68,14 @@ impl Ranges {
                 let mut entries = entries.into_iter();
                 for (read, found) in read.streams.iter().zip(pages) {
                     let Some(start) = found.ids.first().copied().or(found.next_after.next()) else { continue };
-                    let range =
-                        RangeQuery { stream: read.stream.clone(), start, end: EntryId::MAX, reverse: false, count: 0 };
+                    let range = RangeQuery {
+                        stream: read.stream.clone(),
+                        start,
+                        end: EntryId::MAX,
+                        reverse: false,
+                        count: 0,
+                        key: None,
+                    };
                     self.push(range, entries.by_ref().take(found.ids.len()).collect(), found.more);
                 }
             }

@@ -11,6 +11,7 @@ use crate::encoding::block::BodyKey;
 use crate::encoding::codec::{self, DecodeError};
 use crate::encoding::row::{DeletedKey, RowKey, RowKind, encode_key, row_kind};
 use crate::stream::entries::BlockIndexKey;
+use crate::stream::entries::key_index::{JournalKey, PageKey};
 use crate::stream::entries::segment_records::SegmentKey;
 use crate::stream::finished_ranges::FinishedKey;
 use crate::stream::group::flow::turns::BucketKey;
@@ -23,8 +24,8 @@ use crate::stream::producers::ProducersKey;
 use crate::stream::schedule::ScheduledKey;
 use crate::value::rows::{FIRST_INCARNATION, HeadKey, PartKey, ValueKey};
 
-/// The kinds whose keys start with the incarnation of a stream or of a group.
-const OWNED_KINDS: [u8; 15] = [
+/// The kinds whose keys start with the incarnation of a stream, a group or a key index.
+const OWNED_KINDS: [u8; 17] = [
     BlockIndexKey::NUMBER,
     GroupKey::NUMBER,
     ProducersKey::NUMBER,
@@ -40,6 +41,8 @@ const OWNED_KINDS: [u8; 15] = [
     DeferredKey::NUMBER,
     FinishedKey::NUMBER,
     DeferredIdsKey::NUMBER,
+    PageKey::NUMBER,
+    JournalKey::NUMBER,
 ];
 
 row_kind! {

@@ -21,6 +21,7 @@ use crate::encoding::row::{DeletedKey, RowError, RowKey, RowKind};
 use crate::keyspace::defaults::DefaultsKey;
 use crate::keyspace::restore::KeyspaceBuilder;
 use crate::stream::entries::BlockIndexKey;
+use crate::stream::entries::key_index::{JournalKey, PageKey};
 use crate::stream::entries::segment_records::SegmentKey;
 use crate::stream::finished_ranges::FinishedKey;
 use crate::stream::group::flow::turns::BucketKey;
@@ -123,6 +124,8 @@ kinds! {
         builder.state.version = Some(VersionKey::decode_value(&row)?.version);
         Ok(())
     };
+    PageKey => |builder, key, row| builder.keyspace.add_key_page(key, &row);
+    JournalKey => |builder, key, row| builder.keyspace.add_key_journal(key, &row);
     BodyKey => |_, _, _| Ok(());
 }
 

@@ -10,7 +10,7 @@ use crate::types::rules::Rules;
 
 row_kind! {
     1 "Meta" MetaKey {} => Meta, ["clock_ms", "digest", "applied", "cluster_id", "incarnations", "users_changed_at", "feature_level", "value_memory_bytes_max",
-        "time_offset_ms", "set_back_ms", "hold", "last_merge", "tokens"]
+        "time_offset_ms", "set_back_ms", "hold", "last_merge", "tokens", "finalization", "finalization.log_index", "finalization.unix_ms"]
 }
 
 row_kind! {
@@ -77,4 +77,17 @@ pub(crate) struct Meta {
     /// See [`crate::State::first_token`]. `None` until the first delivery under the rules of 0.6.0.
     #[n(12)]
     pub(crate) tokens: Option<u64>,
+    /// See [`crate::State::finalization`].
+    #[n(13)]
+    pub(crate) finalization: Option<Finalization>,
+}
+
+/// When [`FinalizeDeletions`](crate::FinalizeDeletions) was applied.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
+pub struct Finalization {
+    #[n(0)]
+    pub log_index: u64,
+    /// In milliseconds since the Unix epoch.
+    #[n(1)]
+    pub unix_ms: u64,
 }

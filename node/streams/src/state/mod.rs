@@ -125,6 +125,11 @@ impl State {
         self.meta.feature_level = self.meta.feature_level.max(Some(level));
     }
 
+    /// The last [`FinalizeDeletions`](crate::FinalizeDeletions); `None` if there was none.
+    pub fn finalization(&self) -> Option<meta::Finalization> {
+        self.meta.finalization
+    }
+
     /// The rules by which the next command is applied.
     #[inline]
     pub fn rules(&self) -> Rules {
@@ -330,6 +335,8 @@ impl State {
     /// entries are in memory or on how bodies are split into rows.
     pub fn all_rows(&self, blocks: &dyn Blocks) -> Result<Vec<(RowKey, Bytes)>, BlockError> {
         let mut all = Piece::default();
+        // From then on, some replicas may have blanks in their stores.
+        all.has_blanks = self.version.is_some();
         self.put_meta(&mut all);
         self.nodes.all_rows(&mut all);
         self.keyspace.all_rows(blocks, &mut all)?;

@@ -37,11 +37,22 @@ pub fn describes(value: &[u8], block: &Arc<Block>) -> Result<bool, DecodeError> 
     Ok(BlockIndexKey::decode_value(value)?.describes(block))
 }
 
-/// The body that a block's index row refers to, and its number of entries. `None` for other rows, and for an index row
-/// that contains the body itself, as the first release wrote it for open blocks.
-pub fn body_of(key: &RowKey, value: &[u8]) -> Result<Option<(BlockKey, u32)>, DecodeError> {
+/// The body that a block's index row refers to.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct NamedBody {
+    pub key: BlockKey,
+    /// The number of its entries.
+    pub entries: u32,
+    /// Which of them are deleted: bit n is the n-th.
+    pub deleted: u128,
+}
+
+/// Returns `None` for other rows than index rows, and for an index row that contains the body itself, as the first release wrote it
+/// for open blocks.
+pub fn body_of(key: &RowKey, value: &[u8]) -> Result<Option<NamedBody>, DecodeError> {
     let Some(BlockIndexKey { stream, first }) = BlockIndexKey::decode(key) else { return Ok(None) };
-    Ok(BlockIndexKey::decode_value(value)?.body_of(stream, first))
+    let row = BlockIndexKey::decode_value(value)?;
+    Ok(row.body_of(stream, first).map(|(key, entries)| NamedBody { key, entries, deleted: row.deleted() }))
 }
 
 /// Converts the rows of a backup to those of a new cluster.
@@ -96,6 +107,8 @@ impl NewCluster {
             users_changed_at: meta.users_changed_at.filter(|_| with_users),
             feature_level: meta.feature_level.max(Some(level)),
             hold: hold.map(Box::new),
+            // It concerns the files of the earlier cluster.
+            finalization: None,
             ..meta
         };
         [

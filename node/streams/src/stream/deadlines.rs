@@ -1,16 +1,16 @@
-//! Keeps the timers of a stream's groups and of its schedule up to date.
+//! Keeps the timers of a stream's groups, schedule and key index up to date.
 
 use super::{Stream, StreamTimers};
-use crate::limits::{APPEND_RETRY_MS, DELIVERY_INTERVAL_MS, TEMPORARY_PREFIX};
+use crate::limits::{DELIVERY_INTERVAL_MS, TEMPORARY_PREFIX};
 use crate::timers::{Timer, Timers, updated_tick};
 use crate::types::change::Change;
 use crate::types::names::{GroupName, StreamName};
 use crate::types::time_offset::TimeOffset;
 
 impl Stream {
-    /// Returns true if the stream has had a group with a policy, or a scheduled entry.
+    /// Returns true if the stream has had a group with a policy or a scheduled entry, or has a key field.
     pub(crate) fn has_timers(&self) -> bool {
-        self.timers.is_some() || self.schedule.is_some()
+        self.timers.is_some() || self.schedule.is_some() || self.entries.key_index().is_some()
     }
 
     /// Updates the timers after a change at `now_ms`, and reports the changed groups that can deliver entries. `stream` is the
@@ -33,6 +33,7 @@ impl Stream {
         // A merge continues after the last id of its temporary stream, so nothing else may append to that.
         let due_ms = due_ms.filter(|_| !stream.as_bytes().starts_with(TEMPORARY_PREFIX.as_bytes()));
         set(&|| Timer::Schedule(stream.clone()), &mut own.schedule_ms, due_ms);
+        set(&|| Timer::KeyIndex(stream.clone()), &mut own.key_index_ms, self.entries.needs_index_step().then_some(0));
         while let Some(name) = own.changed.pop_first() {
             let group = self.groups.get(&name);
             let mut ticks = own.groups.get(&name).cloned().unwrap_or_default();
@@ -54,16 +55,17 @@ impl Stream {
         }
     }
 
-    /// Delays a timer that could not append, because the target has used its last id. The next change ends the delay.
-    pub(crate) fn postpone(&mut self, timer: &Timer, timers: &mut Timers, now_ms: u64) {
+    /// Delays a timer until `until_ms`. The next change shortens the delay to a tick.
+    pub(crate) fn postpone(&mut self, timer: &Timer, timers: &mut Timers, until_ms: u64) {
         let Some(own) = &mut self.timers else { return };
         let current = match timer {
             Timer::DeadLetters { group, .. } => own.groups.get_mut(group).map(|ticks| &mut ticks.dead_letters_ms),
             Timer::Schedule(_) => Some(&mut own.schedule_ms),
+            Timer::KeyIndex(_) => Some(&mut own.key_index_ms),
             Timer::Key(_) | Timer::Sessions | Timer::Values | Timer::Retries { .. } => None,
         };
         if let Some(current) = current {
-            timers.set(|| timer.clone(), current, Some(now_ms.saturating_add(APPEND_RETRY_MS)));
+            timers.set(|| timer.clone(), current, Some(until_ms));
         }
     }
 
@@ -76,8 +78,9 @@ impl Stream {
     /// Removes the timers of a stream that was deleted or renamed.
     pub(crate) fn remove_timers(&mut self, stream: &StreamName, timers: &mut Timers) {
         let Some(own) = self.timers.take() else { return };
-        let StreamTimers { groups, mut schedule_ms, .. } = *own;
+        let StreamTimers { groups, mut schedule_ms, mut key_index_ms, .. } = *own;
         timers.set(|| Timer::Schedule(stream.clone()), &mut schedule_ms, None);
+        timers.set(|| Timer::KeyIndex(stream.clone()), &mut key_index_ms, None);
         for (name, ticks) in &groups {
             let mut ticks = ticks.clone();
             timers.set(|| retries(stream, name), &mut ticks.retries_ms, None);

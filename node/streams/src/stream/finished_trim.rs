@@ -108,7 +108,8 @@ impl Stream {
         if let Some(segment) = block.segment {
             // Its range must tell whether a group refers to it. When it is loaded, its entries are examined again.
             let is_passed = block.last <= end && self.groups.values().all(|group| block.last <= group.last_id());
-            if is_passed && (has_pending || self.may_be_unread(block.first, block.last)) {
+            let must_stay = has_pending || !self.entries.may_delete_unread(block.key);
+            if is_passed && (must_stay || self.may_be_unread(block.first, block.last)) {
                 return Ok(Step::up_to(block.last, BLOCK_ENTRIES as u64));
             }
             return match is_passed && self.entries.trim_segment(block.key, bound, limit) {

@@ -36,8 +36,10 @@ use self::group::Group;
 use self::producers::{NO_PRODUCERS, Producers};
 use self::schedule::Schedule;
 use self::unfinished_index::UnfinishedIndex;
+use crate::types::blob::Blob;
 use crate::types::cow_map::{CowMap, CowSet};
 use crate::types::names::GroupName;
+use crate::types::refusal::Refusal;
 
 /// What a changed group adds to the dirty bytes for its head and its policy, besides its name.
 const GROUP_DIRTY_BYTES: u64 = 128;
@@ -69,7 +71,7 @@ pub(crate) struct Stream {
     open_group: Option<GroupName>,
 }
 
-/// What only some streams track about their groups. A million others must take little memory.
+/// What only some streams track about their groups and indexes. A million others must take little memory.
 #[derive(Debug, Clone, Default)]
 struct Tracking {
     finished: Option<Finished>,
@@ -78,12 +80,15 @@ struct Tracking {
     filtering: CowSet<GroupName>,
     /// Groups that were deleted since the last freeze.
     gone_groups: CowMap<usize, (GroupName, Arc<Group>)>,
+    /// The incarnations of the key indexes that were replaced since then.
+    gone_indexes: CowSet<u64>,
 }
 
 /// The deadlines that the stream has in the index of timers.
 #[derive(Debug, Clone, Default)]
 struct StreamTimers {
     schedule_ms: Option<u64>,
+    key_index_ms: Option<u64>,
     groups: CowMap<GroupName, GroupTimers>,
     /// Groups with a policy that the current log entry may have changed.
     changed: CowSet<GroupName>,
@@ -161,6 +166,23 @@ impl Stream {
         change(&mut extensions);
         self.dirty_head |= extensions != self.extensions();
         self.extensions = (extensions != Extensions::default()).then(|| Box::new(extensions));
+    }
+
+    /// Refuses a new key field if the index could not read all entries.
+    pub(crate) fn check_indexable(&self) -> Result<(), Refusal> {
+        if self.entries.segments().is_none_or(|segments| segments.len() == 0) {
+            return Ok(());
+        }
+        let problem =
+            "the stream has offloaded entries; turn offloading off until they are back, and then set the key field";
+        Err(Refusal::invalid("key_field", problem))
+    }
+
+    /// Gives the stream a key field with the incarnation of its new index, or removes the key field.
+    pub(crate) fn set_key_field(&mut self, new: Option<(Blob, u64)>) {
+        if let Some(old) = self.entries.replace_key_index(new) {
+            self.tracking.get_or_insert_default().gone_indexes.insert(old);
+        }
     }
 
     /// Marks the head row for the next freeze, because it also stores what the key space knows about the key.

@@ -27,8 +27,11 @@ impl Group {
 }
 
 impl Stream {
-    /// The same for all groups together. It visits them if one has a policy.
+    /// The same for all groups together. It visits them if one has a policy. The trims of a stream with a key field need whole entries.
     pub(crate) fn outlined_fields(&self) -> Option<FieldNames> {
+        if self.entries.key_index().is_some() {
+            return None;
+        }
         let groups = || self.groups.values();
         if self.has_timers() && groups().any(|it| it.reorders()) && !groups().any(|it| it.uses_earlier_policy()) {
             Some(FieldNames::new(groups().flat_map(|group| group.field_names())))

@@ -339,6 +339,7 @@ mod tests {
                     trim: None,
                     idempotency: None,
                     defaults: None,
+                    if_key_last_id: None,
                 });
             }
             for (name, read, acked) in groups {

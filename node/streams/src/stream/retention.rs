@@ -201,7 +201,16 @@ mod tests {
             key: Some(IdempotencyKey::new(key.to_owned()).unwrap()),
         });
         let fields = Fields::from_pairs([("f", [b'x'; 80])]).unwrap();
-        Append { stream: stream(), id: NewId::Auto, fields, no_create: false, trim: None, idempotency, defaults: None }
+        Append {
+            stream: stream(),
+            id: NewId::Auto,
+            fields,
+            no_create: false,
+            trim: None,
+            idempotency,
+            defaults: None,
+            if_key_last_id: None,
+        }
     }
 
     fn configure(duration_s: Option<u32>, keys_max: Option<u32>, retention: Option<Retention>) -> ConfigureStream {

@@ -7,6 +7,8 @@ use minicbor::{Decode, Encode};
 use super::config::{Extensions, StreamConfig};
 use super::counters::Counters;
 use super::entries::Entries;
+use super::entries::KeyIndex;
+use super::entries::key_index::KeyIndexHead;
 use super::finished_ranges::Finished;
 use super::group::{Group, GroupKey};
 use super::producers::{ProducerCounters, Producers};
@@ -30,6 +32,7 @@ row_kind! {
         "last_change_index", "producers", "expires_at_ms", "scheduled", "local_limits",
         "extensions", "extensions.capacity", "extensions.waits_for_group", "extensions.trim_after",
         "extensions.has_lost_group", "extensions.has_own_retention", "tracks_finished",
+        "key_index", "key_index.incarnation", "key_index.field", "key_index.indexing", "key_index.buffer", "key_index.run",
     ]
 }
 
@@ -58,6 +61,8 @@ pub(crate) struct StreamHead {
     /// `Some(true)`: see [`Stream::finished`].
     #[n(9)]
     tracks_finished: Option<bool>,
+    #[n(10)]
+    key_index: Option<Box<KeyIndexHead>>,
 }
 
 /// The deleted groups of the stream with this incarnation.
@@ -91,6 +96,7 @@ impl Stream {
             local_limits,
             extensions,
             tracks_finished,
+            key_index,
         } = head;
         let mut stream = Stream {
             entries: Entries::restore(incarnation, counters),
@@ -107,6 +113,7 @@ impl Stream {
         if let Some(limits) = local_limits {
             stream.entries.set_local_limits(limits);
         }
+        stream.entries.key_index = key_index.map(|head| Box::new(KeyIndex::restore(*head)));
         (KeyInfo { key: name, incarnation, last_change_index, expires_at_ms }, stream)
     }
 
@@ -122,6 +129,7 @@ impl Stream {
             local_limits: self.entries.segments().map(|segments| segments.limits),
             extensions: self.extensions.clone(),
             tracks_finished: self.finished().map(|_| true),
+            key_index: self.entries.key_index().map(|index| Box::new(index.head())),
         };
         frozen.put(StreamKey { name: info.key.clone() }, head);
     }
@@ -133,6 +141,9 @@ impl Stream {
         self.open_group = None;
         if let Some(tracking) = self.tracking.as_mut().filter(|tracking| !tracking.gone_groups.is_empty()) {
             frozen.delete(GoneGroups(info.incarnation, std::mem::take(&mut tracking.gone_groups)));
+        }
+        while let Some(incarnation) = self.tracking.as_mut().and_then(|tracking| tracking.gone_indexes.pop_first()) {
+            frozen.put(DeletedKey { incarnation }, DeletedRow {});
         }
         let dirty_counters = self.entries.take_dirty_head();
         if std::mem::take(&mut self.dirty_head) || dirty_counters {
@@ -180,6 +191,10 @@ impl Stream {
         self.groups.values().for_each(|group| group.mark_as_garbage(rows));
         self.tracking.iter().flat_map(|it| it.gone_groups.values()).for_each(|(_, group)| group.mark_as_garbage(rows));
         if self.stored {
+            let replaced = self.tracking.iter().flat_map(|tracking| tracking.gone_indexes.iter().copied());
+            for incarnation in replaced.chain(self.entries.key_index().map(KeyIndex::incarnation)) {
+                rows.put(&DeletedKey { incarnation }, &DeletedRow {});
+            }
             rows.delete(StreamKey { name: key.clone() }.encode());
             rows.put(&DeletedKey { incarnation: info.incarnation }, &DeletedRow {});
         }

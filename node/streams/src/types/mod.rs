@@ -13,6 +13,7 @@ pub(crate) mod entry_id;
 pub(crate) mod events;
 pub mod glob;
 pub(crate) mod id_ranges;
+pub(crate) mod key_hash;
 pub(crate) mod key_info;
 pub(crate) mod names;
 pub(crate) mod number;

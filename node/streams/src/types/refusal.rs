@@ -256,6 +256,32 @@ pub enum Refusal {
         #[n(1)]
         group: GroupName,
     },
+    /// The command needs the key field of a stream that has none.
+    #[n(32)]
+    #[error("stream {stream:?} has no key field; set one with XKEYFIELD or `millstream key-field`")]
+    NoKeyField {
+        #[n(0)]
+        stream: StreamName,
+    },
+    /// The stream had entries when it got its key field, and its index does not have all of them yet.
+    #[n(33)]
+    #[error("stream {stream:?} is being indexed by its key field: {indexed} of {length} entries are done; retry later")]
+    Indexing {
+        #[n(0)]
+        stream: StreamName,
+        #[n(1)]
+        indexed: u64,
+        #[n(2)]
+        length: u64,
+    },
+    /// The condition of an append names another last id than its key has. Clients of Redis read the id from the end of the text.
+    #[n(34)]
+    #[error("the last id of the key is {last_id}")]
+    KeyLastIdDiffers {
+        /// 0-0 if the key has no entry.
+        #[n(0)]
+        last_id: EntryId,
+    },
 }
 
 impl ClusterLimits {

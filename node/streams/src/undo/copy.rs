@@ -13,6 +13,7 @@ use crate::stream::Stream;
 use crate::stream::config::{Retention, StreamConfig};
 use crate::stream::counters::Counters;
 use crate::stream::group::import::Member;
+use crate::types::blob::Blob;
 use crate::types::entry_id::EntryId;
 use crate::types::names::Key;
 use crate::types::segment::LocalLimits;
@@ -35,6 +36,7 @@ pub struct KeyCopy {
     pub local_bytes: u64,
     pub(super) content: Content,
     pub(super) counters: Counters,
+    pub(super) key_field: Option<Blob>,
     pub(super) last_step: ImportStep,
     pub(super) left_out: BTreeSet<Vec<u8>>,
 }
@@ -56,6 +58,7 @@ impl KeyCopy {
                     entries,
                     limits,
                     local_bytes,
+                    key_field: stream.entries.key_field().cloned(),
                     content: Content::Stream(stream),
                     counters,
                     last_step,
@@ -72,6 +75,7 @@ impl KeyCopy {
             limits: None,
             local_bytes,
             content: Content::Value(value),
+            key_field: None,
             counters,
             last_step,
             left_out: BTreeSet::new(),
@@ -96,12 +100,15 @@ impl KeyCopy {
         matches!(&self.content, Content::Stream(stream) if stream.groups.values().any(|group| group.policy().is_some()))
     }
 
-    /// The elements of a value, or the groups of a stream. These come before the entries, so that the segments with their pending
-    /// entries stay local.
+    /// The elements of a value, or the key field and the groups of a stream. These come before the entries, so that those are indexed,
+    /// and the segments with pending entries stay local.
     pub fn first_steps(&self) -> Box<dyn Iterator<Item = ImportStep> + Send + '_> {
         match &self.content {
             Content::Value(value) => Box::new(value_steps(value, &self.left_out).map(ImportStep::of)),
-            Content::Stream(stream) => Box::new(group_parts(stream).map(Step::Stream).map(ImportStep::of)),
+            Content::Stream(stream) => {
+                let key_field = self.key_field.clone().map(Step::KeyField);
+                Box::new(key_field.into_iter().chain(group_parts(stream).map(Step::Stream)).map(ImportStep::of))
+            }
         }
     }
 

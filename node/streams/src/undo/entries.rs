@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::losses::Loss;
+use super::losses::{Loss, SEQUENCE_OFFSET};
 use crate::encoding::block::{BlockError, Blocks};
 use crate::queries::EntryPlan;
 use crate::stream::Stream;
@@ -12,8 +12,6 @@ use crate::types::entry_id::EntryId;
 /// Limits on the entries of each stream in one page.
 const PAGE_ENTRIES: u32 = 4_096;
 const PAGE_BYTES: usize = 512 << 10;
-/// What is added to the sequence of a lost entry whose id may have been given again. A millisecond has far fewer appends.
-pub(super) const SEQUENCE_OFFSET: u64 = 1_000_000;
 
 /// Cheap to clone.
 #[derive(Clone)]
@@ -58,7 +56,9 @@ impl EntryReader {
 
     /// The entries of the merged stream from the id `start` on. A page can be empty although more follow.
     pub fn page(&self, start: EntryId, blocks: &dyn Blocks) -> Result<Page, BlockError> {
-        let read = |stream, start, end| EntryPlan::of(stream, start, end, false, PAGE_ENTRIES).run(blocks, PAGE_BYTES);
+        let read = |stream: Option<&Stream>, start, end| {
+            EntryPlan::of(stream.map(|stream| &stream.entries), start, end, false, PAGE_ENTRIES).run(blocks, PAGE_BYTES)
+        };
         let offset = if self.is_renumbered(start) { SEQUENCE_OFFSET } else { 0 };
         let lost = read(Some(&*self.lost), EntryId::new(start.ms, start.seq.saturating_sub(offset)), EntryId::MAX)?;
         let end = lost.entries.last().filter(|_| lost.more).map_or(EntryId::MAX, |last| self.new_id(last.id));
@@ -81,7 +81,7 @@ impl EntryReader {
             is_same
         });
         if let Some(loss) = &self.loss {
-            rows.retain(|row| row.is_live || loss.has_entries() && !loss.since.deleted.contains(&row.entry.id));
+            rows.retain(|row| row.is_live || loss.has_entries() && !loss.since.has_removed(&row.entry));
         }
         // Two entries of the greatest size do not fit into one command.
         let mut bytes = 0;

@@ -190,7 +190,9 @@ impl GroupPlanner {
                     && lost.owner_name(pending).is_some_and(|owner| since.deleted_consumers.contains(owner));
             let is_known =
                 since.acknowledged.contains(&id) || live.as_ref().is_some_and(|live| live.pending().get(id).is_some());
-            if !is_damaged || is_known || upcoming.binary_search(&id).is_ok() || reader.new_id(id) != id {
+            let is_erased =
+                lost.copy_of(id).zip(reader.loss.as_ref()).is_some_and(|(copy, it)| it.since.has_erased(copy));
+            if !is_damaged || is_known || is_erased || upcoming.binary_search(&id).is_ok() || reader.new_id(id) != id {
                 restored.remove_pending(id);
             }
         }

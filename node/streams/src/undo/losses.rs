@@ -7,19 +7,24 @@ use super::damage::{Damage, Effect, Replayed, damages};
 use super::removal::key_named_by;
 use super::values::{Later, LostValue};
 use crate::commands::merge::{Merge, MergedContent};
-use crate::commands::{Ack, Command, DeleteEntries, Imported, Outcome, Reply, SettleAction};
+use crate::commands::{Ack, Command, DeleteEntries, EraseKey, Imported, Outcome, Reply, SettleAction};
 use crate::encoding::block::{BlockError, Blocks};
 use crate::state::State;
 use crate::stream::Stream;
 use crate::stream::references::{References, Removal};
 use crate::stream::trim::TrimPolicy;
 use crate::types::blob::Blob;
+use crate::types::entry::{Entry, Fields};
 use crate::types::entry_id::EntryId;
 use crate::types::glob;
 use crate::types::id_ranges::IdRanges;
+use crate::types::key_hash::KeyHash;
 use crate::types::names::{ConsumerName, GroupName, Key};
 use crate::types::value_type::ValueType;
 use crate::value::record::Value;
+
+/// What is added to the sequence of a lost entry whose id may have been given again. A millisecond has far fewer appends.
+pub(super) const SEQUENCE_OFFSET: u64 = 1_000_000;
 
 /// Entries that were appended after a wrong trim and then trimmed too are kept in memory, up to this size.
 const TRIMMED_BYTES_MAX: usize = 256 << 20;
@@ -74,6 +79,8 @@ pub(super) struct Since {
     /// Entries and scheduled entries that must not return, because a client has deleted them.
     pub(super) deleted: BTreeSet<EntryId>,
     pub(super) cancelled: BTreeSet<EntryId>,
+    /// The erased keys by their key field. An erasure is never undone.
+    erased: BTreeMap<Blob, BTreeSet<KeyHash>>,
     is_xdel_wrong: bool,
     /// The damage has left no entry up to this id.
     pub(super) removed_up_to: EntryId,
@@ -98,6 +105,20 @@ pub(super) struct GroupSince {
     pub(super) reopened: IdRanges,
     /// How far the group had read when a later command deleted or moved it.
     position: EntryId,
+}
+
+impl Since {
+    /// Returns true if a client has deleted a lost entry, or erased its key.
+    pub(super) fn has_removed(&self, entry: &Entry) -> bool {
+        self.deleted.contains(&entry.id) || self.has_erased(&entry.fields)
+    }
+
+    /// Returns true if a client has erased the key in these fields.
+    pub(super) fn has_erased(&self, fields: &Fields) -> bool {
+        self.erased.iter().any(|(field, keys)| {
+            Fields::find_packed(fields.packed(), field).is_some_and(|key| keys.contains(&KeyHash::of(key)))
+        })
+    }
 }
 
 impl GroupSince {
@@ -146,7 +167,10 @@ impl Losses {
         let is_value = |key: &Key| self.by_key.get(key).is_some_and(|loss| loss.value.is_some());
         match command {
             Command::Import(import) => import.step.merge().is_some_and(|merge| is_value(&merge.target)),
-            _ if self.late.is_some() => command.may_damage(state, &is_value),
+            _ if self.late.is_some() => {
+                command.may_damage(state, &is_value)
+                    || command.operations_and_effects().any(|operation| matches!(operation, Command::EraseKey(_)))
+            }
             _ => command.may_damage(state, &is_chosen),
         }
     }
@@ -156,7 +180,7 @@ impl Losses {
         let Self { selection, mistake, start, by_key, room, reused, has_scripts, wrong_trims, late } = self;
         if let Some(late) = late {
             return entry.for_each_operation(&|_| true, |operation, outcome, states| {
-                note_late(by_key, late, operation, outcome);
+                note_late(by_key, late, operation, outcome, entry.before);
                 follow_values(by_key, reused, &BTreeSet::new(), (operation, outcome, states), entry);
             });
         }
@@ -407,6 +431,7 @@ fn note_late(
     late: &mut BTreeMap<Key, (Vec<Command>, bool)>,
     operation: &Command,
     outcome: Option<&Outcome>,
+    before_entry: Option<&State>,
 ) {
     if let Some(Merge { target, .. }) = completed_merge(operation, outcome) {
         late.entry(target).or_default().1 = true;
@@ -427,6 +452,15 @@ fn note_late(
             Some(Command::Ack(ack)) => ack.ids.extend(ids),
             _ => commands.insert(0, Ack { stream: damage.key.clone(), group: group.clone(), ids }.into()),
         }
+    }
+    if let (Command::EraseKey(erase), None | Some(Ok(_))) = (operation, outcome) {
+        // The merge returns the lost entries, and the live ones that it has copied. What clients append from now on must stay.
+        let mut last_id = lost.entries.counters().last_id;
+        if since.reuses_ids {
+            last_id.seq = last_id.seq.saturating_add(SEQUENCE_OFFSET);
+        }
+        let last_id = last_id.max(before_entry.map(|state| state.last_id(&damage.key)).unwrap_or_default());
+        commands.push(EraseKey { last_id, ..erase.clone() }.into());
     }
     let ids = deleted(operation, outcome);
     match commands.last_mut() {
@@ -623,6 +657,12 @@ impl Loss {
                 if effect.is_deletion() && now_ms == last_id.ms {
                     since.reuses_ids = true;
                     since.groups.values_mut().for_each(|group| group.acknowledged.retain(|id| id.ms != now_ms));
+                }
+            }
+            Command::EraseKey(erase) if outcome.is_none_or(Result::is_ok) => {
+                let live_field = entry.after.keyspace.stream(key).and_then(|live| live.entries.key_field());
+                if let Some(field) = live_field.or(lost.entries.key_field()) {
+                    since.erased.entry(field.clone()).or_default().insert(erase.key);
                 }
             }
             Command::CancelScheduled(cancel) => {

@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use super::copy::KeyCopy;
-use super::entries::{EntryReader, Page, SEQUENCE_OFFSET};
+use super::entries::{EntryReader, Page};
 use super::groups::GroupPlanner;
-use super::losses::{Content, Loss};
+use super::losses::{Content, Loss, SEQUENCE_OFFSET};
 use super::settings;
 use super::values::{LostValue, Verdict};
 use crate::commands::ImportStep;
@@ -246,6 +246,9 @@ impl Planner {
             }
             None => self.merged.bytes,
         };
+        // A client may have removed the key field after a trim, but a new stream merely lacks it.
+        let own_field = live.and_then(|live| live.entries.key_field());
+        let key_field = own_field.or(if is_deletion { lost.entries.key_field() } else { None }).cloned();
         let (content, entries) = (Content::Stream(Arc::new(parts)), copies_entries.then_some(reader));
         Ok(Plan {
             copy: Some(KeyCopy {
@@ -254,6 +257,7 @@ impl Planner {
                 limits,
                 local_bytes,
                 counters: Counters { last_id, ..old },
+                key_field,
                 last_step,
                 left_out: Default::default(),
             }),

@@ -78,6 +78,7 @@ pub(crate) fn look(
                 Timer::Retries { stream, group } => format!("retries of {stream}/{group}"),
                 Timer::DeadLetters { stream, group } => format!("dead letters of {stream}/{group}"),
                 Timer::Schedule(stream) => format!("schedule of {stream}"),
+                Timer::KeyIndex(stream) => format!("key index of {stream}"),
             };
             let timers: Vec<_> = state.timers().map(|(at_ms, timer)| format!("{} at {at_ms}", name(timer))).collect();
             writeln!(out, "timers [{}]", timers.join(", "))?;

@@ -342,7 +342,7 @@ pub(crate) fn range(
 ) -> Result<RangeQuery> {
     let start = args.next_pos().map_or(Ok(EntryId::MIN), str::parse)?;
     let end = args.next_pos().map_or(Ok(EntryId::MAX), |end| EntryId::parse_with_seq(end, u64::MAX))?;
-    Ok(RangeQuery { stream, start, end, reverse, count })
+    Ok(RangeQuery { stream, start, end, reverse, count, key: None })
 }
 
 pub(crate) fn pending(stream: StreamName, count: u32, args: &mut ArgumentConsumer<'_>) -> Result<PendingQuery> {
@@ -359,7 +359,16 @@ pub(crate) fn pending(stream: StreamName, count: u32, args: &mut ArgumentConsume
 
 /// An append without options.
 pub(crate) fn append(stream: StreamName, fields: Fields) -> Append {
-    Append { stream, id: NewId::Auto, fields, no_create: false, trim: None, idempotency: None, defaults: None }
+    Append {
+        stream,
+        id: NewId::Auto,
+        fields,
+        no_create: false,
+        trim: None,
+        idempotency: None,
+        defaults: None,
+        if_key_last_id: None,
+    }
 }
 
 fn idempotency(args: &mut ArgumentConsumer<'_>) -> Result<Option<Idempotency>> {

@@ -83,6 +83,9 @@ fn reply(reply: &Reply) -> String {
         | Reply::HoldSet(_)
         | Reply::ExpectationsSet(_)
         | Reply::UpgradeFinished(_)
+        | Reply::KeyFieldSet(_)
+        | Reply::KeyErased(_)
+        | Reply::DeletionsFinalized(_)
         | Reply::RefusalRecorded(_)
         | Reply::Offloaded(_) => unreachable!("no script has these commands"),
         Reply::TimeOffsetSet(TimeOffsetSet { step_ms }) => format!("time moved by {step_ms} ms"),
@@ -127,7 +130,9 @@ fn reply(reply: &Reply) -> String {
 
 fn answer(answer: &Answer) -> String {
     match answer {
-        Answer::Capacity(_) | Answer::Defaults(_) | Answer::Waiting(_) => unreachable!("no script has these queries"),
+        Answer::Capacity(_) | Answer::KeyField(_) | Answer::Defaults(_) | Answer::Waiting(_) => {
+            unreachable!("no script has these queries")
+        }
         Answer::Values(result) => format!("{result:?}"),
         Answer::Entries { ids, more } => format!("entries {}{}", self::ids(ids), and_more(*more)),
         Answer::Read(found) => {

@@ -1,6 +1,6 @@
 //! Compares everything that can be read of the state machine with the model.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use millstream_streams::*;
 
@@ -67,6 +67,11 @@ fn delivery_timers(model: &Model, core: &State) -> Result<(), String> {
     for (name, stream) in &model.streams {
         let due_ms = stream.scheduled.first().map(|(ticket, _)| ticket.ms.saturating_sub_signed(model.offset_ms));
         expected.extend(due_ms.map(|due_ms| (Timer::Schedule(name.clone()), due_ms)));
+        // The model does not know when a sweep is due.
+        let may_sweep = stream.key_field.is_some() && core.timers().any(|(_, it)| *it == Timer::KeyIndex(name.clone()));
+        if stream.is_indexing || may_sweep {
+            expected.insert(Timer::KeyIndex(name.clone()), 0);
+        }
         for (group_name, group) in &stream.groups {
             let first_ms = group.pending.iter().filter_map(|pending| group.deadline_ms(pending));
             let first_ms = first_ms.chain(group.flow.deadlines_ms()).min();
@@ -174,14 +179,29 @@ pub(crate) fn stream(name: &StreamName, model: &Model, core: &State, store: &Sto
     let known = model.streams.get(name);
     same("last change", &known.map(|stream| stream.last_change_index), &core.last_change_index(name))?;
 
-    let range =
-        RangeQuery { stream: name.clone(), start: EntryId::MIN, end: EntryId::MAX, reverse: false, count: 100_000 };
+    let range = RangeQuery {
+        stream: name.clone(),
+        start: EntryId::MIN,
+        end: EntryId::MAX,
+        reverse: false,
+        count: 100_000,
+        key: None,
+    };
     let page = core.range(&range).run(store, usize::MAX).map_err(|error| format!("range: {error}"))?;
     let entries = known.map_or(&[][..], |stream| &stream.entries);
     if entries != page.entries {
         return Err(format!("entries of {name:?}:\n  model: {entries:?}\n  core:  {:?}", page.entries));
     }
     same("more", &false, &page.more)?;
+    if let Some(stream) = known.filter(|stream| stream.key_field.is_some() && !stream.is_indexing) {
+        // The short keys are also compared when they have no entries left.
+        let short = ["1", "2", "", "-0.5"].map(|key| KeyHash::of(key.as_bytes()));
+        for key in BTreeSet::from_iter(entries.iter().filter_map(|entry| stream.key_of(&entry.fields)).chain(short)) {
+            let query = RangeQuery { key: Some(key), ..range.clone() };
+            let page = core.range(&query).run(store, usize::MAX).map_err(|error| format!("history: {error}"))?;
+            same("history", &stream.history(name, key), &Ok(page.entries.iter().collect()))?;
+        }
+    }
     same("details", &model.details(name, 100_000), &core.stream_details(name, 100_000))?;
 
     for group in known.into_iter().flat_map(|stream| stream.groups.keys()) {

@@ -27,6 +27,8 @@ pub(crate) struct Profile {
     policies: bool,
     /// With the rules and options of 0.4.0 for policies.
     upgrades: bool,
+    /// With key fields.
+    keys: bool,
 }
 
 pub(crate) struct Generator {
@@ -78,6 +80,11 @@ enum Kind {
     FireDeliveries,
     PolicyQuery,
     SetCapacity,
+    SetKeyField,
+    FireKeyIndex,
+    ConditionalAppend,
+    History,
+    EraseKey,
 }
 
 const KINDS: &[(u64, Kind)] = &[
@@ -103,6 +110,15 @@ const KINDS: &[(u64, Kind)] = &[
     (25, Kind::EnforceRetention),
     (30, Kind::Query),
     (45, Kind::Batch),
+];
+
+/// The commands that a run with key fields has in addition.
+const KEY_KINDS: &[(u64, Kind)] = &[
+    (3, Kind::SetKeyField),
+    (5, Kind::FireKeyIndex),
+    (12, Kind::ConditionalAppend),
+    (8, Kind::History),
+    (2, Kind::EraseKey),
 ];
 
 /// The commands that a run with policies has in addition.
@@ -150,6 +166,7 @@ impl Generator {
             producers: random.once_in(6),
             policies: random.once_in(2),
             upgrades: !seed.is_multiple_of(3),
+            keys: seed.is_multiple_of(5),
         };
         let at_ms = random.pick(&[0, 3, 1000, 5000]);
         let names = Names {
@@ -212,6 +229,9 @@ impl Generator {
     }
 
     fn kind(&mut self) -> Kind {
+        if self.profile.keys && self.random.once_in(4) {
+            return self.random.weighted(KEY_KINDS);
+        }
         let kinds = if self.profile.policies && self.random.below(5) < 2 { POLICY_KINDS } else { KINDS };
         self.random.weighted(kinds)
     }
@@ -387,9 +407,39 @@ impl Generator {
                 let start = EntryId::new(self.random.pick(&[0, self.at_ms]), 0);
                 Query::Scheduled { stream: name, start, count: self.random.below(4) as u32 }.into()
             }
+            Kind::SetKeyField => {
+                let too_long = "n".repeat(NAME_BYTES_MAX + 1);
+                let field = self.random.weighted(&[(20, "n"), (5, "m"), (2, ""), (1, too_long.as_str())]).to_owned();
+                SetKeyField { stream: name, field: field.as_str().into(), create_stream: self.random.once_in(2) }.into()
+            }
+            Kind::FireKeyIndex => FireTimers { timers: vec![Timer::KeyIndex(name)] }.into(),
+            Kind::ConditionalAppend => {
+                let append = self.append(name.clone(), stream);
+                let history = stream.and_then(|stream| stream.history(&name, stream.key_of(&append.fields)?).ok());
+                let last_id = history.and_then(|history| history.last().map(|entry| entry.id)).unwrap_or_default();
+                let expected = if self.random.once_in(4) { self.id(stream) } else { last_id };
+                Append { if_key_last_id: Some(expected), ..append }.into()
+            }
+            Kind::History => {
+                let start = if self.random.once_in(3) { self.id(stream) } else { EntryId::MIN };
+                let end = if self.random.once_in(3) { self.id(stream) } else { EntryId::MAX };
+                let (reverse, count) = (self.random.once_in(2), self.random.below(8) as u32);
+                Query::Range(RangeQuery { stream: name, start, end, reverse, count, key: Some(self.key(stream)) })
+                    .into()
+            }
+            Kind::EraseKey => {
+                let last_id = if self.random.once_in(2) { self.id(stream) } else { EntryId::MAX };
+                EraseKey { stream: name, key: self.key(stream), last_id }.into()
+            }
             // Not allowed in a batch; and a batch in a batch cannot be encoded.
             Kind::Batch => OpenSession::default().into(),
         }
+    }
+
+    /// A key that entries are likely to have.
+    fn key(&mut self, stream: Option<&Stream>) -> KeyHash {
+        let fields = self.fields();
+        stream.and_then(|stream| stream.key_of(&fields)).unwrap_or_else(|| KeyHash::of(b"1"))
     }
 
     /// A policy that is seldom invalid. It mostly keeps the ordering key, which can only change without pending entries.
@@ -500,7 +550,7 @@ impl Generator {
         let crowded = there.is_some_and(|there| there.entries.len() > 20);
         let trim = self.random.once_in(if crowded { 2 } else { 10 }).then(|| self.policy(there));
         let (fields, no_create) = (self.fields(), self.random.once_in(8));
-        Append { stream, id, fields, no_create, trim, idempotency, defaults: self.defaults() }
+        Append { stream, id, fields, no_create, trim, idempotency, defaults: self.defaults(), if_key_last_id: None }
     }
 
     fn fields(&mut self) -> Fields {
@@ -685,7 +735,7 @@ impl Generator {
             0 => {
                 let (start, end) = (self.id(there), self.id(there));
                 let (start, end) = if self.random.once_in(6) { (start, end) } else { (start.min(end), start.max(end)) };
-                Query::Range(RangeQuery { stream, start, end, reverse: self.random.once_in(2), count })
+                Query::Range(RangeQuery { stream, start, end, reverse: self.random.once_in(2), count, key: None })
             }
             1 => {
                 let reads = if self.random.once_in(30) { 0 } else { self.random.between(1, 3) };
@@ -747,7 +797,9 @@ impl Generator {
             let operation = match self.kind() {
                 // These are not allowed in a batch.
                 kind @ (Kind::Batch | Kind::EnforceRetention) if self.random.once_in(20) => self.simple(kind, model),
-                Kind::Batch | Kind::EnforceRetention | Kind::FireDeliveries => self.simple(Kind::Append, model),
+                Kind::Batch | Kind::EnforceRetention | Kind::FireDeliveries | Kind::FireKeyIndex => {
+                    self.simple(Kind::Append, model)
+                }
                 kind => self.simple(kind, model),
             };
             operations.push(operation);

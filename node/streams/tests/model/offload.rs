@@ -92,6 +92,9 @@ impl Offloading {
         let needs_all = |it: &Command| {
             trims_locally(it)
                 || matches!(it, Command::SetPolicy(_) | Command::SetCapacity(_))
+                // These end after a few segments, and a trim keeps inner ones. See `key_field`.
+                || matches!(it, Command::EraseKey(_) | Command::Query(Query::Range(RangeQuery { key: Some(_), .. })))
+                || matches!(it, Command::Trim(trim) if self.state.key_field_info(&trim.stream).is_ok_and(|it| it.field.is_some()))
                 || it.keys().into_iter().any(may_skip)
         };
         if proposal.command.operations().any(needs_all) {
@@ -121,7 +124,8 @@ fn segments_change_no_reply() {
             break;
         }
         let (mut plain, mut other) = (State::new(), Offloading::default());
-        for (event, n) in random(seed, 600, &mut Coverage::default()).map_err(|(_, it)| it).unwrap().iter().zip(1..) {
+        let events = random(seed, 600, &mut Coverage::default()).map_err(|(_, it)| it).unwrap();
+        for (event, n) in events.iter().zip(1..) {
             let Event::Propose(proposal) = event else {
                 other.store.checkpoint(&mut other.state);
                 if *event == Event::Restart {
@@ -131,6 +135,11 @@ fn segments_change_no_reply() {
                 }
                 continue;
             };
+            // A stream with segments cannot get a key field.
+            let is_refused = |it: &Command| matches!(it, Command::SetKeyField(_)) && !other.objects.is_empty();
+            if proposal.command.operations().any(is_refused) {
+                continue;
+            }
             let expected = plain.apply(n * STRIDE, &proposal.encode(), &NoBlocks, true).unwrap();
             let found = other.apply(n * STRIDE, proposal);
             assert_eq!(found.outcome, expected.outcome, "seed {seed}, event {n}: {:?}", proposal.command);
@@ -144,6 +153,7 @@ fn segments_change_no_reply() {
                     end: EntryId::MAX,
                     reverse: n % 2 == 0,
                     count: n as u32,
+                    key: None,
                 };
                 let expected = plain.range(&query).run(&NoBlocks, usize::MAX);
                 assert!(other.state.range(&query).run(&other, usize::MAX) == expected, "seed {seed}, event {n}");
@@ -168,6 +178,7 @@ fn appends_and_retention_delete_whole_segments_and_load_none() {
             trim,
             idempotency: None,
             defaults: None,
+            if_key_last_id: None,
         }
     };
     for references in [References::Keep, References::Delete, References::Acked] {

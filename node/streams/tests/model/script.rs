@@ -153,7 +153,7 @@ fn quoted(word: &str) -> String {
 fn tell(text: &mut String, command: &Command) {
     let mut who = None;
     let line = match command {
-        Command::Append(Append { stream, id, fields, no_create, trim, idempotency, defaults }) => {
+        Command::Append(Append { stream, id, fields, no_create, trim, idempotency, defaults, if_key_last_id }) => {
             let mut line = Line::new("append").word(stream);
             line = match id {
                 NewId::Auto => line,
@@ -169,7 +169,7 @@ fn tell(text: &mut String, command: &Command) {
                     if value.len() > 100 { format!("{} bytes", value.len()) } else { value.escape_ascii().to_string() };
                 line = line.key(&name.escape_ascii().to_string(), value);
             }
-            line = line.defaults(*defaults).tag(*no_create, "no_create");
+            line = line.defaults(*defaults).maybe("_if_key_last_id", *if_key_last_id).tag(*no_create, "no_create");
             match trim {
                 Some(policy) => line.policy("_", policy),
                 None => line,
@@ -318,6 +318,7 @@ fn tell(text: &mut String, command: &Command) {
                 Timer::Retries { stream, group } => line.key("retries", format!("{stream}/{group}")),
                 Timer::DeadLetters { stream, group } => line.key("dead_letters", format!("{stream}/{group}")),
                 Timer::Schedule(stream) => line.key("schedule", stream),
+                Timer::KeyIndex(stream) => line.key("key_index", stream),
             })
         }
         Command::SetPolicy(SetPolicy { stream, group, policy, update }) => {
@@ -387,6 +388,12 @@ fn tell(text: &mut String, command: &Command) {
             writeln!(text, "# The next {} requests were one pipeline.", requests.len()).unwrap();
             return requests.iter().for_each(|request| tell(text, request));
         }
+        // The language lacks key fields.
+        Command::SetKeyField(_)
+        | Command::EraseKey(_)
+        | Command::Query(Query::Range(RangeQuery { key: Some(_), .. })) => {
+            return writeln!(text, "# {command:?}").unwrap();
+        }
         Command::Query(query) => ask(query),
         // The model does not generate other commands.
         other => Line::new(other.name()),
@@ -401,8 +408,10 @@ fn ask(query: &Query) -> Line {
     let line = Line::new("ask");
     match query {
         Query::Waiting { stream, group, .. } => line.word("waiting").word(stream).word(group),
-        Query::Values(_) | Query::Capacity(_) | Query::Defaults { .. } => panic!("not of the model"),
-        Query::Range(RangeQuery { stream, start, end, reverse, count }) => {
+        Query::Values(_) | Query::Capacity(_) | Query::KeyField(_) | Query::Defaults { .. } => {
+            panic!("not of the model")
+        }
+        Query::Range(RangeQuery { stream, start, end, reverse, count, .. }) => {
             line.word("range").word(stream).word(start).word(end).key("count", count).tag(*reverse, "reverse")
         }
         Query::Read(ReadStreams { streams, count, total_max, bytes_max }) => {

@@ -64,6 +64,7 @@ pub(super) fn append(put: &Put) -> Append {
         trim: None,
         idempotency: None,
         defaults: None,
+        if_key_last_id: None,
     }
 }
 
@@ -102,7 +103,7 @@ impl Generator {
 
     fn ids(&self, stream_name: &str) -> Vec<EntryId> {
         let (start, end) = (EntryId::MIN, EntryId::MAX);
-        let query = RangeQuery { stream: stream(stream_name), start, end, reverse: false, count: 1_000 };
+        let query = RangeQuery { stream: stream(stream_name), start, end, reverse: false, count: 1_000, key: None };
         let page = self.history.core.range(&query).run(&NoBlocks, usize::MAX).expect("in memory");
         page.entries.iter().map(|entry| entry.id).collect()
     }
@@ -203,7 +204,7 @@ impl Generator {
                     Some(bound) => *bound < seen_id(id),
                 };
                 let (start, end) = (EntryId::MIN, EntryId::MAX);
-                let query = RangeQuery { stream: stream(name), start, end, reverse: *reverse, count: 1_000 };
+                let query = RangeQuery { stream: stream(name), start, end, reverse: *reverse, count: 1_000, key: None };
                 let page = core.range(&query).run(&NoBlocks, usize::MAX).expect("in memory");
                 let entries = page.entries.iter().filter(|entry| inside(entry.id)).map(entry);
                 Outcome::Read { entries: entries.collect(), more: false }

@@ -17,7 +17,7 @@ from millstream.v1 import delivery_service_pb2 as millstream_dot_v1_dot_delivery
 from millstream.v1 import stream_service_pb2 as millstream_dot_v1_dot_stream__service__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n$millstream/v1/defaults_service.proto\x12\rmillstream.v1\x1a\x1amillstream/v1/common.proto\x1a$millstream/v1/delivery_service.proto\x1a\"millstream/v1/stream_service.proto\"\xb8\x01\n\x08\x44\x65\x66\x61ults\x12+\n\tretention\x18\x01 \x01(\x0b\x32\x18.millstream.v1.Retention\x12)\n\x08\x63\x61pacity\x18\x02 \x01(\x0b\x32\x17.millstream.v1.Capacity\x12-\n\x07offload\x18\x03 \x01(\x0b\x32\x1c.millstream.v1.OffloadLimits\x12%\n\x06policy\x18\x04 \x01(\x0b\x32\x15.millstream.v1.Policy\"]\n\rOffloadLimits\x12\x17\n\nmax_age_ms\x18\x01 \x01(\x04H\x00\x88\x01\x01\x12\x16\n\tmax_bytes\x18\x02 \x01(\x04H\x01\x88\x01\x01\x42\r\n\x0b_max_age_msB\x0c\n\n_max_bytes\"\x81\x01\n\x12SetDefaultsRequest\x12\x0f\n\x07pattern\x18\x01 \x01(\x0c\x12)\n\x08\x64\x65\x66\x61ults\x18\x02 \x01(\x0b\x32\x17.millstream.v1.Defaults\x12/\n\x07request\x18\x03 \x01(\x0b\x32\x1e.millstream.v1.RequestIdentity\"\x7f\n\x13SetDefaultsResponse\x12-\n\x06header\x18\x01 \x01(\x0b\x32\x1d.millstream.v1.ResponseHeader\x12\'\n\x07receipt\x18\x02 \x01(\x0b\x32\x16.millstream.v1.Receipt\x12\x10\n\x08replaced\x18\x03 \x01(\x08\"Y\n\x15\x44\x65leteDefaultsRequest\x12\x0f\n\x07pattern\x18\x01 \x01(\x0c\x12/\n\x07request\x18\x02 \x01(\x0b\x32\x1e.millstream.v1.RequestIdentity\"\x81\x01\n\x16\x44\x65leteDefaultsResponse\x12-\n\x06header\x18\x01 \x01(\x0b\x32\x1d.millstream.v1.ResponseHeader\x12\'\n\x07receipt\x18\x02 \x01(\x0b\x32\x16.millstream.v1.Receipt\x12\x0f\n\x07\x64\x65leted\x18\x03 \x01(\x08\"V\n\x13ListDefaultsRequest\x12\x12\n\npage_token\x18\x01 \x01(\x0c\x12+\n\x07options\x18\x02 \x01(\x0b\x32\x1a.millstream.v1.ReadOptions\"M\n\x0fPatternDefaults\x12\x0f\n\x07pattern\x18\x01 \x01(\x0c\x12)\n\x08\x64\x65\x66\x61ults\x18\x02 \x01(\x0b\x32\x17.millstream.v1.Defaults\"\x90\x01\n\x14ListDefaultsResponse\x12-\n\x06header\x18\x01 \x01(\x0b\x32\x1d.millstream.v1.ResponseHeader\x12\x30\n\x08patterns\x18\x02 \x03(\x0b\x32\x1e.millstream.v1.PatternDefaults\x12\x17\n\x0fnext_page_token\x18\x03 \x01(\x0c\"\xb2\x01\n\rSettingChange\x12\x0e\n\x06stream\x18\x01 \x01(\t\x12\x0f\n\x07setting\x18\x02 \x01(\t\x12\x12\n\x05group\x18\x03 \x01(\tH\x00\x88\x01\x01\x12\x1b\n\x0e\x65ntries_beyond\x18\x04 \x01(\x04H\x01\x88\x01\x01\x12\x10\n\x08replaces\x18\x05 \x01(\x08\x12\x14\n\x07problem\x18\x06 \x01(\tH\x02\x88\x01\x01\x42\x08\n\x06_groupB\x11\n\x0f_entries_beyondB\n\n\x08_problem\"j\n\x16PreviewDefaultsRequest\x12\x0f\n\x07pattern\x18\x01 \x01(\x0c\x12\x0e\n\x06\x63ursor\x18\x02 \x01(\x04\x12/\n\x07request\x18\x03 \x01(\x0b\x32\x1e.millstream.v1.RequestIdentity\"\xb0\x01\n\x17PreviewDefaultsResponse\x12-\n\x06header\x18\x01 \x01(\x0b\x32\x1d.millstream.v1.ResponseHeader\x12\'\n\x07receipt\x18\x02 \x01(\x0b\x32\x16.millstream.v1.Receipt\x12-\n\x07\x63hanges\x18\x03 \x03(\x0b\x32\x1c.millstream.v1.SettingChange\x12\x0e\n\x06\x63ursor\x18\x04 \x01(\x04\"h\n\x14\x41pplyDefaultsRequest\x12\x0f\n\x07pattern\x18\x01 \x01(\x0c\x12\x0e\n\x06\x63ursor\x18\x02 \x01(\x04\x12/\n\x07request\x18\x03 \x01(\x0b\x32\x1e.millstream.v1.RequestIdentity\"\xae\x01\n\x15\x41pplyDefaultsResponse\x12-\n\x06header\x18\x01 \x01(\x0b\x32\x1d.millstream.v1.ResponseHeader\x12\'\n\x07receipt\x18\x02 \x01(\x0b\x32\x16.millstream.v1.Receipt\x12-\n\x07\x63hanges\x18\x03 \x03(\x0b\x32\x1c.millstream.v1.SettingChange\x12\x0e\n\x06\x63ursor\x18\x04 \x01(\x04\x32\xdd\x03\n\x0f\x44\x65\x66\x61ultsService\x12T\n\x0bSetDefaults\x12!.millstream.v1.SetDefaultsRequest\x1a\".millstream.v1.SetDefaultsResponse\x12]\n\x0e\x44\x65leteDefaults\x12$.millstream.v1.DeleteDefaultsRequest\x1a%.millstream.v1.DeleteDefaultsResponse\x12W\n\x0cListDefaults\x12\".millstream.v1.ListDefaultsRequest\x1a#.millstream.v1.ListDefaultsResponse\x12`\n\x0fPreviewDefaults\x12%.millstream.v1.PreviewDefaultsRequest\x1a&.millstream.v1.PreviewDefaultsResponse\x12Z\n\rApplyDefaults\x12#.millstream.v1.ApplyDefaultsRequest\x1a$.millstream.v1.ApplyDefaultsResponseB\x0fZ\rmillstream/pbb\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n$millstream/v1/defaults_service.proto\x12\rmillstream.v1\x1a\x1amillstream/v1/common.proto\x1a$millstream/v1/delivery_service.proto\x1a\"millstream/v1/stream_service.proto\"\xde\x01\n\x08\x44\x65\x66\x61ults\x12+\n\tretention\x18\x01 \x01(\x0b\x32\x18.millstream.v1.Retention\x12)\n\x08\x63\x61pacity\x18\x02 \x01(\x0b\x32\x17.millstream.v1.Capacity\x12-\n\x07offload\x18\x03 \x01(\x0b\x32\x1c.millstream.v1.OffloadLimits\x12%\n\x06policy\x18\x04 \x01(\x0b\x32\x15.millstream.v1.Policy\x12\x16\n\tkey_field\x18\x05 \x01(\x0cH\x00\x88\x01\x01\x42\x0c\n\n_key_field\"]\n\rOffloadLimits\x12\x17\n\nmax_age_ms\x18\x01 \x01(\x04H\x00\x88\x01\x01\x12\x16\n\tmax_bytes\x18\x02 \x01(\x04H\x01\x88\x01\x01\x42\r\n\x0b_max_age_msB\x0c\n\n_max_bytes\"\x81\x01\n\x12SetDefaultsRequest\x12\x0f\n\x07pattern\x18\x01 \x01(\x0c\x12)\n\x08\x64\x65\x66\x61ults\x18\x02 \x01(\x0b\x32\x17.millstream.v1.Defaults\x12/\n\x07request\x18\x03 \x01(\x0b\x32\x1e.millstream.v1.RequestIdentity\"\x7f\n\x13SetDefaultsResponse\x12-\n\x06header\x18\x01 \x01(\x0b\x32\x1d.millstream.v1.ResponseHeader\x12\'\n\x07receipt\x18\x02 \x01(\x0b\x32\x16.millstream.v1.Receipt\x12\x10\n\x08replaced\x18\x03 \x01(\x08\"Y\n\x15\x44\x65leteDefaultsRequest\x12\x0f\n\x07pattern\x18\x01 \x01(\x0c\x12/\n\x07request\x18\x02 \x01(\x0b\x32\x1e.millstream.v1.RequestIdentity\"\x81\x01\n\x16\x44\x65leteDefaultsResponse\x12-\n\x06header\x18\x01 \x01(\x0b\x32\x1d.millstream.v1.ResponseHeader\x12\'\n\x07receipt\x18\x02 \x01(\x0b\x32\x16.millstream.v1.Receipt\x12\x0f\n\x07\x64\x65leted\x18\x03 \x01(\x08\"V\n\x13ListDefaultsRequest\x12\x12\n\npage_token\x18\x01 \x01(\x0c\x12+\n\x07options\x18\x02 \x01(\x0b\x32\x1a.millstream.v1.ReadOptions\"M\n\x0fPatternDefaults\x12\x0f\n\x07pattern\x18\x01 \x01(\x0c\x12)\n\x08\x64\x65\x66\x61ults\x18\x02 \x01(\x0b\x32\x17.millstream.v1.Defaults\"\x90\x01\n\x14ListDefaultsResponse\x12-\n\x06header\x18\x01 \x01(\x0b\x32\x1d.millstream.v1.ResponseHeader\x12\x30\n\x08patterns\x18\x02 \x03(\x0b\x32\x1e.millstream.v1.PatternDefaults\x12\x17\n\x0fnext_page_token\x18\x03 \x01(\x0c\"\xb2\x01\n\rSettingChange\x12\x0e\n\x06stream\x18\x01 \x01(\t\x12\x0f\n\x07setting\x18\x02 \x01(\t\x12\x12\n\x05group\x18\x03 \x01(\tH\x00\x88\x01\x01\x12\x1b\n\x0e\x65ntries_beyond\x18\x04 \x01(\x04H\x01\x88\x01\x01\x12\x10\n\x08replaces\x18\x05 \x01(\x08\x12\x14\n\x07problem\x18\x06 \x01(\tH\x02\x88\x01\x01\x42\x08\n\x06_groupB\x11\n\x0f_entries_beyondB\n\n\x08_problem\"j\n\x16PreviewDefaultsRequest\x12\x0f\n\x07pattern\x18\x01 \x01(\x0c\x12\x0e\n\x06\x63ursor\x18\x02 \x01(\x04\x12/\n\x07request\x18\x03 \x01(\x0b\x32\x1e.millstream.v1.RequestIdentity\"\xb0\x01\n\x17PreviewDefaultsResponse\x12-\n\x06header\x18\x01 \x01(\x0b\x32\x1d.millstream.v1.ResponseHeader\x12\'\n\x07receipt\x18\x02 \x01(\x0b\x32\x16.millstream.v1.Receipt\x12-\n\x07\x63hanges\x18\x03 \x03(\x0b\x32\x1c.millstream.v1.SettingChange\x12\x0e\n\x06\x63ursor\x18\x04 \x01(\x04\"h\n\x14\x41pplyDefaultsRequest\x12\x0f\n\x07pattern\x18\x01 \x01(\x0c\x12\x0e\n\x06\x63ursor\x18\x02 \x01(\x04\x12/\n\x07request\x18\x03 \x01(\x0b\x32\x1e.millstream.v1.RequestIdentity\"\xae\x01\n\x15\x41pplyDefaultsResponse\x12-\n\x06header\x18\x01 \x01(\x0b\x32\x1d.millstream.v1.ResponseHeader\x12\'\n\x07receipt\x18\x02 \x01(\x0b\x32\x16.millstream.v1.Receipt\x12-\n\x07\x63hanges\x18\x03 \x03(\x0b\x32\x1c.millstream.v1.SettingChange\x12\x0e\n\x06\x63ursor\x18\x04 \x01(\x04\x32\xdd\x03\n\x0f\x44\x65\x66\x61ultsService\x12T\n\x0bSetDefaults\x12!.millstream.v1.SetDefaultsRequest\x1a\".millstream.v1.SetDefaultsResponse\x12]\n\x0e\x44\x65leteDefaults\x12$.millstream.v1.DeleteDefaultsRequest\x1a%.millstream.v1.DeleteDefaultsResponse\x12W\n\x0cListDefaults\x12\".millstream.v1.ListDefaultsRequest\x1a#.millstream.v1.ListDefaultsResponse\x12`\n\x0fPreviewDefaults\x12%.millstream.v1.PreviewDefaultsRequest\x1a&.millstream.v1.PreviewDefaultsResponse\x12Z\n\rApplyDefaults\x12#.millstream.v1.ApplyDefaultsRequest\x1a$.millstream.v1.ApplyDefaultsResponseB\x0fZ\rmillstream/pbb\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -26,33 +26,33 @@ if _descriptor._USE_C_DESCRIPTORS == False:
   _globals['DESCRIPTOR']._options = None
   _globals['DESCRIPTOR']._serialized_options = b'Z\rmillstream/pb'
   _globals['_DEFAULTS']._serialized_start=158
-  _globals['_DEFAULTS']._serialized_end=342
-  _globals['_OFFLOADLIMITS']._serialized_start=344
-  _globals['_OFFLOADLIMITS']._serialized_end=437
-  _globals['_SETDEFAULTSREQUEST']._serialized_start=440
-  _globals['_SETDEFAULTSREQUEST']._serialized_end=569
-  _globals['_SETDEFAULTSRESPONSE']._serialized_start=571
-  _globals['_SETDEFAULTSRESPONSE']._serialized_end=698
-  _globals['_DELETEDEFAULTSREQUEST']._serialized_start=700
-  _globals['_DELETEDEFAULTSREQUEST']._serialized_end=789
-  _globals['_DELETEDEFAULTSRESPONSE']._serialized_start=792
-  _globals['_DELETEDEFAULTSRESPONSE']._serialized_end=921
-  _globals['_LISTDEFAULTSREQUEST']._serialized_start=923
-  _globals['_LISTDEFAULTSREQUEST']._serialized_end=1009
-  _globals['_PATTERNDEFAULTS']._serialized_start=1011
-  _globals['_PATTERNDEFAULTS']._serialized_end=1088
-  _globals['_LISTDEFAULTSRESPONSE']._serialized_start=1091
-  _globals['_LISTDEFAULTSRESPONSE']._serialized_end=1235
-  _globals['_SETTINGCHANGE']._serialized_start=1238
-  _globals['_SETTINGCHANGE']._serialized_end=1416
-  _globals['_PREVIEWDEFAULTSREQUEST']._serialized_start=1418
-  _globals['_PREVIEWDEFAULTSREQUEST']._serialized_end=1524
-  _globals['_PREVIEWDEFAULTSRESPONSE']._serialized_start=1527
-  _globals['_PREVIEWDEFAULTSRESPONSE']._serialized_end=1703
-  _globals['_APPLYDEFAULTSREQUEST']._serialized_start=1705
-  _globals['_APPLYDEFAULTSREQUEST']._serialized_end=1809
-  _globals['_APPLYDEFAULTSRESPONSE']._serialized_start=1812
-  _globals['_APPLYDEFAULTSRESPONSE']._serialized_end=1986
-  _globals['_DEFAULTSSERVICE']._serialized_start=1989
-  _globals['_DEFAULTSSERVICE']._serialized_end=2466
+  _globals['_DEFAULTS']._serialized_end=380
+  _globals['_OFFLOADLIMITS']._serialized_start=382
+  _globals['_OFFLOADLIMITS']._serialized_end=475
+  _globals['_SETDEFAULTSREQUEST']._serialized_start=478
+  _globals['_SETDEFAULTSREQUEST']._serialized_end=607
+  _globals['_SETDEFAULTSRESPONSE']._serialized_start=609
+  _globals['_SETDEFAULTSRESPONSE']._serialized_end=736
+  _globals['_DELETEDEFAULTSREQUEST']._serialized_start=738
+  _globals['_DELETEDEFAULTSREQUEST']._serialized_end=827
+  _globals['_DELETEDEFAULTSRESPONSE']._serialized_start=830
+  _globals['_DELETEDEFAULTSRESPONSE']._serialized_end=959
+  _globals['_LISTDEFAULTSREQUEST']._serialized_start=961
+  _globals['_LISTDEFAULTSREQUEST']._serialized_end=1047
+  _globals['_PATTERNDEFAULTS']._serialized_start=1049
+  _globals['_PATTERNDEFAULTS']._serialized_end=1126
+  _globals['_LISTDEFAULTSRESPONSE']._serialized_start=1129
+  _globals['_LISTDEFAULTSRESPONSE']._serialized_end=1273
+  _globals['_SETTINGCHANGE']._serialized_start=1276
+  _globals['_SETTINGCHANGE']._serialized_end=1454
+  _globals['_PREVIEWDEFAULTSREQUEST']._serialized_start=1456
+  _globals['_PREVIEWDEFAULTSREQUEST']._serialized_end=1562
+  _globals['_PREVIEWDEFAULTSRESPONSE']._serialized_start=1565
+  _globals['_PREVIEWDEFAULTSRESPONSE']._serialized_end=1741
+  _globals['_APPLYDEFAULTSREQUEST']._serialized_start=1743
+  _globals['_APPLYDEFAULTSREQUEST']._serialized_end=1847
+  _globals['_APPLYDEFAULTSRESPONSE']._serialized_start=1850
+  _globals['_APPLYDEFAULTSRESPONSE']._serialized_end=2024
+  _globals['_DEFAULTSSERVICE']._serialized_start=2027
+  _globals['_DEFAULTSSERVICE']._serialized_end=2504
 # @@protoc_insertion_point(module_scope)

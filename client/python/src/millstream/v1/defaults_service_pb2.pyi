@@ -10,16 +10,18 @@ from typing import ClassVar as _ClassVar, Iterable as _Iterable, Mapping as _Map
 DESCRIPTOR: _descriptor.FileDescriptor
 
 class Defaults(_message.Message):
-    __slots__ = ("retention", "capacity", "offload", "policy")
+    __slots__ = ("retention", "capacity", "offload", "policy", "key_field")
     RETENTION_FIELD_NUMBER: _ClassVar[int]
     CAPACITY_FIELD_NUMBER: _ClassVar[int]
     OFFLOAD_FIELD_NUMBER: _ClassVar[int]
     POLICY_FIELD_NUMBER: _ClassVar[int]
+    KEY_FIELD_FIELD_NUMBER: _ClassVar[int]
     retention: _stream_service_pb2.Retention
     capacity: _stream_service_pb2.Capacity
     offload: OffloadLimits
     policy: _delivery_service_pb2.Policy
-    def __init__(self, retention: _Optional[_Union[_stream_service_pb2.Retention, _Mapping]] = ..., capacity: _Optional[_Union[_stream_service_pb2.Capacity, _Mapping]] = ..., offload: _Optional[_Union[OffloadLimits, _Mapping]] = ..., policy: _Optional[_Union[_delivery_service_pb2.Policy, _Mapping]] = ...) -> None: ...
+    key_field: bytes
+    def __init__(self, retention: _Optional[_Union[_stream_service_pb2.Retention, _Mapping]] = ..., capacity: _Optional[_Union[_stream_service_pb2.Capacity, _Mapping]] = ..., offload: _Optional[_Union[OffloadLimits, _Mapping]] = ..., policy: _Optional[_Union[_delivery_service_pb2.Policy, _Mapping]] = ..., key_field: _Optional[bytes] = ...) -> None: ...
 
 class OffloadLimits(_message.Message):
     __slots__ = ("max_age_ms", "max_bytes")

@@ -27,7 +27,7 @@ class NewEntryId(_message.Message):
     def __init__(self, explicit: _Optional[_Union[_common_pb2.EntryId, _Mapping]] = ..., ms: _Optional[int] = ...) -> None: ...
 
 class AppendRequest(_message.Message):
-    __slots__ = ("stream", "fields", "id", "no_create", "trim", "request", "idempotency")
+    __slots__ = ("stream", "fields", "id", "no_create", "trim", "request", "idempotency", "if_key_last_id")
     STREAM_FIELD_NUMBER: _ClassVar[int]
     FIELDS_FIELD_NUMBER: _ClassVar[int]
     ID_FIELD_NUMBER: _ClassVar[int]
@@ -35,6 +35,7 @@ class AppendRequest(_message.Message):
     TRIM_FIELD_NUMBER: _ClassVar[int]
     REQUEST_FIELD_NUMBER: _ClassVar[int]
     IDEMPOTENCY_FIELD_NUMBER: _ClassVar[int]
+    IF_KEY_LAST_ID_FIELD_NUMBER: _ClassVar[int]
     stream: str
     fields: _containers.RepeatedCompositeFieldContainer[_common_pb2.Field]
     id: NewEntryId
@@ -42,7 +43,8 @@ class AppendRequest(_message.Message):
     trim: _common_pb2.TrimPolicy
     request: _common_pb2.RequestIdentity
     idempotency: Idempotency
-    def __init__(self, stream: _Optional[str] = ..., fields: _Optional[_Iterable[_Union[_common_pb2.Field, _Mapping]]] = ..., id: _Optional[_Union[NewEntryId, _Mapping]] = ..., no_create: bool = ..., trim: _Optional[_Union[_common_pb2.TrimPolicy, _Mapping]] = ..., request: _Optional[_Union[_common_pb2.RequestIdentity, _Mapping]] = ..., idempotency: _Optional[_Union[Idempotency, _Mapping]] = ...) -> None: ...
+    if_key_last_id: _common_pb2.EntryId
+    def __init__(self, stream: _Optional[str] = ..., fields: _Optional[_Iterable[_Union[_common_pb2.Field, _Mapping]]] = ..., id: _Optional[_Union[NewEntryId, _Mapping]] = ..., no_create: bool = ..., trim: _Optional[_Union[_common_pb2.TrimPolicy, _Mapping]] = ..., request: _Optional[_Union[_common_pb2.RequestIdentity, _Mapping]] = ..., idempotency: _Optional[_Union[Idempotency, _Mapping]] = ..., if_key_last_id: _Optional[_Union[_common_pb2.EntryId, _Mapping]] = ...) -> None: ...
 
 class AppendResponse(_message.Message):
     __slots__ = ("header", "id", "receipt", "trimmed", "duplicate")
@@ -83,6 +85,56 @@ class RangeResponse(_message.Message):
     entries: _containers.RepeatedCompositeFieldContainer[_common_pb2.Entry]
     more: bool
     def __init__(self, header: _Optional[_Union[_common_pb2.ResponseHeader, _Mapping]] = ..., entries: _Optional[_Iterable[_Union[_common_pb2.Entry, _Mapping]]] = ..., more: bool = ...) -> None: ...
+
+class HistoryRequest(_message.Message):
+    __slots__ = ("stream", "key", "start", "end", "reverse", "count", "options")
+    STREAM_FIELD_NUMBER: _ClassVar[int]
+    KEY_FIELD_NUMBER: _ClassVar[int]
+    START_FIELD_NUMBER: _ClassVar[int]
+    END_FIELD_NUMBER: _ClassVar[int]
+    REVERSE_FIELD_NUMBER: _ClassVar[int]
+    COUNT_FIELD_NUMBER: _ClassVar[int]
+    OPTIONS_FIELD_NUMBER: _ClassVar[int]
+    stream: str
+    key: bytes
+    start: _common_pb2.IdBound
+    end: _common_pb2.IdBound
+    reverse: bool
+    count: int
+    options: _common_pb2.ReadOptions
+    def __init__(self, stream: _Optional[str] = ..., key: _Optional[bytes] = ..., start: _Optional[_Union[_common_pb2.IdBound, _Mapping]] = ..., end: _Optional[_Union[_common_pb2.IdBound, _Mapping]] = ..., reverse: bool = ..., count: _Optional[int] = ..., options: _Optional[_Union[_common_pb2.ReadOptions, _Mapping]] = ...) -> None: ...
+
+class HistoryResponse(_message.Message):
+    __slots__ = ("header", "entries", "more")
+    HEADER_FIELD_NUMBER: _ClassVar[int]
+    ENTRIES_FIELD_NUMBER: _ClassVar[int]
+    MORE_FIELD_NUMBER: _ClassVar[int]
+    header: _common_pb2.ResponseHeader
+    entries: _containers.RepeatedCompositeFieldContainer[_common_pb2.Entry]
+    more: bool
+    def __init__(self, header: _Optional[_Union[_common_pb2.ResponseHeader, _Mapping]] = ..., entries: _Optional[_Iterable[_Union[_common_pb2.Entry, _Mapping]]] = ..., more: bool = ...) -> None: ...
+
+class EraseKeyRequest(_message.Message):
+    __slots__ = ("stream", "key", "request")
+    STREAM_FIELD_NUMBER: _ClassVar[int]
+    KEY_FIELD_NUMBER: _ClassVar[int]
+    REQUEST_FIELD_NUMBER: _ClassVar[int]
+    stream: str
+    key: bytes
+    request: _common_pb2.RequestIdentity
+    def __init__(self, stream: _Optional[str] = ..., key: _Optional[bytes] = ..., request: _Optional[_Union[_common_pb2.RequestIdentity, _Mapping]] = ...) -> None: ...
+
+class EraseKeyResponse(_message.Message):
+    __slots__ = ("header", "receipt", "erased", "more")
+    HEADER_FIELD_NUMBER: _ClassVar[int]
+    RECEIPT_FIELD_NUMBER: _ClassVar[int]
+    ERASED_FIELD_NUMBER: _ClassVar[int]
+    MORE_FIELD_NUMBER: _ClassVar[int]
+    header: _common_pb2.ResponseHeader
+    receipt: _common_pb2.Receipt
+    erased: int
+    more: bool
+    def __init__(self, header: _Optional[_Union[_common_pb2.ResponseHeader, _Mapping]] = ..., receipt: _Optional[_Union[_common_pb2.Receipt, _Mapping]] = ..., erased: _Optional[int] = ..., more: bool = ...) -> None: ...
 
 class ReadPosition(_message.Message):
     __slots__ = ("stream", "after", "new_entries", "last_entry")
@@ -419,6 +471,48 @@ class GetCapacityResponse(_message.Message):
     full: bool
     waits_for_group: bool
     def __init__(self, header: _Optional[_Union[_common_pb2.ResponseHeader, _Mapping]] = ..., capacity: _Optional[_Union[Capacity, _Mapping]] = ..., length: _Optional[int] = ..., bytes: _Optional[int] = ..., unfinished: _Optional[int] = ..., full: bool = ..., waits_for_group: bool = ...) -> None: ...
+
+class SetKeyFieldRequest(_message.Message):
+    __slots__ = ("stream", "key_field", "create_stream", "request")
+    STREAM_FIELD_NUMBER: _ClassVar[int]
+    KEY_FIELD_FIELD_NUMBER: _ClassVar[int]
+    CREATE_STREAM_FIELD_NUMBER: _ClassVar[int]
+    REQUEST_FIELD_NUMBER: _ClassVar[int]
+    stream: str
+    key_field: bytes
+    create_stream: bool
+    request: _common_pb2.RequestIdentity
+    def __init__(self, stream: _Optional[str] = ..., key_field: _Optional[bytes] = ..., create_stream: bool = ..., request: _Optional[_Union[_common_pb2.RequestIdentity, _Mapping]] = ...) -> None: ...
+
+class SetKeyFieldResponse(_message.Message):
+    __slots__ = ("header", "receipt")
+    HEADER_FIELD_NUMBER: _ClassVar[int]
+    RECEIPT_FIELD_NUMBER: _ClassVar[int]
+    header: _common_pb2.ResponseHeader
+    receipt: _common_pb2.Receipt
+    def __init__(self, header: _Optional[_Union[_common_pb2.ResponseHeader, _Mapping]] = ..., receipt: _Optional[_Union[_common_pb2.Receipt, _Mapping]] = ...) -> None: ...
+
+class GetKeyFieldRequest(_message.Message):
+    __slots__ = ("stream", "options")
+    STREAM_FIELD_NUMBER: _ClassVar[int]
+    OPTIONS_FIELD_NUMBER: _ClassVar[int]
+    stream: str
+    options: _common_pb2.ReadOptions
+    def __init__(self, stream: _Optional[str] = ..., options: _Optional[_Union[_common_pb2.ReadOptions, _Mapping]] = ...) -> None: ...
+
+class GetKeyFieldResponse(_message.Message):
+    __slots__ = ("header", "key_field", "indexed", "length", "index_bytes")
+    HEADER_FIELD_NUMBER: _ClassVar[int]
+    KEY_FIELD_FIELD_NUMBER: _ClassVar[int]
+    INDEXED_FIELD_NUMBER: _ClassVar[int]
+    LENGTH_FIELD_NUMBER: _ClassVar[int]
+    INDEX_BYTES_FIELD_NUMBER: _ClassVar[int]
+    header: _common_pb2.ResponseHeader
+    key_field: bytes
+    indexed: int
+    length: int
+    index_bytes: int
+    def __init__(self, header: _Optional[_Union[_common_pb2.ResponseHeader, _Mapping]] = ..., key_field: _Optional[bytes] = ..., indexed: _Optional[int] = ..., length: _Optional[int] = ..., index_bytes: _Optional[int] = ...) -> None: ...
 
 class RecordIdempotencyRequest(_message.Message):
     __slots__ = ("stream", "producer_id", "key", "id", "request")

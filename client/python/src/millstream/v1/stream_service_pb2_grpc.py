@@ -33,6 +33,11 @@ class StreamServiceStub(object):
                 request_serializer=millstream_dot_v1_dot_stream__service__pb2.RangeRequest.SerializeToString,
                 response_deserializer=millstream_dot_v1_dot_stream__service__pb2.RangeResponse.FromString,
                 )
+        self.History = channel.unary_unary(
+                '/millstream.v1.StreamService/History',
+                request_serializer=millstream_dot_v1_dot_stream__service__pb2.HistoryRequest.SerializeToString,
+                response_deserializer=millstream_dot_v1_dot_stream__service__pb2.HistoryResponse.FromString,
+                )
         self.Read = channel.unary_unary(
                 '/millstream.v1.StreamService/Read',
                 request_serializer=millstream_dot_v1_dot_stream__service__pb2.ReadRequest.SerializeToString,
@@ -42,6 +47,11 @@ class StreamServiceStub(object):
                 '/millstream.v1.StreamService/DeleteEntries',
                 request_serializer=millstream_dot_v1_dot_stream__service__pb2.DeleteEntriesRequest.SerializeToString,
                 response_deserializer=millstream_dot_v1_dot_stream__service__pb2.DeleteEntriesResponse.FromString,
+                )
+        self.EraseKey = channel.unary_unary(
+                '/millstream.v1.StreamService/EraseKey',
+                request_serializer=millstream_dot_v1_dot_stream__service__pb2.EraseKeyRequest.SerializeToString,
+                response_deserializer=millstream_dot_v1_dot_stream__service__pb2.EraseKeyResponse.FromString,
                 )
         self.Trim = channel.unary_unary(
                 '/millstream.v1.StreamService/Trim',
@@ -77,6 +87,16 @@ class StreamServiceStub(object):
                 '/millstream.v1.StreamService/GetCapacity',
                 request_serializer=millstream_dot_v1_dot_stream__service__pb2.GetCapacityRequest.SerializeToString,
                 response_deserializer=millstream_dot_v1_dot_stream__service__pb2.GetCapacityResponse.FromString,
+                )
+        self.SetKeyField = channel.unary_unary(
+                '/millstream.v1.StreamService/SetKeyField',
+                request_serializer=millstream_dot_v1_dot_stream__service__pb2.SetKeyFieldRequest.SerializeToString,
+                response_deserializer=millstream_dot_v1_dot_stream__service__pb2.SetKeyFieldResponse.FromString,
+                )
+        self.GetKeyField = channel.unary_unary(
+                '/millstream.v1.StreamService/GetKeyField',
+                request_serializer=millstream_dot_v1_dot_stream__service__pb2.GetKeyFieldRequest.SerializeToString,
+                response_deserializer=millstream_dot_v1_dot_stream__service__pb2.GetKeyFieldResponse.FromString,
                 )
         self.RecordIdempotency = channel.unary_unary(
                 '/millstream.v1.StreamService/RecordIdempotency',
@@ -114,7 +134,8 @@ class StreamServiceServicer(object):
 
     def Append(self, request, context):
         """Appends one entry (XADD). Returns when a majority of the voters has the entry on stable storage.
-        Errors: ID_ZERO, ID_NOT_GREATER, ID_EXHAUSTED, STREAM_NOT_FOUND (only with no_create), STREAM_FULL.
+        Errors: ID_ZERO, ID_NOT_GREATER, ID_EXHAUSTED, STREAM_NOT_FOUND (only with no_create), STREAM_FULL, GUARD_FAILED
+        (only with if_key_last_id).
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -123,6 +144,15 @@ class StreamServiceServicer(object):
     def Range(self, request, context):
         """Returns the entries between two ids, in ascending or descending order, page by page (XRANGE, XREVRANGE). A missing
         stream is treated as empty.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def History(self, request, context):
+        """Returns the entries with one value in the stream's key field, like Range (XHISTORY). A missing stream is treated as
+        empty.
+        Errors: INVALID_ARGUMENT if the stream has no key field, or is still being indexed.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -138,6 +168,16 @@ class StreamServiceServicer(object):
 
     def DeleteEntries(self, request, context):
         """Deletes entries by id (XDEL, XDELEX). A missing stream is treated as empty.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def EraseKey(self, request, context):
+        """Deletes the entries with one value in the stream's key field, and the groups' references to them (XERASE). Repeat
+        the call while `more` is set. A missing stream is treated as empty. ClusterService.FinalizeDeletions then removes
+        them from the files.
+        Errors: INVALID_ARGUMENT if the stream has no key field, or is still being indexed.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -198,6 +238,23 @@ class StreamServiceServicer(object):
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
+    def SetKeyField(self, request, context):
+        """Sets, changes or removes the field by which a stream indexes its entries (XKEYFIELD). Existing entries are indexed
+        after the call. Needs feature level 13.
+        Errors: STREAM_NOT_FOUND (only without create_stream); INVALID_ARGUMENT if the stream has offloaded entries.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def GetKeyField(self, request, context):
+        """Returns the key field of a stream, and how far it is indexed (XINFO KEYFIELD).
+        Errors: STREAM_NOT_FOUND.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
     def RecordIdempotency(self, request, context):
         """Records that an existing entry was appended under an idempotency key (XIDMPRECORD). Used to migrate data. Errors:
         STREAM_NOT_FOUND, ENTRY_NOT_FOUND, IDEMPOTENCY_CONFLICT.
@@ -240,6 +297,11 @@ def add_StreamServiceServicer_to_server(servicer, server):
                     request_deserializer=millstream_dot_v1_dot_stream__service__pb2.RangeRequest.FromString,
                     response_serializer=millstream_dot_v1_dot_stream__service__pb2.RangeResponse.SerializeToString,
             ),
+            'History': grpc.unary_unary_rpc_method_handler(
+                    servicer.History,
+                    request_deserializer=millstream_dot_v1_dot_stream__service__pb2.HistoryRequest.FromString,
+                    response_serializer=millstream_dot_v1_dot_stream__service__pb2.HistoryResponse.SerializeToString,
+            ),
             'Read': grpc.unary_unary_rpc_method_handler(
                     servicer.Read,
                     request_deserializer=millstream_dot_v1_dot_stream__service__pb2.ReadRequest.FromString,
@@ -249,6 +311,11 @@ def add_StreamServiceServicer_to_server(servicer, server):
                     servicer.DeleteEntries,
                     request_deserializer=millstream_dot_v1_dot_stream__service__pb2.DeleteEntriesRequest.FromString,
                     response_serializer=millstream_dot_v1_dot_stream__service__pb2.DeleteEntriesResponse.SerializeToString,
+            ),
+            'EraseKey': grpc.unary_unary_rpc_method_handler(
+                    servicer.EraseKey,
+                    request_deserializer=millstream_dot_v1_dot_stream__service__pb2.EraseKeyRequest.FromString,
+                    response_serializer=millstream_dot_v1_dot_stream__service__pb2.EraseKeyResponse.SerializeToString,
             ),
             'Trim': grpc.unary_unary_rpc_method_handler(
                     servicer.Trim,
@@ -284,6 +351,16 @@ def add_StreamServiceServicer_to_server(servicer, server):
                     servicer.GetCapacity,
                     request_deserializer=millstream_dot_v1_dot_stream__service__pb2.GetCapacityRequest.FromString,
                     response_serializer=millstream_dot_v1_dot_stream__service__pb2.GetCapacityResponse.SerializeToString,
+            ),
+            'SetKeyField': grpc.unary_unary_rpc_method_handler(
+                    servicer.SetKeyField,
+                    request_deserializer=millstream_dot_v1_dot_stream__service__pb2.SetKeyFieldRequest.FromString,
+                    response_serializer=millstream_dot_v1_dot_stream__service__pb2.SetKeyFieldResponse.SerializeToString,
+            ),
+            'GetKeyField': grpc.unary_unary_rpc_method_handler(
+                    servicer.GetKeyField,
+                    request_deserializer=millstream_dot_v1_dot_stream__service__pb2.GetKeyFieldRequest.FromString,
+                    response_serializer=millstream_dot_v1_dot_stream__service__pb2.GetKeyFieldResponse.SerializeToString,
             ),
             'RecordIdempotency': grpc.unary_unary_rpc_method_handler(
                     servicer.RecordIdempotency,
@@ -359,6 +436,23 @@ class StreamService(object):
             insecure, call_credentials, compression, wait_for_ready, timeout, metadata)
 
     @staticmethod
+    def History(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(request, target, '/millstream.v1.StreamService/History',
+            millstream_dot_v1_dot_stream__service__pb2.HistoryRequest.SerializeToString,
+            millstream_dot_v1_dot_stream__service__pb2.HistoryResponse.FromString,
+            options, channel_credentials,
+            insecure, call_credentials, compression, wait_for_ready, timeout, metadata)
+
+    @staticmethod
     def Read(request,
             target,
             options=(),
@@ -389,6 +483,23 @@ class StreamService(object):
         return grpc.experimental.unary_unary(request, target, '/millstream.v1.StreamService/DeleteEntries',
             millstream_dot_v1_dot_stream__service__pb2.DeleteEntriesRequest.SerializeToString,
             millstream_dot_v1_dot_stream__service__pb2.DeleteEntriesResponse.FromString,
+            options, channel_credentials,
+            insecure, call_credentials, compression, wait_for_ready, timeout, metadata)
+
+    @staticmethod
+    def EraseKey(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(request, target, '/millstream.v1.StreamService/EraseKey',
+            millstream_dot_v1_dot_stream__service__pb2.EraseKeyRequest.SerializeToString,
+            millstream_dot_v1_dot_stream__service__pb2.EraseKeyResponse.FromString,
             options, channel_credentials,
             insecure, call_credentials, compression, wait_for_ready, timeout, metadata)
 
@@ -508,6 +619,40 @@ class StreamService(object):
         return grpc.experimental.unary_unary(request, target, '/millstream.v1.StreamService/GetCapacity',
             millstream_dot_v1_dot_stream__service__pb2.GetCapacityRequest.SerializeToString,
             millstream_dot_v1_dot_stream__service__pb2.GetCapacityResponse.FromString,
+            options, channel_credentials,
+            insecure, call_credentials, compression, wait_for_ready, timeout, metadata)
+
+    @staticmethod
+    def SetKeyField(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(request, target, '/millstream.v1.StreamService/SetKeyField',
+            millstream_dot_v1_dot_stream__service__pb2.SetKeyFieldRequest.SerializeToString,
+            millstream_dot_v1_dot_stream__service__pb2.SetKeyFieldResponse.FromString,
+            options, channel_credentials,
+            insecure, call_credentials, compression, wait_for_ready, timeout, metadata)
+
+    @staticmethod
+    def GetKeyField(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(request, target, '/millstream.v1.StreamService/GetKeyField',
+            millstream_dot_v1_dot_stream__service__pb2.GetKeyFieldRequest.SerializeToString,
+            millstream_dot_v1_dot_stream__service__pb2.GetKeyFieldResponse.FromString,
             options, channel_credentials,
             insecure, call_credentials, compression, wait_for_ready, timeout, metadata)
 

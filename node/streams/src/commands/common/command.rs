@@ -397,6 +397,7 @@ impl Command {
     pub fn growth(&self) -> Growth {
         match self {
             Command::ConfigureStream(configure) if configure.create_stream => Growth::Unbounded,
+            Command::SetKeyField(set) if set.field.is_empty() && !set.create_stream => Growth::None,
             Command::FireTimers(fire) if fire.timers.iter().any(Timer::appends) => Growth::Unbounded,
             Command::Offload(Offload::Load(..)) => Growth::Unbounded,
             Command::WriteValues(write) if write.may_grow => Growth::Unbounded,
@@ -412,7 +413,12 @@ impl Command {
     pub fn feature_level(&self) -> u32 {
         let of_operation = |operation: &Command| match operation {
             Command::Query(Query::Values(read)) => read.operation.feature_level(),
+            Command::Query(Query::Range(range)) if range.key.is_some() => levels::VERSION_0_7,
             Command::Query(query) => query.feature_level(),
+            Command::Append(append) if append.if_key_last_id.is_some() => levels::VERSION_0_7,
+            Command::SetDefaults(set) if set.defaults.as_ref().is_some_and(|it| it.key_field.is_some()) => {
+                levels::VERSION_0_7
+            }
             Command::FireTimers(fire) => fire.timers.iter().map(Timer::feature_level).max().unwrap_or_default(),
             Command::ChangeUsers(change) if change.set.iter().any(|it| it.channels.is_some()) => levels::WITH_VALUES,
             Command::WriteValues(write) => write.operation.feature_level(),
@@ -424,19 +430,20 @@ impl Command {
             Command::Settle(settle) if settle.has_delay() => levels::VERSION_0_4,
             Command::ScheduleEntry(schedule) if schedule.idempotency.is_some() => levels::VERSION_0_4,
             Command::Offload(Offload::LookAhead(..)) => levels::VERSION_0_6,
+            Command::Import(import) if import.step.is_of_0_7() => levels::VERSION_0_7,
             Command::Import(import) if import.step.is_of_0_5() => levels::VERSION_0_5,
             operation => operation.level_in_table(),
         };
         if let Command::Pipeline(Pipeline { request_ids: Some(_), .. }) = self {
             return levels::VERSION_0_7;
         }
+        let level = self.operations().map(of_operation).fold(self.level_in_table(), u32::max);
         if self.has_batch_of_0_5() {
-            return levels::VERSION_0_5;
+            return level.max(levels::VERSION_0_5);
         }
         if matches!(self, Command::Batch(batch) if Batch::exceeds_counts(&batch.operations)) {
-            return levels::VERSION_0_4;
+            return level.max(levels::VERSION_0_4);
         }
-        let level = self.operations().map(of_operation).fold(self.level_in_table(), u32::max);
         if self.has_extended_names() { level.max(levels::WITH_VALUES) } else { level }
     }
 

@@ -5,17 +5,18 @@ use std::collections::BTreeMap;
 use std::ops::Bound::{Excluded, Unbounded};
 
 use crate::commands::{
-    AckAndDelete, AutoClaim, Claim, Command, DeleteEntries, GroupReadFrom, Nack, Offload, ReadGroup,
+    AckAndDelete, AutoClaim, Claim, Command, DeleteEntries, EraseKey, GroupReadFrom, Nack, Offload, ReadGroup,
 };
 use crate::encoding::block::{BlockError, BlockKey, Blocks};
 use crate::encoding::outline::FieldNames;
 use crate::limits::{
-    AUTOCLAIM_SCAN_FACTOR, FIRED_ENTRIES_MAX, HOLD_WORK, RETENTION_ENTRIES_MAX, SCAN_BYTES_PER_WORK, SKIPS_PER_WORK,
-    TRIM_SCAN_MAX, WORK_MAX,
+    AUTOCLAIM_SCAN_FACTOR, ERASED_ENTRIES_MAX, FIRED_ENTRIES_MAX, HOLD_WORK, RETENTION_ENTRIES_MAX,
+    SCAN_BYTES_PER_WORK, SKIPS_PER_WORK, TRIM_SCAN_MAX, WORK_MAX,
 };
 use crate::queries::ReadQuery;
 use crate::state::State;
 use crate::stream::Stream;
+use crate::stream::entries::Entries;
 use crate::stream::group::Group;
 use crate::stream::removal::Trimming;
 use crate::stream::trim::TrimPolicy;
@@ -36,6 +37,8 @@ pub struct ReadAhead {
     lists: Vec<(Vec<(BlockKey, u32)>, Need)>,
     /// Clones of the streams whose retention is due, with the Unix time in milliseconds. Enforcing it reads the same blocks.
     retained: Vec<(Stream, u64)>,
+    /// Erasures with clones of their entries. Only the index tells which blocks they need.
+    erased: Vec<(EraseKey, Entries)>,
     /// See [`Trimming::trims_scattered`].
     trims_scattered: bool,
 }
@@ -80,6 +83,12 @@ impl ReadAhead {
                 if bytes_max <= bytes {
                     break;
                 }
+            }
+        }
+        for (erase, entries) in &self.erased {
+            let (ids, _) = erase.next_ids(entries, ERASED_ENTRIES_MAX, blocks)?;
+            for (key, count) in ids.into_iter().filter_map(|id| entries.spans_from(id).next()?.stored) {
+                blocks.get(key, count)?;
             }
         }
         let mut left = RETENTION_ENTRIES_MAX;
@@ -150,11 +159,21 @@ impl State {
         for operation in commands.flat_map(Command::operations_and_effects) {
             match operation {
                 Command::Append(append) => {
+                    if append.if_key_last_id.is_some()
+                        && let Some(stream) = self.keyspace.stream(&append.stream)
+                        && let Some(key) = stream.entries.key_field().and_then(|field| append.key_in(field).ok())
+                    {
+                        ahead.add(stream.entries.block_for_last_id(key).into_iter(), Need::Bodies);
+                    }
                     let Some(policy) = &append.trim else { continue };
                     let trim = trims.entry(&append.stream).or_insert((policy, 0));
                     *trim = (policy, trim.1 + 1);
                 }
                 Command::Trim(trim) => trims.entry(&trim.stream).or_insert((&trim.policy, 0)).0 = &trim.policy,
+                Command::EraseKey(erase) => {
+                    let stream = self.keyspace.stream(&erase.stream);
+                    ahead.erased.extend(stream.map(|stream| (erase.clone(), stream.entries.clone())));
+                }
                 Command::FireTimers(fire) => {
                     fire.timers.iter().for_each(|timer| self.add_timer(&mut ahead, timer, now_ms, &mut work_left));
                 }
@@ -207,7 +226,7 @@ impl State {
         ahead
     }
 
-    /// Adds the entries that a retention deletes, or that become dead letters.
+    /// Adds the entries that a retention deletes or that become dead letters, and what a key index reads.
     fn add_timer(&self, ahead: &mut ReadAhead, timer: &Timer, now_ms: u64, work_left: &mut usize) {
         match timer {
             Timer::Key(key) => {
@@ -216,6 +235,10 @@ impl State {
                 if stream.deadline_ms().is_some_and(|deadline_ms| deadline_ms <= unix_ms) {
                     ahead.add_retention(stream, unix_ms);
                 }
+            }
+            Timer::KeyIndex(stream) => {
+                let Some(stream) = self.keyspace.stream(stream) else { return };
+                ahead.add(stream.entries.blocks_for_index_step().into_iter(), Need::Scan);
             }
             Timer::DeadLetters { stream, group } => {
                 let Ok((stream, group)) = self.keyspace.find_group(stream, group) else { return };

@@ -29,7 +29,7 @@ impl Command {
                     | ValueWrite::Hash(_)
                     | ValueWrite::Field(_)
             ),
-            Command::DeleteStream(_) | Command::DeleteEntries(_) | Command::Trim(_) => true,
+            Command::DeleteStream(_) | Command::DeleteEntries(_) | Command::Trim(_) | Command::EraseKey(_) => true,
             _ => false,
         }
     }

@@ -64,7 +64,7 @@ impl Command {
                 Reply::Appended(appended) if 0 < appended.trimmed => &["xadd", "xtrim"],
                 Reply::Appended(_) => &["xadd"],
                 Reply::Trimmed(_) if after.length < before.length => &["xtrim"],
-                Reply::EntriesDeleted(_) | Reply::AckedAndDeleted(_) | Reply::Redriven(_)
+                Reply::EntriesDeleted(_) | Reply::AckedAndDeleted(_) | Reply::Redriven(_) | Reply::KeyErased(_)
                     if after.length < before.length =>
                 {
                     &["xdel"]

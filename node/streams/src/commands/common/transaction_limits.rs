@@ -1,7 +1,7 @@
 //! Finds the operations of a transaction that have reached a limit which Redis does not have.
 //!
 //! Clients of Redis expect that a transaction is applied completely, and many ignore the errors within the reply to EXEC. So such
-//! a limit refuses the whole transaction. The rules in [`Command::reached_limit`] are part of the format of the log.
+//! a limit refuses the whole transaction, and so does an append whose condition fails. The rules in [`Command::reached_limit`] are part of the format of the log.
 
 use crate::commands::values::{HashWrite, KeyWrite, ListWrite, SetWrite, SortedSetWrite, StringWrite, ValueWrite};
 use crate::commands::{Answer, Command, Outcome, Query, Reply, WriteValues};
@@ -29,6 +29,9 @@ impl Command {
     pub fn reached_limit(&self, outcome: &Outcome, is_cut: bool, wants_more: bool) -> Option<Refusal> {
         match outcome {
             Err(stopped) if matches!(self, Command::RunScript(_)) => Some(stopped.clone()),
+            Err(refusal) if matches!(self, Command::Append(append) if append.if_key_last_id.is_some()) => {
+                Some(refusal.clone())
+            }
             Err(Refusal::Value(ValueError::StringTooLong)) if self.exceeds_string_limit_of_redis() => None,
             Err(
                 refusal @ (Refusal::LimitExceeded { .. }
@@ -37,7 +40,20 @@ impl Command {
                 | Refusal::Value(ValueError::StringTooLong | ValueError::ReplyTooLarge)),
             ) => Some(refusal.clone()),
             Err(_) => None,
-            Ok(reply) => (is_cut || wants_more && may_continue(reply)).then(Refusal::incomplete),
+            Ok(reply) => {
+                (is_cut || wants_more && may_continue(reply) || self.has_ended_early(reply)).then(Refusal::incomplete)
+            }
+        }
+    }
+
+    /// Returns true for an erasure or a history that has stopped because of the blocks or segments that it has read.
+    fn has_ended_early(&self, reply: &Reply) -> bool {
+        match (self, reply) {
+            (_, Reply::KeyErased(erased)) => erased.more,
+            (Command::Query(Query::Range(range)), Reply::Answer(Answer::Entries { ids, more })) => {
+                range.key.is_some() && *more && ids.len() < range.count as usize
+            }
+            _ => false,
         }
     }
 
@@ -63,7 +79,9 @@ impl Command {
     /// add little more memory than their own size. A transaction of those need not record how to undo its changes.
     pub(crate) fn may_reach_limit(&self) -> bool {
         let is_bounded = match self {
-            Command::Append(append) => append.trim.is_none_or(|trim| trim.references != References::Acked),
+            Command::Append(append) => {
+                append.if_key_last_id.is_none() && append.trim.is_none_or(|trim| trim.references != References::Acked)
+            }
             Command::Ack(_) | Command::DeleteEntries(_) | Command::DeleteStream(_) => true,
             Command::Publish(publish) => ClusterLimit::String.always_allows(publish.payload.len()),
             Command::Query(Query::Length(_)) => true,

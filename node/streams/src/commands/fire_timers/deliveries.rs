@@ -5,7 +5,7 @@ use minicbor::{Decode, Encode};
 use crate::commands::append::NewId;
 use crate::commands::common::apply::Context;
 use crate::encoding::block::BlockError;
-use crate::limits::{COPIED_BYTES_MAX, FIRED_ENTRIES_MAX};
+use crate::limits::{APPEND_RETRY_MS, COPIED_BYTES_MAX, FIRED_ENTRIES_MAX};
 use crate::stream::append::FieldsFrom;
 use crate::stream::dead_letter;
 use crate::timers::Timer;
@@ -86,7 +86,7 @@ impl Firing {
             if !letter.is_some_and(|letter| {
                 crate::mutant!(DeadLetterLost) || self.append(&target, &letter, Some(stream), context)
             }) {
-                context.state.keyspace.postpone(stream, timer, &mut context.state.timers, context.now_ms);
+                retry_later(stream, timer, context);
                 break;
             }
             if let Ok((_, found)) = context.state.keyspace.find_group_mut(stream, group) {
@@ -106,7 +106,7 @@ impl Firing {
                 schedule.first().filter(|(ticket, _)| ticket.ms <= context.unix_ms() || crate::mutant!(ScheduledEarly))
         {
             if !self.append(stream, &fields.clone(), None, context) {
-                return context.state.keyspace.postpone(stream, timer, &mut context.state.timers, context.now_ms);
+                return retry_later(stream, timer, context);
             }
             if let Some(mut found) = context.state.keyspace.stream_mut(stream) {
                 found.schedule_mut().set(ticket, None);
@@ -146,4 +146,10 @@ impl Firing {
     pub(super) fn finish(self) -> Option<DeliveriesFired> {
         Some(self.fired).filter(|fired| *fired != DeliveriesFired::default())
     }
+}
+
+/// Delays a timer that could not append, because the target has used its last id.
+fn retry_later(stream: &StreamName, timer: &Timer, context: &mut Context<'_>) {
+    let until_ms = context.now_ms.saturating_add(APPEND_RETRY_MS);
+    context.state.keyspace.postpone(stream, timer, &mut context.state.timers, until_ms);
 }

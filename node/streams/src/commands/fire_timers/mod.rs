@@ -7,7 +7,8 @@ use self::deliveries::Firing;
 use super::common::apply::{Apply, Context, Stop};
 use super::enforce_retention::RetentionEnforced;
 use crate::encoding::digest::Summary;
-use crate::limits::{EXPIRIES_MAX, SESSION_EXPIRIES_MAX, TIMERS_MAX};
+use crate::limits::{DELIVERY_INTERVAL_MS, EXPIRIES_MAX, SESSION_EXPIRIES_MAX, TIMERS_MAX};
+use crate::state::State;
 use crate::timers::Timer;
 use crate::types::names::{Key, StreamName};
 use crate::types::refusal::Refusal;
@@ -78,6 +79,7 @@ impl Apply for FireTimers {
                 Timer::Retries { stream, group } => deliveries.retry(stream, group, context),
                 Timer::DeadLetters { stream, group } => deliveries.move_dead_letters(timer, stream, group, context)?,
                 Timer::Schedule(stream) => deliveries.append_scheduled(timer, stream, context),
+                Timer::KeyIndex(stream) => fire_key_index(timer, stream, context)?,
                 Timer::Values => fired.keys += context.expire_values(EXPIRIES_MAX.saturating_sub(fired.keys)),
                 Timer::Sessions => {
                     let state = &mut *context.state;
@@ -97,6 +99,23 @@ fn fire_key(key: &Key, context: &mut Context<'_>, fired: &mut TimersFired) -> Re
         true => fired.keys += 1,
         false => (context.state.rule_set().enforce_retention)(key, context, &mut fired.retention)?,
     }
+    Ok(())
+}
+
+/// Takes one step of a key index. If the command has no work left, the timer stays due.
+fn fire_key_index(timer: &Timer, name: &StreamName, context: &mut Context<'_>) -> Result<(), Stop> {
+    let State { keyspace, timers, .. } = &mut *context.state;
+    let due = keyspace.get(name).filter(|object| object.stream.entries.needs_index_step());
+    let Some(last_change_index) = due.map(|object| object.info.last_change_index) else { return Ok(()) };
+    if context.budget.is_exhausted() {
+        return Ok(());
+    }
+    let mut stream = keyspace.find_stream_mut(name)?;
+    context.budget.spend_work(stream.entries.index_step(context.blocks)?);
+    // WATCH and guards must not take this for a change.
+    stream.touch(last_change_index);
+    // Other streams and commands get their turn before the next step.
+    keyspace.postpone(name, timer, timers, context.now_ms.saturating_add(DELIVERY_INTERVAL_MS));
     Ok(())
 }
 

@@ -25,6 +25,7 @@ fn append(name: &str) -> Append {
         trim: None,
         idempotency: None,
         defaults: None,
+        if_key_last_id: None,
     }
 }
 

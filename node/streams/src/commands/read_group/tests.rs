@@ -67,6 +67,7 @@ impl Shop {
             trim: None,
             idempotency: None,
             defaults: None,
+            if_key_last_id: None,
         })
         .unwrap();
     }

@@ -5,6 +5,7 @@ use crate::limits::{COPIED_ENTRIES_MAX, COPIED_STREAM_BYTES_MAX};
 use crate::stream::config::{Extensions, StreamConfig};
 use crate::stream::counters::Counters;
 use crate::stream::group::Group;
+use crate::types::blob::Blob;
 use crate::types::entry::Entry;
 use crate::types::entry_id::EntryId;
 use crate::types::names::{GroupName, StreamName};
@@ -19,6 +20,7 @@ pub(super) struct StreamCopy {
     counters: Counters,
     config: StreamConfig,
     extensions: Extensions,
+    key_field: Option<Blob>,
     groups: Vec<(GroupName, Group)>,
     memory_bytes: u64,
 }
@@ -31,6 +33,7 @@ impl StreamCopy {
         let stream = keyspace.find_stream(name)?;
         let counters = *stream.entries.counters();
         let (config, extensions) = (*stream.config(), stream.extended_settings().unwrap_or_default());
+        let key_field = stream.entries.key_field().cloned();
         let in_groups: u64 = stream.groups.values().map(|it| 1 + it.pending().len() + it.consumer_count() as u64).sum();
         Refusal::check_limit("copied entries", counters.length + in_groups, COPIED_ENTRIES_MAX)?;
         Refusal::check_limit("copied bytes", counters.bytes, COPIED_STREAM_BYTES_MAX)?;
@@ -48,13 +51,16 @@ impl StreamCopy {
             .collect();
         groups.iter().for_each(|_| _ = keyspace.next_incarnation());
         let memory_bytes = counters.bytes + ITEM_BYTES * (counters.length + in_groups);
-        Ok(StreamCopy { entries, counters, config, extensions, groups, memory_bytes })
+        Ok(StreamCopy { entries, counters, config, extensions, key_field, groups, memory_bytes })
     }
 
     /// Creates the stream, whose key must not exist.
     pub(super) fn write(self, name: &StreamName, expires_at_ms: Option<u64>, context: &mut Context<'_>) {
         let Counters { last_id, entries_added, max_deleted_id, .. } = self.counters;
-        let mut stream = context.state.keyspace.stream_or_create(name, None);
+        let keyspace = &mut context.state.keyspace;
+        keyspace.stream_or_create(name, None);
+        keyspace.set_key_field(name, self.key_field.as_ref());
+        let mut stream = keyspace.stream_or_create(name, None);
         stream.set_config(self.config);
         stream.change_extensions(|extensions| *extensions = self.extensions);
         self.entries.iter().for_each(|entry| stream.entries.append_copy(entry.id, &entry.fields));

@@ -98,6 +98,7 @@ pub(crate) fn xadd(arguments: &mut Arguments<'_>, encode: Encoder) -> Parsed<Cal
     let mut trimming = Trimming::default();
     let mut no_create = false;
     let mut idempotency: Option<Idempotency> = None;
+    let mut if_key_last_id = None;
     let id = loop {
         if trimming.take(arguments)? || trimming.take_references(arguments) {
             continue;
@@ -108,6 +109,10 @@ pub(crate) fn xadd(arguments: &mut Arguments<'_>, encode: Encoder) -> Parsed<Cal
             idempotency = Some(idempotent(arguments, idempotency.is_some(), false)?);
         } else if arguments.take_option("IDMP", 2) {
             idempotency = Some(idempotent(arguments, idempotency.is_some(), true)?);
+        } else if arguments.take_option("IFKEYLAST", 1) {
+            if if_key_last_id.replace(arguments.strict_id()?).is_some() {
+                return Err(ErrorReply::err("IFKEYLAST specified multiple times"));
+            }
         } else {
             break new_id(arguments.next().map_err(|_| ErrorReply::arity("xadd"))?)?;
         }
@@ -129,8 +134,16 @@ pub(crate) fn xadd(arguments: &mut Arguments<'_>, encode: Encoder) -> Parsed<Cal
             FieldsError::TooLarge => ErrorReply::limit("Elements are too large to be stored"),
             error => error.into(),
         })?;
-    let append =
-        Append { stream: arguments.key_named(name)?, id, fields, no_create, trim: policy, idempotency, defaults: None };
+    let append = Append {
+        stream: arguments.key_named(name)?,
+        id,
+        fields,
+        no_create,
+        trim: policy,
+        idempotency,
+        defaults: None,
+        if_key_last_id,
+    };
     Ok(Call::command(append, encode))
 }
 

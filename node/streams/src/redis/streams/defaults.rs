@@ -21,11 +21,11 @@ pub(crate) fn set(arguments: &mut Arguments<'_>, encode: Encoder) -> Parsed<Call
         || take_setting(arguments, "CAPACITY", &mut defaults.capacity, capacity::limits)?
         || take_setting(arguments, "OFFLOAD", &mut defaults.offload, offload)?
         || take_setting(arguments, "POLICY", &mut defaults.policy, |it| Ok(policy_options::options(it, false)?.0))?
-    {
-    }
+        || take_key_field(arguments, &mut defaults.key_field)?
+    {}
     if !arguments.is_empty() {
         return Err(ErrorReply::err(
-            "syntax error, expected RETENTION, CAPACITY, OFFLOAD or POLICY, each with its options",
+            "syntax error, expected RETENTION, CAPACITY, OFFLOAD, POLICY or KEYFIELD, each with its options",
         ));
     }
     Ok(Call::command(SetDefaults { pattern, defaults: Some(defaults) }, encode))
@@ -49,6 +49,15 @@ fn take_setting<T: Default + PartialEq>(
     let value =
         value.ok_or_else(|| ErrorReply::err(format!("syntax error, expected the options of {word}, or NONE")))?;
     setting.replace(value).map_or(Ok(true), |_| Err(ErrorReply::err(format!("{word} specified multiple times"))))
+}
+
+/// `KEYFIELD field`. NONE could be the name of a field, so an empty name takes its place.
+fn take_key_field(arguments: &mut Arguments<'_>, setting: &mut Option<Blob>) -> Parsed<bool> {
+    if !arguments.take_option("KEYFIELD", 1) {
+        return Ok(false);
+    }
+    let earlier = setting.replace(arguments.next()?.into());
+    earlier.map_or(Ok(true), |_| Err(ErrorReply::err("KEYFIELD specified multiple times")))
 }
 
 /// `[MAXLEN entries] [MAXAGE ms] [MAXBYTES bytes] [KEEPREF|DELREF|ACKED]`.
@@ -114,6 +123,7 @@ fn describe((pattern, defaults): &(Blob, Defaults)) -> Resp {
         ("capacity", defaults.capacity.map(capacity::fields).map_or(Resp::Null, encode::map)),
         ("offload", offload.map_or(Resp::Null, encode::map)),
         ("policy", defaults.policy.clone().map(policy::options).map_or(Resp::Null, encode::map)),
+        ("key-field", defaults.key_field.as_deref().map_or(Resp::Null, encode::bulk)),
     ])
 }
 

@@ -49,7 +49,7 @@ fn range(arguments: &mut Arguments<'_>, reverse: bool) -> Parsed<Call> {
     }
     let count = count.and_then(|count| u64::try_from(count).ok());
     let at_once = count.and_then(|count| u32::try_from(count).ok()).map_or(COUNT_MAX, |count| count.min(COUNT_MAX));
-    Ok(Call::Range { query: RangeQuery { stream, start, end, reverse, count: at_once }, count })
+    Ok(Call::Range { query: RangeQuery { stream, start, end, reverse, count: at_once, key: None }, count })
 }
 
 /// The reply within MULTI.

@@ -304,6 +304,7 @@ fn arguments_and_names_are_any_bytes() {
             end: crate::EntryId::MAX,
             reverse: false,
             count: 10,
+            key: None,
         }),
         reads::range_reply,
     )) else {

@@ -256,6 +256,11 @@ impl IndexRow {
         self.body.is_none().then_some((key, self.meta.entries))
     }
 
+    /// Which entries are deleted: bit n is the n-th of the body.
+    pub(crate) fn deleted(&self) -> u128 {
+        self.meta.dead
+    }
+
     /// See [`crate::state::rows::body_rows`].
     pub(crate) fn body_rows(&self, stream: u64, first: EntryId) -> impl Iterator<Item = RowKey> {
         let key = self.body_of(stream, first).map(|(key, _)| key);

@@ -13,6 +13,7 @@
 mod block_map;
 mod cursor;
 mod index;
+pub(crate) mod key_index;
 mod rows;
 mod scattered;
 pub(crate) mod segment_records;
@@ -22,12 +23,16 @@ mod spans;
 use std::ops::Bound::{Excluded, Unbounded};
 use std::sync::Arc;
 
+use self::key_index::buffer::Buffer;
+use self::key_index::record::{Indexing, PageRow, Record};
 use self::segment_records::Segments;
 use super::counters::Counters;
 use super::trim::{Bound, Verdict};
 use crate::encoding::block::{Block, BlockError, BlockKey, Blocks, EntryRef};
 use crate::encoding::outline::OutlinedEntry;
+use crate::encoding::tracked::TrackedMap;
 use crate::limits::ENTRIES_ADDED_MAX;
+use crate::types::blob::Blob;
 use crate::types::cow_map::{CowMap, CowSet};
 use crate::types::entry::Fields;
 use crate::types::entry_id::EntryId;
@@ -60,6 +65,29 @@ pub(crate) struct Entries {
     /// The size of the deleted entries that are still in bodies.
     deleted_bytes: u64,
     segments: Option<Box<Segments>>,
+    pub(crate) key_index: Option<Box<KeyIndex>>,
+}
+
+/// See [`key_index`]. Its types are here, because they contain [`Entries`] in turn.
+#[derive(Debug, Clone)]
+pub(crate) struct KeyIndex {
+    /// The name of the key field. If an entry has it several times, the first value is the key.
+    pub(crate) field: Blob,
+    /// Set until the entries that the stream had before are indexed.
+    pub(crate) indexing: Option<Indexing>,
+    buffer: Buffer,
+    run: Run,
+}
+
+/// The sorted records of a key index.
+#[derive(Debug, Clone)]
+struct Run {
+    stored: Entries,
+    directory: TrackedMap<Record, PageRow>,
+    /// The numbers in the directory. The sweep replaces the oldest pages, so the blocks before the smallest number are unused.
+    numbers: CowSet<u64>,
+    /// The number of records, with those of trimmed entries.
+    records: u64,
 }
 
 /// The entries that are deleted from one block.
@@ -101,6 +129,7 @@ impl Entries {
             copied_bytes: 0,
             deleted_bytes: 0,
             segments: None,
+            key_index: None,
         }
     }
 
@@ -174,6 +203,7 @@ impl Entries {
             counters.first_id = id;
         }
         self.dirty_head = true;
+        self.index_appended(id, fields);
         self.check_invariants();
     }
 
@@ -242,7 +272,7 @@ impl Entries {
     pub(crate) fn trim_segment(&mut self, first: EntryId, bound: Bound, limit: Option<u64>) -> bool {
         let is_excess =
             |block: &IndexedBlock| self.is_excess(bound, block) && block.meta.live() <= limit.unwrap_or(u64::MAX);
-        let is_deleted = self.blocks.get(first).is_some_and(is_excess);
+        let is_deleted = self.may_delete_unread(first) && self.blocks.get(first).is_some_and(is_excess);
         if is_deleted {
             self.delete_block(first);
         }
@@ -472,6 +502,7 @@ impl Entries {
         let ends = left().next().zip(left().next_back());
         let bytes = body.marked(marks).map(|entry| size(entry.packed_len())).sum();
         self.apply_deletion(first, Deletion { marks, bytes, ends });
+        self.index_deleted(body, marks);
         if ends.is_some() && meta.is_mostly_dead_with(marks) {
             self.rewrite(first, body);
         }

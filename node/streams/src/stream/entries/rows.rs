@@ -23,6 +23,7 @@ impl Entries {
             + KEY_BYTES * u64::from(self.gone_rows)
             + self.copied_bytes
             + self.segments().map_or(0, |segments| segments.dirty_bytes())
+            + self.key_index().map_or(0, |index| index.dirty_bytes())
     }
 
     /// Returns true if the head row must be written, and resets the mark.
@@ -36,6 +37,9 @@ impl Entries {
         self.copied_bytes = 0;
         if let Some(segments) = &mut self.segments {
             segments.freeze(self.stream, frozen);
+        }
+        if let Some(index) = &mut self.key_index {
+            index.freeze(self.stream, frozen);
         }
         if !self.gone.is_empty() {
             frozen.delete(GoneBlocks(self.stream, std::mem::take(&mut self.gone)));
@@ -55,7 +59,7 @@ impl Entries {
                     held_from,
                     entries: held.clone(),
                     outlined_fields: None,
-                    group: None,
+                    owner: None,
                 });
                 block.parts |= 1u128 << block.written;
                 block.written = block.meta.entries as u8;
@@ -88,20 +92,23 @@ impl Entries {
         if let Some(segments) = self.segments() {
             segments.all_rows(self.stream, frozen);
         }
+        if let Some(index) = self.key_index() {
+            index.all_rows(blocks, frozen)?;
+        }
         for (first, block) in self.blocks.range(..).filter(|(_, block)| !block.is_segment) {
             let open = self.open_at(first).map(|open| open.last);
             let row = IndexRow { meta: block.meta, body: None, open, parts: None };
             frozen.put(BlockIndexKey { stream: self.stream, first }, row);
             let body = Block::from_entries(self.view(first, block, blocks)?.iter().map(|(_, entry)| entry));
             let key = self.key(first, block);
-            let entries = Arc::new(body);
+            let entries = Arc::new(if frozen.has_blanks { body.with_blanks(block.meta.dead) } else { body });
             frozen.bodies.push(FrozenBody {
                 key,
                 written_from: 0,
                 held_from: 0,
                 entries,
                 outlined_fields: None,
-                group: None,
+                owner: None,
             });
         }
         Ok(())
@@ -155,7 +162,7 @@ impl Entries {
         }
         self.refresh_first_id();
         self.dirty_head = false;
-        Ok(())
+        self.key_index.as_mut().map_or(Ok(()), |index| index.finish_restore())
     }
 }
 

@@ -22,6 +22,7 @@ impl Entries {
         blocks: &dyn Blocks,
         mut judge: impl FnMut(OutlinedEntry<'_>) -> Verdict,
     ) -> Result<u64, BlockError> {
+        debug_assert!(self.key_index.is_none(), "a key index needs the keys of the deleted entries");
         let Some(block) = self.blocks.get(first) else { return Ok(0) };
         let outline = match self.stored_from(EntryId::MIN, first, block) {
             Some((key, entries)) => blocks.outline(key, entries, names)?,

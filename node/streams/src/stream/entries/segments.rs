@@ -120,6 +120,9 @@ impl Entries {
 
     /// Replaces blocks by the segment that was made of them. Returns `None`, and changes nothing, if they have changed since.
     pub(crate) fn offload(&mut self, range: BlockRange, id: SegmentId) -> Option<()> {
+        if self.is_indexing() {
+            return None;
+        }
         let segments = self.segments()?;
         let (mut entries, mut bytes) = (0u32, 0u32);
         for (first, IndexedBlock { meta, .. }) in self.blocks_between(range.first, range.last) {

@@ -7,7 +7,7 @@ use super::unread::{DeferredKey, Partition, WaitingKey};
 use super::{Consumer, ConsumerKey, Group, GroupHead, GroupKey};
 use crate::encoding::block::{BlockError, Blocks};
 use crate::encoding::codec::DecodeError;
-use crate::encoding::freeze::{Piece, Rows};
+use crate::encoding::freeze::{BodyOwner, Piece, Rows};
 use crate::encoding::row::{DeletedKey, DeletedRow, RowKind};
 use crate::types::entry_id::EntryId;
 use crate::types::names::GroupName;
@@ -27,7 +27,8 @@ impl Group {
             self.dirty_head |= ids.stored.take_dirty_head();
             let earlier = frozen.bodies.len();
             ids.freeze(frozen);
-            frozen.bodies.iter_mut().skip(earlier).for_each(|it| it.group = Some(Box::new((stream, name.clone()))));
+            let owner = || Some(Box::new(BodyOwner::DeferredIds(stream, name.clone())));
+            frozen.bodies.iter_mut().skip(earlier).for_each(|body| body.owner = owner());
         }
         if std::mem::take(&mut self.dirty_head) {
             let mut head = self.head_row();

@@ -125,7 +125,7 @@ class GetStatusResponse(_message.Message):
     def __init__(self, cluster_id: _Optional[str] = ..., node_id: _Optional[int] = ..., role: _Optional[_Union[NodeRole, str]] = ..., leader_id: _Optional[int] = ..., term: _Optional[int] = ..., last_log_index: _Optional[int] = ..., committed_index: _Optional[int] = ..., applied_index: _Optional[int] = ..., checkpoint_index: _Optional[int] = ..., state_digest: _Optional[str] = ..., members: _Optional[_Iterable[_Union[Member, _Mapping]]] = ..., version: _Optional[str] = ..., feature_level: _Optional[int] = ..., durable_index: _Optional[int] = ..., first_log_index: _Optional[int] = ..., log_syncs: _Optional[int] = ..., log_entries_synced: _Optional[int] = ..., nodes_without_room: _Optional[_Iterable[int]] = ..., states_equal_index: _Optional[int] = ..., states_disputed: _Optional[str] = ..., scrub_rounds: _Optional[int] = ..., scrub_last_round_ms: _Optional[int] = ..., removed: bool = ..., members_of_other_clusters: _Optional[_Iterable[int]] = ..., redis_address: _Optional[str] = ..., engine: _Optional[str] = ..., clock_offset_ms: _Optional[int] = ..., cluster_time_offset_ms: _Optional[int] = ..., archive_lag_ms: _Optional[int] = ..., archive_problems: _Optional[_Iterable[str]] = ..., hold: _Optional[str] = ..., health_facts: _Optional[_Iterable[_Union[HealthFacts, _Mapping]]] = ..., unoptimised: bool = ...) -> None: ...
 
 class HealthFacts(_message.Message):
-    __slots__ = ("node_id", "leader_id", "term", "last_log_index", "applied_index", "state_digest", "members", "nodes_without_room", "states_disputed", "removed", "members_of_other_clusters", "clock_offset_ms", "cluster_time_offset_ms", "archive_problems", "held", "reached_members", "unreachable_members", "flags", "expected_voters", "hold_reason", "standby_nodes", "missing_standby_nodes", "former_cluster_id", "node_problems", "request_key_bytes", "request_key_bytes_max", "disk_missing_bytes", "largest_streams", "slow_disk", "preferred_leader", "unfinished_upgrade", "disk_exhausted", "data_to_delete_bytes")
+    __slots__ = ("node_id", "leader_id", "term", "last_log_index", "applied_index", "state_digest", "members", "nodes_without_room", "states_disputed", "removed", "members_of_other_clusters", "clock_offset_ms", "cluster_time_offset_ms", "archive_problems", "held", "reached_members", "unreachable_members", "flags", "expected_voters", "hold_reason", "standby_nodes", "missing_standby_nodes", "former_cluster_id", "node_problems", "request_key_bytes", "request_key_bytes_max", "disk_missing_bytes", "largest_streams", "slow_disk", "preferred_leader", "unfinished_upgrade", "disk_exhausted", "data_to_delete_bytes", "final_deletions_index", "finalization_waits_for", "archive_keeps_deleted_ms")
     class FlagsEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -173,6 +173,9 @@ class HealthFacts(_message.Message):
     UNFINISHED_UPGRADE_FIELD_NUMBER: _ClassVar[int]
     DISK_EXHAUSTED_FIELD_NUMBER: _ClassVar[int]
     DATA_TO_DELETE_BYTES_FIELD_NUMBER: _ClassVar[int]
+    FINAL_DELETIONS_INDEX_FIELD_NUMBER: _ClassVar[int]
+    FINALIZATION_WAITS_FOR_FIELD_NUMBER: _ClassVar[int]
+    ARCHIVE_KEEPS_DELETED_MS_FIELD_NUMBER: _ClassVar[int]
     node_id: int
     leader_id: int
     term: int
@@ -206,7 +209,10 @@ class HealthFacts(_message.Message):
     unfinished_upgrade: str
     disk_exhausted: bool
     data_to_delete_bytes: int
-    def __init__(self, node_id: _Optional[int] = ..., leader_id: _Optional[int] = ..., term: _Optional[int] = ..., last_log_index: _Optional[int] = ..., applied_index: _Optional[int] = ..., state_digest: _Optional[str] = ..., members: _Optional[_Iterable[_Union[Member, _Mapping]]] = ..., nodes_without_room: _Optional[_Iterable[int]] = ..., states_disputed: _Optional[str] = ..., removed: bool = ..., members_of_other_clusters: _Optional[_Iterable[int]] = ..., clock_offset_ms: _Optional[int] = ..., cluster_time_offset_ms: _Optional[int] = ..., archive_problems: _Optional[_Iterable[str]] = ..., held: bool = ..., reached_members: _Optional[_Iterable[int]] = ..., unreachable_members: _Optional[_Iterable[int]] = ..., flags: _Optional[_Mapping[str, str]] = ..., expected_voters: _Optional[int] = ..., hold_reason: _Optional[str] = ..., standby_nodes: _Optional[int] = ..., missing_standby_nodes: _Optional[_Mapping[str, str]] = ..., former_cluster_id: _Optional[str] = ..., node_problems: _Optional[_Iterable[str]] = ..., request_key_bytes: _Optional[int] = ..., request_key_bytes_max: _Optional[int] = ..., disk_missing_bytes: _Optional[int] = ..., largest_streams: _Optional[_Iterable[_Union[StreamSize, _Mapping]]] = ..., slow_disk: bool = ..., preferred_leader: bool = ..., unfinished_upgrade: _Optional[str] = ..., disk_exhausted: bool = ..., data_to_delete_bytes: _Optional[int] = ...) -> None: ...
+    final_deletions_index: int
+    finalization_waits_for: str
+    archive_keeps_deleted_ms: int
+    def __init__(self, node_id: _Optional[int] = ..., leader_id: _Optional[int] = ..., term: _Optional[int] = ..., last_log_index: _Optional[int] = ..., applied_index: _Optional[int] = ..., state_digest: _Optional[str] = ..., members: _Optional[_Iterable[_Union[Member, _Mapping]]] = ..., nodes_without_room: _Optional[_Iterable[int]] = ..., states_disputed: _Optional[str] = ..., removed: bool = ..., members_of_other_clusters: _Optional[_Iterable[int]] = ..., clock_offset_ms: _Optional[int] = ..., cluster_time_offset_ms: _Optional[int] = ..., archive_problems: _Optional[_Iterable[str]] = ..., held: bool = ..., reached_members: _Optional[_Iterable[int]] = ..., unreachable_members: _Optional[_Iterable[int]] = ..., flags: _Optional[_Mapping[str, str]] = ..., expected_voters: _Optional[int] = ..., hold_reason: _Optional[str] = ..., standby_nodes: _Optional[int] = ..., missing_standby_nodes: _Optional[_Mapping[str, str]] = ..., former_cluster_id: _Optional[str] = ..., node_problems: _Optional[_Iterable[str]] = ..., request_key_bytes: _Optional[int] = ..., request_key_bytes_max: _Optional[int] = ..., disk_missing_bytes: _Optional[int] = ..., largest_streams: _Optional[_Iterable[_Union[StreamSize, _Mapping]]] = ..., slow_disk: bool = ..., preferred_leader: bool = ..., unfinished_upgrade: _Optional[str] = ..., disk_exhausted: bool = ..., data_to_delete_bytes: _Optional[int] = ..., final_deletions_index: _Optional[int] = ..., finalization_waits_for: _Optional[str] = ..., archive_keeps_deleted_ms: _Optional[int] = ...) -> None: ...
 
 class StreamSize(_message.Message):
     __slots__ = ("stream", "db", "bytes")
@@ -281,6 +287,51 @@ class FinishUpgradeResponse(_message.Message):
     CHANGED_FIELD_NUMBER: _ClassVar[int]
     changed: bool
     def __init__(self, changed: bool = ...) -> None: ...
+
+class FinalizeDeletionsRequest(_message.Message):
+    __slots__ = ()
+    def __init__(self) -> None: ...
+
+class FinalizeDeletionsResponse(_message.Message):
+    __slots__ = ("log_index",)
+    LOG_INDEX_FIELD_NUMBER: _ClassVar[int]
+    log_index: int
+    def __init__(self, log_index: _Optional[int] = ...) -> None: ...
+
+class GetDeletionsRequest(_message.Message):
+    __slots__ = ()
+    def __init__(self) -> None: ...
+
+class GetDeletionsResponse(_message.Message):
+    __slots__ = ("log_index", "unix_ms", "unfinished_nodes", "archive_final_unix_ms", "streams_with_copies", "streams_with_copies_count")
+    class UnfinishedNodesEntry(_message.Message):
+        __slots__ = ("key", "value")
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        VALUE_FIELD_NUMBER: _ClassVar[int]
+        key: int
+        value: str
+        def __init__(self, key: _Optional[int] = ..., value: _Optional[str] = ...) -> None: ...
+    LOG_INDEX_FIELD_NUMBER: _ClassVar[int]
+    UNIX_MS_FIELD_NUMBER: _ClassVar[int]
+    UNFINISHED_NODES_FIELD_NUMBER: _ClassVar[int]
+    ARCHIVE_FINAL_UNIX_MS_FIELD_NUMBER: _ClassVar[int]
+    STREAMS_WITH_COPIES_FIELD_NUMBER: _ClassVar[int]
+    STREAMS_WITH_COPIES_COUNT_FIELD_NUMBER: _ClassVar[int]
+    log_index: int
+    unix_ms: int
+    unfinished_nodes: _containers.ScalarMap[int, str]
+    archive_final_unix_ms: int
+    streams_with_copies: _containers.RepeatedCompositeFieldContainer[StreamWithCopies]
+    streams_with_copies_count: int
+    def __init__(self, log_index: _Optional[int] = ..., unix_ms: _Optional[int] = ..., unfinished_nodes: _Optional[_Mapping[int, str]] = ..., archive_final_unix_ms: _Optional[int] = ..., streams_with_copies: _Optional[_Iterable[_Union[StreamWithCopies, _Mapping]]] = ..., streams_with_copies_count: _Optional[int] = ...) -> None: ...
+
+class StreamWithCopies(_message.Message):
+    __slots__ = ("stream", "kind")
+    STREAM_FIELD_NUMBER: _ClassVar[int]
+    KIND_FIELD_NUMBER: _ClassVar[int]
+    stream: str
+    kind: str
+    def __init__(self, stream: _Optional[str] = ..., kind: _Optional[str] = ...) -> None: ...
 
 class GetBugReportRequest(_message.Message):
     __slots__ = ()

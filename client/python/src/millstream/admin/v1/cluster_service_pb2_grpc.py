@@ -46,6 +46,16 @@ class ClusterServiceStub(object):
                 request_serializer=millstream_dot_admin_dot_v1_dot_cluster__service__pb2.FinishUpgradeRequest.SerializeToString,
                 response_deserializer=millstream_dot_admin_dot_v1_dot_cluster__service__pb2.FinishUpgradeResponse.FromString,
                 )
+        self.FinalizeDeletions = channel.unary_unary(
+                '/millstream.admin.v1.ClusterService/FinalizeDeletions',
+                request_serializer=millstream_dot_admin_dot_v1_dot_cluster__service__pb2.FinalizeDeletionsRequest.SerializeToString,
+                response_deserializer=millstream_dot_admin_dot_v1_dot_cluster__service__pb2.FinalizeDeletionsResponse.FromString,
+                )
+        self.GetDeletions = channel.unary_unary(
+                '/millstream.admin.v1.ClusterService/GetDeletions',
+                request_serializer=millstream_dot_admin_dot_v1_dot_cluster__service__pb2.GetDeletionsRequest.SerializeToString,
+                response_deserializer=millstream_dot_admin_dot_v1_dot_cluster__service__pb2.GetDeletionsResponse.FromString,
+                )
         self.GetBugReport = channel.unary_unary(
                 '/millstream.admin.v1.ClusterService/GetBugReport',
                 request_serializer=millstream_dot_admin_dot_v1_dot_cluster__service__pb2.GetBugReportRequest.SerializeToString,
@@ -119,6 +129,22 @@ class ClusterServiceServicer(object):
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
+    def FinalizeDeletions(self, request, context):
+        """Makes each member remove all data that was deleted so far from its files. That continues after the call, and
+        GetDeletions reports its end. Each member copies its whole store once.
+        Errors: INVALID_ARGUMENT on a standby, and below feature level 13.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def GetDeletions(self, request, context):
+        """Describes how far the last FinalizeDeletions has come. A standby reports only the node that is called.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
     def GetBugReport(self, request, context):
         """Returns this node's part of a bug report, without secrets, entries or values. Never passed on to another node;
         available without a leader.
@@ -168,6 +194,16 @@ def add_ClusterServiceServicer_to_server(servicer, server):
                     servicer.FinishUpgrade,
                     request_deserializer=millstream_dot_admin_dot_v1_dot_cluster__service__pb2.FinishUpgradeRequest.FromString,
                     response_serializer=millstream_dot_admin_dot_v1_dot_cluster__service__pb2.FinishUpgradeResponse.SerializeToString,
+            ),
+            'FinalizeDeletions': grpc.unary_unary_rpc_method_handler(
+                    servicer.FinalizeDeletions,
+                    request_deserializer=millstream_dot_admin_dot_v1_dot_cluster__service__pb2.FinalizeDeletionsRequest.FromString,
+                    response_serializer=millstream_dot_admin_dot_v1_dot_cluster__service__pb2.FinalizeDeletionsResponse.SerializeToString,
+            ),
+            'GetDeletions': grpc.unary_unary_rpc_method_handler(
+                    servicer.GetDeletions,
+                    request_deserializer=millstream_dot_admin_dot_v1_dot_cluster__service__pb2.GetDeletionsRequest.FromString,
+                    response_serializer=millstream_dot_admin_dot_v1_dot_cluster__service__pb2.GetDeletionsResponse.SerializeToString,
             ),
             'GetBugReport': grpc.unary_unary_rpc_method_handler(
                     servicer.GetBugReport,
@@ -290,6 +326,40 @@ class ClusterService(object):
         return grpc.experimental.unary_unary(request, target, '/millstream.admin.v1.ClusterService/FinishUpgrade',
             millstream_dot_admin_dot_v1_dot_cluster__service__pb2.FinishUpgradeRequest.SerializeToString,
             millstream_dot_admin_dot_v1_dot_cluster__service__pb2.FinishUpgradeResponse.FromString,
+            options, channel_credentials,
+            insecure, call_credentials, compression, wait_for_ready, timeout, metadata)
+
+    @staticmethod
+    def FinalizeDeletions(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(request, target, '/millstream.admin.v1.ClusterService/FinalizeDeletions',
+            millstream_dot_admin_dot_v1_dot_cluster__service__pb2.FinalizeDeletionsRequest.SerializeToString,
+            millstream_dot_admin_dot_v1_dot_cluster__service__pb2.FinalizeDeletionsResponse.FromString,
+            options, channel_credentials,
+            insecure, call_credentials, compression, wait_for_ready, timeout, metadata)
+
+    @staticmethod
+    def GetDeletions(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(request, target, '/millstream.admin.v1.ClusterService/GetDeletions',
+            millstream_dot_admin_dot_v1_dot_cluster__service__pb2.GetDeletionsRequest.SerializeToString,
+            millstream_dot_admin_dot_v1_dot_cluster__service__pb2.GetDeletionsResponse.FromString,
             options, channel_credentials,
             insecure, call_credentials, compression, wait_for_ready, timeout, metadata)
 
