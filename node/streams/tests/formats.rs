@@ -10,6 +10,7 @@
 mod backlogs;
 mod expectations;
 mod group_reads;
+mod key_field;
 mod upgrade;
 
 use std::collections::BTreeSet;
@@ -885,8 +886,14 @@ fn story_of_pipelines() -> Vec<Proposal> {
     let (add, length) = (Command::from(append("orders", NewId::Auto)), Command::from(Query::Length(stream("orders"))));
     let batch = Batch { operations: vec![add.clone(); 2], guards: Vec::new(), mode: BatchMode::ContinueOnError };
     let (start, end) = (EntryId::MIN, EntryId::MAX);
-    let range =
-        Command::from(Query::Range(RangeQuery { stream: stream("orders"), start, end, reverse: false, count: 9 }));
+    let range = Command::from(Query::Range(RangeQuery {
+        stream: stream("orders"),
+        start,
+        end,
+        reverse: false,
+        count: 9,
+        key: None,
+    }));
     let pipelines = [
         vec![length.clone(), add.clone(), batch.into(), length],
         vec![add.clone(), range.clone(), add.clone()],
@@ -964,6 +971,7 @@ fn the_stories_are_complete() {
         upgrade::story(),
         group_reads::story(),
         backlogs::story(),
+        key_field::story(),
         story_of_holds(),
     ]
     .concat();
@@ -989,7 +997,7 @@ fn the_stories_are_complete() {
         };
     }
     assert_eq!(replies, (0..Command::NAMES.len() as u32).collect());
-    assert_eq!(refusals, (0..=22).chain([25, 26, 30]).collect());
+    assert_eq!(refusals, (0..=22).chain([25, 26, 30, 32, 33, 34]).collect());
     let kinds = |fixture: &Fixture| fixture.rows.iter().map(|(key, _)| key[0]).collect::<BTreeSet<u8>>();
     assert_eq!(kinds(&fixture), (1..=10).chain([240]).collect());
     assert_eq!(kinds(&of_users), [1, 13].into());
@@ -1023,7 +1031,16 @@ fn id(ms: u64, seq: u64) -> EntryId {
 
 fn append(name: &str, id: NewId) -> Append {
     let fields = fields(&[("item", b"tea"), ("", b"\xff\x00")]);
-    Append { stream: stream(name), id, fields, no_create: false, trim: None, idempotency: None, defaults: None }
+    Append {
+        stream: stream(name),
+        id,
+        fields,
+        no_create: false,
+        trim: None,
+        idempotency: None,
+        defaults: None,
+        if_key_last_id: None,
+    }
 }
 
 /// Users, and a command whose permission was checked before their last change.
@@ -1322,7 +1339,7 @@ fn rest(say: &mut impl FnMut(Option<RequestId>, Command)) {
 fn queries(orders: &StreamName, billing: &GroupName) -> Vec<Query> {
     let (start, end) = (EntryId::MIN, EntryId::MAX);
     vec![
-        Query::Range(RangeQuery { stream: orders.clone(), start, end, reverse: true, count: 3 }),
+        Query::Range(RangeQuery { stream: orders.clone(), start, end, reverse: true, count: 3, key: None }),
         Query::Read(ReadStreams {
             streams: [ReadFrom::After(id(2_000, 9)), ReadFrom::New, ReadFrom::Last]
                 .map(|from| StreamRead { stream: orders.clone(), from })

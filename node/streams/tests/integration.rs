@@ -6,6 +6,7 @@ mod earlier_logs;
 mod formats;
 mod goldenscripts;
 mod jobs;
+mod key_field;
 mod laws;
 mod merges;
 mod model;

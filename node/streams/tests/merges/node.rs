@@ -135,7 +135,7 @@ impl Node {
 }
 
 /// One run of `recover --merge`. Dropping it interrupts it.
-pub(super) struct Undo {
+pub(crate) struct Undo {
     id: u64,
     replayed: State,
     /// It keeps the rows of deleted blocks.
@@ -147,7 +147,7 @@ pub(super) struct Undo {
 }
 
 impl Undo {
-    pub(super) fn plan(node: &Node, selection: Selection, mistake: u64) -> Result<Undo, String> {
+    pub(crate) fn plan(node: &Node, selection: Selection, mistake: u64) -> Result<Undo, String> {
         let (mut replayed, mut store) = (State::new(), Store::default());
         for (proposal, index) in node.log.iter().zip(1..mistake) {
             replayed.apply(index, &proposal.encode(), &store, false).unwrap();
@@ -215,18 +215,18 @@ impl Undo {
         steps
     }
 
-    pub(super) fn is_merged(&self) -> bool {
+    pub(crate) fn is_merged(&self) -> bool {
         self.steps.is_empty()
     }
 
     /// Returns false if the step must be repeated. The error is a conflict.
-    pub(super) fn step(&mut self, node: &mut Node) -> Result<bool, String> {
+    pub(crate) fn step(&mut self, node: &mut Node) -> Result<bool, String> {
         let reply = node.apply(self.steps[0].clone().into()).outcome.map_err(|refusal| refusal.to_string())?;
         Ok(reply == Reply::Imported(Imported { must_repeat: None }) && self.steps.pop_front().is_some())
     }
 
     /// Repeats the acknowledgements and deletions that the plan has not seen.
-    pub(super) fn finish(mut self, node: &mut Node) {
+    pub(crate) fn finish(mut self, node: &mut Node) {
         self.catch_up(node);
         for command in self.missed.into_iter().chain(self.losses.take_late_commands()) {
             node.apply(command).outcome.unwrap();
