@@ -56,6 +56,13 @@ def streams(cli: Recorder) -> None:
         "capacity orders --off",
         "info other",
         "streams",
+        "key-field events order",
+        "append events order=7 --key-last-id=0",
+        "range events --key=7",
+        "erase events 7 --yes",
+        "key-field events --off",
+        "deletions finalize",
+        "deletions status",
     )
 
 

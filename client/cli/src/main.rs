@@ -47,8 +47,9 @@ use crate::output::{Format, Output, say};
 use crate::reach::Reach;
 use crate::verbs::profile::Target;
 use crate::verbs::{
-    archive, audit, backup, batch, bench, bug_report, capacity, certs, cluster, consume, defaults, dev, explain,
-    history, migrate, offload, operation, policy, profile, read, recover, report, schedule, streams, top, users,
+    archive, audit, backup, batch, bench, bug_report, capacity, certs, cluster, consume, defaults, deletions, dev,
+    explain, history, key_field, migrate, offload, operation, policy, profile, read, recover, report, schedule,
+    streams, top, users,
 };
 
 const AFTER_HELP: &str = "\
@@ -126,6 +127,11 @@ enum Verb {
     Recover(recover::Recover),
     Offload(offload::Offload),
     Capacity(capacity::CapacityVerb),
+    KeyField(key_field::KeyField),
+    Erase(key_field::Erase),
+    /// Removes deleted data from the files of the nodes
+    #[command(subcommand)]
+    Deletions(deletions::Deletions),
     /// Manages the settings that new streams and groups get, by patterns of the streams' names
     #[command(subcommand)]
     Defaults(defaults::DefaultsVerb),
@@ -246,6 +252,9 @@ async fn run(cli: Cli, matches: &ArgMatches) -> Result<(), CliError> {
             Verb::Recover(verb) => verb.run(&client, &mut out).await,
             Verb::Offload(verb) => verb.run(&client, &mut out).await,
             Verb::Capacity(verb) => verb.run(&client, &mut out).await,
+            Verb::KeyField(verb) => verb.run(&client, &mut out).await,
+            Verb::Erase(verb) => verb.run(&client, &mut out).await,
+            Verb::Deletions(verb) => verb.run(&client, &mut out).await,
             Verb::Defaults(verb) => verb.run(&client, &mut out).await,
             Verb::Backup(verb) => verb.run(&client, &mut out).await,
             Verb::Migrate(verb) => {

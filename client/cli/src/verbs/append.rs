@@ -43,6 +43,10 @@ pub(crate) struct Append {
     /// Append only if this is the last id of the stream; 0 if the stream has never had an entry
     #[arg(long, value_name = "ID", conflicts_with = "jsonl", value_parser = parse::id)]
     last_id: Option<EntryId>,
+    /// Append only if this is the last id among the entries with the same value in the stream's key field; 0 if there must
+    /// be no such entry (IFKEYLAST)
+    #[arg(long, value_name = "ID", conflicts_with = "jsonl", value_parser = parse::id)]
+    key_last_id: Option<EntryId>,
     #[command(flatten)]
     trim: TrimArgs,
     /// Append one entry for each line of FILE (- is stdin), in UTF-8 or UTF-16. A line is a JSON object whose members
@@ -141,6 +145,7 @@ impl Append {
             NewId::Ms(ms) => self.template().ms(ms),
             NewId::Explicit(id) => self.template().id(id),
         };
+        let append = self.key_last_id.into_iter().fold(append, millstream_client::Append::if_key_last_id);
         self.fields.iter().cloned().fold(append, |append, (name, value)| append.field(name, value))
     }
 

@@ -3,6 +3,7 @@
 use std::pin::pin;
 use std::time::Duration;
 
+use clap::builder::NonEmptyStringValueParser;
 use clap::{Args, Subcommand};
 use futures::{Stream, TryStreamExt};
 use millstream_client::{Client, Defaults, Error, OffloadLimits, Policy, SettingChange};
@@ -22,7 +23,7 @@ use crate::output::Output;
 pub(crate) enum DefaultsVerb {
     /// Replaces the defaults for a pattern; existing streams and groups keep their settings (XDEFAULTS SET)
     ///
-    /// A new stream gets its retention, capacity, offloading and the policy of its groups each from the longest matching pattern that
+    /// A new stream gets its retention, capacity, offloading, key field and the policy of its groups each from the longest matching pattern that
     /// has that setting. The flags that start with --no make an exception from a shorter pattern. The first * in
     /// --dead-letter-stream stands for the name of the group's stream.
     Set(Box<Set>),
@@ -65,6 +66,12 @@ pub(crate) struct Set {
     /// Streams are not offloaded
     #[arg(long, conflicts_with_all = ["keep_bytes", "keep_age"])]
     no_offload: bool,
+    /// The field by which a stream indexes its entries
+    #[arg(long, value_name = "FIELD", value_parser = NonEmptyStringValueParser::new())]
+    key_field: Option<String>,
+    /// Streams get no key field
+    #[arg(long, conflicts_with = "key_field")]
+    no_key_field: bool,
     #[command(flatten)]
     policy: Settings,
     /// Groups get no policy
@@ -106,6 +113,7 @@ impl Set {
         defaults.capacity = self.capacity.capacity();
         defaults.offload = (self.no_offload || offload != OffloadLimits::new()).then_some(offload);
         defaults.policy = (self.no_policy || policy != Policy::new()).then_some(policy);
+        defaults.key_field = self.key_field.or(self.no_key_field.then(String::new)).map(Into::into);
         if defaults == Defaults::new() {
             return Err(CliError::Usage("at least one setting is needed, such as --max-unfinished 10000".to_owned()));
         }
@@ -135,6 +143,10 @@ fn describe(pattern: &[u8], defaults: &Defaults) -> (String, Value) {
         let text = if kept.is_empty() { "none".to_owned() } else { format!("beyond {}", kept.join(" or ")) };
         lines.push(line("offload", text));
         json["offload"] = json!({ "keep_bytes": max_bytes, "keep_age_ms": max_age_ms });
+    }
+    if let Some(field) = &defaults.key_field {
+        lines.push(line("key field", if field.is_empty() { "none".to_owned() } else { bytes_as_text(field) }));
+        json["key_field"] = bytes_as_json(field);
     }
     if let Some(policy) = &defaults.policy {
         lines.extend(policy.options().is_empty().then(|| line("policy", "none")));

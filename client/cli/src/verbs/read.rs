@@ -4,7 +4,7 @@ use std::ops::Bound;
 use std::time::Duration;
 
 use clap::Args;
-use futures::{FutureExt, TryStreamExt};
+use futures::{FutureExt, StreamExt, TryStreamExt};
 use millstream_client::{Client, EntryId, Operation, OperationResult};
 
 use crate::error::CliError;
@@ -22,7 +22,7 @@ const PAGE: u64 = 1000;
 /// The store's maximum page size.
 const PAGE_MAX: u64 = 10_000;
 
-/// Prints entries between two ids or times (XRANGE, XREVRANGE)
+/// Prints entries between two ids or times (XRANGE, XREVRANGE, XHISTORY)
 #[derive(Args)]
 pub(crate) struct Range {
     /// The stream; one that does not exist is empty
@@ -38,6 +38,9 @@ pub(crate) struct Range {
     /// Print in descending order; START is still the lower id
     #[arg(long)]
     rev: bool,
+    /// Only the entries with this value in the stream's key field. Unlike --where, it reads no other entries
+    #[arg(long, value_name = "VALUE")]
+    key: Option<String>,
     #[command(flatten)]
     filter: Filter,
     /// At most N entries; with --where, N that match
@@ -65,7 +68,10 @@ impl Range {
     }
 
     async fn print_pages(&self, client: &Client, out: &mut Output) -> Result<(), CliError> {
-        let mut entries = std::pin::pin!(client.range_all(self.range()?));
+        let mut entries = match self.key.clone() {
+            Some(key) => client.history_all(key, self.range()?).boxed(),
+            None => client.range_all(self.range()?).boxed(),
+        };
         let mut left = self.count.unwrap_or(u64::MAX);
         while 0 < left {
             let next = match entries.try_next().now_or_never() {
@@ -88,8 +94,8 @@ impl Range {
 
 impl Verb for Range {
     fn operation(&self) -> Result<Operation, CliError> {
-        if self.filter.is_given() {
-            return Err(CliError::Usage("--where cannot be used in a batch".to_owned()));
+        if self.filter.is_given() || self.key.is_some() {
+            return Err(CliError::Usage("--where and --key cannot be used in a batch".to_owned()));
         }
         if self.count.is_some_and(|count| !(1..=PAGE_MAX).contains(&count)) {
             return Err(CliError::Usage(format!("a range in a batch is one page: --count 1 to {PAGE_MAX}")));
