@@ -2,6 +2,7 @@
 
 mod audit;
 mod clock_steps;
+mod erasure;
 mod expectations;
 mod mistakes;
 mod offload;

@@ -98,3 +98,23 @@ fn a_full_stream_a_wrong_filter_and_a_loss_are_shown() {
         browser.get("/group/policy?stream=s&group=g").await.check(200, &["no operator !=", "&#34;&#60;x&#62;!&#34;"]);
     });
 }
+
+#[test]
+fn a_key_field_is_set_searched_and_erased() {
+    let cluster = Cluster::start(1, with_console);
+    cluster.eventually("the formats of this version", || {
+        cluster.server(1).replica().members().is_upgrade_finished().then_some(())
+    });
+    run(async {
+        let redis = &mut Redis::connect(&cluster, 1);
+        let browser = Browser::new(&cluster, 1);
+        prepare(redis, &["XGROUP CREATE s g 0 MKSTREAM"]).await;
+        browser.act("do=key-field&stream=s", "field=%3Ck%3E").await.check(200, &["The key field is &#60;k&#62;."]);
+        prepare(redis, &["XADD s 1 <k> a item pen", "XADD s 2 <k> b item ink", "XADD s 3 <k> a item cap"]).await;
+        let page = browser.get("/stream?stream=s&key=a").await;
+        assert!(!page.check(200, &["pen", "cap"]).body.contains(">ink<"));
+        browser.act_after("do=erase&stream=s", "key=a", &["The key has 2 entries."]).await;
+        browser.get("/stream?stream=s&key=a").await.check(200, &["The key has no entries here."]);
+        assert_eq!(redis.ask("XLEN s").await, ":1");
+    });
+}

@@ -6,6 +6,7 @@ mod connection;
 mod debezium;
 mod discovery;
 mod fuzz;
+mod key_field;
 mod monitoring;
 mod multi;
 mod pipelines;

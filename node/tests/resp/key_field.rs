@@ -1,0 +1,101 @@
+//! Key fields over RESP and gRPC. The tests of the state machine cover the index itself.
+
+use futures::TryStreamExt;
+use millstream_client::{Append, Batch, EntryId, Error, ErrorReason, Range};
+
+use super::support::{Redis, request, with_resp};
+use crate::support::{Cluster, run};
+
+fn start(nodes: u64) -> Cluster {
+    let cluster = Cluster::start(nodes, with_resp);
+    let is_finished = |node| cluster.server(node).replica().members().is_upgrade_finished();
+    cluster.eventually("the formats of this version", || cluster.running().into_iter().all(is_finished).then_some(()));
+    cluster
+}
+
+async fn eval(client: &mut Redis, source: &str) -> String {
+    client.send(&request(&["EVAL", source, "1", "s"])).await;
+    client.reply().await
+}
+
+#[test]
+fn commands_and_their_refusals() {
+    let cluster = start(1);
+    run(async {
+        let mut client = Redis::connect(&cluster, 1);
+        for (request, expected) in [
+            ("XKEYFIELD s k", "-ERR no such key"),
+            ("XHISTORY s a", "[]"),
+            ("XADD s IFKEYLAST 0 1 k a", "-ERR stream \"s\" has no key field"),
+            ("XKEYFIELD s k MKSTREAM", "OK"),
+            ("XADD s IFKEYLAST 0 1 k a", r#""1-0""#),
+            ("XADD s IFKEYLAST 0 2 k b", r#""2-0""#),
+            ("XADD s IFKEYLAST 0 3 k a", "-CONFLICT the last id of the key is 1-0"),
+            ("XADD s IFKEYLAST 1 3 other a", "-ERR "),
+            ("XADD s IFKEYLAST 1 3 k a", r#""3-0""#),
+            ("XHISTORY s a", r#"[["1-0" ["k" "a"]] ["3-0" ["k" "a"]]]"#),
+            ("XHISTORY s a REV COUNT 1", r#"[["3-0" ["k" "a"]]]"#),
+            ("XHISTORY s a START (1 END +", r#"[["3-0" ["k" "a"]]]"#),
+            ("XHISTORY s a COUNT 0", "-ERR COUNT must be at least 1"),
+            ("XINFO KEYFIELD s", r#"["field" "k" "ready" :1 "indexed" "#),
+            ("XERASE s a", ":2"),
+            ("XADD s IFKEYLAST 3 4 k a", "-CONFLICT the last id of the key is 0-0"),
+            ("XDEFAULTS SET e:* KEYFIELD k", "OK"),
+            ("XADD e:1 IFKEYLAST 0 1 k a", r#""1-0""#),
+        ] {
+            let reply = client.ask(request).await;
+            assert!(reply.starts_with(expected), "{request}: {reply}");
+        }
+    });
+}
+
+#[test]
+fn a_failed_condition_refuses_its_transaction_and_a_script_can_catch_it() {
+    let cluster = start(1);
+    run(async {
+        let mut client = Redis::connect(&cluster, 1);
+        client.ask_all(&["XKEYFIELD s k MKSTREAM", "XADD s 1 k a"]).await;
+        let replies = client.ask_all(&["MULTI", "XADD s IFKEYLAST 0 2 k a", "XADD s 3 k a", "EXEC", "XLEN s"]).await;
+        assert!(replies[3].starts_with("-EXECABORT") && replies[3].ends_with(" 1-0"), "{replies:?}");
+        assert_eq!(replies[4], ":1");
+
+        let caught = "return redis.pcall('XADD', KEYS[1], 'IFKEYLAST', 0, 2, 'k', 'a').err";
+        assert_eq!(eval(&mut client, caught).await, r#""CONFLICT the last id of the key is 1-0""#);
+        client.ask("MULTI").await;
+        eval(&mut client, caught).await;
+        assert_eq!(client.ask("EXEC").await, r#"["CONFLICT the last id of the key is 1-0"]"#);
+        let chained = "local last = redis.call('XHISTORY', KEYS[1], 'a', 'REV', 'COUNT', 1)[1][1] \
+                       for id = 2, 3 do last = redis.call('XADD', KEYS[1], 'IFKEYLAST', last, id, 'k', 'a') end return last";
+        assert_eq!(eval(&mut client, chained).await, r#""3-0""#);
+    });
+}
+
+#[test]
+fn an_existing_stream_is_indexed_and_a_long_history_comes_in_pages() {
+    let cluster = start(3);
+    let follower = cluster.leader() % 3 + 1;
+    let connect = || Redis::connect(&cluster, follower);
+    run(async {
+        let mut redis = connect();
+        eval(&mut redis, "for n = 1, 3000 do redis.call('XADD', KEYS[1], n, 'k', n % 2) end").await;
+        let replies = redis.ask_all(&["MULTI", "XKEYFIELD s k", "XHISTORY s 1", "EXEC"]).await;
+        assert!(replies[3].starts_with("[OK -INDEXING "), "{replies:?}");
+    });
+    let is_ready = || run(async { connect().ask("XINFO KEYFIELD s").await }).contains(r#""ready" :1"#);
+    cluster.eventually("the index", || is_ready().then_some(()));
+    run(async {
+        assert_eq!(connect().ask("XHISTORY s 1").await.matches(r#"["k" "1"]"#).count(), 1_500);
+        let client = cluster.client([follower]);
+        let history: Vec<_> = client.history_all("1", Range::of("s").reverse()).try_collect().await.expect("read");
+        assert!(history.iter().map(|entry| entry.id.ms).eq((1..3_000).rev().step_by(2)));
+
+        let event = || Append::to("s").field("k", "1");
+        let batch = |last_ms| Batch::new().add(event().if_key_last_id(EntryId::new(last_ms, 0))).add(event());
+        let Err(Error::Refused { reason, metadata, .. }) = client.batch(batch(1)).await else { panic!() };
+        assert_eq!((reason, metadata["key_last_id"].as_str()), (ErrorReason::GuardFailed, "2999-0"));
+        client.batch(batch(2_999)).await.expect("appended");
+        assert_eq!(connect().ask("XERASE s 1").await, ":1502");
+        let in_script = eval(&mut connect(), "return redis.call('XERASE', KEYS[1], 0)").await;
+        assert!(in_script.starts_with("-ERR only 1000 entries"), "{in_script}");
+    });
+}
