@@ -143,6 +143,10 @@ table! {
     ScheduledEarly: PolicyIsKept, ["leader_fails_with_leases_and_dead_letters"];
     RetriesWakeNoReader: EverythingIsConsumed, ["leader_fails_with_leases_and_dead_letters"];
 
+    // Key fields.
+    KeyConditionAcceptsOlderId: ConditionsAreLinearizable, ["conditional_appends_race"];
+    DeletedEntryStaysIndexed: OutcomesMatchModel, ["conditional_appends_race"];
+
     // Values, expiry, blocking pops and scripts.
     ScriptsAheadChooseEarly: TransfersAreAtomic, ["scripts_run_ahead_under_faults"];
     OutdatedScriptsCommitted: OutcomesMatchModel, ["scripts_after_late_commits"];

@@ -13,6 +13,7 @@ mod elections;
 mod failover;
 mod first;
 mod formation;
+mod key_field;
 mod links;
 mod membership;
 mod merge;
@@ -127,6 +128,8 @@ pub const SCENARIOS: &[Scenario] = &[
     policies::FULL_DISKS,
     queues::LOCAL,
     queues::OFFLOADED,
+    key_field::RACES,
+    key_field::FINALIZATION,
     values::LEADERS_FAIL,
     values::WITHOUT_ANSWER,
     values::CLOCKS_DIFFER,

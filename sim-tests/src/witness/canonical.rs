@@ -14,7 +14,7 @@ use millstream_streams::{
 use crate::history::{Action, After, GroupName, Guard, Id, JOBS, Keep, Mode, Put, Trim};
 use crate::trace::fingerprint;
 use crate::workload::projection;
-use crate::workload::{Order, queues};
+use crate::workload::{Order, aggregates, queues};
 
 /// The field that holds an entry's content.
 const CONTENT: &[u8] = b"content";
@@ -94,16 +94,18 @@ pub(super) fn is_queue(stream: &StreamName) -> bool {
     stream.as_bytes().starts_with(queues::PREFIX.as_bytes())
 }
 
-/// Returns true for a command on a stream with a policy outside a batch, and for the projection. Such calls are not in the history.
+/// Returns true for a command on a stream with a policy outside a batch, and for the projection and the aggregates. Such calls are not in the history.
 pub(super) fn is_about_jobs(command: &Command) -> bool {
-    is_about_projection(command)
+    has_repeated_entries(command)
         || !matches!(command, Command::Batch(_) | Command::Pipeline(_))
             && command.keys().iter().any(|key| key.as_str() == JOBS.0 || is_queue(key))
 }
 
-/// Its entries are not unique.
-pub(super) fn is_about_projection(command: &Command) -> bool {
-    command.operations().all(|it| it.keys().iter().any(|key| key.as_str().starts_with(projection::PREFIX)))
+/// Returns true for a command on the streams of the projection or of the aggregates. Their entries are not unique.
+pub(super) fn has_repeated_entries(command: &Command) -> bool {
+    let is_such =
+        |key: &&StreamName| key.as_str().starts_with(projection::PREFIX) || key.as_str() == aggregates::STREAM;
+    command.operations().all(|it| it.keys().iter().any(is_such))
 }
 
 /// Returns true for a command of the clients of values, which use another database. They have a history of their own.
@@ -133,6 +135,7 @@ pub(super) fn of_command(command: &Command) -> Option<String> {
         | Command::SetHold(_)
         | Command::SetExpectations(_)
         | Command::FinishUpgrade(_)
+        | Command::FinalizeDeletions(_)
         | Command::RecordRefusal(_)
         | Command::Import(_)
         | Command::Offload(_)

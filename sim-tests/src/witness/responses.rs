@@ -354,7 +354,7 @@ pub(super) fn once(commands: &Commands) -> Result<(), Finding> {
         let (Command::Append(append), Ok(Reply::Appended(appended))) = (command, outcome) else {
             return Ok(());
         };
-        if appended.duplicate || canonical::is_about_values(command) || canonical::is_about_projection(command) {
+        if appended.duplicate || canonical::is_about_values(command) || canonical::has_repeated_entries(command) {
             return Ok(());
         }
         let print = crate::trace::fingerprint(&content(&append.fields));

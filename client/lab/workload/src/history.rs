@@ -4,6 +4,7 @@
 //! any time after it was made.
 
 mod action;
+pub mod aggregates;
 mod jobs;
 mod line;
 mod outcome;

@@ -63,6 +63,9 @@ pub struct Load {
     /// Queues with pairs of options, each with a RESP client. They need `resp_one_in`. No seed draws them.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub queues: Option<Queues>,
+    /// RESP clients that race with conditional appends. They need `resp_one_in`. No seed draws them.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub aggregate_clients: Option<u64>,
     /// RESP clients of each kind that uses values and scripts. They need `resp_one_in`.
     pub value_clients: u64,
     /// Of those kinds, only the clients with scripts run, so that rounds of scripts follow each other directly.
@@ -116,6 +119,7 @@ impl Default for Load {
             job_producers: 1,
             job_pause_max_ms: 500,
             queues: None,
+            aggregate_clients: None,
             value_clients: 0,
             only_transfers: false,
             has_plain_stubs: false,
@@ -173,6 +177,7 @@ impl Load {
             job_producers: 1,
             job_pause_max_ms: 500,
             queues: None,
+            aggregate_clients: None,
             value_clients: 0,
             only_transfers: false,
             has_plain_stubs: false,

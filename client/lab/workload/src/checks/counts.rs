@@ -45,6 +45,7 @@ fn of_streams(check: Check, evidence: &Evidence) -> Option<Count> {
         Check::GuardsHold => {
             (calls(&|call| matches!(call.action, Action::Batch { guard: Some(_), .. })), "batches with a guard")
         }
+        Check::ConditionsAreLinearizable => (evidence.aggregates.len(), "answered calls on keys of entries"),
         Check::RemovedEntriesAreGone => (sum(removed), "deleted or trimmed entries"),
         Check::WaitingReadsWake => {
             let is_counted = |call: &Call| {

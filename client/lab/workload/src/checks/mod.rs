@@ -8,6 +8,7 @@ mod batches_are_whole;
 #[cfg(test)]
 mod changes;
 mod claims_wait;
+mod conditions_are_linearizable;
 mod counts;
 mod deliveries_are_complete;
 mod descriptions_fit;
@@ -39,6 +40,7 @@ mod waiting_reads_wake;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::history::aggregates::AggregateCall;
 use crate::history::values::ValueCall;
 use crate::history::{Call, Entry, GroupName, Id, JobReceipts};
 pub use counts::counted;
@@ -53,6 +55,8 @@ pub struct Evidence {
     pub calls: Vec<Call>,
     pub jobs: JobReceipts,
     pub values: Vec<ValueCall>,
+    /// In the order of their responses.
+    pub aggregates: Vec<AggregateCall>,
     /// Streams and groups after producers have stopped and consumers have read everything.
     pub end: Ending,
     /// Further reads of everything, including one after a power loss of all nodes.
@@ -122,7 +126,7 @@ impl std::fmt::Display for Violation {
 
 type Checker = fn(&Evidence, &Ledger<'_>) -> Result<(), Finding>;
 
-const CHECKS: [(Check, Checker); 28] = [
+const CHECKS: [(Check, Checker); 29] = [
     (Check::AcknowledgedAppendsStay, acknowledged_appends_stay::check),
     (Check::NothingIsInvented, nothing_is_invented::check),
     (Check::ErrorsTellTheTruth, errors_tell_the_truth::check),
@@ -135,6 +139,7 @@ const CHECKS: [(Check, Checker); 28] = [
     (Check::KeysTakeEffectOnce, keys_take_effect_once::check),
     (Check::BatchesAreWhole, batches_are_whole::check),
     (Check::GuardsHold, guards_hold::check),
+    (Check::ConditionsAreLinearizable, |evidence, _| conditions_are_linearizable::check(&evidence.aggregates)),
     (Check::RemovedEntriesAreGone, removed_entries_are_gone::check),
     (Check::WaitingReadsWake, waiting_reads_wake::check),
     (Check::NewEntriesAreDeliveredOnce, new_entries_are_delivered_once::check),

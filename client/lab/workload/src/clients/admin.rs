@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use millstream_client::proto::admin::{FinalizeDeletionsRequest, GetDeletionsRequest};
 use millstream_client::{Append, Client, Connector, Error};
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::Notify;
@@ -45,6 +46,9 @@ pub enum Order {
     },
     /// Appends to a stream that no client uses, and deletes it.
     WriteAndDelete,
+    FinalizeDeletions,
+    /// Fails unless all nodes have made the deletions final.
+    CheckDeletions,
     /// Sends a Redis request in database 1. Its keys must be unknown to the clients of values.
     Redis(&'static str),
     /// Changes a user by rules of ACL SETUSER.
@@ -165,6 +169,14 @@ impl Admin {
                 client.delete_stream(Order::TEMPORARY_STREAM).await?;
                 OrderResult::Done
             }
+            Order::FinalizeDeletions => {
+                client.call(FinalizeDeletionsRequest::default()).await?;
+                OrderResult::Done
+            }
+            Order::CheckDeletions => match client.call(GetDeletionsRequest::default()).await? {
+                status if status.unfinished_nodes.is_empty() => OrderResult::Done,
+                status => return Err(format!("{status:?}").into()),
+            },
             Order::Redis(line) => {
                 let rng = Rng::stream(self.seed, &format!("admin resp {number}"));
                 let mut resp = RespClient::new(

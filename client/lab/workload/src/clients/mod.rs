@@ -4,6 +4,7 @@
 //! and an idle host costs as much simulation time as a busy one.
 
 mod admin;
+pub mod aggregates;
 mod changers;
 mod consumers;
 mod deleters;
@@ -33,6 +34,7 @@ use millstream_client::Connector;
 use parking_lot::Mutex;
 
 use crate::checks::{Ending, Evidence};
+use crate::history::aggregates::AggregateCall;
 use crate::history::{GroupName, History, JobReceipts};
 use crate::load::Load;
 use crate::marks::Marks;
@@ -75,6 +77,7 @@ pub struct Workload {
     seed: u64,
     history: History,
     jobs: Arc<Mutex<JobReceipts>>,
+    aggregates: Arc<Mutex<Vec<AggregateCall>>>,
     marks: Marks,
     stage: Arc<AtomicU8>,
     /// Clients begin no calls while this is set.
@@ -106,6 +109,7 @@ impl Workload {
             seed,
             history,
             jobs: Arc::default(),
+            aggregates: Arc::default(),
             marks,
             stage,
             is_suspended: Arc::default(),
@@ -181,6 +185,7 @@ impl Workload {
         Evidence {
             calls: self.history.calls(),
             jobs: self.jobs.lock().clone(),
+            aggregates: self.aggregates.lock().clone(),
             values: self.history.values().with_calls(<[_]>::to_vec),
             end,
             later: endings.collect(),
