@@ -3,8 +3,8 @@
 //! A producer appends orders to the stream `orders`. Two groups, payment and shipping, with three consumers each
 //! process every order. One order in ten fails once, and the group's policy delivers it again. A few orders fail for
 //! good, and the policy moves them to the stream `orders-dead`. Half way through, the leader is killed, and later
-//! restarted. The result of each attempt is appended to another stream, the history of the order. At the end, each group
-//! must have processed each order or have one dead letter for it, and no order may be missing, duplicated, out of order
+//! restarted. The result of each attempt is appended to the stream `order-events`, whose key field is the order's id. At the end,
+//! each group must have processed each order or have one dead letter for it, and no order may be missing, duplicated, out of order
 //! or pending.
 //!
 //! Orders are processed *at least once*: if a lease ends before the acknowledgement arrives, the order is processed
@@ -26,6 +26,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use clap::Parser;
+use millstream_client::proto::SetKeyFieldRequest;
 use millstream_client::{Append, Client, ClientOptions, CreateGroup, EntryId, GroupPosition, Producer};
 use tokio::sync::{mpsc, watch};
 
@@ -36,6 +37,7 @@ use crate::processors::Group;
 type Outcome<T> = Result<T, Box<dyn Error + Send + Sync>>;
 
 const ORDERS: &str = "orders";
+const EVENTS: &str = "order-events";
 const DEAD_LETTERS: &str = "orders-dead";
 
 /// Orders arrive at a steady rate, so that the leader fails while they are appended and processed.
@@ -82,6 +84,9 @@ async fn run(arguments: Arguments) -> Outcome<()> {
     };
     let client = connect()?;
 
+    let key_field =
+        SetKeyFieldRequest { stream: EVENTS.into(), key_field: "order_id".into(), create_stream: true, request: None };
+    client.call(key_field).await?;
     let groups = [Group::payment(&orders), Group::shipping(&orders)].map(Arc::new);
     let (stop, stopped) = watch::channel(false);
     let mut consumers = tokio::task::JoinSet::new();

@@ -8,7 +8,7 @@ use millstream_client::{Append, Client, Consumer, Delivery, Failure, Policy, Pro
 use tokio::sync::watch;
 
 use crate::orders::{self, Order};
-use crate::{DEAD_LETTERS, ORDERS, Outcome};
+use crate::{DEAD_LETTERS, EVENTS, ORDERS, Outcome};
 
 pub(crate) const DELIVERIES_MAX: u64 = 5;
 /// Orders that each consumer processes at the same time.
@@ -128,11 +128,6 @@ fn problems(orders: &[Order], period: usize, lasting: Problem) -> BTreeMap<Strin
     orders.iter().zip(1..).filter_map(problem).collect()
 }
 
-/// The name of the stream with the history of an order.
-pub(crate) fn history(order_id: &str) -> String {
-    format!("orders-history/{order_id}")
-}
-
 /// Runs one consumer until `stop` is set.
 pub(crate) async fn consume(
     client: Client,
@@ -164,7 +159,7 @@ impl Processor {
         let order_id = orders::parse(&delivery.entry).map_err(Failure::reject)?;
         let problem = self.group.attempt(&order_id);
         let event = if problem.is_some() { self.group.failed } else { self.group.handled };
-        let event = Append::to(history(&order_id)).field("event", event).field("by", self.name.clone());
+        let event = Append::to(EVENTS).field("order_id", order_id).field("event", event).field("by", self.name.clone());
         self.histories.send(event).await.await?;
         match problem {
             None => Ok(()),

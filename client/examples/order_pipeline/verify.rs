@@ -9,8 +9,8 @@ use futures::{StreamExt, TryStreamExt};
 use millstream_client::{Client, Entry, EntryId, GroupInfo, Range};
 
 use crate::orders::{self, Order};
-use crate::processors::{Attempts, DELIVERIES_MAX, Group, Problem, history};
-use crate::{DEAD_LETTERS, ORDERS, Outcome};
+use crate::processors::{Attempts, DELIVERIES_MAX, Group, Problem};
+use crate::{DEAD_LETTERS, EVENTS, ORDERS, Outcome};
 
 /// Histories read at the same time.
 const READS_AT_ONCE: usize = 32;
@@ -116,7 +116,7 @@ pub(crate) async fn histories_show_every_attempt(
     groups: &[Arc<Group>],
 ) -> Outcome<()> {
     let histories = futures::stream::iter(orders).map(async |order| {
-        let events: Vec<Entry> = client.range_all(Range::of(history(&order.id))).try_collect().await?;
+        let events: Vec<Entry> = client.history_all(order.id.clone(), Range::of(EVENTS)).try_collect().await?;
         let count = |wanted: &str| events.iter().filter(|event| text(event, "event") == wanted).count();
         for group in groups {
             let stored = Attempts { succeeded: count(group.handled), failed: count(group.failed) };
@@ -151,9 +151,9 @@ pub(crate) async fn history_can_be_replayed(
     if placed.len() != 1 || placed[0].get("order").is_none_or(|json| json != order.json.as_bytes()) {
         return Err(format!("{id} is not {}", order.id).into());
     }
-    println!("  ok: the history of {} can be replayed by range:", order.id);
+    println!("  ok: the history of {} can be read by its key:", order.id);
     println!("      {id} placed: {}", order.json.chars().take(80).collect::<String>());
-    for event in client.range(Range::of(history(&order.id))).await?.entries {
+    for event in client.history(order.id.clone(), Range::of(EVENTS)).await?.entries {
         println!("      {} {} by {}", event.id, text(&event, "event"), text(&event, "by"));
     }
     let letters: Vec<Entry> = client.range_all(Range::of(DEAD_LETTERS)).try_collect().await?;
