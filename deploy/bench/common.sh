@@ -54,6 +54,17 @@ leader_index() {
   servers_fail "no node leads"
 }
 
+# Prints the CPU time of these processes in µs.
+cpu_micros() {
+  local pid stat fields ticks=0
+  for pid; do
+    stat=$(<"/proc/$pid/stat") || return
+    read -ra fields <<<"${stat##*) }"
+    ticks=$((ticks + fields[11] + fields[12]))
+  done
+  echo $((ticks * 1000000 / $(getconf CLK_TCK)))
+}
+
 # Prints the median of the numbers in the list $1; the lower one if their count is even.
 median() { xargs -n 1 <<<"$1" | sort -g | awk '{ numbers[NR] = $1 } END { print numbers[int((NR + 1) / 2)] }'; }
 

@@ -79,17 +79,6 @@ declare -A address
 
 # ---- measurements
 
-# Prints the CPU time of these processes in µs.
-cpu_micros() {
-  local pid stat fields ticks=0
-  for pid; do
-    stat=$(<"/proc/$pid/stat") || return
-    read -ra fields <<<"${stat##*) }"
-    ticks=$((ticks + fields[11] + fields[12]))
-  done
-  echo $((ticks * 1000000 / $(getconf CLK_TCK)))
-}
-
 # redis-benchmark has no limit of time, so this repeats short runs of load $1 with $2 clients until the round is long enough.
 repeat_value_load() {
   local line per_second commands total=0 micros=0

@@ -6,13 +6,15 @@
 //! from the servers.
 //!
 //! `millstream-bench-load nats-create HOST:PORT` creates the stream of the load `nats`, and prints the name of its leader.
-//! `replay-fill` and `replay` take the same argument: they write a stream of 500 MB, and read it once.
+//! `replay-fill` and `replay` take the same argument: they write a stream of 500 MB, and read it once. The loads that begin
+//! with `keys-` are those of [`keys::run`].
 //!
 //! Millstream's gRPC loads are in `millstream bench`, which measures the client library with its sessions and retries. This
 //! program sends prepared bytes instead.
 
 mod etcd;
 mod groups;
+mod keys;
 mod nats;
 mod pipelines;
 mod random;
@@ -95,6 +97,9 @@ fn run(args: &[String]) -> Result<String> {
         "nats-create" => return local.block_on(&runtime, nats::create_stream(address)),
         "replay-fill" => return local.block_on(&runtime, replay::fill(address)).map(|()| "filled".to_owned()),
         "replay" => return local.block_on(&runtime, replay::read(address)),
+        _ if let Some(load) = load.strip_prefix("keys-") => {
+            return local.block_on(&runtime, keys::run(load, address, rest));
+        }
         _ => {}
     }
     let [clients, seconds] = rest else { return Err("expected CLIENTS SECONDS".into()) };

@@ -1,10 +1,12 @@
-//! NATS JetStream: a message with acknowledgement, on a stream with three replicas.
+//! NATS JetStream: a message with acknowledgement, on a stream with three replicas; and the messages of one subject.
 
 use std::time::Duration;
 
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::TcpStream;
 
+use crate::keys::{HISTORY, event, key};
+use crate::random::Random;
 use crate::{Peer, Result, VALUE};
 
 pub(crate) struct Publish {
@@ -20,7 +22,8 @@ impl Publish {
         let inbox = format!("_INBOX.bench.{client}");
         let mut publish = Self { stream: BufReader::new(stream), inbox, request: Vec::new() };
         publish.request = publish.message("bench", &VALUE);
-        let hello = format!("CONNECT {{\"verbose\":false,\"pedantic\":false}}\r\nSUB {} 1\r\n", publish.inbox);
+        let hello =
+            format!("CONNECT {{\"verbose\":false,\"pedantic\":false,\"headers\":true}}\r\nSUB {} 1\r\n", publish.inbox);
         publish.stream.get_mut().write_all(hello.as_bytes()).await?;
         Ok(publish)
     }
@@ -39,7 +42,7 @@ impl Publish {
                 return Err("the server closed the connection".into());
             }
             match line.split_whitespace().next() {
-                Some("MSG") => break,
+                Some("MSG" | "HMSG") => break,
                 Some("PING") => self.stream.get_mut().write_all(b"PONG\r\n").await?,
                 Some("-ERR") => return Err(line.into()),
                 _ => {}
@@ -82,4 +85,44 @@ pub(crate) async fn create_stream(address: &str) -> Result<String> {
         tokio::time::sleep(Duration::from_millis(200)).await;
     }
     Err(format!("the stream has no leader: {last}").into())
+}
+
+/// Creates a stream with one replica and a subject for each key, and appends the events of `keys::fill`.
+pub(crate) async fn fill_subjects(address: &str, stream: &str, keys: u64) -> Result<()> {
+    const PIPELINE: u64 = 1_000;
+    let (mut connection, mut random) = (Publish::connect(address, 0).await?, Random(0));
+    let config = format!(r#"{{"name":"{stream}","subjects":["{stream}.*"],"storage":"file","allow_direct":true}}"#);
+    connection.request = connection.message(&format!("$JS.API.STREAM.CREATE.{stream}"), config.as_bytes());
+    connection.call().await?;
+    for first in (1..=keys * HISTORY).step_by(PIPELINE as usize) {
+        let ids = first..(first + PIPELINE).min(keys * HISTORY + 1);
+        let publish =
+            |id: u64| connection.message(&format!("{stream}.{}", key(id % keys)), event(&mut random).as_bytes());
+        let messages: Vec<_> = ids.map(publish).collect();
+        connection.stream.get_mut().write_all(&messages.concat()).await?;
+        // The further calls only read their answers.
+        connection.request.clear();
+        for _ in messages {
+            connection.call().await?;
+        }
+    }
+    Ok(())
+}
+
+/// Reads the messages of `count` random subjects, each with one batched direct get. That needs NATS 2.11.
+pub(crate) async fn read_subjects(address: &str, stream: &str, keys: u64, count: u64) -> Result<()> {
+    let (mut connection, mut random) = (Publish::connect(address, 0).await?, Random(count));
+    for _ in 0..count {
+        let get = format!(r#"{{"seq":1,"batch":{HISTORY},"next_by_subj":"{stream}.{}"}}"#, key(random.next() % keys));
+        let request = connection.message(&format!("$JS.API.DIRECT.GET.{stream}"), get.as_bytes());
+        connection.stream.get_mut().write_all(&request).await?;
+        // A message without an event ends the batch.
+        for number in 0..=HISTORY {
+            let answer = connection.answer().await?;
+            if answer.contains("item-added") != (number < HISTORY) {
+                return Err(format!("message {number} of a history is {answer:?}").into());
+            }
+        }
+    }
+    Ok(())
 }
