@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use millstream_node_replica::Freshness;
 use millstream_node_service::audit::{Action, Effect};
+use millstream_streams::redis::table;
 use millstream_streams::{Copies, Finalization, FinalizeDeletions, Refusal, State};
 
 use crate::{Admin, Caller, Error, Result, Unavailable};
@@ -22,6 +23,8 @@ pub struct Deletions {
     pub archive_final_ms: Option<u64>,
     /// Empty until all members have finished.
     pub copies: Copies,
+    /// The number of further streams with copies, which the caller may not read.
+    pub hidden_copies: u64,
 }
 
 impl Admin {
@@ -51,14 +54,17 @@ impl Admin {
     }
 
     /// Returns `None` if deletions were never finalized. A standby reports only this node.
-    pub async fn deletions(&self) -> Result<Option<Deletions>> {
+    pub async fn deletions(&self, caller: &Caller) -> Result<Option<Deletions>> {
         self.replica.reads().barrier(Freshness::Linearizable).await?;
         let Some(finalization) = self.replica.with_state(State::finalization) else { return Ok(None) };
         let status = self.replica.status();
         let facts = self.replica.health().facts(&status);
         let members = status.members.iter().map(|member| member.node_id);
         let nodes: Vec<_> = if self.is_standby() { vec![status.node_id] } else { members.collect() };
+        let archive = status.archive.as_ref().filter(|_| self.is_standby());
+        let cannot_follow = archive.and_then(|archive| archive.problems.first());
         let waits_for = |id: u64| match facts.iter().find(|facts| facts.node_id == id) {
+            _ if let Some(problem) = cannot_follow => Some(format!("it may not know the last finalization: {problem}")),
             None => Some("it does not answer".to_owned()),
             Some(node) if finalization.log_index <= node.final_deletions_index => None,
             Some(node) if node.finalization_waits_for.is_empty() => Some("it has not begun".to_owned()),
@@ -72,7 +78,11 @@ impl Admin {
             let found = self.replica.reads().with_blocks(move |_, _| state.copies()).await;
             copies = found.map_err(|_| Unavailable::Stopped)?;
         }
+        let all_copies = copies.len();
+        copies
+            .retain(|(_, name)| caller.check(const { table::named("xrange") }, [name.as_bytes()].into_iter()).is_ok());
+        let hidden_copies = (all_copies - copies.len()) as u64;
         let archive_final_ms = kept_ms.map(|ms| finalization.unix_ms.saturating_add(ms));
-        Ok(Some(Deletions { finalization, unfinished, archive_final_ms, copies }))
+        Ok(Some(Deletions { finalization, unfinished, archive_final_ms, copies, hidden_copies }))
     }
 }

@@ -51,7 +51,7 @@ pub(super) const RPCS: Rpcs = &[
     ("AcceptProblem", |api, caller, request| Box::pin(api.accept_problem(caller, request))),
     ("FinishUpgrade", |api, caller, request| Box::pin(api.finish_upgrade(caller, request))),
     ("FinalizeDeletions", |api, caller, request| Box::pin(api.finalize_deletions(caller, request))),
-    ("GetDeletions", |api, _, request| Box::pin(api.get_deletions(request))),
+    ("GetDeletions", |api, caller, request| Box::pin(api.get_deletions(caller, request))),
 ];
 
 /// The path of the streaming RPC, whose handler is [`backups`].

@@ -28,19 +28,20 @@ impl Api {
         Ok(Response::new(response.encode_to_vec()))
     }
 
-    pub(super) async fn get_deletions(&self, request: Bytes) -> RpcResult<Encoded> {
+    pub(super) async fn get_deletions(&self, caller: &Caller, request: Bytes) -> RpcResult<Encoded> {
         decode::<pb::GetDeletionsRequest>(request)?;
-        let deletions = self.admin.deletions().await.map_err(ApiError::from)?;
+        let deletions = self.admin.deletions(caller).await.map_err(ApiError::from)?;
         Ok(Response::new(deletions.map(message).unwrap_or_default().encode_to_vec()))
     }
 }
 
-fn message(Deletions { finalization, unfinished, archive_final_ms, copies }: Deletions) -> pb::GetDeletionsResponse {
+fn message(deletions: Deletions) -> pb::GetDeletionsResponse {
+    let Deletions { finalization, unfinished, archive_final_ms, copies, hidden_copies } = deletions;
     let mut response = pb::GetDeletionsResponse::default();
     (response.log_index, response.unix_ms) = (finalization.log_index, finalization.unix_ms);
     response.unfinished_nodes = unfinished;
     response.archive_final_unix_ms = archive_final_ms.unwrap_or(0);
-    response.streams_with_copies_count = copies.len() as u64;
+    response.streams_with_copies_count = copies.len() as u64 + hidden_copies;
     response.streams_with_copies = copies.into_iter().take(STREAMS_MAX).map(stream_message).collect();
     response
 }

@@ -51,6 +51,11 @@ impl<'a> LocalNode<'a> {
         self.0.replica.reads().cluster_limits()
     }
 
+    /// The log index at which deletions were last finalized; 0 if never.
+    pub fn finalization_index(self) -> u64 {
+        self.0.replica.reads().finalization_index()
+    }
+
     /// The cluster's time, in microseconds since the Unix epoch.
     pub fn unix_us(self) -> u64 {
         self.0.replica.time().unix_us()

@@ -159,9 +159,13 @@ fn a_finalization_reaches_all_nodes_also_one_that_was_down() {
 #[test]
 fn a_finalization_works_with_redb() {
     let (mut cluster, store) = start_with(1, Engine::Redb);
+    write(&cluster, &["CONFIG SET slowlog-log-slower-than 0 slowlog-max-len 10000"]);
     let texts = write_and_delete(&cluster, &store);
+    let slow_log = |cluster: &Cluster| texts.found_in(&[ask(cluster, "SLOWLOG GET -1").into_bytes()]);
+    assert_eq!(slow_log(&cluster), texts.names());
     finalize(&cluster);
     wait_until_final(&cluster);
+    assert_eq!(slow_log(&cluster), [""; 0]);
     assert_eq!(texts.found_in(&files_and_rows(&mut cluster, 1)), ["kept"]);
 }
 
@@ -174,4 +178,17 @@ fn new_backups_and_the_archive_lose_deleted_text_without_a_finalization() {
         write(&cluster, &["INCR time"]);
         (texts.found_in(&decompressed_objects(&store)) == ["kept"]).then_some(())
     });
+}
+
+#[test]
+fn a_copy_from_before_an_erasure_has_a_note() {
+    let (cluster, _) = start(1);
+    write(&cluster, &["XKEYFIELD s key MKSTREAM", "XADD s 1 key a"]);
+    let before = Some(pb::recover_key_request::Before::BeforeLogIndex(wait_until_restorable(&cluster) + 1));
+    write(&cluster, &["XERASE s a"]);
+    wait_until_restorable(&cluster);
+    let request = pb::RecoverKeyRequest { key: "s".into(), target: Some("copy".into()), before, ..Default::default() };
+    let notes = call(&cluster, request).expect("recovered").notes;
+    assert_eq!(notes, ["the copy also has the keys that were erased after that time; erase them again"]);
+    assert_eq!(ask(&cluster, "XERASE copy a"), ":1");
 }

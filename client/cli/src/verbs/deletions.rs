@@ -3,8 +3,8 @@
 use std::time::{Duration, Instant};
 
 use clap::Subcommand;
-use millstream_client::Client;
 use millstream_client::proto::admin::{FinalizeDeletionsRequest, GetDeletionsRequest, GetDeletionsResponse};
+use millstream_client::{Client, Error};
 use millstream_text::escape;
 use serde_json::{Value, json};
 
@@ -19,9 +19,10 @@ const MESSAGE_INTERVAL: Duration = Duration::from_secs(10);
 const NAMED_STREAMS_MAX: usize = 20;
 
 /// What a finalization never reaches.
-const OTHER_COPIES: [&str; 5] = [
+const OTHER_COPIES: [&str; 6] = [
     "earlier backup files, disk snapshots, and the directories of removed nodes",
-    "a standby, which does the same by itself: ask each of its nodes with `millstream deletions status`",
+    "the nodes and the archive from before a restore or a switch of sites",
+    "a standby, which does the same by itself: `millstream deletions status` at each of its nodes must show this log index",
     "what applications have written to other streams, values and idempotency keys",
     "the replies of scripts and of commands such as GETDEL, which are kept for retries: finalize again after an hour",
     "a hash of each erased key, until later appends make its stream rewrite the index",
@@ -50,7 +51,14 @@ impl Deletions {
         };
         let mut said = began;
         loop {
-            let status = client.call(GetDeletionsRequest::default()).await?;
+            let status = match client.call(GetDeletionsRequest::default()).await {
+                Err(Error::Unavailable { .. } | Error::OutcomeUnknown { .. }) if began.elapsed() < wait => {
+                    say("the finalization has begun, but the cluster does not answer now");
+                    tokio::time::sleep(POLL_INTERVAL).await;
+                    continue;
+                }
+                status => status?,
+            };
             if status.unfinished_nodes.is_empty() || wait <= began.elapsed() {
                 out.result(text(&status), as_json(&status))?;
                 out.flush()?;
@@ -98,8 +106,11 @@ fn text(status: &GetDeletionsResponse) -> String {
             _ => format!("  the trimmed or redriven entries that are pending in {stream}"),
         });
     }
-    let further = status.streams_with_copies_count.saturating_sub(NAMED_STREAMS_MAX as u64);
-    lines.extend((0 < further).then(|| format!("  {further} further streams; see --output json")));
+    let further =
+        status.streams_with_copies_count.saturating_sub(status.streams_with_copies.len().min(NAMED_STREAMS_MAX) as u64);
+    lines.extend(
+        (0 < further).then(|| format!("  {further} further streams; --output json names those that you may read")),
+    );
     lines.extend(OTHER_COPIES.map(|place| format!("  {place}")));
     lines.join("\n")
 }

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use clap::Args;
 use clap::builder::NonEmptyStringValueParser;
-use millstream_client::Client;
 use millstream_client::proto::{EraseKeyRequest, GetKeyFieldRequest, GetKeyFieldResponse, SetKeyFieldRequest};
+use millstream_client::{Client, ErrorReason};
 use millstream_text::escape::{self, bytes_as_json, bytes_as_text};
 use millstream_text::size;
 use serde_json::json;
@@ -77,9 +77,10 @@ fn print(info: &GetKeyFieldResponse, out: &mut Output) -> Result<(), CliError> {
     Ok(out.result(lines.join("\n"), json)?)
 }
 
-/// Deletes all entries with a value of the key field, also pending ones (XERASE)
+/// Deletes all entries with a value of the key field, and their pending ids (XERASE)
 ///
-/// `recover --undo` does not bring them back. Their text stays in the nodes' files until `deletions finalize`.
+/// Dead letters stay, and so do the copies that a group keeps of trimmed or redriven entries. The text stays in the nodes' files until
+/// `deletions finalize`.
 #[derive(Args)]
 pub(crate) struct Erase {
     /// The stream, which must have a key field
@@ -95,7 +96,8 @@ impl Erase {
     pub(crate) async fn run(self, client: &Client, out: &mut Output) -> Result<(), CliError> {
         let Self { stream, key, yes } = self;
         // The store treats a missing stream as empty, so a wrong name would look like a success.
-        client.call(GetKeyFieldRequest { stream: stream.clone(), options: None }).await?;
+        let found = client.call(GetKeyFieldRequest { stream: stream.clone(), options: None }).await;
+        let missing = found.err().filter(|error| error.reason() == Some(ErrorReason::StreamNotFound));
         let question = format!("Erase all entries of the key {key} from {stream}?");
         match if yes { Some(true) } else { confirm::ask(&escape::line(&question))? } {
             Some(true) => {}
@@ -107,6 +109,10 @@ impl Erase {
         while more {
             let step = client.call(request.clone()).await?;
             (erased, more) = (erased + step.erased, step.more);
+        }
+        if let Some(error) = missing {
+            say("if the stream was deleted by mistake, `recover --merge` now leaves the key out");
+            return Err(error.into());
         }
         Ok(out.result(format!("erased {erased}"), json!({ "erased": erased }))?)
     }

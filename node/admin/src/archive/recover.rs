@@ -76,6 +76,9 @@ impl Importer<'_> {
         let (summary, copy) =
             earlier.state().key_summary(&key).zip(KeyCopy::new(earlier.state(), &key, target)).ok_or_else(absent)?;
         let mut notes = self.replay.damaged_bases.clone();
+        if earlier.state().key_field_info(&key).is_ok_and(|info| info.field.is_some()) {
+            notes.push("the copy also has the keys that were erased after that time; erase them again".to_owned());
+        }
         admin.service.barrier(Freshness::Linearizable).await?;
         if let Some(present) = admin.replica.with_state(|state| state.value_type(target).map(|_| state.clone_keys())) {
             (self.on_progress)("comparing with the existing key".to_owned());

@@ -55,7 +55,7 @@ pub(super) async fn form(visit: &Visit, action: Action) -> Result<Form> {
         }
         Action::Erase => Form {
             title: "Erase a key?",
-            effect: "This deletes all entries of the key for good, also pending ones. Their text stays in the files of the nodes \
+            effect: "This deletes all entries of the key from the stream, but no dead letters or other copies. Their text stays in the files of the nodes \
                      until an administrator runs \"millstream deletions finalize\".",
             controls: vec![input("key", "Key", "The value of the key field", parameters.get("key").map(str::to_owned))],
             needs_review: true,

@@ -12,6 +12,11 @@ impl Reads<'_> {
     pub fn cluster_limits(self) -> ClusterLimits {
         self.replica.inner.shared.limits().unwrap_or(ClusterLimits::DEFAULT)
     }
+
+    /// The log index at which deletions were last finalized; 0 if never. It does not wait for the state.
+    pub fn finalization_index(self) -> u64 {
+        *self.replica.inner.shared.finalization_index.borrow()
+    }
 }
 
 impl Writes<'_> {

@@ -89,6 +89,7 @@ impl Connection {
         let server = &self.server;
         let at = || server.world.clock.wall_ms() / 1_000;
         if let Some(entries_max) = server.settings.slow_entries_max(time) {
+            server.slow_log.follow_finalization(server.service.node().finalization_index());
             server.slow_log.add(request, time, at(), &self.client, entries_max);
         }
         if let Some(ms) = server.settings.monitored_ms(time) {

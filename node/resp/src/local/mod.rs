@@ -104,7 +104,10 @@ impl Connection {
                 self.server.reset_statistics();
                 Ok(Resp::OK)
             }
-            Local::SlowLog(subcommand) => self.server.slow_log.answer(subcommand, &mut left),
+            Local::SlowLog(subcommand) => {
+                self.server.slow_log.follow_finalization(self.server.service.node().finalization_index());
+                self.server.slow_log.answer(subcommand, &mut left)
+            }
             Local::Latency(subcommand) => Ok(self.server.latency_monitor.answer(subcommand, arguments)),
             Local::LatencyHistogram => Ok(self.server.statistics.histograms(arguments)),
             Local::ModuleList => Ok(Resp::Array(Vec::new())),

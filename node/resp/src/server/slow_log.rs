@@ -36,6 +36,8 @@ pub(crate) struct SlowLog(Mutex<Entries>);
 #[derive(Debug, Default)]
 struct Entries {
     next_number: u64,
+    /// The last finalization of deletions that came before the entries.
+    finalization_index: u64,
     /// The newest first.
     entries: VecDeque<SlowCommand>,
 }
@@ -51,6 +53,15 @@ impl SlowLog {
         log.next_number += 1;
         log.entries.push_front(SlowCommand { number, at, time, request, address, name });
         log.entries.truncate(entries_max);
+    }
+
+    /// Empties the log if deletions were finalized since the last call, because its arguments can have deleted text.
+    pub(crate) fn follow_finalization(&self, log_index: u64) {
+        let mut log = self.entries();
+        if log.finalization_index < log_index {
+            log.finalization_index = log_index;
+            log.entries.clear();
+        }
     }
 
     /// Executes a subcommand of SLOWLOG.
