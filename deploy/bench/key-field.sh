@@ -73,7 +73,7 @@ measure() {
 
 micros() { grouped "$(median "${cpu[$1]}")" "${2:-0}"; }
 ratio() { grouped "$(median "${cpu[$1]}") / $(median "${cpu[$2]}")" 2; }
-longest() { xargs -n 1 <<<"$*" | sort -n | tail -n 1; }
+longest() { for name; do xargs -n 1 <<<"${waits[$name]}"; done | sort -n | tail -n 1; }
 # Prints the anonymous memory of the leader in bytes.
 memory() { awk '/^RssAnon/ { printf "%.0f", $2 * 1024 }' "/proc/$leader_pid/status"; }
 
@@ -86,7 +86,7 @@ start_millstream() {
 }
 
 measure_millstream() {
-  local round count=$((keys / rounds)) memory_before index_bytes
+  local round kind first=0 count memory_before index_bytes
   start_millstream
   load fill small "$small_keys" 0 0 >/dev/null
   load index small 0 0 0 >/dev/null
@@ -102,22 +102,31 @@ measure_millstream() {
   rows+=("indexing: seconds, and µs per entry|$(grouped "${seconds[index]}"), $(micros index 1)")
   for ((round = 0; round < rounds; round++)); do
     measure small history small "$small_keys" $((round * 30000)) 30000
-    measure large history large "$keys" $((round * 30000)) 30000
-  done
-  for ((round = 0; round < rounds; round++)); do
-    measure plain append plain "$keys" $((round * count)) "$count"
-    measure conditional conditional large "$keys" $((round * count)) "$count"
-    measure keyed append large "$keys" $((round * count)) "$count"
+    measure large history large "$keys" $((round * 30000)) 10000
   done
   rows+=(
     "history in the small stream, µs|$(micros small)"
     "history in the large stream, µs (ratio)|$(micros large) ($(ratio large small))"
-    "append without a key field, µs|$(micros plain 1)"
-    "append with a key field, µs (ratio)|$(micros keyed 1) ($(ratio keyed plain))"
-    "conditional append, µs (ratio)|$(micros conditional 1) ($(ratio conditional plain))"
-    "longest wait of another client during indexing, ms|$(longest "${waits[index]}")"
-    "the same during histories and appends with a key field|$(longest "${waits[large]}" "${waits[keyed]}" "${waits[conditional]}")"
-    "the same during appends without one|$(longest "${waits[plain]}")"
+  )
+  for kind in '' -pipelines; do
+    count=$((keys / rounds / 4))
+    [[ -z $kind ]] || count=$((3 * count))
+    for ((round = 0; round < rounds; round++)); do
+      measure "plain$kind" "append$kind" plain "$keys" "$first" "$count"
+      measure "conditional$kind" "conditional$kind" large "$keys" "$first" "$count"
+      measure "keyed$kind" "append$kind" large "$keys" "$first" "$count"
+      first=$((first + count))
+    done
+    rows+=(
+      "append${kind/-/ in } without a key field, µs|$(micros "plain$kind" 1)"
+      "the same with a key field, µs (ratio)|$(micros "keyed$kind" 1) ($(ratio "keyed$kind" "plain$kind"))"
+      "the same with a condition, µs (ratio)|$(micros "conditional$kind" 1) ($(ratio "conditional$kind" "plain$kind"))"
+    )
+  done
+  rows+=(
+    "longest wait of another client during indexing, ms|$(longest index)"
+    "the same during histories and appends with a key field|$(longest large {keyed,conditional}{,-pipelines})"
+    "the same during appends without one|$(longest plain{,-pipelines})"
   )
 }
 

@@ -32,13 +32,16 @@ pub(crate) fn event(random: &mut Random) -> String {
 /// Appends the histories of this many keys.
 async fn fill(address: &str, stream: &str, keys: u64) -> Result<()> {
     let (mut connection, mut random) = (Connection::open(address).await?, Random(0));
+    let mut unanswered = 0;
     for first in (1..=keys * HISTORY).step_by(FILL_PIPELINE as usize) {
         let ids = first..(first + FILL_PIPELINE).min(keys * HISTORY + 1);
         let append = |id: u64| words(&format!("XADD {stream} {id} order {} {}", key(id % keys), event(&mut random)));
+        // The server works on the previous pipeline meanwhile.
         let requests: Vec<_> = ids.map(append).collect();
-        connection.exchange(&requests.concat(), requests.len() as u64).await?;
+        connection.exchange(&requests.concat(), unanswered).await?;
+        unanswered = requests.len() as u64;
     }
-    Ok(())
+    connection.skip_replies(unanswered).await
 }
 
 /// Reads a whole stream in pages, as a client of Redis must to find the entries of a key.
@@ -62,6 +65,8 @@ enum Load {
 /// A client that uses each of its keys once, unless it reads.
 struct Client<'a> {
     load: Load,
+    /// The requests in a pipeline.
+    depth: u64,
     stream: &'a str,
     /// The number of keys in the stream.
     keys: u64,
@@ -70,9 +75,8 @@ struct Client<'a> {
 
 impl Client<'_> {
     async fn run(self, address: &str) -> Result<()> {
-        let Self { load, stream, keys, own_keys } = self;
+        let Self { load, depth, stream, keys, own_keys } = self;
         let (mut connection, mut random) = (Connection::open(address).await?, Random(own_keys.start));
-        let depth = if load == Load::History { 1 } else { PIPELINE };
         for first in own_keys.clone().step_by(depth as usize) {
             let request = |number: u64| {
                 words(&match load {
@@ -119,9 +123,16 @@ async fn index(address: &str, stream: &str) -> Result<()> {
 }
 
 /// Runs `count` operations with [`CLIENTS`] clients. Appends use the keys from `first` on.
-async fn run_clients(address: &str, load: Load, stream: &str, keys: u64, first: u64, count: u64) -> Result<()> {
+async fn run_clients(
+    address: &str,
+    (load, depth): (Load, u64),
+    stream: &str,
+    keys: u64,
+    first: u64,
+    count: u64,
+) -> Result<()> {
     let start = |client: u64| first + count * client / CLIENTS;
-    let client = |number| Client { load, stream, keys, own_keys: start(number)..start(number + 1) }.run(address);
+    let client = |number| Client { load, depth, stream, keys, own_keys: start(number)..start(number + 1) }.run(address);
     try_join_all((0..CLIENTS).map(client)).await.map(drop)
 }
 
@@ -131,13 +142,16 @@ pub(crate) async fn run(load: &str, address: &str, arguments: &[String]) -> Resu
     let (keys, first, count): (u64, u64, u64) = (keys.parse()?, first.parse()?, count.parse()?);
     let (started, longest) = (Instant::now(), Cell::new(Duration::ZERO));
     let work = async {
-        match load {
-            "index" => index(address, stream).await,
-            "history" => run_clients(address, Load::History, stream, keys, first, count).await,
-            "append" => run_clients(address, Load::Append, stream, keys, first, count).await,
-            "conditional" => run_clients(address, Load::ConditionalAppend, stream, keys, first, count).await,
-            _ => Err("the loads are fill, scan, index, history, append, conditional, nats-fill, nats-history".into()),
-        }
+        let load = match load {
+            "index" => return index(address, stream).await,
+            "history" => (Load::History, 1),
+            "append" => (Load::Append, 1),
+            "conditional" => (Load::ConditionalAppend, 1),
+            "append-pipelines" => (Load::Append, PIPELINE),
+            "conditional-pipelines" => (Load::ConditionalAppend, PIPELINE),
+            _ => return Err("unknown load; see key-field.sh".into()),
+        };
+        run_clients(address, load, stream, keys, first, count).await
     };
     match load {
         "fill" => fill(address, stream, keys).await?,
