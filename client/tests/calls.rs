@@ -10,7 +10,7 @@ use millstream_client::{
     AckAndDelete, Append, AutoClaim, Batch, Claim, Client, ClientOptions, ConfigureStream, Consumer, CreateGroup,
     DeleteEntries, EntryId, Error, ErrorReason, GroupPosition, InspectStream, ListPending, ListScheduled, Nack,
     Operation, OperationResult, Policy, Range, Read, ReadGroup, Redrive, Removal, Report, Schedule, SetLastId, Settle,
-    SettleAction, Trim,
+    SettleAction, Trim, proto,
 };
 use prost::Message;
 
@@ -80,6 +80,11 @@ async fn every_rpc_has_a_method() {
     let _ = client.run_scheduled("s", [id]).await;
     let _ = client.explain_group("s", "g").await;
     let _ = client.report(Report::worst_first()).await;
+    let _ = client.history("k", Range::of("s")).await;
+    // These have only the general method so far.
+    let _ = client.call(proto::SetKeyFieldRequest::default()).await;
+    let _ = client.call(proto::GetKeyFieldRequest::default()).await;
+    let _ = client.call(proto::EraseKeyRequest::default()).await;
     let shutdown = tokio::time::sleep(Duration::from_secs(1));
     let _ = Consumer::new(&client, "s", "g", "c").run_until(shutdown, async |_| Ok(())).await;
     let _ = client.close().await;

@@ -6,7 +6,7 @@ use clap::builder::StyledStr;
 use clap::{Arg, Command};
 
 const SECTIONS: &[(&str, &[&str])] = &[
-    ("Entries", &["append", "range", "read", "tail", "delete", "trim", "schedule", "batch"]),
+    ("Entries", &["append", "range", "read", "tail", "delete", "erase", "trim", "schedule", "batch"]),
     (
         "Streams",
         &[
@@ -14,6 +14,7 @@ const SECTIONS: &[(&str, &[&str])] = &[
             "info",
             "configure",
             "capacity",
+            "key-field",
             "offload",
             "defaults",
             "set-last-id",
@@ -26,7 +27,7 @@ const SECTIONS: &[(&str, &[&str])] = &[
     ("Consumers", &["consume", "read-group", "ack", "nack", "pending", "claim", "autoclaim"]),
     ("Diagnosis", &["top", "report", "explain", "bug-report", "bench"]),
     ("Backup and migration", &["backup", "archive", "history", "recover", "migrate"]),
-    ("Cluster and security", &["cluster", "users", "audit", "certs"]),
+    ("Cluster and security", &["cluster", "users", "audit", "deletions", "certs"]),
     ("Testing", &["dev"]),
     ("This program", &["profile", "completions"]),
 ];
