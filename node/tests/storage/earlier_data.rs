@@ -83,6 +83,7 @@ impl Recorded {
         for (query, expected) in &self.replies {
             let expected = expected.replace(RADIX_TREE_OF_0_1, RADIX_TREE);
             let comparable = |reply: &str| {
+                let reply = reply.replace(DEFAULTS_FIELDS_OF_0_7, "");
                 without_seen_times(&reply.replace(POLICY_FIELDS_OF_0_4, "").replace(POLICY_FIELDS_OF_0_5, ""))
             };
             let reply = if has_passed_ids { run(client.ask(query)) } else { with_earlier_positions(client, query) };
@@ -122,6 +123,8 @@ const POLICY_FIELDS_OF_0_4: &str = concat!(
     r#" "priority" nil "fair-by" nil "lookahead" nil "filtered" :0 "deferred" :0 "circuit-open" :0 "rate-limited" :0"#
 );
 const POLICY_FIELDS_OF_0_5: &str = r#" "tenant-in-flight" nil "waiting" :0"#;
+/// What 0.7.0 has added to each pattern of XDEFAULTS LIST.
+const DEFAULTS_FIELDS_OF_0_7: &str = r#" "key-field" nil"#;
 
 /// Connects to the node as the administrator.
 fn log_in(cluster: &Cluster) -> Redis {
