@@ -1,10 +1,11 @@
 //! [Racing conditional appends](crate::workload::aggregates) under partitions, and deletions that become final while nodes crash.
 
+use std::collections::BTreeSet;
+
 use super::Scenario;
 use super::tools::*;
 use crate::checks::Check;
 use crate::cluster::{Cluster, Failure, Life, Setup};
-use crate::history::aggregates::AggregateResult;
 use crate::plan::Load;
 use crate::workload::Order;
 
@@ -35,8 +36,9 @@ fn partitions(cluster: &mut Cluster) -> Result<(), Failure> {
         cycle(cluster, &[node], Life::PoweredOff, secs(1))?;
     }
     let calls = cluster.evidence().aggregates;
-    let refused = calls.iter().filter(|it| it.if_last_id.is_some() && matches!(it.result, AggregateResult::LastId(_)));
-    require("lost races", 10 <= refused.count(), cluster)?;
+    let conditions: Vec<_> = calls.iter().filter_map(|call| Some((call.key, call.if_last_id?))).collect();
+    let repeated = conditions.len() - BTreeSet::from_iter(&conditions).len();
+    require("appends with the same condition", 10 <= repeated, cluster)?;
     repair_and_verify(cluster)
 }
 
