@@ -97,6 +97,14 @@ def hands_over_waiting_entries(servers: Servers) -> None:
             assert work(target, "s", "g") == list(range(3, count)) and target("XPENDING", "s", "g")[0] == 0
 
 
+def reports_a_key_field(servers: Servers) -> None:
+    node, redis = servers.node(), servers.redis()
+    append(node.client(), "s", 3)
+    node.client()("XKEYFIELD", "s", "order")
+    reasons = Migration(servers, node.url, redis.url).end(1, "incomplete").reasons("not_copied")
+    assert len(reasons) == 1 and "the key field" in reasons[0] and redis.client()("XLEN", "s") == 3, reasons
+
+
 def reports_a_capacity(servers: Servers) -> None:
     node, redis = servers.node(), servers.redis()
     append(node.client(), "s", 3)

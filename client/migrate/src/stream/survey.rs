@@ -70,8 +70,28 @@ pub(crate) async fn report_omissions(key: &Key<'_, '_>, source: &StreamInfo) -> 
     }
     if key.context.source_limits.is_millstream() {
         report_capacity(key).await?;
+        report_key_field(key).await?;
         schedule::report(key).await?;
         retries::plan(key, source).await?;
+    }
+    Ok(())
+}
+
+async fn report_key_field(key: &Key<'_, '_>) -> Result<()> {
+    let [info] = match key.source.call(command!["XINFO", "KEYFIELD", key.name]).await {
+        // Nodes before 0.7.0 have no key fields.
+        Err(error) if error.is_unknown_command() => return Ok(()),
+        Err(Error::Rejected(cause)) => {
+            return key.report(Finding::Note, &format!("cannot read its key field: {cause}"));
+        }
+        outcome => outcome?,
+    };
+    let mut items = info.element().items()?;
+    while let (Some(name), Some(value)) = (items.next(), items.next()) {
+        if name.bytes()? == b"field" && !value.is_null() {
+            return key
+                .report(Finding::NotCopied, "the key field, so the target has no histories or conditions by key");
+        }
     }
     Ok(())
 }
