@@ -3,11 +3,13 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use millstream_node_archive::ArchiveError;
 use millstream_node_replica::Freshness;
 use millstream_node_service::audit::{Action, Effect};
 use millstream_streams::redis::table;
 use millstream_streams::{Copies, Finalization, FinalizeDeletions, Refusal, State};
 
+use crate::archive::BEHIND;
 use crate::{Admin, Caller, Error, Result, Unavailable};
 
 /// How long a finalization waits for the archive to get the log before it.
@@ -39,8 +41,8 @@ impl Admin {
         self.replica.reads().barrier(Freshness::Linearizable).await?;
         self.replica.members().check_supported(&command)?;
         // An idle cluster never deletes its newest log object, so that one must not have earlier entries than this command.
-        if self.replica.config().archive.store.is_some() {
-            self.archiver.flush_archive(FLUSH_TIME).await;
+        if self.replica.config().archive.store.is_some() && self.archiver.flush_archive(FLUSH_TIME).await.is_none() {
+            return Err(ArchiveError::Unavailable(format!("{BEHIND}, so the finalization has not begun")).into());
         }
         let action = Action::administrative("cluster|deletions", "finalize");
         let committed = self.service.internal().execute_for_node(&command).await;
@@ -61,7 +63,7 @@ impl Admin {
         let facts = self.replica.health().facts(&status);
         let members = status.members.iter().map(|member| member.node_id);
         let nodes: Vec<_> = if self.is_standby() { vec![status.node_id] } else { members.collect() };
-        let archive = status.archive.as_ref().filter(|_| self.is_standby());
+        let archive = if self.is_standby() { status.archive.as_ref() } else { None };
         let cannot_follow = archive.and_then(|archive| archive.problems.first());
         let waits_for = |id: u64| match facts.iter().find(|facts| facts.node_id == id) {
             _ if let Some(problem) = cannot_follow => Some(format!("it may not know the last finalization: {problem}")),
