@@ -24,10 +24,14 @@ fn read(state: &State, blocks: &dyn Blocks, stream: &str, key: Option<&[u8]>, re
     loop {
         let page = state.range(&query).run(blocks, usize::MAX).unwrap();
         entries.extend(page.entries);
-        match entries.last().filter(|_| page.more) {
-            Some(last) if reverse => query.end = last.id.prev().unwrap(),
-            Some(last) => query.start = last.id.next().unwrap(),
-            None => return entries,
+        if !page.more {
+            return entries;
+        }
+        let last_id = entries.last().unwrap().id;
+        if reverse {
+            query.end = last_id.prev().unwrap();
+        } else {
+            query.start = last_id.next().unwrap();
         }
     }
 }

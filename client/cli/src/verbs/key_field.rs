@@ -47,7 +47,7 @@ impl KeyField {
         let mut polls = 0;
         loop {
             let info = client.call(GetKeyFieldRequest { stream: stream.clone(), options: None }).await?;
-            let Some(indexed) = info.indexed.filter(|_| is_set) else { return print(&info, out) };
+            let (true, Some(indexed)) = (is_set, info.indexed) else { return print(&info, out) };
             polls += 1;
             if polls % POLLS_PER_MESSAGE == 0 {
                 say(format_args!("indexed {indexed} of {} entries", info.length));

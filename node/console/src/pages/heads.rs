@@ -35,9 +35,13 @@ impl StreamHead {
     pub(super) fn read(visit: &Visit) -> Result<Self> {
         let name = visit.parameters.stream()?;
         let info = if_permitted(visit.admin.stream_for(&visit.caller, &name))?;
-        let capacity = visit.admin.capacity_of(&name).filter(|_| info.is_some());
+        let (capacity, key_field) = if info.is_some() {
+            (visit.admin.capacity_of(&name), visit.admin.key_field_of(&name))
+        } else {
+            (None, None)
+        };
         Ok(Self {
-            key_field: visit.admin.key_field_of(&name).filter(|_| info.is_some()),
+            key_field,
             info,
             capacity: capacity.map(retention::describe_capacity),
             full: capacity.and_then(|_| visit.admin.explain_full_stream(&name)),
