@@ -6,7 +6,7 @@
 //!
 //! The modules form layers, and each imports only from those before it:
 //!
-//! 1. [`limits`], [`levels`] and `types`: constants, ids, names, keys, refusals.
+//! 1. [`limits`], [`levels`] and `types`: constants, ids, names, keys, refusals. [`calendar`]: the times of cron expressions.
 //! 2. `encoding`: the bytes of rows and [`Block`]s, and what a checkpoint writes ([`Frozen`]). `timers`: the index of deadlines.
 //! 3. `stream`, `value` and `cluster`: the data structures. Each encodes, freezes and restores its own rows.
 //! 4. `keyspace`: maps keys to values.
@@ -21,6 +21,7 @@
 //! is either answered or refused. Only a log or store that cannot be read is an error ([`ApplyError`]), and stops the
 //! replica.
 
+pub mod calendar;
 pub mod commands;
 pub mod levels;
 pub mod limits;
@@ -67,6 +68,7 @@ pub use stream::group::policy::rate::RateLimit;
 pub use stream::group::policy::{Backoff, CircuitBreaker, Policy, PolicyCounters, PolicyOption};
 pub use stream::idempotency::{Idempotency, IdempotencyKey, ProducerId};
 pub use stream::node_size::NodeSize;
+pub use stream::recurring::{LastTick, Recurring, TICK_FIELDS, TickCounters};
 pub use stream::references::{References, Removal};
 pub use stream::settings::StreamSettings;
 pub use stream::trim::{TrimPolicy, TrimThreshold};
@@ -82,8 +84,11 @@ pub use types::entry_id::{EntryId, ParseEntryIdError};
 pub use types::events::KeyspaceEvents;
 pub use types::key_hash::KeyHash;
 pub use types::key_info::KeyInfo;
-pub use types::names::{ConsumerName, DEFAULT_DB, GroupName, Key, NameError, SCRIPTS_DB, SUBSCRIBERS_DB, StreamName};
+pub use types::names::{
+    ConsumerName, DEFAULT_DB, GroupName, Key, NameError, SCRIPTS_DB, SUBSCRIBERS_DB, ScheduleName, StreamName,
+};
 pub use types::number::{Score, format_float, parse_float, parse_integer};
+pub use types::recurrence::{Cron, CronTicks, Recurrence, Ticks};
 pub use types::refusal::{LastIdBound, Refusal, ValueError};
 pub use types::rules::Rules;
 pub use types::segment::{LocalLimits, SegmentId, SegmentRef};

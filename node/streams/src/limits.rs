@@ -172,6 +172,18 @@ pub const SCHEDULED_BYTES_MAX: u64 = 128 << 20;
 pub const KEPT_ENTRY_BYTES: u64 = 128;
 /// How far in the future a scheduled entry can be due, in milliseconds: ten years.
 pub const SCHEDULE_MS_MAX: u64 = 3_650 * 86_400_000;
+/// The shortest interval of a recurring schedule, in milliseconds.
+pub const SCHEDULE_INTERVAL_MS_MIN: u64 = 1_000;
+/// Bytes of a cron expression, and of the name of its time zone.
+pub const CRON_BYTES_MAX: usize = 256;
+/// The times of cron expressions that the leader computes for one firing of timers.
+pub const CRON_STEPS_MAX: u64 = 2_000;
+/// Pause before the leader tries again to compute the times of a cron expression, in milliseconds.
+pub const CRON_RETRY_MS: u64 = 1_000;
+/// Named schedules in one page. The node computes the next times of each.
+pub const LISTED_SCHEDULES_MAX: u32 = 1_000;
+/// A group whose entries can expire delivers nothing while this many wait for its dead-letter stream. They are in memory.
+pub const WAITING_DEAD_LETTERS_MAX: u64 = 100_000;
 
 /// The buffer of a key index has updates for up to 1/N of the stream's entries. With half as many, the sweep writes twice as much.
 pub const KEY_BUFFER_SHARE: u64 = 32;

@@ -155,6 +155,8 @@ table! {
     StaleTokenAccepted: "The token of an earlier delivery settles the current one.";
     RedriveKeepsLetter: "A redriven entry stays in the dead-letter stream.";
     ScheduledEarly: "When one scheduled entry is due, the later ones are appended, too.";
+    TickFiresTwice: "The ticks that two leaders have computed from the same state are both appended.";
+    ExpiredEntryDelivered: "An entry that has waited for its turn or its ordering key is delivered after its deadline.";
     RetriesWakeNoReader: "Blocked readers are not woken for retries and for entries that their key has held back.";
 
     // Key fields.

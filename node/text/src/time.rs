@@ -96,7 +96,7 @@ pub fn parse_past(text: &str, zone: Zone, now_ms: u64) -> Result<u64, Error> {
     }
     let zone = if zone == Zone::Utc { TimeZone::UTC } else { local_zone()? };
     let last = || {
-        let now = Timestamp::from_millisecond(i64::try_from(now_ms).unwrap_or(i64::MAX))?.to_zoned(zone);
+        let now = Timestamp::from_millisecond(i64::try_from(now_ms).unwrap_or(i64::MAX))?.to_zoned_datetime(zone);
         let today = now.with().time(format!("{hour:0>2}:{rest}").parse()?).build()?;
         if today <= now { Ok(today) } else { today.yesterday() }
     };
@@ -141,7 +141,7 @@ pub fn format(unix_ms: u64, zone: Zone) -> String {
     match (time, zone) {
         (None, _) => unix_ms.to_string(),
         (Some(time), Zone::Utc) => time.strftime("%F %T UTC").to_string(),
-        (Some(time), Zone::Local) => time.to_zoned(TimeZone::system()).strftime("%FT%T%:z").to_string(),
+        (Some(time), Zone::Local) => time.to_zoned_datetime(TimeZone::system()).strftime("%FT%T%:z").to_string(),
     }
 }
 

@@ -261,7 +261,7 @@ impl ApplyDefaults {
             commands.push(SetPolicy {
                 stream: name.clone(),
                 group: group.clone(),
-                policy: policy.clone(),
+                policy: policy.clone().map(Box::new),
                 update: None,
             });
         }

@@ -19,11 +19,11 @@ use crate::stream::group::Group;
 use crate::stream::group::import::{ExportedGroup, Member};
 use crate::stream::group::policy::Policy;
 use crate::stream::idempotency::{IdempotencyKey, ProducerId};
-use crate::stream::schedule::Schedule;
+use crate::stream::schedule::{Named, Schedule};
 use crate::types::blob::Blob;
 use crate::types::entry::{Entry, Fields};
 use crate::types::entry_id::EntryId;
-use crate::types::names::{GroupName, Key};
+use crate::types::names::{GroupName, Key, ScheduleName};
 use crate::types::refusal::Refusal;
 
 /// One step of the recovery of a key. Only nodes make this command.
@@ -85,6 +85,9 @@ pub(crate) enum StreamPart {
     Scheduled(#[n(0)] Vec<(EntryId, Fields)>),
     #[n(6)]
     Extensions(#[n(0)] Extensions),
+    /// They follow the scheduled entries.
+    #[n(7)]
+    NamedSchedules(#[n(0)] Vec<(ScheduleName, Named)>),
 }
 
 impl ImportStep {
@@ -103,20 +106,28 @@ impl ImportStep {
         self.variant() == Some(3)
     }
 
-    /// Returns true if 0.6.0 cannot decode it.
+    /// The number of the variant of [`StreamPart`], if it is one. It decodes nothing else.
+    fn part(&self) -> Option<u32> {
+        let mut decoder = minicbor::Decoder::new(codec::body(&self.0).ok()?);
+        decoder.array().and_then(|_| decoder.u32()).ok().filter(|variant| *variant == 0)?;
+        decoder.array().and_then(|_| decoder.array()).and_then(|_| decoder.u32()).ok()
+    }
+
+    /// Returns true if 0.6.0 cannot decode it, or would ignore a part of it.
     pub(crate) fn is_of_0_7(&self) -> bool {
-        self.variant() == Some(4)
+        match (self.variant(), self.part()) {
+            (Some(4), _) | (_, Some(7)) => true,
+            (_, Some(3)) => {
+                matches!(codec::decode(&self.0), Ok(Step::Stream(StreamPart::Group(_, group))) if group.has_expiry())
+            }
+            _ => false,
+        }
     }
 
     /// Returns true if 0.4.0 cannot decode it. It decodes no entries.
     pub(crate) fn is_of_0_5(&self) -> bool {
-        let part = codec::body(&self.0).ok().filter(|_| self.variant() == Some(0)).and_then(|body| {
-            let mut decoder = minicbor::Decoder::new(body);
-            decoder.array().and_then(|_| decoder.u32()).and_then(|_| decoder.array()).ok()?;
-            decoder.array().and_then(|_| decoder.u32()).ok()
-        });
         let is_new = |member: &Member| matches!(member, Member::Waiting(..) | Member::Deferred(..));
-        match part {
+        match self.part() {
             Some(4) => {
                 matches!(codec::decode(&self.0), Ok(Step::Stream(StreamPart::Members(_, all))) if all.iter().any(is_new))
             }
@@ -259,6 +270,12 @@ impl StreamPart {
                 for (ticket, fields) in entries {
                     require(ticket.seq <= stream.schedule_mut().added())?;
                     stream.schedule_mut().set(ticket, Some(fields));
+                }
+            }
+            StreamPart::NamedSchedules(schedules) => {
+                for (name, named) in schedules {
+                    require(stream.schedule_mut().may_name(&named))?;
+                    stream.schedule_mut().set_named(&name, Some(named));
                 }
             }
         }

@@ -44,6 +44,7 @@ pub(crate) mod import;
 mod key_field;
 pub(crate) mod merge;
 mod nack;
+mod named_schedules;
 mod offload;
 mod open_session;
 mod pipeline;
@@ -90,7 +91,7 @@ pub use nack::NackMode;
 pub use query::{Found, QueryPlan, ReadFrom, ReadStreams, StreamRead};
 pub use read_group::payloads::{DeliveredEntry, DeliveryLost};
 pub use read_group::{Delivery, GroupRead, GroupReadFrom, Redelivery};
-pub use schedule::Due;
+pub use schedule::{Debounce, Due};
 pub use scripts::ScriptOutcome;
 pub use settle::{SettleAction, Settlement, shortened_reason};
 pub use subscribers::SubscriberCount;
@@ -317,7 +318,8 @@ macro_rules! command_table {
                          [CONSUMERINFLIGHT consumer-entries:integer] [JITTER percent:integer] [BREAKER \
                          breaker(failures:integer pause-ms:integer)] [FILTER condition] [RATE rate(count:integer \
                          period-ms:integer)] [RATEBY rate-field] [BURST burst:integer] [PRIORITY priority-field] [FAIRBY \
-                         fairness-field] [LOOKAHEAD lookahead:integer] [TENANTINFLIGHT tenant-entries:integer] [UNSET option] [NONE]"),
+                         fairness-field] [LOOKAHEAD lookahead:integer] [TENANTINFLIGHT tenant-entries:integer] [MAXWAIT \
+                         wait-ms:integer] [DEADLINE deadline-field] [UNSET option] [NONE]"),
             ]
             /// Pauses or resumes a group.
             30 "pause_group" set_policy::PauseGroup => GroupPaused,
@@ -353,7 +355,8 @@ macro_rules! command_table {
                 spec("xschedule|add", -7, "write denyoom @stream", Parse(schedule::add, schedule::add_reply))
                     .keys(SECOND, WRITE).rpcs(&["DeliveryService/Schedule"])
                     .docs("stream", "0.3.0", "Millstream only: appends an entry after a delay or at a time.",
-                        "key [IDMP idmp(pid iid)] [IDMPAUTO producer] due(DELAY ms:integer|AT unix-time-milliseconds:unix-time) data(field value) ..."),
+                        "key [IDMP idmp(pid iid)] [IDMPAUTO producer] [NAME name] [KEEPDUE] due(DELAY ms:integer|AT \
+                         unix-time-milliseconds:unix-time) data(field value) ..."),
             ]
             /// Deletes scheduled entries.
             34 "cancel_scheduled" schedule::CancelScheduled => ScheduledCancelled,
@@ -451,6 +454,38 @@ macro_rules! command_table {
             /// Makes the nodes remove deleted data from their files.
             54 "finalize_deletions" finalize_deletions::FinalizeDeletions => DeletionsFinalized,
                 Node, None, Refused, NotAudited, VERSION_0_7 []
+            /// Creates or changes a recurring schedule.
+            55 "set_recurring" named_schedules::SetRecurring => RecurringSet,
+                Keys("xschedule|repeat"), Unbounded, Refused, Audited, VERSION_0_7 [
+                spec("xschedule|repeat", -8, "write denyoom @stream", Parse(named_schedules::repeat, encode::number_or_error))
+                    .keys(SECOND, WRITE).rpcs(&["DeliveryService/SetRecurringSchedule"])
+                    .docs("stream", "0.7.0", "Millstream only: appends an entry at intervals, or by a cron expression.",
+                        "key name [NOOVERLAP group] [TZ time-zone] times(EVERY ms:integer|CRON expression) data(field value) ..."),
+            ]
+            /// Pauses or resumes a recurring schedule.
+            56 "pause_schedule" named_schedules::PauseSchedule => SchedulePaused,
+                Keys("xschedule|pause"), None, Refused, Audited, VERSION_0_7 [
+                spec("xschedule|pause", 4, "write @stream", Parse(named_schedules::pause, encode::ok))
+                    .keys(SECOND, WRITE).rpcs(&["DeliveryService/PauseSchedule"])
+                    .docs("stream", "0.7.0", "Millstream only: stops the ticks of a recurring schedule.", "key name"),
+                spec("xschedule|resume", 4, "write @stream", Parse(named_schedules::resume, encode::ok))
+                    .keys(SECOND, WRITE).rpcs(&["DeliveryService/ResumeSchedule"])
+                    .docs("stream", "0.7.0", "Millstream only: continues a recurring schedule with its next tick.", "key name"),
+            ]
+            /// Appends the entry of a named schedule now.
+            57 "trigger_schedule" named_schedules::TriggerSchedule => ScheduleTriggered,
+                Keys("xschedule|trigger"), Unbounded, Refused, Audited, VERSION_0_7 [
+                spec("xschedule|trigger", 4, "write denyoom @stream", Parse(named_schedules::trigger, named_schedules::trigger_reply))
+                    .keys(SECOND, WRITE).rpcs(&["DeliveryService/TriggerSchedule"])
+                    .docs("stream", "0.7.0", "Millstream only: appends the entry of a named schedule now.", "key name"),
+            ]
+            /// Deletes a named schedule.
+            58 "delete_schedule" named_schedules::DeleteSchedule => ScheduleDeleted,
+                Keys("xschedule|del"), None, Refused, Audited, VERSION_0_7 [
+                spec("xschedule|del", 4, "write @stream", Parse(named_schedules::delete, encode::number_or_zero))
+                    .keys(SECOND, WRITE).rpcs(&["DeliveryService/DeleteSchedule"])
+                    .docs("stream", "0.7.0", "Millstream only: deletes a named schedule.", "key name"),
+            ]
         }
         queries {
             /// The entries between two ids. Answered with [`Answer::Entries`].
@@ -577,6 +612,14 @@ macro_rules! command_table {
                     .keys(SECOND, READ).rpcs(&["StreamService/GetKeyField"])
                     .docs("stream", "0.7.0", "Millstream only: returns the key field of a stream, and how far it is indexed.",
                         "key"),
+            ]
+            /// At most `count` named schedules from the name `start` on. Answered with [`Answer::Schedules`].
+            16 "list_schedules" Schedules { #[n(0)] stream: StreamName, #[n(1)] start: ScheduleName, #[n(2)] count: u32 },
+                "xschedule|names", VERSION_0_7 [
+                spec("xschedule|names", -3, "readonly @stream", Parse(named_schedules::list, named_schedules::list_reply))
+                    .keys(SECOND, READ).rpcs(&["DeliveryService/ListSchedules"])
+                    .docs("stream", "0.7.0", "Millstream only: returns the named schedules, with their next times and counters.",
+                        "key [START name] [COUNT count:integer]"),
             ]
         }
         others [

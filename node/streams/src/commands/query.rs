@@ -15,7 +15,7 @@ use crate::limits::{
 };
 use crate::queries::{
     CapacityInfo, ConsumerInfo, DefaultsPage, EntryPlan, GroupInfo, KeyFieldInfo, PendingPage, PendingQuery,
-    PendingSummary, PolicyInfo, RangeQuery, ReadQuery, ScheduledPage, StreamDetails, StreamInfo,
+    PendingSummary, PolicyInfo, RangeQuery, ReadQuery, ScheduledPage, SchedulesPage, StreamDetails, StreamInfo,
 };
 use crate::state::State;
 use crate::types::blob::Blob;
@@ -24,7 +24,7 @@ use crate::types::cluster_limits::{ClusterLimit, ClusterLimits};
 use crate::types::datum::Datum;
 use crate::types::entry::Entry;
 use crate::types::entry_id::EntryId;
-use crate::types::names::{ConsumerName, GroupName, StreamName};
+use crate::types::names::{ConsumerName, GroupName, ScheduleName, StreamName};
 use crate::types::refusal::{Refusal, ValueError};
 
 macro_rules! queries {
@@ -168,6 +168,8 @@ pub enum Answer {
     Waiting(#[n(0)] Vec<EntryId>),
     #[n(15)]
     KeyField(#[n(0)] KeyFieldInfo),
+    #[n(16)]
+    Schedules(#[n(0)] SchedulesPage),
 }
 
 /// What a read returns of one stream.
@@ -200,6 +202,7 @@ impl Apply for Query {
             | Query::Consumers { stream, .. }
             | Query::Policy { stream, .. }
             | Query::Scheduled { stream, .. }
+            | Query::Schedules { stream, .. }
             | Query::Waiting { stream, .. }
             | Query::Capacity(stream)
             | Query::KeyField(stream)
@@ -263,6 +266,7 @@ impl Query {
             | Query::Details { .. }
             | Query::PendingSummary { .. }
             | Query::Scheduled { .. }
+            | Query::Schedules { .. }
             | Query::Defaults { .. } => ENTRY_REPLY_BYTES_MAX as u64,
             _ => page_bytes,
         }
@@ -282,6 +286,7 @@ impl Query {
             | Query::Pending(PendingQuery { count, .. })
             | Query::Groups { count, .. }
             | Query::Scheduled { count, .. }
+            | Query::Schedules { count, .. }
             | Query::Waiting { count, .. }
             | Query::Consumers { count, .. } => *count,
             Query::Stream(_)
@@ -398,6 +403,7 @@ impl QueryPlan {
             | Answer::Defaults(_)
             | Answer::Waiting(_)
             | Answer::Scheduled(_)
+            | Answer::Schedules(_)
             | Answer::PendingSummary(_)
             | Answer::Pending(_)
             | Answer::Groups { .. }
@@ -493,6 +499,9 @@ impl State {
             }
             Query::Scheduled { stream, start, count } => {
                 (Answer::Scheduled(self.scheduled_within(stream, *start, *count, budget)), Vec::new())
+            }
+            Query::Schedules { stream, start, count } => {
+                (Answer::Schedules(self.schedules_within(stream, start, *count, budget)), Vec::new())
             }
             Query::Details { stream, count } => {
                 let details = Box::new(self.stream_details_within(stream, *count, budget)?);

@@ -99,6 +99,7 @@ impl State {
         let streams = command.operations().filter_map(|operation| match operation {
             Command::Append(append) => Some(&append.stream),
             Command::ScheduleEntry(schedule) => Some(&schedule.stream),
+            Command::TriggerSchedule(trigger) => Some(&trigger.stream),
             _ => None,
         });
         let mut streams = streams.filter(|name| previous.replace(*name) != Some(*name));

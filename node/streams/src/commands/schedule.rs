@@ -6,18 +6,19 @@ use minicbor::{Decode, Encode};
 
 use super::append::NewId;
 use super::common::apply::{Apply, Context, Stop, check_ids};
+use super::named_schedules::check_name;
 use crate::encoding::digest::Summary;
 use crate::levels;
 use crate::limits::{APPEND_EXPIRES_MAX, RUN_SCHEDULED_BYTES_MAX, SCHEDULE_MS_MAX};
 use crate::stream::append::FieldsFrom;
 use crate::stream::idempotency::Idempotency;
-use crate::stream::schedule;
+use crate::stream::schedule::{self, Named};
 use crate::types::change::Change;
 use crate::types::cluster_limits::ClusterLimit;
 use crate::types::entry::Fields;
 use crate::types::entry_id::EntryId;
 use crate::types::events::EventFlag;
-use crate::types::names::StreamName;
+use crate::types::names::{ScheduleName, StreamName};
 use crate::types::refusal::Refusal;
 
 /// Stores an entry that a timer appends later (XSCHEDULE ADD). The entry gets its id then.
@@ -35,6 +36,19 @@ pub struct ScheduleEntry {
     /// idempotency duration after the entry is due.
     #[n(3)]
     pub idempotency: Option<Idempotency>,
+    #[n(4)]
+    pub debounce: Option<Debounce>,
+}
+
+/// Gives a scheduled entry a name. It replaces the entry that waits with that name.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub struct Debounce {
+    /// Not empty, and not that of a recurring schedule.
+    #[n(0)]
+    pub name: ScheduleName,
+    /// The entry is due when the replaced one was, so that constant updates cannot postpone it forever.
+    #[n(1)]
+    pub keeps_due: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
@@ -65,7 +79,11 @@ impl Apply for ScheduleEntry {
     }
 
     fn byte_len(&self) -> usize {
-        self.fields.byte_len()
+        self.fields.byte_len() + self.debounce.as_ref().map_or(0, |debounce| debounce.name.as_bytes().len())
+    }
+
+    fn check(&self) -> Result<(), Refusal> {
+        self.debounce.as_ref().map_or(Ok(()), |debounce| check_name(&debounce.name))
     }
 
     fn summarize(&self, reply: &EntryScheduled, summary: &mut Summary) {
@@ -74,7 +92,7 @@ impl Apply for ScheduleEntry {
 
     fn apply(&self, context: &mut Context<'_>) -> Result<EntryScheduled, Stop> {
         let now_ms = context.unix_ms();
-        let due_ms = match self.due {
+        let mut due_ms = match self.due {
             Due::AfterMs(delay_ms) => now_ms.saturating_add(delay_ms),
             // A key expires by the time in its ticket.
             Due::AtMs(due_ms) if self.idempotency.is_some() => due_ms.max(now_ms),
@@ -90,7 +108,22 @@ impl Apply for ScheduleEntry {
             stream.touch(context.index);
             return Ok(EntryScheduled { ticket, duplicate: Some(true) });
         }
-        let total_bytes = context.state.keyspace.scheduled_bytes() + schedule::size(&self.fields);
+        let (mut added_bytes, mut removed_bytes) = (schedule::size(&self.fields), 0);
+        if let Some(Debounce { name, keeps_due }) = &self.debounce {
+            let schedule = context.state.keyspace.stream(&self.stream).and_then(|stream| stream.schedule.as_ref());
+            match schedule.and_then(|schedule| schedule.named().get(name)) {
+                Some(Named::Recurring(..)) => {
+                    return Err(Refusal::invalid("name", "belongs to a recurring schedule; delete that first").into());
+                }
+                Some(Named::Once(replaced)) if *keeps_due => {
+                    due_ms = if key.is_some() { replaced.ms.max(now_ms) } else { replaced.ms };
+                }
+                Some(Named::Once(_)) | None => {}
+            }
+            added_bytes += Named::Once(EntryId::MIN).size(name);
+            removed_bytes = schedule.map_or(0, |schedule| schedule.size_of_named(name));
+        }
+        let total_bytes = context.state.keyspace.scheduled_bytes() + added_bytes - removed_bytes;
         context.state.limits_in_log().check(ClusterLimit::Scheduled, total_bytes)?;
         let counters_start = context.state.counters_start();
         // The schedule of a new stream has space for any entry, so a refusal leaves no empty stream.
@@ -99,7 +132,13 @@ impl Apply for ScheduleEntry {
         if let Some((limit, value)) = stream.full(context.blocks)?.filter(|_| context.full_streams.is_none()) {
             return Err(Refusal::StreamFull { stream: self.stream.clone(), limit, value }.into());
         }
-        let ticket = stream.schedule_mut().add(due_ms, &self.fields, counters_start)?;
+        let schedule = stream.schedule_mut();
+        schedule.check_space(added_bytes, removed_bytes)?;
+        let ticket = schedule.add(due_ms, &self.fields, counters_start);
+        if let Some(Debounce { name, .. }) = &self.debounce {
+            schedule.remove_named(name);
+            schedule.set_named(name, Some(Named::Once(ticket)));
+        }
         if let Some((producer, key)) = &key {
             stream.expire_keys(now_ms, APPEND_EXPIRES_MAX);
             let keys_max = stream.config().idempotency_keys_max;

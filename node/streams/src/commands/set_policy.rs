@@ -23,9 +23,9 @@ pub struct SetPolicy {
     pub stream: StreamName,
     #[n(1)]
     pub group: GroupName,
-    /// `None` removes the policy.
+    /// `None` removes the policy. It is boxed, since it would double the size of every command.
     #[n(2)]
-    pub policy: Option<Policy>,
+    pub policy: Option<Box<Policy>>,
     /// Only these options are taken from `policy`, and the others keep their values. `None`: all are taken.
     #[n(3)]
     pub update: Option<Vec<PolicyOption>>,
@@ -34,7 +34,7 @@ pub struct SetPolicy {
 impl SetPolicy {
     /// Returns true if it has fields that versions before 0.4.0 would ignore.
     pub(crate) fn has_newer_fields(&self) -> bool {
-        self.update.is_some() || self.policy.as_ref().is_some_and(Policy::has_newer_options)
+        self.update.is_some() || self.policy.as_deref().is_some_and(Policy::has_newer_options)
     }
 
     /// Returns true if it names the limit of each tenant, which versions before 0.5.0 lack.
@@ -43,9 +43,18 @@ impl SetPolicy {
             || self.update.as_ref().is_some_and(|options| options.contains(&PolicyOption::MaxInFlightPerTenant))
     }
 
+    /// Returns true if it names an option for expiry, which versions before 0.7.0 lack.
+    pub(crate) fn has_expiry(&self) -> bool {
+        let mut updated = self.update.iter().flatten();
+        self.policy.as_deref().is_some_and(Policy::has_expiry)
+            || updated.any(|option| matches!(option, PolicyOption::MaxWait | PolicyOption::DeadlineField))
+    }
+
     /// The policy that a group with the policy `current` gets.
     fn resolve(&self, current: Option<&Policy>) -> Result<Option<Policy>, Refusal> {
-        let (Some(given), Some(options)) = (&self.policy, &self.update) else { return Ok(self.policy.clone()) };
+        let (Some(given), Some(options)) = (&self.policy, &self.update) else {
+            return Ok(self.policy.as_deref().cloned());
+        };
         let mut policy = current.cloned().unwrap_or_default();
         options.iter().for_each(|option| policy.take_option(*option, given));
         policy.check_combination()?;

@@ -9,7 +9,7 @@ use super::codec::{self, DecodeError};
 use crate::limits::DATABASES;
 use crate::types::blob::Blob;
 use crate::types::entry_id::EntryId;
-use crate::types::names::{ALL_DATABASES, DEFAULT_DB, GroupName, Key};
+use crate::types::names::{ALL_DATABASES, DEFAULT_DB, GroupName, Key, ScheduleName};
 
 /// The key of a row.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -219,6 +219,7 @@ macro_rules! name_part {
 
 name_part!(String, |bytes| String::from_utf8(bytes.to_vec()).ok());
 name_part!(GroupName, |bytes| GroupName::from_bytes(bytes).ok());
+name_part!(ScheduleName, |bytes| ScheduleName::from_bytes(bytes).ok());
 
 /// A name that earlier versions accept is stored as it is. Any other follows the byte 0xFF, which UTF-8 does not contain, and the
 /// number of its database.

@@ -32,7 +32,7 @@ impl<K, V> Default for TrackedMap<K, V> {
     }
 }
 
-impl<K: Ord + Copy, V: RowValue> TrackedMap<K, V> {
+impl<K: Ord + Clone, V: RowValue> TrackedMap<K, V> {
     /// The approximate size of the rows that the next freeze takes.
     pub(crate) fn dirty_bytes(&self) -> u64 {
         self.dirty_bytes
@@ -47,12 +47,12 @@ impl<K: Ord + Copy, V: RowValue> TrackedMap<K, V> {
         let exists = value.is_some();
         let bytes = row_bytes(value.as_ref());
         let old = match value {
-            Some(value) => self.items.insert(key, value),
+            Some(value) => self.items.insert(key.clone(), value),
             None => Some(self.items.remove(&key)?),
         };
         // Most items of a queue come and go between two freezes. That takes one search each.
         let existed = match (old.is_some(), exists) {
-            (false, _) => self.dirty.insert(key, false),
+            (false, _) => self.dirty.insert(key.clone(), false),
             (true, false) => self.dirty.remove(&key),
             (true, true) => self.dirty.get(&key).copied(),
         };
@@ -72,7 +72,7 @@ impl<K: Ord + Copy, V: RowValue> TrackedMap<K, V> {
     pub(crate) fn freeze(&mut self, mut take: impl FnMut(K, Option<V>)) {
         self.dirty_bytes = 0;
         for key in std::mem::take(&mut self.dirty).keys() {
-            take(*key, self.items.get(key).cloned());
+            take(key.clone(), self.items.get(key).cloned());
         }
     }
 

@@ -24,7 +24,7 @@ use crate::stream::group::unread::{DeferredKey, WaitingKey};
 use crate::stream::group::{ConsumerKey, Group, GroupKey};
 use crate::stream::producers::{Producers, ProducersKey};
 use crate::stream::rows::StreamKey;
-use crate::stream::schedule::ScheduledKey;
+use crate::stream::schedule::{NamedKey, ScheduledKey};
 use crate::timers::Timers;
 use crate::types::entry_id::EntryId;
 use crate::types::names::GroupName;
@@ -219,6 +219,20 @@ impl KeyspaceBuilder {
             return Err(format!("the ticket {ticket} was never given").into());
         }
         schedule.restore(ticket, ScheduledKey::decode_value(row)?);
+        Ok(())
+    }
+
+    pub(crate) fn add_named_schedule(
+        &mut self,
+        NamedKey { stream, name }: NamedKey,
+        row: &[u8],
+    ) -> Result<(), RowError> {
+        let Some(object) = self.owner(stream, "named schedules of stream") else { return Ok(()) };
+        let (schedule, named) = (object.stream.schedule_mut(), NamedKey::decode_value(row)?);
+        if !schedule.may_name(&named) {
+            return Err(format!("the entry of the schedule {name:?} is missing, or has another name").into());
+        }
+        schedule.restore_named(name, named);
         Ok(())
     }
 

@@ -26,7 +26,7 @@ impl State {
         let has_entries = |name: &&StreamName| self.last_entry_id(name).is_some();
         for object in self.keyspace.objects_from(0) {
             let name = &object.info.key;
-            if object.stream.schedule.as_ref().is_some_and(|schedule| 0 < schedule.len()) {
+            if object.stream.schedule.as_ref().is_some_and(|schedule| 0 < schedule.bytes()) {
                 copies.insert((CopyKind::Scheduled, name.clone()));
             }
             for group in object.stream.groups.values() {

@@ -5,7 +5,7 @@ use crate::stream::Stream;
 use crate::stream::config::Retention;
 use crate::stream::group::Group;
 use crate::types::entry_id::EntryId;
-use crate::types::names::Key;
+use crate::types::names::{Key, ScheduleName};
 use crate::types::value_type::ValueType;
 use crate::value::record::Value;
 
@@ -62,8 +62,12 @@ fn is_same_stream(a: &Stream, b: &Stream) -> bool {
     fn tickets(stream: &Stream) -> impl Iterator<Item = EntryId> {
         stream.schedule.iter().flat_map(|schedule| schedule.iter_from(EntryId::MIN)).map(|(ticket, _)| ticket)
     }
+    fn names(stream: &Stream) -> impl Iterator<Item = &ScheduleName> {
+        stream.schedule.iter().flat_map(|schedule| schedule.named().keys())
+    }
     a.entries.counters().length == b.entries.counters().length
         && tickets(a).eq(tickets(b))
+        && names(a).eq(names(b))
         && a.groups.keys().eq(b.groups.keys())
         && a.groups.values().zip(b.groups.values()).all(|(a, b)| is_same_group(a, b))
 }

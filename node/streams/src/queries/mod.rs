@@ -14,6 +14,7 @@ mod pending;
 mod policy;
 mod report;
 mod sample;
+mod schedules;
 mod settings;
 mod streams;
 
@@ -25,13 +26,14 @@ pub use inspect::{ConsumerDetails, GroupDetails, PendingDetails, StreamDetails};
 pub use key_summary::KeySummary;
 pub use keys::FIRST_VALUE_CURSOR;
 pub use offload::{OffloadInfo, OffloadOptions, OffloadTask, SegmentPlan};
-pub use overdue::Overdue;
+pub use overdue::{Lateness, Overdue};
 pub use pending::{ConsumerPending, PendingEntry, PendingPage, PendingQuery, PendingSummary};
-pub use policy::{Availability, PolicyInfo, ScheduledPage};
+pub use policy::{Availability, PolicyInfo};
 pub use report::{
     GroupHealth, GroupReport, InFlight, LATE_MS, LookAheadStop, RECENT_LOSS_MS, ReportCursor, ReportPage, ReportQuery,
     age_ms,
 };
 pub use sample::{SAMPLE_VERSION, SamplePlan};
+pub use schedules::{ScheduleInfo, ScheduledPage, SchedulesPage};
 pub use settings::{CapacityInfo, DefaultsPage, KeyFieldInfo};
 pub use streams::{StreamInfo, StreamSummary};

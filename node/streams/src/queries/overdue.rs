@@ -1,7 +1,8 @@
-//! What the timers of a restored state do at once when its clock runs again.
+//! Deadlines that have passed without their timers firing, as in a restored state before its clock runs again.
 
-use crate::limits::DATABASES;
+use crate::limits::{APPEND_RETRY_MS, DATABASES};
 use crate::state::State;
+use crate::timers::Timer;
 use crate::types::entry_id::EntryId;
 use crate::types::names::StreamName;
 
@@ -12,11 +13,42 @@ pub struct Overdue {
     pub keys: u64,
     /// The streams whose retention by age deletes entries, with an upper bound on their number.
     pub trimmed: Vec<(StreamName, u64)>,
-    /// The scheduled entries that are due.
+    /// The scheduled entries and the recurring schedules that are due.
     pub scheduled: u64,
 }
 
+/// The timers that [`State::lateness`] examines. They are the earliest.
+const EXAMINED_TIMERS_MAX: usize = 1_000;
+
+/// For how many milliseconds the earliest deadline of each kind has been due.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Lateness {
+    /// Scheduled entries and recurring schedules.
+    pub schedules_ms: u64,
+    /// Leases, backoffs, and the waits for a circuit breaker or a rate limit.
+    pub retries_ms: u64,
+}
+
 impl State {
+    /// How late the timers are at `now_ms` of the state's clock.
+    pub fn lateness(&self, now_ms: u64) -> Lateness {
+        let mut lateness = Lateness::default();
+        // A timer that cannot append is postponed, so its own time does not tell.
+        let soon = self.timers().take_while(|(tick_ms, _)| *tick_ms <= now_ms.saturating_add(APPEND_RETRY_MS));
+        for (tick_ms, timer) in soon.take(EXAMINED_TIMERS_MAX) {
+            match timer {
+                Timer::Schedule(stream) => {
+                    let due_ms = self.keyspace.stream(stream).and_then(|it| it.schedule.as_ref()?.first_due_ms());
+                    let late_ms = due_ms.map_or(0, |due_ms| self.time_offset().to_unix(now_ms).saturating_sub(due_ms));
+                    lateness.schedules_ms = lateness.schedules_ms.max(late_ms);
+                }
+                Timer::Retries { .. } => lateness.retries_ms = lateness.retries_ms.max(now_ms.saturating_sub(tick_ms)),
+                _ => {}
+            }
+        }
+        lateness
+    }
+
     /// What is overdue at a time in milliseconds since the Unix epoch. It visits all keys.
     pub fn overdue(&self, unix_ms: u64) -> Overdue {
         let now_ms = self.time_offset().to_clock(unix_ms);
@@ -34,6 +66,7 @@ impl State {
             }
             let scheduled = stream.schedule.iter().flat_map(|schedule| schedule.iter_from(EntryId::MIN));
             overdue.scheduled += scheduled.take_while(|(ticket, _)| ticket.ms <= unix_ms).count() as u64;
+            overdue.scheduled += stream.schedule.as_ref().map_or(0, |schedule| schedule.due_at(unix_ms).count() as u64);
         }
         overdue
     }

@@ -1,11 +1,10 @@
-//! The policy of a group, and the scheduled entries of a stream.
+//! The policy of a group, and what its entries wait for.
 
 use minicbor::{Decode, Encode};
 
 use crate::state::State;
 use crate::stream::group::policy::{Policy, PolicyCounters};
-use crate::types::budget::Budget;
-use crate::types::entry::{Entry, Fields};
+use crate::types::entry::Entry;
 use crate::types::entry_id::EntryId;
 use crate::types::names::{ConsumerName, GroupName, StreamName};
 use crate::types::refusal::Refusal;
@@ -48,19 +47,6 @@ pub struct PolicyInfo {
     /// The position of the group, if [`GroupInfo::last_delivered_id`](crate::GroupInfo::last_delivered_id) is before it.
     #[n(12)]
     pub last_passed_id: Option<EntryId>,
-}
-
-#[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode)]
-pub struct ScheduledPage {
-    /// Tickets and fields, in the order in which the entries are due.
-    #[n(0)]
-    pub entries: Vec<(EntryId, Fields)>,
-    /// The ticket with which to continue; `None` at the end.
-    #[n(1)]
-    pub next: Option<EntryId>,
-    /// The number of all scheduled entries of the stream.
-    #[n(2)]
-    pub total: u64,
 }
 
 /// What a read of new entries would find in a group.
@@ -121,6 +107,27 @@ impl State {
         Ok(group.unread().into_iter().flat_map(move |unread| unread.waiting().range(start..).map(|(id, _)| *id)))
     }
 
+    /// Returns true if an entry that a consumer has received was probably cancelled: it is no longer pending, and may have been deleted.
+    /// Only its block could tell for certain.
+    pub fn may_be_cancelled(&self, stream: &StreamName, group: &GroupName, id: EntryId) -> bool {
+        self.keyspace.find_group(stream, group).is_ok_and(|(stream, group)| {
+            id <= stream.entries.counters().max_deleted_id && group.pending().get(id).is_none()
+        })
+    }
+
+    /// The ids of the first `count` entries that a consumer has.
+    pub fn pending_ids(
+        &self,
+        stream: &StreamName,
+        group: &GroupName,
+        consumer: &ConsumerName,
+        count: usize,
+    ) -> Vec<EntryId> {
+        let group = self.keyspace.find_group(stream, group).ok().map(|(_, group)| group);
+        let consumer = group.and_then(|group| group.consumer(group.number(consumer)?));
+        consumer.into_iter().flat_map(|consumer| consumer.pending().iter()).take(count).copied().collect()
+    }
+
     /// The number of tenants whose entries wait because they have as many in flight as the policy allows.
     pub fn tenants_at_limit(&self, stream: &StreamName, group: &GroupName) -> u64 {
         let queue = self.keyspace.find_group(stream, group).ok().and_then(|(_, group)| group.queue());
@@ -144,30 +151,5 @@ impl State {
             (true, false) => Availability::OnlyForOthers,
             (false, may_claim) => Availability::Nothing { may_claim },
         })
-    }
-
-    /// The number of scheduled entries; 0 if the stream does not exist.
-    pub fn scheduled_count(&self, stream: &StreamName) -> u64 {
-        self.keyspace.stream(stream).and_then(|stream| stream.schedule.as_ref()).map_or(0, |schedule| schedule.len())
-    }
-
-    /// At most `count` scheduled entries from the ticket `start` on.
-    pub(crate) fn scheduled_within(
-        &self,
-        stream: &StreamName,
-        start: EntryId,
-        count: u32,
-        budget: &mut Budget,
-    ) -> ScheduledPage {
-        let mut page = ScheduledPage { total: self.scheduled_count(stream), ..ScheduledPage::default() };
-        let schedule = self.keyspace.stream(stream).and_then(|stream| stream.schedule.as_ref());
-        for (ticket, fields) in schedule.iter().flat_map(|schedule| schedule.iter_from(start)) {
-            if page.entries.len() == count as usize || !budget.admit(fields.packed_len() as u64) {
-                page.next = Some(ticket);
-                break;
-            }
-            page.entries.push((ticket, fields.clone()));
-        }
-        page
     }
 }

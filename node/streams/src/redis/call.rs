@@ -10,7 +10,7 @@ use super::resp::Resp;
 use crate::commands::values::{KeyRead, Scan};
 use crate::commands::{
     Answer, Append, Batch, BatchMode, Claim, Command, Guard, Outcome, Query, ReadGroup, ReadStreams, ReadValues, Reply,
-    ScheduleEntry, WriteValues,
+    ScheduleEntry, SetRecurring, WriteValues,
 };
 use crate::limits::{COUNT_MAX, GROUP_READ_STREAMS_MAX};
 use crate::queries::{PendingQuery, RangeQuery};
@@ -166,8 +166,11 @@ impl Call {
     /// Refuses a new entry whose fields have more than `bytes_max` bytes. This limit belongs to the node.
     pub fn check_entry_size(&self, bytes_max: usize) -> Parsed<()> {
         if let Self::Execute(operation) = self
-            && let Some(Command::Append(Append { fields, .. }) | Command::ScheduleEntry(ScheduleEntry { fields, .. })) =
-                operation.commands.first()
+            && let Some(
+                Command::Append(Append { fields, .. })
+                | Command::ScheduleEntry(ScheduleEntry { fields, .. })
+                | Command::SetRecurring(SetRecurring { fields, .. }),
+            ) = operation.commands.first()
             && bytes_max < fields.byte_len()
         {
             return Err(ErrorReply::limit(format!("an entry may have {bytes_max} bytes at most")));

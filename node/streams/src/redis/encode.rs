@@ -44,6 +44,8 @@ pub fn number(outcome: &Outcome) -> Resp {
             deleted.results.iter().filter(|removal| **removal == Removal::Deleted).count() as u64
         }
         Ok(Reply::ScheduledCancelled(cancelled)) => cancelled.cancelled,
+        Ok(Reply::RecurringSet(set)) => set.changed.into(),
+        Ok(Reply::ScheduleDeleted(deleted)) => deleted.existed.into(),
         Ok(Reply::Acked(acked)) => acked.acknowledged,
         Ok(Reply::GroupDeleted(deleted)) => deleted.existed.into(),
         Ok(Reply::ConsumerCreated(created)) => created.created.into(),
@@ -53,6 +55,11 @@ pub fn number(outcome: &Outcome) -> Resp {
         Ok(_) => return mismatched(),
         Err(refusal) => return refused(refusal),
     })
+}
+
+/// The [`number`] in a reply. A missing stream or group is an error.
+pub fn number_or_error(_: &Command, outcome: &Outcome, _: &mut Payloads) -> Resp {
+    number(outcome)
 }
 
 /// The [`number`] in a reply, or 0 if the stream or the group does not exist.

@@ -30,6 +30,7 @@ pub fn check<E>(
             });
         }
         Command::PauseGroup(pause) if !pause.paused => Some(const { named("xgroup|resume") }),
+        Command::PauseSchedule(pause) if !pause.paused => Some(const { named("xschedule|resume") }),
         Command::SetDefaults(set) if set.defaults.is_none() => Some(const { named("xdefaults|del") }),
         Command::ApplyDefaults(apply) if apply.is_preview => Some(const { named("xdefaults|preview") }),
         Command::WriteValues(WriteValues { name, .. }) | Command::Query(Query::Values(ReadValues { name, .. })) => {

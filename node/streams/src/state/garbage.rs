@@ -21,11 +21,11 @@ use crate::stream::group::unread::deferred_ids::DeferredIdsKey;
 use crate::stream::group::unread::{DeferredKey, WaitingKey};
 use crate::stream::group::{ConsumerKey, GroupKey};
 use crate::stream::producers::ProducersKey;
-use crate::stream::schedule::ScheduledKey;
+use crate::stream::schedule::{NamedKey, ScheduledKey};
 use crate::value::rows::{FIRST_INCARNATION, HeadKey, PartKey, ValueKey};
 
 /// The kinds whose keys start with the incarnation of a stream, a group or a key index.
-const OWNED_KINDS: [u8; 17] = [
+const OWNED_KINDS: [u8; 18] = [
     BlockIndexKey::NUMBER,
     GroupKey::NUMBER,
     ProducersKey::NUMBER,
@@ -43,6 +43,7 @@ const OWNED_KINDS: [u8; 17] = [
     DeferredIdsKey::NUMBER,
     PageKey::NUMBER,
     JournalKey::NUMBER,
+    NamedKey::NUMBER,
 ];
 
 row_kind! {

@@ -32,7 +32,7 @@ use crate::stream::group::unread::{DeferredKey, WaitingKey};
 use crate::stream::group::{ConsumerKey, GroupKey};
 use crate::stream::producers::ProducersKey;
 use crate::stream::rows::StreamKey;
-use crate::stream::schedule::ScheduledKey;
+use crate::stream::schedule::{NamedKey, ScheduledKey};
 use crate::value::rows::{HeadKey, PartKey, ValueKey, ValuesKey};
 
 /// A state that is being restored, after its meta row.
@@ -126,6 +126,7 @@ kinds! {
     };
     PageKey => |builder, key, row| builder.keyspace.add_key_page(key, &row);
     JournalKey => |builder, key, row| builder.keyspace.add_key_journal(key, &row);
+    NamedKey => |builder, key, row| builder.keyspace.add_named_schedule(key, &row);
     BodyKey => |_, _, _| Ok(());
 }
 

@@ -17,6 +17,7 @@ mod merge;
 pub(crate) mod node_size;
 mod outlined;
 pub(crate) mod producers;
+pub(crate) mod recurring;
 pub(crate) mod references;
 pub(crate) mod removal;
 mod retention;

@@ -2,23 +2,48 @@
 //!
 //! Ids only increase, so such an entry cannot get its id before it is due. Until then a *ticket* identifies it. A ticket has the
 //! form of an id: the time at which the entry is due, and its number among the scheduled entries of the stream.
+//!
+//! A name stands for one such entry, or for a [recurring](super::recurring) schedule, which has no ticket.
 
+use minicbor::{Decode, Encode};
+
+use super::recurring::Recurring;
 use crate::encoding::freeze::Piece;
 use crate::encoding::row::row_kind;
 use crate::encoding::tracked::{RowValue, TrackedMap};
 use crate::limits::{KEPT_ENTRY_BYTES, SCHEDULED_BYTES_MAX};
+use crate::types::cow_map::{CowMap, CowSet};
 use crate::types::entry::Fields;
 use crate::types::entry_id::EntryId;
+use crate::types::names::ScheduleName;
 use crate::types::refusal::Refusal;
 
 row_kind! {
     16 "Scheduled" ScheduledKey { stream: u64, ticket: EntryId } => Fields, []
 }
 
+row_kind! {
+    37 "NamedSchedule" NamedKey { stream: u64, name: ScheduleName } => Named, []
+}
+
+#[derive(Debug, Clone, Encode, Decode)]
+pub(crate) enum Named {
+    /// The ticket of a scheduled entry.
+    #[n(0)]
+    Once(#[n(0)] EntryId),
+    #[n(1)]
+    Recurring(#[n(0)] Fields, #[n(1)] Box<Recurring>),
+}
+
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Schedule {
     entries: TrackedMap<EntryId, Fields>,
-    /// The size of the entries, as [`SCHEDULED_BYTES_MAX`] counts it.
+    named: TrackedMap<ScheduleName, Named>,
+    /// The names of the entries that have one.
+    names: CowMap<EntryId, ScheduleName>,
+    /// The recurring schedules that are not paused, by [`Recurring::due_ms`].
+    by_due: CowSet<(u64, ScheduleName)>,
+    /// The size of the entries and the names, as [`SCHEDULED_BYTES_MAX`] counts it.
     bytes: u64,
     /// The number of the last ticket. The stream's head row stores it.
     added: u64,
@@ -27,6 +52,21 @@ pub(crate) struct Schedule {
 impl RowValue for Fields {
     fn stored_bytes(&self) -> u64 {
         self.packed_len() as u64
+    }
+}
+
+impl RowValue for Named {
+    fn stored_bytes(&self) -> u64 {
+        let Named::Recurring(fields, recurring) = self else { return 0 };
+        let group_bytes = recurring.no_overlap.as_ref().map_or(0, |group| group.as_bytes().len());
+        size(fields) + (recurring.recurrence.byte_len() + group_bytes) as u64
+    }
+}
+
+impl Named {
+    /// What it adds to the size of a schedule, besides the entry of a ticket.
+    pub(crate) fn size(&self, name: &ScheduleName) -> u64 {
+        KEPT_ENTRY_BYTES + name.as_bytes().len() as u64 + self.stored_bytes()
     }
 }
 
@@ -49,7 +89,7 @@ impl Schedule {
         self.added = self.added.max(last);
     }
 
-    /// The sum of the [`size`] of the entries.
+    /// The sum of the [`size`] of the entries, and of the [size](Named::size) of the names.
     pub(crate) fn bytes(&self) -> u64 {
         self.bytes
     }
@@ -71,37 +111,138 @@ impl Schedule {
         self.entries.items().first_key_value().map(|(ticket, fields)| (*ticket, fields))
     }
 
-    /// Adds an entry and returns its ticket, whose number is greater than `after`. Refuses it if the schedule is full.
-    pub(crate) fn add(&mut self, due_ms: u64, fields: &Fields, after: u64) -> Result<EntryId, Refusal> {
-        Refusal::check_limit("scheduled bytes", self.bytes + size(fields), SCHEDULED_BYTES_MAX)?;
+    /// When the first entry or recurring schedule is due, in milliseconds since the Unix epoch.
+    pub(crate) fn first_due_ms(&self) -> Option<u64> {
+        let recurring_ms = self.by_due.first().map(|(due_ms, _)| *due_ms);
+        self.first().map(|(ticket, _)| ticket.ms).into_iter().chain(recurring_ms).min()
+    }
+
+    /// Refuses a change that adds `added` bytes and removes `removed` bytes, if the schedule would be too large afterwards.
+    pub(crate) fn check_space(&self, added: u64, removed: u64) -> Result<(), Refusal> {
+        Refusal::check_limit("scheduled bytes", self.bytes + added - removed, SCHEDULED_BYTES_MAX)
+    }
+
+    /// Adds an entry and returns its ticket, whose number is greater than `after`.
+    pub(crate) fn add(&mut self, due_ms: u64, fields: &Fields, after: u64) -> EntryId {
         self.added = self.added.max(after) + 1;
         let ticket = EntryId::new(due_ms, self.added);
         self.set(ticket, Some(fields.clone()));
-        Ok(ticket)
+        ticket
     }
 
-    /// Sets or removes an entry, and returns the previous one.
+    /// Sets or removes an entry, and returns the previous one. That loses its name.
     pub(crate) fn set(&mut self, ticket: EntryId, fields: Option<Fields>) -> Option<Fields> {
+        if let Some(name) = self.name_of(ticket).cloned() {
+            self.set_named(&name, None);
+        }
         self.bytes += fields.as_ref().map_or(0, size);
         let old = self.entries.set(ticket, fields);
         self.bytes -= old.as_ref().map_or(0, size);
-        debug_assert_eq!(self.bytes == 0, self.entries.items().is_empty(), "the size of the schedule is wrong");
+        let is_empty = self.entries.items().is_empty() && self.named.items().is_empty();
+        debug_assert_eq!(self.bytes == 0, is_empty, "the size of the schedule is wrong");
         old
+    }
+
+    pub(crate) fn named(&self) -> &CowMap<ScheduleName, Named> {
+        self.named.items()
+    }
+
+    pub(crate) fn name_of(&self, ticket: EntryId) -> Option<&ScheduleName> {
+        self.names.get(&ticket)
+    }
+
+    pub(crate) fn recurring(&self, name: &ScheduleName) -> Option<(&Fields, &Recurring)> {
+        match self.named().get(name)? {
+            Named::Once(_) => None,
+            Named::Recurring(fields, recurring) => Some((fields, recurring)),
+        }
+    }
+
+    /// The recurring schedules that are due at this time in milliseconds since the Unix epoch, the earliest first.
+    pub(crate) fn due_at(&self, unix_ms: u64) -> impl Iterator<Item = (&ScheduleName, &Recurring)> {
+        let due = self.by_due.iter().take_while(move |(due_ms, _)| *due_ms <= unix_ms);
+        due.filter_map(|(_, name)| Some((name, self.recurring(name)?.1)))
+    }
+
+    /// The bytes that [`Schedule::remove_named`] frees.
+    pub(crate) fn size_of_named(&self, name: &ScheduleName) -> u64 {
+        match self.named().get(name) {
+            Some(named @ Named::Once(ticket)) => named.size(name) + self.get(*ticket).map_or(0, size),
+            named => named.map_or(0, |named| named.size(name)),
+        }
+    }
+
+    /// Pauses all recurring schedules.
+    pub(crate) fn pause_all(&mut self) {
+        while let Some((_, name)) = self.by_due.first().cloned()
+            && let Some((fields, recurring)) = self.recurring(&name)
+        {
+            let paused = Recurring { is_paused: true, ..recurring.clone() };
+            self.set_named(&name, Some(Named::Recurring(fields.clone(), Box::new(paused))));
+        }
+    }
+
+    /// Removes a name together with its entry.
+    pub(crate) fn remove_named(&mut self, name: &ScheduleName) {
+        if let Some(Named::Once(ticket)) = self.set_named(name, None) {
+            self.set(ticket, None);
+        }
+    }
+
+    /// Sets or removes what a name stands for, and returns the previous value. The entry of a ticket stays.
+    pub(crate) fn set_named(&mut self, name: &ScheduleName, named: Option<Named>) -> Option<Named> {
+        let old = self.named.set(name.clone(), named.clone());
+        if let Some(old) = &old {
+            self.bytes -= old.size(name);
+            match old {
+                Named::Once(ticket) => _ = self.names.remove(ticket),
+                Named::Recurring(_, recurring) => _ = self.by_due.remove(&(recurring.due_ms, name.clone())),
+            }
+        }
+        if let Some(named) = &named {
+            self.index_named(name, named);
+        }
+        old
+    }
+
+    fn index_named(&mut self, name: &ScheduleName, named: &Named) {
+        self.bytes += named.size(name);
+        match named {
+            Named::Once(ticket) => _ = self.names.insert(*ticket, name.clone()),
+            Named::Recurring(_, recurring) if recurring.is_paused => {}
+            Named::Recurring(_, recurring) => _ = self.by_due.insert((recurring.due_ms, name.clone())),
+        }
     }
 
     /// The approximate size of the rows that the next freeze takes.
     pub(super) fn dirty_bytes(&self) -> u64 {
-        self.entries.dirty_bytes()
+        self.entries.dirty_bytes() + self.named.dirty_bytes()
     }
 
     /// Takes the changes since the last freeze. `stream` is the stream's incarnation.
     pub(super) fn freeze(&mut self, stream: u64, frozen: &mut Piece) {
         self.entries.freeze(|ticket, fields| frozen.set(ScheduledKey { stream, ticket }, fields));
+        self.named.freeze(|name, named| frozen.set(NamedKey { stream, name }, named));
     }
 
     pub(super) fn all_rows(&self, stream: u64, frozen: &mut Piece) {
         self.iter_from(EntryId::MIN)
             .for_each(|(ticket, fields)| frozen.put(ScheduledKey { stream, ticket }, fields.clone()));
+        self.named()
+            .iter()
+            .for_each(|(name, named)| frozen.put(NamedKey { stream, name: name.clone() }, named.clone()));
+    }
+
+    /// Returns false if `named` has the ticket of an entry that is missing or has a name.
+    pub(crate) fn may_name(&self, named: &Named) -> bool {
+        let Named::Once(ticket) = named else { return true };
+        self.get(*ticket).is_some() && self.name_of(*ticket).is_none()
+    }
+
+    /// Adds a name from its row.
+    pub(crate) fn restore_named(&mut self, name: ScheduleName, named: Named) {
+        self.index_named(&name, &named);
+        self.named.restore(name, named);
     }
 
     /// Adds an entry from its row.

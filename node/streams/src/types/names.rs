@@ -1,4 +1,4 @@
-//! Names of keys, groups and consumers: any bytes, and for a key the number of a database.
+//! Names of keys, groups, consumers and schedules: any bytes, and for a key the number of a database.
 //!
 //! Every name also has a text form, for gRPC, the command line and metrics. For most names it is the name itself. The others are
 //! *escaped*: `millstream://3/orders` is the key `orders` in database 3, and `millstream://0/a%FF` has the byte 0xFF.
@@ -182,6 +182,7 @@ macro_rules! name {
 
             /// Returns true if only nodes with [`WITH_VALUES`](crate::levels::WITH_VALUES) can decode the name.
             #[inline]
+            #[allow(dead_code, reason = "the names of schedules are newer than that level")]
             pub(crate) fn is_extended(&self) -> bool {
                 self.0.as_utf8().is_none()
             }
@@ -264,6 +265,11 @@ name! {
     ConsumerName, is_key: false
 }
 
+name! {
+    /// The name of a schedule: at most [`NAME_BYTES_MAX`] bytes, ordered by bytes. Cheap to clone.
+    ScheduleName, is_key: false
+}
+
 impl Key {
     pub fn from_bytes(db: u8, name: &[u8]) -> Result<Key, NameError> {
         Name::from_bytes(db, name, true).map(Key)
@@ -302,6 +308,15 @@ impl GroupName {
 
     pub fn from_bytes(name: &[u8]) -> Result<GroupName, NameError> {
         Name::from_bytes(DEFAULT_DB, name, false).map(GroupName)
+    }
+}
+
+impl ScheduleName {
+    /// It precedes all others. No schedule has it.
+    pub const EMPTY: ScheduleName = ScheduleName(Name::Plain(SmolStr::new_static("")));
+
+    pub fn from_bytes(name: &[u8]) -> Result<ScheduleName, NameError> {
+        Name::from_bytes(DEFAULT_DB, name, false).map(ScheduleName)
     }
 }
 

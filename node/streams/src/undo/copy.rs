@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::iter;
+use std::sync::Arc;
 
 use super::entries::EntryReader;
 use super::losses::Content;
@@ -49,7 +50,13 @@ impl KeyCopy {
         let last_step = ImportStep::of(Step::Finish(target.clone(), policies));
         Some(match Content::of(state, key)? {
             Content::Value(value) => Self::of_value(value, last_step),
-            Content::Stream(stream) => {
+            Content::Stream(mut stream) => {
+                // The original appends the ticks.
+                if key != target
+                    && let Some(schedule) = &mut Arc::make_mut(&mut stream).schedule
+                {
+                    schedule.pause_all();
+                }
                 let limits = stream.entries.segments().map(|it| it.limits).filter(|it| *it != LocalLimits::default());
                 let counters = *stream.entries.counters();
                 let local_bytes = if limits.is_some() { stream.entries.local_bytes() } else { counters.bytes };
@@ -150,10 +157,13 @@ fn other_parts(stream: &Stream, counters: Counters) -> impl Iterator<Item = Stre
         chunks(stream.producers().export(), |(producer, key, _)| producer.as_bytes().len() + key.as_bytes().len());
     let scheduled = stream.schedule.iter().flat_map(|schedule| schedule.iter_from(EntryId::MIN));
     let scheduled = chunks(scheduled.map(|(ticket, fields)| (ticket, fields.clone())), |(_, it)| it.packed_len());
+    let named = stream.schedule.iter().flat_map(|schedule| schedule.named().iter());
+    let named = chunks(named.map(|(name, named)| (name.clone(), named.clone())), |(name, it)| it.size(name) as usize);
     iter::once(StreamPart::Head(counters, config, last_ticket))
         .chain(stream.extended_settings().map(StreamPart::Extensions))
         .chain(keys.map(StreamPart::IdempotencyKeys))
         .chain(scheduled.map(StreamPart::Scheduled))
+        .chain(named.map(StreamPart::NamedSchedules))
 }
 
 fn value_steps<'a>(value: &'a Value, left_out: &'a BTreeSet<Vec<u8>>) -> Steps<'a> {

@@ -7,7 +7,10 @@ use super::damage::{Damage, Effect, Replayed, damages};
 use super::removal::key_named_by;
 use super::values::{Later, LostValue};
 use crate::commands::merge::{Merge, MergedContent};
-use crate::commands::{Ack, Command, DeleteEntries, EraseKey, Imported, Outcome, Reply, SettleAction};
+use crate::commands::{
+    Ack, Command, Debounce, DeleteEntries, DeleteSchedule, EraseKey, Imported, Outcome, Reply, ScheduleEntry,
+    SettleAction,
+};
 use crate::encoding::block::{BlockError, Blocks};
 use crate::state::State;
 use crate::stream::Stream;
@@ -19,7 +22,7 @@ use crate::types::entry_id::EntryId;
 use crate::types::glob;
 use crate::types::id_ranges::IdRanges;
 use crate::types::key_hash::KeyHash;
-use crate::types::names::{ConsumerName, GroupName, Key};
+use crate::types::names::{ConsumerName, GroupName, Key, ScheduleName};
 use crate::types::value_type::ValueType;
 use crate::value::record::Value;
 
@@ -79,6 +82,8 @@ pub(super) struct Since {
     /// Entries and scheduled entries that must not return, because a client has deleted them.
     pub(super) deleted: BTreeSet<EntryId>,
     pub(super) cancelled: BTreeSet<EntryId>,
+    /// The same for the named schedules that a client has deleted or replaced.
+    pub(super) ended_schedules: BTreeSet<ScheduleName>,
     /// The erased keys by their key field. An erasure is never undone.
     erased: BTreeMap<Blob, BTreeSet<KeyHash>>,
     is_xdel_wrong: bool,
@@ -669,6 +674,13 @@ impl Loss {
                 let is_lost =
                     |ticket: &&EntryId| lost.schedule.as_ref().is_some_and(|schedule| schedule.get(**ticket).is_some());
                 since.cancelled.extend(cancel.tickets.iter().filter(is_lost));
+            }
+            Command::DeleteSchedule(DeleteSchedule { name, .. })
+            | Command::ScheduleEntry(ScheduleEntry { debounce: Some(Debounce { name, .. }), .. })
+                if outcome.is_none_or(Result::is_ok)
+                    && lost.schedule.as_ref().is_some_and(|schedule| schedule.named().contains_key(name)) =>
+            {
+                since.ended_schedules.insert(name.clone());
             }
             Command::DeleteConsumer(delete) => {
                 since

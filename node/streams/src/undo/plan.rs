@@ -198,10 +198,10 @@ impl Planner {
         let copies_entries = is_deletion || 0 < self.restored;
         // A trim leaves the idempotency keys and the schedule in the live stream.
         let mut parts = if is_deletion { lost.clone() } else { Stream::new(0, *lost.config()) };
-        parts
-            .schedule
-            .iter_mut()
-            .for_each(|schedule| loss.since.cancelled.iter().for_each(|ticket| drop(schedule.set(*ticket, None))));
+        if let Some(schedule) = &mut parts.schedule {
+            loss.since.cancelled.iter().for_each(|ticket| drop(schedule.set(*ticket, None)));
+            loss.since.ended_schedules.iter().for_each(|name| schedule.remove_named(name));
+        }
         let (mut plan, mut groups) = (Plan { restored: self.restored, ..Plan::default() }, Vec::new());
         for (group, since) in self.groups.drain(..).zip(loss.since.groups.values()) {
             let group = group.finish(since, &reader, self.state.rules())?;

@@ -416,9 +416,9 @@ impl Command {
             Command::Query(Query::Range(range)) if range.key.is_some() => levels::VERSION_0_7,
             Command::Query(query) => query.feature_level(),
             Command::Append(append) if append.if_key_last_id.is_some() => levels::VERSION_0_7,
-            Command::SetDefaults(set) if set.defaults.as_ref().is_some_and(|it| it.key_field.is_some()) => {
-                levels::VERSION_0_7
-            }
+            Command::SetDefaults(set) if set.defaults.as_ref().is_some_and(|it| it.is_of_0_7()) => levels::VERSION_0_7,
+            Command::SetPolicy(set) if set.has_expiry() => levels::VERSION_0_7,
+            Command::ScheduleEntry(schedule) if schedule.debounce.is_some() => levels::VERSION_0_7,
             Command::FireTimers(fire) => fire.timers.iter().map(Timer::feature_level).max().unwrap_or_default(),
             Command::ChangeUsers(change) if change.set.iter().any(|it| it.channels.is_some()) => levels::WITH_VALUES,
             Command::WriteValues(write) => write.operation.feature_level(),

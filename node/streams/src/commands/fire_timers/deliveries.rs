@@ -30,22 +30,26 @@ pub struct DeliveriesFired {
     /// Scheduled entries that were appended.
     #[n(3)]
     pub scheduled: u64,
+    /// Recurring schedules that have moved on to a later tick, with or without an entry. `None`: none.
+    #[n(4)]
+    pub recurring: Option<u64>,
 }
 
 /// What a command has done so far. At its limits it leaves the other timers due.
 #[derive(Default)]
 pub(super) struct Firing {
-    fired: DeliveriesFired,
-    appended_bytes: u64,
+    pub(super) fired: DeliveriesFired,
+    /// It includes the blocks that recurring schedules have read.
+    pub(super) appended_bytes: u64,
 }
 
 impl Firing {
-    fn entries_left(&self) -> u64 {
-        let DeliveriesFired { backoffs, leases, dead_letters, scheduled } = self.fired;
-        FIRED_ENTRIES_MAX - backoffs - leases - dead_letters - scheduled
+    pub(super) fn entries_left(&self) -> u64 {
+        let DeliveriesFired { backoffs, leases, dead_letters, scheduled, recurring } = self.fired;
+        FIRED_ENTRIES_MAX - backoffs - leases - dead_letters - scheduled - recurring.unwrap_or(0)
     }
 
-    fn may_append(&self) -> bool {
+    pub(super) fn may_append(&self) -> bool {
         0 < self.entries_left() && self.appended_bytes < COPIED_BYTES_MAX
     }
 
@@ -84,7 +88,7 @@ impl Firing {
             context.expire_key(&target);
             context.state.keyspace.protect_dead_letters(&target, stream);
             if !letter.is_some_and(|letter| {
-                crate::mutant!(DeadLetterLost) || self.append(&target, &letter, Some(stream), context)
+                crate::mutant!(DeadLetterLost) || self.append(&target, &letter, Some(stream), context).is_some()
             }) {
                 retry_later(stream, timer, context);
                 break;
@@ -105,7 +109,7 @@ impl Firing {
             && let Some((ticket, fields)) =
                 schedule.first().filter(|(ticket, _)| ticket.ms <= context.unix_ms() || crate::mutant!(ScheduledEarly))
         {
-            if !self.append(stream, &fields.clone(), None, context) {
+            if self.append(stream, &fields.clone(), None, context).is_none() {
                 return retry_later(stream, timer, context);
             }
             if let Some(mut found) = context.state.keyspace.stream_mut(stream) {
@@ -116,20 +120,18 @@ impl Firing {
         }
     }
 
-    /// Appends an entry, and creates a missing stream. Returns false if the stream has used its last id, or if the key has
-    /// another type. It ignores the capacity, because the entry was accepted before. `source` is the stream of a dead letter.
-    fn append(
+    /// Appends an entry, and creates a missing stream. Returns its id; `None` if the stream has used its last one, or if the key
+    /// has another type. It ignores the capacity, because the entry was accepted before. `source` is the stream of a dead letter.
+    pub(super) fn append(
         &mut self,
         name: &StreamName,
         fields: &Fields,
         source: Option<&StreamName>,
         context: &mut Context<'_>,
-    ) -> bool {
-        if context.state.keyspace.check_stream(name).is_err() {
-            return false;
-        }
+    ) -> Option<EntryId> {
+        context.state.keyspace.check_stream(name).ok()?;
         let last_id = context.state.keyspace.stream(name).map_or(EntryId::MIN, |it| it.entries.counters().last_id);
-        let Ok(id) = NewId::Auto.resolve(last_id, context.unix_ms()) else { return false };
+        let id = NewId::Auto.resolve(last_id, context.unix_ms()).ok()?;
         if context.state.keyspace.stream(name).is_none() {
             context.notify(EventFlag::New, "new", name);
         }
@@ -140,7 +142,7 @@ impl Firing {
         stream.touch(context.index);
         context.changes.push(Change::Appended { stream: name.clone(), entries: 1 });
         self.appended_bytes += fields.packed_len() as u64;
-        true
+        Some(id)
     }
 
     pub(super) fn finish(self) -> Option<DeliveriesFired> {
@@ -149,7 +151,7 @@ impl Firing {
 }
 
 /// Delays a timer that could not append, because the target has used its last id.
-fn retry_later(stream: &StreamName, timer: &Timer, context: &mut Context<'_>) {
+pub(super) fn retry_later(stream: &StreamName, timer: &Timer, context: &mut Context<'_>) {
     let until_ms = context.now_ms.saturating_add(APPEND_RETRY_MS);
     context.state.keyspace.postpone(stream, timer, &mut context.state.timers, until_ms);
 }

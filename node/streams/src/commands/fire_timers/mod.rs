@@ -1,4 +1,5 @@
 mod deliveries;
+mod ticks;
 
 use minicbor::{Decode, Encode};
 
@@ -11,6 +12,7 @@ use crate::limits::{DELIVERY_INTERVAL_MS, EXPIRIES_MAX, SESSION_EXPIRIES_MAX, TI
 use crate::state::State;
 use crate::timers::Timer;
 use crate::types::names::{Key, StreamName};
+use crate::types::recurrence::CronTicks;
 use crate::types::refusal::Refusal;
 
 /// Acts on deadlines that have passed by the state's clock. The leader proposes it for the [timers](crate::State::timers)
@@ -20,6 +22,16 @@ pub struct FireTimers {
     /// 1 to [`TIMERS_MAX`] timers. Those whose deadlines have not passed have no effect.
     #[n(0)]
     pub timers: Vec<Timer>,
+    /// Sorted by time and expression. A schedule with a cron expression stays due unless its ticks are here; see [`State::plan_timers`].
+    #[n(1)]
+    pub cron_ticks: Option<Vec<CronTicks>>,
+}
+
+impl FireTimers {
+    /// For timers without cron expressions.
+    pub fn new(timers: Vec<Timer>) -> FireTimers {
+        FireTimers { timers, cron_ticks: None }
+    }
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
@@ -60,8 +72,11 @@ impl Apply for FireTimers {
         for number in [reply.retention.trimmed, reply.retention.expired, reply.keys, reply.sessions] {
             summary.number(number);
         }
-        if let Some(DeliveriesFired { backoffs, leases, dead_letters, scheduled }) = reply.deliveries {
-            [backoffs, leases, dead_letters, scheduled].into_iter().for_each(|number| summary.number(number));
+        if let Some(DeliveriesFired { backoffs, leases, dead_letters, scheduled, recurring }) = reply.deliveries {
+            [backoffs, leases, dead_letters, scheduled]
+                .into_iter()
+                .chain(recurring)
+                .for_each(|number| summary.number(number));
         }
     }
 
@@ -78,7 +93,15 @@ impl Apply for FireTimers {
                 Timer::Key(key) => fire_key(key, context, &mut fired)?,
                 Timer::Retries { stream, group } => deliveries.retry(stream, group, context),
                 Timer::DeadLetters { stream, group } => deliveries.move_dead_letters(timer, stream, group, context)?,
-                Timer::Schedule(stream) => deliveries.append_scheduled(timer, stream, context),
+                Timer::Schedule(stream) => {
+                    deliveries.append_scheduled(timer, stream, context);
+                    deliveries.fire_recurring(
+                        timer,
+                        stream,
+                        self.cron_ticks.as_deref().unwrap_or_default(),
+                        context,
+                    )?;
+                }
                 Timer::KeyIndex(stream) => fire_key_index(timer, stream, context)?,
                 Timer::Values => fired.keys += context.expire_values(EXPIRIES_MAX.saturating_sub(fired.keys)),
                 Timer::Sessions => {

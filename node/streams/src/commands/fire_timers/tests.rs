@@ -47,7 +47,7 @@ fn fire(state: &mut State) -> (u64, TimersFired) {
     let at_ms = deadlines(state)[0];
     let due = state.timers().take_while(|(deadline_ms, _)| *deadline_ms <= at_ms).take(TIMERS_MAX);
     let timers = due.map(|(_, timer)| timer.clone()).collect();
-    let Reply::TimersFired(fired) = run(state, at_ms, FireTimers { timers }) else { panic!() };
+    let Reply::TimersFired(fired) = run(state, at_ms, FireTimers::new(timers)) else { panic!() };
     (at_ms, fired)
 }
 
@@ -190,7 +190,7 @@ fn a_key_expires_by_the_clock_of_the_state() {
     );
     let mut state = restored(&state);
     assert_eq!(deadlines(&state), [5_432]);
-    let command = FireTimers { timers: vec![Timer::Key(stream("s"))] };
+    let command = FireTimers::new(vec![Timer::Key(stream("s"))]);
     assert_eq!(apply(&mut state, 5_431, None, command.clone()).changes, []);
     assert_eq!((state.key_count(DEFAULT_DB), deadlines(&state)), (1, vec![5_432]));
     assert_eq!(apply(&mut state, 5_432, None, command).changes, [Change::StreamDeleted { stream: stream("s") }]);

@@ -37,6 +37,7 @@ impl Apply for ReadGroup {
     }
 
     fn apply(&self, context: &mut Context<'_>) -> Result<Delivered, Stop> {
+        let unix_ms = context.unix_ms();
         let keyspace = &mut context.state.keyspace;
         // Before any delivery: one missing group refuses the whole read.
         let mut suspects = Suspects::before(self, keyspace, context.now_ms)?;
@@ -61,7 +62,8 @@ impl Apply for ReadGroup {
                 }
                 GroupReadFrom::New if is_paused || suspects.is_delivered => {}
                 GroupReadFrom::New if reader.group.policy().is_some() => {
-                    *delivery = reader.deliver_by_policy(self, suspects.is_allowed, &mut budget, &mut obstacles)?;
+                    *delivery =
+                        reader.deliver_by_policy(self, unix_ms, suspects.is_allowed, &mut budget, &mut obstacles)?;
                 }
                 GroupReadFrom::New => *delivery = reader.deliver_without_policy(self, &mut budget, &mut obstacles)?,
             }

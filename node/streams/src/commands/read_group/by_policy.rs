@@ -9,10 +9,11 @@ use crate::types::budget::Budget;
 use crate::types::entry_id::EntryId;
 
 impl Reader<'_> {
-    /// `is_alone`: the reply has no other entries, so it may consist of a suspect.
+    /// `unix_ms` is the time for deadlines. `is_alone`: the reply has no other entries, so it may consist of a suspect.
     pub(super) fn deliver_by_policy(
         mut self,
         read: &ReadGroup,
+        unix_ms: u64,
         is_alone: bool,
         budget: &mut Budget,
         obstacles: &mut Obstacles,
@@ -48,20 +49,21 @@ impl Reader<'_> {
 
         // 4. Retries and waiting entries precede new ones. Only the probe of an open circuit breaker is a new entry if possible, because
         // those that have failed may be the cause.
-        let mut selection = Selection::new(entries, blocks, count, is_alone, now_ms);
+        let mut selection = Selection::new(entries, blocks, count, is_alone, now_ms, unix_ms);
         let is_probe = group.is_circuit_open();
         let mut new = Vec::new();
         if is_probe && !looks_ahead {
-            new = scan.take_new(group, count, budget)?;
+            new = scan.take_new(group, count, unix_ms, budget)?;
         }
         if new.is_empty() {
             selection.fill(group, is_probe, read.claim_min_idle_ms, budget)?;
         }
         if !is_probe && !looks_ahead {
-            new = scan.take_new(group, selection.room(), budget)?;
+            new = scan.take_new(group, selection.room(), unix_ms, budget)?;
         }
         let missing = selection.missing.or(scan.missing);
-        let is_unfinished = scan.finish(budget);
+        // The entries behind expired ones may be deferred, so that only the next read finds them.
+        let is_unfinished = scan.finish(budget) || selection.has_expired;
 
         // 5. The consumer gets them.
         let delivery = self.give(&selection.taken, new, read.no_ack);

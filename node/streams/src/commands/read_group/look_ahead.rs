@@ -3,6 +3,7 @@
 use super::ranges::Ranges;
 use super::scan::Scan;
 use crate::encoding::block::BlockError;
+use crate::limits::HOLD_WORK;
 use crate::stream::group::Group;
 use crate::stream::group::policy::{Class, Policy};
 use crate::types::budget::Budget;
@@ -20,16 +21,18 @@ impl Scan<'_> {
         Ok(())
     }
 
-    /// Passes entries until it has selected `count` that need not wait. The caller delivers them.
+    /// Passes entries until it has selected `count` that need not wait, and have not expired at `unix_ms`. The caller delivers them.
     pub(super) fn take_new(
         &mut self,
         group: &mut Group,
         count: usize,
+        unix_ms: u64,
         budget: &mut Budget,
     ) -> Result<Vec<EntryId>, BlockError> {
         if count == 0 {
             return Ok(Vec::new());
         }
+        self.unix_ms = unix_ms;
         self.pass_entries(group, Ranges::new(group.listed_up_to()), count, budget)
     }
 
@@ -61,13 +64,20 @@ impl Scan<'_> {
                 && key.is_none_or(|key| !group.has_key(key))
                 && ranges.get(group, partition).is_none()
             {
-                if !budget.admit(entry.packed_len() as u64) {
+                if let Some(reason) = group.expiry_reason(id, entry.packed(), self.unix_ms) {
+                    if !self.examine(entry) {
+                        return false;
+                    }
+                    self.work += HOLD_WORK;
+                    group.expire(id, reason);
+                } else if budget.admit(entry.packed_len() as u64) {
+                    if let Some(key) = key {
+                        group.take_key(id, key);
+                    }
+                    ids.push(id);
+                } else {
                     return false;
                 }
-                if let Some(key) = key {
-                    group.take_key(id, key);
-                }
-                ids.push(id);
                 group.uncount_rewound(id, 1);
                 self.move_past(group, id);
                 return ids.len() < count;

@@ -22,6 +22,8 @@ pub(crate) struct Scan<'a> {
     pub(crate) missing: Option<SegmentRef>,
     /// The scan has rebuilt some pages of deferred ids, and others are still missing.
     pub(super) is_rebuilding: bool,
+    /// The time for the deadlines of the entries that it selects, in milliseconds since the Unix epoch.
+    pub(super) unix_ms: u64,
 }
 
 impl<'a> Scan<'a> {
@@ -30,6 +32,7 @@ impl<'a> Scan<'a> {
             entries,
             blocks,
             is_rebuilding: false,
+            unix_ms: 0,
             work_max: budget.available_work(u64::MAX) / 2,
             work: 0,
             missing: None,

@@ -3,7 +3,7 @@
 use std::ops::Bound::{Excluded, Unbounded};
 
 use crate::encoding::block::{BlockError, Blocks};
-use crate::limits::{HOLD_WORK, SKIPPED_OFFLOADED_MAX};
+use crate::limits::{HOLD_WORK, SCAN_BYTES_PER_WORK, SKIPPED_OFFLOADED_MAX};
 use crate::stream::entries::{Cursor, Entries};
 use crate::stream::group::Group;
 use crate::stream::group::pending::Pending;
@@ -19,6 +19,10 @@ pub(super) struct Selection<'a> {
     count: usize,
     pub(super) taken: Vec<Pending>,
     now_ms: u64,
+    /// The same time for deadlines, in milliseconds since the Unix epoch.
+    unix_ms: u64,
+    /// It has made a dead letter of a waiting entry.
+    pub(super) has_expired: bool,
     /// The reply has no entries of other streams or commands.
     is_alone: bool,
     pub(super) has_suspect: bool,
@@ -28,7 +32,14 @@ pub(super) struct Selection<'a> {
 }
 
 impl<'a> Selection<'a> {
-    pub(super) fn new(entries: &'a Entries, blocks: &'a dyn Blocks, count: usize, is_alone: bool, now_ms: u64) -> Self {
+    pub(super) fn new(
+        entries: &'a Entries,
+        blocks: &'a dyn Blocks,
+        count: usize,
+        is_alone: bool,
+        now_ms: u64,
+        unix_ms: u64,
+    ) -> Self {
         let cursor = entries.cursor(blocks);
         Self {
             entries,
@@ -36,6 +47,8 @@ impl<'a> Selection<'a> {
             count,
             taken: Vec::new(),
             now_ms,
+            unix_ms,
+            has_expired: false,
             is_alone,
             has_suspect: false,
             missing: None,
@@ -145,7 +158,7 @@ impl<'a> Selection<'a> {
         Ok(())
     }
 
-    /// Selects a waiting entry, unless it is offloaded. Returns false at the end of the reply.
+    /// Selects a waiting entry, unless it is offloaded or has expired. Returns false at the end of the reply.
     fn take_waiting(&mut self, group: &mut Group, id: EntryId, budget: &mut Budget) -> Result<bool, BlockError> {
         if let Some(segment) = self.entries.offloaded_at(id) {
             self.missing.get_or_insert(segment);
@@ -157,6 +170,13 @@ impl<'a> Selection<'a> {
             None => _ = group.forget_waiting(id),
             // The reads have not applied a new filter to all waiting entries yet.
             Some(entry) if group.reclassify_after().is_some() && group.filter_waiting(entry) => {}
+            Some(entry)
+                if let Some(reason) = group.expiry_reason(id, entry.packed(), self.unix_ms)
+                    && !crate::mutant!(ExpiredEntryDelivered) =>
+            {
+                budget.spend_work(HOLD_WORK + entry.packed_len() as u64 / SCAN_BYTES_PER_WORK);
+                self.expire(group, id, reason);
+            }
             Some(entry) if budget.admit(entry.packed_len() as u64) => {
                 group.take_waiting(id);
                 self.taken.push(Pending::undelivered(id));
@@ -164,6 +184,20 @@ impl<'a> Selection<'a> {
             Some(_) => return Ok(false),
         }
         Ok(true)
+    }
+
+    /// Makes a dead letter of a waiting entry. Its tenant keeps the turn as long as it has others with that priority that wait.
+    fn expire(&mut self, group: &mut Group, id: EntryId, reason: &str) {
+        let place = group.waiting(id).filter(|waiting| waiting.key.is_none()).and_then(|waiting| waiting.place);
+        group.expire(id, reason);
+        self.has_expired = true;
+        // Entries with a lower priority must not overtake the deferred ones, and other tenants must not wait for a whole backlog.
+        if let Some(place) = place
+            && group.has_only_deferred(Class { key: None, place: Some(place) })
+        {
+            group.end_turn(place.value);
+            self.count = self.taken.len();
+        }
     }
 
     /// Selects an entry, unless it was deleted or has no deliveries left. Returns false at the end of the reply.

@@ -7,6 +7,7 @@ pub(super) mod defaults;
 pub(super) mod groups;
 pub(super) mod info;
 pub(super) mod key_field;
+pub(super) mod named_schedules;
 pub(super) mod pending;
 pub(super) mod policy;
 pub(super) mod policy_options;

@@ -40,7 +40,7 @@ pub(crate) fn info_reply(_: &Command, outcome: &Outcome, _: &mut Payloads) -> Re
         Err(refusal) => return encode::refused(refusal),
     };
     let mut earlier = options(info.policy.clone().unwrap_or_default());
-    let (newest, later) = (earlier.split_off(19), earlier.split_off(8));
+    let (expiry, newest, later) = (earlier.split_off(20), earlier.split_off(19), earlier.split_off(8));
     // Each release has added its fields at the end.
     let mut fields =
         vec![("has-policy", integer(info.policy.is_some().into())), ("paused", integer(info.paused.into()))];
@@ -66,6 +66,8 @@ pub(crate) fn info_reply(_: &Command, outcome: &Outcome, _: &mut Payloads) -> Re
     fields.extend(newest);
     fields.push(("waiting", integer(info.waiting.unwrap_or(0))));
     fields.extend(info.last_passed_id.map(|id| ("last-passed-id", encode::id(id))));
+    fields.extend(expiry);
+    fields.push(("expired", integer(info.counters.expired.unwrap_or(0))));
     encode::map(fields)
 }
 
@@ -98,6 +100,8 @@ pub(super) fn options(policy: Policy) -> Vec<(&'static str, Resp)> {
         ("fair-by", name(policy.fairness_field)),
         ("lookahead", optional(policy.lookahead)),
         ("tenant-in-flight", optional(policy.max_in_flight_per_tenant)),
+        ("max-wait", optional(policy.max_wait_ms)),
+        ("deadline", name(policy.deadline_field)),
     ]
 }
 

@@ -11,7 +11,7 @@ use crate::stream::group::policy::{Backoff, CircuitBreaker, Policy, PolicyOption
 use crate::types::blob::Blob;
 
 /// The word of each option, and the least number of arguments after it.
-const OPTIONS: [(&str, PolicyOption, usize); 15] = [
+const OPTIONS: [(&str, PolicyOption, usize); 17] = [
     ("LEASE", PolicyOption::Lease, 1),
     ("BACKOFF", PolicyOption::Backoff, 2),
     ("MAXDELIVERIES", PolicyOption::MaxDeliveries, 1),
@@ -27,6 +27,8 @@ const OPTIONS: [(&str, PolicyOption, usize); 15] = [
     ("FAIRBY", PolicyOption::FairnessField, 1),
     ("LOOKAHEAD", PolicyOption::Lookahead, 1),
     ("TENANTINFLIGHT", PolicyOption::MaxInFlightPerTenant, 1),
+    ("MAXWAIT", PolicyOption::MaxWait, 1),
+    ("DEADLINE", PolicyOption::DeadlineField, 1),
 ];
 
 /// The options replace the whole policy. After UPDATE, the others keep their values.
@@ -41,7 +43,10 @@ pub(crate) fn set_policy(arguments: &mut Arguments<'_>, encode: Encoder) -> Pars
     if !arguments.is_empty() {
         return Err(arguments.invalid_tail("XGROUP"));
     }
-    Ok(Call::command(SetPolicy { stream, group, policy: Some(policy), update: is_update.then_some(named) }, encode))
+    Ok(Call::command(
+        SetPolicy { stream, group, policy: Some(Box::new(policy)), update: is_update.then_some(named) },
+        encode,
+    ))
 }
 
 /// Takes options up to the first other word. Also returns which were named.
@@ -90,6 +95,8 @@ fn parse_option(policy: &mut Policy, option: PolicyOption, word: &str, arguments
         PolicyOption::FairnessField => policy.fairness_field = Some(arguments.next()?.to_vec()),
         PolicyOption::Lookahead => policy.lookahead = Some(positive(arguments, word)?),
         PolicyOption::MaxInFlightPerTenant => policy.max_in_flight_per_tenant = Some(positive(arguments, word)?),
+        PolicyOption::MaxWait => policy.max_wait_ms = Some(positive(arguments, word)?),
+        PolicyOption::DeadlineField => policy.deadline_field = Some(arguments.next()?.to_vec()),
     }
     Ok(())
 }

@@ -1,8 +1,11 @@
 //! XSCHEDULE, Millstream's own command for scheduled entries.
 
 use super::append::idempotent;
+use super::named_schedules::name;
 use super::policy::positive;
-use crate::commands::{Answer, CancelScheduled, Command, Due, Outcome, Query, Reply, RunScheduled, ScheduleEntry};
+use crate::commands::{
+    Answer, CancelScheduled, Command, Debounce, Due, Outcome, Query, Reply, RunScheduled, ScheduleEntry,
+};
 use crate::limits::COUNT_MAX;
 use crate::redis::arguments::{Arguments, ErrorReply, Parsed, interval_start};
 use crate::redis::call::{Call, Encoder};
@@ -12,22 +15,36 @@ use crate::types::entry::{Entry, Fields};
 use crate::types::entry_id::EntryId;
 
 /// The default of COUNT.
-const LIST_COUNT: u32 = 100;
+pub(super) const LIST_COUNT: u32 = 100;
 
 pub(crate) fn add(arguments: &mut Arguments<'_>, encode: Encoder) -> Parsed<Call> {
     let stream = arguments.stream()?;
-    let with_key = arguments.take_one_of(&[("IDMP", true), ("IDMPAUTO", false)]);
-    let idempotency = with_key.map(|with_key| idempotent(arguments, false, with_key)).transpose()?;
+    let (mut idempotency, mut debounce) = (None, None);
+    loop {
+        if idempotency.is_none()
+            && let Some(with_key) = arguments.take_one_of(&[("IDMP", true), ("IDMPAUTO", false)])
+        {
+            idempotency = Some(idempotent(arguments, false, with_key)?);
+        } else if debounce.is_none() && arguments.take_word("NAME") {
+            debounce = Some(Debounce { name: name(arguments)?, keeps_due: arguments.take_word("KEEPDUE") });
+        } else {
+            break;
+        }
+    }
     let due = match () {
         () if arguments.take_word("DELAY") => Due::AfterMs,
         () if arguments.take_word("AT") => Due::AtMs,
         () => return Err(ErrorReply::err("syntax error, expected DELAY or AT")),
     };
     let due = due(u64::try_from(arguments.integer()?).map_err(|_| ErrorReply::err("the time must not be negative"))?);
-    let (pairs, []) = arguments.rest().as_chunks::<2>() else { return Err(ErrorReply::arity("xschedule|add")) };
-    let fields = Fields::from_pairs(pairs.iter().map(|[name, value]| (name, value)));
-    let fields = fields?;
-    Ok(Call::command(ScheduleEntry { stream, due, fields, idempotency }, encode))
+    let fields = fields(arguments, "xschedule|add")?;
+    Ok(Call::command(ScheduleEntry { stream, due, fields, idempotency, debounce }, encode))
+}
+
+/// The remaining arguments, which are names and values.
+pub(super) fn fields(arguments: &Arguments<'_>, command: &str) -> Parsed<Fields> {
+    let (pairs, []) = arguments.rest().as_chunks::<2>() else { return Err(ErrorReply::arity(command)) };
+    Ok(Fields::from_pairs(pairs.iter().map(|[name, value]| (name, value)))?)
 }
 
 /// The ticket.

@@ -100,7 +100,7 @@ fn check_replies(steps: &[(&str, &str)]) {
         let due = machine.state.timers().filter(|(at_ms, timer)| *at_ms <= machine.now_ms && timer.appends());
         let timers = due.map(|(_, timer)| timer.clone()).collect();
         // Dead letters and scheduled entries are appended as on a leader. Without any, the command is refused.
-        drop(machine.run(FireTimers { timers }.into()));
+        drop(machine.run(FireTimers::new(timers).into()));
         assert_eq!(machine.ask(request), *expected, "{request}");
     }
 }
@@ -357,7 +357,7 @@ fn policies_are_set_shown_and_removed() {
     let counts = "in-flight=0 ready=0 in-backoff=0 held=0 dead=0 failed=0 leases-expired=0 dead-lettered=0 redriven=0 \
                   jitter=nil breaker-failures=nil breaker-pause=nil filter=[] rate=nil rate-period=nil rate-by=nil burst=nil \
                   priority=nil fair-by=nil lookahead=nil filtered=0 deferred=0 circuit-open=0 rate-limited=0 \
-                  tenant-in-flight=nil waiting=0";
+                  tenant-in-flight=nil waiting=0 max-wait=nil deadline=nil expired=0";
     let all = format!(
         "{{has-policy=1 paused=0 lease=30 backoff-min=5 backoff-max=9 max-deliveries=3 dead-letter=d order-by=k \
          max-in-flight=7 consumer-in-flight=2 {counts}}}"

@@ -32,9 +32,9 @@ row_kind! {
         "policy", "policy.lease_ms", "policy.backoff", "policy.max_deliveries", "policy.dead_letter_stream", "policy.ordering_key",
         "policy.max_in_flight", "policy.max_in_flight_per_consumer", "policy.jitter_percent", "policy.circuit_breaker",
         "policy.filter", "policy.rate_limit", "policy.priority_field", "policy.fairness_field", "policy.lookahead",
-        "policy.max_in_flight_per_tenant",
+        "policy.max_in_flight_per_tenant", "policy.max_wait_ms", "policy.deadline_field",
         "counters", "counters.failed", "counters.leases_expired", "counters.dead_lettered", "counters.redriven",
-        "counters.filtered", "flow", "flow.circuit", "flow.bucket", "flow.last_value", "flow.deferred", "flow.new_values",
+        "counters.filtered", "counters.expired", "flow", "flow.circuit", "flow.bucket", "flow.last_value", "flow.deferred", "flow.new_values",
         "flow.had_extra_turn", "flow.deleted_consumers", "flow.reclassify_after", "flow.leases_last_until_ms",
     ]
 }

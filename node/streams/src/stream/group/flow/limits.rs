@@ -22,7 +22,7 @@ impl Group {
     /// How many more entries the group may deliver.
     fn capacity(&self) -> u64 {
         let limit = self.policy().and_then(|policy| policy.max_in_flight).unwrap_or(u64::MAX);
-        if self.is_paused() && !crate::mutant!(PauseIgnored) {
+        if self.is_paused() && !crate::mutant!(PauseIgnored) || self.has_too_many_dead_letters() {
             return 0;
         }
         limit.saturating_sub(self.in_flight()).min(self.flow_capacity())

@@ -194,8 +194,15 @@ impl Group {
 
     /// Ends the turn of a waiting entry's value without a delivery.
     pub(crate) fn skip_turn(&mut self, id: EntryId) {
-        if let Some((place, queue)) = self.waiting(id).and_then(|waiting| waiting.place).zip(self.queue_mut()) {
-            queue.end_turn(place.value);
+        if let Some(place) = self.waiting(id).and_then(|waiting| waiting.place) {
+            self.end_turn(place.value);
+        }
+    }
+
+    /// The same for a value.
+    pub(crate) fn end_turn(&mut self, value: u64) {
+        if let Some(queue) = self.queue_mut() {
+            queue.end_turn(value);
         }
     }
 

@@ -18,6 +18,8 @@ pub(crate) const CONSUMER_DELETED: &str = "consumer deleted";
 pub(crate) const CLAIMED: &str = "claimed while in flight";
 pub(crate) const NO_DELIVERIES_LEFT: &str = "maximum deliveries reached";
 pub(crate) const ENTRY_DELETED: &str = "entry deleted";
+pub(crate) const EXPIRED: &str = "expired";
+pub(crate) const INVALID_DEADLINE: &str = "invalid deadline";
 
 /// When an entry is delivered again after a failure.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

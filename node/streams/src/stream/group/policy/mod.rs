@@ -1,6 +1,7 @@
 //! The policy of a consumer group: how the server retries, limits and orders its deliveries.
 
 mod change;
+mod expiry;
 pub(crate) mod filter;
 pub(crate) mod rate;
 
@@ -69,6 +70,14 @@ pub struct Policy {
     /// The maximum number of entries in flight with one value of the [field that takes turns](Policy::turn_field).
     #[n(14)]
     pub max_in_flight_per_tenant: Option<u64>,
+    /// An entry that has had no delivery this long after the time in its id becomes a dead letter: 1 to [`POLICY_MS_MAX`]
+    /// milliseconds. It requires `dead_letter_stream`.
+    #[n(15)]
+    pub max_wait_ms: Option<u64>,
+    /// The name of a field with such a deadline, in milliseconds since the Unix epoch. It requires `dead_letter_stream`.
+    #[n(16)]
+    #[cbor(with = "minicbor::bytes")]
+    pub deadline_field: Option<Vec<u8>>,
 }
 
 /// A field of [`Policy`].
@@ -105,6 +114,10 @@ pub enum PolicyOption {
     Lookahead,
     #[n(14)]
     MaxInFlightPerTenant,
+    #[n(15)]
+    MaxWait,
+    #[n(16)]
+    DeadlineField,
 }
 
 /// After this many failed deliveries without an acknowledgement, the group delivers one entry after each pause, and failures do
@@ -159,6 +172,9 @@ pub struct PolicyCounters {
     /// Entries that the filter has skipped. `None`: none.
     #[n(4)]
     pub filtered: Option<u64>,
+    /// Entries that have become dead letters because of their deadlines. `None`: none.
+    #[n(5)]
+    pub expired: Option<u64>,
 }
 
 impl Policy {
@@ -190,6 +206,7 @@ impl Policy {
             ("policy.rate_limit.period_ms", rate.map(|rate| rate.period_ms), POLICY_MS_MAX),
             ("policy.rate_limit.burst", rate.and_then(|rate| rate.burst), rate.map_or(0, |rate| rate.entries)),
             ("policy.lookahead", self.lookahead, LOOKAHEAD_MAX),
+            ("policy.max_wait_ms", self.max_wait_ms, POLICY_MS_MAX),
         ];
         for (field, value, max) in numbers {
             if value == Some(0) {
@@ -208,6 +225,7 @@ impl Policy {
             ("policy.rate_limit.field", rate.and_then(|rate| rate.field.as_ref())),
             ("policy.priority_field", self.priority_field.as_ref()),
             ("policy.fairness_field", self.fairness_field.as_ref()),
+            ("policy.deadline_field", self.deadline_field.as_ref()),
         ];
         let filtered = self.filter.iter().flatten().map(|condition| ("policy.filter.field", Some(&condition.field)));
         for (field, name) in names.into_iter().chain(filtered) {
@@ -226,6 +244,10 @@ impl Policy {
                 "policy.max_deliveries",
                 "needs a dead-letter stream, so that no entry is lost",
             ));
+        }
+        if self.has_expiry() && self.dead_letter_stream.is_none() {
+            let option = if self.max_wait_ms.is_some() { "policy.max_wait_ms" } else { "policy.deadline_field" };
+            return Err(Refusal::invalid(option, "needs a dead-letter stream, so that no entry is lost"));
         }
         if self.jitter_percent.is_some() && self.backoff.is_none() {
             return Err(Refusal::invalid("policy.jitter_percent", "needs a backoff"));
@@ -266,6 +288,8 @@ impl Policy {
             PolicyOption::FairnessField => self.fairness_field.clone_from(&from.fairness_field),
             PolicyOption::Lookahead => self.lookahead = from.lookahead,
             PolicyOption::MaxInFlightPerTenant => self.max_in_flight_per_tenant = from.max_in_flight_per_tenant,
+            PolicyOption::MaxWait => self.max_wait_ms = from.max_wait_ms,
+            PolicyOption::DeadlineField => self.deadline_field.clone_from(&from.deadline_field),
         }
     }
 
@@ -284,6 +308,7 @@ impl Policy {
         let fields = self.partition_fields();
         self.dead_letter_stream.as_ref().map_or(0, |name| name.as_bytes().len())
             + fields.into_iter().flatten().map(<[u8]>::len).sum::<usize>()
+            + self.deadline_field.as_ref().map_or(0, Vec::len)
             + self.filter.iter().flatten().map(FieldCondition::byte_len).sum::<usize>()
     }
 
@@ -302,10 +327,10 @@ impl Policy {
         [self.ordering_key.as_deref(), self.priority_field.as_deref(), self.turn_field()]
     }
 
-    /// The names of all fields that [`Policy::admit`] examines.
+    /// The names of all fields that decide about a delivery.
     pub(crate) fn field_names(&self) -> impl Iterator<Item = &[u8]> {
         let filtered = self.filter.iter().flatten().map(|condition| &condition.field[..]);
-        self.partition_fields().into_iter().flatten().chain(filtered)
+        self.partition_fields().into_iter().flatten().chain(filtered).chain(self.deadline_field.as_deref())
     }
 
     /// Returns true if entries may wait while later ones are delivered.

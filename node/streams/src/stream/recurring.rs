@@ -1,0 +1,120 @@
+//! A schedule that appends an entry at each of its ticks. All times are in milliseconds since the Unix epoch.
+
+use minicbor::{Decode, Encode};
+
+use super::Stream;
+use super::group::Group;
+use crate::encoding::block::{BlockError, Blocks};
+use crate::types::entry::{Fields, FieldsError};
+use crate::types::entry_id::EntryId;
+use crate::types::names::{GroupName, ScheduleName};
+use crate::types::recurrence::Recurrence;
+
+/// The names of the last fields of a tick's entry: the schedule, the planned time, and the earlier ticks that the entry also stands for.
+pub const TICK_FIELDS: [&str; 3] = ["schedule-name", "schedule-planned", "schedule-missed"];
+
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub struct Recurring {
+    #[n(0)]
+    pub recurrence: Recurrence,
+    /// A tick is skipped while this group has not finished the last entry.
+    #[n(1)]
+    pub no_overlap: Option<GroupName>,
+    /// All ticks before this time are done. It is the next tick, except for a cron expression that the leader has not computed yet.
+    #[n(2)]
+    pub due_ms: u64,
+    #[n(3)]
+    pub is_paused: bool,
+    /// The ticks before `due_ms` that the next entry stands for. After a long outage, the leader counts them in several steps.
+    #[n(4)]
+    pub outstanding: u64,
+    #[n(5)]
+    pub last: Option<LastTick>,
+    #[n(6)]
+    pub counters: TickCounters,
+}
+
+/// The last entry that a schedule has appended.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
+pub struct LastTick {
+    /// It never decreases, so that no tick is repeated after the clocks were set back.
+    #[n(0)]
+    pub planned_ms: u64,
+    #[n(1)]
+    pub id: EntryId,
+}
+
+/// A tick counts in exactly one of these, unless a pause or a change of the times has dropped it.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode)]
+pub struct TickCounters {
+    /// It includes the entries that a command has triggered.
+    #[n(0)]
+    pub appended: u64,
+    /// A later tick had passed too when the cluster got to it.
+    #[n(1)]
+    pub missed: u64,
+    /// The stream was full.
+    #[n(2)]
+    pub skipped_full: u64,
+    /// The group had not finished the last entry.
+    #[n(3)]
+    pub skipped_overlap: u64,
+}
+
+impl Recurring {
+    pub(crate) fn new(recurrence: Recurrence, no_overlap: Option<GroupName>, now_ms: u64) -> Recurring {
+        let (due_ms, counters) = (recurrence.due_after(now_ms), TickCounters::default());
+        Recurring { recurrence, no_overlap, due_ms, is_paused: false, outstanding: 0, last: None, counters }
+    }
+
+    /// Continues with the first tick after `now_ms`. It is also after the last entry, in case the clocks were set back.
+    pub(crate) fn restart(&mut self, now_ms: u64) {
+        self.due_ms = self.recurrence.due_after(now_ms.max(self.last.map_or(0, |last| last.planned_ms)));
+        self.outstanding = 0;
+    }
+
+    pub(crate) fn note_appended(&mut self, planned_ms: u64, id: EntryId) {
+        let planned_ms = self.last.map_or(planned_ms, |last| last.planned_ms.max(planned_ms));
+        self.last = Some(LastTick { planned_ms, id });
+        self.counters.appended += 1;
+    }
+}
+
+/// The fields of the entry for a tick.
+pub(crate) fn tick_fields(
+    own: &Fields,
+    name: &ScheduleName,
+    planned_ms: u64,
+    missed: u64,
+) -> Result<Fields, FieldsError> {
+    let (planned, missed) = (planned_ms.to_string(), missed.to_string());
+    let added =
+        TICK_FIELDS.map(str::as_bytes).into_iter().zip([name.as_bytes(), planned.as_bytes(), missed.as_bytes()]);
+    Fields::from_pairs(own.iter().chain(added).collect::<Vec<_>>())
+}
+
+impl Stream {
+    /// Whether a group has an entry pending or will still deliver it. `None` if only the entry itself can tell.
+    pub(crate) fn is_known_unfinished(&self, group: &Group, id: EntryId) -> Option<bool> {
+        let counters = self.entries.counters();
+        if group.pending().get(id).is_some() || group.waiting(id).is_some() {
+            Some(true)
+        } else if id < counters.first_id || self.entries.last_live() < Some(id) {
+            Some(false)
+        } else if group.has_passed(id) {
+            if group.has_deferred() || group.is_rewound() { None } else { Some(false) }
+        } else if counters.max_deleted_id < id {
+            Some(true)
+        } else {
+            None
+        }
+    }
+
+    /// The same for an entry that is not pending, by reading its block. For an offloaded entry, the position of the group decides.
+    pub(crate) fn is_unread(&self, group: &Group, id: EntryId, blocks: &dyn Blocks) -> Result<bool, BlockError> {
+        if self.entries.offloaded_at(id).is_some() {
+            return Ok(group.unread_after() < id);
+        }
+        Ok(self.entries.cursor(blocks).get(id)?.is_some_and(|entry| !group.has_read_packed(id, entry.packed())))
+    }
+}
