@@ -32,7 +32,7 @@ impl Log {
     fn create_group(&mut self, policy: Policy) {
         let (stream, group, position) = (orders(), billing(), GroupPosition::After(EntryId::MIN));
         self.run(CreateGroup { stream, group, position, create_stream: true, entries_read: None, defaults: None });
-        self.run(SetPolicy { stream: orders(), group: billing(), policy: Some(policy), update: None });
+        self.run(SetPolicy { stream: orders(), group: billing(), policy: Some(Box::new(policy)), update: None });
     }
 
     /// Reads new entries. Returns their ids, and true if the read has reached a limit.
@@ -59,7 +59,7 @@ impl Log {
     }
 
     fn fire(&mut self, timer: Timer) -> DeliveriesFired {
-        let Reply::TimersFired(fired) = self.run(FireTimers { timers: vec![timer] }) else { panic!("not fired") };
+        let Reply::TimersFired(fired) = self.run(FireTimers::new(vec![timer])) else { panic!("not fired") };
         fired.deliveries.unwrap_or_default()
     }
 
@@ -265,7 +265,7 @@ fn large_fields() -> (Fields, u64) {
 #[test]
 fn scheduled_entries_are_limited_in_bytes() {
     let (mut log, (fields, bytes)) = (Log::with(0), large_fields());
-    let schedule = ScheduleEntry { stream: orders(), due: Due::AtMs(0), fields, idempotency: None };
+    let schedule = ScheduleEntry { stream: orders(), due: Due::AtMs(0), fields, idempotency: None, debounce: None };
     (0..SCHEDULED_BYTES_MAX / bytes).for_each(|_| drop(log.run(schedule.clone())));
     assert!(matches!(log.try_run(schedule.clone()), Err(Refusal::LimitExceeded { limit: SCHEDULED_BYTES_MAX, .. })));
     assert_eq!(log.fire(Timer::Schedule(orders())).scheduled, COPIED_BYTES_MAX.div_ceil(bytes));

@@ -47,7 +47,7 @@ impl Replica {
         let timers: Vec<_> = due.take(limits::TIMERS_MAX).collect();
         if !timers.is_empty() {
             self.operations += timers.len() as u64;
-            self.apply(None, FireTimers { timers }.into()).unwrap();
+            self.apply(None, FireTimers::new(timers).into()).unwrap();
         }
     }
 

@@ -11,6 +11,7 @@ mod backlogs;
 mod expectations;
 mod group_reads;
 mod key_field;
+mod schedules;
 mod upgrade;
 
 use std::collections::BTreeSet;
@@ -508,7 +509,7 @@ fn workers_and_key_shares_of_version_12_stay_readable() {
         XREADGROUP GROUP g ada COUNT 1 STREAMS s >; XGROUP POLICY s g UPDATE LEASE 1000";
     commands.extend(requests.split("; ").map(|request| redis_command(0, request)));
     let timer = Timer::Retries { stream: stream.clone(), group: "g".parse().unwrap() };
-    commands.push(FireTimers { timers: vec![timer] }.into());
+    commands.push(FireTimers::new(vec![timer]).into());
     commands.extend(["XCLAIM s g bob 0 2", "XEXTEND s g bob 2"].map(|request| redis_command(0, request)));
     commands.push(DeleteConsumer { stream, group, consumer, if_empty: Some(true) }.into());
     let story = Vec::from_iter(commands.into_iter().zip(1..).map(|(command, n)| {
@@ -749,7 +750,7 @@ fn story_of_values() -> Vec<Proposal> {
         patterns: Vec::new(),
         channels: Some(vec!["news".to_owned()]),
     };
-    commands.extend([create.into(), report.into(), FireTimers { timers: vec![Timer::Values] }.into()]);
+    commands.extend([create.into(), report.into(), FireTimers::new(vec![Timer::Values]).into()]);
 
     // The outcome of a script is in the log only for its retries.
     let run = RunScript { request: vec!["EVAL".into()], db: 0, user: "ada".to_owned(), is_resp3: true, settings: None };
@@ -808,7 +809,8 @@ fn story_of_policies() -> Vec<Proposal> {
         Timer::DeadLetters { stream: jobs(), group: workers() },
         Timer::Schedule(jobs()),
     ];
-    let schedule = |due| ScheduleEntry { stream: jobs(), due, fields: job(9), idempotency: None }.into();
+    let schedule =
+        |due| ScheduleEntry { stream: jobs(), due, fields: job(9), idempotency: None, debounce: None }.into();
     let (position, start, end) = (GroupPosition::End, EntryId::MIN, EntryId::MAX);
     let mut first: Vec<Command> = vec![
         CreateGroup {
@@ -821,7 +823,7 @@ fn story_of_policies() -> Vec<Proposal> {
         }
         .into(),
         SetPolicy { stream: jobs(), group: workers(), policy: None, update: None }.into(),
-        SetPolicy { stream: jobs(), group: workers(), policy, update: None }.into(),
+        SetPolicy { stream: jobs(), group: workers(), policy: policy.map(Box::new), update: None }.into(),
     ];
     first.extend(
         [1, 2, 3, 4, 5, 6, 6]
@@ -843,7 +845,7 @@ fn story_of_policies() -> Vec<Proposal> {
         CancelScheduled { stream: jobs(), tickets: vec![id(9_000, 2)] }.into(),
     ]);
     let third = vec![
-        FireTimers { timers: timers[..1].to_vec() }.into(),
+        FireTimers::new(timers[..1].to_vec()).into(),
         read.into(),
         settle(&[
             (2, None, SettleAction::Release),
@@ -856,7 +858,7 @@ fn story_of_policies() -> Vec<Proposal> {
         Query::Policy { stream: jobs(), group: workers() }.into(),
         Query::Scheduled { stream: jobs(), start, count: 5 }.into(),
     ];
-    let phases = [(1_000, first), (2_000, vec![FireTimers { timers }.into()]), (2_100, third)];
+    let phases = [(1_000, first), (2_000, vec![FireTimers::new(timers).into()]), (2_100, third)];
     let proposal = |at_ms, command| Proposal { at_ms, request: None, command, bytes_max: 0, users_at: 0 };
     phases.into_iter().flat_map(|(at_ms, commands)| commands.into_iter().map(move |it| proposal(at_ms, it))).collect()
 }
@@ -876,7 +878,7 @@ fn story_of_timers() -> Vec<Proposal> {
         (1_000, OpenSession::default().into()),
         (1_000, append("orders", NewId::Auto).into()),
         (1_000, configure.into()),
-        (4_000_000, FireTimers { timers }.into()),
+        (4_000_000, FireTimers::new(timers).into()),
     ];
     commands.map(|(at_ms, command)| Proposal { at_ms, request: None, command, bytes_max: 0, users_at: 0 }).to_vec()
 }
@@ -972,6 +974,7 @@ fn the_stories_are_complete() {
         group_reads::story(),
         backlogs::story(),
         key_field::story(),
+        schedules::story(),
         story_of_holds(),
     ]
     .concat();

@@ -1,6 +1,7 @@
 //! The integration tests as one program, so that the generic code that they share is compiled once.
 
 mod bounds;
+mod calendar;
 mod checkpoint_sizes;
 mod earlier_logs;
 mod formats;
@@ -17,6 +18,7 @@ mod read_ahead;
 mod request_keys;
 mod restored;
 mod sample;
+mod schedules;
 mod stored_values;
 mod support;
 mod values;

@@ -184,7 +184,7 @@ impl Jobs {
         let end_ms = self.now_ms + ms;
         while let Some((at_ms, timer)) = self.next_timer().filter(|(at_ms, _)| *at_ms <= end_ms) {
             self.now_ms = self.now_ms.max(at_ms);
-            self.apply(FireTimers { timers: vec![timer] }.into()).outcome.unwrap();
+            self.apply(self.state.plan_timers(vec![timer], self.now_ms).into()).outcome.unwrap();
         }
         self.now_ms = end_ms;
     }

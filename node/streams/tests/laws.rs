@@ -200,8 +200,7 @@ fn redrive(stream: StreamName, group: GroupName, count: u32) -> Command {
 
 fn fire_deliveries(stream: StreamName, group: GroupName) -> Command {
     let retries = Timer::Retries { stream: stream.clone(), group: group.clone() };
-    FireTimers { timers: vec![Timer::DeadLetters { stream: stream.clone(), group }, retries, Timer::Schedule(stream)] }
-        .into()
+    FireTimers::new(vec![Timer::DeadLetters { stream: stream.clone(), group }, retries, Timer::Schedule(stream)]).into()
 }
 
 /// The commands for policies and scheduled entries that are allowed in a batch.
@@ -210,13 +209,13 @@ fn policy_operation() -> impl Strategy<Value = Command> {
         (id(), settle_action()).prop_map(|(id, action)| Settlement { id, token: None, action, delay_ms: None });
     prop_oneof![
         6 => (stream(), group(), prop::option::weighted(0.9, group_policy()))
-            .prop_map(|(stream, group, policy)| SetPolicy { stream, group, policy, update: None }.into()),
+            .prop_map(|(stream, group, policy)| SetPolicy { stream, group, policy: policy.map(Box::new), update: None }.into()),
         1 => (stream(), group(), any::<bool>()).prop_map(|(stream, group, paused)| PauseGroup { stream, group, paused }.into()),
         3 => (stream(), group(), consumer(), prop::collection::vec(settlement, 0..30))
             .prop_map(|(stream, group, consumer, settlements)| Settle { stream, group, consumer, settlements }.into()),
         2 => (stream(), group(), 0u32..4).prop_map(|(stream, group, count)| redrive(stream, group, count)),
         2 => (stream(), 0u64..60, fields())
-            .prop_map(|(stream, due_ms, fields)| ScheduleEntry { stream, due: Due::AtMs(due_ms), fields, idempotency: None }.into()),
+            .prop_map(|(stream, due_ms, fields)| ScheduleEntry { stream, due: Due::AtMs(due_ms), fields, idempotency: None, debounce: None }.into()),
         1 => (stream(), ids()).prop_map(|(stream, tickets)| CancelScheduled { stream, tickets }.into()),
     ]
 }
@@ -285,7 +284,7 @@ fn job_command(state: &State, (kind, number, consumer, action): (u8, u64, Consum
         20 => DeleteConsumer { stream, group, consumer, if_empty: None }.into(),
         21 => PauseGroup { stream, group, paused: ids_only }.into(),
         22 => redrive(stream, group, count),
-        23 => ScheduleEntry { stream, due: Due::AfterMs(number), fields, idempotency: None }.into(),
+        23 => ScheduleEntry { stream, due: Due::AfterMs(number), fields, idempotency: None, debounce: None }.into(),
         _ => fire_deliveries(stream, group),
     }
 }
@@ -381,7 +380,7 @@ fn command() -> impl Strategy<Value = Command> {
         5 => (stream(), group()).prop_map(|(stream, group)| fire_deliveries(stream, group)),
         2 => query(),
         1 => prop::collection::vec(stream(), 0..3).prop_map(|streams| EnforceRetention { streams }.into()),
-        1 => stream().prop_map(|name| FireTimers { timers: vec![Timer::Key(name), Timer::Sessions] }.into()),
+        1 => stream().prop_map(|name| FireTimers::new(vec![Timer::Key(name), Timer::Sessions]).into()),
         1 => Just(OpenSession { owner: Some("ada".to_owned()) }.into()),
         1 => (1u64..20).prop_map(|session| CloseSession { session }.into()),
         1 => select(vec!["blue", "green"])
@@ -622,7 +621,7 @@ proptest! {
         let (position, entries_read) = (GroupPosition::End, None);
         let create = CreateGroup { stream: stream.clone(), group: group.clone(), position, create_stream: true, entries_read, defaults: None };
         prop_assert_eq!(run(&mut state, create.into()), Ok(()));
-        prop_assert_eq!(run(&mut state, SetPolicy { stream, group, policy: Some(policy), update: None }.into()), Ok(()));
+        prop_assert_eq!(run(&mut state, SetPolicy { stream, group, policy: Some(Box::new(policy)), update: None }.into()), Ok(()));
         for step in steps {
             let command = job_command(&state, step);
             prop_assert_eq!(run(&mut state, command), Ok(()));

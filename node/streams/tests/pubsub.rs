@@ -81,6 +81,6 @@ fn numbers_expire_unless_their_node_renews_them() {
     assert_eq!(machine.report((2, Some(1), 2), &[]), Ok(()));
     machine.now_ms += 1_000;
     assert_eq!(machine.report((1, Some(1), 2), &[]), Err(Refusal::Outdated));
-    machine.apply(None, FireTimers { timers: vec![Timer::Values] });
+    machine.apply(None, FireTimers::new(vec![Timer::Values]));
     assert_eq!(machine.receivers(), 10);
 }

@@ -86,7 +86,7 @@ fn a_retention_reads_only_blocks_that_were_read_ahead() {
     };
     apply(&mut state, 0, configure.into(), &store);
     let timers = state.timers().map(|(_, timer)| timer.clone()).collect();
-    let [ahead, needed] = blocks_read(&mut state, &store, 10_000, FireTimers { timers }.into());
+    let [ahead, needed] = blocks_read(&mut state, &store, 10_000, FireTimers::new(timers).into());
     assert!(!needed.is_empty());
     assert_eq!(ahead, needed);
 }

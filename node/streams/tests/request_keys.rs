@@ -75,7 +75,7 @@ fn the_timer_deletes_the_keys_of_an_idle_cluster() {
             let (deadline_ms, timer) = replica.state.timers().map(|(ms, timer)| (ms, timer.clone())).next().unwrap();
             assert_eq!(deadline_ms, 360_000);
             replica.now_ms = deadline_ms;
-            replica.apply(None, FireTimers { timers: vec![timer] }.into());
+            replica.apply(None, FireTimers::new(vec![timer]).into());
         }
         assert_eq!(replica.state.timers().count(), 0);
         replica.restart();
@@ -122,7 +122,7 @@ fn one_user_leaves_memory_for_the_others() {
     assert_eq!([1, 2, 3].map(|user| fill(&mut replica, user)), [0, 16, 4]);
     assert_eq!(replica.state.request_key_memory().next_expiry_ms, Some(REQUEST_KEY_MS + 5_000));
     replica.now_ms = REQUEST_KEY_MS + 5_000;
-    replica.apply(None, FireTimers { timers: vec![Timer::Sessions] }.into());
+    replica.apply(None, FireTimers::new(vec![Timer::Sessions]).into());
     assert_eq!(fill(&mut replica, 1), 80);
 }
 

@@ -150,7 +150,7 @@ fn trials_rollbacks_checkpoints_and_restarts_change_nothing() {
         let mut frozen_rows = None;
         for at_ms in (0..4_000).step_by(5) {
             let due = plain.state.timers().filter(|(ms, _)| *ms <= at_ms).map(|(_, timer)| timer.clone());
-            let fire = FireTimers { timers: due.collect() };
+            let fire = FireTimers::new(due.collect());
             let command = match random.below(10) {
                 // Before, in the middle of, and long after the first commands.
                 _ if at_ms == 600 * u64::from(seed) => upgrade(),

@@ -78,7 +78,7 @@ pub(crate) fn check(command: &Command) -> Vec<Refusal> {
             require(!streams.is_empty(), invalid());
             require(streams.len() <= RETENTION_STREAMS_MAX, too_large(RETENTION_STREAMS_MAX as u64));
         }
-        Command::FireTimers(FireTimers { timers }) => {
+        Command::FireTimers(FireTimers { timers, .. }) => {
             require(!timers.is_empty(), invalid());
             require(timers.len() <= limits::TIMERS_MAX, too_large(limits::TIMERS_MAX as u64));
         }
@@ -95,6 +95,7 @@ pub(crate) fn check(command: &Command) -> Vec<Refusal> {
             let rate = policy.rate_limit.as_ref();
             for (number, limit) in [
                 (policy.max_in_flight_per_tenant, DELIVERY_COUNT_MAX),
+                (policy.max_wait_ms, POLICY_MS_MAX),
                 (policy.jitter_percent, 100),
                 (policy.circuit_breaker.map(|breaker| breaker.failures), DELIVERY_COUNT_MAX),
                 (policy.circuit_breaker.map(|breaker| breaker.pause_ms), POLICY_MS_MAX),
@@ -110,6 +111,16 @@ pub(crate) fn check(command: &Command) -> Vec<Refusal> {
             let key_bytes = policy.ordering_key.as_ref().map(Vec::len);
             require(key_bytes != Some(0), invalid());
             require(key_bytes <= Some(NAME_BYTES_MAX), too_large(NAME_BYTES_MAX as u64));
+        }
+        Command::ScheduleEntry(ScheduleEntry { debounce: Some(Debounce { name, .. }), .. }) => {
+            require(!name.as_bytes().is_empty(), invalid());
+        }
+        Command::SetRecurring(SetRecurring { name, recurrence, .. }) => {
+            require(!name.as_bytes().is_empty(), invalid());
+            if let Recurrence::EveryMs(interval_ms) = recurrence {
+                require(1_000 <= *interval_ms, invalid());
+                require(*interval_ms <= limits::SCHEDULE_MS_MAX, too_large(limits::SCHEDULE_MS_MAX));
+            }
         }
         Command::Settle(Settle { settlements, .. }) => {
             require(!settlements.is_empty(), invalid());
@@ -169,6 +180,7 @@ fn count_of(query: &Query) -> u32 {
         | Query::Pending(PendingQuery { count, .. })
         | Query::Groups { count, .. }
         | Query::Scheduled { count, .. }
+        | Query::Schedules { count, .. }
         | Query::Waiting { count, .. }
         | Query::Consumers { count, .. } => *count,
         Query::Stream(_)

@@ -191,7 +191,7 @@ impl Cluster {
                 Ok(RefusalRecorded { is_new }.into())
             }
             Command::ChangeUsers(command) => self.change_users(index, command).map(Reply::from),
-            Command::FireTimers(FireTimers { timers }) if timers.contains(&Timer::Sessions) => {
+            Command::FireTimers(FireTimers { timers, .. }) if timers.contains(&Timer::Sessions) => {
                 let mut observed = observed.clone();
                 if let Ok(Reply::TimersFired(fired)) = &mut observed {
                     let (expected, closed) = (self.close_expired(), std::mem::take(&mut fired.sessions));

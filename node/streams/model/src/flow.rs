@@ -10,7 +10,7 @@ use crate::state::{Corners, Group, Pending, Stream, Wait};
 
 const NANOS_PER_MILLI: u128 = 1_000_000;
 
-fn value_of<'a>(fields: &'a Fields, name: &[u8]) -> Option<&'a [u8]> {
+pub(crate) fn value_of<'a>(fields: &'a Fields, name: &[u8]) -> Option<&'a [u8]> {
     fields.iter().find(|(other, _)| *other == name).map(|(_, value)| value)
 }
 
@@ -36,6 +36,7 @@ pub(crate) fn looks_ahead(policy: &Policy) -> bool {
 pub(crate) fn is_coherent(policy: &Policy) -> bool {
     let rate_field = policy.rate_limit.clone().and_then(|limit| limit.field);
     (policy.max_deliveries.is_none() || policy.dead_letter_stream.is_some())
+        && (policy.max_wait_ms.is_none() && policy.deadline_field.is_none() || policy.dead_letter_stream.is_some())
         && (policy.jitter_percent.is_none() || policy.backoff.is_some())
         && (rate_field.is_none() || rate_field == turn_field(policy))
         && (policy.priority_field.is_none() || policy.priority_field != turn_field(policy))

@@ -67,6 +67,7 @@ impl Model {
             return Ok(GroupPositionSet {});
         }
         let backwards = last_id < group.last_id;
+        group.uncounted_up_to = None;
         let had_rewinds = !std::mem::take(&mut group.rewinds).is_empty();
         if (last_id, entries_read) != (group.last_id, group.entries_read) || group.has_unread() || had_rewinds {
             if !is_unchanged {
@@ -191,6 +192,7 @@ impl Model {
         };
         let mut order: Vec<_> = streams.iter().enumerate().collect();
         order.sort_by_key(|(_, read)| !is_first(read));
+        let (unix_ms, mut is_unfinished) = (now_ms.saturating_add_signed(self.offset_ms), false);
         for (position, GroupRead { stream, from }) in order {
             let has_others =
                 has_history || command.is_continuation.is_some() || deliveries.iter().any(|it| !it.ids.is_empty());
@@ -199,8 +201,16 @@ impl Model {
             // The group is removed from the stream during the read, so that both can be borrowed.
             let mut group = stream.groups.remove(group_name).unwrap();
             group.see(consumer, now_ms);
-            let mut reader =
-                Reader { stream, group: &mut group, consumer, now_ms, budget: &mut budget, corners: &mut self.corners };
+            let mut reader = Reader {
+                stream,
+                group: &mut group,
+                consumer,
+                now_ms,
+                unix_ms,
+                has_expired: false,
+                budget: &mut budget,
+                corners: &mut self.corners,
+            };
             let delivery = match from {
                 _ if reader.group.paused && (!is_current || *from == GroupReadFrom::New) => {
                     reader.corners.reach("policy: a paused group was read");
@@ -228,13 +238,14 @@ impl Model {
                     delivery
                 }
             };
+            is_unfinished |= reader.has_expired && delivery.ids.is_empty();
             if Rules::V0_6 <= self.rules {
                 self.tokens = self.tokens.max(group.next_token);
             }
             stream.groups.insert(group_name.clone(), group);
             deliveries[position] = delivery;
         }
-        Ok(Delivered { streams: deliveries, more: budget.cut })
+        Ok(Delivered { streams: deliveries, more: budget.cut || is_unfinished })
     }
 
     /// XACK.
@@ -530,6 +541,9 @@ pub(crate) struct Reader<'a, 'b> {
     pub(crate) group: &'a mut Group,
     pub(crate) consumer: &'a ConsumerName,
     pub(crate) now_ms: u64,
+    pub(crate) unix_ms: u64,
+    /// A waiting entry has expired, so a read without a delivery must be repeated.
+    pub(crate) has_expired: bool,
     pub(crate) budget: &'a mut Budget<'b>,
     pub(crate) corners: &'a mut Corners,
 }

@@ -56,7 +56,11 @@ impl Group {
             self.flow.deferred.clear();
             self.convert(corners);
             unread.extend(self.waiting.keys());
-            let after = after.min(self.read_up_to());
+            let (deferred_after, after) = (after, after.min(self.read_up_to()));
+            let before_deferred =
+                stream.entries.iter().map(|it| it.id).rfind(|id| after < *id && *id <= deferred_after);
+            let mut ids = std::iter::successors(after.next(), |id| id.next()).take_while(|id| *id <= deferred_after);
+            self.uncounted_up_to = if ids.all(|id| self.waiting.contains_key(&id)) { None } else { before_deferred };
             self.rewinds.push(Rewind { after, last, unread, policy, ranges: Default::default() });
             self.forget_unread();
             (self.last_id, self.entries_read) = (after, None);

@@ -329,8 +329,8 @@ impl Model {
         let mut group = self.named_group(stream, name)?.clone();
         let old = group.policy.clone().unwrap_or_default();
         let policy = &match (policy, update) {
-            (Some(given), Some(options)) => Some(updated(old.clone(), given.clone(), options)),
-            _ => policy.clone(),
+            (Some(given), Some(options)) => Some(updated(old.clone(), (**given).clone(), options)),
+            _ => policy.as_deref().cloned(),
         };
         if !policy.as_ref().is_none_or(is_coherent) {
             return Err(invalid().into());
@@ -619,7 +619,7 @@ fn updated(old: Policy, new: Policy, options: &[PolicyOption]) -> Policy {
         ordering_key: OrderingKey, max_in_flight: MaxInFlight, max_in_flight_per_consumer: MaxInFlightPerConsumer,
         jitter_percent: Jitter, circuit_breaker: CircuitBreaker, filter: Filter, rate_limit: RateLimit,
         priority_field: PriorityField, fairness_field: FairnessField, lookahead: Lookahead,
-        max_in_flight_per_tenant: MaxInFlightPerTenant
+        max_in_flight_per_tenant: MaxInFlightPerTenant, max_wait_ms: MaxWait, deadline_field: DeadlineField
     }
 }
 

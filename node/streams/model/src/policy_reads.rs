@@ -159,6 +159,19 @@ impl Reader<'_, '_> {
             }
             return true;
         };
+        if let Some(waiting) = self.group.waiting.get(&id).cloned()
+            && self.expire(id, &fields)
+        {
+            self.has_expired = true;
+            if let Some(place) = waiting.place
+                && waiting.key.is_none()
+                && self.group.has_only_deferred(&waiting)
+            {
+                self.group.flow.last_value = place.value;
+                selected.close();
+            }
+            return true;
+        }
         if self.group.give_up_if_exhausted(id, self.corners) {
             return true;
         }
@@ -223,6 +236,8 @@ impl Reader<'_, '_> {
                 self.corners.reach("policy: an entry was held back");
                 let held = self.group.put(id, None, 0, 0);
                 (held.wait, held.key) = (Some(Wait::Key), entry.key);
+            } else if self.expire(id, fields) {
+                self.corners.reach("policy: a new entry expired");
             } else if self.budget.admit(packed_len(fields)) {
                 self.corners.reach_if(self.group.is_ordered() && key.is_none(), "policy: an entry had no key");
                 selected.push(entry);
@@ -231,6 +246,12 @@ impl Reader<'_, '_> {
             }
             self.group.entries_read = entries_read_after(self.stream, self.group, id);
             self.group.last_id = id;
+            if let Some(last) = self.group.uncounted_up_to {
+                self.group.entries_read = None;
+                if last <= id && !self.group.has_unread() {
+                    self.group.uncounted_up_to = None;
+                }
+            }
             if let Some((position, read)) = self.group.rewound_from.take_if(|(position, _)| *position <= id) {
                 self.group.entries_read = if position == id { read } else { None };
             }

@@ -41,6 +41,9 @@ impl Model {
             Query::Scheduled { stream, start, count } => {
                 Answer::Scheduled(self.list_scheduled(stream, *start, *count, &mut budget))
             }
+            Query::Schedules { stream, start, count } => {
+                Answer::Schedules(self.list_schedules(stream, start, *count, &mut budget))
+            }
             Query::Details { stream: name, count } => {
                 let details = Box::new(self.details_within(name, *count, &mut budget)?);
                 self.corners.reach_if(details.truncated, "bytes: details did not fit");

@@ -5,13 +5,13 @@ use millstream_streams::*;
 
 use crate::budget::Budget;
 use crate::idempotency::{expire, is_expired, key_of};
-use crate::outcome::{Step, too_large};
+use crate::outcome::{Step, invalid, too_large};
 use crate::state::{Key, Model};
 
 impl Model {
     /// XSCHEDULE ADD.
     pub(crate) fn schedule_entry(&mut self, index: u64, command: &ScheduleEntry) -> Step<EntryScheduled> {
-        let due_ms = match command.due {
+        let mut due_ms = match command.due {
             Due::AfterMs(delay_ms) => self.unix_ms().saturating_add(delay_ms),
             Due::AtMs(due_ms) if command.idempotency.is_some() => due_ms.max(self.unix_ms()),
             Due::AtMs(due_ms) => due_ms,
@@ -30,9 +30,24 @@ impl Model {
             stream.last_change_index = index;
             return Ok(EntryScheduled { ticket, duplicate: Some(true) });
         }
-        stream.refusal(&command.stream).filter(|_| !self.ignores_capacity).map_or(Ok(()), Err)?;
+        if command.debounce.as_ref().is_some_and(|it| stream.recurring.contains_key(&it.name)) {
+            return Err(invalid().into());
+        }
+        if !self.ignores_capacity {
+            stream.refusal(&command.stream).map_or(Ok(()), Err)?;
+        }
         stream.last_change_index = index;
         stream.tickets += 1;
+        if let Some(Debounce { name, keeps_due }) = &command.debounce {
+            if let Some(replaced) = stream.ticket_of(name) {
+                self.corners.reach("schedule: replaced by its name");
+                stream.scheduled.retain(|(ticket, _)| *ticket != replaced);
+                if *keeps_due {
+                    due_ms = if keyed.is_some() { replaced.ms.max(now_ms) } else { replaced.ms };
+                }
+            }
+            stream.names.insert(name.clone(), EntryId::new(due_ms, stream.tickets));
+        }
         let ticket = EntryId::new(due_ms, stream.tickets);
         stream.scheduled.push((ticket, command.fields.clone()));
         stream.scheduled.sort_by_key(|(ticket, _)| *ticket);
@@ -59,7 +74,7 @@ impl Model {
         Ok(ScheduledRun { ids })
     }
 
-    fn append_plainly(&mut self, index: u64, stream: &StreamName, fields: Fields) -> Step<Appended> {
+    pub(crate) fn append_plainly(&mut self, index: u64, stream: &StreamName, fields: Fields) -> Step<Appended> {
         let stream = stream.clone();
         let append = Append {
             stream,
@@ -103,7 +118,11 @@ impl Model {
 
     /// No command gives a key an expiry, so the timer of a key only enforces retention. [`Cluster`](crate::Cluster) closes the
     /// sessions.
-    pub(crate) fn fire_timers(&mut self, index: u64, FireTimers { timers }: &FireTimers) -> Step<TimersFired> {
+    pub(crate) fn fire_timers(
+        &mut self,
+        index: u64,
+        FireTimers { timers, cron_ticks }: &FireTimers,
+    ) -> Step<TimersFired> {
         let (mut retention, mut fired) = (RetentionEnforced { trimmed: 0, expired: 0 }, DeliveriesFired::default());
         for timer in timers {
             match timer {
@@ -117,7 +136,10 @@ impl Model {
                 Timer::Retries { stream, group } => self.fire_retries(index, stream, group, &mut fired),
                 Timer::DeadLetters { stream, group } => self.fire_dead_letters(index, stream, group, &mut fired),
                 Timer::KeyIndex(stream) => self.fire_key_index(stream),
-                Timer::Schedule(stream) => self.fire_schedule(index, stream, &mut fired),
+                Timer::Schedule(stream) => {
+                    self.fire_schedule(index, stream, &mut fired);
+                    self.fire_recurring(index, stream, cron_ticks.as_deref().unwrap_or_default(), &mut fired);
+                }
             }
         }
         let deliveries = (fired != DeliveriesFired::default()).then_some(fired);

@@ -81,6 +81,9 @@ pub struct Stream {
     pub last_change_index: u64,
     /// Tickets and fields of the scheduled entries, in ascending order.
     pub scheduled: Vec<(EntryId, Fields)>,
+    /// The tickets of those with a name. A name whose ticket is gone is free.
+    pub names: BTreeMap<ScheduleName, EntryId>,
+    pub recurring: BTreeMap<ScheduleName, (Fields, Recurring)>,
     /// Number of entries ever scheduled.
     pub tickets: u64,
     pub key_field: Option<Blob>,
@@ -144,6 +147,9 @@ pub struct Group {
     pub rewinds: Vec<Rewind>,
     /// During a read that starts again: the position before, with its `entries_read`.
     pub rewound_from: Option<(EntryId, Option<u64>)>,
+    /// After a failed conversion: the last entry before the deferred ones. `entries_read` is unknown until the group has read all
+    /// entries that it passes, and is beyond that one.
+    pub uncounted_up_to: Option<EntryId>,
     /// Entries that were trimmed before a consumer received them.
     pub trimmed_unread: u64,
     /// A copy of [`Model::rules`], made before each command.

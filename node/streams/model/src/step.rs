@@ -119,6 +119,10 @@ impl Model {
             Command::ScheduleEntry(command) => self.schedule_entry(index, command)?.into(),
             Command::CancelScheduled(command) => self.cancel_scheduled(index, command).into(),
             Command::RunScheduled(command) => self.run_scheduled(index, command)?.into(),
+            Command::SetRecurring(command) => self.set_recurring(index, command)?.into(),
+            Command::PauseSchedule(command) => self.pause_schedule(index, command)?.into(),
+            Command::TriggerSchedule(command) => self.trigger_schedule(index, command)?.into(),
+            Command::DeleteSchedule(command) => self.delete_schedule(index, command).into(),
             Command::SetTimeOffset(SetTimeOffset { offset_ms }) => {
                 TimeOffsetSet { step_ms: offset_ms - std::mem::replace(&mut self.offset_ms, *offset_ms) }.into()
             }

@@ -74,7 +74,7 @@ impl goldenscript::Runner for Runner {
                 let timers: Vec<_> = due.map(|(_, timer)| timer.clone()).collect();
                 match timers.is_empty() {
                     true => "no timer is due\n".to_owned(),
-                    false => self.propose(None, FireTimers { timers }.into())?,
+                    false => self.propose(None, FireTimers::new(timers).into())?,
                 }
             }
             "answer_bytes" => {

@@ -75,7 +75,7 @@ pub(crate) fn command(
                     _ => return Err(format!("no such timer: {kind}").into()),
                 });
             }
-            FireTimers { timers }.into()
+            FireTimers::new(timers).into()
         }
         "schedule" => {
             let due = key(args, "_delay")?.map(Due::AfterMs).or(key(args, "_at")?.map(Due::AtMs));
@@ -84,6 +84,7 @@ pub(crate) fn command(
                 due: due.ok_or("no time")?,
                 fields: fields(args)?,
                 idempotency: None,
+                debounce: None,
             }
             .into()
         }
@@ -156,8 +157,8 @@ fn of_group(
             SetGroupPosition { stream, group, position, entries_read }.into()
         }
         "set_policy" => {
-            SetPolicy { stream, group, policy: Some(group_policy(args)?).filter(|_| !flag("none")), update: None }
-                .into()
+            let policy = Box::new(group_policy(args)?);
+            SetPolicy { stream, group, policy: if flag("none") { None } else { Some(policy) }, update: None }.into()
         }
         "pause" | "resume" => PauseGroup { stream, group, paused: name == "pause" }.into(),
         "settle" => Settle { stream, group, consumer, settlements: settlements(args)? }.into(),

@@ -85,6 +85,10 @@ fn reply(reply: &Reply) -> String {
         | Reply::UpgradeFinished(_)
         | Reply::KeyFieldSet(_)
         | Reply::KeyErased(_)
+        | Reply::RecurringSet(_)
+        | Reply::SchedulePaused(_)
+        | Reply::ScheduleTriggered(_)
+        | Reply::ScheduleDeleted(_)
         | Reply::DeletionsFinalized(_)
         | Reply::RefusalRecorded(_)
         | Reply::Offloaded(_) => unreachable!("no script has these commands"),
@@ -107,7 +111,7 @@ fn reply(reply: &Reply) -> String {
         Reply::EntryScheduled(EntryScheduled { ticket, .. }) => format!("ticket {ticket}"),
         Reply::ScheduledCancelled(ScheduledCancelled { cancelled }) => format!("cancelled {cancelled}"),
         Reply::TimersFired(TimersFired { deliveries: Some(fired), .. }) => {
-            let DeliveriesFired { backoffs, leases, dead_letters, scheduled } = *fired;
+            let DeliveriesFired { backoffs, leases, dead_letters, scheduled, .. } = *fired;
             let all =
                 [(backoffs, "backoffs"), (leases, "leases"), (dead_letters, "dead letters"), (scheduled, "scheduled")];
             format!("fired: {}", counts(&all))
@@ -130,7 +134,7 @@ fn reply(reply: &Reply) -> String {
 
 fn answer(answer: &Answer) -> String {
     match answer {
-        Answer::Capacity(_) | Answer::KeyField(_) | Answer::Defaults(_) | Answer::Waiting(_) => {
+        Answer::Capacity(_) | Answer::KeyField(_) | Answer::Schedules(_) | Answer::Defaults(_) | Answer::Waiting(_) => {
             unreachable!("no script has these queries")
         }
         Answer::Values(result) => format!("{result:?}"),

@@ -88,7 +88,7 @@ impl Node {
         let due = self.state.timers().take_while(|(at_ms, _)| *at_ms <= self.now_ms);
         let timers: Vec<_> = due.map(|(_, timer)| timer.clone()).collect();
         if !timers.is_empty() {
-            self.apply(FireTimers { timers }.into()).outcome.unwrap();
+            self.apply(self.state.plan_timers(timers, self.now_ms).into()).outcome.unwrap();
         }
     }
 

@@ -65,7 +65,9 @@ pub(crate) fn readers_are_woken(before: &[Reader], model: &Model, applied: &Appl
 fn delivery_timers(model: &Model, core: &State) -> Result<(), String> {
     let mut expected = BTreeMap::new();
     for (name, stream) in &model.streams {
-        let due_ms = stream.scheduled.first().map(|(ticket, _)| ticket.ms.saturating_sub_signed(model.offset_ms));
+        let recurring = stream.recurring.values().filter(|(_, it)| !it.is_paused).map(|(_, it)| it.due_ms);
+        let due_ms = stream.scheduled.iter().map(|(ticket, _)| ticket.ms).chain(recurring).min();
+        let due_ms = due_ms.map(|unix_ms| unix_ms.saturating_sub_signed(model.offset_ms));
         expected.extend(due_ms.map(|due_ms| (Timer::Schedule(name.clone()), due_ms)));
         // The model does not know when a sweep is due.
         let may_sweep = stream.key_field.is_some() && core.timers().any(|(_, it)| *it == Timer::KeyIndex(name.clone()));
@@ -85,8 +87,8 @@ fn delivery_timers(model: &Model, core: &State) -> Result<(), String> {
     }
     for (at_ms, timer) in core.timers().filter(|(_, timer)| !matches!(timer, Timer::Key(_))) {
         let deadline_ms = expected.remove(timer).ok_or_else(|| format!("{timer:?} at {at_ms} has nothing to do"))?;
-        let may_be_postponed =
-            timer.appends() && model.corners.0.contains_key("timers: the stream has used its last id");
+        let causes = ["timers: the stream has used its last id", "recurring: the leader had not computed the ticks"];
+        let may_be_postponed = timer.appends() && causes.iter().any(|cause| model.corners.0.contains_key(cause));
         let delay_ms = if may_be_postponed { limits::APPEND_RETRY_MS } else { limits::DELIVERY_INTERVAL_MS };
         if !(deadline_ms..=deadline_ms.max(model.clock_ms) + delay_ms).contains(&at_ms) {
             return Err(format!("{timer:?} fires at {at_ms} for a deadline of {deadline_ms}"));

@@ -77,6 +77,7 @@ enum Kind {
     Redrive,
     Schedule,
     Cancel,
+    NamedSchedule,
     FireDeliveries,
     PolicyQuery,
     SetCapacity,
@@ -129,13 +130,14 @@ const POLICY_KINDS: &[(u64, Kind)] = &[
     (8, Kind::Redrive),
     (5, Kind::Schedule),
     (2, Kind::Cancel),
+    (8, Kind::NamedSchedule),
     (30, Kind::FireDeliveries),
     (3, Kind::PolicyQuery),
     (2, Kind::SetCapacity),
     (20, Kind::ReadGroup),
 ];
 
-const OPTIONS: [PolicyOption; 15] = {
+const OPTIONS: [PolicyOption; 17] = {
     use PolicyOption::*;
     [
         Lease,
@@ -153,6 +155,8 @@ const OPTIONS: [PolicyOption; 15] = {
         FairnessField,
         Lookahead,
         MaxInFlightPerTenant,
+        MaxWait,
+        DeadlineField,
     ]
 };
 
@@ -347,16 +351,16 @@ impl Generator {
                 let streams: Vec<_> = (0..count).map(|_| self.stream()).collect();
                 match self.random.once_in(2) {
                     true => EnforceRetention { streams }.into(),
-                    false => FireTimers { timers: streams.into_iter().map(Timer::Key).collect() }.into(),
+                    false => FireTimers::new(streams.into_iter().map(Timer::Key).collect()).into(),
                 }
             }
             Kind::Query => self.query(name, group, consumer, model).into(),
             Kind::SetPolicy => {
                 let policy = (!self.random.once_in(10)).then(|| self.group_policy(stream, &group));
-                let policy = policy.map(|policy| self.with_newer_options(policy));
+                let policy = policy.map(|policy| self.with_newer_options(policy, model.rules));
                 let update =
                     self.random.seldom(5, |random| OPTIONS.into_iter().filter(|_| random.once_in(3)).collect());
-                SetPolicy { stream: name, group, policy, update }.into()
+                SetPolicy { stream: name, group, policy: policy.map(Box::new), update }.into()
             }
             Kind::PauseGroup => PauseGroup { stream: name, group, paused: self.random.once_in(4) }.into(),
             Kind::Settle => self.settle(name, group, consumer, model).into(),
@@ -375,8 +379,11 @@ impl Generator {
                 let far = Due::AfterMs(SCHEDULE_MS_MAX + self.random.below(2));
                 let due = self.random.weighted(&[(9, Due::AfterMs(delay_ms)), (5, Due::AtMs(due_ms)), (1, far)]);
                 let idempotency = self.random.once_in(2).then(|| self.idempotency());
-                ScheduleEntry { stream: name, due, fields: self.fields(), idempotency }.into()
+                let keeps_due = self.random.once_in(2);
+                let debounce = self.random.once_in(2).then(|| Debounce { name: self.schedule_name(), keeps_due });
+                ScheduleEntry { stream: name, due, fields: self.fields(), idempotency, debounce }.into()
             }
+            Kind::NamedSchedule => self.named_schedule(name, group),
             Kind::Cancel => {
                 let mut tickets = self.ids(stream);
                 tickets.extend(stream.and_then(|stream| stream.scheduled.last()).map(|(ticket, _)| *ticket));
@@ -392,7 +399,7 @@ impl Generator {
                     Timer::Schedule(name),
                 ];
                 timers.retain(|_| !self.random.once_in(4));
-                FireTimers { timers }.into()
+                FireTimers { timers, cron_ticks: Some(self.cron_ticks(stream, model)) }.into()
             }
             Kind::SetCapacity => {
                 let [max_length, max_bytes, max_unfinished] =
@@ -412,7 +419,7 @@ impl Generator {
                 let field = self.random.weighted(&[(20, "n"), (5, "m"), (2, ""), (1, too_long.as_str())]).to_owned();
                 SetKeyField { stream: name, field: field.as_str().into(), create_stream: self.random.once_in(2) }.into()
             }
-            Kind::FireKeyIndex => FireTimers { timers: vec![Timer::KeyIndex(name)] }.into(),
+            Kind::FireKeyIndex => FireTimers::new(vec![Timer::KeyIndex(name)]).into(),
             Kind::ConditionalAppend => {
                 let append = self.append(name.clone(), stream);
                 let history = stream.and_then(|stream| stream.history(&name, stream.key_of(&append.fields)?).ok());
@@ -468,7 +475,7 @@ impl Generator {
         }
     }
 
-    fn with_newer_options(&mut self, policy: Policy) -> Policy {
+    fn with_newer_options(&mut self, policy: Policy, rules: Rules) -> Policy {
         let random = &mut self.random;
         if !self.profile.upgrades {
             return policy;
@@ -493,6 +500,11 @@ impl Generator {
             max_in_flight_per_tenant: random.seldom(3, |random| random.between(1, 2)),
             ..policy
         };
+        // A finished upgrade switches to these rules before it allows the options.
+        if rules == Rules::NEWEST {
+            policy.max_wait_ms = random.seldom(3, |random| random.pick(&[0, 1, 20, 20, 500, 500, 3_000, 3_000]));
+            policy.deadline_field = random.seldom(4, name);
+        }
         if !random.once_in(10) {
             let has_partitions = [&policy.ordering_key, &policy.priority_field, &policy.fairness_field] != [&None; 3];
             policy.lookahead = policy.lookahead.filter(|_| has_partitions);
@@ -500,6 +512,54 @@ impl Generator {
             policy.jitter_percent = policy.jitter_percent.filter(|_| policy.backoff.is_some());
         }
         policy
+    }
+
+    fn schedule_name(&mut self) -> ScheduleName {
+        ScheduleName::new(self.random.weighted(&[(20, "nightly"), (10, "index"), (1, "")])).unwrap()
+    }
+
+    fn named_schedule(&mut self, stream: StreamName, group: GroupName) -> Command {
+        let name = self.schedule_name();
+        match self.random.below(12) {
+            0 => DeleteSchedule { stream, name }.into(),
+            1 | 2 => TriggerSchedule { stream, name }.into(),
+            3 | 4 => PauseSchedule { stream, name, paused: self.random.once_in(3) }.into(),
+            5 | 6 => Query::Schedules { stream, start: name, count: self.random.below(3) as u32 }.into(),
+            _ => {
+                let recurrence = match self.random.once_in(2) {
+                    true => Recurrence::Cron(Cron::new("* * * * * *", None).unwrap()),
+                    false => {
+                        Recurrence::EveryMs(self.random.weighted(&[(20, 1_000), (5, 1_500), (1, 999), (1, u64::MAX)]))
+                    }
+                };
+                let no_overlap = self.random.once_in(2).then_some(group);
+                SetRecurring { stream, name, recurrence, fields: self.fields(), no_overlap }.into()
+            }
+        }
+    }
+
+    /// What a leader computes for a tick in each second. It may be late, or count only a part of the ticks.
+    fn cron_ticks(&mut self, stream: Option<&Stream>, model: &Model) -> Vec<CronTicks> {
+        let last_ms = model.clock_ms.saturating_add_signed(model.offset_ms) / 1_000 * 1_000;
+        let mut all = Vec::new();
+        for (_, Recurring { recurrence, due_ms, .. }) in stream.iter().flat_map(|stream| stream.recurring.values()) {
+            if let Recurrence::Cron(cron) = recurrence
+                && *due_ms <= last_ms
+            {
+                let ticks = match *due_ms < last_ms && self.random.once_in(2) {
+                    true => Ticks { count: 1, planned_ms: None, next_ms: due_ms + 1_000 },
+                    false => Ticks {
+                        count: (last_ms - due_ms) / 1_000 + 1,
+                        planned_ms: Some(last_ms),
+                        next_ms: last_ms + 1_000,
+                    },
+                };
+                all.push(CronTicks { due_ms: *due_ms, cron: cron.clone(), ticks });
+            }
+        }
+        all.sort_by_key(|it| it.due_ms);
+        all.dedup_by_key(|it| it.due_ms);
+        all
     }
 
     fn idempotency(&mut self) -> Idempotency {

@@ -311,7 +311,7 @@ fn tell(text: &mut String, command: &Command) {
             .word(producer.as_bytes().escape_ascii())
             .word(key.as_bytes().escape_ascii())
             .word(id),
-        Command::FireTimers(FireTimers { timers }) => {
+        Command::FireTimers(FireTimers { timers, .. }) => {
             timers.iter().fold(Line::new("fire_timers"), |line, timer| match timer {
                 Timer::Key(key) => line.word(key),
                 Timer::Sessions | Timer::Values => line,
@@ -388,8 +388,12 @@ fn tell(text: &mut String, command: &Command) {
             writeln!(text, "# The next {} requests were one pipeline.", requests.len()).unwrap();
             return requests.iter().for_each(|request| tell(text, request));
         }
-        // The language lacks key fields.
+        // The language lacks key fields and named schedules.
         Command::SetKeyField(_)
+        | Command::SetRecurring(_)
+        | Command::PauseSchedule(_)
+        | Command::TriggerSchedule(_)
+        | Command::DeleteSchedule(_)
         | Command::EraseKey(_)
         | Command::Query(Query::Range(RangeQuery { key: Some(_), .. })) => {
             return writeln!(text, "# {command:?}").unwrap();
@@ -407,6 +411,7 @@ fn tell(text: &mut String, command: &Command) {
 fn ask(query: &Query) -> Line {
     let line = Line::new("ask");
     match query {
+        Query::Schedules { stream, .. } => line.word("schedules").word(stream),
         Query::Waiting { stream, group, .. } => line.word("waiting").word(stream).word(group),
         Query::Values(_) | Query::Capacity(_) | Query::KeyField(_) | Query::Defaults { .. } => {
             panic!("not of the model")

@@ -5,6 +5,7 @@ mod backlogs;
 mod capacity;
 mod changes;
 mod defaults;
+mod expiry;
 mod failures;
 mod outlines;
 mod pairs;

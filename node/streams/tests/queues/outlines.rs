@@ -128,7 +128,7 @@ impl Cluster {
     fn fire_timers(&mut self) {
         while let Some((at_ms, timer)) = self.next_timer() {
             self.now_ms = self.now_ms.max(at_ms);
-            self.apply(FireTimers { timers: vec![timer] }.into());
+            self.apply(FireTimers::new(vec![timer]).into());
         }
     }
 

@@ -13,7 +13,7 @@ use crate::model::random::Random;
 use crate::support::{redis_command, setting};
 
 /// An option with those that it needs.
-const OPTIONS: [&str; 14] = [
+const OPTIONS: [&str; 15] = [
     "LEASE 3000",
     "BACKOFF 500 2000",
     "BACKOFF 500 2000 JITTER 50",
@@ -28,6 +28,7 @@ const OPTIONS: [&str; 14] = [
     "PRIORITY priority",
     "FAIRBY tenant",
     "FAIRBY tenant TENANTINFLIGHT 1",
+    "DEADLINE deadline DEADLETTER dead",
 ];
 const CHANGES: [&str; 6] = [
     "NONE",
@@ -45,6 +46,10 @@ const BACKLOG: u64 = 200;
 const WAIT_STEPS_MAX: u64 = 45;
 const CAPACITY: u64 = BACKLOG + 10;
 const FILLER_BYTES: usize = 1_000;
+
+fn is_expired(id: u64) -> bool {
+    id.is_multiple_of(7)
+}
 
 #[derive(Clone, Copy)]
 struct Job {
@@ -84,8 +89,9 @@ impl Run {
             Job { tenant, key: self.random.below(KEYS), passes_filter: !self.random.once_in(8) };
         let (id, filler) = (self.jobs.added + 1, "x".repeat(FILLER_BYTES));
         let request = format!(
-            "XADD s {id} tenant {tenant} key {tenant}-{key} priority {} kind {passes_filter} filler {filler}",
-            id % KEYS
+            "XADD s {id} tenant {tenant} key {tenant}-{key} priority {} kind {passes_filter} filler {filler} deadline {}",
+            id % KEYS,
+            if is_expired(id) { 1 } else { u64::MAX }
         );
         let outcome = self.jobs.apply(redis_command(0, &request)).outcome;
         assert_eq!(outcome.is_ok(), (self.unfinished.len() as u64) < CAPACITY, "{outcome:?}");
@@ -101,7 +107,11 @@ impl Run {
         self.check();
         for id in &self.in_flight {
             let job = self.unfinished[id];
-            let overtakes = self.unfinished.range(..id).any(|(_, it)| (it.tenant, it.key) == (job.tenant, job.key));
+            assert!(!(policy.has_expiry() && is_expired(*id)), "{id}");
+            // An expired entry does not hold its key while it waits for the dead-letter stream.
+            let mut earlier_jobs =
+                self.unfinished.range(..id).filter(|(id, _)| !(policy.has_expiry() && is_expired(**id)));
+            let overtakes = earlier_jobs.any(|(_, it)| (it.tenant, it.key) == (job.tenant, job.key));
             assert!(!(earlier.contains(id) || overtakes && policy.ordering_key.is_some()), "{id}");
             let of_tenant = earlier.iter().chain(&self.in_flight).filter(|id| self.unfinished[id].tenant == job.tenant);
             assert!(of_tenant.count() as u64 <= policy.max_in_flight_per_tenant.unwrap_or(u64::MAX));

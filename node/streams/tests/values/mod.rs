@@ -168,7 +168,7 @@ fn the_timer_deletes_expired_fields_that_no_command_names() {
     let mut firings = 0;
     while let Some((due_ms, timer)) = machine.state.timers().map(|(ms, timer)| (ms, timer.clone())).min() {
         machine.now_ms = machine.now_ms.max(due_ms);
-        assert!(machine.apply(FireTimers { timers: vec![timer] }.into()).0.is_ok());
+        assert!(machine.apply(FireTimers::new(vec![timer]).into()).0.is_ok());
         firings += 1;
         assert!(firings <= 10, "each firing deletes 1,000 fields");
     }

@@ -1,0 +1,139 @@
+//! The times of cron expressions.
+#![allow(clippy::unwrap_used, reason = "in a test a panic is a failure")]
+
+use jiff::Timestamp;
+use jiff::tz::TimeZoneDatabase;
+use millstream_streams::{Cron, Recurrence};
+
+/// The first times from an instant on, as local dates with their offsets.
+fn times(expression: &str, zone: &str, start: &str, count: usize) -> Vec<String> {
+    let start_ms = start.parse::<Timestamp>().unwrap().as_millisecond() as u64;
+    let local = |ms: u64| {
+        let zone = TimeZoneDatabase::bundled().get(zone).unwrap();
+        Timestamp::from_millisecond(ms as i64).unwrap().to_zoned_datetime(zone).strftime("%F %T%:z").to_string()
+    };
+    let recurrence = Recurrence::Cron(Cron::new(expression, Some(zone)).unwrap());
+    recurrence.times_from(start_ms, count).into_iter().map(local).collect()
+}
+
+/// The patterns are those of croner's documentation. 1 January 2027 is a Friday.
+#[test]
+fn the_documented_patterns_have_their_times() {
+    for (expression, expected) in [
+        ("18 * * * 5", ["2027-01-01 00:18:00", "2027-01-01 01:18:00"]),
+        ("*/10 * * * * *", ["2027-01-01 00:00:10", "2027-01-01 00:00:20"]),
+        ("5 */2 * * * *", ["2027-01-01 00:00:05", "2027-01-01 00:02:05"]),
+        ("0/20 * * * *", ["2027-01-01 00:20:00", "2027-01-01 00:40:00"]),
+        ("0 0 L * ?", ["2027-01-31 00:00:00", "2027-02-28 00:00:00"]),
+        ("0 0 * * 5#L", ["2027-01-29 00:00:00", "2027-02-26 00:00:00"]),
+        ("0 0 * * 5#2", ["2027-01-08 00:00:00", "2027-02-12 00:00:00"]),
+        ("0 0 15W MAY,AUG *", ["2027-05-14 00:00:00", "2027-08-16 00:00:00"]),
+        ("0 0 1W 5 *", ["2027-05-03 00:00:00", "2028-05-01 00:00:00"]),
+        ("0 0 1 * +MON", ["2027-02-01 00:00:00", "2027-03-01 00:00:00"]),
+        ("0 0 5 * mon", ["2027-01-04 00:00:00", "2027-01-05 00:00:00"]),
+        ("0 0 * * 7", ["2027-01-03 00:00:00", "2027-01-10 00:00:00"]),
+        ("0 0 29 2 +MON", ["2044-02-29 00:00:00", "2072-02-29 00:00:00"]),
+        ("@weekly", ["2027-01-03 00:00:00", "2027-01-10 00:00:00"]),
+        ("@yearly", ["2028-01-01 00:00:00", "2029-01-01 00:00:00"]),
+    ] {
+        let expected = expected.map(|time| format!("{time}+00:00"));
+        assert_eq!(times(expression, "UTC", "2027-01-01T00:00:01Z", 2), expected, "{expression}");
+    }
+}
+
+#[test]
+fn a_fixed_time_that_the_clocks_skip_fires_once_after_the_gap() {
+    for (zone, expression, start, expected) in [
+        (
+            "Europe/Berlin",
+            "30 2 * * *",
+            "2026-03-28T12:00Z",
+            ["2026-03-29 03:00:00+02:00", "2026-03-30 02:30:00+02:00"],
+        ),
+        (
+            "America/New_York",
+            "30 2,14 * * *",
+            "2026-03-08T00:00Z",
+            ["2026-03-08 03:00:00-04:00", "2026-03-08 14:30:00-04:00"],
+        ),
+        (
+            "Australia/Lord_Howe",
+            "15 2 * * *",
+            "2026-10-03T00:00Z",
+            ["2026-10-04 02:30:00+11:00", "2026-10-05 02:15:00+11:00"],
+        ),
+    ] {
+        assert_eq!(times(expression, zone, start, 2), expected);
+    }
+}
+
+#[test]
+fn a_fixed_time_that_the_clocks_repeat_fires_the_first_time() {
+    for (zone, expression, start, expected) in [
+        (
+            "Europe/Berlin",
+            "30 2 * * *",
+            "2026-10-24T12:00Z",
+            ["2026-10-25 02:30:00+02:00", "2026-10-26 02:30:00+01:00"],
+        ),
+        (
+            "America/New_York",
+            "30 1,14 * * *",
+            "2026-11-01T00:00Z",
+            ["2026-11-01 01:30:00-04:00", "2026-11-01 14:30:00-05:00"],
+        ),
+        (
+            "Australia/Lord_Howe",
+            "45 1 * * *",
+            "2026-04-04T00:00Z",
+            ["2026-04-05 01:45:00+11:00", "2026-04-06 01:45:00+10:30"],
+        ),
+    ] {
+        assert_eq!(times(expression, zone, start, 2), expected);
+    }
+}
+
+/// The leader continues from the tick that it has stored, which can be at the end of a gap or in a repeated hour.
+#[test]
+fn a_search_from_each_tick_finds_that_tick_and_the_same_next_one() {
+    for zone in ["Europe/Berlin", "America/New_York", "Australia/Lord_Howe"] {
+        for expression in ["15 2 * * *", "45 1 * * *", "0,30 1-3 * * *", "*/30 1-3 * * SUN"] {
+            let recurrence = Recurrence::Cron(Cron::new(expression, Some(zone)).unwrap());
+            let ticks = recurrence.times_from(1_767_225_600_000, 2_200);
+            for pair in ticks.windows(2).take_while(|pair| pair[0] < 1_798_761_600_000) {
+                assert_eq!(recurrence.times_from(pair[0], 2), pair, "{expression} in {zone}");
+            }
+        }
+    }
+}
+
+#[test]
+fn wildcards_follow_the_real_time() {
+    let repeated = ["2026-10-25 02:30:00+02:00", "2026-10-25 02:30:00+01:00", "2026-10-25 03:30:00+01:00"];
+    assert_eq!(times("30 * * * *", "Europe/Berlin", "2026-10-25T00:00Z", 3), repeated);
+    let skipped = ["2026-03-29 01:30:00+01:00", "2026-03-29 03:30:00+02:00"];
+    assert_eq!(times("30 * * * *", "Europe/Berlin", "2026-03-29T00:00Z", 2), skipped);
+}
+
+#[test]
+fn a_refusal_has_its_reason() {
+    for (expression, zone, reason) in [
+        ("61 * * * *", "UTC", "out of bounds"),
+        ("* * *", "UTC", "Invalid pattern"),
+        ("0 0 0 1 1 * 2030", "UTC", "Invalid pattern"),
+        ("", "UTC", "empty"),
+        ("0 0 30 2 *", "UTC", "never fires"),
+        ("*/30 2 * 3 0#2", "America/New_York", "never fires"),
+        ("@daily", "Europe/Atlantis", "Europe/Berlin"),
+        ("@daily", "Etc/Unknown", "Europe/Berlin"),
+        (&"1,".repeat(200), "UTC", "256"),
+    ] {
+        let refusal = Cron::new(expression, Some(zone)).unwrap_err().to_string();
+        assert!(refusal.contains(reason), "{expression}: {refusal}");
+    }
+}
+
+#[test]
+fn spaces_and_the_case_of_the_zone_are_no_change() {
+    assert_eq!(Cron::new(" 0  2 * * *", Some("europe/berlin")), Cron::new("0 2 * * *", Some("Europe/Berlin")));
+}
