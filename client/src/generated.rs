@@ -253,6 +253,13 @@ pub struct Policy {
     /// `fairness_field` or of the field of `rate_limit`, one of which is required. Needs 0.5.0 on all members: nodes
     /// below feature level 11 ignore this field.
     pub max_in_flight_per_tenant: Option<u64>,
+    /// An entry that has had no delivery this long after the time in its id becomes a dead letter with the reason
+    /// "expired": at most 30 days. Requires `dead_letter_stream`. Nodes below feature level 13 ignore this field and
+    /// the next one.
+    pub max_wait: Option<Duration>,
+    /// The name of a field, 1 to 1,024 bytes, with such a deadline in milliseconds since the Unix epoch. An entry
+    /// without a value has none. Requires `dead_letter_stream`.
+    pub deadline_field: Option<Bytes>,
 }
 
 impl Policy {
@@ -274,6 +281,8 @@ impl Policy {
             fairness_field: None,
             lookahead: None,
             max_in_flight_per_tenant: None,
+            max_wait: None,
+            deadline_field: None,
         }
     }
 
@@ -355,6 +364,18 @@ impl Policy {
         self
     }
 
+    /// Sets [`max_wait`](field@Self::max_wait).
+    pub fn max_wait(mut self, max_wait: Duration) -> Self {
+        self.max_wait = Some(max_wait);
+        self
+    }
+
+    /// Sets [`deadline_field`](field@Self::deadline_field).
+    pub fn deadline_field(mut self, deadline_field: impl Into<Bytes>) -> Self {
+        self.deadline_field = Some(deadline_field.into());
+        self
+    }
+
     pub(crate) fn into_message(self) -> pb::Policy {
         pb::Policy {
             lease_ms: self.lease.map(ms),
@@ -372,6 +393,8 @@ impl Policy {
             fairness_field: self.fairness_field,
             lookahead: self.lookahead,
             max_in_flight_per_tenant: self.max_in_flight_per_tenant,
+            max_wait_ms: self.max_wait.map(ms),
+            deadline_field: self.deadline_field,
         }
     }
 
@@ -392,6 +415,8 @@ impl Policy {
             fairness_field: message.fairness_field,
             lookahead: message.lookahead,
             max_in_flight_per_tenant: message.max_in_flight_per_tenant,
+            max_wait: message.max_wait_ms.map(Duration::from_millis),
+            deadline_field: message.deadline_field,
         }
     }
 }
@@ -1283,6 +1308,8 @@ pub struct PolicyInfo {
     pub rate_limited: bool,
     /// The `ready` and `held` entries that no consumer has received yet. They are not pending, and count in the lag.
     pub waiting: u64,
+    /// Entries that have become dead letters because of their deadlines since the group got a policy.
+    pub expired: u64,
 }
 
 impl PolicyInfo {
@@ -1304,6 +1331,7 @@ impl PolicyInfo {
             circuit_open: message.circuit_open,
             rate_limited: message.rate_limited,
             waiting: message.waiting,
+            expired: message.expired,
         }
     }
 }
@@ -1712,6 +1740,10 @@ pub enum PolicyOption {
     Lookahead,
     /// [`Policy::max_in_flight_per_tenant`](field@Policy::max_in_flight_per_tenant).
     MaxInFlightPerTenant,
+    /// [`Policy::max_wait`](field@Policy::max_wait).
+    MaxWait,
+    /// [`Policy::deadline_field`](field@Policy::deadline_field).
+    DeadlineField,
 }
 
 impl PolicyOption {
@@ -1732,6 +1764,8 @@ impl PolicyOption {
             Self::FairnessField => pb::PolicyOption::FairnessField,
             Self::Lookahead => pb::PolicyOption::Lookahead,
             Self::MaxInFlightPerTenant => pb::PolicyOption::MaxInFlightPerTenant,
+            Self::MaxWait => pb::PolicyOption::MaxWait,
+            Self::DeadlineField => pb::PolicyOption::DeadlineField,
         }
     }
 }
@@ -1784,6 +1818,12 @@ impl Policy {
         }
         if self.max_in_flight_per_tenant.is_some() {
             options.push(PolicyOption::MaxInFlightPerTenant);
+        }
+        if self.max_wait.is_some() {
+            options.push(PolicyOption::MaxWait);
+        }
+        if self.deadline_field.is_some() {
+            options.push(PolicyOption::DeadlineField);
         }
         options
     }

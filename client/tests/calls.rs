@@ -85,6 +85,12 @@ async fn every_rpc_has_a_method() {
     let _ = client.call(proto::SetKeyFieldRequest::default()).await;
     let _ = client.call(proto::GetKeyFieldRequest::default()).await;
     let _ = client.call(proto::EraseKeyRequest::default()).await;
+    let _ = client.call(proto::SetRecurringScheduleRequest::default()).await;
+    let _ = client.call(proto::ListSchedulesRequest::default()).await;
+    let _ = client.call(proto::PauseScheduleRequest::default()).await;
+    let _ = client.call(proto::ResumeScheduleRequest::default()).await;
+    let _ = client.call(proto::TriggerScheduleRequest::default()).await;
+    let _ = client.call(proto::DeleteScheduleRequest::default()).await;
     let shutdown = tokio::time::sleep(Duration::from_secs(1));
     let _ = Consumer::new(&client, "s", "g", "c").run_until(shutdown, async |_| Ok(())).await;
     let _ = client.close().await;

@@ -92,6 +92,10 @@ async fn handle(client: Client, delivery: Delivery) -> Result<(), Failure> {
                     sleep(Duration::from_millis(200)).await;
                 }
             }
+            ("watch", _) => {
+                delivery.cancelled().await;
+                println!("told {name}");
+            }
             ("need", file) if Path::new(file).exists() => {}
             ("need", _) => return Err(Failure::retry("the dependency is down")),
             ("crash", _) => std::process::exit(70),

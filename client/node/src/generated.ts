@@ -112,6 +112,17 @@ export interface Policy {
    * ignore this field.
    */
   maxInFlightPerTenant?: number;
+  /**
+   * An entry that has had no delivery this long after the time in its id becomes a dead letter with the reason
+   * "expired": at most 30 days. Requires `deadLetterStream`. Nodes below feature level 13 ignore this field and the
+   * next one.
+   */
+  maxWaitMs?: number;
+  /**
+   * The name of a field, 1 to 1,024 bytes, with such a deadline in milliseconds since the Unix epoch. An entry without
+   * a value has none. Requires `deadLetterStream`.
+   */
+  deadlineField?: string;
 }
 
 /**
@@ -154,6 +165,8 @@ export interface PolicyInfo {
   rateLimited: boolean;
   /** The `ready` and `held` entries that no consumer has received yet. They are not pending, and count in the lag. */
   waiting: number;
+  /** Entries that have become dead letters because of their deadlines since the group got a policy. */
+  expired: number;
 }
 
 /**

@@ -167,6 +167,12 @@ rpcs! {
         "ListScheduled" ListScheduledRequest => ListScheduledResponse: query;
         "CancelScheduled" CancelScheduledRequest => CancelScheduledResponse: mutation;
         "RunScheduled" RunScheduledRequest => RunScheduledResponse: mutation;
+        "SetRecurringSchedule" SetRecurringScheduleRequest => SetRecurringScheduleResponse: mutation;
+        "ListSchedules" ListSchedulesRequest => ListSchedulesResponse: query;
+        "PauseSchedule" PauseScheduleRequest => PauseScheduleResponse: mutation;
+        "ResumeSchedule" ResumeScheduleRequest => ResumeScheduleResponse: mutation;
+        "TriggerSchedule" TriggerScheduleRequest => TriggerScheduleResponse: mutation;
+        "DeleteSchedule" DeleteScheduleRequest => DeleteScheduleResponse: mutation;
     }
     "millstream.v1.DefaultsService" pb {
         "SetDefaults" SetDefaultsRequest => SetDefaultsResponse: mutation;

@@ -191,6 +191,9 @@ impl Driver<'_> {
                     }
                 }
             }
+            Received::Cancelled(cancelled) => {
+                self.leases.cancel(cancelled).iter().for_each(|event| self.reporter.report(event));
+            }
             Received::Drained(_) => {}
         }
         Ok(())

@@ -35,7 +35,7 @@ pub enum ConsumerEvent {
         /// The time since the entry arrived at the consumer.
         elapsed: Duration,
     },
-    /// The lease has expired, or another consumer has claimed the entry. The result of the handler has no effect.
+    /// The lease has expired, another consumer has claimed the entry, or it was cancelled. The result of the handler has no effect.
     #[non_exhaustive]
     LeaseLost {
         /// The entry.

@@ -77,12 +77,28 @@ impl Delivery {
             notified.await;
         }
     }
+
+    /// Returns when the consumer has learned that the entry was deleted together with its pending id, as `millstream cancel` does.
+    /// That takes about a second, and the lease is lost then. It needs a node of 0.7.0.
+    ///
+    /// In a stream with deletions, it may also return if the handler acknowledges the entry by a call of its own.
+    pub async fn cancelled(&self) {
+        loop {
+            let notified = self.loss.notify.notified();
+            if self.loss.is_cancelled.load(Ordering::SeqCst) {
+                return;
+            }
+            notified.await;
+        }
+    }
 }
 
 /// Tells a handler that its lease is lost.
 #[derive(Debug, Default)]
 pub(super) struct LeaseLoss {
     is_set: AtomicBool,
+    /// See [`Delivery::cancelled`].
+    pub(super) is_cancelled: AtomicBool,
     notify: Notify,
     /// The batch of [`Delivery::ack_with`] may be applied, so a refused settlement does not mean that the lease is lost.
     pub(super) may_be_acknowledged: AtomicBool,

@@ -1,6 +1,6 @@
 //! The deliveries that a consumer has, and the settlements that no node has confirmed yet. This outlives the calls.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -198,6 +198,23 @@ impl Leases {
                 Some(ConsumerEvent::LeaseLost { id })
             }
         })
+    }
+
+    /// Tells the handlers of entries that were cancelled. Returns the events of the deliveries that have ended with that.
+    pub(super) fn cancel(&mut self, cancelled: pb::CancelledEntries) -> Vec<ConsumerEvent> {
+        let ids: BTreeSet<_> = cancelled.ids.into_iter().map(|it| id(Some(it))).collect();
+        let mut events = Vec::new();
+        // The batch with the result may have removed the entry, and its reply tells.
+        let is_cancelled =
+            |lease: &&Lease| ids.contains(&lease.id) && !lease.loss.may_be_acknowledged.load(Ordering::SeqCst);
+        for lease in self.held.values().filter(is_cancelled) {
+            if !lease.loss.is_set() {
+                events.push(ConsumerEvent::LeaseLost { id: lease.id });
+            }
+            lease.loss.is_cancelled.store(true, Ordering::SeqCst);
+            lease.loss.set();
+        }
+        events
     }
 
     /// The call has failed, so the next one sends its settlements again.

@@ -33,6 +33,9 @@ impl Client {
         if defaults.key_field.is_some() {
             self.require_version::<pb::GetKeyFieldRequest>("0.7.0", "defaults.key_field").await?;
         }
+        if defaults.policy.as_ref().is_some_and(|policy| policy.has_expiry()) {
+            self.require_version::<pb::GetKeyFieldRequest>("0.7.0", "defaults.policy").await?;
+        }
         let defaults = Some(defaults.into_message());
         let done = self.call(pb::SetDefaultsRequest { pattern: pattern.into(), defaults, request: None }).await?;
         Ok(DefaultsChanged { existed: done.replaced, receipt: receipt(done.receipt) })
@@ -111,9 +114,11 @@ mod tests {
             .priority_field("priority")
             .fairness_field("fairness")
             .lookahead(13)
-            .max_in_flight_per_tenant(14);
+            .max_in_flight_per_tenant(14)
+            .max_wait(ms(15))
+            .deadline_field("deadline");
         let numbers: Vec<i32> = policy.options().into_iter().map(|option| option.message().into()).collect();
-        assert_eq!(numbers, Vec::from_iter(1..=15));
+        assert_eq!(numbers, Vec::from_iter(1..=17));
         assert_eq!(Policy::new().jitter_percent(1).options(), [PolicyOption::Jitter]);
 
         let all = Defaults::new()

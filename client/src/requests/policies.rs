@@ -33,6 +33,13 @@ impl PolicyOption {
     }
 }
 
+impl Policy {
+    /// Returns true if it has an option that nodes before 0.7.0 would ignore.
+    pub(super) fn has_expiry(&self) -> bool {
+        self.max_wait.is_some() || self.deadline_field.is_some()
+    }
+}
+
 /// The refusal that a node gives for an invalid field.
 fn invalid(field: &str, problem: &str) -> Error {
     let metadata = BTreeMap::from([("field".to_owned(), field.to_owned()), ("problem".to_owned(), problem.to_owned())]);
@@ -114,7 +121,9 @@ impl Client {
         group: impl Into<String>,
         policy: Policy,
     ) -> Result<Receipt, Error> {
-        if policy.max_in_flight_per_tenant.is_some() {
+        if policy.has_expiry() {
+            self.require_version::<pb::GetKeyFieldRequest>("0.7.0", "policy").await?;
+        } else if policy.max_in_flight_per_tenant.is_some() {
             self.require_version::<pb::SetCapacityRequest>("0.5.0", "policy.max_in_flight_per_tenant").await?;
         } else if policy.options().into_iter().any(PolicyOption::needs_0_4) {
             self.require_version::<pb::RunScheduledRequest>("0.4.0", "policy").await?;

@@ -46,6 +46,18 @@ impl Schedule {
         self.idempotent(producer.into(), KeyChoice::FromFields(true))
     }
 
+    /// Replaces the entry that waits with this name. Needs a finished upgrade to 0.7.0; in a batch, earlier nodes ignore the name.
+    pub fn name(mut self, name: impl Into<String>) -> Self {
+        self.0.name = name.into();
+        self
+    }
+
+    /// With a [name](Self::name): the entry is due when the replaced one was, so that constant updates cannot postpone it forever.
+    pub fn keep_due(mut self) -> Self {
+        self.0.keep_due = true;
+        self
+    }
+
     fn idempotent(mut self, producer_id: Bytes, key: KeyChoice) -> Self {
         self.0.idempotency = Some(pb::ScheduleIdempotency { producer_id, key_choice: Some(key) });
         self
@@ -100,6 +112,9 @@ impl Client {
     /// Stores an entry that the server appends when it is due. A missing stream is created. The call is refused with
     /// LIMIT_EXCEEDED if the scheduled entries of the stream would exceed 128 MiB.
     pub async fn schedule(&self, schedule: Schedule) -> Result<Scheduled, Error> {
+        if !schedule.0.name.is_empty() {
+            self.require_version::<pb::GetKeyFieldRequest>("0.7.0", "name").await?;
+        }
         self.send(schedule.0).await
     }
 

@@ -182,6 +182,24 @@ impl DeliveryService for Node {
             let ids = request.tickets.iter().map(|ticket| pb::EntryId { ms: ticket.ms + 1, seq: ticket.seq }).collect();
             pb::RunScheduledResponse { ids, ..Default::default() }
         }
+        set_recurring_schedule(_request: SetRecurringScheduleRequest, _state) -> SetRecurringScheduleResponse {
+            pb::SetRecurringScheduleResponse::default()
+        }
+        list_schedules(_request: ListSchedulesRequest, _state) -> ListSchedulesResponse {
+            pb::ListSchedulesResponse::default()
+        }
+        pause_schedule(_request: PauseScheduleRequest, _state) -> PauseScheduleResponse {
+            pb::PauseScheduleResponse::default()
+        }
+        resume_schedule(_request: ResumeScheduleRequest, _state) -> ResumeScheduleResponse {
+            pb::ResumeScheduleResponse::default()
+        }
+        trigger_schedule(_request: TriggerScheduleRequest, _state) -> TriggerScheduleResponse {
+            pb::TriggerScheduleResponse::default()
+        }
+        delete_schedule(_request: DeleteScheduleRequest, _state) -> DeleteScheduleResponse {
+            pb::DeleteScheduleResponse::default()
+        }
     }
 
     type ConsumeStream = UnboundedReceiverStream<Result<pb::ConsumeResponse, Status>>;

@@ -1,18 +1,16 @@
-//! The unary calls of `millstream.v1.DeliveryService`.
+//! The unary calls of `millstream.v1.DeliveryService`. [`schedules`](super::schedules) has those for schedules.
 
 use millstream_node_config::Limits;
 use millstream_proto::v1 as pb;
 use millstream_streams::limits::IDS_MAX;
 use millstream_streams::{
-    Answer, CancelScheduled, Command, Due, EntryId, Fields, PauseGroup, Query, Redrive, Reply, RunScheduled,
-    ScheduleEntry, SetPolicy, Settle, SettleAction, Settlement, shortened_reason,
+    Answer, Command, PauseGroup, Query, Redrive, Reply, SetPolicy, Settle, SettleAction, Settlement, shortened_reason,
 };
 
 use super::call::{Call, Rpcs, call, query_call, write_call};
 use super::errors::{ApiError, Result};
 use super::parse::{
-    PAGE_DEFAULT, consumer, count, fields, group, id, idempotency, range_end, range_start, stream, stream_in,
-    unknown_value, unset,
+    PAGE_DEFAULT, consumer, count, group, id, range_end, range_start, stream, stream_in, unknown_value,
 };
 use super::policy;
 use super::response::{self, Payloads};
@@ -28,6 +26,12 @@ pub(super) const RPCS: Rpcs = &[
     ("ListScheduled", call::<pb::ListScheduledRequest>),
     ("CancelScheduled", call::<pb::CancelScheduledRequest>),
     ("RunScheduled", call::<pb::RunScheduledRequest>),
+    ("SetRecurringSchedule", call::<pb::SetRecurringScheduleRequest>),
+    ("ListSchedules", call::<pb::ListSchedulesRequest>),
+    ("PauseSchedule", call::<pb::PauseScheduleRequest>),
+    ("ResumeSchedule", call::<pb::ResumeScheduleRequest>),
+    ("TriggerSchedule", call::<pb::TriggerScheduleRequest>),
+    ("DeleteSchedule", call::<pb::DeleteScheduleRequest>),
 ];
 
 impl Call for pb::SetPolicyRequest {
@@ -36,7 +40,13 @@ impl Call for pb::SetPolicyRequest {
     fn command(self, _: &Limits) -> Result<Command> {
         let policy = self.policy.map(policy::parse).transpose()?;
         let update = policy::options(&self.update)?;
-        Ok(SetPolicy { stream: stream(&self.stream)?, group: group(&self.group)?, policy, update }.into())
+        Ok(SetPolicy {
+            stream: stream(&self.stream)?,
+            group: group(&self.group)?,
+            policy: policy.map(Box::new),
+            update,
+        }
+        .into())
     }
 
     fn response(_: &Command, reply: Reply, _: &mut Payloads) -> Result<pb::SetPolicyResponse> {
@@ -70,6 +80,7 @@ impl Call for pb::GetPolicyRequest {
             dead_lettered: info.counters.dead_lettered,
             redriven: info.counters.redriven,
             filtered: info.counters.filtered.unwrap_or(0),
+            expired: info.counters.expired.unwrap_or(0),
             deferred: info.deferred.unwrap_or(0),
             waiting: info.waiting.unwrap_or(0),
             circuit_open: info.is_circuit_open.is_some(),
@@ -159,7 +170,7 @@ pub(super) fn settlements(settlements: Vec<pb::Settlement>) -> Result<Vec<Settle
     settlements.into_iter().enumerate().map(convert).collect()
 }
 
-fn check_length(field: &str, length: usize) -> Result<()> {
+pub(super) fn check_length(field: &str, length: usize) -> Result<()> {
     match length {
         0 => Err(ApiError::invalid(field, "at least one is needed")),
         1..=IDS_MAX => Ok(()),
@@ -187,84 +198,4 @@ impl Call for pb::RedriveRequest {
         let next_start = done.next.map(response::id);
         Ok(pb::RedriveResponse { redriven: done.redriven, skipped: done.skipped, next_start, ..Default::default() })
     }
-}
-
-impl Call for pb::ScheduleRequest {
-    write_call!("schedule", pb::ScheduleResponse);
-
-    fn command(self, limits: &Limits) -> Result<Command> {
-        let due = match self.due {
-            Some(pb::schedule_request::Due::DelayMs(ms)) => Due::AfterMs(ms),
-            Some(pb::schedule_request::Due::UnixMs(ms)) => Due::AtMs(ms),
-            None => return Err(unset("due")),
-        };
-        let stream = stream(&self.stream)?;
-        let fields = fields(&self.fields, limits.entry_bytes_max)?;
-        let idempotency = self.idempotency.map(as_for_append).map(idempotency).transpose()?;
-        Ok(ScheduleEntry { stream, due, fields, idempotency }.into())
-    }
-
-    fn response(_: &Command, reply: Reply, _: &mut Payloads) -> Result<pb::ScheduleResponse> {
-        let Reply::EntryScheduled(scheduled) = reply else { return Err(ApiError::mismatched()) };
-        let ticket = Some(response::id(scheduled.ticket));
-        Ok(pb::ScheduleResponse { ticket, duplicate: scheduled.duplicate.is_some(), ..Default::default() })
-    }
-}
-
-impl Call for pb::ListScheduledRequest {
-    query_call!("list_scheduled", pb::ListScheduledResponse);
-
-    fn command(self, _: &Limits) -> Result<Command> {
-        let start = range_start(self.start)?;
-        let count = count("count", self.count, PAGE_DEFAULT)?;
-        Ok(Query::Scheduled { stream: stream(&self.stream)?, start, count }.into())
-    }
-
-    fn response(_: &Command, reply: Reply, _: &mut Payloads) -> Result<pb::ListScheduledResponse> {
-        let Reply::Answer(Answer::Scheduled(page)) = reply else { return Err(ApiError::mismatched()) };
-        let entry = |(ticket, fields): &(EntryId, Fields)| pb::ScheduledEntry {
-            ticket: Some(response::id(*ticket)),
-            fields: response::fields(fields),
-        };
-        let entries = page.entries.iter().map(entry).collect();
-        let next_start = page.next.map(response::id);
-        Ok(pb::ListScheduledResponse { header: None, entries, next_start, total: page.total })
-    }
-}
-
-impl Call for pb::CancelScheduledRequest {
-    write_call!("cancel_scheduled", pb::CancelScheduledResponse);
-
-    fn command(self, _: &Limits) -> Result<Command> {
-        check_length("tickets", self.tickets.len())?;
-        Ok(CancelScheduled { stream: stream(&self.stream)?, tickets: self.tickets.into_iter().map(id).collect() }
-            .into())
-    }
-
-    fn response(_: &Command, reply: Reply, _: &mut Payloads) -> Result<pb::CancelScheduledResponse> {
-        let Reply::ScheduledCancelled(done) = reply else { return Err(ApiError::mismatched()) };
-        Ok(pb::CancelScheduledResponse { cancelled: done.cancelled, ..Default::default() })
-    }
-}
-
-impl Call for pb::RunScheduledRequest {
-    write_call!("run_scheduled", pb::RunScheduledResponse);
-
-    fn command(self, _: &Limits) -> Result<Command> {
-        check_length("tickets", self.tickets.len())?;
-        Ok(RunScheduled { stream: stream(&self.stream)?, tickets: self.tickets.into_iter().map(id).collect() }.into())
-    }
-
-    fn response(_: &Command, reply: Reply, _: &mut Payloads) -> Result<pb::RunScheduledResponse> {
-        let Reply::ScheduledRun(run) = reply else { return Err(ApiError::mismatched()) };
-        Ok(pb::RunScheduledResponse { ids: run.ids.into_iter().map(response::id).collect(), ..Default::default() })
-    }
-}
-
-fn as_for_append(pb::ScheduleIdempotency { producer_id, key_choice }: pb::ScheduleIdempotency) -> pb::Idempotency {
-    let key_choice = key_choice.map(|choice| match choice {
-        pb::schedule_idempotency::KeyChoice::Key(key) => pb::idempotency::KeyChoice::Key(key),
-        pb::schedule_idempotency::KeyChoice::FromFields(is_set) => pb::idempotency::KeyChoice::FromFields(is_set),
-    });
-    pb::Idempotency { producer_id, key_choice }
 }

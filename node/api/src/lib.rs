@@ -33,6 +33,7 @@ mod parse;
 mod policy;
 mod response;
 mod router;
+mod schedules;
 mod sessions;
 mod streams;
 #[cfg(test)]

@@ -35,6 +35,8 @@ pub(super) fn parse(policy: pb::Policy) -> Result<Policy> {
         priority_field: policy.priority_field.map(Vec::from),
         fairness_field: policy.fairness_field.map(Vec::from),
         lookahead: policy.lookahead,
+        max_wait_ms: policy.max_wait_ms,
+        deadline_field: policy.deadline_field.map(Vec::from),
     })
 }
 
@@ -70,6 +72,8 @@ pub(super) fn options(numbers: &[i32]) -> Result<Option<Vec<PolicyOption>>> {
             pb::PolicyOption::FairnessField => PolicyOption::FairnessField,
             pb::PolicyOption::Lookahead => PolicyOption::Lookahead,
             pb::PolicyOption::MaxInFlightPerTenant => PolicyOption::MaxInFlightPerTenant,
+            pb::PolicyOption::MaxWait => PolicyOption::MaxWait,
+            pb::PolicyOption::DeadlineField => PolicyOption::DeadlineField,
         })
     };
     let options = numbers.iter().enumerate().map(option).collect::<Result<Vec<_>>>()?;
@@ -100,6 +104,8 @@ pub(super) fn message(policy: Policy) -> pb::Policy {
         priority_field: policy.priority_field.map(Bytes::from),
         fairness_field: policy.fairness_field.map(Bytes::from),
         lookahead: policy.lookahead,
+        max_wait_ms: policy.max_wait_ms,
+        deadline_field: policy.deadline_field.map(Bytes::from),
     }
 }
 

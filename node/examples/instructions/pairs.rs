@@ -137,7 +137,7 @@ impl Queue {
             if timers.is_empty() {
                 break;
             }
-            self.apply(FireTimers { timers }.into()).expect("timers fire");
+            self.apply(FireTimers::new(timers).into()).expect("timers fire");
         }
         for append in refused {
             self.apply(append.clone()).expect("the retention has made room");

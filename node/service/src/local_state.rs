@@ -158,6 +158,20 @@ impl LocalNode<'_> {
         self.with_state(|state| read(state.applied_index(), &state.deliveries_of(stream, group, consumer)));
     }
 
+    /// The ids of the first `count` entries that a consumer has.
+    pub fn pending_ids(
+        self,
+        (stream, group, consumer): (&StreamName, &GroupName, &ConsumerName),
+        count: usize,
+    ) -> Vec<EntryId> {
+        self.with_state(|state| state.pending_ids(stream, group, consumer, count))
+    }
+
+    /// Keeps those ids of delivered entries that were [probably cancelled](millstream_streams::State::may_be_cancelled).
+    pub fn retain_cancelled(self, stream: &StreamName, group: &GroupName, ids: &mut Vec<EntryId>) {
+        self.with_state(|state| ids.retain(|id| state.may_be_cancelled(stream, group, *id)));
+    }
+
     /// Refuses a read with `StreamNotFound` or `GroupNotFound` if one of its streams lacks the group.
     pub fn check_groups(self, read: &ReadGroup) -> Result<(), Refusal> {
         self.with_state(|state| {

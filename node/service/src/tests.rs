@@ -141,7 +141,8 @@ async fn reads_under_a_policy_share_an_entry() {
         defaults: None,
     };
     let policy = Some(Policy { fairness_field: Some(b"tenant".into()), ..Policy::default() });
-    let set_policy = SetPolicy { stream: stream.clone(), group: group.clone(), policy, update: None };
+    let set_policy =
+        SetPolicy { stream: stream.clone(), group: group.clone(), policy: policy.map(Box::new), update: None };
     for command in [create.into(), set_policy.into(), append("s", 1, 1), append("s", 2, 1)] {
         service.execute(None, &caller, &command).await.unwrap();
     }

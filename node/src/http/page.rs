@@ -257,6 +257,7 @@ async fn data(admin: &Admin, replica: &Replica) -> Vec<Family> {
     let (keys, (value_bytes, value_bytes_max)) =
         replica.with_state(|state| ((0..DATABASES).map(|db| state.key_count(db)).sum::<usize>(), state.value_memory()));
     let request_keys = replica.with_state(|state| state.request_key_memory());
+    let lateness = replica.with_state(|state| state.lateness(replica.time().now_ms_of(state)));
     let mut families =
         vec![
         Family::gauge("request_key_memory_bytes", "Approximate memory of the kept results of request keys")
@@ -296,6 +297,10 @@ async fn data(admin: &Admin, replica: &Replica) -> Vec<Family> {
         .rows(waiting),
         Family::gauge("stream_scheduled_entries", "Entries that are appended to a stream later").rows(scheduled),
         Family::gauge("stream_next_scheduled_seconds", "Time until the next scheduled entry is due").rows(next_due),
+        Family::gauge("schedule_overdue_seconds", "Time for which the earliest scheduled entry or tick has been due")
+            .value(lateness.schedules_ms as f64 / 1_000.0),
+        Family::gauge("retry_overdue_seconds", "Time for which the earliest end of a lease or a backoff has been due")
+            .value(lateness.retries_ms as f64 / 1_000.0),
         Family::counter("group_trimmed_unread_entries", "Entries that were trimmed before a group read them")
             .rows(trimmed),
         Family::gauge("group_last_trimmed_unread_seconds", "Time since a group has lost an unread entry, up to an hour")
@@ -386,6 +391,7 @@ fn policy_families(groups: &[([(&'static str, String); 2], PolicyInfo)]) -> Vec<
         counter("group_failed_deliveries", "Deliveries that have failed, including expired leases", |it| it.failed),
         counter("group_expired_leases", "Deliveries that were not acknowledged in time", |it| it.leases_expired),
         counter("group_dead_letters", "Entries that were appended to the dead-letter stream", |it| it.dead_lettered),
+        counter("group_expired_entries", "Entries that have missed their deadlines", |it| it.expired.unwrap_or(0)),
         counter("group_redriven", "Dead letters that were returned to a group", |it| it.redriven),
         counter("group_filtered", "Entries that the filter of a group has skipped", |it| it.filtered.unwrap_or(0)),
     ]

@@ -5752,6 +5752,15 @@ pub struct Policy {
     /// ignore this field.
     #[prost(uint64, optional, tag = "15")]
     pub max_in_flight_per_tenant: ::core::option::Option<u64>,
+    /// An entry that has had no delivery this long after the time in its id becomes a dead letter with the reason
+    /// "expired": at most 30 days. Requires `dead_letter_stream`. Nodes below feature level 13 ignore this field and the
+    /// next one.
+    #[prost(uint64, optional, tag = "16")]
+    pub max_wait_ms: ::core::option::Option<u64>,
+    /// The name of a field, 1 to 1,024 bytes, with such a deadline in milliseconds since the Unix epoch. An entry without a
+    /// value has none. Requires `dead_letter_stream`.
+    #[prost(bytes = "bytes", optional, tag = "17")]
+    pub deadline_field: ::core::option::Option<::prost::bytes::Bytes>,
 }
 /// Stops the deliveries of a group while they all fail. While it is open, the group delivers one entry after each pause,
 /// and failed deliveries do not count against `max_deliveries`. The first acknowledgement closes it.
@@ -5930,6 +5939,9 @@ pub struct GetPolicyResponse {
     /// The `ready` and `held` entries that no consumer has received yet. They are not pending, and count in the lag.
     #[prost(uint64, tag = "17")]
     pub waiting: u64,
+    /// Entries that have become dead letters because of their deadlines since the group got a policy.
+    #[prost(uint64, tag = "18")]
+    pub expired: u64,
 }
 /// Request of DeliveryService.PauseGroup.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -6114,6 +6126,13 @@ pub struct ScheduleRequest {
     /// stream's idempotency duration after the entry is due. Absent: always schedule it.
     #[prost(message, optional, tag = "6")]
     pub idempotency: ::core::option::Option<ScheduleIdempotency>,
+    /// Up to 1,024 bytes. The entry replaces the one that waits with this name, and gets a new ticket. Empty: no name. Nodes
+    /// below feature level 13 ignore this field.
+    #[prost(string, tag = "7")]
+    pub name: ::prost::alloc::string::String,
+    /// With `name`: the entry is due when the replaced one was, so that constant updates cannot postpone it forever.
+    #[prost(bool, tag = "8")]
+    pub keep_due: bool,
     /// When the entry is appended: at most ten years from now. One must be set.
     #[prost(oneof = "schedule_request::Due", tags = "3, 4")]
     pub due: ::core::option::Option<schedule_request::Due>,
@@ -6266,6 +6285,244 @@ pub struct RunScheduledResponse {
     #[prost(message, repeated, tag = "3")]
     pub ids: ::prost::alloc::vec::Vec<EntryId>,
 }
+/// When a recurring schedule has its ticks.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Recurrence {
+    /// With `cron`: a name in the IANA database, such as Europe/Berlin. Empty: UTC.
+    #[prost(string, tag = "3")]
+    pub time_zone: ::prost::alloc::string::String,
+    /// The name of a group, which must exist. A tick is skipped while it has not finished the schedule's last entry.
+    #[prost(string, optional, tag = "4")]
+    pub no_overlap_group: ::core::option::Option<::prost::alloc::string::String>,
+    /// One must be set.
+    #[prost(oneof = "recurrence::Times", tags = "1, 2")]
+    pub times: ::core::option::Option<recurrence::Times>,
+}
+/// Nested message and enum types in `Recurrence`.
+pub mod recurrence {
+    /// One must be set.
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
+    pub enum Times {
+        /// At the multiples of this many milliseconds since the Unix epoch: one second to ten years.
+        #[prost(uint64, tag = "1")]
+        EveryMs(u64),
+        /// A cron expression of at most 256 bytes: five fields, or six that begin with the second.
+        #[prost(string, tag = "2")]
+        Cron(::prost::alloc::string::String),
+    }
+}
+/// Request of DeliveryService.SetRecurringSchedule.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct SetRecurringScheduleRequest {
+    /// The stream's name, 1 to 1,024 bytes. A missing stream is created.
+    #[prost(string, tag = "1")]
+    pub stream: ::prost::alloc::string::String,
+    /// The schedule's name, 1 to 1,024 bytes.
+    #[prost(string, tag = "2")]
+    pub name: ::prost::alloc::string::String,
+    /// Required.
+    #[prost(message, optional, tag = "3")]
+    pub recurrence: ::core::option::Option<Recurrence>,
+    /// The fields of each entry, as in AppendRequest. The server adds `schedule-name`, `schedule-planned` and
+    /// `schedule-missed`.
+    #[prost(message, repeated, tag = "4")]
+    pub fields: ::prost::alloc::vec::Vec<Field>,
+    /// Makes the call safe to retry. Absent: a repeated call is applied again.
+    #[prost(message, optional, tag = "5")]
+    pub request: ::core::option::Option<RequestIdentity>,
+}
+/// Response of DeliveryService.SetRecurringSchedule.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SetRecurringScheduleResponse {
+    /// The answering node and the log index of its state.
+    #[prost(message, optional, tag = "1")]
+    pub header: ::core::option::Option<ResponseHeader>,
+    /// The position of the command in the log.
+    #[prost(message, optional, tag = "2")]
+    pub receipt: ::core::option::Option<Receipt>,
+    /// False if the schedule was like this already.
+    #[prost(bool, tag = "3")]
+    pub changed: bool,
+    /// The next tick, in milliseconds since the Unix epoch. Absent: the schedule is paused.
+    #[prost(uint64, optional, tag = "4")]
+    pub next_unix_ms: ::core::option::Option<u64>,
+}
+/// Request of DeliveryService.ListSchedules.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListSchedulesRequest {
+    /// The stream's name, 1 to 1,024 bytes. A missing stream has no schedules.
+    #[prost(string, tag = "1")]
+    pub stream: ::prost::alloc::string::String,
+    /// The first name. Empty: from the beginning.
+    #[prost(string, tag = "2")]
+    pub start: ::prost::alloc::string::String,
+    /// Maximum number of schedules: 1 to 10,000; 0 means 1,000. A response has at most 1,000.
+    #[prost(uint32, tag = "3")]
+    pub count: u32,
+    /// How current the answer must be.
+    #[prost(message, optional, tag = "4")]
+    pub options: ::core::option::Option<ReadOptions>,
+}
+/// A recurring schedule, or a scheduled entry with a name. Each tick is in exactly one of the four counters.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct NamedSchedule {
+    /// It is unique within the stream.
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// The fields of its entries.
+    #[prost(message, repeated, tag = "2")]
+    pub fields: ::prost::alloc::vec::Vec<Field>,
+    /// When the next three entries are due, in milliseconds since the Unix epoch. Empty during a pause.
+    #[prost(uint64, repeated, tag = "3")]
+    pub next_unix_ms: ::prost::alloc::vec::Vec<u64>,
+    /// Only for a scheduled entry: see ScheduleResponse.
+    #[prost(message, optional, tag = "4")]
+    pub ticket: ::core::option::Option<EntryId>,
+    /// Absent for a scheduled entry.
+    #[prost(message, optional, tag = "5")]
+    pub recurrence: ::core::option::Option<Recurrence>,
+    /// It has no ticks until it is resumed.
+    #[prost(bool, tag = "6")]
+    pub paused: bool,
+    /// The last entry that it has appended. Absent: none.
+    #[prost(message, optional, tag = "7")]
+    pub last_id: ::core::option::Option<EntryId>,
+    /// The planned time of that entry, in milliseconds since the Unix epoch.
+    #[prost(uint64, optional, tag = "8")]
+    pub last_planned_unix_ms: ::core::option::Option<u64>,
+    /// Entries that it has appended, including triggered ones.
+    #[prost(uint64, tag = "9")]
+    pub appended: u64,
+    /// Ticks without an entry of their own, because a later tick had passed too when the cluster got to them.
+    #[prost(uint64, tag = "10")]
+    pub missed: u64,
+    /// Ticks that were skipped because the stream was full.
+    #[prost(uint64, tag = "11")]
+    pub skipped_full: u64,
+    /// Ticks that were skipped because of `no_overlap_group`.
+    #[prost(uint64, tag = "12")]
+    pub skipped_overlap: u64,
+}
+/// Response of DeliveryService.ListSchedules.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ListSchedulesResponse {
+    /// The answering node and the log index of its state.
+    #[prost(message, optional, tag = "1")]
+    pub header: ::core::option::Option<ResponseHeader>,
+    /// In byte order of their names.
+    #[prost(message, repeated, tag = "2")]
+    pub schedules: ::prost::alloc::vec::Vec<NamedSchedule>,
+    /// The `start` with which to continue. Empty at the end.
+    #[prost(string, tag = "3")]
+    pub next_start: ::prost::alloc::string::String,
+    /// The number of all named schedules of the stream.
+    #[prost(uint64, tag = "4")]
+    pub total: u64,
+}
+/// Request of DeliveryService.PauseSchedule.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PauseScheduleRequest {
+    /// The stream's name, 1 to 1,024 bytes.
+    #[prost(string, tag = "1")]
+    pub stream: ::prost::alloc::string::String,
+    /// The schedule's name, 1 to 1,024 bytes.
+    #[prost(string, tag = "2")]
+    pub name: ::prost::alloc::string::String,
+    /// Makes the call safe to retry. Absent: a repeated call is applied again.
+    #[prost(message, optional, tag = "3")]
+    pub request: ::core::option::Option<RequestIdentity>,
+}
+/// Response of DeliveryService.PauseSchedule.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PauseScheduleResponse {
+    /// The answering node and the log index of its state.
+    #[prost(message, optional, tag = "1")]
+    pub header: ::core::option::Option<ResponseHeader>,
+    /// The position of the command in the log.
+    #[prost(message, optional, tag = "2")]
+    pub receipt: ::core::option::Option<Receipt>,
+    /// False if the schedule was paused already.
+    #[prost(bool, tag = "3")]
+    pub changed: bool,
+}
+/// Request of DeliveryService.ResumeSchedule.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ResumeScheduleRequest {
+    /// The stream's name, 1 to 1,024 bytes.
+    #[prost(string, tag = "1")]
+    pub stream: ::prost::alloc::string::String,
+    /// The schedule's name, 1 to 1,024 bytes.
+    #[prost(string, tag = "2")]
+    pub name: ::prost::alloc::string::String,
+    /// Makes the call safe to retry. Absent: a repeated call is applied again.
+    #[prost(message, optional, tag = "3")]
+    pub request: ::core::option::Option<RequestIdentity>,
+}
+/// Response of DeliveryService.ResumeSchedule.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ResumeScheduleResponse {
+    /// The answering node and the log index of its state.
+    #[prost(message, optional, tag = "1")]
+    pub header: ::core::option::Option<ResponseHeader>,
+    /// The position of the command in the log.
+    #[prost(message, optional, tag = "2")]
+    pub receipt: ::core::option::Option<Receipt>,
+    /// False if the schedule was not paused.
+    #[prost(bool, tag = "3")]
+    pub changed: bool,
+}
+/// Request of DeliveryService.TriggerSchedule.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct TriggerScheduleRequest {
+    /// The stream's name, 1 to 1,024 bytes.
+    #[prost(string, tag = "1")]
+    pub stream: ::prost::alloc::string::String,
+    /// The schedule's name, 1 to 1,024 bytes.
+    #[prost(string, tag = "2")]
+    pub name: ::prost::alloc::string::String,
+    /// Makes the call safe to retry. Absent: a repeated call is applied again.
+    #[prost(message, optional, tag = "3")]
+    pub request: ::core::option::Option<RequestIdentity>,
+}
+/// Response of DeliveryService.TriggerSchedule.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct TriggerScheduleResponse {
+    /// The answering node and the log index of its state.
+    #[prost(message, optional, tag = "1")]
+    pub header: ::core::option::Option<ResponseHeader>,
+    /// The position of the command in the log.
+    #[prost(message, optional, tag = "2")]
+    pub receipt: ::core::option::Option<Receipt>,
+    /// The id of the appended entry.
+    #[prost(message, optional, tag = "3")]
+    pub id: ::core::option::Option<EntryId>,
+}
+/// Request of DeliveryService.DeleteSchedule.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DeleteScheduleRequest {
+    /// The stream's name, 1 to 1,024 bytes.
+    #[prost(string, tag = "1")]
+    pub stream: ::prost::alloc::string::String,
+    /// The schedule's name, 1 to 1,024 bytes.
+    #[prost(string, tag = "2")]
+    pub name: ::prost::alloc::string::String,
+    /// Makes the call safe to retry. Absent: a repeated call is applied again.
+    #[prost(message, optional, tag = "3")]
+    pub request: ::core::option::Option<RequestIdentity>,
+}
+/// Response of DeliveryService.DeleteSchedule.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DeleteScheduleResponse {
+    /// The answering node and the log index of its state.
+    #[prost(message, optional, tag = "1")]
+    pub header: ::core::option::Option<ResponseHeader>,
+    /// The position of the command in the log.
+    #[prost(message, optional, tag = "2")]
+    pub receipt: ::core::option::Option<Receipt>,
+    /// False if the stream had no such name.
+    #[prost(bool, tag = "3")]
+    pub deleted: bool,
+}
 /// A message of the client in DeliveryService.Consume.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ConsumeRequest {
@@ -6342,7 +6599,7 @@ pub struct Settlements {
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ConsumeResponse {
     /// One is set. A client must ignore a message that it does not know.
-    #[prost(oneof = "consume_response::Message", tags = "1, 2, 3, 4, 5")]
+    #[prost(oneof = "consume_response::Message", tags = "1, 2, 3, 4, 5, 6")]
     pub message: ::core::option::Option<consume_response::Message>,
 }
 /// Nested message and enum types in `ConsumeResponse`.
@@ -6365,7 +6622,19 @@ pub mod consume_response {
         /// Keeps a proxy from ending the call. It also follows a change of the lease within a second.
         #[prost(message, tag = "5")]
         Heartbeat(super::ConsumeHeartbeat),
+        /// Entries that the consumer should stop working on. Nodes before 0.7.0 do not send it.
+        #[prost(message, tag = "6")]
+        Cancelled(super::CancelledEntries),
     }
+}
+/// Entries that were deleted together with their pending ids while the consumer had them, about half a second ago. Their
+/// settlements and results are refused. It also covers deliveries of earlier calls, so ignore ids that you do not have.
+/// In a stream with deletions, it can also name an entry that the consumer has acknowledged by another call.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct CancelledEntries {
+    /// At least one.
+    #[prost(message, repeated, tag = "1")]
+    pub ids: ::prost::alloc::vec::Vec<EntryId>,
 }
 /// The server has accepted a call of Consume.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -6457,6 +6726,10 @@ pub enum PolicyOption {
     Lookahead = 14,
     /// `max_in_flight_per_tenant`.
     MaxInFlightPerTenant = 15,
+    /// `max_wait_ms`.
+    MaxWait = 16,
+    /// `deadline_field`.
+    DeadlineField = 17,
 }
 impl PolicyOption {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -6481,6 +6754,8 @@ impl PolicyOption {
             Self::FairnessField => "POLICY_OPTION_FAIRNESS_FIELD",
             Self::Lookahead => "POLICY_OPTION_LOOKAHEAD",
             Self::MaxInFlightPerTenant => "POLICY_OPTION_MAX_IN_FLIGHT_PER_TENANT",
+            Self::MaxWait => "POLICY_OPTION_MAX_WAIT",
+            Self::DeadlineField => "POLICY_OPTION_DEADLINE_FIELD",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
@@ -6504,6 +6779,8 @@ impl PolicyOption {
             "POLICY_OPTION_FAIRNESS_FIELD" => Some(Self::FairnessField),
             "POLICY_OPTION_LOOKAHEAD" => Some(Self::Lookahead),
             "POLICY_OPTION_MAX_IN_FLIGHT_PER_TENANT" => Some(Self::MaxInFlightPerTenant),
+            "POLICY_OPTION_MAX_WAIT" => Some(Self::MaxWait),
+            "POLICY_OPTION_DEADLINE_FIELD" => Some(Self::DeadlineField),
             _ => None,
         }
     }
@@ -6902,6 +7179,176 @@ pub mod delivery_service_client {
                 );
             self.inner.unary(req, path, codec).await
         }
+        /// Creates or changes a schedule that appends an entry at each of its ticks (XSCHEDULE REPEAT). Declaring it again
+        /// without a change has no effect. This call and the next five need a finished upgrade to 0.7.0.
+        /// Errors: GROUP_NOT_FOUND.
+        pub async fn set_recurring_schedule(
+            &mut self,
+            request: impl tonic::IntoRequest<super::SetRecurringScheduleRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::SetRecurringScheduleResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::SmallBuffers::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/millstream.v1.DeliveryService/SetRecurringSchedule",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new(
+                        "millstream.v1.DeliveryService",
+                        "SetRecurringSchedule",
+                    ),
+                );
+            self.inner.unary(req, path, codec).await
+        }
+        /// Lists the named schedules of a stream in byte order of their names (XSCHEDULE NAMES).
+        pub async fn list_schedules(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ListSchedulesRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListSchedulesResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::SmallBuffers::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/millstream.v1.DeliveryService/ListSchedules",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("millstream.v1.DeliveryService", "ListSchedules"),
+                );
+            self.inner.unary(req, path, codec).await
+        }
+        /// Stops the ticks of a recurring schedule (XSCHEDULE PAUSE). They are not made up later.
+        /// Errors: STREAM_NOT_FOUND; INVALID_ARGUMENT if the stream has no such schedule.
+        pub async fn pause_schedule(
+            &mut self,
+            request: impl tonic::IntoRequest<super::PauseScheduleRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::PauseScheduleResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::SmallBuffers::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/millstream.v1.DeliveryService/PauseSchedule",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("millstream.v1.DeliveryService", "PauseSchedule"),
+                );
+            self.inner.unary(req, path, codec).await
+        }
+        /// Continues a paused schedule with its next tick (XSCHEDULE RESUME).
+        /// Errors: those of PauseSchedule.
+        pub async fn resume_schedule(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ResumeScheduleRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ResumeScheduleResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::SmallBuffers::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/millstream.v1.DeliveryService/ResumeSchedule",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("millstream.v1.DeliveryService", "ResumeSchedule"),
+                );
+            self.inner.unary(req, path, codec).await
+        }
+        /// Appends the entry of a named schedule now (XSCHEDULE TRIGGER). A recurring one keeps its next tick.
+        /// Errors: those of PauseSchedule; STREAM_FULL.
+        pub async fn trigger_schedule(
+            &mut self,
+            request: impl tonic::IntoRequest<super::TriggerScheduleRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::TriggerScheduleResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::SmallBuffers::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/millstream.v1.DeliveryService/TriggerSchedule",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("millstream.v1.DeliveryService", "TriggerSchedule"),
+                );
+            self.inner.unary(req, path, codec).await
+        }
+        /// Deletes a recurring schedule, or the entry that waits with a name (XSCHEDULE DEL).
+        pub async fn delete_schedule(
+            &mut self,
+            request: impl tonic::IntoRequest<super::DeleteScheduleRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::DeleteScheduleResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::SmallBuffers::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/millstream.v1.DeliveryService/DeleteSchedule",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("millstream.v1.DeliveryService", "DeleteSchedule"),
+                );
+            self.inner.unary(req, path, codec).await
+        }
         /// Delivers the entries of a group to one consumer, and takes its settlements on the same call. The group must have a
         /// policy with a lease.
         ///
@@ -7042,6 +7489,59 @@ pub mod delivery_service_server {
             request: tonic::Request<super::RunScheduledRequest>,
         ) -> std::result::Result<
             tonic::Response<super::RunScheduledResponse>,
+            tonic::Status,
+        >;
+        /// Creates or changes a schedule that appends an entry at each of its ticks (XSCHEDULE REPEAT). Declaring it again
+        /// without a change has no effect. This call and the next five need a finished upgrade to 0.7.0.
+        /// Errors: GROUP_NOT_FOUND.
+        async fn set_recurring_schedule(
+            &self,
+            request: tonic::Request<super::SetRecurringScheduleRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::SetRecurringScheduleResponse>,
+            tonic::Status,
+        >;
+        /// Lists the named schedules of a stream in byte order of their names (XSCHEDULE NAMES).
+        async fn list_schedules(
+            &self,
+            request: tonic::Request<super::ListSchedulesRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListSchedulesResponse>,
+            tonic::Status,
+        >;
+        /// Stops the ticks of a recurring schedule (XSCHEDULE PAUSE). They are not made up later.
+        /// Errors: STREAM_NOT_FOUND; INVALID_ARGUMENT if the stream has no such schedule.
+        async fn pause_schedule(
+            &self,
+            request: tonic::Request<super::PauseScheduleRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::PauseScheduleResponse>,
+            tonic::Status,
+        >;
+        /// Continues a paused schedule with its next tick (XSCHEDULE RESUME).
+        /// Errors: those of PauseSchedule.
+        async fn resume_schedule(
+            &self,
+            request: tonic::Request<super::ResumeScheduleRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ResumeScheduleResponse>,
+            tonic::Status,
+        >;
+        /// Appends the entry of a named schedule now (XSCHEDULE TRIGGER). A recurring one keeps its next tick.
+        /// Errors: those of PauseSchedule; STREAM_FULL.
+        async fn trigger_schedule(
+            &self,
+            request: tonic::Request<super::TriggerScheduleRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::TriggerScheduleResponse>,
+            tonic::Status,
+        >;
+        /// Deletes a recurring schedule, or the entry that waits with a name (XSCHEDULE DEL).
+        async fn delete_schedule(
+            &self,
+            request: tonic::Request<super::DeleteScheduleRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::DeleteScheduleResponse>,
             tonic::Status,
         >;
         /// Server streaming response type for the Consume method.
@@ -7590,6 +8090,285 @@ pub mod delivery_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = RunScheduledSvc(inner);
+                        let codec = crate::codec::SmallBuffers::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/millstream.v1.DeliveryService/SetRecurringSchedule" => {
+                    #[allow(non_camel_case_types)]
+                    struct SetRecurringScheduleSvc<T: DeliveryService>(pub Arc<T>);
+                    impl<
+                        T: DeliveryService,
+                    > tonic::server::UnaryService<super::SetRecurringScheduleRequest>
+                    for SetRecurringScheduleSvc<T> {
+                        type Response = super::SetRecurringScheduleResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::SetRecurringScheduleRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as DeliveryService>::set_recurring_schedule(
+                                        &inner,
+                                        request,
+                                    )
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = SetRecurringScheduleSvc(inner);
+                        let codec = crate::codec::SmallBuffers::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/millstream.v1.DeliveryService/ListSchedules" => {
+                    #[allow(non_camel_case_types)]
+                    struct ListSchedulesSvc<T: DeliveryService>(pub Arc<T>);
+                    impl<
+                        T: DeliveryService,
+                    > tonic::server::UnaryService<super::ListSchedulesRequest>
+                    for ListSchedulesSvc<T> {
+                        type Response = super::ListSchedulesResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ListSchedulesRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as DeliveryService>::list_schedules(&inner, request)
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ListSchedulesSvc(inner);
+                        let codec = crate::codec::SmallBuffers::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/millstream.v1.DeliveryService/PauseSchedule" => {
+                    #[allow(non_camel_case_types)]
+                    struct PauseScheduleSvc<T: DeliveryService>(pub Arc<T>);
+                    impl<
+                        T: DeliveryService,
+                    > tonic::server::UnaryService<super::PauseScheduleRequest>
+                    for PauseScheduleSvc<T> {
+                        type Response = super::PauseScheduleResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::PauseScheduleRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as DeliveryService>::pause_schedule(&inner, request)
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = PauseScheduleSvc(inner);
+                        let codec = crate::codec::SmallBuffers::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/millstream.v1.DeliveryService/ResumeSchedule" => {
+                    #[allow(non_camel_case_types)]
+                    struct ResumeScheduleSvc<T: DeliveryService>(pub Arc<T>);
+                    impl<
+                        T: DeliveryService,
+                    > tonic::server::UnaryService<super::ResumeScheduleRequest>
+                    for ResumeScheduleSvc<T> {
+                        type Response = super::ResumeScheduleResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ResumeScheduleRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as DeliveryService>::resume_schedule(&inner, request)
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ResumeScheduleSvc(inner);
+                        let codec = crate::codec::SmallBuffers::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/millstream.v1.DeliveryService/TriggerSchedule" => {
+                    #[allow(non_camel_case_types)]
+                    struct TriggerScheduleSvc<T: DeliveryService>(pub Arc<T>);
+                    impl<
+                        T: DeliveryService,
+                    > tonic::server::UnaryService<super::TriggerScheduleRequest>
+                    for TriggerScheduleSvc<T> {
+                        type Response = super::TriggerScheduleResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::TriggerScheduleRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as DeliveryService>::trigger_schedule(&inner, request)
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = TriggerScheduleSvc(inner);
+                        let codec = crate::codec::SmallBuffers::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/millstream.v1.DeliveryService/DeleteSchedule" => {
+                    #[allow(non_camel_case_types)]
+                    struct DeleteScheduleSvc<T: DeliveryService>(pub Arc<T>);
+                    impl<
+                        T: DeliveryService,
+                    > tonic::server::UnaryService<super::DeleteScheduleRequest>
+                    for DeleteScheduleSvc<T> {
+                        type Response = super::DeleteScheduleResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::DeleteScheduleRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as DeliveryService>::delete_schedule(&inner, request)
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = DeleteScheduleSvc(inner);
                         let codec = crate::codec::SmallBuffers::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

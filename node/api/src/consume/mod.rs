@@ -3,7 +3,7 @@
 //! A call runs two loops on the node that has the client. One repeats a group read while the [`Window`] has space; the other
 //! executes the client's settlements, all that have arrived as one command. Both use this node's sessions, like the commands
 //! of Redis clients, so they continue at the next leader and take effect once. The call has no state that another node needs.
-//! A third loop sends heartbeats, and on request a fourth one extends the leases of the entries in the window.
+//! A third loop sends heartbeats and reports cancelled entries, and on request a fourth one extends the leases of the entries in the window.
 
 mod window;
 
@@ -138,13 +138,14 @@ async fn consume(
     };
     let is_temporary = start.delete_consumer;
     let (consumer, lease_ms) = Consumer::start(api, &caller, start, responses).await?;
+    let earlier = api.service.node().pending_ids((&consumer.stream, &consumer.group, &consumer.name), IDS_MAX);
     let settling = async {
         let result = tokio::select! {
             biased;
             result = &mut must_end => result,
             result = consumer.settle_all(requests) => result,
             result = consumer.extend_all(), if consumer.may_extend() => result,
-            result = consumer.send_heartbeats(lease_ms) => result,
+            result = consumer.send_heartbeats(lease_ms, earlier) => result,
         };
         let before = consumer.phase.send_replace(Phase::Ending);
         result.map(|()| before == Phase::Draining)
@@ -362,15 +363,33 @@ impl<'a> Consumer<'a> {
             if tokio::time::timeout(pause, self.window_freed.notified()).await.is_ok() {
                 continue;
             }
-            self.api.service.node().with_deliveries((&self.stream, &self.group, &self.name), |applied_index, find| {
-                if searched_at != applied_index {
-                    searched_at = applied_index;
-                    // The token does not matter: XCLAIM by the same consumer changes it, and the client still has the entry.
-                    self.window
-                        .lock()
-                        .retain(|delivery| searched_at < delivery.log_index || find(delivery.id).is_some());
-                }
+            self.search_window(&mut searched_at);
+        }
+    }
+
+    /// Removes the entries from the window that the consumer no longer has. `searched_at` is the log index of the last search.
+    fn search_window(&self, searched_at: &mut u64) {
+        self.api.service.node().with_deliveries((&self.stream, &self.group, &self.name), |applied_index, find| {
+            if std::mem::replace(searched_at, applied_index) != applied_index {
+                // The token does not matter: XCLAIM by the same consumer changes it, and the client still has the entry.
+                let is_lost = |delivery: &Unsettled| delivery.log_index <= applied_index && find(delivery.id).is_none();
+                self.window.lock().remove_lost(is_lost);
+            }
+        });
+    }
+
+    /// Tells the client which of its entries were cancelled. `earlier` has those from before this call, which are not in the window.
+    async fn report_cancelled(&self, earlier: &mut Vec<EntryId>, searched_at: &mut u64) {
+        self.search_window(searched_at);
+        let (node, mut ids) = (self.api.service.node(), self.window.lock().take_lost());
+        if !earlier.is_empty() {
+            node.with_deliveries((&self.stream, &self.group, &self.name), |_, find| {
+                ids.extend(earlier.extract_if(.., |id| find(*id).is_none()));
             });
+        }
+        node.retain_cancelled(&self.stream, &self.group, &mut ids);
+        if !ids.is_empty() {
+            self.send(Sent::Cancelled(pb::CancelledEntries { ids: ids.into_iter().map(response::id).collect() })).await;
         }
     }
 
@@ -385,7 +404,7 @@ impl<'a> Consumer<'a> {
                     Ok(results) => {
                         let mut window = self.window.lock();
                         for pb::SettlementResult { token, accepted, .. } in results {
-                            if accepted { window.extend_lease(token, now) } else { window.remove(token) }
+                            if accepted { window.extend_lease(token, now) } else { window.lose(token) }
                         }
                     }
                     // The next extension may still be in time.
@@ -397,11 +416,12 @@ impl<'a> Consumer<'a> {
         }
     }
 
-    /// Tells the client the group's lease at intervals, and soon after a change. Never returns.
-    async fn send_heartbeats(&self, mut told_ms: u64) -> Result<()> {
-        let mut due = Instant::now() + HEARTBEAT_INTERVAL;
+    /// Tells the client the group's lease at intervals, and soon after a change. Also reports cancelled entries. Never returns.
+    async fn send_heartbeats(&self, mut told_ms: u64, mut earlier: Vec<EntryId>) -> Result<()> {
+        let (mut due, mut searched_at) = (Instant::now() + HEARTBEAT_INTERVAL, 0);
         loop {
             tokio::time::sleep(EXTENSION_PAUSE_MAX).await;
+            self.report_cancelled(&mut earlier, &mut searched_at).await;
             // A change of the policy ends the call with its next read or extension.
             let Ok(lease_ms) = self.lease_ms() else { continue };
             if std::mem::replace(&mut told_ms, lease_ms) != lease_ms || due <= Instant::now() {
@@ -524,7 +544,13 @@ impl<'a> Consumer<'a> {
             self.note_in_window(&settlements);
             while !settlements.is_empty() {
                 let rest = settlements.split_off(settlements.len().min(IDS_MAX));
-                let results = self.settle(std::mem::replace(&mut settlements, rest)).await?;
+                let sent = std::mem::replace(&mut settlements, rest);
+                let extended_id = |it: &Settlement| matches!(it.action, SettleAction::Extend).then_some(it.id);
+                let extended: Vec<_> = sent.iter().map(extended_id).collect();
+                let results = self.settle(sent).await?;
+                // An entry that was cancelled between two calls of the client is in no window.
+                let refused = extended.into_iter().zip(&results).filter(|(_, result)| !result.accepted);
+                self.window.lock().note_lost(refused.filter_map(|(id, _)| id));
                 self.send(Sent::Settled(pb::SettlementResults { results })).await;
             }
             accepted?;

@@ -24,6 +24,8 @@ pub(super) struct Window {
     deadline: Option<Instant>,
     /// See [`Window::expect_message_by`].
     message_due: Option<Instant>,
+    /// See [`Window::take_lost`].
+    lost: Vec<EntryId>,
 }
 
 /// A delivery that the client has not settled.
@@ -57,6 +59,7 @@ impl Window {
             suspect: None,
             deadline: None,
             message_due: None,
+            lost: Vec::new(),
         }
     }
 
@@ -96,8 +99,31 @@ impl Window {
         entries_max < std::mem::replace(&mut self.entries_max, entries_max)
     }
 
-    /// Keeps the deliveries for which `keep` returns true.
-    pub(super) fn retain(&mut self, keep: impl Fn(&Unsettled) -> bool) {
+    /// Removes the deliveries that the consumer no longer has, although the client has not settled them.
+    pub(super) fn remove_lost(&mut self, is_lost: impl Fn(&Unsettled) -> bool) {
+        for (_, delivery) in self.unsettled.extract_if(.., |_, delivery| is_lost(delivery)) {
+            self.bytes -= delivery.bytes;
+            self.lost.push(delivery.id);
+        }
+    }
+
+    /// The same for one delivery.
+    pub(super) fn lose(&mut self, token: u64) {
+        self.lost.extend(self.unsettled.get(&token).map(|delivery| delivery.id));
+        self.remove(token);
+    }
+
+    /// Notes lost deliveries that the window may not have.
+    pub(super) fn note_lost(&mut self, ids: impl Iterator<Item = EntryId>) {
+        self.lost.extend(ids);
+    }
+
+    /// The ids of the deliveries that were lost since the last call.
+    pub(super) fn take_lost(&mut self) -> Vec<EntryId> {
+        std::mem::take(&mut self.lost)
+    }
+
+    fn retain(&mut self, keep: impl Fn(&Unsettled) -> bool) {
         self.unsettled.retain(|_, delivery| keep(delivery));
         self.bytes = self.unsettled.values().map(|delivery| delivery.bytes).sum();
     }

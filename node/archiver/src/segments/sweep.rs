@@ -122,7 +122,7 @@ async fn collect_garbage(
     let (garbage, undecided): (Vec<SegmentId>, Vec<_>) = unrecorded.partition(|id| id.deadline_ms < records.clock_ms);
     if undecided.iter().any(|id| id.deadline_ms < now_ms) {
         // The clock of an idle state only advances with a command. The next round repeats this if it fails.
-        let _ = archiver.replica.writes().propose(None, FireTimers { timers: vec![Timer::Sessions] }.into()).await;
+        let _ = archiver.replica.writes().propose(None, FireTimers::new(vec![Timer::Sessions]).into()).await;
     }
     let write = |segment| {
         let name = Tombstone { segment, log_index: records.log_index, clock_ms: now_ms };

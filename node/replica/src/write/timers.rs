@@ -7,7 +7,7 @@ use std::time::Duration;
 use millstream_node_world::spawn;
 use millstream_streams::levels::WITH_TIMERS;
 use millstream_streams::limits::TIMERS_MAX;
-use millstream_streams::{Command, EnforceRetention, FireTimers, Timer};
+use millstream_streams::{Command, EnforceRetention, Timer};
 use tokio::time::Instant;
 
 use crate::handle::Replica;
@@ -51,17 +51,14 @@ async fn fire_due(replica: &Replica, appends_wait_until: &mut Instant) -> Option
     if now_ms < first_ms {
         return Some(Duration::from_millis(first_ms - now_ms).min(SLEEP_MAX));
     }
-    let timers: Vec<Timer> = replica.with_state(|state| {
+    let fire = replica.with_state(|state| {
         let due =
             state.timers().take_while(|(deadline_ms, _)| *deadline_ms <= now_ms).filter(may_fire).take(TIMERS_MAX);
-        due.map(|(_, timer)| timer.clone()).collect()
+        state.plan_timers(due.map(|(_, timer)| timer.clone()).collect(), now_ms)
     });
-    let appends = timers.iter().any(Timer::appends);
-    let command = if WITH_TIMERS <= replica.members().feature_level() {
-        FireTimers { timers }.into()
-    } else {
-        retention_only(&timers)
-    };
+    let appends = fire.timers.iter().any(Timer::appends);
+    let command =
+        if WITH_TIMERS <= replica.members().feature_level() { fire.into() } else { retention_only(&fire.timers) };
     // The list is empty if the timers are gone meanwhile, or if none of them is that of a stream.
     if command.check().is_err() {
         return Some(SLEEP_MAX);

@@ -109,6 +109,11 @@ impl Action {
             Command::AckAndDelete(it) if it.references == References::Acked => return None,
             Command::AckAndDelete(it) => trim("xackdel", &it.stream),
             Command::CancelScheduled(it) => trim("xschedule|cancel", &it.stream),
+            Command::SetRecurring(it) => on_key("xschedule|repeat", &it.stream, it.name.as_bytes()),
+            Command::PauseSchedule(it) if it.paused => on_key("xschedule|pause", &it.stream, it.name.as_bytes()),
+            Command::PauseSchedule(it) => on_key("xschedule|resume", &it.stream, it.name.as_bytes()),
+            Command::TriggerSchedule(it) => on_key("xschedule|trigger", &it.stream, it.name.as_bytes()),
+            Command::DeleteSchedule(it) => on_key("xschedule|del", &it.stream, it.name.as_bytes()),
             Command::DeleteStream(it) => Self { loss: Some(Loss::Deleted), ..deletion("del", &it.stream) },
             Command::DeleteConsumer(it) => {
                 Self { removed: Some(0), ..on_key("xgroup|delconsumer", &it.stream, it.group.as_bytes()) }
@@ -173,6 +178,8 @@ impl Action {
             Reply::ScheduledCancelled(it) => it.cancelled,
             Reply::ConsumerDeleted(it) => it.pending,
             Reply::StreamDeleted(it) => return it.existed.then_some(self),
+            Reply::RecurringSet(it) => return it.changed.then_some(self),
+            Reply::ScheduleDeleted(it) => return it.existed.then_some(self),
             Reply::GroupDeleted(it) => return it.existed.then_some(self),
             Reply::DefaultsSet(it) if self.command == DELETE_DEFAULTS => return it.existed.then_some(self),
             Reply::DefaultsApplied(it) => return it.changes.iter().any(|it| it.problem.is_none()).then_some(self),

@@ -83,6 +83,7 @@ checks! {
     LoadedSegmentsAreUnchanged: "loaded segments are unchanged",
     LogHasNoGaps: "the log has no gaps",
     PolicyIsKept: "the policy is kept",
+    TicksAreAppendedOnce: "each tick of a schedule is appended once",
     DeletionsAreFinal: "finalized deletions are in no file",
     QueuesKeepGuarantees: "queues keep their guarantees",
     OutcomesMatchModel: "outcomes are the model's",

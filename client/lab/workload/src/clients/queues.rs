@@ -14,7 +14,7 @@ use crate::history::Outcome;
 use crate::load::Queues;
 
 /// The number of queues in a run.
-pub const COUNT: usize = 13;
+pub const COUNT: usize = 15;
 /// The name of a queue's stream is this, and its number from 0.
 pub const PREFIX: &str = "queue-";
 pub const GROUP: &str = "workers";
@@ -29,8 +29,11 @@ pub const CAPACITY: u64 = 100;
 /// An entry of [`Queues::Offloaded`] has more bytes than this.
 pub const FILLER_BYTES: u64 = 3_000;
 
+/// The value of the field `deadline` in the entries that have expired.
+pub const PAST_DEADLINE: u64 = 1;
+
 /// An option with those that it needs. Of two with the same word, the later one applies.
-const OPTIONS: [&str; 14] = [
+const OPTIONS: [&str; 15] = [
     "LEASE 400",
     "BACKOFF 100 400",
     "BACKOFF 100 400 JITTER 50",
@@ -45,7 +48,10 @@ const OPTIONS: [&str; 14] = [
     "PRIORITY priority",
     "FAIRBY tenant",
     "FAIRBY tenant TENANTINFLIGHT 1",
+    EXPIRY,
 ];
+/// Every seventh entry has a deadline in the past. The client of such a queue also cancels some of its entries.
+const EXPIRY: &str = "DEADLINE deadline DEADLETTER dead-of-$";
 const CHANGES: [&str; 5] = [
     "NONE",
     "UPDATE FAIRBY tenant",
@@ -138,7 +144,8 @@ impl Client {
             let (key, priority, is_wanted) = (self.rng.below(KEYS), self.rng.below(KEYS), !self.rng.one_in(8));
             lines.push(format!(
                 "XADD $ {id} content $/{id} tenant {tenant} key {tenant}-{key} priority {priority} wanted {is_wanted} \
-                 filler {filler}"
+                 filler {filler} deadline {}",
+                if self.serial.is_multiple_of(7) { PAST_DEADLINE } else { u64::MAX }
             ));
         }
         self.send(&lines).await;
@@ -175,6 +182,7 @@ impl Client {
             return false;
         };
         let is_working = self.workload.stage() == Stage::Work;
+        let cancels = is_working && options_of(self.workload.seed, self.number).contains(&EXPIRY);
         let mut lines = Vec::new();
         for row in &rows {
             let Reply::Array(columns) = row else { continue };
@@ -183,6 +191,7 @@ impl Client {
             match self.rng.below(8) {
                 0 | 1 if is_working => {}
                 2 if is_working && self.has_policy => lines.push(format!("XFAIL $ {GROUP} ada down {id}")),
+                3 if cancels => lines.push(format!("XDELEX $ DELREF IDS 1 {id}")),
                 _ => lines.push(format!("XACK $ {GROUP} {id}")),
             }
         }

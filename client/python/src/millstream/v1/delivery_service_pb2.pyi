@@ -26,6 +26,8 @@ class PolicyOption(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     POLICY_OPTION_FAIRNESS_FIELD: _ClassVar[PolicyOption]
     POLICY_OPTION_LOOKAHEAD: _ClassVar[PolicyOption]
     POLICY_OPTION_MAX_IN_FLIGHT_PER_TENANT: _ClassVar[PolicyOption]
+    POLICY_OPTION_MAX_WAIT: _ClassVar[PolicyOption]
+    POLICY_OPTION_DEADLINE_FIELD: _ClassVar[PolicyOption]
 
 class SettleAction(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     __slots__ = ()
@@ -51,6 +53,8 @@ POLICY_OPTION_PRIORITY_FIELD: PolicyOption
 POLICY_OPTION_FAIRNESS_FIELD: PolicyOption
 POLICY_OPTION_LOOKAHEAD: PolicyOption
 POLICY_OPTION_MAX_IN_FLIGHT_PER_TENANT: PolicyOption
+POLICY_OPTION_MAX_WAIT: PolicyOption
+POLICY_OPTION_DEADLINE_FIELD: PolicyOption
 SETTLE_ACTION_UNSPECIFIED: SettleAction
 SETTLE_ACTION_ACK: SettleAction
 SETTLE_ACTION_EXTEND: SettleAction
@@ -59,7 +63,7 @@ SETTLE_ACTION_FAIL: SettleAction
 SETTLE_ACTION_REJECT: SettleAction
 
 class Policy(_message.Message):
-    __slots__ = ("lease_ms", "backoff", "max_deliveries", "dead_letter_stream", "ordering_key", "max_in_flight", "max_in_flight_per_consumer", "jitter_percent", "circuit_breaker", "filter", "rate_limit", "priority_field", "fairness_field", "lookahead", "max_in_flight_per_tenant")
+    __slots__ = ("lease_ms", "backoff", "max_deliveries", "dead_letter_stream", "ordering_key", "max_in_flight", "max_in_flight_per_consumer", "jitter_percent", "circuit_breaker", "filter", "rate_limit", "priority_field", "fairness_field", "lookahead", "max_in_flight_per_tenant", "max_wait_ms", "deadline_field")
     LEASE_MS_FIELD_NUMBER: _ClassVar[int]
     BACKOFF_FIELD_NUMBER: _ClassVar[int]
     MAX_DELIVERIES_FIELD_NUMBER: _ClassVar[int]
@@ -75,6 +79,8 @@ class Policy(_message.Message):
     FAIRNESS_FIELD_FIELD_NUMBER: _ClassVar[int]
     LOOKAHEAD_FIELD_NUMBER: _ClassVar[int]
     MAX_IN_FLIGHT_PER_TENANT_FIELD_NUMBER: _ClassVar[int]
+    MAX_WAIT_MS_FIELD_NUMBER: _ClassVar[int]
+    DEADLINE_FIELD_FIELD_NUMBER: _ClassVar[int]
     lease_ms: int
     backoff: Backoff
     max_deliveries: int
@@ -90,7 +96,9 @@ class Policy(_message.Message):
     fairness_field: bytes
     lookahead: int
     max_in_flight_per_tenant: int
-    def __init__(self, lease_ms: _Optional[int] = ..., backoff: _Optional[_Union[Backoff, _Mapping]] = ..., max_deliveries: _Optional[int] = ..., dead_letter_stream: _Optional[str] = ..., ordering_key: _Optional[bytes] = ..., max_in_flight: _Optional[int] = ..., max_in_flight_per_consumer: _Optional[int] = ..., jitter_percent: _Optional[int] = ..., circuit_breaker: _Optional[_Union[CircuitBreaker, _Mapping]] = ..., filter: _Optional[_Iterable[_Union[FieldCondition, _Mapping]]] = ..., rate_limit: _Optional[_Union[RateLimit, _Mapping]] = ..., priority_field: _Optional[bytes] = ..., fairness_field: _Optional[bytes] = ..., lookahead: _Optional[int] = ..., max_in_flight_per_tenant: _Optional[int] = ...) -> None: ...
+    max_wait_ms: int
+    deadline_field: bytes
+    def __init__(self, lease_ms: _Optional[int] = ..., backoff: _Optional[_Union[Backoff, _Mapping]] = ..., max_deliveries: _Optional[int] = ..., dead_letter_stream: _Optional[str] = ..., ordering_key: _Optional[bytes] = ..., max_in_flight: _Optional[int] = ..., max_in_flight_per_consumer: _Optional[int] = ..., jitter_percent: _Optional[int] = ..., circuit_breaker: _Optional[_Union[CircuitBreaker, _Mapping]] = ..., filter: _Optional[_Iterable[_Union[FieldCondition, _Mapping]]] = ..., rate_limit: _Optional[_Union[RateLimit, _Mapping]] = ..., priority_field: _Optional[bytes] = ..., fairness_field: _Optional[bytes] = ..., lookahead: _Optional[int] = ..., max_in_flight_per_tenant: _Optional[int] = ..., max_wait_ms: _Optional[int] = ..., deadline_field: _Optional[bytes] = ...) -> None: ...
 
 class CircuitBreaker(_message.Message):
     __slots__ = ("failures", "pause_ms")
@@ -175,7 +183,7 @@ class GetPolicyRequest(_message.Message):
     def __init__(self, stream: _Optional[str] = ..., group: _Optional[str] = ..., options: _Optional[_Union[_common_pb2.ReadOptions, _Mapping]] = ...) -> None: ...
 
 class GetPolicyResponse(_message.Message):
-    __slots__ = ("header", "policy", "paused", "in_flight", "ready", "in_backoff", "held", "dead", "failed", "leases_expired", "dead_lettered", "redriven", "filtered", "deferred", "circuit_open", "rate_limited", "waiting")
+    __slots__ = ("header", "policy", "paused", "in_flight", "ready", "in_backoff", "held", "dead", "failed", "leases_expired", "dead_lettered", "redriven", "filtered", "deferred", "circuit_open", "rate_limited", "waiting", "expired")
     HEADER_FIELD_NUMBER: _ClassVar[int]
     POLICY_FIELD_NUMBER: _ClassVar[int]
     PAUSED_FIELD_NUMBER: _ClassVar[int]
@@ -193,6 +201,7 @@ class GetPolicyResponse(_message.Message):
     CIRCUIT_OPEN_FIELD_NUMBER: _ClassVar[int]
     RATE_LIMITED_FIELD_NUMBER: _ClassVar[int]
     WAITING_FIELD_NUMBER: _ClassVar[int]
+    EXPIRED_FIELD_NUMBER: _ClassVar[int]
     header: _common_pb2.ResponseHeader
     policy: Policy
     paused: bool
@@ -210,7 +219,8 @@ class GetPolicyResponse(_message.Message):
     circuit_open: bool
     rate_limited: bool
     waiting: int
-    def __init__(self, header: _Optional[_Union[_common_pb2.ResponseHeader, _Mapping]] = ..., policy: _Optional[_Union[Policy, _Mapping]] = ..., paused: bool = ..., in_flight: _Optional[int] = ..., ready: _Optional[int] = ..., in_backoff: _Optional[int] = ..., held: _Optional[int] = ..., dead: _Optional[int] = ..., failed: _Optional[int] = ..., leases_expired: _Optional[int] = ..., dead_lettered: _Optional[int] = ..., redriven: _Optional[int] = ..., filtered: _Optional[int] = ..., deferred: _Optional[int] = ..., circuit_open: bool = ..., rate_limited: bool = ..., waiting: _Optional[int] = ...) -> None: ...
+    expired: int
+    def __init__(self, header: _Optional[_Union[_common_pb2.ResponseHeader, _Mapping]] = ..., policy: _Optional[_Union[Policy, _Mapping]] = ..., paused: bool = ..., in_flight: _Optional[int] = ..., ready: _Optional[int] = ..., in_backoff: _Optional[int] = ..., held: _Optional[int] = ..., dead: _Optional[int] = ..., failed: _Optional[int] = ..., leases_expired: _Optional[int] = ..., dead_lettered: _Optional[int] = ..., redriven: _Optional[int] = ..., filtered: _Optional[int] = ..., deferred: _Optional[int] = ..., circuit_open: bool = ..., rate_limited: bool = ..., waiting: _Optional[int] = ..., expired: _Optional[int] = ...) -> None: ...
 
 class PauseGroupRequest(_message.Message):
     __slots__ = ("stream", "group", "request")
@@ -335,20 +345,24 @@ class RedriveResponse(_message.Message):
     def __init__(self, header: _Optional[_Union[_common_pb2.ResponseHeader, _Mapping]] = ..., receipt: _Optional[_Union[_common_pb2.Receipt, _Mapping]] = ..., redriven: _Optional[int] = ..., skipped: _Optional[int] = ..., next_start: _Optional[_Union[_common_pb2.EntryId, _Mapping]] = ...) -> None: ...
 
 class ScheduleRequest(_message.Message):
-    __slots__ = ("stream", "fields", "delay_ms", "unix_ms", "request", "idempotency")
+    __slots__ = ("stream", "fields", "delay_ms", "unix_ms", "request", "idempotency", "name", "keep_due")
     STREAM_FIELD_NUMBER: _ClassVar[int]
     FIELDS_FIELD_NUMBER: _ClassVar[int]
     DELAY_MS_FIELD_NUMBER: _ClassVar[int]
     UNIX_MS_FIELD_NUMBER: _ClassVar[int]
     REQUEST_FIELD_NUMBER: _ClassVar[int]
     IDEMPOTENCY_FIELD_NUMBER: _ClassVar[int]
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    KEEP_DUE_FIELD_NUMBER: _ClassVar[int]
     stream: str
     fields: _containers.RepeatedCompositeFieldContainer[_common_pb2.Field]
     delay_ms: int
     unix_ms: int
     request: _common_pb2.RequestIdentity
     idempotency: ScheduleIdempotency
-    def __init__(self, stream: _Optional[str] = ..., fields: _Optional[_Iterable[_Union[_common_pb2.Field, _Mapping]]] = ..., delay_ms: _Optional[int] = ..., unix_ms: _Optional[int] = ..., request: _Optional[_Union[_common_pb2.RequestIdentity, _Mapping]] = ..., idempotency: _Optional[_Union[ScheduleIdempotency, _Mapping]] = ...) -> None: ...
+    name: str
+    keep_due: bool
+    def __init__(self, stream: _Optional[str] = ..., fields: _Optional[_Iterable[_Union[_common_pb2.Field, _Mapping]]] = ..., delay_ms: _Optional[int] = ..., unix_ms: _Optional[int] = ..., request: _Optional[_Union[_common_pb2.RequestIdentity, _Mapping]] = ..., idempotency: _Optional[_Union[ScheduleIdempotency, _Mapping]] = ..., name: _Optional[str] = ..., keep_due: bool = ...) -> None: ...
 
 class ScheduleIdempotency(_message.Message):
     __slots__ = ("producer_id", "key", "from_fields")
@@ -444,6 +458,176 @@ class RunScheduledResponse(_message.Message):
     ids: _containers.RepeatedCompositeFieldContainer[_common_pb2.EntryId]
     def __init__(self, header: _Optional[_Union[_common_pb2.ResponseHeader, _Mapping]] = ..., receipt: _Optional[_Union[_common_pb2.Receipt, _Mapping]] = ..., ids: _Optional[_Iterable[_Union[_common_pb2.EntryId, _Mapping]]] = ...) -> None: ...
 
+class Recurrence(_message.Message):
+    __slots__ = ("every_ms", "cron", "time_zone", "no_overlap_group")
+    EVERY_MS_FIELD_NUMBER: _ClassVar[int]
+    CRON_FIELD_NUMBER: _ClassVar[int]
+    TIME_ZONE_FIELD_NUMBER: _ClassVar[int]
+    NO_OVERLAP_GROUP_FIELD_NUMBER: _ClassVar[int]
+    every_ms: int
+    cron: str
+    time_zone: str
+    no_overlap_group: str
+    def __init__(self, every_ms: _Optional[int] = ..., cron: _Optional[str] = ..., time_zone: _Optional[str] = ..., no_overlap_group: _Optional[str] = ...) -> None: ...
+
+class SetRecurringScheduleRequest(_message.Message):
+    __slots__ = ("stream", "name", "recurrence", "fields", "request")
+    STREAM_FIELD_NUMBER: _ClassVar[int]
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    RECURRENCE_FIELD_NUMBER: _ClassVar[int]
+    FIELDS_FIELD_NUMBER: _ClassVar[int]
+    REQUEST_FIELD_NUMBER: _ClassVar[int]
+    stream: str
+    name: str
+    recurrence: Recurrence
+    fields: _containers.RepeatedCompositeFieldContainer[_common_pb2.Field]
+    request: _common_pb2.RequestIdentity
+    def __init__(self, stream: _Optional[str] = ..., name: _Optional[str] = ..., recurrence: _Optional[_Union[Recurrence, _Mapping]] = ..., fields: _Optional[_Iterable[_Union[_common_pb2.Field, _Mapping]]] = ..., request: _Optional[_Union[_common_pb2.RequestIdentity, _Mapping]] = ...) -> None: ...
+
+class SetRecurringScheduleResponse(_message.Message):
+    __slots__ = ("header", "receipt", "changed", "next_unix_ms")
+    HEADER_FIELD_NUMBER: _ClassVar[int]
+    RECEIPT_FIELD_NUMBER: _ClassVar[int]
+    CHANGED_FIELD_NUMBER: _ClassVar[int]
+    NEXT_UNIX_MS_FIELD_NUMBER: _ClassVar[int]
+    header: _common_pb2.ResponseHeader
+    receipt: _common_pb2.Receipt
+    changed: bool
+    next_unix_ms: int
+    def __init__(self, header: _Optional[_Union[_common_pb2.ResponseHeader, _Mapping]] = ..., receipt: _Optional[_Union[_common_pb2.Receipt, _Mapping]] = ..., changed: bool = ..., next_unix_ms: _Optional[int] = ...) -> None: ...
+
+class ListSchedulesRequest(_message.Message):
+    __slots__ = ("stream", "start", "count", "options")
+    STREAM_FIELD_NUMBER: _ClassVar[int]
+    START_FIELD_NUMBER: _ClassVar[int]
+    COUNT_FIELD_NUMBER: _ClassVar[int]
+    OPTIONS_FIELD_NUMBER: _ClassVar[int]
+    stream: str
+    start: str
+    count: int
+    options: _common_pb2.ReadOptions
+    def __init__(self, stream: _Optional[str] = ..., start: _Optional[str] = ..., count: _Optional[int] = ..., options: _Optional[_Union[_common_pb2.ReadOptions, _Mapping]] = ...) -> None: ...
+
+class NamedSchedule(_message.Message):
+    __slots__ = ("name", "fields", "next_unix_ms", "ticket", "recurrence", "paused", "last_id", "last_planned_unix_ms", "appended", "missed", "skipped_full", "skipped_overlap")
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    FIELDS_FIELD_NUMBER: _ClassVar[int]
+    NEXT_UNIX_MS_FIELD_NUMBER: _ClassVar[int]
+    TICKET_FIELD_NUMBER: _ClassVar[int]
+    RECURRENCE_FIELD_NUMBER: _ClassVar[int]
+    PAUSED_FIELD_NUMBER: _ClassVar[int]
+    LAST_ID_FIELD_NUMBER: _ClassVar[int]
+    LAST_PLANNED_UNIX_MS_FIELD_NUMBER: _ClassVar[int]
+    APPENDED_FIELD_NUMBER: _ClassVar[int]
+    MISSED_FIELD_NUMBER: _ClassVar[int]
+    SKIPPED_FULL_FIELD_NUMBER: _ClassVar[int]
+    SKIPPED_OVERLAP_FIELD_NUMBER: _ClassVar[int]
+    name: str
+    fields: _containers.RepeatedCompositeFieldContainer[_common_pb2.Field]
+    next_unix_ms: _containers.RepeatedScalarFieldContainer[int]
+    ticket: _common_pb2.EntryId
+    recurrence: Recurrence
+    paused: bool
+    last_id: _common_pb2.EntryId
+    last_planned_unix_ms: int
+    appended: int
+    missed: int
+    skipped_full: int
+    skipped_overlap: int
+    def __init__(self, name: _Optional[str] = ..., fields: _Optional[_Iterable[_Union[_common_pb2.Field, _Mapping]]] = ..., next_unix_ms: _Optional[_Iterable[int]] = ..., ticket: _Optional[_Union[_common_pb2.EntryId, _Mapping]] = ..., recurrence: _Optional[_Union[Recurrence, _Mapping]] = ..., paused: bool = ..., last_id: _Optional[_Union[_common_pb2.EntryId, _Mapping]] = ..., last_planned_unix_ms: _Optional[int] = ..., appended: _Optional[int] = ..., missed: _Optional[int] = ..., skipped_full: _Optional[int] = ..., skipped_overlap: _Optional[int] = ...) -> None: ...
+
+class ListSchedulesResponse(_message.Message):
+    __slots__ = ("header", "schedules", "next_start", "total")
+    HEADER_FIELD_NUMBER: _ClassVar[int]
+    SCHEDULES_FIELD_NUMBER: _ClassVar[int]
+    NEXT_START_FIELD_NUMBER: _ClassVar[int]
+    TOTAL_FIELD_NUMBER: _ClassVar[int]
+    header: _common_pb2.ResponseHeader
+    schedules: _containers.RepeatedCompositeFieldContainer[NamedSchedule]
+    next_start: str
+    total: int
+    def __init__(self, header: _Optional[_Union[_common_pb2.ResponseHeader, _Mapping]] = ..., schedules: _Optional[_Iterable[_Union[NamedSchedule, _Mapping]]] = ..., next_start: _Optional[str] = ..., total: _Optional[int] = ...) -> None: ...
+
+class PauseScheduleRequest(_message.Message):
+    __slots__ = ("stream", "name", "request")
+    STREAM_FIELD_NUMBER: _ClassVar[int]
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    REQUEST_FIELD_NUMBER: _ClassVar[int]
+    stream: str
+    name: str
+    request: _common_pb2.RequestIdentity
+    def __init__(self, stream: _Optional[str] = ..., name: _Optional[str] = ..., request: _Optional[_Union[_common_pb2.RequestIdentity, _Mapping]] = ...) -> None: ...
+
+class PauseScheduleResponse(_message.Message):
+    __slots__ = ("header", "receipt", "changed")
+    HEADER_FIELD_NUMBER: _ClassVar[int]
+    RECEIPT_FIELD_NUMBER: _ClassVar[int]
+    CHANGED_FIELD_NUMBER: _ClassVar[int]
+    header: _common_pb2.ResponseHeader
+    receipt: _common_pb2.Receipt
+    changed: bool
+    def __init__(self, header: _Optional[_Union[_common_pb2.ResponseHeader, _Mapping]] = ..., receipt: _Optional[_Union[_common_pb2.Receipt, _Mapping]] = ..., changed: bool = ...) -> None: ...
+
+class ResumeScheduleRequest(_message.Message):
+    __slots__ = ("stream", "name", "request")
+    STREAM_FIELD_NUMBER: _ClassVar[int]
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    REQUEST_FIELD_NUMBER: _ClassVar[int]
+    stream: str
+    name: str
+    request: _common_pb2.RequestIdentity
+    def __init__(self, stream: _Optional[str] = ..., name: _Optional[str] = ..., request: _Optional[_Union[_common_pb2.RequestIdentity, _Mapping]] = ...) -> None: ...
+
+class ResumeScheduleResponse(_message.Message):
+    __slots__ = ("header", "receipt", "changed")
+    HEADER_FIELD_NUMBER: _ClassVar[int]
+    RECEIPT_FIELD_NUMBER: _ClassVar[int]
+    CHANGED_FIELD_NUMBER: _ClassVar[int]
+    header: _common_pb2.ResponseHeader
+    receipt: _common_pb2.Receipt
+    changed: bool
+    def __init__(self, header: _Optional[_Union[_common_pb2.ResponseHeader, _Mapping]] = ..., receipt: _Optional[_Union[_common_pb2.Receipt, _Mapping]] = ..., changed: bool = ...) -> None: ...
+
+class TriggerScheduleRequest(_message.Message):
+    __slots__ = ("stream", "name", "request")
+    STREAM_FIELD_NUMBER: _ClassVar[int]
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    REQUEST_FIELD_NUMBER: _ClassVar[int]
+    stream: str
+    name: str
+    request: _common_pb2.RequestIdentity
+    def __init__(self, stream: _Optional[str] = ..., name: _Optional[str] = ..., request: _Optional[_Union[_common_pb2.RequestIdentity, _Mapping]] = ...) -> None: ...
+
+class TriggerScheduleResponse(_message.Message):
+    __slots__ = ("header", "receipt", "id")
+    HEADER_FIELD_NUMBER: _ClassVar[int]
+    RECEIPT_FIELD_NUMBER: _ClassVar[int]
+    ID_FIELD_NUMBER: _ClassVar[int]
+    header: _common_pb2.ResponseHeader
+    receipt: _common_pb2.Receipt
+    id: _common_pb2.EntryId
+    def __init__(self, header: _Optional[_Union[_common_pb2.ResponseHeader, _Mapping]] = ..., receipt: _Optional[_Union[_common_pb2.Receipt, _Mapping]] = ..., id: _Optional[_Union[_common_pb2.EntryId, _Mapping]] = ...) -> None: ...
+
+class DeleteScheduleRequest(_message.Message):
+    __slots__ = ("stream", "name", "request")
+    STREAM_FIELD_NUMBER: _ClassVar[int]
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    REQUEST_FIELD_NUMBER: _ClassVar[int]
+    stream: str
+    name: str
+    request: _common_pb2.RequestIdentity
+    def __init__(self, stream: _Optional[str] = ..., name: _Optional[str] = ..., request: _Optional[_Union[_common_pb2.RequestIdentity, _Mapping]] = ...) -> None: ...
+
+class DeleteScheduleResponse(_message.Message):
+    __slots__ = ("header", "receipt", "deleted")
+    HEADER_FIELD_NUMBER: _ClassVar[int]
+    RECEIPT_FIELD_NUMBER: _ClassVar[int]
+    DELETED_FIELD_NUMBER: _ClassVar[int]
+    header: _common_pb2.ResponseHeader
+    receipt: _common_pb2.Receipt
+    deleted: bool
+    def __init__(self, header: _Optional[_Union[_common_pb2.ResponseHeader, _Mapping]] = ..., receipt: _Optional[_Union[_common_pb2.Receipt, _Mapping]] = ..., deleted: bool = ...) -> None: ...
+
 class ConsumeRequest(_message.Message):
     __slots__ = ("start", "settle", "drain", "max_entries", "heartbeat")
     START_FIELD_NUMBER: _ClassVar[int]
@@ -485,18 +669,26 @@ class Settlements(_message.Message):
     def __init__(self, settlements: _Optional[_Iterable[_Union[Settlement, _Mapping]]] = ...) -> None: ...
 
 class ConsumeResponse(_message.Message):
-    __slots__ = ("started", "entries", "settled", "drained", "heartbeat")
+    __slots__ = ("started", "entries", "settled", "drained", "heartbeat", "cancelled")
     STARTED_FIELD_NUMBER: _ClassVar[int]
     ENTRIES_FIELD_NUMBER: _ClassVar[int]
     SETTLED_FIELD_NUMBER: _ClassVar[int]
     DRAINED_FIELD_NUMBER: _ClassVar[int]
     HEARTBEAT_FIELD_NUMBER: _ClassVar[int]
+    CANCELLED_FIELD_NUMBER: _ClassVar[int]
     started: ConsumeStarted
     entries: LeasedEntries
     settled: SettlementResults
     drained: bool
     heartbeat: ConsumeHeartbeat
-    def __init__(self, started: _Optional[_Union[ConsumeStarted, _Mapping]] = ..., entries: _Optional[_Union[LeasedEntries, _Mapping]] = ..., settled: _Optional[_Union[SettlementResults, _Mapping]] = ..., drained: bool = ..., heartbeat: _Optional[_Union[ConsumeHeartbeat, _Mapping]] = ...) -> None: ...
+    cancelled: CancelledEntries
+    def __init__(self, started: _Optional[_Union[ConsumeStarted, _Mapping]] = ..., entries: _Optional[_Union[LeasedEntries, _Mapping]] = ..., settled: _Optional[_Union[SettlementResults, _Mapping]] = ..., drained: bool = ..., heartbeat: _Optional[_Union[ConsumeHeartbeat, _Mapping]] = ..., cancelled: _Optional[_Union[CancelledEntries, _Mapping]] = ...) -> None: ...
+
+class CancelledEntries(_message.Message):
+    __slots__ = ("ids",)
+    IDS_FIELD_NUMBER: _ClassVar[int]
+    ids: _containers.RepeatedCompositeFieldContainer[_common_pb2.EntryId]
+    def __init__(self, ids: _Optional[_Iterable[_Union[_common_pb2.EntryId, _Mapping]]] = ...) -> None: ...
 
 class ConsumeStarted(_message.Message):
     __slots__ = ("header", "lease_ms", "max_processing_ms", "heartbeat_ms")

@@ -68,6 +68,36 @@ class DeliveryServiceStub(object):
                 request_serializer=millstream_dot_v1_dot_delivery__service__pb2.RunScheduledRequest.SerializeToString,
                 response_deserializer=millstream_dot_v1_dot_delivery__service__pb2.RunScheduledResponse.FromString,
                 )
+        self.SetRecurringSchedule = channel.unary_unary(
+                '/millstream.v1.DeliveryService/SetRecurringSchedule',
+                request_serializer=millstream_dot_v1_dot_delivery__service__pb2.SetRecurringScheduleRequest.SerializeToString,
+                response_deserializer=millstream_dot_v1_dot_delivery__service__pb2.SetRecurringScheduleResponse.FromString,
+                )
+        self.ListSchedules = channel.unary_unary(
+                '/millstream.v1.DeliveryService/ListSchedules',
+                request_serializer=millstream_dot_v1_dot_delivery__service__pb2.ListSchedulesRequest.SerializeToString,
+                response_deserializer=millstream_dot_v1_dot_delivery__service__pb2.ListSchedulesResponse.FromString,
+                )
+        self.PauseSchedule = channel.unary_unary(
+                '/millstream.v1.DeliveryService/PauseSchedule',
+                request_serializer=millstream_dot_v1_dot_delivery__service__pb2.PauseScheduleRequest.SerializeToString,
+                response_deserializer=millstream_dot_v1_dot_delivery__service__pb2.PauseScheduleResponse.FromString,
+                )
+        self.ResumeSchedule = channel.unary_unary(
+                '/millstream.v1.DeliveryService/ResumeSchedule',
+                request_serializer=millstream_dot_v1_dot_delivery__service__pb2.ResumeScheduleRequest.SerializeToString,
+                response_deserializer=millstream_dot_v1_dot_delivery__service__pb2.ResumeScheduleResponse.FromString,
+                )
+        self.TriggerSchedule = channel.unary_unary(
+                '/millstream.v1.DeliveryService/TriggerSchedule',
+                request_serializer=millstream_dot_v1_dot_delivery__service__pb2.TriggerScheduleRequest.SerializeToString,
+                response_deserializer=millstream_dot_v1_dot_delivery__service__pb2.TriggerScheduleResponse.FromString,
+                )
+        self.DeleteSchedule = channel.unary_unary(
+                '/millstream.v1.DeliveryService/DeleteSchedule',
+                request_serializer=millstream_dot_v1_dot_delivery__service__pb2.DeleteScheduleRequest.SerializeToString,
+                response_deserializer=millstream_dot_v1_dot_delivery__service__pb2.DeleteScheduleResponse.FromString,
+                )
         self.Consume = channel.stream_stream(
                 '/millstream.v1.DeliveryService/Consume',
                 request_serializer=millstream_dot_v1_dot_delivery__service__pb2.ConsumeRequest.SerializeToString,
@@ -161,6 +191,53 @@ class DeliveryServiceServicer(object):
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
+    def SetRecurringSchedule(self, request, context):
+        """Creates or changes a schedule that appends an entry at each of its ticks (XSCHEDULE REPEAT). Declaring it again
+        without a change has no effect. This call and the next five need a finished upgrade to 0.7.0.
+        Errors: GROUP_NOT_FOUND.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def ListSchedules(self, request, context):
+        """Lists the named schedules of a stream in byte order of their names (XSCHEDULE NAMES).
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def PauseSchedule(self, request, context):
+        """Stops the ticks of a recurring schedule (XSCHEDULE PAUSE). They are not made up later.
+        Errors: STREAM_NOT_FOUND; INVALID_ARGUMENT if the stream has no such schedule.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def ResumeSchedule(self, request, context):
+        """Continues a paused schedule with its next tick (XSCHEDULE RESUME).
+        Errors: those of PauseSchedule.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def TriggerSchedule(self, request, context):
+        """Appends the entry of a named schedule now (XSCHEDULE TRIGGER). A recurring one keeps its next tick.
+        Errors: those of PauseSchedule; STREAM_FULL.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def DeleteSchedule(self, request, context):
+        """Deletes a recurring schedule, or the entry that waits with a name (XSCHEDULE DEL).
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
     def Consume(self, request_iterator, context):
         """Delivers the entries of a group to one consumer, and takes its settlements on the same call. The group must have a
         policy with a lease.
@@ -237,6 +314,36 @@ def add_DeliveryServiceServicer_to_server(servicer, server):
                     servicer.RunScheduled,
                     request_deserializer=millstream_dot_v1_dot_delivery__service__pb2.RunScheduledRequest.FromString,
                     response_serializer=millstream_dot_v1_dot_delivery__service__pb2.RunScheduledResponse.SerializeToString,
+            ),
+            'SetRecurringSchedule': grpc.unary_unary_rpc_method_handler(
+                    servicer.SetRecurringSchedule,
+                    request_deserializer=millstream_dot_v1_dot_delivery__service__pb2.SetRecurringScheduleRequest.FromString,
+                    response_serializer=millstream_dot_v1_dot_delivery__service__pb2.SetRecurringScheduleResponse.SerializeToString,
+            ),
+            'ListSchedules': grpc.unary_unary_rpc_method_handler(
+                    servicer.ListSchedules,
+                    request_deserializer=millstream_dot_v1_dot_delivery__service__pb2.ListSchedulesRequest.FromString,
+                    response_serializer=millstream_dot_v1_dot_delivery__service__pb2.ListSchedulesResponse.SerializeToString,
+            ),
+            'PauseSchedule': grpc.unary_unary_rpc_method_handler(
+                    servicer.PauseSchedule,
+                    request_deserializer=millstream_dot_v1_dot_delivery__service__pb2.PauseScheduleRequest.FromString,
+                    response_serializer=millstream_dot_v1_dot_delivery__service__pb2.PauseScheduleResponse.SerializeToString,
+            ),
+            'ResumeSchedule': grpc.unary_unary_rpc_method_handler(
+                    servicer.ResumeSchedule,
+                    request_deserializer=millstream_dot_v1_dot_delivery__service__pb2.ResumeScheduleRequest.FromString,
+                    response_serializer=millstream_dot_v1_dot_delivery__service__pb2.ResumeScheduleResponse.SerializeToString,
+            ),
+            'TriggerSchedule': grpc.unary_unary_rpc_method_handler(
+                    servicer.TriggerSchedule,
+                    request_deserializer=millstream_dot_v1_dot_delivery__service__pb2.TriggerScheduleRequest.FromString,
+                    response_serializer=millstream_dot_v1_dot_delivery__service__pb2.TriggerScheduleResponse.SerializeToString,
+            ),
+            'DeleteSchedule': grpc.unary_unary_rpc_method_handler(
+                    servicer.DeleteSchedule,
+                    request_deserializer=millstream_dot_v1_dot_delivery__service__pb2.DeleteScheduleRequest.FromString,
+                    response_serializer=millstream_dot_v1_dot_delivery__service__pb2.DeleteScheduleResponse.SerializeToString,
             ),
             'Consume': grpc.stream_stream_rpc_method_handler(
                     servicer.Consume,
@@ -424,6 +531,108 @@ class DeliveryService(object):
         return grpc.experimental.unary_unary(request, target, '/millstream.v1.DeliveryService/RunScheduled',
             millstream_dot_v1_dot_delivery__service__pb2.RunScheduledRequest.SerializeToString,
             millstream_dot_v1_dot_delivery__service__pb2.RunScheduledResponse.FromString,
+            options, channel_credentials,
+            insecure, call_credentials, compression, wait_for_ready, timeout, metadata)
+
+    @staticmethod
+    def SetRecurringSchedule(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(request, target, '/millstream.v1.DeliveryService/SetRecurringSchedule',
+            millstream_dot_v1_dot_delivery__service__pb2.SetRecurringScheduleRequest.SerializeToString,
+            millstream_dot_v1_dot_delivery__service__pb2.SetRecurringScheduleResponse.FromString,
+            options, channel_credentials,
+            insecure, call_credentials, compression, wait_for_ready, timeout, metadata)
+
+    @staticmethod
+    def ListSchedules(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(request, target, '/millstream.v1.DeliveryService/ListSchedules',
+            millstream_dot_v1_dot_delivery__service__pb2.ListSchedulesRequest.SerializeToString,
+            millstream_dot_v1_dot_delivery__service__pb2.ListSchedulesResponse.FromString,
+            options, channel_credentials,
+            insecure, call_credentials, compression, wait_for_ready, timeout, metadata)
+
+    @staticmethod
+    def PauseSchedule(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(request, target, '/millstream.v1.DeliveryService/PauseSchedule',
+            millstream_dot_v1_dot_delivery__service__pb2.PauseScheduleRequest.SerializeToString,
+            millstream_dot_v1_dot_delivery__service__pb2.PauseScheduleResponse.FromString,
+            options, channel_credentials,
+            insecure, call_credentials, compression, wait_for_ready, timeout, metadata)
+
+    @staticmethod
+    def ResumeSchedule(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(request, target, '/millstream.v1.DeliveryService/ResumeSchedule',
+            millstream_dot_v1_dot_delivery__service__pb2.ResumeScheduleRequest.SerializeToString,
+            millstream_dot_v1_dot_delivery__service__pb2.ResumeScheduleResponse.FromString,
+            options, channel_credentials,
+            insecure, call_credentials, compression, wait_for_ready, timeout, metadata)
+
+    @staticmethod
+    def TriggerSchedule(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(request, target, '/millstream.v1.DeliveryService/TriggerSchedule',
+            millstream_dot_v1_dot_delivery__service__pb2.TriggerScheduleRequest.SerializeToString,
+            millstream_dot_v1_dot_delivery__service__pb2.TriggerScheduleResponse.FromString,
+            options, channel_credentials,
+            insecure, call_credentials, compression, wait_for_ready, timeout, metadata)
+
+    @staticmethod
+    def DeleteSchedule(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(request, target, '/millstream.v1.DeliveryService/DeleteSchedule',
+            millstream_dot_v1_dot_delivery__service__pb2.DeleteScheduleRequest.SerializeToString,
+            millstream_dot_v1_dot_delivery__service__pb2.DeleteScheduleResponse.FromString,
             options, channel_credentials,
             insecure, call_credentials, compression, wait_for_ready, timeout, metadata)
 

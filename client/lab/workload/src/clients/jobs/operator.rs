@@ -76,7 +76,7 @@ fn schedule_request(content: &str, fields: Vec<(&'static str, String)>, delay_ms
     let due = Some(pb::schedule_request::Due::DelayMs(delay_ms));
     let key_choice = Some(pb::schedule_idempotency::KeyChoice::FromFields(true));
     let idempotency = Some(pb::ScheduleIdempotency { producer_id: content.to_owned().into(), key_choice });
-    pb::ScheduleRequest { stream: JOBS.0.into(), fields, due, request: None, idempotency }
+    pb::ScheduleRequest { stream: JOBS.0.into(), fields, due, idempotency, ..Default::default() }
 }
 
 /// Adds the options that choose and slow the deliveries. The rate is high enough for the group to drain.

@@ -55,7 +55,7 @@ impl Consumer {
         let mut responses = answer(client.consume(requests)).await?;
         loop {
             let settlements: Vec<_> = match responses.message().await.ok()??.message? {
-                Received::Started(_) | Received::Heartbeat(_) => continue,
+                Received::Started(_) | Received::Heartbeat(_) | Received::Cancelled(_) => continue,
                 Received::Drained(_) => {
                     sender.close_channel();
                     continue;
