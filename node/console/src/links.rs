@@ -1,6 +1,6 @@
 //! The addresses of the pages. Names are parameters and not parts of a path, because they can be anything, such as `..`.
 
-use millstream_streams::{ConsumerName, EntryId, GroupName, Key, StreamName};
+use millstream_streams::{ConsumerName, EntryId, GroupName, Key, ScheduleName, StreamName};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_encode};
 
 const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b':');
@@ -38,6 +38,16 @@ pub(super) fn key(key: &Key) -> String {
 /// The form of an action on one entry of a group.
 pub(super) fn entry_action(action: &str, stream: &StreamName, of: &GroupName, id: &EntryId) -> String {
     to(&group(&to("/action", &[("do", action)]), stream, of), &[("id", &id.to_string())])
+}
+
+/// The form of an action on a named schedule.
+pub(super) fn schedule_action(action: &str, of: &StreamName, name: &ScheduleName) -> String {
+    to(&stream(&to("/action", &[("do", action)]), of), &[("schedule", name.as_str())])
+}
+
+/// The form that cancels an entry in all groups.
+pub(super) fn cancel_job(of: &StreamName, id: &EntryId) -> String {
+    to(&stream("/action?do=cancel-job", of), &[("id", &id.to_string())])
 }
 
 /// The form that releases all entries of a consumer.

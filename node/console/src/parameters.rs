@@ -1,7 +1,7 @@
 //! The parameters of an address, and the fields of a form.
 
 use millstream_streams::limits::DATABASES;
-use millstream_streams::{ConsumerName, EntryId, GroupName, StreamName};
+use millstream_streams::{ConsumerName, EntryId, GroupName, ScheduleName, StreamName};
 
 use super::failure::{Failure, Result, sentence};
 use super::links;
@@ -41,6 +41,11 @@ impl Parameters {
             .next()
             .map(|text| GroupName::new(text).map_err(|error| Failure::invalid(sentence(error))))
             .transpose()
+    }
+
+    /// It is empty if the parameter is missing.
+    pub(super) fn schedule(&self, name: &str) -> Result<ScheduleName> {
+        ScheduleName::new(self.all(name).next().unwrap_or_default()).map_err(|error| Failure::invalid(sentence(error)))
     }
 
     pub(super) fn stream_and_group(&self) -> Result<(StreamName, GroupName)> {

@@ -99,7 +99,7 @@ fn a_new_command_is_refused_until_all_members_support_it() {
     let mut cluster = Cluster::prepare(3, |_| ());
     cluster.boot(1).expect("started");
     cluster.boot(2).expect("started");
-    let command = FireTimers { timers: vec![Timer::Sessions] };
+    let command = FireTimers::new(vec![Timer::Sessions]);
     let refusal = propose(&cluster, command.clone()).expect_err("refused");
     assert_eq!(refusal, Refusal::unsupported(levels::WITH_TIMERS));
     let text = "command: a member did not answer yet, or runs a version without this command (feature level 6)";

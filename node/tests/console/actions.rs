@@ -165,6 +165,30 @@ fn all_entries_of_one_consumer_are_released() {
 }
 
 #[test]
+fn a_recurring_schedule_is_added_and_controlled_and_its_job_cancelled() {
+    let cluster = Cluster::start(1, with_console);
+    cluster
+        .eventually("a finished upgrade", || cluster.server(1).replica().members().is_upgrade_finished().then_some(()));
+    run(async {
+        let redis = &mut Redis::connect(&cluster, 1);
+        let browser = Browser::new(&cluster, 1);
+        let form = "schedule-name=%3Cb%3Eyearly&cron=%40yearly&time-zone=Asia/Tokyo&name=kind&value=sales";
+        let page = browser.act_after("do=repeat&stream=s", form, &["Cron expression"]).await;
+        page.check(200, &["The schedule was saved", "&#60;b&#62;yearly", "@yearly in Asia/Tokyo"]);
+        let act = async |action: &str| {
+            browser.act_after(&format!("do={action}-schedule&stream=s&schedule=%3Cb%3Eyearly"), "", &["yearly"]).await
+        };
+        act("pause").await.check(200, &["The schedule is paused", "Resume"]);
+        act("trigger").await.check(200, &["1 entry was appended", "1 appended"]);
+        act("delete").await.check(200, &["The schedule was deleted"]);
+        let id = redis.ask("XADD s * a 1").await;
+        let cancel = format!("do=cancel-job&stream=s&id={}", id.trim_matches('"'));
+        browser.act_after(&cancel, "", &["for all groups"]).await.check(200, &["1 entry was cancelled"]);
+        assert_eq!(redis.ask("XLEN s").await, ":1");
+    });
+}
+
+#[test]
 fn scheduled_entries_are_cancelled_or_run() {
     let cluster = Cluster::start(1, with_console);
     run(async {

@@ -39,6 +39,8 @@ async fn a_policy_is_returned_as_set_and_an_invalid_one_changes_nothing() {
         fairness_field: Some("tenant".into()),
         lookahead: Some(13),
         max_in_flight_per_tenant: Some(14),
+        max_wait_ms: Some(15),
+        deadline_field: Some("until".into()),
     };
     set(&policy).await.expect("set");
     let before = node.trace();

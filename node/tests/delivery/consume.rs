@@ -367,6 +367,29 @@ fn a_client_changes_its_window_and_learns_of_a_new_lease() {
 }
 
 #[test]
+fn a_client_learns_of_cancelled_entries_also_from_an_earlier_call() {
+    let cluster = Cluster::start(1, with_resp);
+    run(async {
+        let mut redis = prepare(&cluster, 1, "LEASE 3600000", 4).await;
+        let cancelled = |ms| Some(Received::Cancelled(pb::CancelledEntries { ids: vec![pb::EntryId { ms, seq: 0 }] }));
+        let mut call = Call::start(&cluster, 1, 4, 0).await;
+        let (entries, _) = call.receive(4, 0).await;
+        // An acknowledgement by another call is no cancellation.
+        redis.ask_all(&["XACK s g 3", "XDELEX s DELREF IDS 1 1"]).await;
+        assert_eq!(call.next().await.expect("open"), cancelled(1));
+        drop(call);
+        redis.ask("XDELEX s DELREF IDS 1 4").await;
+        let mut call = Call::start(&cluster, 1, 4, 0).await;
+        redis.ask("XDELEX s DELREF IDS 1 2").await;
+        assert_eq!(call.next().await.expect("open"), cancelled(2));
+        // The node learns of an entry that was cancelled between the calls from its extension.
+        call.send(settle(&entries[3], Extend, ""));
+        assert_eq!(call.receive(0, 1).await.1, [false]);
+        assert_eq!(call.next().await.expect("open"), cancelled(4));
+    });
+}
+
+#[test]
 fn a_call_at_a_follower_continues_with_the_next_leader() {
     let mut cluster = Cluster::start(3, with_resp);
     let leader = cluster.leader();

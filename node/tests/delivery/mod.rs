@@ -6,3 +6,4 @@ mod consume;
 mod defaults;
 mod group_reads;
 mod redis;
+mod schedules;

@@ -84,6 +84,7 @@ impl Recorded {
             let expected = expected.replace(RADIX_TREE_OF_0_1, RADIX_TREE);
             let comparable = |reply: &str| {
                 let reply = reply.replace(DEFAULTS_FIELDS_OF_0_7, "");
+                let reply = reply.replace(POLICY_FIELDS_OF_0_7, "").replace(POLICY_COUNTERS_OF_0_7, "");
                 without_seen_times(&reply.replace(POLICY_FIELDS_OF_0_4, "").replace(POLICY_FIELDS_OF_0_5, ""))
             };
             let reply = if has_passed_ids { run(client.ask(query)) } else { with_earlier_positions(client, query) };
@@ -106,8 +107,9 @@ fn with_earlier_positions(client: &mut Redis, query: &str) -> String {
     let (policy, field) =
         (run(client.ask(&format!("XINFO POLICY {stream} {group}"))), format!(r#""{group}" "last-delivered-id" "#));
     match (policy.split_once(PASSED), reply.split_once(&field)) {
-        (Some((_, id)), Some((before, rest))) => {
-            format!("{before}{field}{} {}", id.trim_end_matches(']'), rest.split_once(' ').expect("more fields").1)
+        (Some((_, later_fields)), Some((before, rest))) => {
+            let id = later_fields.split(' ').next().expect("an id");
+            format!("{before}{field}{id} {}", rest.split_once(' ').expect("more fields").1)
         }
         _ => reply,
     }
@@ -123,6 +125,9 @@ const POLICY_FIELDS_OF_0_4: &str = concat!(
     r#" "priority" nil "fair-by" nil "lookahead" nil "filtered" :0 "deferred" :0 "circuit-open" :0 "rate-limited" :0"#
 );
 const POLICY_FIELDS_OF_0_5: &str = r#" "tenant-in-flight" nil "waiting" :0"#;
+/// What 0.7.0 has added to a policy, and to the counters of XINFO POLICY.
+const POLICY_FIELDS_OF_0_7: &str = r#" "max-wait" nil "deadline" nil"#;
+const POLICY_COUNTERS_OF_0_7: &str = r#" "expired" :0"#;
 /// What 0.7.0 has added to each pattern of XDEFAULTS LIST.
 const DEFAULTS_FIELDS_OF_0_7: &str = r#" "key-field" nil"#;
 

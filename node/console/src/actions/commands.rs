@@ -2,14 +2,15 @@
 
 use millstream_streams::limits::COUNT_MAX;
 use millstream_streams::{
-    Ack, Append, Batch, BatchMode, CancelScheduled, Command, ConfigureStream, ConsumerName, DeleteEntries, EntryId,
-    EraseKey, Fields, GroupPosition, Nack, NackMode, NewId, PauseGroup, Redrive, References, RunScheduled,
-    SetGroupPosition, SetKeyField, SetPolicy, StreamName, Trim, TrimPolicy, TrimThreshold, age_ms,
+    Ack, Append, Batch, BatchMode, CancelScheduled, Command, ConfigureStream, ConsumerName, DeleteEntries,
+    DeleteSchedule, EntryId, EraseKey, Fields, GroupPosition, Nack, NackMode, NewId, PauseGroup, PauseSchedule,
+    Redrive, References, RunScheduled, SetGroupPosition, SetKeyField, SetPolicy, StreamName, TriggerSchedule, Trim,
+    TrimPolicy, TrimThreshold, age_ms,
 };
 
 use super::action::Action;
 use super::letters::{Part, Selection};
-use super::{pending, policy, retention};
+use super::{pending, policy, retention, schedules};
 use crate::failure::{Failure, Result, if_permitted, sentence};
 use crate::filters::key_of;
 use crate::pages::heads::policy_info;
@@ -49,6 +50,21 @@ pub(super) async fn plan(visit: &Visit, action: Action, values: &Parameters) -> 
         }
         Action::Run => RunScheduled { stream: parameters.stream()?, tickets: parameters.ids()? }.into(),
         Action::Cancel => CancelScheduled { stream: parameters.stream()?, tickets: parameters.ids()? }.into(),
+        Action::Repeat => schedules::parse(parameters.stream()?, values, fields(visit)?)?.into(),
+        Action::PauseSchedule | Action::ResumeSchedule => {
+            let paused = action == Action::PauseSchedule;
+            PauseSchedule { stream: parameters.stream()?, name: parameters.schedule("schedule")?, paused }.into()
+        }
+        Action::TriggerSchedule => {
+            TriggerSchedule { stream: parameters.stream()?, name: parameters.schedule("schedule")? }.into()
+        }
+        Action::DeleteSchedule => {
+            DeleteSchedule { stream: parameters.stream()?, name: parameters.schedule("schedule")? }.into()
+        }
+        Action::CancelJob => {
+            DeleteEntries { stream: parameters.stream()?, ids: vec![parameters.id()?], references: References::Delete }
+                .into()
+        }
         Action::Acknowledge => {
             let (stream, group) = parameters.stream_and_group()?;
             Ack { stream, group, ids: vec![parameters.id()?] }.into()
@@ -83,7 +99,7 @@ pub(super) async fn plan(visit: &Visit, action: Action, values: &Parameters) -> 
         Action::Policy => {
             let (stream, group) = parameters.stream_and_group()?;
             let policy = policy::parse(values, policy_info(visit, &stream, &group).await?.policy)?;
-            SetPolicy { stream, group, policy, update: None }.into()
+            SetPolicy { stream, group, policy: policy.map(Box::new), update: None }.into()
         }
         Action::Move => {
             let (stream, group) = parameters.stream_and_group()?;
@@ -122,9 +138,8 @@ fn redrive(parameters: &Parameters, source: &StreamName, part: Part) -> Result<C
     Ok(Batch { operations, guards: Vec::new(), mode: BatchMode::ContinueOnError }.into())
 }
 
-fn append(Visit { parameters, form, admin, .. }: &Visit) -> Result<Append> {
-    let stream = parameters.optional_key("stream")?.or(form.optional_key("stream")?);
-    let stream = stream.ok_or_else(|| Failure::invalid("Enter the name of a stream."))?;
+/// The fields of an entry in the form.
+fn fields(Visit { form, admin, .. }: &Visit) -> Result<Fields> {
     let pairs = form.all("name").zip(form.all("value")).filter(|pair| *pair != ("", ""));
     // Browsers send every line end of a text area as CRLF.
     let pairs: Vec<_> = pairs.map(|(name, value)| (name, value.replace("\r\n", "\n"))).collect();
@@ -137,10 +152,15 @@ fn append(Visit { parameters, form, admin, .. }: &Visit) -> Result<Append> {
     if bytes_max < fields.byte_len() {
         return Err(Failure::invalid(format!("An entry can have at most {}.", text::size(bytes_max as u64))));
     }
+    Ok(fields)
+}
+
+fn append(visit: &Visit) -> Result<Append> {
+    let stream = visit.parameters.optional_key("stream")?.or(visit.form.optional_key("stream")?);
     Ok(Append {
-        stream,
+        stream: stream.ok_or_else(|| Failure::invalid("Enter the name of a stream."))?,
         id: NewId::Auto,
-        fields,
+        fields: fields(visit)?,
         no_create: false,
         trim: None,
         idempotency: None,

@@ -4,7 +4,7 @@ use millstream_streams::StreamName;
 
 use super::action::Action;
 use super::form::{Control, Form, PAIRS_MIN, choice, input};
-use super::{policy, retention};
+use super::{policy, retention, schedules};
 use crate::failure::{Failure, Result};
 use crate::pages::heads::policy_info;
 use crate::parameters::Parameters;
@@ -76,6 +76,49 @@ pub(super) async fn form(visit: &Visit, action: Action) -> Result<Form> {
             is_destructive: true,
             ..of_scheduled(parameters)?
         },
+        Action::Repeat => Form {
+            title: "Add a recurring schedule",
+            effect: "The cluster appends an entry with these fields at each tick, until you pause or delete the schedule.",
+            controls: schedules::controls(),
+            button: "Save the schedule",
+            ..of_stream(parameters, "/stream/scheduled")?
+        },
+        Action::PauseSchedule => Form {
+            title: "Pause this schedule?",
+            effect: "It appends nothing until you resume it. The ticks in that time are not made up.",
+            button: "Pause",
+            ..of_schedule(parameters)?
+        },
+        Action::ResumeSchedule => Form {
+            title: "Resume this schedule?",
+            effect: "It continues with its next tick.",
+            button: "Resume",
+            ..of_schedule(parameters)?
+        },
+        Action::TriggerSchedule => Form {
+            title: "Run this schedule now?",
+            effect: "Its entry is appended, and every group of the stream receives it. A recurring schedule keeps its next tick.",
+            button: "Run now",
+            ..of_schedule(parameters)?
+        },
+        Action::DeleteSchedule => Form {
+            title: "Delete this schedule?",
+            effect: "It is deleted for good, and appends nothing more.",
+            button: "Delete the schedule",
+            is_destructive: true,
+            ..of_schedule(parameters)?
+        },
+        Action::CancelJob => {
+            let (mut form, id) = (of_stream(parameters, "/stream")?, parameters.id()?);
+            form.subjects.push(("Entry", id.to_string()));
+            Form {
+                title: "Cancel this job?",
+                effect: "The entry is deleted for all groups. A running handler is told to stop, and its result is not stored.",
+                button: "Delete the entry",
+                is_destructive: true,
+                ..form
+            }
+        }
         Action::Acknowledge => Form {
             title: "Acknowledge this entry?",
             effect: "The group counts the entry as processed and does not deliver it again, even if no consumer has finished it.",
@@ -183,6 +226,12 @@ fn of_scheduled(parameters: &Parameters) -> Result<Form> {
         return Err(nothing_selected());
     }
     of_stream(parameters, "/stream/scheduled")
+}
+
+fn of_schedule(parameters: &Parameters) -> Result<Form> {
+    let mut form = of_stream(parameters, "/stream/scheduled")?;
+    form.subjects.push(("Schedule", text::name(&parameters.schedule("schedule")?)));
+    Ok(form)
 }
 
 fn of_letters(parameters: &Parameters) -> Result<Form> {

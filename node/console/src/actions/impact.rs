@@ -52,6 +52,8 @@ pub(super) async fn add(visit: &Visit, action: Action, form: &mut Form) -> Resul
             form.impact.push(affects(still_scheduled(visit).await?, "scheduled entry", "scheduled entries"));
         }
         Action::Append | Action::Pause | Action::Resume | Action::Policy | Action::KeyField => {}
+        Action::Repeat | Action::PauseSchedule | Action::ResumeSchedule | Action::TriggerSchedule => {}
+        Action::DeleteSchedule | Action::CancelJob => {}
         Action::Erase | Action::Trim | Action::Retention | Action::Move => {}
     }
     Ok(())

@@ -16,6 +16,7 @@ mod outcome;
 mod pending;
 mod policy;
 mod retention;
+mod schedules;
 
 use action::Action;
 use askama::Template;
@@ -52,7 +53,7 @@ enum Step {
 }
 
 fn page(visit: &Visit, form: Form, problem: Option<String>) -> Response {
-    let kept = ["do", "stream", "group", "id", "consumer", "reason", "text", "from", "to"];
+    let kept = ["do", "stream", "group", "id", "consumer", "schedule", "reason", "text", "from", "to"];
     render(&ActionPage { frame: &visit.frame, form, action: visit.parameters.link("/action", &kept, &[]), problem })
 }
 

@@ -44,6 +44,8 @@ impl Outcome {
             }
             (_, Reply::ScheduledRun(run)) => run.ids.len() as u64,
             (_, Reply::ScheduledCancelled(cancelled)) => cancelled.cancelled,
+            (_, Reply::ScheduleDeleted(deleted)) => deleted.existed.into(),
+            (_, Reply::RecurringSet(_) | Reply::SchedulePaused(_) | Reply::ScheduleTriggered(_)) => 1,
             (_, Reply::GroupPaused(_) | Reply::PolicySet(_) | Reply::GroupPositionSet(_)) => 1,
             (_, Reply::StreamConfigured(_) | Reply::KeyFieldSet(_)) => 1,
             (_, Reply::KeyErased(done)) => {

@@ -36,6 +36,8 @@ pub(super) fn controls(policy: Option<Policy>) -> Vec<Control> {
         fairness_field,
         lookahead,
         filter,
+        max_wait_ms,
+        deadline_field,
     } = policy.unwrap_or_default();
     let number = |number: Option<u64>| number.map(|number| number.to_string());
     let time = |ms: Option<u64>| ms.map(exact_duration);
@@ -58,6 +60,19 @@ pub(super) fn controls(policy: Option<Policy>) -> Vec<Control> {
         input("backoff-max", "Longest backoff", "The pause doubles up to this time", time(backoff.map(|it| it.max_ms))),
         input("deliveries", "Maximum deliveries", "Needs a dead-letter stream", number(max_deliveries)),
         input("dead-letters", "Dead-letter stream", "It is created when it is needed", letters),
+        Control::Heading("Expiry"),
+        input(
+            "max-wait",
+            "Longest wait",
+            "An older entry becomes a dead letter instead of being delivered",
+            time(max_wait_ms),
+        ),
+        input(
+            "deadline",
+            "Deadline field",
+            "The same after the Unix time in this field, in milliseconds",
+            field(deadline_field),
+        ),
         Control::Heading("Circuit breaker"),
         input(
             "failures",
@@ -134,6 +149,8 @@ pub(super) fn parse(form: &Parameters, old: Option<Policy>) -> Result<Option<Pol
         priority_field: field(form, "priority", old.priority_field),
         fairness_field: field(form, "fairness", old.fairness_field),
         lookahead: form.number("lookahead", "The lookahead")?,
+        max_wait_ms: duration(form, "max-wait", "The longest wait")?,
+        deadline_field: field(form, "deadline", old.deadline_field),
         filter: filter(form, &old.filter.unwrap_or_default())?,
     }))
 }

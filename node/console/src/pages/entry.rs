@@ -35,6 +35,7 @@ struct EntryPage<'a> {
     may_acknowledge: bool,
     may_release: bool,
     may_redrive: bool,
+    may_cancel: bool,
 }
 
 enum Content {
@@ -125,6 +126,7 @@ pub(crate) async fn show(visit: &Visit) -> Result<Response> {
         may_acknowledge: may(visit, const { table::named("xack") }, &stream),
         may_release: may(visit, const { table::named("xnack") }, &stream),
         may_redrive: may(visit, const { table::named("xredrive") }, &stream),
+        may_cancel: may(visit, const { table::named("xdel") }, &stream),
         stream,
         id,
         group,

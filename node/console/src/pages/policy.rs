@@ -35,6 +35,8 @@ fn settings(policy: &Policy) -> Vec<(&'static str, Option<String>)> {
         ("Jitter", policy.jitter_percent.map(|percent| format!("{percent} %"))),
         ("Maximum deliveries", policy.max_deliveries.map(text::number)),
         ("Dead-letter stream", policy.dead_letter_stream.as_ref().map(text::name)),
+        ("Longest wait", policy.max_wait_ms.map(position::exact_duration)),
+        ("Deadline field", field(&policy.deadline_field)),
         ("Circuit breaker", policy.circuit_breaker.as_ref().map(circuit_breaker)),
         ("Maximum in flight", policy.max_in_flight.map(text::number)),
         ("Maximum for each consumer", policy.max_in_flight_per_consumer.map(text::number)),
