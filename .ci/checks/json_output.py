@@ -23,7 +23,7 @@ POLICY = (
     " --max-in-flight-per-consumer=9 --circuit-breaker-failures=9 --circuit-breaker-pause=1s --filter=item=book"
     " --filter-one-of=item=book,pen --filter-prefix=item=b --filter-exists=item --rate-limit=100/1s --rate-limit-field=item"
     " --rate-limit-burst=9 --priority-field=rank --fairness-field=item --lookahead=9 --ordering-key=item"
-    " --max-in-flight-per-tenant=9"
+    " --max-in-flight-per-tenant=9 --deadline-field=until"
 )
 
 
@@ -120,6 +120,15 @@ def deliveries(cli: Recorder) -> None:
     for verb in ("cancel", "run"):
         [added] = cli.run("schedule add jobs --delay=1h item=pen")
         cli.run_all("schedule list jobs", f"schedule {verb} jobs {added.get('ticket', '1-0')}")
+    cli.run_all(
+        "schedule add reports --delay=1h --name=once item=pen",
+        "schedule repeat reports hourly --every=1h item=pen",
+        "schedule repeat reports yearly --cron=@yearly --time-zone=Europe/Berlin item=pen",
+        *(f"schedule {verb} reports yearly" for verb in ("trigger", "pause", "resume")),
+        "schedule names reports",
+        "schedule delete reports hourly",
+        "cancel reports 1-0",
+    )
 
 
 def defaults(cli: Recorder) -> None:

@@ -6,7 +6,7 @@ use clap::builder::StyledStr;
 use clap::{Arg, Command};
 
 const SECTIONS: &[(&str, &[&str])] = &[
-    ("Entries", &["append", "range", "read", "tail", "delete", "erase", "trim", "schedule", "batch"]),
+    ("Entries", &["append", "range", "read", "tail", "delete", "cancel", "erase", "trim", "schedule", "batch"]),
     (
         "Streams",
         &[

@@ -111,7 +111,7 @@ enum Verb {
     BugReport(bug_report::BugReport),
     #[command(flatten)]
     Policy(policy::PolicyVerb),
-    /// Manages entries that are appended later
+    /// Manages entries that are appended later, once or again and again
     #[command(subcommand)]
     Schedule(schedule::Schedule),
     Consume(consume::Consume),

@@ -1,13 +1,14 @@
 //! `consume`: runs a command for each entry of a group.
 
 use std::io;
+use std::ops::Bound::Included;
 use std::os::unix::process::ExitStatusExt;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use clap::Args;
-use millstream_client::{Client, Consumer, ConsumerEvent, ConsumerTotals, Delivery, Failure, SettleAction};
+use millstream_client::{Client, Consumer, ConsumerEvent, ConsumerTotals, Delivery, Failure, Range, SettleAction};
 use millstream_text::duration::{self, Unit};
 use serde_json::json;
 use tokio::signal::unix::{Signal, SignalKind, signal};
@@ -41,7 +42,7 @@ Its exit code decides:
   126, 127  the shell cannot run a program: the entry is returned, and the consumer stops
   others    fail the delivery, with the exit code and the end of stderr as the reason; the policy decides about a retry
 Ctrl-C or SIGTERM lets the running commands finish; a second signal after more than a second kills them, and returns
-their entries.";
+their entries. The command of an entry is also killed if `millstream cancel` deletes that entry.";
 
 /// Runs a command for each entry of a group, until interrupted
 ///
@@ -86,6 +87,7 @@ impl Consume {
             consumer = consumer.handler_timeout(timeout);
         }
         let worker = Arc::new(Worker {
+            client: client.clone(),
             stream,
             group,
             command,
@@ -140,6 +142,7 @@ fn summary(totals: ConsumerTotals) -> String {
 
 /// What the handlers share.
 struct Worker {
+    client: Client,
     stream: String,
     group: String,
     command: ShellCommand,
@@ -160,7 +163,15 @@ impl Worker {
             "fields": entry["fields"].take(),
             "delivery_count": delivery.delivery_count,
         });
-        let ended = self.command.run(format!("{input}\n").as_bytes()).await;
+        let input = format!("{input}\n");
+        let ended = tokio::select! {
+            biased;
+            ended = self.command.run(input.as_bytes()) => ended,
+            () = self.cancellation(&delivery) => {
+                say(format_args!("millstream: {} was cancelled, so its command is killed", delivery.entry.id));
+                return Err(Failure::release());
+            }
+        };
         let Ended { status, stderr } =
             ended.map_err(|error| self.give_up(format!("cannot start the command: {error}")))?;
         let reason = |cause: String| if stderr.is_empty() { cause } else { format!("{cause}: {stderr}") };
@@ -181,6 +192,18 @@ impl Worker {
             Some(code) => Err(Failure::retry(reason(format!("exit code {code}")))),
             None => Err(Failure::retry(reason(format!("killed by signal {}", status.signal().unwrap_or_default())))),
         }
+    }
+
+    /// Returns when the entry is cancelled. If it is still in the stream, the command has acknowledged it, and may finish.
+    async fn cancellation(&self, delivery: &Delivery) {
+        delivery.cancelled().await;
+        let id = delivery.entry.id;
+        match self.client.range(Range::of(&self.stream).start(Included(id)).end(Included(id))).await {
+            Ok(page) if page.entries.is_empty() => return,
+            Ok(_) => {}
+            Err(error) => say(format_args!("millstream: cannot check whether {id} was cancelled: {error}")),
+        }
+        std::future::pending().await
     }
 
     /// Stops the consumer. It would otherwise use up the deliveries of all entries.
@@ -227,9 +250,11 @@ fn reporter() -> impl Fn(&ConsumerEvent) + Send + Sync {
         ConsumerEvent::Settled { id, action: SettleAction::Reject(_), .. } => {
             say(format_args!("millstream: {id} rejected"));
         }
-        // A node gives the same answer in both cases.
+        // A node gives the same answer in all cases.
         ConsumerEvent::LeaseLost { id, .. } => {
-            say(format_args!("millstream: {id}: the lease is lost, or the command has acknowledged the entry itself"));
+            say(format_args!(
+                "millstream: {id}: the lease is lost, or the command has acknowledged the entry itself, or it was cancelled"
+            ));
         }
         _ => {}
     }

@@ -22,6 +22,7 @@ pub(crate) mod history;
 pub(crate) mod info;
 pub(crate) mod key_field;
 pub(crate) mod migrate;
+pub(crate) mod named_schedules;
 pub(crate) mod offload;
 pub(crate) mod operation;
 pub(crate) mod pending;

@@ -248,6 +248,7 @@ fn describe(info: &PolicyInfo) -> (String, Value) {
         ("dead_lettered", info.dead_lettered.into()),
         ("redriven", info.redriven.into()),
         ("filtered", info.filtered.into()),
+        ("expired", info.expired.into()),
         ("waiting", info.waiting.into()),
         ("deferred", info.deferred.into()),
         ("circuit_open", info.circuit_open.into()),

@@ -81,6 +81,12 @@ pub(crate) struct Settings {
     /// deferred [default: 1000]
     #[arg(long, value_name = "N")]
     lookahead: Option<u64>,
+    /// Move an entry to the dead-letter stream instead of delivering it for the first time this long after its append, such as 10m
+    #[arg(long, value_name = "TIME", value_parser = parse::age)]
+    max_wait: Option<Duration>,
+    /// The same for an entry that is past the time in this field, in milliseconds since the Unix epoch
+    #[arg(long, value_name = "FIELD")]
+    deadline_field: Option<String>,
 }
 
 /// `N` or `N%`.
@@ -148,6 +154,8 @@ impl Settings {
         policy.priority_field = self.priority_field.map(Into::into);
         policy.fairness_field = self.fairness_field.map(Into::into);
         policy.lookahead = self.lookahead;
+        policy.max_wait = self.max_wait;
+        policy.deadline_field = self.deadline_field.map(Into::into);
         Ok(policy)
     }
 }
@@ -170,6 +178,8 @@ pub(crate) enum OptionName {
     PriorityField,
     FairnessField,
     Lookahead,
+    MaxWait,
+    DeadlineField,
 }
 
 impl From<OptionName> for PolicyOption {
@@ -190,6 +200,8 @@ impl From<OptionName> for PolicyOption {
             OptionName::PriorityField => Self::PriorityField,
             OptionName::FairnessField => Self::FairnessField,
             OptionName::Lookahead => Self::Lookahead,
+            OptionName::MaxWait => Self::MaxWait,
+            OptionName::DeadlineField => Self::DeadlineField,
         }
     }
 }
@@ -238,6 +250,8 @@ pub(crate) fn settings_of(policy: &Policy) -> Vec<Setting> {
         (PolicyOption::PriorityField, "priority_field", policy.priority_field.as_deref().map(bytes)),
         (PolicyOption::FairnessField, "fairness_field", policy.fairness_field.as_deref().map(bytes)),
         (PolicyOption::Lookahead, "lookahead", policy.lookahead.map(number)),
+        (PolicyOption::MaxWait, "max_wait_ms", policy.max_wait.map(ms)),
+        (PolicyOption::DeadlineField, "deadline_field", policy.deadline_field.as_deref().map(bytes)),
     ] {
         if let Some((text, json)) = value {
             settings.push(Setting { option, name, text, json });

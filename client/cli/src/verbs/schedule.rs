@@ -3,11 +3,13 @@
 use std::ops::Bound;
 use std::time::Duration;
 
+use clap::builder::NonEmptyStringValueParser;
 use clap::{ArgGroup, Subcommand};
 use futures::{StreamExt, TryStreamExt};
 use millstream_client::{Client, Entry, EntryId, ListScheduled};
 use serde_json::json;
 
+use super::named_schedules::Named;
 use crate::clock;
 use crate::error::CliError;
 use crate::output::{Output, entry_as_json, fields_as_text, warn};
@@ -44,6 +46,12 @@ pub(crate) enum Schedule {
         /// With --producer: the producer's key for this entry
         #[arg(long, requires = "producer")]
         key: Option<String>,
+        /// Replace the entry that waits with this name (debounce)
+        #[arg(long, value_parser = NonEmptyStringValueParser::new())]
+        name: Option<String>,
+        /// With --name: keep the time of the replaced entry, so that constant updates cannot postpone it forever
+        #[arg(long, requires = "name")]
+        keep_due: bool,
     },
     /// Prints the scheduled entries of a stream in the order in which they are due (XSCHEDULE LIST)
     List {
@@ -75,12 +83,14 @@ pub(crate) enum Schedule {
         #[arg(value_name = "TICKET", required = true, value_parser = parse::id)]
         tickets: Vec<EntryId>,
     },
+    #[command(flatten)]
+    Named(Named),
 }
 
 impl Schedule {
     pub(crate) async fn run(self, client: &Client, out: &mut Output) -> Result<(), CliError> {
         match self {
-            Self::Add { stream, fields, delay, at, producer, key } => {
+            Self::Add { stream, fields, delay, at, producer, key, name, keep_due } => {
                 if let Some(unix_ms) = at
                     && unix_ms < clock::start_ms()
                 {
@@ -96,7 +106,8 @@ impl Schedule {
                     (Some(producer), None) => entry.idempotent_by_content(producer),
                     (None, _) => entry,
                 };
-                let done = client.schedule(entry).await?;
+                let entry = entry.name(name.unwrap_or_default());
+                let done = client.schedule(if keep_due { entry.keep_due() } else { entry }).await?;
                 let ticket = done.ticket.to_string();
                 let due_ms = done.ticket.ms;
                 let log_index = done.receipt.log_index;
@@ -140,6 +151,7 @@ impl Schedule {
                 let json = json!({ "appended": ids.len(), "ids": ids, "log_index": done.receipt.log_index });
                 out.result(lines.join("\n"), json)?;
             }
+            Self::Named(verb) => verb.run(client, out).await?,
         }
         Ok(())
     }

@@ -38,6 +38,35 @@ impl Verb for Delete {
     }
 }
 
+/// Cancels jobs by their ids, whether they are unread, wait for a retry, or are running (XDELEX DELREF)
+///
+/// It deletes the entries for all groups. A running handler is told within about a second, and its result is not stored. For entries that
+/// are not appended yet, use `schedule cancel`.
+#[derive(Args)]
+pub(crate) struct Cancel {
+    /// The stream
+    stream: String,
+    /// The ids of the entries
+    #[arg(value_name = "ID", required = true, value_parser = parse::id)]
+    ids: Vec<EntryId>,
+}
+
+impl Cancel {
+    fn deletion(&self) -> Delete {
+        Delete { stream: self.stream.clone(), ids: self.ids.clone(), references: References::Delete }
+    }
+}
+
+impl Verb for Cancel {
+    fn operation(&self) -> Result<Operation, CliError> {
+        self.deletion().operation()
+    }
+
+    fn print(&self, result: OperationResult, out: &mut Output) -> Result<(), CliError> {
+        self.deletion().print(result, out)
+    }
+}
+
 /// Removes old entries (XTRIM)
 #[derive(Args)]
 #[command(mut_group("threshold", |group| group.required(true)))]

@@ -90,6 +90,29 @@ pub(super) async fn report(key: &Key<'_, '_>) -> Result<()> {
     key.context.report.finding(Finding::Note, Subject::Server, advice)
 }
 
+/// Reports recurring schedules, which no target gets. Their entries keep the stream changing until they are paused.
+pub(super) async fn report_recurring(key: &Key<'_, '_>) -> Result<()> {
+    let mut start = Bytes::new();
+    loop {
+        let [page] = match key.source.call(command!["XSCHEDULE", "NAMES", key.name, "START", &start[..]]).await {
+            // Nodes before 0.7.0 have no named schedules.
+            Err(error) if error.is_unknown_command() => return Ok(()),
+            Err(Error::Rejected(cause)) => {
+                return key.report(Finding::Note, &format!("cannot list its schedules: {cause}"));
+            }
+            outcome => outcome?,
+        };
+        let [next, schedules] = page.element().first()?;
+        if schedules.items()?.any(|schedule| schedule.field("paused").is_ok()) {
+            return key.report(Finding::NotCopied, "recurring schedules; pause them before the final step");
+        }
+        if next.is_null() {
+            return Ok(());
+        }
+        start = Bytes::copy_from_slice(next.bytes()?);
+    }
+}
+
 async fn added_and_scheduled(key: &Key<'_, '_>) -> Result<u64> {
     let info = command!["XINFO", "STREAM", key.name];
     let added = |info: &Reply| info.element().field("entries-added")?.parse::<u64>();

@@ -72,6 +72,7 @@ pub(crate) async fn report_omissions(key: &Key<'_, '_>, source: &StreamInfo) -> 
         report_capacity(key).await?;
         report_key_field(key).await?;
         schedule::report(key).await?;
+        schedule::report_recurring(key).await?;
         retries::plan(key, source).await?;
     }
     Ok(())
