@@ -1,5 +1,6 @@
 // The deliveries that a worker holds, and the age of their leases.
 
+import type { EntryId } from './gen/millstream/v1/common_pb.js';
 import type { LeasedEntry } from './gen/millstream/v1/delivery_service_pb.js';
 
 /** Up to this number of leases, it costs little to extend all of them often. */
@@ -57,6 +58,13 @@ export class Leases {
 
   get(token: bigint): Lease | undefined {
     return this.#held.get(token);
+  }
+
+  /** The deliveries of the entries with these ids. */
+  find(ids: readonly EntryId[]): LeasedEntry[] {
+    const textOf = (id?: EntryId): string => `${id?.ms}-${id?.seq}`;
+    const wanted = new Set(ids.map(textOf));
+    return [...this.#held.values()].map(({ entry }) => entry).filter(({ entry }) => wanted.has(textOf(entry?.id)));
   }
 
   delete(token: bigint): void {

@@ -20,6 +20,8 @@ export type Outcome = Pick<pb.Settlement, 'action'> & Partial<Pick<pb.Settlement
 export interface Listener {
   delivered(entries: pb.LeasedEntry[]): void;
   leaseLost(entry: pb.LeasedEntry): void;
+  /** The entry was deleted together with its pending id. */
+  cancelled(entry: pb.LeasedEntry): void;
   disconnected(error: Error): void;
   /** Called after the first attempt to connect that fails, and then at intervals. */
   cannotConnect(error: Error): void;
@@ -220,6 +222,9 @@ export class Subscription {
         break;
       case 'settled':
         for (const result of message.value.results) this.#confirm(result);
+        break;
+      case 'cancelled':
+        for (const entry of this.#leases.find(message.value.ids)) this.listener.cancelled(entry);
         break;
       case 'drained':
         if (this.#call) this.#call.drained = true;

@@ -73,11 +73,12 @@ export class Worker {
         if (this.#waiting.length === 0) this.#movedAt = performance.now();
         this.#waiting.push(...entries);
       },
-      leaseLost: (entry) => {
-        // The server refills the window, so lost entries would accumulate behind a handler that hangs.
-        const index = this.#waiting.indexOf(entry);
-        if (index >= 0) this.#waiting.splice(index, 1);
-        this.#abandon(entry, LEASE_LOST);
+      leaseLost: (entry) => this.#lose(entry, LEASE_LOST),
+      cancelled: (entry) => {
+        // The batch with the result may have removed the entry, and its reply tells.
+        if (this.#committing.has(entry)) return;
+        this.#subscription.forget(entry);
+        this.#lose(entry, 'the entry was cancelled');
       },
       disconnected: (error) => {
         // The next call has an empty window, so waiting entries would accumulate. Their leases may also expire meanwhile.
@@ -141,6 +142,13 @@ export class Worker {
 
   #releaseWaiting(): void {
     for (const entry of this.#waiting.splice(0)) this.#subscription.settle(entry, { action: SettleAction.RELEASE });
+  }
+
+  #lose(entry: LeasedEntry, why: string): void {
+    // The server refills the window, so lost entries would accumulate behind a handler that hangs.
+    const index = this.#waiting.indexOf(entry);
+    if (index >= 0) this.#waiting.splice(index, 1);
+    this.#abandon(entry, why);
   }
 
   #abandon(entry: LeasedEntry, why: string): void {

@@ -51,7 +51,12 @@ CALL_WAIT_SECONDS_MAX = 10.0
 _CALLS_BY_VERSION: dict[str, tuple[type[Message], type[Message]]] = {
     "0.4.0": (delivery.RunScheduledRequest, delivery.RunScheduledResponse),
     "0.5.0": (streams.GetCapacityRequest, streams.GetCapacityResponse),
+    "0.7.0": (streams.GetKeyFieldRequest, streams.GetKeyFieldResponse),
 }
+
+
+def _has_expiry(policy: Policy | None) -> bool:
+    return policy is not None and (policy.max_wait is not None or policy.deadline_field is not None)
 
 
 def _waits_ms(wait: float) -> Iterator[int]:
@@ -294,6 +299,8 @@ class AsyncClient:
         """
         with encoding():
             request = patterns.SetDefaultsRequest(pattern=convert.to_bytes(pattern), defaults=convert.to_defaults(defaults))
+        if defaults.key_field is not None or _has_expiry(defaults.policy):
+            await self._require("defaults", "0.7.0")
         return (await self.call(request, patterns.SetDefaultsResponse)).replaced
 
     async def delete_defaults(self, pattern: str | bytes) -> bool:
@@ -428,7 +435,9 @@ class AsyncClient:
         with encoding():
             message = None if policy is None else convert.to_policy(policy)
             request = delivery.SetPolicyRequest(stream=stream, group=group, policy=message)
-        if policy is not None and policy.max_in_flight_per_tenant is not None:
+        if _has_expiry(policy):
+            await self._require("policy", "0.7.0")
+        elif policy is not None and policy.max_in_flight_per_tenant is not None:
             await self._require("policy", "0.5.0")
         elif policy is not None and any(option >= delivery.POLICY_OPTION_JITTER for option in convert.options_of(policy)):
             await self._require("policy", "0.4.0")

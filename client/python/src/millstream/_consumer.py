@@ -301,6 +301,8 @@ class AsyncConsumer:
                         self._confirm(result)
                 case "heartbeat":
                     self._set_lease(response.heartbeat.lease_ms / 1000)
+                case "cancelled":
+                    self._cancel(response.cancelled)
                 case "drained":
                     self._drained = True
             self._changed.set()
@@ -364,6 +366,14 @@ class AsyncConsumer:
         if not result.accepted and (delivery := self._held.pop(result.token, None)) and result.token not in self._storing:
             _mark_cancelled(delivery)
             log.warning("the lease of entry %s is lost; it may be processed again", delivery.id)
+
+    def _cancel(self, message: pb.CancelledEntries) -> None:
+        ids = {convert.from_id(cancelled) for cancelled in message.ids}
+        # The batch of a Result may have removed the entry, and its reply tells.
+        for delivery in [it for it in self._held.values() if it.id in ids and it.token not in self._storing]:
+            del self._held[delivery.token]
+            _mark_cancelled(delivery)
+            log.warning("entry %s was cancelled", delivery.id)
 
     def _start_handlers(self) -> None:
         while self._waiting and len(self._running) < self._concurrency and not self._stopping.is_set():

@@ -307,6 +307,13 @@ class Policy:
     """Maximum number of entries of one tenant that the consumers have together. A tenant is a value of `fairness_field`
     or of the field of `rate_limit`, one of which is required. Needs 0.5.0 on all members: nodes below feature level 11
     ignore this field."""
+    max_wait: float | None = None
+    """An entry that has had no delivery this long after the time in its id becomes a dead letter with the reason
+    "expired": at most 30 days. Requires `dead_letter_stream`. Nodes below feature level 13 ignore this field and the
+    next one. In seconds."""
+    deadline_field: str | bytes | None = None
+    """The name of a field, 1 to 1,024 bytes, with such a deadline in milliseconds since the Unix epoch. An entry
+    without a value has none. Requires `dead_letter_stream`. Returned as text if it is UTF-8."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -347,6 +354,8 @@ class PolicyInfo:
     """The rate limit holds entries back: those of the group, or those of at least one value."""
     waiting: int = 0
     """The `ready` and `held` entries that no consumer has received yet. They are not pending, and count in the lag."""
+    expired: int = 0
+    """Entries that have become dead letters because of their deadlines since the group got a policy."""
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -18,6 +18,7 @@ ROWS = {
     row.__name__: row
     for row in (
         *(workers.killed, workers.poison, workers.breaker, workers.deployment, workers.time_limit, workers.hang, workers.blocked),
+        workers.cancelled,
         *(workers.outage, workers.certificates, workers.full, workers.dependency, workers.shortened_lease, workers.permission),
         *(networks.slow_link, networks.slow_backlog, networks.frozen, networks.haproxy, networks.nginx, networks.http_proxy),
         networks.old_worker,

@@ -14,6 +14,7 @@ steps, and prints `done NAME`.
   sleep=SECONDS
   block=SECONDS   blocks the event loop of Node.js
   wait=FILE       waits until the file exists
+  watch           waits until the worker tells it that the job is cancelled, and prints `told NAME`
   need=FILE       fails unless the file exists
   crash           ends the worker's process
   store=STREAM    appends a result together with the acknowledgement

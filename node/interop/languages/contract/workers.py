@@ -132,6 +132,33 @@ def time_limit(trial):
     check(worker.starts[1].time - worker.starts[0].time > 2, "the handler was ended before its time limit")
 
 
+def cancelled(trial):
+    """a running job is cancelled"""
+    # No extension is due during the trial.
+    trial.create_group(lease=600, options=["ORDERBY", "key"])
+    results = f"{trial.stream}:results"
+    trial.add(f"victim watch store={results}", "next", key="a")
+    worker = trial.work()
+    worker.wait_for_starts(1)
+    [(victim, _), _] = trial.redis.xrange(trial.stream)
+    cancelled_at = time.monotonic()
+    trial.redis.execute_command("XDELEX", trial.stream, "DELREF", "IDS", 1, victim)
+
+    def told():
+        # The command line kills its command.
+        lines = worker.errors if trial.client == "cli" else worker.output
+        return [line.time for line in list(lines) if re.search("told victim|its command is killed", line.text)]
+
+    seconds = worker.wait_for("the notice", told, 20)[0] - cancelled_at
+    check(seconds < 3, f"the handler was told after {seconds:.1f} s")
+    worker.wait_for_ends("next")
+    trial.expect_success(worker)
+    worker.process.terminate()
+    worker.succeed()
+    equal((worker.deliveries, trial.redis.xlen(results)), ([("next", 1), ("victim", 1)], 0), "the deliveries and the results")
+    return f"{seconds:.1f} s"
+
+
 def hang(trial):
     """a handler hangs, without a limit: nothing waits; report, explain, metric"""
     lease = 6

@@ -10,7 +10,7 @@ def say(line):
     os.write(1, f"{line}\n".encode())
 
 
-def perform(job, delivery_count, body, store):
+def perform(job, delivery_count, body, store, is_cancelled):
     """Returns the result of `store`, which gets a stream and the name of the job, or None."""
     name, *steps = job.split()
     say(f"start {name} {delivery_count} {len(body)}")
@@ -22,6 +22,10 @@ def perform(job, delivery_count, body, store):
             case "wait", file:
                 while not os.path.exists(file):
                     time.sleep(0.2)
+            case ["watch"]:
+                while not is_cancelled():
+                    time.sleep(0.05)
+                say(f"told {name}")
             case "need", file:
                 if not os.path.exists(file):
                     raise RuntimeError("the dependency is down")

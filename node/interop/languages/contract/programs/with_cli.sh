@@ -12,6 +12,7 @@ perform() {
       sleep=*) sleep "${step#*=}" ;;
       # A command outlives a consumer that is killed.
       wait=*) while [ ! -e "${step#*=}" ]; do kill -0 "$WORKER" 2>/dev/null || exit; sleep 0.5; done ;;
+      watch) while kill -0 "$WORKER" 2>/dev/null; do sleep 0.5; done ;;
       need=*) [ -e "${step#*=}" ] ;;
       crash) kill -KILL "$WORKER"; exit ;;
       *) exit 65 ;;

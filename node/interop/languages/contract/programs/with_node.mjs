@@ -15,6 +15,9 @@ async function handle({ fields, deliveryCount, signal }) {
     } else if (step === 'wait') {
       // It ignores its signal, as a handler that hangs does, but then no longer keeps the process alive.
       while (!existsSync(value)) await sleep(200, undefined, { ref: !signal.aborted });
+    } else if (step === 'watch') {
+      while (!signal.aborted) await sleep(50);
+      writeSync(1, `told ${name}\n`);
     } else if (step === 'need') {
       if (!existsSync(value)) throw new Error('the dependency is down');
     } else if (step === 'block') {

@@ -11,7 +11,7 @@ def handle(delivery):
     def store(stream, name):
         return Result().append(stream, {"job": name})
 
-    return perform(delivery.text("job"), delivery.delivery_count, delivery.get("body") or b"", store)
+    return perform(delivery.text("job"), delivery.delivery_count, delivery.get("body") or b"", store, lambda: delivery.cancelled)
 
 
 def connect(timeout):

@@ -99,6 +99,10 @@ class Worker:
                     threading.Thread(target=self._handle, args=[leased], daemon=True).start()
             case "heartbeat":
                 self._requests.put(ConsumeRequest(heartbeat=True))
+            case "cancelled":
+                for leased in list(self._unsettled.values()):
+                    if leased.entry.id in response.cancelled.ids:
+                        self._unsettled.pop(leased.token, None)
             case "drained":
                 threading.Thread(target=self._finish, daemon=True).start()
 
@@ -115,7 +119,8 @@ class Worker:
         limit = threading.Timer(self._limit, self._settle, [leased, "FAIL", "timed out"])
         limit.start()
         try:
-            perform(fields[b"job"].decode(), leased.delivery_count, fields.get(b"body", b""), partial(self._store, leased))
+            job, body, store = fields[b"job"].decode(), fields.get(b"body", b""), partial(self._store, leased)
+            perform(job, leased.delivery_count, body, store, lambda: leased.token not in self._unsettled)
             self._settle(leased, "ACK")
         except (RuntimeError, grpc.RpcError) as error:
             self._settle(leased, "FAIL", str(error))
