@@ -141,6 +141,8 @@ table! {
     StaleTokenAccepted: OutcomesMatchModel, ["leader_fails_with_leases_and_dead_letters"];
     RedriveKeepsLetter: PolicyIsKept, ["leader_fails_with_leases_and_dead_letters"];
     ScheduledEarly: PolicyIsKept, ["leader_fails_with_leases_and_dead_letters"];
+    TickFiresTwice: TicksAreAppendedOnce, ["ticks_across_failovers"];
+    ExpiredEntryDelivered: OutcomesMatchModel, ["pairs_of_options"];
     RetriesWakeNoReader: EverythingIsConsumed, ["leader_fails_with_leases_and_dead_letters"];
 
     // Key fields.

@@ -25,6 +25,7 @@ mod policies;
 mod queues;
 mod reads;
 mod resp;
+mod schedules;
 mod sites;
 mod snapshots;
 mod tails;
@@ -128,6 +129,7 @@ pub const SCENARIOS: &[Scenario] = &[
     policies::FULL_DISKS,
     queues::LOCAL,
     queues::OFFLOADED,
+    schedules::FAILOVERS,
     key_field::RACES,
     key_field::FINALIZATION,
     values::LEADERS_FAIL,

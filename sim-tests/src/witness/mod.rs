@@ -40,7 +40,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use millstream_node::replica::StateAccess;
-use millstream_streams::{Command, RowKey};
+use millstream_streams::{Command, Entry, EntryId, RangeQuery, RowKey, StreamName};
 use parking_lot::{Mutex, MutexGuard};
 pub use probe::NodeProbe;
 
@@ -177,6 +177,19 @@ impl Witness {
                 inner.note(Check::ReplicasAreTheSame, seen);
             });
         }
+    }
+
+    /// The entries of a stream in the present state of a node. It is empty if the node does not run.
+    pub fn entries_at(&self, node: &str, stream: &StreamName) -> Vec<Entry> {
+        let (start, end, mut entries) = (EntryId::MIN, EntryId::MAX, Vec::new());
+        let all = RangeQuery { stream: stream.clone(), start, end, reverse: false, count: u32::MAX, key: None };
+        let access = self.lock().node_states.get(node).and_then(Weak::upgrade);
+        if let Some(access) = access {
+            access.with_state(&mut |_, state, blocks| {
+                entries = state.range(&all).run(blocks, usize::MAX).map(|page| page.entries).unwrap_or_default();
+            });
+        }
+        entries
     }
 
     /// Records the rows of a backup up to `index`. [`Witness::check`] compares its values with those of the replay.

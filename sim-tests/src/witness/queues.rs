@@ -12,7 +12,7 @@ use millstream_streams_model::Done;
 use super::canonical::is_queue;
 use super::replayed::{Replayed, parts};
 use crate::plan::OFFLOAD_SEGMENT_BYTES;
-use crate::workload::queues::{CAPACITY, FILLER_BYTES, GROUP, KEYS, TENANTS};
+use crate::workload::queues::{CAPACITY, FILLER_BYTES, GROUP, KEYS, PAST_DEADLINE, TENANTS};
 
 /// The deliveries to others, and the reads that wait for the object store, while a tenant could be served.
 const MISSED_TURNS_MAX: u64 = 20;
@@ -31,13 +31,14 @@ pub(super) struct Ledgers(BTreeMap<StreamName, Ledger>);
 #[derive(Debug, Default)]
 struct Ledger {
     appended: BTreeSet<EntryId>,
-    /// The entries that were not acknowledged, filtered, moved to the dead letters or lost.
+    /// The entries that were not acknowledged, filtered, cancelled, moved to the dead letters or lost.
     unfinished: BTreeMap<EntryId, Fields>,
     /// The entries that were trimmed while they were unfinished and not pending.
     lost: u64,
     /// The state or the ledger has had to estimate a count, so the sums need not agree any more.
     is_estimated: bool,
     has_changed_policy: bool,
+    has_cancelled: bool,
     /// By tenant.
     missed_turns: BTreeMap<u64, u64>,
     /// After the previous command.
@@ -62,6 +63,10 @@ fn field<'a>(fields: &'a Fields, name: &str) -> Option<&'a str> {
 
 fn tenant_of(fields: &Fields) -> Option<u64> {
     field(fields, "tenant")?.parse().ok()
+}
+
+fn has_expired(fields: &Fields, policy: &Policy) -> bool {
+    policy.has_expiry() && field(fields, "deadline") == Some(&PAST_DEADLINE.to_string())
 }
 
 /// The operations that were executed, in their order.
@@ -132,6 +137,9 @@ impl Ledger {
                 (_, Ok(Reply::Delivered(delivered))) => {
                     for id in delivered.streams.iter().flat_map(|stream| &stream.ids) {
                         let fields = self.unfinished.get(id).ok_or_else(|| format!("{id} was finished before"))?;
+                        require(!has_expired(fields, &view.policy), || {
+                            format!("{id} was delivered after its deadline")
+                        })?;
                         self.note_turn(tenant_of(fields));
                     }
                 }
@@ -139,6 +147,10 @@ impl Ledger {
                 // The clients acknowledge one entry with each command.
                 (Command::Ack(ack), Ok(Reply::Acked(acked))) if 0 < acked.acknowledged => {
                     self.unfinished.retain(|id, _| !ack.ids.contains(id));
+                }
+                (Command::DeleteEntries(cancel), Ok(_)) => {
+                    self.unfinished.retain(|id, _| !cancel.ids.contains(id));
+                    self.has_cancelled = true;
                 }
                 (Command::Trim(trim), Ok(_)) => has_trimmed |= trim.policy.references != References::Acked,
                 (Command::SetPolicy(_), Ok(_)) if !self.appended.is_empty() => {
@@ -149,6 +161,8 @@ impl Ledger {
                 _ => {}
             }
         }
+        // A group that looks ahead again cannot count its lag across deleted entries.
+        self.is_estimated |= self.has_cancelled && self.has_changed_policy;
         if has_trimmed {
             self.remove_trimmed(view)?;
         }
@@ -204,7 +218,9 @@ impl Ledger {
     /// The limit of each tenant and the order of each key hold.
     fn check_in_flight(&self, View { policy, pending, .. }: &View<'_>) -> Checked {
         let (mut keys, mut tenants) = (BTreeSet::new(), BTreeMap::<_, u64>::new());
-        for (id, fields) in &self.unfinished {
+        // An expired entry does not hold its key while it waits for the dead-letter stream.
+        let is_dead = |id, fields| has_expired(fields, policy) && pending.contains_key(id);
+        for (id, fields) in self.unfinished.iter().filter(|(id, fields)| !is_dead(*id, *fields)) {
             let is_in_order = policy.ordering_key.is_none() || keys.insert(field(fields, "key"));
             if pending.get(id).is_some_and(|it| it.consumer.is_some()) {
                 require(is_in_order, || format!("{id} is in flight before an earlier entry with its key"))?;
