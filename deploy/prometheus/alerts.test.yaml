@@ -110,6 +110,18 @@ tests:
       - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
         eval_time: 65m
         exp_samples: [{ labels: '{alertname="MillstreamGroupPaused"}', value: 1 }]
+  # A node that is only behind does not count. The schedules are late on all nodes after ten minutes, and the retries after twenty.
+  - interval: 1m
+    input_series:
+      - { series: 'millstream_schedule_overdue_seconds{instance="a"}', values: "100x30" }
+      - { series: 'millstream_schedule_overdue_seconds{instance="b"}', values: "0x9 100x20" }
+      - { series: 'millstream_retry_overdue_seconds{instance="a"}', values: "0x19 100x10" }
+    promql_expr_test:
+      - { expr: 'count(ALERTS{alertstate="firing"}) or vector(0)', eval_time: 11m, exp_samples: [{ value: 0 }] }
+      - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
+        eval_time: 13m
+        exp_samples: [{ labels: '{alertname="MillstreamSchedulesOverdue"}', value: 1 }]
+      - { expr: 'count(ALERTS{alertstate="firing", alertname="MillstreamRetriesOverdue"})', eval_time: 23m, exp_samples: [{ value: 1 }] }
   # Member 3 is no target any more, and the leader changes while it is down.
   - interval: 15s
     input_series:

@@ -271,6 +271,22 @@ groups:
           summary: "Group {{ $labels.group }} of {{ $labels.stream }} cannot store its dead letters"
           description: "Its policy has no dead-letter stream, that stream has used its last id, or the disks are nearly full."
           runbook: "docs/operations/alerts.md#millstreamdeadletterswait"
+      - alert: MillstreamSchedulesOverdue
+        expr: min by (job, namespace, app_kubernetes_io_instance) (millstream_schedule_overdue_seconds) > 60
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "Scheduled entries or the ticks of recurring schedules are {{ $value | humanizeDuration }} late"
+          description: "The cluster accepts no writes, its disks are nearly full, or a stream has used its last id."
+          runbook: "docs/operations/alerts.md#millstreamschedulesoverdue"
+      - alert: MillstreamRetriesOverdue
+        expr: min by (job, namespace, app_kubernetes_io_instance) (millstream_retry_overdue_seconds) > 60
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "The ends of leases and backoffs are {{ $value | humanizeDuration }} late"
+          description: "Failed entries are not delivered again, because the cluster accepts no writes or is overloaded."
+          runbook: "docs/operations/alerts.md#millstreamretriesoverdue"
       - alert: MillstreamKeyBlocksGroup
         expr: max by (job, namespace, app_kubernetes_io_instance, stream, group) (millstream_group_stage_entries{stage="held"}) > 90000
         for: 5m
