@@ -126,7 +126,7 @@ def deliveries(cli: Recorder) -> None:
         "schedule repeat reports yearly --cron=@yearly --time-zone=Europe/Berlin item=pen",
         *(f"schedule {verb} reports yearly" for verb in ("trigger", "pause", "resume")),
         "schedule names reports",
-        "schedule delete reports hourly",
+        *(f"schedule delete reports {name}" for name in ("once", "hourly", "yearly")),
         "cancel reports 1-0",
     )
 

@@ -9,6 +9,7 @@ import time
 import unittest
 from contextlib import ExitStack
 from functools import cache
+from itertools import pairwise
 
 import launcher
 from application import Application
@@ -103,6 +104,23 @@ class Sites(unittest.TestCase):
         second.cli("cluster", "switch", "--abort", code=1)
         self.assert_refuses_writes(second)
         application.check()
+
+    def test_each_tick_is_appended_once_across_a_switch(self) -> None:
+        first = self.site("first", count=1).start_all()
+        second = self.site("second", f"--standby-of={self.url('first')}", count=1).start_all()
+        eventually("a schedule", lambda: first.call("XSCHEDULE", "REPEAT", "ticks", "each", "CRON", "* * * * * *", "a", 1))
+        eventually("ticks", lambda: first.call("XLEN", "ticks") > 2)
+        wait_for_standby(second, first)
+        first.cli("cluster", "switch", "--to", endpoints(second))
+        before = first.call("XRANGE", "ticks", "-", "+")
+        eventually("ticks at the second site", lambda: second.call("XLEN", "ticks") > len(before) + 2)
+        entries = second.call("XRANGE", "ticks", "-", "+")
+        self.assertEqual(entries[: len(before)], before)
+        self.assertEqual(first.call("XLEN", "ticks"), len(before))
+        # The last fields are the planned time and the missed ticks.
+        ticks = [(int(fields[-3]), int(fields[-1])) for _, fields in entries]
+        for (earlier, _), (planned, missed) in pairwise(ticks):
+            self.assertEqual(planned, earlier + 1000 * (missed + 1), ticks)
 
     def test_an_interrupted_switch_is_aborted_and_repeated(self) -> None:
         first = self.site("first", count=1).start_all()

@@ -525,6 +525,7 @@ def tests() -> list[Test]:
         way_back.hands_over_waiting_entries,
         way_back.reports_a_capacity,
         way_back.reports_a_key_field,
+        way_back.reports_recurring_schedules,
         way_back.hands_over_each_entry_once_while_entries_become_due,
         way_back.a_handover_continues_after_a_failure,
     ]

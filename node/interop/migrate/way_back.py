@@ -4,7 +4,7 @@ from data import append
 from launcher import HOST
 from program import FOLLOW, Migration
 from proxy import DelayingProxy
-from servers import Client, Servers
+from servers import Client, Servers, wait_for
 
 HOUR_MS = 3_600_000
 POLICY = ("LEASE", HOUR_MS, "BACKOFF", HOUR_MS, HOUR_MS)
@@ -100,9 +100,18 @@ def hands_over_waiting_entries(servers: Servers) -> None:
 def reports_a_key_field(servers: Servers) -> None:
     node, redis = servers.node(), servers.redis()
     append(node.client(), "s", 3)
-    node.client()("XKEYFIELD", "s", "order")
+    wait_for("the formats of 0.7.0", lambda: node.client()("XKEYFIELD", "s", "order"))
     reasons = Migration(servers, node.url, redis.url).end(1, "incomplete").reasons("not_copied")
     assert len(reasons) == 1 and "the key field" in reasons[0] and redis.client()("XLEN", "s") == 3, reasons
+
+
+def reports_recurring_schedules(servers: Servers) -> None:
+    node, redis = servers.node(), servers.redis()
+    append(node.client(), "s", 3)
+    declaration = ("XSCHEDULE", "REPEAT", "s", "report", "CRON", "0 0 29 2 *", "kind", "sales")
+    wait_for("the formats of 0.7.0", lambda: node.client()(*declaration))
+    reasons = Migration(servers, node.url, redis.url).end(1, "incomplete").reasons("not_copied")
+    assert len(reasons) == 1 and "recurring schedules" in reasons[0], reasons
 
 
 def reports_a_capacity(servers: Servers) -> None:
