@@ -116,7 +116,14 @@ impl Model {
         };
         let mut results = Vec::new();
         for id in ids {
-            let (result, changed) = stream.delete(*id, *references, &mut self.corners);
+            let is_kept = stream.groups.values().any(|group| {
+                Rules::V0_7 <= group.rules && group.pending.iter().any(|it| it.id == *id && it.copy.is_some())
+            });
+            let (mut result, changed) = stream.delete(*id, *references, &mut self.corners);
+            if is_kept && *references == References::Delete {
+                stream.max_deleted_id = stream.max_deleted_id.max(stream.last_id.min(*id));
+                result = Removal::Deleted;
+            }
             results.push(result);
             if changed {
                 stream.last_change_index = index;

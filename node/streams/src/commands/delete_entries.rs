@@ -65,7 +65,13 @@ impl Apply for DeleteEntries {
         for &id in &self.ids {
             // This changes the stream even if the entry had already been deleted.
             let is_forgotten = self.references == References::Delete && stream.is_pending(id);
-            let removal = stream.remove_entry(id, self.references, blocks)?;
+            let is_kept = is_forgotten && (rules.is_kept)(&stream, id);
+            let mut removal = stream.remove_entry(id, self.references, blocks)?;
+            // The job is cancelled, and its handler learns that from the greatest deleted id.
+            if is_kept && removal == Removal::NotFound {
+                stream.entries.note_deleted(id);
+                removal = Removal::Deleted;
+            }
             if removal == Removal::Deleted {
                 (rules.end_backoffs)(&mut stream, id);
             }

@@ -49,6 +49,7 @@ const V0_6: RuleSet = RuleSet {
     may_redrive: |group, id, _| group.has_passed(id),
     redrive: Group::enqueue_dead_letter,
     end_backoffs: |_, _| {},
+    is_kept: |_, _| false,
     ..RuleSet::CURRENT
 };
 

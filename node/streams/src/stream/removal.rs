@@ -62,6 +62,11 @@ impl Stream {
         Ok(if deleted { Removal::Deleted } else { Removal::NotFound })
     }
 
+    /// Returns true if a group has its own copy of a trimmed or redriven entry.
+    pub(crate) fn is_kept(&self, id: EntryId) -> bool {
+        self.groups.values().any(|group| group.copy_of(id).is_some())
+    }
+
     /// Must follow the deletion of an entry. No retry can deliver it, so the next read of each group discards it, which frees its
     /// ordering key.
     pub(crate) fn end_backoffs(&mut self, id: EntryId) {

@@ -114,3 +114,14 @@ fn cancelling_frees_the_ordering_key_and_refuses_the_result() {
     jobs.run("XDELEX s DELREF IDS 1 2");
     assert_eq!((jobs.drain(9), reasons(&mut jobs)), (vec![4], Vec::new()));
 }
+
+#[test]
+fn a_job_whose_entry_was_trimmed_can_be_cancelled() {
+    let mut jobs = checked("LEASE 1000");
+    jobs.add(1, "job running");
+    assert_eq!(jobs.read("ada", 1), [1]);
+    jobs.run("XTRIM s MAXLEN 0");
+    assert_eq!(jobs.run("XDELEX s DELREF IDS 1 1"), EntriesDeleted { results: vec![Removal::Deleted] }.into());
+    let (stream, group) = names();
+    assert!(jobs.state.may_be_cancelled(&stream, &group, EntryId::new(1, 0)));
+}

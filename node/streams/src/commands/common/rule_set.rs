@@ -51,6 +51,8 @@ pub(crate) struct RuleSet {
     pub(crate) may_redrive: fn(&Group, EntryId, &Entries) -> bool,
     pub(crate) redrive: fn(&mut Group, EntryId, Class, Fields),
     pub(crate) end_backoffs: fn(&mut Stream, EntryId),
+    /// Whether XDELEX with DELREF counts an entry as deleted although the stream lacks it.
+    pub(crate) is_kept: fn(&Stream, EntryId) -> bool,
     pub(crate) retry_of_lost: RetryOfLost,
     /// The deliveries that the deletion of a consumer fails at once.
     pub(crate) failed_at_once_max: u64,
@@ -91,6 +93,7 @@ impl RuleSet {
         may_redrive: Group::may_redrive,
         redrive: Group::redrive,
         end_backoffs: Stream::end_backoffs,
+        is_kept: Stream::is_kept,
         retry_of_lost: |_, _| Retry::Lost,
         failed_at_once_max: FIRED_ENTRIES_MAX,
 

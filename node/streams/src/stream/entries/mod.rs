@@ -471,6 +471,12 @@ impl Entries {
         (marks, false)
     }
 
+    /// Counts an entry as deleted that only a group had.
+    pub(crate) fn note_deleted(&mut self, id: EntryId) {
+        self.counters.max_deleted_id = self.counters.max_deleted_id.max(id.min(self.counters.last_id));
+        self.dirty_head = true;
+    }
+
     /// Sets the last id, which must not be smaller than that of the last entry, and the counters that clients can set;
     /// false if nothing changes.
     pub(crate) fn set_last_id(&mut self, last_id: EntryId, entries_added: u64, max_deleted_id: EntryId) -> bool {
