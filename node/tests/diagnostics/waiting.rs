@@ -31,6 +31,21 @@ fn only_a_position_in_the_future_skips_entries() {
 }
 
 #[test]
+fn an_entry_after_its_deadline_is_said_to_expire() {
+    let cluster = Cluster::start(1, with_resp);
+    cluster.eventually("the formats of this version", || {
+        cluster.server(1).replica().members().is_upgrade_finished().then_some(())
+    });
+    run(async {
+        let redis = &mut Redis::connect(&cluster, 1);
+        let old = ms_ago(120);
+        prepare(redis, &[&format!("XADD s {old} a b"), "XGROUP CREATE s g 0"]).await;
+        prepare(redis, &["XGROUP POLICY s g LEASE 1000 MAXWAIT 60000 DEADLETTER dead"]).await;
+        check(&cluster, Some(old), Finding::NotDelivered, &["will not be delivered", "\"expired\""]).await;
+    });
+}
+
+#[test]
 fn an_entry_within_its_lease_or_backoff_is_not_late() {
     let cluster = Cluster::start(1, with_resp);
     run(async {

@@ -20,6 +20,8 @@ pub(super) struct EntryFacts {
     pub(super) exists: bool,
     /// It does not match the filter of the group.
     pub(super) is_filtered: bool,
+    /// The reason of its dead letter, if it is too late for a first delivery.
+    pub(super) expiry: Option<&'static str>,
     /// The group has passed it, and will read it later.
     pub(super) is_deferred: bool,
     /// The exact number of entries that the group reads before this one, if they are few.
@@ -45,6 +47,11 @@ pub(super) enum Letter {
 
 pub(super) fn explain(entry: &EntryFacts, group: &GroupFacts) -> Explanation {
     let id = entry.id;
+    let is_unread = entry.is_deferred
+        || matches!(
+            entry.status,
+            EntryStatus::NotDelivered { .. } | EntryStatus::Pending(PendingStatus { is_unread: true, .. })
+        );
     match &entry.status {
         EntryStatus::NotAppended => Explanation::new(
             Finding::NotAppended,
@@ -60,6 +67,13 @@ pub(super) fn explain(entry: &EntryFacts, group: &GroupFacts) -> Explanation {
             Finding::NotDelivered,
             format!("The group has not reached entry {id}, and will skip it: it does not match the filter."),
             "Nothing to do. If the group should process it, change the filter in the policy.",
+        ),
+        _ if is_unread && let Some(reason) = entry.expiry => Explanation::new(
+            Finding::NotDelivered,
+            format!(
+                "Entry {id} will not be delivered. A read that reaches it makes a dead letter with the reason {reason:?}."
+            ),
+            "To process it anyway, redrive that dead letter (XREDRIVE). A deadline is a Unix time in milliseconds.",
         ),
         EntryStatus::NotDelivered { before, .. } => not_delivered(entry, *before, group),
         EntryStatus::Pending(PendingStatus { is_unread: true, .. }) if group.info.policy.is_none() => {

@@ -75,6 +75,8 @@ impl Admin {
             .as_ref()
             .zip(facts.info.policy.as_ref())
             .is_some_and(|(entry, policy)| !policy.accepts(&entry.fields));
+        let expiry = found.as_ref().zip(facts.info.policy.as_ref());
+        let expiry = expiry.and_then(|(entry, policy)| policy.expiry_reason_of(entry, facts.now_ms));
         let is_deferred = status == EntryStatus::Passed
             && found.is_some_and(|entry| self.replica.with_state(|state| state.is_deferred(stream, group, &entry)));
         let exactly_before = match status {
@@ -88,7 +90,10 @@ impl Admin {
             EntryStatus::Passed if !is_deferred => self.find_dead_letter(caller, &facts, id).await?,
             _ => Letter::Absent,
         };
-        Ok(entry::explain(&EntryFacts { id, status, exists, is_filtered, is_deferred, exactly_before, letter }, &facts))
+        Ok(entry::explain(
+            &EntryFacts { id, status, exists, is_filtered, expiry, is_deferred, exactly_before, letter },
+            &facts,
+        ))
     }
 
     async fn range_of(&self, stream: &StreamName, start: EntryId, end: EntryId, count: u32) -> Result<Answered> {

@@ -6,13 +6,18 @@ use super::Policy;
 use crate::limits::WAITING_DEAD_LETTERS_MAX;
 use crate::stream::group::Group;
 use crate::stream::group::pending::retries::{EXPIRED, INVALID_DEADLINE, Retry};
-use crate::types::entry::Fields;
+use crate::types::entry::{Entry, Fields};
 use crate::types::entry_id::EntryId;
 
 impl Policy {
     /// Returns true if entries can have a deadline.
     pub fn has_expiry(&self) -> bool {
         self.max_wait_ms.is_some() || self.deadline_field.is_some()
+    }
+
+    /// The reason of the dead letter that a first delivery of this entry would make at this time in milliseconds since the Unix epoch.
+    pub fn expiry_reason_of(&self, entry: &Entry, unix_ms: u64) -> Option<&'static str> {
+        self.expiry_reason(entry.id, entry.fields.packed(), unix_ms)
     }
 
     /// Why an entry with these packed fields must not get its first delivery at this time in milliseconds since the Unix epoch.
