@@ -270,3 +270,17 @@ fn resuming_has_its_own_permission() {
         assert_eq!(redis::permissions::check(&command.into(), &mut |spec, _| Err(spec.name)), Err(expected));
     }
 }
+
+#[test]
+fn the_fields_of_a_tick_are_reserved() {
+    let refusal = Jobs::newest("LEASE 1000").refusal("XSCHEDULE REPEAT s report EVERY 1000 schedule-planned 1");
+    assert!(refusal.contains("must not have schedule-planned"), "{refusal}");
+}
+
+#[test]
+fn a_held_cluster_can_stop_a_schedule_before_it_catches_up() {
+    for (verb, is_applied) in [("PAUSE", true), ("DEL", true), ("TRIGGER", false)] {
+        let command = redis_command(0, &format!("XSCHEDULE {verb} s report"));
+        assert_eq!(command.passes(&ClusterHold::Forming), is_applied, "{verb}");
+    }
+}

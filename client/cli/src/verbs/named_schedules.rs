@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use clap::builder::NonEmptyStringValueParser;
 use clap::{ArgGroup, Args, Subcommand};
 use millstream_client::proto::recurrence::Times;
 use millstream_client::{Client, Entry, EntryId, proto as pb};
@@ -63,7 +64,7 @@ pub(crate) struct Repeat {
     #[arg(long, value_name = "EXPRESSION")]
     cron: Option<String>,
     /// With --cron: the time zone, such as Europe/Berlin [default: UTC]
-    #[arg(long, value_name = "ZONE", conflicts_with = "every")]
+    #[arg(long, value_name = "ZONE", conflicts_with = "every", value_parser = NonEmptyStringValueParser::new())]
     time_zone: Option<String>,
     /// Skip a tick while this group has not finished the schedule's last entry
     #[arg(long, value_name = "GROUP")]

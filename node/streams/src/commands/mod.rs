@@ -464,7 +464,7 @@ macro_rules! command_table {
             ]
             /// Pauses or resumes a recurring schedule.
             56 "pause_schedule" named_schedules::PauseSchedule => SchedulePaused,
-                Keys("xschedule|pause"), None, Refused, Audited, VERSION_0_7 [
+                Keys("xschedule|pause"), None, AppliedUnlessSwitching, Audited, VERSION_0_7 [
                 spec("xschedule|pause", 4, "write @stream", Parse(named_schedules::pause, encode::ok))
                     .keys(SECOND, WRITE).rpcs(&["DeliveryService/PauseSchedule"])
                     .docs("stream", "0.7.0", "Millstream only: stops the ticks of a recurring schedule.", "key name"),
@@ -481,7 +481,7 @@ macro_rules! command_table {
             ]
             /// Deletes a named schedule.
             58 "delete_schedule" named_schedules::DeleteSchedule => ScheduleDeleted,
-                Keys("xschedule|del"), None, Refused, Audited, VERSION_0_7 [
+                Keys("xschedule|del"), None, AppliedUnlessSwitching, Audited, VERSION_0_7 [
                 spec("xschedule|del", 4, "write @stream", Parse(named_schedules::delete, encode::number_or_zero))
                     .keys(SECOND, WRITE).rpcs(&["DeliveryService/DeleteSchedule"])
                     .docs("stream", "0.7.0", "Millstream only: deletes a named schedule.", "key name"),

@@ -7,7 +7,7 @@ use super::common::apply::{Apply, Context, Stop};
 use super::schedule::RunScheduled;
 use crate::encoding::digest::Summary;
 use crate::stream::append::FieldsFrom;
-use crate::stream::recurring::{Recurring, tick_fields};
+use crate::stream::recurring::{Recurring, TICK_FIELDS, tick_fields};
 use crate::stream::schedule::{Named, Schedule};
 use crate::types::change::Change;
 use crate::types::cluster_limits::ClusterLimit;
@@ -88,6 +88,9 @@ impl Apply for SetRecurring {
     fn check(&self) -> Result<(), Refusal> {
         check_name(&self.name)?;
         self.recurrence.check()?;
+        if let Some(name) = TICK_FIELDS.iter().find(|name| self.fields.iter().any(|(it, _)| it == name.as_bytes())) {
+            return Err(Refusal::invalid("fields", format!("must not have {name}, which each tick adds")));
+        }
         checked_tick_fields(&self.fields, &self.name, u64::MAX, u64::MAX).map(drop)
     }
 
