@@ -6,7 +6,7 @@
 //!
 //! The modules form layers, and each imports only from those before it:
 //!
-//! 1. [`limits`], [`levels`] and `types`: constants, ids, names, keys, refusals. [`calendar`]: the times of cron expressions.
+//! 1. [`limits`], [`levels`] and `types`: constants, ids, names, keys, refusals, and the times of cron expressions.
 //! 2. `encoding`: the bytes of rows and [`Block`]s, and what a checkpoint writes ([`Frozen`]). `timers`: the index of deadlines.
 //! 3. `stream`, `value` and `cluster`: the data structures. Each encodes, freezes and restores its own rows.
 //! 4. `keyspace`: maps keys to values.
@@ -21,7 +21,6 @@
 //! is either answered or refused. Only a log or store that cannot be read is an error ([`ApplyError`]), and stops the
 //! replica.
 
-pub mod calendar;
 pub mod commands;
 pub mod levels;
 pub mod limits;

@@ -4,7 +4,7 @@ use minicbor::{Decode, Encode};
 
 use super::append::NewId;
 use super::common::apply::{Apply, Context, Stop};
-use super::schedule::RunScheduled;
+use super::schedule::{RunScheduled, check_name};
 use crate::encoding::digest::Summary;
 use crate::stream::append::FieldsFrom;
 use crate::stream::recurring::{Recurring, TICK_FIELDS, tick_fields};
@@ -17,10 +17,6 @@ use crate::types::events::EventFlag;
 use crate::types::names::{GroupName, ScheduleName, StreamName};
 use crate::types::recurrence::Recurrence;
 use crate::types::refusal::Refusal;
-
-pub(super) fn check_name(name: &ScheduleName) -> Result<(), Refusal> {
-    if name.as_bytes().is_empty() { Err(Refusal::invalid("name", "must not be empty")) } else { Ok(()) }
-}
 
 fn schedule_of<'a>(stream: &StreamName, context: &'a Context<'_>) -> Option<&'a Schedule> {
     context.state.keyspace.stream(stream)?.schedule.as_deref()

@@ -6,7 +6,6 @@ use minicbor::{Decode, Encode};
 
 use super::append::NewId;
 use super::common::apply::{Apply, Context, Stop, check_ids};
-use super::named_schedules::check_name;
 use crate::encoding::digest::Summary;
 use crate::levels;
 use crate::limits::{APPEND_EXPIRES_MAX, RUN_SCHEDULED_BYTES_MAX, SCHEDULE_MS_MAX};
@@ -20,6 +19,10 @@ use crate::types::entry_id::EntryId;
 use crate::types::events::EventFlag;
 use crate::types::names::{ScheduleName, StreamName};
 use crate::types::refusal::Refusal;
+
+pub(super) fn check_name(name: &ScheduleName) -> Result<(), Refusal> {
+    if name.as_bytes().is_empty() { Err(Refusal::invalid("name", "must not be empty")) } else { Ok(()) }
+}
 
 /// Stores an entry that a timer appends later (XSCHEDULE ADD). The entry gets its id then.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]

@@ -16,6 +16,7 @@ mod kept_fields;
 mod merge;
 pub(crate) mod node_size;
 mod outlined;
+mod overlap;
 pub(crate) mod producers;
 pub(crate) mod recurring;
 pub(crate) mod references;

@@ -2,6 +2,7 @@
 
 pub(crate) mod blob;
 pub(crate) mod budget;
+mod calendar;
 pub(crate) mod capacity;
 pub(crate) mod change;
 pub(crate) mod channel;

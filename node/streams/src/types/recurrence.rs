@@ -18,7 +18,7 @@ pub enum Recurrence {
     Cron(#[n(0)] Cron),
 }
 
-/// A cron expression with its time zone. Commands only compare these texts; the [calendar](crate::calendar) interprets them.
+/// A cron expression with its time zone. Commands only compare these texts; the module `calendar` interprets them.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
 pub struct Cron {
     #[n(0)]

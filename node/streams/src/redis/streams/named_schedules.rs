@@ -1,7 +1,7 @@
 //! The subcommands of XSCHEDULE for schedules with a name.
 
 use super::policy::{optional, positive};
-use super::schedule::{LIST_COUNT, fields};
+use super::schedule::{LIST_COUNT, fields, name};
 use crate::commands::{
     Answer, Command, DeleteSchedule, Outcome, PauseSchedule, Query, Reply, SetRecurring, TriggerSchedule,
 };
@@ -15,10 +15,6 @@ use crate::types::entry::Entry;
 use crate::types::entry_id::EntryId;
 use crate::types::names::ScheduleName;
 use crate::types::recurrence::{Cron, Recurrence};
-
-pub(super) fn name(arguments: &mut Arguments<'_>) -> Parsed<ScheduleName> {
-    Ok(ScheduleName::from_bytes(arguments.next()?)?)
-}
 
 pub(crate) fn repeat(arguments: &mut Arguments<'_>, encode: Encoder) -> Parsed<Call> {
     let (stream, name) = (arguments.stream()?, name(arguments)?);

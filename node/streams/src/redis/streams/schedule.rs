@@ -1,7 +1,6 @@
 //! XSCHEDULE, Millstream's own command for scheduled entries.
 
 use super::append::idempotent;
-use super::named_schedules::name;
 use super::policy::positive;
 use crate::commands::{
     Answer, CancelScheduled, Command, Debounce, Due, Outcome, Query, Reply, RunScheduled, ScheduleEntry,
@@ -13,6 +12,7 @@ use crate::redis::encode::{self, Payloads};
 use crate::redis::resp::Resp;
 use crate::types::entry::{Entry, Fields};
 use crate::types::entry_id::EntryId;
+use crate::types::names::ScheduleName;
 
 /// The default of COUNT.
 pub(super) const LIST_COUNT: u32 = 100;
@@ -42,6 +42,10 @@ pub(crate) fn add(arguments: &mut Arguments<'_>, encode: Encoder) -> Parsed<Call
 }
 
 /// The remaining arguments, which are names and values.
+pub(super) fn name(arguments: &mut Arguments<'_>) -> Parsed<ScheduleName> {
+    Ok(ScheduleName::from_bytes(arguments.next()?)?)
+}
+
 pub(super) fn fields(arguments: &Arguments<'_>, command: &str) -> Parsed<Fields> {
     let (pairs, []) = arguments.rest().as_chunks::<2>() else { return Err(ErrorReply::arity(command)) };
     Ok(Fields::from_pairs(pairs.iter().map(|[name, value]| (name, value)))?)
