@@ -16,8 +16,8 @@ fn rules_set_by(write: &WriteValues) -> Option<Rules> {
     }
 }
 
-fn is_of_group_in_other_database(timer: &Timer) -> bool {
-    matches!(timer, Timer::Retries { stream, .. } | Timer::DeadLetters { stream, .. } if stream.db() != DEFAULT_DB)
+fn is_delivery_in_other_database(timer: &Timer) -> bool {
+    matches!(timer, Timer::Retries { stream, .. } | Timer::DeadLetters { stream, .. } | Timer::Schedule(stream) if stream.db() != DEFAULT_DB)
 }
 
 impl Model {
@@ -95,7 +95,7 @@ impl Model {
                 let mut expected = self.fire_timers(index, command)?;
                 if let Some(Ok(Reply::TimersFired(fired))) = observed.filter(|_| self.ignores_other_databases) {
                     expected.keys = fired.keys;
-                    if command.timers.iter().any(is_of_group_in_other_database) {
+                    if command.timers.iter().any(is_delivery_in_other_database) {
                         expected.deliveries = fired.deliveries;
                     }
                 }
