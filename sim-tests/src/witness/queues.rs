@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use millstream_streams::limits::BLOCK_ENTRIES;
 use millstream_streams::{
     Block, Command, DEAD_LETTER_FIELDS, EntryId, Fields, GroupName, GroupReport, NoBlocks, OffloadOptions, OffloadTask,
     Outcome, PendingEntry, PendingQuery, Policy, RangeQuery, References, Refusal, Reply, State, StreamName,
@@ -205,7 +206,10 @@ impl Ledger {
     /// Each entry is in the lag, pending, finished or counted as trimmed, and the capacity holds.
     fn check_sums(&self, View { state, report, pending, .. }: &View<'_>) -> Checked {
         let (count, lost) = (self.unfinished.len() as u64, self.lost);
-        let adds_up = (report.lag + report.pending, report.trimmed_unread) == (count, lost) && count <= CAPACITY;
+        // After a deletion, the lag of a report may include the read entries of one block.
+        let excess_max = if self.has_cancelled { BLOCK_ENTRIES as u64 - 1 } else { 0 };
+        let is_counted = (count..=count + excess_max).contains(&(report.lag + report.pending));
+        let adds_up = is_counted && report.trimmed_unread == lost && count <= CAPACITY;
         require(adds_up || self.is_estimated, || format!("{count} entries are unfinished, and {lost} were lost"))?;
         // The clients end with an empty stream, so this also shows that each entry is finished at last.
         let first = state.stream_info(&report.stream)?.first.unwrap_or(EntryId::MAX);
