@@ -7,6 +7,8 @@
 //! 3. Otherwise the command runs, and its outcome is recorded for retries.
 //! 4. The entry and its outcome are added to the digest, by which the replicas compare their states.
 
+use std::time::Duration;
+
 use bytes::Bytes;
 
 use crate::cluster::sessions::Admission;
@@ -132,7 +134,7 @@ impl State {
         self.meta.applied = index;
         self.command_bytes += (bytes.len() + summary.len()) as u64 + DIRTY_OVERHEAD;
 
-        Ok(Applied { index, outcome, repeated, entries, stored, changes })
+        Ok(Applied { index, outcome, repeated, entries, stored, changes, work_time: Duration::ZERO })
     }
 
     /// Decides whether the command runs. A refusal here is not recorded, so the same request can succeed later.

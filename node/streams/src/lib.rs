@@ -35,6 +35,7 @@ mod cluster;
 mod earlier;
 mod encoding;
 mod keyspace;
+mod quotas;
 mod state;
 mod stream;
 mod timers;
@@ -46,7 +47,7 @@ pub use cluster::hold::{ClusterHold, Switch};
 pub use cluster::nodes::NodeRecord;
 pub use cluster::request_keys::RequestKeyMemory;
 pub use cluster::sessions::RequestId;
-pub use cluster::users::{DEFAULT_USER, PasswordHash, StreamPattern, User, UserRecord};
+pub use cluster::users::{DEFAULT_USER, PasswordHash, StreamPattern, User, UserLimits, UserRecord};
 pub use commands::*;
 pub use encoding::block::{Block, BlockError, BlockFormatError, BlockKey, Blocks, NoBlocks};
 pub use encoding::codec::DecodeError;
@@ -87,6 +88,7 @@ pub use types::names::{
     ConsumerName, DEFAULT_DB, GroupName, Key, NameError, SCRIPTS_DB, SUBSCRIBERS_DB, ScheduleName, StreamName,
 };
 pub use types::number::{Score, format_float, parse_float, parse_integer};
+pub use types::quota::{Quota, QuotaInfo, QuotaLimit, QuotaReached, QuotaUsage};
 pub use types::recurrence::{Cron, CronTicks, Recurrence, Ticks};
 pub use types::refusal::{LastIdBound, Refusal, ValueError};
 pub use types::rules::Rules;

@@ -140,6 +140,14 @@ pub const SKIPPED_OFFLOADED_MAX: usize = 20_000;
 pub const DEFAULTS_MAX: u64 = 2_000;
 /// Bytes of such a pattern.
 pub const DEFAULTS_PATTERN_BYTES_MAX: u64 = 256;
+/// Quotas of a cluster.
+pub const QUOTAS_MAX: u64 = 1_000;
+/// Bytes of the prefix of a quota.
+pub const QUOTA_PREFIX_BYTES_MAX: usize = 256;
+/// Existing keys that one command counts for a new quota.
+pub const QUOTA_COUNTED_KEYS_MAX: usize = 2_000;
+/// The approximate memory of a stream besides its entries, in bytes. Quotas count it, so logs depend on it.
+pub const STREAM_MEMORY_BYTES: u64 = 960;
 /// Under the rules of 0.4.0: ordering keys or values of one group with deferred entries. Each check for available entries examines all of them.
 pub const DEFERRED_PARTITIONS_MAX: usize = 100;
 /// The cost of making an entry pending before its turn, in work units.

@@ -156,6 +156,7 @@ table! {
     RedriveKeepsLetter: "A redriven entry stays in the dead-letter stream.";
     ScheduledEarly: "When one scheduled entry is due, the later ones are appended, too.";
     TickFiresTwice: "The ticks that two leaders have computed from the same state are both appended.";
+    QuotaMissesTrims: "The usage of a quota stays as it is when a stream shrinks.";
     ExpiredEntryDelivered: "An entry that has waited for its turn or its ordering key is delivered after its deadline.";
     RetriesWakeNoReader: "Blocked readers are not woken for retries and for entries that their key has held back.";
 

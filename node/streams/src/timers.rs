@@ -55,6 +55,9 @@ pub enum Timer {
     /// The key index of a stream lacks entries, or needs a sweep.
     #[n(6)]
     KeyIndex(#[n(0)] StreamName),
+    /// A new quota has not counted all keys yet.
+    #[n(7)]
+    Quotas,
 }
 
 impl Timer {
@@ -69,7 +72,7 @@ impl Timer {
             Timer::Key(_) | Timer::Sessions => levels::WITH_TIMERS,
             Timer::Retries { .. } | Timer::DeadLetters { .. } | Timer::Schedule(_) => levels::WITH_POLICIES,
             Timer::Values => levels::WITH_VALUES,
-            Timer::KeyIndex(_) => levels::VERSION_0_7,
+            Timer::KeyIndex(_) | Timer::Quotas => levels::VERSION_0_7,
         }
     }
 }
@@ -94,7 +97,7 @@ impl Timers {
 
     /// Removes the timers of all streams.
     pub(crate) fn remove_keys(&mut self) {
-        self.0.retain(|(_, timer)| matches!(timer, Timer::Sessions | Timer::Values));
+        self.0.retain(|(_, timer)| matches!(timer, Timer::Sessions | Timer::Values | Timer::Quotas));
     }
 
     /// The timers with their deadlines, the earliest first.

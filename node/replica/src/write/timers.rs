@@ -83,6 +83,7 @@ fn retention_only(timers: &[Timer]) -> Command {
         Timer::Key(key) => Some(key.clone()),
         Timer::Sessions
         | Timer::Values
+        | Timer::Quotas
         | Timer::Retries { .. }
         | Timer::DeadLetters { .. }
         | Timer::Schedule(_)

@@ -42,6 +42,23 @@ pub struct User {
     /// else needs [`WITH_VALUES`](crate::levels::WITH_VALUES).
     #[n(6)]
     pub channels: Option<Vec<String>>,
+    /// `None` if it has no limit. Anything else needs [`VERSION_0_7`](crate::levels::VERSION_0_7).
+    #[n(7)]
+    pub limits: Option<UserLimits>,
+}
+
+/// The limits of a user, which each node enforces alone. `None`: no limit.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode)]
+pub struct UserLimits {
+    /// Its connections of both protocols.
+    #[n(0)]
+    pub max_connections: Option<u64>,
+    /// Bytes per second. Further writes wait.
+    #[n(1)]
+    pub max_write_rate: Option<u64>,
+    /// The CPU time of one script. The limit of the cluster applies too.
+    #[n(2)]
+    pub max_script_ms: Option<u64>,
 }
 
 /// The SHA-256 of a password. Its `Debug` output does not contain it.
@@ -82,7 +99,8 @@ pub struct UserRecord {
 
 row_kind! {
     13 "User" UserKey { name: String } => UserRecord,
-    ["user", "user.name", "user.enabled", "user.no_password", "user.passwords", "user.commands", "user.patterns", "user.channels", "created_at"]
+    ["user", "user.name", "user.enabled", "user.no_password", "user.passwords", "user.commands", "user.patterns", "user.channels", "user.limits",
+        "created_at"]
 }
 
 impl User {

@@ -108,6 +108,7 @@ impl Apply for Append {
         let rules = context.state.rule_set();
         let trimming = context.trimming();
         let now_ms = trimming.unix_ms;
+        let is_at_quota = self.trim.is_some() && context.state.full_quota(&self.stream).is_some();
         let keyspace = &mut context.state.keyspace;
         let key = self.idempotency.as_ref().map(|given| (&given.producer, given.key_for(&self.fields)));
         let (id, mut stream) = match keyspace.stream_mut(&self.stream) {
@@ -148,7 +149,7 @@ impl Apply for Append {
         // A trim helps against a limit on the length or the bytes, but not against one on unfinished entries.
         let is_too_large = reached_limit.is_some_and(|(limit, _)| limit != CapacityLimit::Unfinished);
         // An approximate trim leaves up to a node of entries beyond its threshold, for which a full stream may have no room.
-        let trim = if is_too_large { self.trim.map(TrimPolicy::in_single_entries) } else { self.trim };
+        let trim = if is_too_large || is_at_quota { self.trim.map(TrimPolicy::in_single_entries) } else { self.trim };
         // A transaction or a script has `full_streams`, and checks the capacities at its end.
         if let Some((limit, value)) = reached_limit
             && context.full_streams.is_none()

@@ -63,6 +63,7 @@ mod set_group_position;
 mod set_hold;
 mod set_last_id;
 mod set_policy;
+mod set_quota;
 mod set_time_offset;
 mod settle;
 mod subscribers;
@@ -486,6 +487,17 @@ macro_rules! command_table {
                     .keys(SECOND, WRITE).rpcs(&["DeliveryService/DeleteSchedule"])
                     .docs("stream", "0.7.0", "Millstream only: deletes a named schedule.", "key name"),
             ]
+            /// Replaces or deletes the quota for a prefix.
+            59 "set_quota" set_quota::SetQuota => QuotaSet,
+            Keys("xquota|set"), None, AppliedUnlessSwitching, Audited, VERSION_0_7 [
+                spec("xquota|set", -5, "admin noscript", Parse(quotas::set, encode::ok))
+                    .rpcs(&["QuotaService/SetQuota"])
+                    .docs("server", "0.7.0", "Millstream only: limits the size and the number of the keys with a prefix.",
+                        "prefix [MAXBYTES bytes:integer] [MAXMEMORY memory-bytes:integer] [MAXKEYS keys:integer]"),
+                spec("xquota|del", 3, "admin noscript", Parse(quotas::delete, encode::number_or_zero))
+                    .rpcs(&["QuotaService/DeleteQuota"])
+                    .docs("server", "0.7.0", "Millstream only: deletes the quota for a prefix.", "prefix"),
+            ]
         }
         queries {
             /// The entries between two ids. Answered with [`Answer::Entries`].
@@ -621,11 +633,20 @@ macro_rules! command_table {
                     .docs("stream", "0.7.0", "Millstream only: returns the named schedules, with their next times and counters.",
                         "key [START name] [COUNT count:integer]"),
             ]
+            /// All quotas. Answered with [`Answer::Quotas`].
+            17 "list_quotas" Quotas {}, "xquota|list", VERSION_0_7 [
+                spec("xquota|list", 2, "admin noscript", Parse(quotas::list, quotas::list_reply))
+                    .rpcs(&["QuotaService/ListQuotas"])
+                    .docs("server", "0.7.0", "Millstream only: returns all quotas, and what their keys use.", ""),
+            ]
         }
         others [
             spec("xdefaults", -2, "", Container)
                 .docs("server", "0.5.0", "Millstream only: a container for commands on the defaults of streams.", ""),
             spec("xdefaults|help", 2, "loading stale", Help).docs("server", "0.5.0", "Prints this help.", ""),
+            spec("xquota", -2, "", Container)
+                .docs("server", "0.7.0", "Millstream only: a container for commands on quotas.", ""),
+            spec("xquota|help", 2, "loading stale", Help).docs("server", "0.7.0", "Prints this help.", ""),
             spec("xschedule", -2, "", Container)
                 .docs("stream", "0.3.0", "Millstream only: a container for commands on scheduled entries.", ""),
             spec("xschedule|help", 2, "loading stale @stream", Help).docs("stream", "0.3.0", "Prints this help.", ""),
@@ -671,6 +692,7 @@ macro_rules! command_table {
                      skipme(YES|NO)] [MAXAGE maxage:integer]))"),
             spec("client|list", -2, "admin noscript loading stale @connection",
                 Node(Local::Client(ClientCommand::List)))
+                .rpcs(&["UserService/GetUsage"])
                 .docs("connection", "2.4.0", "Lists the connections of the node.",
                     "[TYPE client-type(NORMAL|MASTER|REPLICA|PUBSUB)] [ID client-id:integer ...]"),
             spec("client|no-evict", 3, "admin noscript loading stale @connection",
@@ -768,7 +790,7 @@ macro_rules! command_table {
             spec("slowlog", -2, "", Container)
                 .docs("server", "2.2.12", "A container for commands on the slow log.", ""),
             spec("slowlog|get", -2, "admin loading stale", Node(Local::SlowLog(SlowLogCommand::Get)))
-                .docs("server", "2.2.12", "Returns the newest entries of the slow log.", "[count:integer]"),
+                .docs("server", "2.2.12", "Returns the newest entries of the slow log.", "[count:integer] [WITHWAIT]"),
             spec("slowlog|help", 2, "loading stale", Help)
                 .docs("server", "6.2.0", "Prints this help.", ""),
             spec("slowlog|len", 2, "admin loading stale", Node(Local::SlowLog(SlowLogCommand::Len)))

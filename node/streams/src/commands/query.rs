@@ -25,6 +25,7 @@ use crate::types::datum::Datum;
 use crate::types::entry::Entry;
 use crate::types::entry_id::EntryId;
 use crate::types::names::{ConsumerName, GroupName, ScheduleName, StreamName};
+use crate::types::quota::QuotaInfo;
 use crate::types::refusal::{Refusal, ValueError};
 
 macro_rules! queries {
@@ -170,6 +171,8 @@ pub enum Answer {
     KeyField(#[n(0)] KeyFieldInfo),
     #[n(16)]
     Schedules(#[n(0)] SchedulesPage),
+    #[n(17)]
+    Quotas(#[n(0)] Vec<QuotaInfo>),
 }
 
 /// What a read returns of one stream.
@@ -207,7 +210,7 @@ impl Apply for Query {
             | Query::Capacity(stream)
             | Query::KeyField(stream)
             | Query::Length(stream) => vec![stream],
-            Query::Defaults { .. } => Vec::new(),
+            Query::Defaults { .. } | Query::Quotas {} => Vec::new(),
         }
     }
 
@@ -296,6 +299,7 @@ impl Query {
             | Query::Capacity(_)
             | Query::KeyField(_)
             | Query::Defaults { .. }
+            | Query::Quotas {}
             | Query::Values(_) => 1,
         }
     }
@@ -401,6 +405,7 @@ impl QueryPlan {
             | Answer::Capacity(_)
             | Answer::KeyField(_)
             | Answer::Defaults(_)
+            | Answer::Quotas(_)
             | Answer::Waiting(_)
             | Answer::Scheduled(_)
             | Answer::Schedules(_)
@@ -492,6 +497,10 @@ impl State {
             Query::Policy { stream, group } => (Answer::Policy(Box::new(self.policy_info(stream, group)?)), Vec::new()),
             Query::Capacity(stream) => (Answer::Capacity(Box::new(self.capacity_info(stream)?)), Vec::new()),
             Query::KeyField(stream) => (Answer::KeyField(self.key_field_info(stream)?), Vec::new()),
+            Query::Quotas {} => {
+                let quotas = self.quotas().take_while(|_| budget.examine());
+                (Answer::Quotas(quotas.collect()), Vec::new())
+            }
             Query::Defaults { start } => (Answer::Defaults(self.defaults_within(start, budget)), Vec::new()),
             Query::Waiting { stream, group, start, count } => {
                 let ids = self.waiting_ids(stream, group, *start)?.take(*count as usize);

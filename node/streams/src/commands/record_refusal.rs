@@ -73,27 +73,30 @@ impl Apply for RecordRefusal {
     }
 }
 
-/// Returns true if a full stream has refused all writes of a request.
+/// Returns true if a full stream or a quota has refused all writes of a request.
 fn lacks_room(outcome: &Outcome) -> bool {
     match outcome {
         Ok(Reply::Batched(Batched { results }) | Reply::Pipelined(Pipelined { results })) => {
             results.iter().all(lacks_room)
         }
-        outcome => matches!(outcome, Err(Refusal::StreamFull { .. })),
+        outcome => outcome.as_ref().is_err_and(Refusal::lacks_room),
     }
 }
 
 impl State {
-    /// Returns false if certainly no stream has a capacity.
+    /// Returns false if certainly no stream has a capacity or a quota.
     pub fn may_have_capacities(&self) -> bool {
         self.keyspace.may_have_capacities()
     }
 
-    /// Returns true if a command appends to a full stream. It reads at most a few blocks, and is false if one is missing. It is also
-    /// false if the append would visit many groups: a clone would do that again at each attempt, and the log only once.
+    /// Returns true if a command adds to a full stream or quota. It reads at most a few blocks, and is false if one is missing. It is
+    /// also false if the append would visit many groups: a clone would do that again at each attempt, and the log only once.
     pub fn appends_to_full_stream(&self, command: &Command, blocks: &dyn Blocks) -> bool {
         if self.rules() < Rules::V0_6 {
             return false;
+        }
+        if command.operations().any(|operation| operation.reached_quota(&self.keyspace).is_some()) {
+            return true;
         }
         let mut previous = None;
         let streams = command.operations().filter_map(|operation| match operation {

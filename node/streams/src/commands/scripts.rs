@@ -94,6 +94,9 @@ impl Apply for RunScript {
             (Err(Stop::Refused(full @ Refusal::StreamFull { .. })), None) => {
                 format!("-FULL {}\r\n", full.to_string().replace(['\r', '\n'], " ")).as_str().into()
             }
+            (Err(Stop::Refused(Refusal::QuotaReached(reached))), None) => {
+                format!("-{}\r\n", reached.redis_error()).as_str().into()
+            }
             (replied, None) => replied?,
         };
         context.budget.spend_on_values(reply.len() as u64);

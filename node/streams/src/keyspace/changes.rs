@@ -4,6 +4,7 @@ use std::num::NonZeroU64;
 
 use super::object::Object;
 use crate::encoding::freeze::{Frozen, Piece};
+use crate::quotas::Quotas;
 use crate::types::cow_map::CowSet;
 
 /// What a changed object adds to the dirty bytes, besides its name and the rows of its parts: its head, and the memory that
@@ -89,12 +90,15 @@ impl Changes {
     }
 
     /// Must be called after the command at log index `index` has changed an object.
-    pub(super) fn touch(&mut self, object: &mut Object, index: u64) {
+    pub(super) fn touch(&mut self, object: &mut Object, index: u64, quotas: &mut Quotas) {
         self.count += 1;
         object.info.last_change_index = index;
         // The head contains the index.
         object.stream.mark_head();
         self.count_dirty(object);
+        if !quotas.is_empty() {
+            object.count_for_quota(quotas);
+        }
         self.count_scheduled(object);
         self.may_have_capacities |= object.stream.has_extensions();
         let incarnation = object.info.incarnation;

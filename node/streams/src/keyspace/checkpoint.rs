@@ -40,6 +40,7 @@ impl Keyspace {
         self.continue_freeze(usize::MAX);
         piece.delete(std::mem::take(&mut self.gone));
         self.defaults.freeze(&mut piece);
+        self.values.quotas.freeze(&mut piece);
         self.values.begin_freeze(&mut piece);
         self.gone_unscheduled = 0;
         self.changes.taken.push(piece);
@@ -84,9 +85,10 @@ impl Keyspace {
         }
     }
 
-    /// The rows of the streams and of the defaults.
+    /// The rows of the streams, the defaults and the quotas.
     pub(crate) fn all_rows(&self, blocks: &dyn Blocks, frozen: &mut Piece) -> Result<(), BlockError> {
         self.defaults.all_rows(frozen);
+        self.quotas().all_rows(frozen);
         self.objects.values().try_for_each(|object| object.stream.all_rows(&object.info, blocks, frozen))
     }
 }

@@ -63,7 +63,7 @@ impl Keyspace {
         };
         self.changes.open(object);
         object.info.expires_at_ms = at_ms;
-        self.changes.touch(object, index);
+        self.changes.touch(object, index, &mut self.values.quotas);
         self.streams_may_expire |= at_ms.is_some();
     }
 
@@ -74,8 +74,10 @@ impl Keyspace {
         let Some(object) = object_mut(&mut self.objects, incarnation) else { return };
         self.changes.open(object);
         object.renamed.get_or_insert_default().note(from);
-        self.changes.touch(object, index);
+        object.leave_quota(&mut self.values.quotas);
+        object.quota_bytes = 0;
         object.info.key = to.clone();
+        self.changes.touch(object, index, &mut self.values.quotas);
         self.unlink(from);
         self.link(to, incarnation);
     }

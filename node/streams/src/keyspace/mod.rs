@@ -14,6 +14,7 @@ pub(crate) mod deadlines;
 pub(crate) mod defaults;
 mod keys;
 pub(crate) mod object;
+mod quota_usage;
 pub(crate) mod restore;
 mod streams;
 
@@ -86,10 +87,11 @@ impl Keyspace {
         self.changes.count + self.values.changes()
     }
 
-    /// Returns false if no stream has a capacity, or can get one from the defaults. It is not stored, so no outcome may depend on it.
+    /// Returns false if there is no quota, and no stream has a capacity or can get one from the defaults. It is not stored, so no
+    /// outcome may depend on it.
     #[inline]
     pub(crate) fn may_have_capacities(&self) -> bool {
-        self.changes.may_have_capacities || 0 < self.defaults.len()
+        self.changes.may_have_capacities || 0 < self.defaults.len() || !self.quotas().is_empty()
     }
 
     /// The size of the scheduled entries of all streams.
@@ -180,7 +182,10 @@ impl Keyspace {
         {
             self.changes.take(object);
         }
-        objects.values().for_each(|object| self.changes.count_deletion(object));
+        for object in objects.values() {
+            self.changes.count_deletion(object);
+            object.leave_quota(&mut self.values.quotas);
+        }
         self.gone.push(objects);
     }
 

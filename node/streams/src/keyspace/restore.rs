@@ -10,6 +10,7 @@ use super::object::Object;
 use super::{Keyspace, object_mut};
 use crate::encoding::codec::DecodeError;
 use crate::encoding::row::{DeletedKey, RowError, RowKind};
+use crate::quotas::Quotas;
 use crate::stream::Stream;
 use crate::stream::entries::KeyIndex;
 use crate::stream::entries::key_index::{JournalKey, PageKey};
@@ -49,6 +50,7 @@ pub(crate) struct KeyspaceBuilder {
     /// Incarnations that are marked as deleted, for the kinds of rows that come after those marks.
     deleted: BTreeSet<u64>,
     pub(crate) values: ValuesBuilder,
+    pub(crate) quotas: Quotas,
 }
 
 impl KeyspaceBuilder {
@@ -268,12 +270,14 @@ impl KeyspaceBuilder {
             let Some(object) = object_mut(&mut self.keyspace.objects, incarnation) else { continue };
             object.stream.entries.finish_restore().map_err(|error| in_stream(object, &error))?;
             self.keyspace.changes.count_scheduled(object);
+            object.quota_bytes = object.quota_usage().bytes;
             object.schedule(timers, now_ms, offset, &mut Vec::new());
         }
         self.keyspace.values = self.values.finish().map_err(|error| error.to_string())?;
         if let Some(key) = self.keyspace.names.keys().find(|key| self.keyspace.values.get(key).is_some()) {
             return Err(format!("the key {key:?} has a stream and another value"));
         }
+        self.keyspace.restore_quotas(self.quotas);
         self.keyspace.values.update_timer(timers, now_ms);
         Ok(self.keyspace)
     }

@@ -6,6 +6,7 @@ use super::changes::Changes;
 use super::defaults::Defaults;
 use super::object::Object;
 use super::{Keyspace, object_mut};
+use crate::quotas::Quotas;
 use crate::stream::Stream;
 use crate::stream::config::{StreamConfig, StreamDefaults};
 use crate::stream::entries::Entries;
@@ -20,12 +21,13 @@ use crate::types::segment::LocalLimits;
 pub(crate) struct StreamMut<'a> {
     object: &'a mut Object,
     changes: &'a mut Changes,
+    quotas: &'a mut Quotas,
 }
 
 impl StreamMut<'_> {
     /// Must be called after the command at log index `index` has changed the stream or one of its groups.
     pub(crate) fn touch(&mut self, index: u64) {
-        self.changes.touch(self.object, index);
+        self.changes.touch(self.object, index, self.quotas);
     }
 }
 
@@ -66,7 +68,7 @@ impl Keyspace {
         let incarnation = self.incarnation(name)?;
         let object = object_mut(&mut self.objects, incarnation)?;
         self.changes.open(object);
-        Some(StreamMut { object, changes: &mut self.changes })
+        Some(StreamMut { object, changes: &mut self.changes, quotas: &mut self.values.quotas })
     }
 
     /// Refuses with `StreamNotFound`.
@@ -87,7 +89,7 @@ impl Keyspace {
         });
         let object = object_mut(&mut self.objects, incarnation).expect("each name has an object");
         self.changes.open(object);
-        StreamMut { object, changes: &mut self.changes }
+        StreamMut { object, changes: &mut self.changes, quotas: &mut self.values.quotas }
     }
 
     /// The same, but a new stream also gets the [settings for its name](super::defaults::Patterns::for_stream).
@@ -176,7 +178,7 @@ impl Keyspace {
     pub(crate) fn touch(&mut self, name: &StreamName, index: u64) {
         let incarnation = self.incarnation(name);
         if let Some(object) = incarnation.and_then(|incarnation| object_mut(&mut self.objects, incarnation)) {
-            self.changes.touch(object, index);
+            self.changes.touch(object, index, &mut self.values.quotas);
         }
     }
 }

@@ -12,6 +12,7 @@ mod offload;
 mod overdue;
 mod pending;
 mod policy;
+mod quotas;
 mod report;
 mod sample;
 mod schedules;

@@ -32,6 +32,7 @@ pub fn check<E>(
         Command::PauseGroup(pause) if !pause.paused => Some(const { named("xgroup|resume") }),
         Command::PauseSchedule(pause) if !pause.paused => Some(const { named("xschedule|resume") }),
         Command::SetDefaults(set) if set.defaults.is_none() => Some(const { named("xdefaults|del") }),
+        Command::SetQuota(set) if set.quota.is_none() => Some(const { named("xquota|del") }),
         Command::ApplyDefaults(apply) if apply.is_preview => Some(const { named("xdefaults|preview") }),
         Command::WriteValues(WriteValues { name, .. }) | Command::Query(Query::Values(ReadValues { name, .. })) => {
             let mut words = name.splitn(2, |byte| *byte == b'|');

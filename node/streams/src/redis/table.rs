@@ -7,8 +7,8 @@ use super::spec::Execution::{Container, GrpcOnly, Help, Node, Parse};
 use super::spec::KeyPositions::{Parsed, Streams};
 use super::spec::{ALL, ANY, CommandSpec, FIRST, FIRST_TWO, READ, READ_WRITE, SECOND, WRITE, spec, split_once};
 use super::streams::{
-    append, capacity, defaults, groups, info, key_field, named_schedules, pending, policy, policy_options, reads,
-    removal, schedule,
+    append, capacity, defaults, groups, info, key_field, named_schedules, pending, policy, policy_options, quotas,
+    reads, removal, schedule,
 };
 use super::{encode, keys, pubsub, scripts, topology, values};
 use crate::commands::{Command, Query, Scope, command_table};

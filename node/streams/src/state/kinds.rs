@@ -20,6 +20,7 @@ use crate::encoding::codec::DecodeError;
 use crate::encoding::row::{DeletedKey, RowError, RowKey, RowKind};
 use crate::keyspace::defaults::DefaultsKey;
 use crate::keyspace::restore::KeyspaceBuilder;
+use crate::quotas::QuotaKey;
 use crate::stream::entries::BlockIndexKey;
 use crate::stream::entries::key_index::{JournalKey, PageKey};
 use crate::stream::entries::segment_records::SegmentKey;
@@ -127,6 +128,10 @@ kinds! {
     PageKey => |builder, key, row| builder.keyspace.add_key_page(key, &row);
     JournalKey => |builder, key, row| builder.keyspace.add_key_journal(key, &row);
     NamedKey => |builder, key, row| builder.keyspace.add_named_schedule(key, &row);
+    QuotaKey => |builder, key, row| {
+        builder.keyspace.quotas.insert(key.prefix, QuotaKey::decode_value(&row)?);
+        Ok(())
+    };
     BodyKey => |_, _, _| Ok(());
 }
 

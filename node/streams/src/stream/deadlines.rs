@@ -62,7 +62,7 @@ impl Stream {
             Timer::DeadLetters { group, .. } => own.groups.get_mut(group).map(|ticks| &mut ticks.dead_letters_ms),
             Timer::Schedule(_) => Some(&mut own.schedule_ms),
             Timer::KeyIndex(_) => Some(&mut own.key_index_ms),
-            Timer::Key(_) | Timer::Sessions | Timer::Values | Timer::Retries { .. } => None,
+            Timer::Key(_) | Timer::Sessions | Timer::Values | Timer::Quotas | Timer::Retries { .. } => None,
         };
         if let Some(current) = current {
             timers.set(|| timer.clone(), current, Some(until_ms));

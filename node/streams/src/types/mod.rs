@@ -19,6 +19,7 @@ pub(crate) mod key_info;
 pub(crate) mod names;
 pub(crate) mod number;
 pub(crate) mod pair_order;
+pub(crate) mod quota;
 pub(crate) mod recurrence;
 pub(crate) mod refusal;
 pub(crate) mod rules;

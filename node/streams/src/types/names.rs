@@ -24,6 +24,11 @@ pub(crate) const DEADLINES_DB: u8 = DATABASES + 2;
 /// The number of all databases.
 pub(crate) const ALL_DATABASES: usize = (DEADLINES_DB + DATABASES) as usize;
 
+/// The database of clients whose keys or deadlines a database has. `None` for those of scripts and subscribers.
+pub(crate) fn owning_database(db: u8) -> Option<u8> {
+    if db < DATABASES { Some(db) } else { db.checked_sub(DEADLINES_DB) }
+}
+
 const ESCAPED: &str = "millstream://";
 
 /// Why a text is not a valid name.

@@ -6,6 +6,7 @@ use super::capacity::CapacityLimit;
 use super::cluster_limits::{ClusterLimit, ClusterLimits};
 use super::entry_id::EntryId;
 use super::names::{GroupName, StreamName};
+use super::quota::QuotaReached;
 use super::segment::SegmentRef;
 use super::value_type::ValueType;
 
@@ -282,6 +283,10 @@ pub enum Refusal {
         #[n(0)]
         last_id: EntryId,
     },
+    /// The command would add to keys that have reached their [`Quota`](crate::Quota). It is recorded like [`Refusal::StreamFull`].
+    #[n(35)]
+    #[error("{0}")]
+    QuotaReached(#[n(0)] Box<QuotaReached>),
 }
 
 impl ClusterLimits {
@@ -399,6 +404,11 @@ impl Refusal {
         let mut d = Decoder::new(&encoded);
         // An enum is encoded as an array that starts with the number of the variant.
         d.array().and_then(|_| d.u32()).unwrap_or(u32::MAX)
+    }
+
+    /// Returns true for a full stream or a quota. Clients repeat such a request until there is room.
+    pub(crate) fn lacks_room(&self) -> bool {
+        matches!(self, Refusal::StreamFull { .. } | Refusal::QuotaReached(_))
     }
 
     pub fn invalid(field: &str, problem: impl Into<String>) -> Refusal {

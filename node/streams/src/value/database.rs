@@ -47,10 +47,10 @@ impl PartialOrd for Name {
 
 /// What a record adds to the sums and the index of its database.
 #[derive(Clone, Copy, Default)]
-struct Share {
-    memory_bytes: u64,
+pub(super) struct Share {
+    pub(super) memory_bytes: u64,
     deletion_bytes: u64,
-    expires_at_ms: Option<NonZeroU64>,
+    pub(super) expires_at_ms: Option<NonZeroU64>,
 }
 
 impl Share {
@@ -103,13 +103,13 @@ impl Database {
     }
 
     /// Replaces the record of a key by what `change` makes of it, and marks the key for the next checkpoint. `freezes` is the number of
-    /// freezes that have begun; `None` if no checkpoint will be written. Returns the expiry before and after.
+    /// freezes that have begun; `None` if no checkpoint will be written. Returns the share before and after.
     pub(super) fn update(
         &mut self,
         name: &Name,
         freezes: Option<u64>,
         change: impl FnOnce(Option<Record>) -> Option<Record>,
-    ) -> [Option<NonZeroU64>; 2] {
+    ) -> [Share; 2] {
         let mut place = self.records.get_mut(name);
         let before = Share::of(name, place.as_deref());
         let mut newly_dirty = None;
@@ -148,19 +148,20 @@ impl Database {
             (Some(_), None) => drop(self.records.remove(name)),
             (None, None) => {}
         }
-        self.count(name, before, after)
+        self.count(name, before, after);
+        [before, after]
     }
 
     /// Adds a record from its rows. Returns the expiry before and after.
     pub(super) fn restore(&mut self, name: &Name, record: Record) -> [Option<NonZeroU64>; 2] {
         let after = Share::of(name, Some(&record));
         let before = Share::of(name, self.records.insert(name.clone(), record).as_ref());
-        let expiries = self.count(name, before, after);
+        self.count(name, before, after);
         self.flush_bytes = self.deletion_bytes;
-        expiries
+        [before.expires_at_ms, after.expires_at_ms]
     }
 
-    fn count(&mut self, name: &Name, before: Share, after: Share) -> [Option<NonZeroU64>; 2] {
+    fn count(&mut self, name: &Name, before: Share, after: Share) {
         self.memory_bytes = self.memory_bytes + after.memory_bytes - before.memory_bytes;
         self.deletion_bytes = self.deletion_bytes + after.deletion_bytes - before.deletion_bytes;
         if before.expires_at_ms != after.expires_at_ms {
@@ -176,7 +177,6 @@ impl Database {
         }
         debug_assert!(self.expiries.len() <= self.records.len(), "more keys expire than exist");
         debug_assert_eq!(self.memory_bytes == 0, self.records.is_empty(), "the memory of a database is wrong");
-        [before.expires_at_ms, after.expires_at_ms]
     }
 
     /// Forgets the changes, after a freeze has taken a clone.

@@ -20,12 +20,14 @@ use super::rows::{ChangedCollections, FIRST_INCARNATION, ValueKey, ValuesKey, Va
 use crate::encoding::freeze::{Deferred, Piece, Rows};
 use crate::encoding::row::RowKind;
 use crate::limits::{DATABASES, EXPIRY_INTERVAL_MS, VALUE_MEMORY_BYTES_DEFAULT};
+use crate::quotas::{Position, Quotas};
 use crate::timers::{Timer, Timers, updated_tick};
 use crate::types::blob::Blob;
 use crate::types::cluster_limits::{ClusterLimit, ClusterLimits};
 use crate::types::cow_map::CowMap;
 use crate::types::events::KeyspaceEvents;
 use crate::types::names::{ALL_DATABASES, DEADLINES_DB, Key, SUBSCRIBERS_DB};
+use crate::types::quota::QuotaUsage;
 use crate::types::value_type::ValueType;
 
 /// A larger collection of 0.3.0 keeps its rows when it is changed, because writing it again would delay all writes.
@@ -50,6 +52,8 @@ pub(crate) struct Values {
     limits: Option<ClusterLimits>,
     /// It is stored with the limits, so it is the default under the rules of 0.3.0.
     events: KeyspaceEvents,
+    /// They cover the streams too. They are here, because commands change the values without the key space.
+    pub(crate) quotas: Quotas,
     /// How many incarnations were given.
     incarnations: u64,
     /// The row of the limits and incarnations has changed since the last freeze.
@@ -70,7 +74,7 @@ pub(crate) struct Values {
     changes: u64,
     /// No key expires earlier. It may be too early while a log entry is applied.
     first_expiry_ms: Option<u64>,
-    /// The first expiry may have changed since the timer was set.
+    /// The first expiry or the counting of quotas may have changed since the timers were set.
     is_timer_outdated: bool,
     timer_ms: Option<u64>,
 }
@@ -146,6 +150,17 @@ impl Values {
     pub(crate) fn set_events(&mut self, events: KeyspaceEvents) {
         self.events = events;
         self.set_limits(&[]);
+    }
+
+    /// The quotas, for a change that begins or ends their counting.
+    pub(crate) fn change_quotas(&mut self) -> &mut Quotas {
+        self.is_timer_outdated = true;
+        &mut self.quotas
+    }
+
+    /// What a record with this [memory](Record::memory_bytes) adds to a quota; 0 stands for no record. Deadlines are no keys.
+    pub(crate) fn quota_usage(db: u8, memory_bytes: u64) -> QuotaUsage {
+        QuotaUsage { bytes: memory_bytes, memory_bytes, keys: u64::from(db < DATABASES && 0 < memory_bytes) }
     }
 
     /// A number that grows with each change of a value.
@@ -273,11 +288,22 @@ impl Values {
     fn update(&mut self, db: u8, name: &Name, change: impl FnOnce(&mut Self, Option<Record>) -> Option<Record>) {
         self.database_mut(db);
         let mut databases = std::mem::take(&mut self.databases);
-        let expiries =
+        let [before, after] =
             databases.make_mut()[usize::from(db)]
                 .update(name, (!self.is_temporary).then_some(self.freezes), |old| change(self, old));
         self.databases = databases;
-        self.note_expiry(expiries);
+        self.note_expiry([before.expires_at_ms, after.expires_at_ms]);
+        if !self.quotas.is_empty() {
+            self.count_for_quota(db, name, before.memory_bytes, after.memory_bytes);
+        }
+    }
+
+    #[inline(never)]
+    fn count_for_quota(&mut self, db: u8, name: &Name, bytes_before: u64, bytes_after: u64) {
+        if bytes_before != bytes_after {
+            let (before, after) = (Self::quota_usage(db, bytes_before), Self::quota_usage(db, bytes_after));
+            self.quotas.count(&name.bytes, Position::Value(db, name.cursor), before, after);
+        }
     }
 
     fn note_expiry(&mut self, [before, after]: [Option<NonZeroU64>; 2]) {
@@ -295,6 +321,7 @@ impl Values {
         }
         if db < DATABASES {
             self.flush(DEADLINES_DB + db);
+            self.quotas.count_flush(db);
         }
         let as_garbage = self.limits.is_some();
         let mut empty = Database::new(db);
@@ -342,6 +369,7 @@ impl Values {
             self.first_expiry_ms = self.databases.iter().filter_map(|it| Some(it.expiries.first()?.0)).min();
             let tick_ms = self.first_expiry_ms.map(|ms| updated_tick(self.timer_ms, ms, now_ms, EXPIRY_INTERVAL_MS));
             timers.set(|| Timer::Values, &mut self.timer_ms, tick_ms);
+            self.quotas.update_timer(timers);
         }
     }
 

@@ -2,6 +2,7 @@
 
 use std::fmt::Debug;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 
@@ -66,6 +67,8 @@ pub struct Applied {
     pub stored: Option<Box<StoredEntries>>,
     /// Events for waiting readers and subscribers. A repeated command has none, and a refused one only those of expired keys.
     pub changes: Vec<Change>,
+    /// How long it took to apply the proposal. The caller sets it, because the state machine has no clock.
+    pub work_time: Duration,
 }
 
 /// The entries that [`Applied::entries`] still lacks. They are read after the command, so that other commands do not wait for the disk.

@@ -151,6 +151,9 @@ impl<'a> Context<'a> {
     #[inline]
     pub(crate) fn note_full_streams(&mut self, operation: &Command) -> Result<(), BlockError> {
         let keyspace = &self.state.keyspace;
+        if let Some(FullStreams { quotas: Some(quotas), .. }) = &mut self.full_streams {
+            quotas.note(operation, keyspace);
+        }
         match &mut self.full_streams {
             // Streams become full by these without having been so at the start. An operator sends them, and not a worker.
             Some(full) if matches!(operation, Command::SetCapacity(_) | Command::SetDefaults(_)) => {

@@ -201,7 +201,8 @@ impl Command {
         let changes = context.state.keyspace.change_count();
         let observed = context.notifies().then(|| self.observe(context.state));
         let rules = context.state.rule_set();
-        let reply = match (rules.apply)(self, context) {
+        let apply = if context.state.keyspace.quotas().is_empty() { rules.apply } else { Self::apply_within_quotas };
+        let reply = match apply(self, context) {
             Ok(reply) => reply,
             Err(Stop::Refused(refusal)) => {
                 context.budget.note_refusal(&refusal);
@@ -420,6 +421,7 @@ impl Command {
             Command::SetPolicy(set) if set.has_expiry() => levels::VERSION_0_7,
             Command::ScheduleEntry(schedule) if schedule.debounce.is_some() => levels::VERSION_0_7,
             Command::FireTimers(fire) => fire.timers.iter().map(Timer::feature_level).max().unwrap_or_default(),
+            Command::ChangeUsers(change) if change.set.iter().any(|it| it.limits.is_some()) => levels::VERSION_0_7,
             Command::ChangeUsers(change) if change.set.iter().any(|it| it.channels.is_some()) => levels::WITH_VALUES,
             Command::WriteValues(write) => write.operation.feature_level(),
             Command::RegisterRedisAddress(register) => register.feature_level(),

@@ -6,6 +6,7 @@
 
 use std::collections::BTreeMap;
 
+use super::quota_check::QuotaCheck;
 use crate::encoding::block::{BlockError, Blocks};
 use crate::keyspace::Keyspace;
 use crate::stream::Stream;
@@ -19,6 +20,8 @@ pub(crate) struct FullStreams {
     pub(super) is_watching: bool,
     /// The streams that the transaction has used, each with its counts at the start if it was full.
     used: BTreeMap<StreamName, Option<Counts>>,
+    /// `None` if there were no quotas at the start.
+    pub(super) quotas: Option<Box<QuotaCheck>>,
 }
 
 #[derive(Debug)]
@@ -50,7 +53,8 @@ impl Counts {
 
 impl FullStreams {
     pub(super) fn new(keyspace: &Keyspace) -> FullStreams {
-        FullStreams { is_watching: keyspace.may_have_capacities(), used: BTreeMap::new() }
+        let quotas = if keyspace.quotas().is_empty() { None } else { Some(Box::default()) };
+        FullStreams { is_watching: keyspace.may_have_capacities(), used: BTreeMap::new(), quotas }
     }
 
     /// Must be called with each key of an operation before that is applied.
@@ -70,7 +74,7 @@ impl FullStreams {
         Ok(())
     }
 
-    /// The refusal at the end of the transaction, if it has added to a full stream without making room.
+    /// The refusal at the end of the transaction, if it has added to a full stream without making room, or to a full quota.
     pub(super) fn refusal(self, keyspace: &Keyspace, blocks: &dyn Blocks) -> Result<Option<Refusal>, BlockError> {
         for (name, before) in self.used {
             let Some((mut before, stream)) = before.and_then(|before| Some((before, keyspace.stream(&name)?))) else {
@@ -83,6 +87,6 @@ impl FullStreams {
                 return Ok(Some(Refusal::StreamFull { stream: name, limit, value }));
             }
         }
-        Ok(None)
+        Ok(self.quotas.and_then(|quotas| quotas.refusal(keyspace)))
     }
 }

@@ -5,6 +5,7 @@
 //! - [`applied`]: the results of a log entry. [`read_ahead`] finds the blocks that an entry will need.
 //! - [`requests`] applies each request once. [`rule_set`] lists the steps and limits that earlier releases replace.
 //! - [`effects`]: the writes of scripts.
+//! - [`full_streams`] and [`quota_check`] refuse requests for which there is no room.
 //! - [`expiry`] deletes what has expired. [`notify`] and [`stream_events`] publish keyspace notifications.
 //! - [`transaction_limits`] and [`transaction_memory`]: the limits that the commands of a transaction share.
 
@@ -22,6 +23,7 @@ mod notify;
 pub(super) mod parts;
 mod pause;
 pub(super) mod proposal;
+mod quota_check;
 pub(super) mod read_ahead;
 pub(super) mod removal;
 mod requests;

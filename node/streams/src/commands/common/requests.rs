@@ -85,7 +85,7 @@ fn is_recorded_later(command: &Command, outcome: &Outcome) -> bool {
 /// Returns true if a full stream has refused a command, or a batch has changed nothing for that reason. The client repeats such a request
 /// with the same key.
 fn only_lacked_room(outcome: &Outcome) -> bool {
-    let is_full = |outcome: &Outcome| matches!(outcome, Err(Refusal::StreamFull { .. }));
+    let is_full = |outcome: &Outcome| outcome.as_ref().is_err_and(Refusal::lacks_room);
     match outcome {
         Ok(Reply::Batched(Batched { results })) => {
             results.iter().all(|result| matches!(result, Err(_) | Ok(Reply::Answer(_)))) && results.iter().any(is_full)

@@ -103,6 +103,7 @@ impl Apply for FireTimers {
                     )?;
                 }
                 Timer::KeyIndex(stream) => fire_key_index(timer, stream, context)?,
+                Timer::Quotas => context.state.keyspace.continue_counting(),
                 Timer::Values => fired.keys += context.expire_values(EXPIRIES_MAX.saturating_sub(fired.keys)),
                 Timer::Sessions => {
                     let state = &mut *context.state;

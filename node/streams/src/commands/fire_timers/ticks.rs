@@ -138,6 +138,9 @@ impl Firing {
 }
 
 fn is_full(stream: &StreamName, context: &mut Context<'_>) -> Result<bool, BlockError> {
+    if context.state.full_quota(stream).is_some() {
+        return Ok(true);
+    }
     let Some(mut stream) = context.state.keyspace.stream_mut(stream) else { return Ok(false) };
     stream.index_unfinished();
     Ok(stream.full(context.blocks)?.is_some())

@@ -5,7 +5,7 @@ use minicbor::{Decode, Encode};
 use super::access::{Checked, Expiry, Found, Reader, Scan, Writer};
 use super::copy_stream::StreamCopy;
 use crate::commands::common::apply::Stop;
-use crate::limits::{INTEGER_SET_MEMBERS_MAX, WORK_MAX};
+use crate::limits::{INTEGER_SET_MEMBERS_MAX, STREAM_MEMORY_BYTES, WORK_MAX};
 use crate::state::State;
 use crate::types::blob::Blob;
 use crate::types::change::Change;
@@ -18,9 +18,6 @@ use crate::types::refusal::{Refusal, ValueError};
 use crate::types::rules::Rules;
 use crate::types::value_type::ValueType;
 use crate::value::record::{Record, Value};
-
-/// The approximate memory of a stream besides its entries, in bytes.
-const STREAM_MEMORY_BYTES: u64 = 960;
 
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub enum KeyWrite {

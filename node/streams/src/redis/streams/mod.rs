@@ -11,6 +11,7 @@ pub(super) mod named_schedules;
 pub(super) mod pending;
 pub(super) mod policy;
 pub(super) mod policy_options;
+pub(super) mod quotas;
 pub mod reads;
 pub(super) mod removal;
 pub(super) mod schedule;
