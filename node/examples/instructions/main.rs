@@ -43,8 +43,10 @@ const OPERATIONS: u64 = 1_000;
 
 const EXPECTED: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/instructions/expected.txt");
 
-const WORKLOADS: [(&str, fn()); 14] = [
+const WORKLOADS: [(&str, fn()); 16] = [
     ("apply-append", state::append),
+    ("apply-append-quota", state::append_with_quota::<0>),
+    ("apply-append-quota-many-keys", state::append_with_quota::<50_000>),
     ("apply-group-read", state::group_read),
     ("apply-ack", state::ack),
     ("apply-nack", state::nack),

@@ -118,6 +118,17 @@ pub(crate) fn append() {
     Bench::new().count(|_| append_command());
 }
 
+/// Appends under a quota that also covers this many other keys.
+pub(crate) fn append_with_quota<const KEYS: u64>() {
+    let mut bench = Bench::new();
+    let quota = Quota { max_bytes: Some(1 << 40), ..Quota::default() };
+    bench.run(SetQuota { prefix: "orders".into(), quota: Some(quota) });
+    for n in 0..KEYS {
+        bench.run(crate::support::redis_command(1, &format!("SET orders:{n} 1")));
+    }
+    bench.count(|_| append_command());
+}
+
 pub(crate) fn group_read() {
     Bench::with_entries().count(|_| read_command(COUNT, None));
 }

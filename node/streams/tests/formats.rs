@@ -11,6 +11,7 @@ mod backlogs;
 mod expectations;
 mod group_reads;
 mod key_field;
+mod quotas;
 mod schedules;
 mod upgrade;
 
@@ -749,6 +750,7 @@ fn story_of_values() -> Vec<Proposal> {
         commands: String::new(),
         patterns: Vec::new(),
         channels: Some(vec!["news".to_owned()]),
+        limits: None,
     };
     commands.extend([create.into(), report.into(), FireTimers::new(vec![Timer::Values]).into()]);
 
@@ -975,6 +977,7 @@ fn the_stories_are_complete() {
         backlogs::story(),
         key_field::story(),
         schedules::story(),
+        quotas::story(),
         story_of_holds(),
     ]
     .concat();
@@ -1000,7 +1003,7 @@ fn the_stories_are_complete() {
         };
     }
     assert_eq!(replies, (0..Command::NAMES.len() as u32).collect());
-    assert_eq!(refusals, (0..=22).chain([25, 26, 30, 32, 33, 34]).collect());
+    assert_eq!(refusals, (0..=22).chain([25, 26, 30, 32, 33, 34, 35]).collect());
     let kinds = |fixture: &Fixture| fixture.rows.iter().map(|(key, _)| key[0]).collect::<BTreeSet<u8>>();
     assert_eq!(kinds(&fixture), (1..=10).chain([240]).collect());
     assert_eq!(kinds(&of_users), [1, 13].into());
@@ -1059,6 +1062,7 @@ fn story_of_users() -> Vec<Proposal> {
             StreamPattern { pattern: "log".to_owned(), read: false, write: true },
         ],
         channels: None,
+        limits: None,
     };
     let change = |set: Vec<User>, delete: &[&str]| {
         let delete = delete.iter().map(|name| (*name).to_owned()).collect();

@@ -14,6 +14,7 @@ mod model;
 mod policies;
 mod pubsub;
 mod queues;
+mod quotas;
 mod read_ahead;
 mod request_keys;
 mod restored;

@@ -105,8 +105,16 @@ fn one_user_leaves_memory_for_the_others() {
     replica.apply(None, limit.into());
     replica.apply(None, redis_command(0, "SETRANGE large 99999 x"));
     let (passwords, commands, patterns) = Default::default();
-    let user =
-        User { name: "ada".into(), enabled: true, no_password: true, passwords, commands, patterns, channels: None };
+    let user = User {
+        name: "ada".into(),
+        enabled: true,
+        no_password: true,
+        passwords,
+        commands,
+        patterns,
+        channels: None,
+        limits: None,
+    };
     replica.apply(None, ChangeUsers { set: vec![user], delete: Vec::new() }.into()).outcome.unwrap();
     let mut key = 0;
     let mut fill = |replica: &mut Replica, user: u32| {

@@ -190,6 +190,7 @@ fn count_of(query: &Query) -> u32 {
         | Query::Capacity(_)
         | Query::KeyField(_)
         | Query::Defaults { .. }
+        | Query::Quotas {}
         | Query::Values(_) => 0,
     }
 }

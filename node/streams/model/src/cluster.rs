@@ -4,7 +4,7 @@
 //! however often it is sent, until the client declares it finished (`completed_below`). An unknown, expired, finished
 //! or too advanced request is refused.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use millstream_streams::limits::{
     ADDRESS_BYTES_MAX, CLUSTER_ID_BYTES_MAX, SESSION_IDLE_MS_MAX, SESSION_WINDOW, SESSIONS_MAX, USERS_MAX,
@@ -27,6 +27,8 @@ pub struct Cluster {
     pub nodes: BTreeMap<u64, (u64, String, String)>,
     /// The voters and the archive that the cluster has had.
     pub expectations: Expectations,
+    /// The prefixes that have a quota. The model has no sizes, so a log must reach no limit.
+    pub quotas: BTreeSet<Blob>,
     /// Users by name.
     pub users: BTreeMap<String, User>,
     /// The log index of the last change of the users; 0: there was none.
@@ -181,6 +183,13 @@ impl Cluster {
                     self.expectations = Expectations::clone(to);
                 }
                 Ok(ExpectationsSet { is_set }.into())
+            }
+            Command::SetQuota(SetQuota { prefix, quota }) => {
+                let existed = self.quotas.remove(prefix);
+                if quota.is_some() {
+                    self.quotas.insert(prefix.clone());
+                }
+                Ok(QuotaSet { existed }.into())
             }
             Command::RecordRefusal(RecordRefusal { request, outcome, .. }) => {
                 let is_new = self.admit(*request, &proposal.command).is_none();
@@ -382,6 +391,7 @@ mod tests {
             commands: "-@all +xadd".to_owned(),
             patterns: vec![StreamPattern { pattern: "a*".to_owned(), read: false, write: true }],
             channels: None,
+            limits: None,
         };
         pair.apply(1, None, OpenSession::default());
         let change = |set: &[&str], delete: &[&str]| ChangeUsers {

@@ -37,7 +37,9 @@ impl Model {
             Query::Waiting { stream, group, start, count } => Answer::Waiting(
                 self.group(stream, group)?.waiting.range(start..).map(|(id, _)| *id).take(*count as usize).collect(),
             ),
-            Query::Capacity(_) | Query::KeyField(_) | Query::Defaults { .. } => panic!("not of the model"),
+            Query::Capacity(_) | Query::KeyField(_) | Query::Defaults { .. } | Query::Quotas {} => {
+                panic!("not of the model")
+            }
             Query::Scheduled { stream, start, count } => {
                 Answer::Scheduled(self.list_scheduled(stream, *start, *count, &mut budget))
             }

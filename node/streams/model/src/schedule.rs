@@ -132,7 +132,7 @@ impl Model {
                     retention.trimmed += enforced.trimmed;
                     retention.expired += enforced.expired;
                 }
-                Timer::Values | Timer::Sessions => {}
+                Timer::Values | Timer::Sessions | Timer::Quotas => {}
                 Timer::Retries { stream, group } => self.fire_retries(index, stream, group, &mut fired),
                 Timer::DeadLetters { stream, group } => self.fire_dead_letters(index, stream, group, &mut fired),
                 Timer::KeyIndex(stream) => self.fire_key_index(stream),

@@ -144,6 +144,7 @@ impl Model {
             | Command::FinishUpgrade(_)
             | Command::RecordRefusal(_)
             | Command::SetDefaults(_)
+            | Command::SetQuota(_)
             | Command::ApplyDefaults(_)
             | Command::Import(_)
             | Command::Offload(_)

@@ -74,6 +74,7 @@ pub(crate) fn look(
             let name = |timer: &Timer| match timer {
                 Timer::Key(key) => format!("{key:?}"),
                 Timer::Values => "values".to_owned(),
+                Timer::Quotas => "quotas".to_owned(),
                 Timer::Sessions => "sessions".to_owned(),
                 Timer::Retries { stream, group } => format!("retries of {stream}/{group}"),
                 Timer::DeadLetters { stream, group } => format!("dead letters of {stream}/{group}"),

@@ -115,6 +115,7 @@ pub(crate) fn command(
                 commands,
                 patterns,
                 channels: None,
+                limits: None,
             };
             ChangeUsers { set: vec![user], delete: Vec::new() }.into()
         }

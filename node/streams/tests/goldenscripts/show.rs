@@ -82,6 +82,7 @@ fn reply(reply: &Reply) -> String {
         | Reply::Imported(_)
         | Reply::HoldSet(_)
         | Reply::ExpectationsSet(_)
+        | Reply::QuotaSet(_)
         | Reply::UpgradeFinished(_)
         | Reply::KeyFieldSet(_)
         | Reply::KeyErased(_)
@@ -134,7 +135,12 @@ fn reply(reply: &Reply) -> String {
 
 fn answer(answer: &Answer) -> String {
     match answer {
-        Answer::Capacity(_) | Answer::KeyField(_) | Answer::Schedules(_) | Answer::Defaults(_) | Answer::Waiting(_) => {
+        Answer::Capacity(_)
+        | Answer::KeyField(_)
+        | Answer::Schedules(_)
+        | Answer::Defaults(_)
+        | Answer::Quotas(_)
+        | Answer::Waiting(_) => {
             unreachable!("no script has these queries")
         }
         Answer::Values(result) => format!("{result:?}"),

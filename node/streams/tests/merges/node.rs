@@ -72,7 +72,7 @@ impl Node {
     }
 
     /// Runs a round of scripts, each of which is requests as for [`Node::run`]. Returns its log index, or `None` if it has no effect.
-    pub(super) fn run_scripts(&mut self, scripts: &[&str]) -> Option<u64> {
+    pub(crate) fn run_scripts(&mut self, scripts: &[&str]) -> Option<u64> {
         self.wait(1);
         let (mut trial, user) = (self.state.trial(self.now_ms, 0), DEFAULT_USER.to_owned());
         let run = RunScript { request: vec!["eval".into()], db: 0, user, is_resp3: false, settings: None }.into();
@@ -93,7 +93,7 @@ impl Node {
     }
 
     /// Begins a checkpoint, or adds one key to the current one.
-    pub(super) fn advance_checkpoint(&mut self) {
+    pub(crate) fn advance_checkpoint(&mut self) {
         if !std::mem::replace(&mut self.is_freezing, true) {
             self.state.begin_freeze();
         } else if let Some(frozen) = self.state.continue_freeze(1) {
@@ -105,12 +105,13 @@ impl Node {
     }
 
     /// Restores the last checkpoint and replays the log after it. That must give the same state, and so must a new checkpoint.
-    pub(super) fn restart(&mut self) {
+    pub(crate) fn restart(&mut self) {
         let mut state = if self.store.rows.is_empty() { State::new() } else { self.store.restore() };
         for proposal in &self.log[state.applied_index() as usize..] {
             state.apply(state.applied_index() + 1, &proposal.encode(), &self.store, false).unwrap();
         }
         assert_eq!(state.all_rows(&self.store), self.state.all_rows(&self.store));
+        assert!(state.quotas().eq(self.state.quotas()));
         (self.state, self.is_freezing) = (state, false);
         self.store.checkpoint(&mut self.state);
         self.store.check(&self.state);

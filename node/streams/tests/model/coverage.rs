@@ -103,7 +103,9 @@ fn reply_kind(reply: &Reply) -> &'static str {
             Answer::Entries { more: true, .. } => "range, and more",
             Answer::Read(_) => "read",
             Answer::Waiting(_) => "waiting",
-            Answer::Values(_) | Answer::Capacity(_) | Answer::KeyField(_) | Answer::Defaults(_) => "not of the model",
+            Answer::Values(_) | Answer::Capacity(_) | Answer::KeyField(_) | Answer::Defaults(_) | Answer::Quotas(_) => {
+                "not of the model"
+            }
             Answer::Stream { .. } => "stream",
             Answer::Length(_) => "length",
             Answer::Policy(_) => "policy",
@@ -160,6 +162,7 @@ fn kind(refusal: &Refusal) -> &'static str {
         | Refusal::GroupPaused { .. }
         | Refusal::Held
         | Refusal::Offloaded(_)
+        | Refusal::QuotaReached(_)
         | Refusal::UsersChanged { .. } => "not of the model",
     }
 }

@@ -314,7 +314,7 @@ fn tell(text: &mut String, command: &Command) {
         Command::FireTimers(FireTimers { timers, .. }) => {
             timers.iter().fold(Line::new("fire_timers"), |line, timer| match timer {
                 Timer::Key(key) => line.word(key),
-                Timer::Sessions | Timer::Values => line,
+                Timer::Sessions | Timer::Values | Timer::Quotas => line,
                 Timer::Retries { stream, group } => line.key("retries", format!("{stream}/{group}")),
                 Timer::DeadLetters { stream, group } => line.key("dead_letters", format!("{stream}/{group}")),
                 Timer::Schedule(stream) => line.key("schedule", stream),
@@ -413,7 +413,7 @@ fn ask(query: &Query) -> Line {
     match query {
         Query::Schedules { stream, .. } => line.word("schedules").word(stream),
         Query::Waiting { stream, group, .. } => line.word("waiting").word(stream).word(group),
-        Query::Values(_) | Query::Capacity(_) | Query::KeyField(_) | Query::Defaults { .. } => {
+        Query::Values(_) | Query::Capacity(_) | Query::KeyField(_) | Query::Defaults { .. } | Query::Quotas {} => {
             panic!("not of the model")
         }
         Query::Range(RangeQuery { stream, start, end, reverse, count, .. }) => {

@@ -1,0 +1,43 @@
+//! Quotas, and the limits of users.
+
+use super::*;
+
+const LIMITS: UserLimits = UserLimits { max_connections: Some(5), max_write_rate: Some(6), max_script_ms: Some(7) };
+
+pub(super) fn story() -> Vec<Proposal> {
+    let mut node = Node::following(Rules::V0_7);
+    node.run("XADD shop:s 1 a 1; SET shop:k v; XQUOTA SET shop: MAXBYTES 100 MAXMEMORY 200 MAXKEYS 3");
+    node.run("XQUOTA SET gone: MAXKEYS 1; XQUOTA DEL gone:; XQUOTA LIST");
+    for request in ["XADD shop:s * a 2", "SET shop:other v"] {
+        node.apply(crate::support::redis_command(0, request)).outcome.unwrap_err();
+    }
+    node.apply(FireTimers::new(vec![Timer::Quotas]).into());
+    node.log
+}
+
+fn story_with_user() -> Vec<Proposal> {
+    let user = User {
+        name: "shop".into(),
+        enabled: true,
+        no_password: true,
+        passwords: Vec::new(),
+        commands: "+@all".into(),
+        patterns: Vec::new(),
+        channels: None,
+        limits: Some(LIMITS),
+    };
+    let command = ChangeUsers { set: vec![user], delete: Vec::new() }.into();
+    [story(), vec![Proposal { at_ms: 2_000, request: None, command, bytes_max: 0, users_at: 0 }]].concat()
+}
+
+#[test]
+fn quotas_of_version_13_stay_readable() {
+    let now = || Fixture::stored(&story_with_user(), 5);
+    let fixture = fixture("version-13-quotas", now);
+    check(&fixture, &story_with_user());
+    assert_eq!(fixture, now());
+    let state = fixture.store().restore();
+    let quota = Quota { max_bytes: Some(100), max_memory_bytes: Some(200), max_keys: Some(3) };
+    assert!(state.quotas().map(|it| (it.prefix, it.quota, it.usage.keys)).eq([("shop:".into(), quota, 2)]));
+    assert!(state.users().map(|record| record.user.limits).eq([Some(LIMITS)]));
+}
