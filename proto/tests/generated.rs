@@ -8,7 +8,7 @@ use prost_types::{DescriptorProto, FileDescriptorSet};
 
 const GENERATED: &str = "src/generated";
 const SERVICES: &str = r#"#[cfg(feature = "services")]"#;
-pub(crate) const FILES: [&str; 12] = [
+pub(crate) const FILES: [&str; 13] = [
     "millstream/v1/errors.proto",
     "millstream/v1/session_service.proto",
     "millstream/v1/stream_service.proto",
@@ -17,6 +17,7 @@ pub(crate) const FILES: [&str; 12] = [
     "millstream/v1/delivery_service.proto",
     "millstream/v1/defaults_service.proto",
     "millstream/v1/diagnostics_service.proto",
+    "millstream/v1/quota_service.proto",
     "millstream/admin/v1/cluster_service.proto",
     "millstream/admin/v1/user_service.proto",
     "millstream/admin/v1/archive_service.proto",

@@ -181,6 +181,11 @@ rpcs! {
         "PreviewDefaults" PreviewDefaultsRequest => PreviewDefaultsResponse: plain;
         "ApplyDefaults" ApplyDefaultsRequest => ApplyDefaultsResponse: mutation;
     }
+    "millstream.v1.QuotaService" pb {
+        "SetQuota" SetQuotaRequest => SetQuotaResponse: mutation;
+        "DeleteQuota" DeleteQuotaRequest => DeleteQuotaResponse: mutation;
+        "ListQuotas" ListQuotasRequest => ListQuotasResponse: query;
+    }
     "millstream.v1.DiagnosticsService" pb {
         "Explain" ExplainRequest => ExplainResponse: query;
         "Report" ReportRequest => ReportResponse: query;
@@ -207,6 +212,7 @@ rpcs! {
         "SetUser" SetUserRequest => SetUserResponse: plain;
         "DeleteUsers" DeleteUsersRequest => DeleteUsersResponse: plain;
         "ListUsers" ListUsersRequest => ListUsersResponse: plain;
+        "GetUsage" GetUsageRequest => GetUsageResponse: plain;
     }
 }
 

@@ -222,6 +222,9 @@ pub struct HealthFacts {
     /// For how long its archive can keep deleted data. 0 without an archive.
     #[prost(uint64, tag = "36")]
     pub archive_keeps_deleted_ms: u64,
+    /// The quotas that are nearly or completely used, as sentences for people.
+    #[prost(string, repeated, tag = "37")]
+    pub quota_problems: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// The size of a stream on the disks of the nodes.
 #[non_exhaustive]
@@ -1668,6 +1671,9 @@ pub struct SetUserResponse {
     /// The user after the change.
     #[prost(message, optional, tag = "1")]
     pub user: ::core::option::Option<User>,
+    /// Its rules about limits: `max-connections=100 max-script-ms=50`.
+    #[prost(string, tag = "2")]
+    pub limits: ::prost::alloc::string::String,
 }
 /// Request of UserService.DeleteUsers.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -1692,6 +1698,12 @@ pub struct ListUsersResponse {
     /// The users, ordered by name.
     #[prost(message, repeated, tag = "1")]
     pub users: ::prost::alloc::vec::Vec<User>,
+    /// The rules about limits, by the names of the users that have any.
+    #[prost(btree_map = "string, string", tag = "2")]
+    pub limits: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
 }
 /// A user. Passwords are never returned.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -1714,6 +1726,54 @@ pub struct User {
     /// The rules about streams: `~orders:* %R~log`.
     #[prost(string, tag = "6")]
     pub streams: ::prost::alloc::string::String,
+}
+/// Request of UserService.GetUsage.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GetUsageRequest {}
+/// Response of UserService.GetUsage.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct GetUsageResponse {
+    /// The members that have answered within a second.
+    #[prost(message, repeated, tag = "1")]
+    pub nodes: ::prost::alloc::vec::Vec<NodeUsage>,
+}
+/// The usage at one node.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct NodeUsage {
+    /// The id of the node.
+    #[prost(uint64, tag = "1")]
+    pub node_id: u64,
+    /// The users that have used the node since its start, ordered by name. Empty for nodes before 0.7.0.
+    #[prost(message, repeated, tag = "2")]
+    pub users: ::prost::alloc::vec::Vec<UserUsage>,
+}
+/// What the clients of one user have done at one node since its start, on both protocols.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct UserUsage {
+    /// The name of the user.
+    #[prost(string, tag = "1")]
+    pub user: ::prost::alloc::string::String,
+    /// The connections that are open now.
+    #[prost(uint64, tag = "2")]
+    pub connections: u64,
+    /// Redis commands and gRPC calls.
+    #[prost(uint64, tag = "3")]
+    pub calls: u64,
+    /// The calls that have returned an error.
+    #[prost(uint64, tag = "4")]
+    pub errors: u64,
+    /// The size of the requests.
+    #[prost(uint64, tag = "5")]
+    pub received_bytes: u64,
+    /// The size of the responses.
+    #[prost(uint64, tag = "6")]
+    pub sent_bytes: u64,
+    /// The time of its scripts, in microseconds. The leader counts it.
+    #[prost(uint64, tag = "7")]
+    pub script_us: u64,
+    /// The time for which the user's limit on the write rate has delayed its writes, in microseconds.
+    #[prost(uint64, tag = "8")]
+    pub throttled_us: u64,
 }
 /// Generated client implementations.
 #[cfg(feature = "services")]
@@ -1879,6 +1939,31 @@ pub mod user_service_client {
                 .insert(GrpcMethod::new("millstream.admin.v1.UserService", "ListUsers"));
             self.inner.unary(req, path, codec).await
         }
+        /// Returns what the clients of each user have done at each node. It needs the permission for CLIENT LIST.
+        pub async fn get_usage(
+            &mut self,
+            request: impl tonic::IntoRequest<super::GetUsageRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::GetUsageResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::SmallBuffers::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/millstream.admin.v1.UserService/GetUsage",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("millstream.admin.v1.UserService", "GetUsage"));
+            self.inner.unary(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -1918,6 +2003,14 @@ pub mod user_service_server {
             request: tonic::Request<super::ListUsersRequest>,
         ) -> std::result::Result<
             tonic::Response<super::ListUsersResponse>,
+            tonic::Status,
+        >;
+        /// Returns what the clients of each user have done at each node. It needs the permission for CLIENT LIST.
+        async fn get_usage(
+            &self,
+            request: tonic::Request<super::GetUsageRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::GetUsageResponse>,
             tonic::Status,
         >;
     }
@@ -2119,6 +2212,51 @@ pub mod user_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ListUsersSvc(inner);
+                        let codec = crate::codec::SmallBuffers::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/millstream.admin.v1.UserService/GetUsage" => {
+                    #[allow(non_camel_case_types)]
+                    struct GetUsageSvc<T: UserService>(pub Arc<T>);
+                    impl<
+                        T: UserService,
+                    > tonic::server::UnaryService<super::GetUsageRequest>
+                    for GetUsageSvc<T> {
+                        type Response = super::GetUsageResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::GetUsageRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as UserService>::get_usage(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = GetUsageSvc(inner);
                         let codec = crate::codec::SmallBuffers::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

@@ -745,6 +745,9 @@ pub struct Executed {
     /// The outcome is the recorded one of an earlier attempt.
     #[prost(bool, tag = "4")]
     pub repeated: bool,
+    /// How long the leader has worked on the command, in microseconds.
+    #[prost(uint64, tag = "5")]
+    pub work_us: u64,
 }
 /// No entry arrived in time.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -951,6 +954,9 @@ pub struct DescribeRequest {
     /// Asks for `named_clients` in place of the other fields. Nodes up to version 0.6.0 ignore it.
     #[prost(bool, tag = "3")]
     pub named_clients: bool,
+    /// Asks for `usage` in place of the other fields. Nodes up to version 0.6.0 ignore it.
+    #[prost(bool, tag = "4")]
+    pub usage: bool,
 }
 /// Response of Describe.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -979,6 +985,9 @@ pub struct DescribeResponse {
     /// The lines of CLIENT LIST for the Redis connections of this node that have a name.
     #[prost(string, tag = "8")]
     pub named_clients: ::prost::alloc::string::String,
+    /// What the clients of each user have done at this node.
+    #[prost(message, repeated, tag = "9")]
+    pub usage: ::prost::alloc::vec::Vec<super::super::admin::v1::UserUsage>,
 }
 /// Request of AgreeOnRelease.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

@@ -27,6 +27,7 @@ from .v1 import (
     defaults_service_pb2,
     delivery_service_pb2,
     diagnostics_service_pb2,
+    quota_service_pb2,
     session_service_pb2,
     stream_service_pb2,
 )
@@ -53,6 +54,7 @@ _SERVICE_MODULES = (
     defaults_service_pb2,
     delivery_service_pb2,
     diagnostics_service_pb2,
+    quota_service_pb2,
     session_service_pb2,
     stream_service_pb2,
 )

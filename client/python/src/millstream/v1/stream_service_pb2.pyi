@@ -551,16 +551,18 @@ class ListStreamsRequest(_message.Message):
     def __init__(self, prefix: _Optional[str] = ..., page_size: _Optional[int] = ..., page_token: _Optional[str] = ..., options: _Optional[_Union[_common_pb2.ReadOptions, _Mapping]] = ...) -> None: ...
 
 class StreamSummary(_message.Message):
-    __slots__ = ("stream", "length", "last_id", "groups")
+    __slots__ = ("stream", "length", "last_id", "groups", "bytes")
     STREAM_FIELD_NUMBER: _ClassVar[int]
     LENGTH_FIELD_NUMBER: _ClassVar[int]
     LAST_ID_FIELD_NUMBER: _ClassVar[int]
     GROUPS_FIELD_NUMBER: _ClassVar[int]
+    BYTES_FIELD_NUMBER: _ClassVar[int]
     stream: str
     length: int
     last_id: _common_pb2.EntryId
     groups: int
-    def __init__(self, stream: _Optional[str] = ..., length: _Optional[int] = ..., last_id: _Optional[_Union[_common_pb2.EntryId, _Mapping]] = ..., groups: _Optional[int] = ...) -> None: ...
+    bytes: int
+    def __init__(self, stream: _Optional[str] = ..., length: _Optional[int] = ..., last_id: _Optional[_Union[_common_pb2.EntryId, _Mapping]] = ..., groups: _Optional[int] = ..., bytes: _Optional[int] = ...) -> None: ...
 
 class ListStreamsResponse(_message.Message):
     __slots__ = ("header", "streams", "next_page_token")

@@ -14,7 +14,7 @@ _sym_db = _symbol_database.Default()
 
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n&millstream/admin/v1/user_service.proto\x12\x13millstream.admin.v1\"-\n\x0eSetUserRequest\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\r\n\x05rules\x18\x02 \x03(\t\":\n\x0fSetUserResponse\x12\'\n\x04user\x18\x01 \x01(\x0b\x32\x19.millstream.admin.v1.User\"#\n\x12\x44\x65leteUsersRequest\x12\r\n\x05names\x18\x01 \x03(\t\"&\n\x13\x44\x65leteUsersResponse\x12\x0f\n\x07\x64\x65leted\x18\x01 \x01(\x04\"\x12\n\x10ListUsersRequest\"=\n\x11ListUsersResponse\x12(\n\x05users\x18\x01 \x03(\x0b\x32\x19.millstream.admin.v1.User\"p\n\x04User\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x0f\n\x07\x65nabled\x18\x02 \x01(\x08\x12\x13\n\x0bno_password\x18\x03 \x01(\x08\x12\x11\n\tpasswords\x18\x04 \x01(\r\x12\x10\n\x08\x63ommands\x18\x05 \x01(\t\x12\x0f\n\x07streams\x18\x06 \x01(\t2\xa1\x02\n\x0bUserService\x12T\n\x07SetUser\x12#.millstream.admin.v1.SetUserRequest\x1a$.millstream.admin.v1.SetUserResponse\x12`\n\x0b\x44\x65leteUsers\x12\'.millstream.admin.v1.DeleteUsersRequest\x1a(.millstream.admin.v1.DeleteUsersResponse\x12Z\n\tListUsers\x12%.millstream.admin.v1.ListUsersRequest\x1a&.millstream.admin.v1.ListUsersResponseB\x14Z\x12millstream/adminpbb\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n&millstream/admin/v1/user_service.proto\x12\x13millstream.admin.v1\"-\n\x0eSetUserRequest\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\r\n\x05rules\x18\x02 \x03(\t\"J\n\x0fSetUserResponse\x12\'\n\x04user\x18\x01 \x01(\x0b\x32\x19.millstream.admin.v1.User\x12\x0e\n\x06limits\x18\x02 \x01(\t\"#\n\x12\x44\x65leteUsersRequest\x12\r\n\x05names\x18\x01 \x03(\t\"&\n\x13\x44\x65leteUsersResponse\x12\x0f\n\x07\x64\x65leted\x18\x01 \x01(\x04\"\x12\n\x10ListUsersRequest\"\xb0\x01\n\x11ListUsersResponse\x12(\n\x05users\x18\x01 \x03(\x0b\x32\x19.millstream.admin.v1.User\x12\x42\n\x06limits\x18\x02 \x03(\x0b\x32\x32.millstream.admin.v1.ListUsersResponse.LimitsEntry\x1a-\n\x0bLimitsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\"p\n\x04User\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x0f\n\x07\x65nabled\x18\x02 \x01(\x08\x12\x13\n\x0bno_password\x18\x03 \x01(\x08\x12\x11\n\tpasswords\x18\x04 \x01(\r\x12\x10\n\x08\x63ommands\x18\x05 \x01(\t\x12\x0f\n\x07streams\x18\x06 \x01(\t\"\x11\n\x0fGetUsageRequest\"A\n\x10GetUsageResponse\x12-\n\x05nodes\x18\x01 \x03(\x0b\x32\x1e.millstream.admin.v1.NodeUsage\"K\n\tNodeUsage\x12\x0f\n\x07node_id\x18\x01 \x01(\x04\x12-\n\x05users\x18\x02 \x03(\x0b\x32\x1e.millstream.admin.v1.UserUsage\"\xa2\x01\n\tUserUsage\x12\x0c\n\x04user\x18\x01 \x01(\t\x12\x13\n\x0b\x63onnections\x18\x02 \x01(\x04\x12\r\n\x05\x63\x61lls\x18\x03 \x01(\x04\x12\x0e\n\x06\x65rrors\x18\x04 \x01(\x04\x12\x16\n\x0ereceived_bytes\x18\x05 \x01(\x04\x12\x12\n\nsent_bytes\x18\x06 \x01(\x04\x12\x11\n\tscript_us\x18\x07 \x01(\x04\x12\x14\n\x0cthrottled_us\x18\x08 \x01(\x04\x32\xfa\x02\n\x0bUserService\x12T\n\x07SetUser\x12#.millstream.admin.v1.SetUserRequest\x1a$.millstream.admin.v1.SetUserResponse\x12`\n\x0b\x44\x65leteUsers\x12\'.millstream.admin.v1.DeleteUsersRequest\x1a(.millstream.admin.v1.DeleteUsersResponse\x12Z\n\tListUsers\x12%.millstream.admin.v1.ListUsersRequest\x1a&.millstream.admin.v1.ListUsersResponse\x12W\n\x08GetUsage\x12$.millstream.admin.v1.GetUsageRequest\x1a%.millstream.admin.v1.GetUsageResponseB\x14Z\x12millstream/adminpbb\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -22,20 +22,32 @@ _builder.BuildTopDescriptorsAndMessages(DESCRIPTOR, 'millstream.admin.v1.user_se
 if _descriptor._USE_C_DESCRIPTORS == False:
   _globals['DESCRIPTOR']._options = None
   _globals['DESCRIPTOR']._serialized_options = b'Z\022millstream/adminpb'
+  _globals['_LISTUSERSRESPONSE_LIMITSENTRY']._options = None
+  _globals['_LISTUSERSRESPONSE_LIMITSENTRY']._serialized_options = b'8\001'
   _globals['_SETUSERREQUEST']._serialized_start=63
   _globals['_SETUSERREQUEST']._serialized_end=108
   _globals['_SETUSERRESPONSE']._serialized_start=110
-  _globals['_SETUSERRESPONSE']._serialized_end=168
-  _globals['_DELETEUSERSREQUEST']._serialized_start=170
-  _globals['_DELETEUSERSREQUEST']._serialized_end=205
-  _globals['_DELETEUSERSRESPONSE']._serialized_start=207
-  _globals['_DELETEUSERSRESPONSE']._serialized_end=245
-  _globals['_LISTUSERSREQUEST']._serialized_start=247
-  _globals['_LISTUSERSREQUEST']._serialized_end=265
-  _globals['_LISTUSERSRESPONSE']._serialized_start=267
-  _globals['_LISTUSERSRESPONSE']._serialized_end=328
-  _globals['_USER']._serialized_start=330
-  _globals['_USER']._serialized_end=442
-  _globals['_USERSERVICE']._serialized_start=445
-  _globals['_USERSERVICE']._serialized_end=734
+  _globals['_SETUSERRESPONSE']._serialized_end=184
+  _globals['_DELETEUSERSREQUEST']._serialized_start=186
+  _globals['_DELETEUSERSREQUEST']._serialized_end=221
+  _globals['_DELETEUSERSRESPONSE']._serialized_start=223
+  _globals['_DELETEUSERSRESPONSE']._serialized_end=261
+  _globals['_LISTUSERSREQUEST']._serialized_start=263
+  _globals['_LISTUSERSREQUEST']._serialized_end=281
+  _globals['_LISTUSERSRESPONSE']._serialized_start=284
+  _globals['_LISTUSERSRESPONSE']._serialized_end=460
+  _globals['_LISTUSERSRESPONSE_LIMITSENTRY']._serialized_start=415
+  _globals['_LISTUSERSRESPONSE_LIMITSENTRY']._serialized_end=460
+  _globals['_USER']._serialized_start=462
+  _globals['_USER']._serialized_end=574
+  _globals['_GETUSAGEREQUEST']._serialized_start=576
+  _globals['_GETUSAGEREQUEST']._serialized_end=593
+  _globals['_GETUSAGERESPONSE']._serialized_start=595
+  _globals['_GETUSAGERESPONSE']._serialized_end=660
+  _globals['_NODEUSAGE']._serialized_start=662
+  _globals['_NODEUSAGE']._serialized_end=737
+  _globals['_USERUSAGE']._serialized_start=740
+  _globals['_USERUSAGE']._serialized_end=902
+  _globals['_USERSERVICE']._serialized_start=905
+  _globals['_USERSERVICE']._serialized_end=1283
 # @@protoc_insertion_point(module_scope)

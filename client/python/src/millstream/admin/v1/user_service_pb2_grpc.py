@@ -31,6 +31,11 @@ class UserServiceStub(object):
                 request_serializer=millstream_dot_admin_dot_v1_dot_user__service__pb2.ListUsersRequest.SerializeToString,
                 response_deserializer=millstream_dot_admin_dot_v1_dot_user__service__pb2.ListUsersResponse.FromString,
                 )
+        self.GetUsage = channel.unary_unary(
+                '/millstream.admin.v1.UserService/GetUsage',
+                request_serializer=millstream_dot_admin_dot_v1_dot_user__service__pb2.GetUsageRequest.SerializeToString,
+                response_deserializer=millstream_dot_admin_dot_v1_dot_user__service__pb2.GetUsageResponse.FromString,
+                )
 
 
 class UserServiceServicer(object):
@@ -62,6 +67,13 @@ class UserServiceServicer(object):
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
+    def GetUsage(self, request, context):
+        """Returns what the clients of each user have done at each node. It needs the permission for CLIENT LIST.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
 
 def add_UserServiceServicer_to_server(servicer, server):
     rpc_method_handlers = {
@@ -79,6 +91,11 @@ def add_UserServiceServicer_to_server(servicer, server):
                     servicer.ListUsers,
                     request_deserializer=millstream_dot_admin_dot_v1_dot_user__service__pb2.ListUsersRequest.FromString,
                     response_serializer=millstream_dot_admin_dot_v1_dot_user__service__pb2.ListUsersResponse.SerializeToString,
+            ),
+            'GetUsage': grpc.unary_unary_rpc_method_handler(
+                    servicer.GetUsage,
+                    request_deserializer=millstream_dot_admin_dot_v1_dot_user__service__pb2.GetUsageRequest.FromString,
+                    response_serializer=millstream_dot_admin_dot_v1_dot_user__service__pb2.GetUsageResponse.SerializeToString,
             ),
     }
     generic_handler = grpc.method_handlers_generic_handler(
@@ -140,5 +157,22 @@ class UserService(object):
         return grpc.experimental.unary_unary(request, target, '/millstream.admin.v1.UserService/ListUsers',
             millstream_dot_admin_dot_v1_dot_user__service__pb2.ListUsersRequest.SerializeToString,
             millstream_dot_admin_dot_v1_dot_user__service__pb2.ListUsersResponse.FromString,
+            options, channel_credentials,
+            insecure, call_credentials, compression, wait_for_ready, timeout, metadata)
+
+    @staticmethod
+    def GetUsage(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(request, target, '/millstream.admin.v1.UserService/GetUsage',
+            millstream_dot_admin_dot_v1_dot_user__service__pb2.GetUsageRequest.SerializeToString,
+            millstream_dot_admin_dot_v1_dot_user__service__pb2.GetUsageResponse.FromString,
             options, channel_credentials,
             insecure, call_credentials, compression, wait_for_ready, timeout, metadata)
