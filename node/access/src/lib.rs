@@ -10,21 +10,28 @@
 //! - [`updates`]: how callers share the work of bringing the users up to date before a refusal.
 //! - [`attempts`]: limits wrong passwords.
 //! - [`redis_logins`]: finds the Redis connections whose password was removed.
+//! - [`connections`]: the connections of both protocols. [`usage`]: what each user does. [`throttle`] delays a user at its limits.
 //! - [`log`]: what was refused, for ACL LOG.
 //! - [`node`]: what the servers of a node share.
 
 mod action_set;
 mod attempts;
+mod connections;
 mod log;
 mod node;
 mod redis_commands;
 mod redis_logins;
 mod rules;
+mod throttle;
 mod updates;
+mod usage;
 mod users;
 
+pub use connections::{ClientConnection, Connections, Meter, NoRoom, Protocol, Registered};
 pub use log::{Refused, RefusedBecause, RefusedIn};
 pub use node::Access;
 pub use redis_logins::RedisLogin;
-pub use rules::{channels_text, hash, hex, patterns_text, unrestricted, user_text};
+pub use rules::{channels_text, hash, hex, limits_text, patterns_text, unrestricted, user_text};
+pub use throttle::{Throttle, WAITING_BYTES_MAX};
+pub use usage::{Traffic, Usage};
 pub use users::{Account, Caller, Denied, Origin, Users};

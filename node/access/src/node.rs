@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use millstream_streams::{DEFAULT_USER, User};
 
 use super::attempts::Attempts;
+use super::connections::Connections;
 use super::log::Log;
 use super::redis_logins::RedisLogins;
 use super::updates::Updates;
@@ -18,6 +19,7 @@ pub struct Access {
     must_authenticate: bool,
     attempts: Attempts,
     pub log: Log,
+    pub connections: Arc<Connections>,
     redis_logins: RedisLogins,
     pub updates: Updates,
     /// Logins that this node has refused since its start.

@@ -5,9 +5,10 @@
 
 use std::borrow::Cow;
 use std::fmt;
+use std::num::NonZeroU32;
 
 use millstream_streams::redis::{CATEGORIES, CommandSpec, table};
-use millstream_streams::{DEFAULT_USER, PasswordHash, StreamPattern, User};
+use millstream_streams::{DEFAULT_USER, PasswordHash, StreamPattern, User, UserLimits};
 
 use super::action_set::ActionSet;
 use super::redis_commands;
@@ -38,6 +39,12 @@ const PATTERN_AFTER_ALL: &str = "Adding a pattern after the * pattern (or the 'a
 const CHANNEL_AFTER_ALL: &str = "Adding a pattern after the * pattern (or the 'allchannels' flag) is not valid and does not \
                                  have any effect. Try 'resetchannels' to start with an empty list of channels";
 
+const UNKNOWN_LIMIT: &str = "The limits of a user are max-connections, max-write-rate and max-script-ms";
+const BAD_NUMBER: &str = "The limit must be a whole number from 1 to 4294967295, or none";
+const BAD_RATE: &str = "The limit must be the bytes per second, such as 4MiB, or none";
+
+const WRITE_RATE: &str = "max-write-rate";
+
 /// The pattern that permits all channels, and all patterns of PSUBSCRIBE.
 pub(super) const ALL_CHANNELS: &str = "*";
 
@@ -51,6 +58,7 @@ pub(crate) fn created(name: &str) -> User {
         commands: "-@all".to_owned(),
         patterns: Vec::new(),
         channels: stored_channels(name, Vec::new()),
+        limits: None,
     }
 }
 
@@ -129,9 +137,39 @@ fn apply_with_value(user: &mut User, rule: &str) -> Result<(), &'static str> {
         '&' => add_channel(user, value)?,
         '+' | '-' => change_commands(&mut user.commands, kind, value)?,
         '(' => return Err("Selectors are not supported in Millstream"),
-        _ => return Err(SYNTAX),
+        _ => change_limit(user, rule)?,
     }
     Ok(())
+}
+
+/// The limits with their names in rules.
+fn named_limits(limits: &mut UserLimits) -> [(&'static str, &mut Option<u64>); 3] {
+    let UserLimits { max_connections, max_write_rate, max_script_ms } = limits;
+    [("max-connections", max_connections), (WRITE_RATE, max_write_rate), ("max-script-ms", max_script_ms)]
+}
+
+/// Applies a rule such as `max-connections=100` or `max-connections=none`.
+fn change_limit(user: &mut User, rule: &str) -> Result<(), &'static str> {
+    let (given, value) = rule.split_once('=').ok_or(SYNTAX)?;
+    let mut limits = user.limits.unwrap_or_default();
+    let found = named_limits(&mut limits).into_iter().find(|(name, _)| name.eq_ignore_ascii_case(given));
+    let (name, limit) = found.ok_or(UNKNOWN_LIMIT)?;
+    *limit = if value.eq_ignore_ascii_case("none") {
+        None
+    } else if name == WRITE_RATE {
+        Some(millstream_text::size::parse(value).ok().filter(|bytes| 0 < *bytes).ok_or(BAD_RATE)?)
+    } else {
+        Some(value.parse::<NonZeroU32>().map_err(|_| BAD_NUMBER)?.get().into())
+    };
+    user.limits = Some(limits).filter(|limits| *limits != UserLimits::default());
+    Ok(())
+}
+
+/// The limits of a user as rules: `max-connections=100 max-script-ms=50`.
+pub fn limits_text(user: &User) -> String {
+    let mut limits = user.limits.unwrap_or_default();
+    let rules = named_limits(&mut limits).into_iter().filter_map(|(name, max)| Some(format!("{name}={}", (*max)?)));
+    rules.collect::<Vec<_>>().join(" ")
 }
 
 /// The SHA-256 of a password.
@@ -308,6 +346,7 @@ pub fn user_text(user: &User) -> String {
         words.push(channels_text(user));
     }
     words.push(user.commands.clone());
+    words.push(limits_text(user));
     words.retain(|word| !word.is_empty());
     words.join(" ")
 }
@@ -378,6 +417,13 @@ mod tests {
             ("&a* &b &a*", "user u off resetchannels &a* &b -@all".into()),
             ("allchannels &* &a", error("&a", CHANNEL_AFTER_ALL)),
             ("allchannels resetchannels", "user u off -@all".into()),
+            ("MAX-SCRIPT-MS=50 max-write-rate=1KiB", "user u off -@all max-write-rate=1024 max-script-ms=50".into()),
+            ("max-connections=5 max-script-ms=1 max-script-ms=none", "user u off -@all max-connections=5".into()),
+            ("max-connections=5 reset", "user u off -@all".into()),
+            ("max-connections=0", error("max-connections=0", BAD_NUMBER)),
+            ("max-script-ms=1s", error("max-script-ms=1s", BAD_NUMBER)),
+            ("max-write-rate=0", error("max-write-rate=0", BAD_RATE)),
+            ("max-rate=1", error("max-rate=1", UNKNOWN_LIMIT)),
             ("(+xadd", error("(+xadd", "Selectors are not supported in Millstream")),
         ] {
             assert_eq!(after(rules), expected, "{rules}");

@@ -11,7 +11,7 @@ use millstream_streams::redis::describe;
 use millstream_streams::redis::local::Local;
 use millstream_streams::redis::{CommandSpec, Execution, Flag, KeyAccess, glob, permissions, table, topology};
 use millstream_streams::{
-    Command, DEFAULT_USER, PasswordHash, State, StreamPattern, SubscriptionKind, User, UserRecord,
+    Command, DEFAULT_USER, PasswordHash, State, StreamPattern, SubscriptionKind, User, UserLimits, UserRecord,
 };
 use subtle::ConstantTimeEq;
 
@@ -19,11 +19,13 @@ use super::action_set::ActionSet;
 use super::redis_logins::RedisLogin;
 use super::rules;
 use super::rules::RuleError;
+use super::usage::Usage;
 
 /// A user and what it may do.
 #[derive(Debug)]
 pub struct Account {
     pub user: User,
+    pub usage: Arc<Usage>,
     created_at: u64,
     actions: ActionSet,
     /// Actions that are permitted to Redis clients with this first argument.
@@ -35,13 +37,20 @@ pub struct Account {
 }
 
 impl Account {
-    fn new(UserRecord { user, created_at }: UserRecord) -> Self {
+    fn new(UserRecord { user, created_at }: UserRecord, previous: Option<&Users>) -> Self {
+        let same = previous.and_then(|users| users.find(&user.name, created_at));
+        let usage = same.map_or_else(Arc::<Usage>::default, |account| account.usage.clone());
+        usage.throttle.set_rate(user.limits.and_then(|limits| limits.max_write_rate));
         let actions = rules::actions(&user.commands);
         let all_actions = table::permissions().all(|action| actions.has(action));
         let is_all = |pattern: &StreamPattern| pattern.pattern == "*" && pattern.read && pattern.write;
         let is_unrestricted = all_actions && user.patterns.iter().any(is_all);
         let (first_arguments, channels) = (rules::first_arguments(&user.commands), rules::channels(&user).into_owned());
-        Self { created_at, actions, first_arguments, channels, is_unrestricted, user }
+        Self { created_at, actions, first_arguments, channels, is_unrestricted, user, usage }
+    }
+
+    pub fn limits(&self) -> UserLimits {
+        self.user.limits.unwrap_or_default()
     }
 
     fn may_access(&self, stream: &[u8], access: KeyAccess) -> bool {
@@ -141,7 +150,7 @@ impl Account {
     }
 
     /// Whether a client can authenticate as this user and change users.
-    fn is_administrator(&self) -> bool {
+    pub(crate) fn is_administrator(&self) -> bool {
         let may_change = self.actions.has(const { table::named("acl|setuser") });
         self.user.enabled && (self.user.no_password || !self.user.passwords.is_empty()) && may_change
     }
@@ -211,16 +220,21 @@ pub struct Users {
 }
 
 impl Users {
-    pub fn of(state: &State) -> Self {
-        Self::new(state.users_changed_at(), state.users().cloned())
+    /// Those that are also among the `previous` users keep their usage.
+    pub fn of(state: &State, previous: Option<&Users>) -> Self {
+        Self::after(previous, state.users_changed_at(), state.users().cloned())
     }
 
     pub fn new(changed_at: u64, users: impl Iterator<Item = UserRecord>) -> Self {
-        let account = |record: UserRecord| (record.user.name.clone(), Arc::new(Account::new(record)));
+        Self::after(None, changed_at, users)
+    }
+
+    fn after(previous: Option<&Users>, changed_at: u64, users: impl Iterator<Item = UserRecord>) -> Self {
+        let account = |record: UserRecord| (record.user.name.clone(), Arc::new(Account::new(record, previous)));
         let mut accounts: BTreeMap<_, _> = users.map(account).collect();
         let default = accounts.entry(DEFAULT_USER.to_owned()).or_insert_with(|| {
             let user = User { enabled: true, no_password: true, ..rules::unrestricted(DEFAULT_USER) };
-            Arc::new(Account::new(UserRecord { user, created_at: 0 }))
+            Arc::new(Account::new(UserRecord { user, created_at: 0 }, previous))
         });
         Self { changed_at, default: default.clone(), accounts }
     }
@@ -232,6 +246,12 @@ impl Users {
 
     pub fn get(&self, name: &str) -> Option<&Arc<Account>> {
         self.accounts.get(name)
+    }
+
+    /// The user with this name, unless it was deleted and created again since `created_at`.
+    fn find(&self, name: &str, created_at: u64) -> Option<&Arc<Account>> {
+        // The default user has a record only after its first change.
+        self.accounts.get(name).filter(|account| account.created_at == created_at || name == DEFAULT_USER)
     }
 
     /// A user, or a new one, after some rules. The error has the position of the rule that is not valid.
@@ -319,9 +339,10 @@ impl Caller {
     /// authenticates again.
     pub fn refreshed(&self, users: &Users) -> Self {
         self.current(users).unwrap_or_else(|_| {
-            let Account { user, created_at, .. } = &*self.account;
+            let Account { user, usage, created_at, .. } = &*self.account;
             let account = Account {
                 user: user.clone(),
+                usage: usage.clone(),
                 created_at: *created_at,
                 actions: ActionSet::default(),
                 first_arguments: Vec::new(),
@@ -344,16 +365,13 @@ impl Caller {
         Ok(Self { account: account.clone(), is_anonymous: false, users_at: users.changed_at, ..self.clone() })
     }
 
-    /// Whether the user was deleted, even if a new one has its name. False if `users` are older than the caller.
-    pub fn is_deleted(&self, users: &Users) -> bool {
-        self.account.created_at <= users.changed_at && self.account_in(users).is_none()
+    /// Whether the user was disabled or deleted, even if a new one has its name. False if `users` are older than the caller.
+    pub fn is_revoked(&self, users: &Users) -> bool {
+        self.users_at <= users.changed_at && self.account_in(users).is_none_or(|account| !account.user.enabled)
     }
 
     fn account_in<'u>(&self, users: &'u Users) -> Option<&'u Arc<Account>> {
-        // The default user has a record only after its first change.
-        let is_same =
-            |account: &&Arc<Account>| account.created_at == self.account.created_at || self.name() == DEFAULT_USER;
-        users.accounts.get(self.name()).filter(is_same)
+        users.find(self.name(), self.account.created_at)
     }
 
     pub fn is_unrestricted(&self) -> bool {

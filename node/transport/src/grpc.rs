@@ -3,20 +3,26 @@
 //! This uses hyper instead of `tonic::transport::Server`, whose router and layers cost each call several allocations, copies of
 //! the request and a timer.
 
+use std::any::Any;
 use std::convert::Infallible;
 use std::pin::pin;
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+use std::task::Poll;
+use std::time::Duration;
 
 use futures::StreamExt;
-use futures::future::{BoxFuture, pending, ready};
+use futures::future::{BoxFuture, pending, poll_fn, ready};
 use futures::stream::FuturesUnordered;
 use http::header::{ALLOW, CONTENT_TYPE};
 use http::{HeaderValue, Method, Request, Response, StatusCode};
 use hyper::server::conn::http2::Builder;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
-use millstream_node_world::{BoxedIo, Connection, Incoming, spawn};
+use millstream_node_access::{ClientConnection, Connections, Protocol};
+use millstream_node_world::{BoxedIo, Incoming, spawn};
 use millstream_proto::Yielding;
+use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::task::{JoinHandle, JoinSet};
 use tonic::Status;
@@ -26,6 +32,24 @@ use tonic::server::NamedService;
 /// Calls of a connection that may be cancelled before the server has seen them, for example while it stalls. One more closes the
 /// connection. hyper's default is 20; a client may have this many calls in progress, and all of them may time out.
 const CANCELLED_MAX: usize = 16_384;
+
+/// How long a connection that must close stays open after its last call, so that the client gets the response.
+const LINGER_TIME: Duration = Duration::from_millis(250);
+
+/// A connection, as the calls on it see it.
+pub struct Connection {
+    pub client: Arc<ClientConnection>,
+    /// What a server remembers about the connection.
+    pub memory: Mutex<Option<Box<dyn Any + Send>>>,
+    /// The connection has had a call.
+    pub is_used: AtomicBool,
+}
+
+impl Connection {
+    pub fn new(client: Arc<ClientConnection>) -> Self {
+        Self { client, memory: Mutex::default(), is_used: AtomicBool::new(false) }
+    }
+}
 
 /// The response to a call. It is dropped if the client cancels the call.
 pub type ResponseFuture = BoxFuture<'static, Result<Response<Body>, Infallible>>;
@@ -59,14 +83,15 @@ pub fn serve(
     incoming: Incoming,
     stop: watch::Receiver<bool>,
 ) -> JoinHandle<()> {
-    serve_with_dismissal(builder, handler, Arc::new(|| Box::pin(pending())), incoming, stop)
+    serve_clients(builder, handler, Arc::new(|| Box::pin(pending())), Arc::default(), incoming, stop)
 }
 
-/// Serves like [`serve`]. A connection that is dismissed gets GOAWAY, and ends after its calls in progress.
-pub fn serve_with_dismissal(
+/// Serves like [`serve`], and lists the connections in `clients`. One that is dismissed gets GOAWAY, and ends after its calls in progress.
+pub fn serve_clients(
     mut builder: Builder<TokioExecutor>,
     handler: Handler,
     dismissal: Dismissal,
+    clients: Arc<Connections>,
     mut incoming: Incoming,
     stop: watch::Receiver<bool>,
 ) -> JoinHandle<()> {
@@ -82,7 +107,7 @@ pub fn serve_with_dismissal(
                 accepted = incoming.next() => match accepted {
                     Some(Ok(io)) => {
                         let end = stopped_or(stop.clone(), dismissal());
-                        connections.spawn(connection(builder.clone(), handler.clone(), io, end));
+                        connections.spawn(connection(builder.clone(), handler.clone(), clients.clone(), io, end));
                     }
                     Some(Err(error)) => tracing::debug!(%error, "a connection could not be accepted"),
                     None => break,
@@ -94,8 +119,23 @@ pub fn serve_with_dismissal(
     })
 }
 
-async fn connection(builder: Builder<TokioExecutor>, handler: Handler, io: BoxedIo, end: impl Future<Output = ()>) {
-    let connection = Connection { peer: io.peer(), ..Connection::default() };
+async fn connection(
+    builder: Builder<TokioExecutor>,
+    handler: Handler,
+    clients: Arc<Connections>,
+    io: BoxedIo,
+    end: impl Future<Output = ()>,
+) {
+    let registered = clients.open(Protocol::Grpc, io.peer(), io.local());
+    let client = &*registered.connection;
+    let connection = Connection::new(registered.connection.clone());
+    let end = async {
+        tokio::select! {
+            biased;
+            () = end => {}
+            () = until(client, ClientConnection::must_close) => {}
+        }
+    };
     let service = service_fn(move |request: Request<_>| match refuse_other_protocol(&request) {
         Some(refusal) => Box::pin(ready(Ok(refusal))),
         None => handler(request.map(Body::new), &connection),
@@ -107,12 +147,36 @@ async fn connection(builder: Builder<TokioExecutor>, handler: Handler, io: Boxed
         biased;
         _ = end.next() => {
             serving.as_mut().graceful_shutdown();
-            serving.await
+            tokio::select! {
+                biased;
+                () = until(client, ClientConnection::is_killed) => Ok(()),
+                served = serving => served,
+                () = closed_and_idle(client) => Ok(()),
+            }
         }
         served = Yielding::new(&mut serving) => served,
     };
     if let Err(error) = served {
         tracing::debug!(%error, "a gRPC connection failed");
+    }
+}
+
+async fn until(client: &ClientConnection, condition: fn(&ClientConnection) -> bool) {
+    poll_fn(|cx| {
+        client.task.register(cx.waker());
+        if condition(client) { Poll::Ready(()) } else { Poll::Pending }
+    })
+    .await;
+}
+
+/// A client that has leaked its connection may never react to GOAWAY.
+async fn closed_and_idle(client: &ClientConnection) {
+    until(client, ClientConnection::must_close).await;
+    loop {
+        tokio::time::sleep(LINGER_TIME).await;
+        if client.idle_since().is_some_and(|since| LINGER_TIME <= since.elapsed()) {
+            return;
+        }
     }
 }
 

@@ -1,8 +1,10 @@
 //! Divides the limit of open files between the files of a node and its ports, because a node that cannot open a file must stop.
 //!
-//! The ports for clients share most of the limit, and refuse further connections. Each also has a few places of its own, so that an
-//! operator still reaches one port while another is full. The ports for peers and for health checks have small shares. They never
-//! refuse, but [close an idle connection](super::evict) instead.
+//! The ports for clients share most of the limit. Each also has a few places of its own, so that an operator still reaches one port
+//! while another is full. Near the limit, [idle clients make room](Connections::make_room), and at the limit, new ones are refused.
+//!
+//! The ports for peers and for health checks have small shares. They never refuse, but
+//! [close an idle connection](super::evict) instead.
 
 use std::io;
 use std::net::SocketAddr;
@@ -10,6 +12,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::StreamExt;
+use millstream_node_access::Connections;
 use millstream_node_config::Config;
 use millstream_node_metrics::Metrics;
 use millstream_node_world::{BoxedIo, Connect, Incoming, Listen, Net, spawn};
@@ -30,6 +33,7 @@ const OWN_CONNECTIONS_MAX: u64 = 16;
 /// Refused connections of a port to which the error is still being sent.
 const REFUSALS_MAX: u64 = 16;
 const REFUSAL_TIME_MAX: Duration = Duration::from_secs(2);
+const CLOSE_TIME: Duration = Duration::from_millis(1);
 const REDIS_REFUSAL: &[u8] = b"-ERR max number of clients reached\r\n";
 
 /// A port of a node.
@@ -104,15 +108,16 @@ pub struct ConnectionLimits {
     files_max: u64,
     shares: Shares,
     shared: Arc<Semaphore>,
+    clients: Arc<Connections>,
     metrics: Option<Arc<Metrics>>,
 }
 
 impl ConnectionLimits {
     /// `None` if the node has no limit of open files.
-    pub fn new(config: &Config, metrics: Option<Arc<Metrics>>) -> Option<Self> {
+    pub fn new(config: &Config, clients: Arc<Connections>, metrics: Option<Arc<Metrics>>) -> Option<Self> {
         let files_max = config.limits.open_files_max?;
         let shares = Shares::new(files_max, config);
-        Some(Self { files_max, shares, shared: Arc::new(Semaphore::new(shares.shared)), metrics })
+        Some(Self { files_max, shares, shared: Arc::new(Semaphore::new(shares.shared)), clients, metrics })
     }
 
     /// The most connections that one port for clients can have.
@@ -189,12 +194,19 @@ impl Admission {
             if matches!(self.port, Port::Peers | Port::Http) {
                 let (io, evicted) = self.evicting.admit(io);
                 if let Some(peer) = evicted.map(|evicted| evicted.peer()) {
-                    let (port, peer) = self.count(peer);
+                    let (port, peer) = self.count(peer, 1);
                     tracing::warn!(port, peer, "a port has too many connections, so an idle one was closed");
                     // The task of that connection can end, and those of the newest ones can read.
                     tokio::task::yield_now().await;
                 }
                 return Some(Ok(io));
+            }
+            let free = self.own.available_permits() + self.limits.shared.available_permits();
+            let closed = self.limits.clients.make_room(free, self.limits.shares.own);
+            if 0 < closed {
+                self.count(None, closed);
+                // Lets the tasks of those connections end.
+                tokio::time::sleep(CLOSE_TIME).await;
             }
             match self.own.clone().try_acquire_owned().or_else(|_| self.limits.shared.clone().try_acquire_owned()) {
                 Ok(place) => return Some(Ok(io.holding(place))),
@@ -206,12 +218,12 @@ impl Admission {
     }
 
     fn refuse(&mut self, io: BoxedIo) {
-        let (port, peer) = self.count(io.peer());
+        let (port, peer) = self.count(io.peer(), 1);
         tracing::warn!(
             port,
             peer,
             open_files_max = self.limits.files_max,
-            "the limit of open files allows no further clients: find the client that leaks connections, or raise the limit"
+            "the limit of open files allows no further clients: see who has them with `millstream top`, or raise the limit"
         );
         if self.port.protocol() == Protocol::Resp {
             let told = tell_redis_client(self.evicting.admit(io).0, self.tls.clone());
@@ -219,10 +231,10 @@ impl Admission {
         }
     }
 
-    /// Counts a connection that is closed, and returns its port and its address for the log.
-    fn count(&self, peer: Option<SocketAddr>) -> (&'static str, String) {
+    /// Counts closed connections, and returns the port and the address for the log.
+    fn count(&self, peer: Option<SocketAddr>, closed: usize) -> (&'static str, String) {
         if let Some(metrics) = &self.limits.metrics {
-            *metrics.refused_connections().entry(self.port.name()).or_default() += 1;
+            *metrics.refused_connections().entry(self.port.name()).or_default() += closed as u64;
         }
         (self.port.name(), peer.map_or_else(|| "unknown".to_owned(), |peer| peer.to_string()))
     }

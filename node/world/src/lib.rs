@@ -26,7 +26,7 @@ pub use abort::{Abort, ProcessAbort};
 pub use clock::{Clock, SystemClock};
 pub use fs::{File, Fs, OpenMode, RealFs, is_disk_full};
 pub use logging::{AUDIT_TARGET, FixedLogging, LOG_FILTER, Logging};
-pub use net::{BoxedIo, Connect, Connection, Incoming, Listen, Net, TcpNet};
+pub use net::{BoxedIo, Connect, Incoming, Listen, Net, TcpNet};
 pub use pinned::PinnedFs;
 pub use probe::{MARKS, NoProbe, Probe};
 pub use random::{OsRandom, Random};

@@ -1,6 +1,5 @@
 //! Connections and listeners, below gRPC and RESP.
 
-use std::any::Any;
 use std::future::Future;
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -8,7 +7,6 @@ use std::pin::Pin;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use parking_lot::Mutex;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio_stream::Stream;
 
@@ -56,17 +54,6 @@ impl BoxedIo {
     pub fn local(&self) -> Option<SocketAddr> {
         self.local
     }
-}
-
-/// A connection, as the gRPC calls on it see it.
-#[derive(Default)]
-pub struct Connection {
-    /// The address of the other end, if it is known.
-    pub peer: Option<SocketAddr>,
-    /// What a server remembers about the connection.
-    pub memory: Mutex<Option<Box<dyn Any + Send>>>,
-    /// The connection has had a call.
-    pub is_used: std::sync::atomic::AtomicBool,
 }
 
 impl AsyncRead for BoxedIo {
