@@ -160,7 +160,8 @@ impl Server {
         };
         let data_dir = DataDir::open(&world, &config.data_dir, config.node_id)?;
         let refuses_unprotected = data_dir.identity().refuses_unprotected;
-        let connections = ConnectionLimits::new(&config, metrics.clone());
+        let access = Access::new(must_authenticate);
+        let connections = ConnectionLimits::new(&config, access.connections.clone(), metrics.clone());
         if let Some(connections) = &connections {
             // Redis, too, reports a lower `maxclients` then.
             config.resp.connections_max = config.resp.connections_max.min(connections.clients_max());
@@ -213,7 +214,6 @@ impl Server {
         };
 
         let replica = archiver.replica().clone();
-        let access = Access::new(must_authenticate);
         let is_closed = access.anonymous(&replica.reads().users()).is_err();
         let certificates = config.security.client_certificates;
         if !is_closed && client_tls.is_some() && certificates != ClientCertificates::Required {
@@ -254,7 +254,7 @@ impl Server {
         let sender = config.traces.map(|options| {
             crate::http::send_traces(service.clone(), world.clone(), options.collector, stopping.clone())
         });
-        let metrics_page = MetricsPage { admin: admin.clone(), replica: replica.clone() };
+        let metrics_page = MetricsPage { admin: admin.clone(), replica: replica.clone(), users: Arc::default() };
         let bug_report = crate::bug_report::collector(metrics_page.clone(), world.logging.clone());
         let clients_stopping = until_removed(&replica, stopping.clone());
         let resp = resp.map(|incoming| {
@@ -275,12 +275,13 @@ impl Server {
             let answer = millstream_node_console::handler(admin.clone().for_streaming_calls(), console_options);
             http1::serve(answer, millstream_node_console::CONNECTIONS_MAX, incoming, clients_stopping.clone())
         });
+        let client_connections = service.access.connections.clone();
         let dismissal = millstream_node_api::dismissal(service);
         let api =
             millstream_node_api::handler(admin, bug_report, clients_stopping.clone()).map_err(StartError::Services)?;
         let mut listeners = vec![
             grpc::serve(server_builder(&options), grpc::handler(raft), peers, stopping),
-            grpc::serve_with_dismissal(client_builder(), api, dismissal, clients, clients_stopping),
+            grpc::serve_clients(client_builder(), api, dismissal, client_connections, clients, clients_stopping),
             audit_log,
         ];
         listeners.extend(resp_listener.into_iter().chain(http_listener).chain(console_listener).chain(sender));

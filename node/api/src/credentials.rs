@@ -8,11 +8,12 @@ use http::header::AUTHORIZATION;
 use http::{HeaderValue, Request};
 use millstream_node_access::{Caller, Denied, RefusedIn};
 use millstream_node_service::Service;
-use millstream_node_world::Connection;
+use millstream_node_transport::grpc::Connection;
 use millstream_streams::redis::{CommandSpec, table};
 use tonic::Status;
 
 use super::errors::ApiError;
+use super::metered::MeteredCall;
 
 /// RPCs that need no permission beyond a valid user: a session alone changes nothing.
 const FOR_EVERY_USER: [&str; 2] =
@@ -41,7 +42,8 @@ pub(super) fn check_again<B>(
 ) -> impl Future<Output = Result<Caller, Denied>> + Send + use<B> {
     let header = request.headers().get(AUTHORIZATION).cloned();
     let path = request.uri().path().to_owned();
-    let address = connection.peer.map(|peer| peer.ip());
+    let client = connection.client.clone();
+    let address = connection.client.peer.map(|peer| peer.ip());
     async move {
         let caller = match header {
             Some(header) => log_in(&service, &header, address).await?,
@@ -55,7 +57,13 @@ pub(super) fn check_again<B>(
         };
         match check_rpc(&caller, &path) {
             Ok(()) => Ok(caller),
-            Err(_) => permit_again(&service, &caller, &path, |caller| check_rpc(caller, &path)).await,
+            Err(_) => {
+                permit_again(&service, &caller, &path, |caller| check_rpc(caller, &path)).await.inspect_err(|_| {
+                    if let Ok(call) = MeteredCall::begin(&client, &caller) {
+                        call.0.count_error();
+                    }
+                })
+            }
         }
     }
 }
@@ -75,8 +83,7 @@ pub(super) async fn permit_again(
     Ok(caller)
 }
 
-/// Resolves when the user of a call is deleted or disabled, or loses the call's password. A connection may have calls of several
-/// users, so it stays open.
+/// Resolves when the user of a call is deleted or disabled, or loses the call's password.
 pub(super) async fn revoked(service: &Service, caller: &Caller) -> Denied {
     let mut changes = service.node().watch_users();
     loop {
@@ -137,7 +144,7 @@ fn authenticated(service: &Service, header: &HeaderValue, connection: &Connectio
     {
         return Ok(caller.clone());
     }
-    let address = connection.peer.map(|peer| peer.ip());
+    let address = connection.client.peer.map(|peer| peer.ip());
     let (user, password) = parse(header).ok_or(Denied::Malformed)?;
     let caller = service.accounts().authenticate(address, &user, &password)?;
     *memory = Some(Box::new(Known { header: header.clone(), caller: caller.clone() }));

@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use millstream_node_access::Denied;
+use millstream_node_access::{Denied, NoRoom};
 use millstream_node_archive::ArchiveError;
 use millstream_node_service::{BackupError, Error, HoldKind, LeaderHint, MembershipError, Unavailable};
 use millstream_proto::reasons;
@@ -22,6 +22,8 @@ const MESSAGE_CHARS_MAX: usize = 400;
 const REASON_TRAILER: &str = "millstream-reason";
 /// When a client should repeat a call that an overloaded node refused.
 const OVERLOAD_DELAY: Duration = Duration::from_millis(100);
+/// Each attempt needs a new connection, perhaps with a TLS handshake.
+const NO_ROOM_DELAY: Duration = Duration::from_secs(1);
 /// When a client should repeat a call that was refused for full disks. Free space is measured once a second.
 const DISK_FULL_DELAY: Duration = Duration::from_secs(1);
 /// When a client should repeat a call that a full stream refused. Each attempt costs a log entry.
@@ -116,6 +118,12 @@ impl ApiError {
         error
     }
 
+    /// The user gets no further connection.
+    pub(crate) fn no_room(why: NoRoom) -> Self {
+        let error = Self { retry_delay: Some(NO_ROOM_DELAY), ..Self::new(ErrorReason::Overloaded, why.to_string()) };
+        if let NoRoom::UserLimit { max, .. } = why { error.with("limit", max) } else { error }
+    }
+
     /// The results of request keys have reached `bytes_max`, or the user's share of it. The next ones expire after `wait`.
     pub(crate) fn too_many_request_keys(bytes_max: u64, wait: Duration) -> Self {
         let message = Refusal::TooManyRequestKeys.to_string();
@@ -180,6 +188,13 @@ impl From<Refusal> for ApiError {
                 let error =
                     Self { retry_delay: Some(STREAM_FULL_DELAY), ..Self::new(reasons::STREAM_FULL.number, message) };
                 error.with("stream", stream).with("field", limit.name()).with("limit", value)
+            }
+            Refusal::QuotaReached(reached) => {
+                let error =
+                    Self { retry_delay: Some(STREAM_FULL_DELAY), ..Self::new(reasons::STREAM_FULL.number, message) };
+                let stream = reached.stream.as_ref().map(ToString::to_string).unwrap_or_default();
+                let error = error.with("stream", stream).with("quota", String::from_utf8_lossy(&reached.prefix));
+                error.with("field", reached.limit.name()).with("limit", reached.value)
             }
             Refusal::IdZero => Self::new(ErrorReason::IdZero, message),
             Refusal::IdNotGreater { last_id } => Self::new(ErrorReason::IdNotGreater, message).with("last_id", last_id),

@@ -6,7 +6,7 @@
 //! - [`parse`], [`response`]: parts of requests and responses. [`codec`]: their bytes.
 //! - [`errors`]: errors with their reasons. [`advice`]: what they say about holds and other nodes.
 //! - [`router`]: the handler of each path, and what applies to every call, such as deadlines. [`credentials`]: who calls.
-//! - [`users`]: the service for users.
+//! - [`users`]: the service for users. [`quotas`]: that for quotas. [`metered`] counts each call for its user.
 //! - [`health`]: the health service, `grpc.health.v1`.
 
 mod advice;
@@ -29,8 +29,10 @@ mod errors;
 mod groups;
 mod health;
 mod key_field;
+mod metered;
 mod parse;
 mod policy;
+mod quotas;
 mod response;
 mod router;
 mod schedules;
@@ -52,7 +54,7 @@ use millstream_proto::admin::v1::user_service_server::UserServiceServer;
 use millstream_proto::admin::v1::{archive_service_server, cluster_service_server};
 use millstream_proto::v1::{
     batch_service_server, consumer_group_service_server, defaults_service_server, delivery_service_server,
-    diagnostics_service_server, session_service_server, stream_service_server,
+    diagnostics_service_server, quota_service_server, session_service_server, stream_service_server,
 };
 use prost::Message;
 use prost_types::FileDescriptorSet;
@@ -101,6 +103,7 @@ pub fn handler(admin: Admin, bug_report: BugReport, stopping: watch::Receiver<bo
         .rpcs(diagnostics_service_server::SERVICE_NAME, diagnostics::RPCS)
         .rpcs(batch_service_server::SERVICE_NAME, batch::RPCS)
         .rpcs(session_service_server::SERVICE_NAME, sessions::RPCS)
+        .rpcs(quota_service_server::SERVICE_NAME, quotas::RPCS)
         .method(cluster::BACKUP, cluster::backups(api.admin.clone()))
         .method(bug_report::PATH, bug_report::handler(bug_report))
         .rpcs(cluster_service_server::SERVICE_NAME, cluster::RPCS)

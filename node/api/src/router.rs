@@ -17,10 +17,9 @@ use bytes::Bytes;
 use futures::TryFutureExt;
 use futures::future::ready;
 use http::{HeaderMap, HeaderName, Request, Response};
-use millstream_node_access::{Caller, Origin};
+use millstream_node_access::{Caller, Meter, Origin};
 use millstream_node_service::{Leadership, Unavailable};
-use millstream_node_transport::grpc::{self, Handler, ResponseFuture};
-use millstream_node_world::Connection;
+use millstream_node_transport::grpc::{self, Connection, Handler, ResponseFuture};
 use millstream_proto::internal::v1::raft_service_server;
 use tokio::time::{Instant, timeout_at};
 use tonic::Status;
@@ -29,6 +28,7 @@ use tonic::server::NamedService;
 
 use super::call::{Api, Rpc, Rpcs};
 use super::errors::{ApiError, explain_unreadable};
+use super::metered::MeteredCall;
 use super::{advice, codec, credentials};
 
 /// On a call that another node has forwarded: the id of that node.
@@ -117,14 +117,22 @@ impl Router {
         })?;
         let end = deadline(request.headers());
         let response = match route {
-            Route::PublicServer(server) => return Ok(server(request, connection)),
+            Route::PublicServer(server) => {
+                // The connection of a health check is not idle.
+                connection.client.begin_work();
+                connection.client.end_work(Instant::now());
+                return Ok(server(request, connection));
+            }
             Route::Server(server) => {
                 let (server, api) = (server.clone(), self.api.clone());
-                self.admit(request, connection, move |caller, mut request, connection| {
+                self.admit(request, connection, move |caller, call, request, connection| {
+                    let call = Arc::new(call);
+                    let mut request = request.map(|body| call.clone().body(body, Meter::count_received));
                     request.extensions_mut().insert(caller);
                     Box::pin(server(request, connection).map_ok(move |mut response| {
                         response.headers_mut().extend(advice::members_header(&api.service));
-                        response
+                        call.count_status(response.headers());
+                        response.map(|body| call.body(body, Meter::count_sent))
                     }))
                 })?
             }
@@ -132,20 +140,33 @@ impl Router {
                 let (_, rpc) = rpcs.iter().find(|(name, _)| *name == method).ok_or_else(unknown)?;
                 let api = self.api.clone();
                 let bytes_max = self.request_bytes_max;
-                self.admit(request, connection, move |caller, request, _| {
-                    Self::unary(api, *rpc, bytes_max, caller, request)
+                self.admit(request, connection, move |caller, call, request, _| {
+                    Self::unary(api, *rpc, bytes_max, caller, call, request)
                 })?
             }
         };
         Ok(Box::pin(respond(response, end, self.request_bytes_max)))
     }
 
-    fn unary(api: Arc<Api>, rpc: Rpc, bytes_max: usize, caller: Caller, request: Request<Body>) -> ResponseFuture {
+    fn unary(
+        api: Arc<Api>,
+        rpc: Rpc,
+        bytes_max: usize,
+        caller: Caller,
+        call: MeteredCall,
+        request: Request<Body>,
+    ) -> ResponseFuture {
         let mut grpc = codec::server().max_decoding_message_size(bytes_max);
         Box::pin(async move {
-            let (api, caller) = (&*api, &caller);
+            let (api, caller, call) = (&*api, &caller, &call);
             let handler = tower::service_fn(move |request: tonic::Request<Bytes>| async move {
-                rpc(api, caller, request.into_inner()).await.map_err(|status| advice::complete(status, &api.service))
+                call.0.count_received(request.get_ref().len());
+                let result = rpc(api, caller, request.into_inner()).await;
+                match &result {
+                    Ok(response) => call.0.count_sent(response.get_ref().len()),
+                    Err(_) => call.0.count_error(),
+                }
+                result.map_err(|status| advice::complete(status, &api.service))
             });
             Ok(grpc.unary(handler, request).await)
         })
@@ -156,22 +177,24 @@ impl Router {
         &self,
         request: Request<Body>,
         connection: &Connection,
-        handle: impl FnOnce(Caller, Request<Body>, &Connection) -> ResponseFuture + Send + 'static,
+        handle: impl FnOnce(Caller, MeteredCall, Request<Body>, &Connection) -> ResponseFuture + Send + 'static,
     ) -> Result<ResponseFuture, ApiError> {
         if let Some(error) = self.refuse_forwarded(request.headers()) {
             return Err(error);
         }
-        let origin = Origin { protocol: "grpc", address: connection.peer };
+        let origin = Origin { protocol: "grpc", address: connection.client.peer };
         if let Some(caller) = credentials::caller(&self.api.service, &request, connection) {
-            return Ok(handle(Caller { origin, ..caller }, request, connection));
+            let call = MeteredCall::begin(&connection.client, &caller)?;
+            return Ok(handle(Caller { origin, ..caller }, call, request, connection));
         }
         let caller = credentials::check_again(self.api.service.clone(), &request, connection);
         // The call may outlive the borrowed connection.
-        let connection = Connection { peer: connection.peer, ..Connection::default() };
+        let connection = Connection::new(connection.client.clone());
         Ok(Box::pin(async move {
-            match caller.await {
-                Ok(caller) => handle(Caller { origin, ..caller }, request, &connection).await,
-                Err(denied) => Ok(Status::from(ApiError::from(denied)).into_http()),
+            let begin = |caller| Ok((MeteredCall::begin(&connection.client, &caller)?, caller));
+            match caller.await.map_err(ApiError::from).and_then(begin) {
+                Ok((call, caller)) => handle(Caller { origin, ..caller }, call, request, &connection).await,
+                Err(error) => Ok(Status::from(error).into_http()),
             }
         }))
     }

@@ -451,6 +451,7 @@ impl Api {
             length: info.length,
             last_id: Some(response::id(info.last_id)),
             groups: info.groups,
+            bytes: Some(info.bytes),
         });
         let header = Some(self.header());
         let streams = streams.collect();

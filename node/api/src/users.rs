@@ -23,7 +23,8 @@ impl UserService for Api {
         self.service.accounts().change_users::<ApiError>(&caller, change).await?;
         let users = self.service.node().users();
         let user = users.get(&name).map(|account| described(&account.user));
-        Ok(Response::new(pb::SetUserResponse { user }))
+        let limits = users.get(&name).map(|account| access::limits_text(&account.user)).unwrap_or_default();
+        Ok(Response::new(pb::SetUserResponse { user, limits }))
     }
 
     async fn delete_users(&self, request: Request<pb::DeleteUsersRequest>) -> RpcResult<pb::DeleteUsersResponse> {
@@ -43,8 +44,15 @@ impl UserService for Api {
         // The update may have withdrawn the permission.
         let action = const { table::named("acl|list") };
         caller.current(&users).and_then(|caller| caller.account.check_action(action)).map_err(ApiError::from)?;
+        let limited = users.all().map(|account| &account.user).filter(|user| user.limits.is_some());
+        let limits = limited.map(|user| (user.name.clone(), access::limits_text(user))).collect();
         let users = users.all().map(|account| described(&account.user)).collect();
-        Ok(Response::new(pb::ListUsersResponse { users }))
+        Ok(Response::new(pb::ListUsersResponse { users, limits }))
+    }
+
+    async fn get_usage(&self, request: Request<pb::GetUsageRequest>) -> RpcResult<pb::GetUsageResponse> {
+        let nodes = self.admin.usage_for(&credentials::of(&request)?).await.map_err(ApiError::from)?;
+        Ok(Response::new(pb::GetUsageResponse { nodes }))
     }
 }
 

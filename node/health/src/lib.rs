@@ -5,6 +5,7 @@
 
 #[cfg(test)]
 mod tests;
+pub mod usage;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,6 +18,9 @@ pub const LAG_MAX: u64 = 2_000;
 
 /// From this share of their limit on, request keys are a problem. The first user can be refused at 80 %.
 const REQUEST_KEY_PERCENT_MAX: u128 = 70;
+
+/// From this share of one of its limits on, a quota has a warning.
+pub const QUOTA_PERCENT_MAX: u64 = 80;
 
 const CLOCKS: &str = "see docs/operations/clocks.md";
 
@@ -113,6 +117,13 @@ pub fn unfinished_upgrade(facts: &[HealthFacts]) -> Option<String> {
     let mut nodes = cluster.leader.into_iter().chain(cluster.nodes.values().copied());
     let node = nodes.find(|node| !node.unfinished_upgrade.is_empty())?;
     Some(millstream_text::escape::line(&node.unfinished_upgrade).into_owned())
+}
+
+/// The quotas that are nearly or completely used. They are no [`problems`], because one team must not hold up an upgrade or a rotation,
+/// whose steps wait for a healthy cluster.
+pub fn quota_warnings(facts: &[HealthFacts]) -> Vec<String> {
+    let texts = Cluster::new(facts).leader.into_iter().flat_map(|leader| &leader.quota_problems);
+    texts.map(|text| millstream_text::escape::line(text).into_owned()).collect()
 }
 
 /// How many of the running voters the cluster can lose. Negative if they are no majority.

@@ -54,6 +54,8 @@ pub struct Committed {
     pub entries: Vec<Option<Entry>>,
     /// The outcome is the recorded one of an earlier attempt. A leader before 0.6.0 does not tell.
     pub repeated: bool,
+    /// How long the leader took to apply its log entry, or to run its scripts. A leader before 0.7.0 does not tell.
+    pub work_time: Duration,
 }
 
 impl Committed {
@@ -64,7 +66,7 @@ impl Committed {
 
     /// An outcome that needed no log entry.
     pub fn without_entry(outcome: Outcome, entries: Vec<Option<Entry>>) -> Self {
-        Self { log_index: 0, term: 0, outcome, entries, repeated: false }
+        Self { log_index: 0, term: 0, outcome, entries, repeated: false, work_time: Duration::ZERO }
     }
 }
 
@@ -141,8 +143,9 @@ pub(super) fn executed_to_pb(executed: Executed) -> pb::ExecuteResult {
 
 fn result_to_pb(executed: Executed) -> Kind {
     match executed {
-        Ok(Some(Committed { log_index, term, outcome, entries, repeated })) => {
-            Kind::Executed(pb::Executed { log_index, term, applied: encode_applied(&outcome, &entries), repeated })
+        Ok(Some(Committed { log_index, term, outcome, entries, repeated, work_time })) => {
+            let applied = encode_applied(&outcome, &entries);
+            Kind::Executed(pb::Executed { log_index, term, applied, repeated, work_us: work_time.as_micros() as u64 })
         }
         Ok(None) => Kind::Nothing(pb::Nothing {}),
         Err(unavailable) => Kind::NotExecuted(unavailable_to_pb(unavailable)),
@@ -170,9 +173,16 @@ fn unreadable() -> Unavailable {
 
 fn executed_from_pb(result: Option<pb::ExecuteResult>) -> Executed {
     match result.and_then(|result| result.result) {
-        Some(Kind::Executed(pb::Executed { log_index, term, applied, repeated })) => {
+        Some(Kind::Executed(pb::Executed { log_index, term, applied, repeated, work_us })) => {
             let (outcome, entries) = decode_applied(&applied).map_err(|_| unreadable())?;
-            Ok(Some(Committed { log_index, term, outcome, entries, repeated }))
+            Ok(Some(Committed {
+                log_index,
+                term,
+                outcome,
+                entries,
+                repeated,
+                work_time: Duration::from_micros(work_us),
+            }))
         }
         Some(Kind::Nothing(pb::Nothing {})) => Ok(None),
         Some(Kind::NotExecuted(failed)) => Err(unavailable_from_pb(failed)),
@@ -314,7 +324,14 @@ mod tests {
         let outcome = Ok(Reply::SessionOpened(SessionOpened { session: 7 }));
         let leader = |node_id| LeaderHint { node_id, client_address: String::new() };
         for result in [
-            Ok(Some(Committed { log_index: 5, term: 2, outcome, entries: vec![Some(entry), None], repeated: true })),
+            Ok(Some(Committed {
+                log_index: 5,
+                term: 2,
+                outcome,
+                entries: vec![Some(entry), None],
+                repeated: true,
+                work_time: Duration::from_micros(7),
+            })),
             Ok(Some(Committed::refused(Refusal::SessionNotFound { session: 3 }))),
             Ok(None),
             Err(Unavailable::NoLeader),
@@ -328,7 +345,8 @@ mod tests {
             assert_eq!(format!("{:?}", executed_from_pb(Some(executed_to_pb(result)))), shown);
         }
         assert!(matches!(executed_from_pb(None), Err(Unavailable::CommitUnknown(_))));
-        let damaged = pb::Executed { log_index: 1, term: 1, applied: Bytes::from_static(b"\xff"), repeated: false };
+        let damaged =
+            pb::Executed { log_index: 1, term: 1, applied: Bytes::from_static(b"\xff"), ..Default::default() };
         assert!(matches!(
             executed_from_pb(Some(pb::ExecuteResult { result: Some(Kind::Executed(damaged)) })),
             Err(Unavailable::CommitUnknown(_))

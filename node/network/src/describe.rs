@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use millstream_node_types::NodeId;
 use millstream_node_world::RpcKind;
-use millstream_proto::admin::v1::HealthFacts;
+use millstream_proto::admin::v1::{HealthFacts, UserUsage};
 use millstream_proto::internal::v1 as pb;
 use tokio::time::Instant;
 
@@ -58,6 +58,7 @@ enum Subject {
     Node,
     Health,
     NamedClients,
+    Usage,
 }
 
 impl Peers {
@@ -74,6 +75,12 @@ impl Peers {
     pub async fn named_clients(&self, to: NodeId, address: &str, deadline: Duration) -> Result<String, PeerError> {
         let target = Target { id: to, address: address.to_owned() };
         Ok(self.call_describe(&target, Subject::NamedClients, deadline).await?.named_clients)
+    }
+
+    /// Asks node `to` what its clients have done. Nodes up to version 0.6.0 send nothing.
+    pub async fn usage(&self, to: NodeId, address: &str, deadline: Duration) -> Result<Vec<UserUsage>, PeerError> {
+        let target = Target { id: to, address: address.to_owned() };
+        Ok(self.call_describe(&target, Subject::Usage, deadline).await?.usage)
     }
 
     /// Asks node `to` for its facts about health, on the connection that forwarded commands take.
@@ -102,6 +109,7 @@ impl Peers {
             envelope: Some(self.context.envelope(target.id)),
             health: subject == Subject::Health,
             named_clients: subject == Subject::NamedClients,
+            usage: subject == Subject::Usage,
         };
         let call = self.call(target, RpcKind::Stored, deadline, request, |mut client, request| async move {
             client.describe(request).await

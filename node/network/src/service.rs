@@ -14,6 +14,7 @@ use hyper_util::rt::TokioExecutor;
 use millstream_node_types::wire::{WireError, leader_id_from_pb, leader_id_to_pb, log_id_to_pb, snapshot_meta_from_pb};
 use millstream_node_types::{NodeId, TypeConfig};
 use millstream_node_world::{World, spawn};
+use millstream_proto::admin::v1::UserUsage;
 use millstream_proto::internal::v1 as pb;
 use millstream_proto::internal::v1::execute_waiting_response::Step;
 use millstream_proto::internal::v1::raft_service_server::{RaftService, RaftServiceServer};
@@ -63,6 +64,9 @@ pub trait CommandCalls: Send + Sync + 'static {
 
     /// The named Redis connections of this node, as lines of CLIENT LIST. Any node answers.
     fn named_clients(&self) -> String;
+
+    /// What the clients of each user have done at this node. Any node answers.
+    fn usage(&self) -> Vec<UserUsage>;
 }
 
 /// The service for the peer port.
@@ -423,6 +427,10 @@ impl RaftService for RaftApi {
         if request.get_ref().named_clients {
             let named_clients = self.0.commands.named_clients();
             return Ok(Response::new(pb::DescribeResponse { envelope, named_clients, ..Default::default() }));
+        }
+        if request.get_ref().usage {
+            let usage = self.0.commands.usage();
+            return Ok(Response::new(pb::DescribeResponse { envelope, usage, ..Default::default() }));
         }
         Ok(Response::new(match request.get_ref().health {
             true => pb::DescribeResponse { envelope, health_facts: self.0.calls.health_facts(), ..Default::default() },

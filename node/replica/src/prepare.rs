@@ -71,9 +71,13 @@ impl Prepared {
         }
         let data = shared.data.clone();
         let apply = move || {
+            let began = data.world.clock.monotonic();
             let mut state = data.machine().state.clone();
             Ok(match state.apply_decoded(index, decoded, &*data.blocks, serve) {
-                Ok(applied) => Self::Applied(bytes, Box::new((state, applied))),
+                Ok(applied) => {
+                    let work_time = data.world.clock.monotonic().saturating_sub(began);
+                    Self::Applied(bytes, Box::new((state, Applied { work_time, ..applied })))
+                }
                 Err(error) => Self::Failed(error),
             })
         };

@@ -1,10 +1,13 @@
 //! The problems of the cluster, from the facts of this node and those that its [probes](super::probes) have collected.
 
+use std::cmp::Reverse;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use millstream_health::{Kind, LAG_MAX, Problem};
+use millstream_health::{Kind, LAG_MAX, Problem, QUOTA_PERCENT_MAX};
 use millstream_proto::admin::v1::{HealthFacts, Member};
+use millstream_streams::{QuotaInfo, QuotaLimit, State};
+use millstream_text::{number, size};
 
 use super::handle::Health;
 use super::hold::HoldKind;
@@ -17,6 +20,8 @@ use super::subsystems::AddFacts;
 const REPORT_TIME: Duration = Duration::from_secs(1);
 /// How long a probe waits for the state. Without any wait, the facts of a node under steady load would often be outdated.
 pub(crate) const LOCK_WAIT_MAX: Duration = Duration::from_millis(5);
+/// The facts are sent twice a second, so they name only the fullest quotas.
+const QUOTA_PROBLEMS_MAX: usize = 10;
 
 impl Health<'_> {
     /// The problems that `millstream cluster health` reports. Those of other members arrive within about a second.
@@ -141,6 +146,7 @@ impl Health<'_> {
         if status.leader_id == Some(status.node_id) {
             let reverted = ids().filter(|id| shared.contact.has_lost_entries(*id));
             facts.node_problems.extend(reverted.map(|id| format!("its follower {id} {LOST_ENTRIES}")));
+            facts.quota_problems = self.replica.with_state(quota_problems);
         }
         if let Some(time) = shared.sync_latency.slow() {
             facts.slow_disk = true;
@@ -171,4 +177,35 @@ impl Health<'_> {
         }
         facts
     }
+}
+
+/// Describes the limits of quotas that are nearly or completely used.
+fn quota_problems(state: &State) -> Vec<String> {
+    let mut found = Vec::new();
+    for QuotaInfo { prefix, quota, usage, .. } in state.quotas() {
+        for (limit, max) in quota.limits() {
+            let percent = usage.percent_of(limit, max);
+            if QUOTA_PERCENT_MAX <= percent {
+                found.push((percent, prefix.clone(), limit, max));
+            }
+        }
+    }
+    found.sort_by_key(|(percent, ..)| Reverse(*percent));
+    let mut problems = Vec::new();
+    for (percent, prefix, limit, max) in found.iter().take(QUOTA_PROBLEMS_MAX) {
+        let max = match limit {
+            QuotaLimit::Bytes => size::format(*max),
+            QuotaLimit::Memory => format!("{} of memory", size::format(*max)),
+            QuotaLimit::Keys => format!("{} keys", number::grouped(*max)),
+        };
+        let effect = if *percent < 100 { "" } else { ", and writes that need more are refused" };
+        let prefix = String::from_utf8_lossy(prefix);
+        problems.push(format!(
+            "the prefix '{prefix}' uses {percent} % of its quota of {max}{effect}; delete data, or run `millstream quota set`"
+        ));
+    }
+    if QUOTA_PROBLEMS_MAX < found.len() {
+        problems.push("further quotas are nearly used up; see `millstream quota list`".to_owned());
+    }
+    problems
 }

@@ -6,6 +6,7 @@ use millstream_node_network::{
     ChangeOutcome, Execute, Executed, MemberChange, MembershipError, NodeDescription, PeerError, Stored,
 };
 use millstream_node_types::NodeId;
+use millstream_proto::admin::v1::UserUsage;
 use millstream_streams::levels::WITH_PIPELINES;
 use openraft::ServerState;
 use openraft::async_runtime::WatchReceiver;
@@ -82,6 +83,12 @@ impl Remote<'_> {
     pub async fn named_clients(self, node_id: NodeId, deadline: Duration) -> Option<String> {
         let address = peer_address(&self.replica.inner.raft, node_id)?;
         self.replica.inner.peers.named_clients(node_id, &address, deadline).await.ok()
+    }
+
+    /// What the clients of another member have done; `None` if it does not answer within `deadline`.
+    pub async fn usage(self, node_id: NodeId, deadline: Duration) -> Option<Vec<UserUsage>> {
+        let address = peer_address(&self.replica.inner.raft, node_id)?;
+        self.replica.inner.peers.usage(node_id, &address, deadline).await.ok()
     }
 
     /// On which nodes a log entry is on stable storage, according to the leader; `None` if no leader answers.

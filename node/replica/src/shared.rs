@@ -127,7 +127,7 @@ impl Shared {
         let cluster_id: Arc<str> = data_dir.identity().cluster_id.as_deref().unwrap_or_default().into();
         let applied = watch::Sender::new(machine.applied_index());
         let finalization_index = watch::Sender::new(finalization_index(&machine.state));
-        let users = Users::of(&machine.state);
+        let users = Users::of(&machine.state, None);
         let limits = RwLock::new(limits_of(&machine.state));
         let rules = RwLock::new(machine.state.rules());
         let feature_level = AtomicU32::new(machine.state.feature_level());
@@ -287,7 +287,7 @@ impl Shared {
             self.clock.set_stopped(self.hold.stops_clock());
         }
         if state.users_changed_at() != self.users_changed_at() {
-            self.users.send_replace(Arc::new(Users::of(state)));
+            self.users.send_replace(Arc::new(Users::of(state, Some(&self.users()))));
             self.users_changed_at.store(state.users_changed_at(), Ordering::Release);
         }
     }

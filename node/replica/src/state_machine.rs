@@ -175,12 +175,17 @@ impl StateMachine {
         let mut identities_changed = false;
         let applied_index = {
             let mut machine = self.shared.machine_mut();
+            let mut now = started;
             for ((entry, responder), prepared) in entries {
                 let mut applied = self
                     .apply_entry(&mut machine, entry, prepared, responder.is_some())
                     .inspect_err(|error| self.shared.failure.apply_failed(error))
                     .map_err(|error| io::Error::other(format!("an entry could not be applied: {error}")))?;
+                let before = std::mem::replace(&mut now, Instant::now());
                 if let Some(applied) = &mut applied {
+                    if responder.is_some() {
+                        applied.work_time += now - before;
+                    }
                     changes.append(&mut applied.changes);
                     identities_changed |= changes_identities(applied);
                     // Under the lock, so before a checkpoint can take the deletion of those entries.
@@ -191,13 +196,13 @@ impl StateMachine {
                 if let Some(responder) = responder {
                     answers.push((responder, applied));
                 }
-                if end <= Instant::now() {
+                if end <= now {
                     break;
                 }
             }
             self.shared.refresh_settings(&machine.state);
             self.shared.checkpoints.set_dirty(&machine.state);
-            self.shared.checkpoints.note_applying(started.elapsed());
+            self.shared.checkpoints.note_applying(now - started);
             let first_ms = machine.state.timers().next().map(|(deadline_ms, _)| deadline_ms);
             self.shared.first_deadline_ms.send_if_modified(|known| std::mem::replace(known, first_ms) != first_ms);
             machine.applied_index()

@@ -40,6 +40,7 @@ mod users;
 use std::sync::Arc;
 use std::time::Duration;
 
+pub use self::users::usage::written_bytes;
 pub use leader::LeaderCalls;
 use leader::questions::Followers;
 pub use local_node::LocalNode;
@@ -71,8 +72,8 @@ pub use routing::internal::InternalCommands;
 pub use routing::segments::NO_ARCHIVE;
 use routing::sessions::Sessions;
 pub use routing::waiting::Blocking;
-pub use scripts::SCRIPTS_DISABLED;
 use scripts::queue::Scripts;
+pub use scripts::{SCRIPTS_DISABLED, USER_SCRIPT_LIMIT};
 use tokio::sync::{Semaphore, watch};
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
@@ -250,6 +251,8 @@ impl Service {
         }
         let service = self.clone();
         spawn_until(stopping.clone(), async move { service.register_redis_address().await });
+        let service = self.clone();
+        spawn_until(stopping.clone(), async move { service.accounts().close_revoked_connections().await });
         spawn(self.clone().run_audit_log(stopping.clone()))
     }
 

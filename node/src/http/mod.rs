@@ -7,6 +7,7 @@
 
 mod page;
 mod rollout;
+mod teams;
 mod text;
 mod traces;
 

@@ -1,6 +1,7 @@
 //! The metrics of a node, collected for each request.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use millstream_health::Kind;
@@ -14,6 +15,7 @@ use millstream_streams::limits::DATABASES;
 use millstream_streams::{Answer, EntryId, OffloadInfo, PolicyCounters, PolicyInfo, Query, StreamName};
 use millstream_streams::{ClusterLimit, GroupName, GroupReport, RECENT_LOSS_MS};
 
+use super::teams::{UserMetrics, quota_families};
 use super::text::{Family, Value};
 
 /// The first streams by name, which have metrics whatever their condition. Prometheus keeps time series for each.
@@ -24,6 +26,7 @@ const STREAMS_MAX: usize = 1_000;
 pub(crate) struct MetricsPage {
     pub(crate) admin: Admin,
     pub(crate) replica: Replica,
+    pub(crate) users: Arc<UserMetrics>,
 }
 
 impl MetricsPage {
@@ -34,6 +37,8 @@ impl MetricsPage {
             all.extend(work(metrics));
         }
         all.extend(access(&self.admin.service.access));
+        all.extend(self.users.families(self.admin.service.accounts().usage()));
+        all.extend(quota_families(&self.replica.with_state(|state| state.quotas().collect::<Vec<_>>())));
         all.extend(subscriptions(self.replica.watch().channels()));
         all.extend(data(&self.admin, &self.replica).await);
         all
@@ -165,7 +170,7 @@ fn work(metrics: &Metrics) -> Vec<Family> {
         Family::histogram("call_seconds", "Duration of commands and queries, except those that waited for entries")
             .rows(times),
         Family::gauge("redis_clients", "Connections of Redis clients")
-            .value(std::sync::Arc::strong_count(&metrics.redis_clients).saturating_sub(1) as f64),
+            .value(Arc::strong_count(&metrics.redis_clients).saturating_sub(1) as f64),
         Family::counter("refused_connections", "Connections that were refused or closed to keep open files in reserve")
             .rows(metrics.refused_connections().iter().map(|(port, count)| ([("port", *port)], Value::Count(*count)))),
         Family::counter(
@@ -180,6 +185,7 @@ fn work(metrics: &Metrics) -> Vec<Family> {
 /// Refusals and changes of the users.
 fn access(access: &Access) -> Vec<Family> {
     vec![
+        Family::gauge("grpc_clients", "Connections of gRPC clients").value(access.connections.of_grpc().len() as f64),
         Family::counter("failed_logins", "Logins that the node has refused")
             .count(access.failed_logins.load(Ordering::Relaxed)),
         Family::counter("denied_calls", "Commands and calls that the node has refused for lack of a permission")

@@ -26,6 +26,8 @@ pub(super) struct Family {
 pub(super) enum Value {
     Gauge(f64),
     Count(u64),
+    /// A counter with a fraction.
+    Total(f64),
     Times(Recorded),
 }
 
@@ -111,6 +113,7 @@ fn put(row: &mut MetricEncoder<'_>, value: &Value) -> fmt::Result {
     match value {
         Value::Gauge(value) => row.encode_gauge(value),
         Value::Count(count) => row.encode_counter::<NoLabelSet, _, u64>(count, None),
+        Value::Total(total) => row.encode_counter::<NoLabelSet, _, f64>(total, None),
         Value::Times(Recorded { sum_seconds, count, buckets }) => {
             row.encode_histogram::<NoLabelSet>(*sum_seconds, *count, buckets, None)
         }

@@ -24,6 +24,12 @@ impl Admin {
 
     /// Returns `None` unless the stream is full. It checks no permission.
     pub fn explain_full_stream(&self, stream: &StreamName) -> Option<Explanation> {
+        if let Some(quota) = self.replica.with_state(|state| state.full_quota(stream)) {
+            let (prefix, bytes) = (quoted(&quota.prefix), counted(quota.value, "byte", "bytes"));
+            let sentence = format!("The stream refuses appends: the prefix {prefix} has reached its quota of {bytes}.");
+            let next_step = "Trim or delete keys with that prefix, or ask an administrator to raise the quota.";
+            return Some(Explanation::new(Finding::StreamFull, sentence, next_step));
+        }
         let ((limit, value), info) =
             self.replica.with_state(|state| Some((reached(state, stream)?, state.stream_info(stream).ok()?)))?;
         let (singular, plural) = limit.unit();
@@ -46,7 +52,9 @@ impl Admin {
     /// The full ones among these streams.
     pub fn full_streams<'a>(&self, streams: impl Iterator<Item = &'a StreamName>) -> BTreeSet<&'a StreamName> {
         let mut streams: BTreeSet<_> = streams.collect();
-        streams.retain(|stream| self.replica.with_state(|state| reached(state, stream).is_some()));
+        streams.retain(|stream| {
+            self.replica.with_state(|state| state.full_quota(stream).is_some() || reached(state, stream).is_some())
+        });
         streams
     }
 }

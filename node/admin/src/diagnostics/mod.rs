@@ -6,7 +6,7 @@
 //! - [`trend`] remembers earlier lags. [`browse`] reads for the console, and [`nodes`] asks the members about themselves.
 //! - [`examine`] passes over a range of entries, and [`count_letters`] uses it to update the [`letter_counts`].
 //! - [`capacity`] explains a full stream, and [`filter`] finds filters that are probably mistakes.
-//! - [`warnings`] says what endangers the cluster.
+//! - [`warnings`] says what endangers the cluster, and [`usage`] who causes its load.
 
 mod browse;
 mod capacity;
@@ -25,6 +25,7 @@ mod report;
 mod report_cache;
 mod scan;
 mod trend;
+mod usage;
 mod warnings;
 pub mod words;
 

@@ -136,12 +136,12 @@ impl<'a> Writes<'a> {
         if let Some(arrived) = arrived {
             probe.answered(index, name, arrived);
         }
-        let Applied { outcome, entries, repeated, .. } = match response.response {
+        let Applied { outcome, entries, repeated, work_time, .. } = match response.response {
             Some(applied) if applied.stored.is_some() => Box::pin(self.read_stored(applied)).await?,
             Some(applied) => applied,
             None => return Err(Unavailable::CommitUnknown("the log entry held another payload".into())),
         };
-        Ok(Committed { log_index: index, term, outcome, entries, repeated })
+        Ok(Committed { log_index: index, term, outcome, entries, repeated, work_time })
     }
 
     /// Keeps the commands that a held cluster would refuse out of its log.

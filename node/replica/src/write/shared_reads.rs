@@ -46,7 +46,12 @@ impl Writes<'_> {
         let mut alone = Vec::new();
         match result {
             Ok(Committed {
-                log_index, term, outcome: Ok(Reply::Pipelined(Pipelined { results })), entries, ..
+                log_index,
+                term,
+                outcome: Ok(Reply::Pipelined(Pipelined { results })),
+                entries,
+                work_time,
+                ..
             }) => {
                 let mut entries = entries.into_iter();
                 for ((read, caller), outcome) in reads.into_iter().zip(results) {
@@ -56,7 +61,8 @@ impl Writes<'_> {
                     }
                     let count = outcome.as_ref().map_or(0, |reply| read.command.payloads(reply));
                     let entries = entries.by_ref().take(count).collect();
-                    let _ = caller.send(Ok(Committed { log_index, term, outcome, entries, repeated: false }));
+                    let _ =
+                        caller.send(Ok(Committed { log_index, term, outcome, entries, repeated: false, work_time }));
                 }
             }
             // The refusal may not apply to a read whose outcome is on record.

@@ -4,7 +4,7 @@ use millstream_streams::commands::values::{KeyWrite, SetIf, SetWrite, SortedSetW
 use millstream_streams::limits::DATABASES;
 use millstream_streams::redis::table;
 use millstream_streams::{
-    Audit, Command, Datum, Key, KeySummary, References, Removal, Reply, RunScript, Scope, State, ValueType,
+    Audit, Command, Datum, Key, KeySummary, References, Removal, Reply, RunScript, Scope, SetQuota, State, ValueType,
     ValuesWritten,
 };
 
@@ -13,6 +13,7 @@ use crate::audit::log::{Action, Loss, text};
 /// If a request destroys more keys than this, they share one record.
 const NAMED_KEYS_MAX: usize = 10;
 const DELETE_DEFAULTS: &str = "xdefaults|del";
+const DELETE_QUOTA: &str = "xquota|del";
 
 /// An operation that replaces keys of any type.
 pub(crate) struct Overwrite<'a> {
@@ -134,6 +135,12 @@ impl Action {
                 Self::administrative(DELETE_DEFAULTS, text(&it.pattern))
             }
             Command::SetDefaults(it) => Self::administrative("xdefaults|set", text(&it.pattern)),
+            Command::SetQuota(SetQuota { prefix, quota: None }) => Self::administrative(DELETE_QUOTA, text(prefix)),
+            Command::SetQuota(SetQuota { prefix, quota: Some(quota) }) => {
+                let mut detail = text(prefix);
+                detail.extend(quota.limits().map(|(limit, max)| format!(" {}={max}", limit.name())));
+                Self::administrative("xquota|set", detail)
+            }
             Command::ApplyDefaults(it) if it.is_preview => return None,
             Command::ApplyDefaults(it) => Self::administrative("xdefaults|apply", text(&it.pattern)),
             Command::ChangeUsers(it) if it.set.is_empty() => Self::administrative("acl|deluser", it.delete.join(" ")),
@@ -182,6 +189,7 @@ impl Action {
             Reply::ScheduleDeleted(it) => return it.existed.then_some(self),
             Reply::GroupDeleted(it) => return it.existed.then_some(self),
             Reply::DefaultsSet(it) if self.command == DELETE_DEFAULTS => return it.existed.then_some(self),
+            Reply::QuotaSet(it) if self.command == DELETE_QUOTA => return it.existed.then_some(self),
             Reply::DefaultsApplied(it) => return it.changes.iter().any(|it| it.problem.is_none()).then_some(self),
             Reply::ScriptRun(it) => return (!it.reply.starts_with(b"-")).then_some(self),
             Reply::AllDeleted(it) => return Some(Self { keys: Some(it.streams), ..self }),

@@ -13,6 +13,7 @@ use millstream_node_network::{
 };
 use millstream_node_replica::{Freshness, Leadership, Unavailable};
 use millstream_node_types::NodeId;
+use millstream_proto::admin::v1::UserUsage;
 use millstream_streams::{Command, Query, Refusal, Takes, levels};
 use tokio::time::Instant;
 
@@ -51,6 +52,10 @@ impl CommandCalls for LeaderCalls {
 
     fn describe(&self) -> NodeDescription {
         self.0.node().describe()
+    }
+
+    fn usage(&self) -> Vec<UserUsage> {
+        self.0.accounts().usage()
     }
 
     fn named_clients(&self) -> String {

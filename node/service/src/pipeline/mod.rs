@@ -69,7 +69,8 @@ impl Service {
     /// Executes a pipeline or a batch, and returns the outcome of each of its commands with their entries.
     async fn execute_split(&self, caller: &Caller, all: &Command) -> Result<Vec<Committed>> {
         let executed = self.internal().execute_permitted(None, caller, all).await;
-        let Committed { log_index, term, outcome, entries, repeated } = executed.map_err(unknown_if_applied)?;
+        let Committed { log_index, term, outcome, entries, repeated, work_time } =
+            executed.map_err(unknown_if_applied)?;
         let reply = outcome.map_err(|refusal| unknown_if_applied(Error::Refused(refusal)))?;
         let ((Command::Pipeline(Pipeline { requests: commands, .. }), Reply::Pipelined(Pipelined { results }))
         | (Command::Batch(Batch { operations: commands, .. }), Reply::Batched(Batched { results }))) = (all, reply)
@@ -79,7 +80,7 @@ impl Service {
         let mut entries = entries.into_iter();
         let committed = commands.iter().zip(results).map(|(command, outcome)| {
             let count = outcome.as_ref().map_or(0, |reply| command.payloads(reply));
-            Committed { log_index, term, outcome, entries: entries.by_ref().take(count).collect(), repeated }
+            Committed { log_index, term, outcome, entries: entries.by_ref().take(count).collect(), repeated, work_time }
         });
         Ok(committed.collect())
     }

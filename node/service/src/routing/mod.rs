@@ -32,6 +32,11 @@ impl Service {
     /// Executes a command on the leader, for a caller that may do this as far as this node knows. The outcome is a
     /// reply; a refusal is an error.
     pub async fn execute(&self, request: Option<RequestId>, caller: &Caller, command: &Command) -> Result<Committed> {
+        let throttle = &caller.account.usage.throttle;
+        // A Redis connection waits by itself, so that it notices when its client leaves.
+        if throttle.has_rate() && self.clients_fail_over() {
+            Box::pin(self.accounts().wait_for_rate(throttle, command)).await?;
+        }
         let measured = self.records().measure(command.name());
         let audited = self.begin_audit(caller, std::slice::from_ref(command));
         let result = if self.coalesces && request.is_none() && !matches!(command, Command::ChangeUsers(_)) {

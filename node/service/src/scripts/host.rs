@@ -25,6 +25,9 @@ const LOGGED_REPLY_BYTES_MAX: u64 = 8 << 20;
 /// The memory of a write besides its arguments, in bytes.
 const WRITE_BYTES: usize = 192;
 
+/// The error of a script that has reached the limit of its user contains this text.
+pub const USER_SCRIPT_LIMIT: &str = "the script takes too long: it exceeds its user's max-script-ms=";
+
 /// What scripts need of the node that runs them.
 #[derive(Clone, Copy)]
 pub(super) struct Node<'a> {
@@ -303,10 +306,11 @@ impl Host for ScriptHost<'_, '_, '_, '_> {
         if !self.stopwatch.has_reached_limit() {
             return Ok(());
         }
-        Err(aborted(&Refusal::LimitReached {
-            limit: ClusterLimit::ScriptTime,
-            value: self.stopwatch.limit.as_millis() as u64,
-        }))
+        let value = self.stopwatch.limit.as_millis() as u64;
+        if self.account.limits().max_script_ms == Some(value) {
+            return Err(Abort(format!("ERR {USER_SCRIPT_LIMIT}{value}, and had no effect")));
+        }
+        Err(aborted(&Refusal::LimitReached { limit: ClusterLimit::ScriptTime, value }))
     }
 
     fn log(&mut self, level: u8, message: &str) {

@@ -17,6 +17,7 @@ use std::cell::RefCell;
 use std::iter::repeat;
 use std::pin::pin;
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures::future::join;
 use millstream_node_access::Origin;
@@ -27,6 +28,7 @@ use millstream_streams::{CommitScripts, Refusal, State, Tried};
 use tokio::sync::oneshot;
 
 use self::host::Node;
+pub use self::host::USER_SCRIPT_LIMIT;
 use self::round::Round;
 pub use self::round::SCRIPTS_DISABLED;
 use super::{Error, Result, Service};
@@ -41,8 +43,8 @@ type Callers = Vec<Waiting<Result<Committed>>>;
 /// A round that has run, and has had no effect yet.
 struct Ran {
     callers: Callers,
-    /// One for each caller.
-    results: Vec<Tried>,
+    /// One for each caller, with the time that its request took.
+    results: Vec<(Tried, Duration)>,
     commit: CommitScripts,
     /// See [`Node::actions`].
     actions: Vec<(String, Action)>,
@@ -143,6 +145,13 @@ impl Service {
         match ran.await {
             Ok(ran) => {
                 self.scripts.put_back(callers.split_off(ran.results.len().min(callers.len())));
+                // The limit on a user's scripts would not help others who wait behind a hundred of them.
+                if let Some((caller, _)) = callers.iter().zip(&ran.results).max_by_key(|(_, (_, time))| *time)
+                    && let Some(user) = caller.request.user()
+                    && self.replica.reads().users().get(user).is_some_and(|it| it.limits().max_script_ms.is_some())
+                {
+                    self.scripts.move_to_back(user);
+                }
                 return Some(Ran { callers, ..ran });
             }
             Err(Interrupted::Storage(error)) if !is_ahead => answer(callers, repeat(Err(error.into()))),
@@ -164,8 +173,8 @@ impl Service {
                     Effect::Done(Some(log_index)),
                 );
             }
-            results.into_iter().map(move |Tried { outcome, entries }| {
-                Ok(Committed { log_index, term, outcome, entries, repeated: false })
+            results.into_iter().map(move |(Tried { outcome, entries }, work_time)| {
+                Ok(Committed { log_index, term, outcome, entries, repeated: false, work_time })
             })
         };
         // An earlier attempt may still arrive, and have an effect. Only a recorded outcome prevents that.

@@ -36,6 +36,13 @@ pub(crate) struct ScriptRequest {
     pub(crate) is_first_attempt: bool,
 }
 
+impl ScriptRequest {
+    /// The user of its scripts, if it has any.
+    pub(crate) fn user(&self) -> Option<&str> {
+        self.command.operations().find_map(|it| if let Command::RunScript(run) = it { Some(&*run.user) } else { None })
+    }
+}
+
 impl<R> Scripts<R> {
     pub(crate) fn new() -> Self {
         let queue = Mutex::new(Queue { waiting: VecDeque::new(), is_served: false });
@@ -51,6 +58,11 @@ impl<R> Scripts<R> {
     pub(crate) fn put_back(&self, requests: Vec<Waiting<R>>) {
         let mut queue = self.queue.lock();
         requests.into_iter().rev().for_each(|request| queue.waiting.push_front(request));
+    }
+
+    /// Lets the requests of all other users go first.
+    pub(crate) fn move_to_back(&self, user: &str) {
+        self.queue.lock().waiting.make_contiguous().sort_by_key(|waiting| waiting.request.user() == Some(user));
     }
 
     /// Resolves when a request waits.

@@ -1,6 +1,7 @@
 //! Executes the requests of one round in a trial. The state machine executes them, and calls the interpreter here for their scripts.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
@@ -53,12 +54,13 @@ impl<'a> Round<'a> {
         }
     }
 
-    /// Returns the results of the first requests, at least one.
+    /// Returns the results of the first requests, at least one, each with the time that it took.
     pub(super) fn execute(
         mut self,
         trial: &mut Trial,
         requests: &[Arc<ScriptRequest>],
-    ) -> Result<Vec<Tried>, BlockError> {
+    ) -> Result<Vec<(Tried, Duration)>, BlockError> {
+        let mut now = self.sandbox.clock().monotonic();
         let mut results = Vec::new();
         for request in requests {
             // A retry can arrive beside its first attempt. The next round finds the recorded outcome.
@@ -70,7 +72,12 @@ impl<'a> Round<'a> {
             }
             let tried = self.request(trial, request)?;
             self.result_bytes += tried.entries.iter().flatten().map(|entry| entry.fields.packed_len()).sum::<usize>();
-            results.push(tried);
+            let began = std::mem::replace(&mut now, self.sandbox.clock().monotonic());
+            let time = now.saturating_sub(began);
+            if let Some(account) = request.user().and_then(|user| self.sandbox.users.get(user)) {
+                account.usage.script_us.fetch_add(time.as_micros() as u64, Ordering::Relaxed);
+            }
+            results.push((tried, time));
         }
         Ok(results)
     }
@@ -120,6 +127,8 @@ impl Scripts for Round<'_> {
                 0 => self.node.service.limits.script_time_max,
                 ms => Duration::from_millis(ms),
             };
+            let time_max =
+                account.limits().max_script_ms.map_or(time_max, |ms| time_max.min(Duration::from_millis(ms)));
             self.stopwatch = Stopwatch::start(self.sandbox.clock(), time_max);
             self.write_overhead_bytes = 0;
         }

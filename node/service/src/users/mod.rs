@@ -1,5 +1,7 @@
 //! Authentication, and changes of the users.
 
+pub(crate) mod usage;
+
 use std::net::IpAddr;
 use std::sync::atomic::Ordering;
 
@@ -84,6 +86,15 @@ impl Accounts<'_> {
         }
     }
 
+    /// Closes the gRPC connections of each user that is deleted or disabled.
+    pub(crate) async fn close_revoked_connections(self) {
+        let mut changes = self.0.replica.reads().watch_users();
+        while changes.changed().await.is_ok() {
+            let users = changes.borrow_and_update().clone();
+            self.0.access.connections.close_revoked(&users);
+        }
+    }
+
     /// Changes the users by a command that `change` makes from the current ones. It is called again if another
     /// command has changed them meanwhile.
     pub async fn change_users<E: From<Error>>(
@@ -145,6 +156,7 @@ impl Accounts<'_> {
                 commands = user.commands,
                 streams = access::patterns_text(user),
                 channels = access::channels_text(user),
+                limits = access::limits_text(user),
                 "a user was created or changed"
             );
         }
