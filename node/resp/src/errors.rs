@@ -59,6 +59,7 @@ pub(crate) fn failed(error: &Error) -> Resp {
         Error::Refused(
             refusal @ (Refusal::WrongType { .. }
             | Refusal::OutOfMemory
+            | Refusal::QuotaReached(_)
             | Refusal::Held
             | Refusal::ReplyNotKept
             | Refusal::GroupPaused { .. }

@@ -4,11 +4,13 @@
 //! publishes only the events of Sentinel. Every user may execute all its commands, and with `--sentinel-without-auth` so may a client
 //! that has not logged in.
 
+use std::future::poll_fn;
 use std::io;
 use std::sync::Arc;
+use std::task::Poll;
 
 use bytes::Bytes;
-use millstream_node_access::{Caller, RefusedIn};
+use millstream_node_access::{Caller, Protocol, RefusedIn};
 use millstream_node_service::CONNECTION_AGE_MIN;
 use millstream_node_watch::Subscriber;
 use millstream_node_world::BoxedIo;
@@ -48,7 +50,7 @@ pub(super) async fn serve(server: Arc<Server>, io: BoxedIo, mut stop: watch::Rec
         return;
     }
     let options = &server.options;
-    let connected = server.sentinel_clients.connect(io.peer(), io.local(), options.connections_max);
+    let connected = server.sentinel_clients.connect(Protocol::Sentinel, io.peer(), io.local(), options.connections_max);
     let mut wire = Wire::new(io, unauthenticated_bounds(options), options.write_time_max, Arc::default());
     let Some(connected) = connected else {
         wire.put(&Resp::Error("ERR max number of clients reached".into()), Version::Two);
@@ -70,6 +72,8 @@ pub(super) async fn serve(server: Arc<Server>, io: BoxedIo, mut stop: watch::Rec
     let ended = tokio::select! {
         biased;
         _ = stop.wait_for(|stop| *stop) => return,
+        // Its connections always count as idle, because a client simply asks again.
+        () = poll_fn(|cx| if connected.client.is_killed(cx) { Poll::Ready(()) } else { Poll::Pending }) => return,
         ended = connection.run() => ended,
     };
     match ended {
@@ -80,7 +84,7 @@ pub(super) async fn serve(server: Arc<Server>, io: BoxedIo, mut stop: watch::Rec
 
 /// Resolves when the client should ask another Sentinel.
 async fn dismissed(server: &Server, client: &Client) {
-    tokio::time::sleep_until(client.since + CONNECTION_AGE_MIN).await;
+    tokio::time::sleep_until(client.connection.since + CONNECTION_AGE_MIN).await;
     server.service.node().obstructed().await;
 }
 

@@ -15,6 +15,7 @@ use tokio::time::Instant;
 
 use super::Connection;
 use super::pipeline::{Request, Work};
+use crate::server::slow_log::Timing;
 
 impl Connection {
     /// Executes a request and replies to it. All earlier requests have their replies.
@@ -28,6 +29,7 @@ impl Connection {
             self.wire.send_some().await?;
         }
         let began = (!may_block).then(Instant::now);
+        self.timing = Timing::default();
         let may_be_logged = !may_have_password(found, &work);
         let reply = match work {
             Work::Call(Call::Reply(reply)) => Some(reply),
@@ -46,6 +48,9 @@ impl Connection {
             Work::Transaction(transaction) => Some(Box::pin(self.execute_transaction(transaction)).await),
         };
         let time = began.map(|began| began.elapsed());
+        if may_block {
+            self.last_used = Instant::now();
+        }
         if may_be_logged && let Some(time) = time {
             self.note_if_slow(&arguments, time);
         }
@@ -90,7 +95,7 @@ impl Connection {
         let at = || server.world.clock.wall_ms() / 1_000;
         if let Some(entries_max) = server.settings.slow_entries_max(time) {
             server.slow_log.follow_finalization(server.service.node().finalization_index());
-            server.slow_log.add(request, time, at(), &self.client, entries_max);
+            server.slow_log.add(request, self.timing.divide(time), at(), &self.client, entries_max);
         }
         if let Some(ms) = server.settings.monitored_ms(time) {
             server.latency_monitor.add(at(), ms);

@@ -30,6 +30,7 @@ mod subscription_state;
 mod subscriptions;
 mod transactions;
 mod waiting;
+mod write_rate;
 mod writes;
 
 use std::io;
@@ -39,7 +40,7 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use bytes::Bytes;
-use millstream_node_access::{Caller, Denied};
+use millstream_node_access::{Caller, Denied, Protocol};
 use millstream_node_config::{RespMode, RespOptions};
 use millstream_node_service as service;
 use millstream_node_service::Unavailable;
@@ -60,6 +61,7 @@ use crate::protocol::request::Bounds;
 use crate::protocol::wire::Wire;
 use crate::server::Server;
 use crate::server::clients::{Client, Connected, LARGE_REPLY_BYTES};
+use crate::server::slow_log::Timing;
 
 /// Memory of an argument beside its bytes.
 const ARGUMENT_BYTES: usize = 32;
@@ -108,6 +110,11 @@ pub(crate) struct Connection {
     pub(crate) client: Arc<Client>,
     _connected: Connected,
     connected_at: Instant,
+    /// When the last request began, or when its blocking ended.
+    last_used: Instant,
+    timing: Timing,
+    /// The last reply must not be sent before this time.
+    delayed_until: Option<Instant>,
     pub(crate) wire: Wire,
     pub(crate) version: Version,
     /// The selected database.
@@ -133,6 +140,8 @@ pub(crate) struct Connection {
     /// No command has been executed yet.
     is_new: bool,
     pub(crate) closing: bool,
+    /// It closes because its user may not have it.
+    pub(crate) is_refused: bool,
     /// The node has ended a blocking call, which the client will repeat as soon as the connection closes.
     delays_closing: bool,
     /// Approximate bytes held by the current requests and their replies.
@@ -142,7 +151,7 @@ pub(crate) struct Connection {
 /// Serves a connection until it ends.
 pub(crate) async fn serve(server: Arc<Server>, io: BoxedIo, mut stop: watch::Receiver<bool>) {
     let options = &server.options;
-    let connected = server.clients.connect(io.peer(), io.local(), options.connections_max);
+    let connected = server.clients.connect(Protocol::Redis, io.peer(), io.local(), options.connections_max);
     let mut wire =
         Wire::new(io, unauthenticated_bounds(options), options.write_time_max, server.statistics.traffic.clone());
     let Some(connected) = connected else {
@@ -157,6 +166,9 @@ pub(crate) async fn serve(server: Arc<Server>, io: BoxedIo, mut stop: watch::Rec
         client: connected.client.clone(),
         _connected: connected,
         connected_at: Instant::now(),
+        last_used: Instant::now(),
+        timing: Timing::default(),
+        delayed_until: None,
         wire,
         version: Version::Two,
         db: DEFAULT_DB,
@@ -173,6 +185,7 @@ pub(crate) async fn serve(server: Arc<Server>, io: BoxedIo, mut stop: watch::Rec
         barrier: None,
         is_new: true,
         closing: false,
+        is_refused: false,
         delays_closing: false,
         current_bytes: 0,
         server,
@@ -194,10 +207,10 @@ pub(crate) async fn serve(server: Arc<Server>, io: BoxedIo, mut stop: watch::Rec
     match ended {
         None => {}
         Some(Ok(())) => {
-            let Connection { wire, _connected: connected, .. } = connection;
+            let Connection { wire, _connected: connected, is_refused, .. } = connection;
             // It no longer counts as a client.
             drop(connected);
-            close(wire, CLOSE_TIME_MAX, &mut stop).await;
+            close(wire, if is_refused { REFUSAL_TIME_MAX } else { CLOSE_TIME_MAX }, &mut stop).await;
         }
         Some(Err(error)) => tracing::debug!(client = client.id, %error, "the connection of a Redis client failed"),
     }
@@ -220,6 +233,7 @@ pub(super) async fn close(wire: Wire, time: Duration, stop: &mut watch::Receiver
 
 impl Connection {
     async fn run(&mut self) -> io::Result<()> {
+        self.client.connection.begin_work();
         loop {
             // Boxed, as the future of an idle connection would otherwise be as large as that of the largest command.
             Box::pin(self.execute_buffered()).await?;
@@ -240,6 +254,10 @@ impl Connection {
             self.deliver_messages().await;
             self.wire.send_some().await?;
             self.report_memory();
+            let is_idle = self.is_idle();
+            if is_idle {
+                self.client.connection.end_work(self.last_used);
+            }
             if self.closing || !self.more().await? {
                 self.subscriptions = None;
                 if self.delays_closing {
@@ -247,8 +265,17 @@ impl Connection {
                 }
                 return self.wire.finish().await;
             }
+            if is_idle {
+                self.client.connection.begin_work();
+            }
             self.report_memory();
         }
+    }
+
+    /// Returns true if the client would lose nothing but its connection. One without a user has nothing to lose.
+    fn is_idle(&self) -> bool {
+        let has_state = self.subscriptions.is_some() || self.multi.is_some() || !self.watched.is_empty();
+        !has_state && !self.wire.has_unsent() && self.wire.is_between_requests() || self.caller.is_err()
     }
 
     /// Waits for more input or a message; false: the client has closed the connection or is dismissed, or the server stops.
@@ -327,8 +354,11 @@ impl Connection {
         Some(Resp::Error(format!("{code}{advice}")))
     }
 
-    /// Counts an error reply, and reports it to the operator if it names a limit of the cluster.
-    fn count_error(&self, reply: &Resp) {
+    /// Counts an error reply, and reports it to the operator if it names a limit of the cluster or of its user.
+    fn count_error(&mut self, reply: &Resp) {
+        if let Some(meter) = &self.wire.meter {
+            meter.count_error();
+        }
         self.server.statistics.count_error(reply);
         let text = match reply {
             Resp::Error(text) => text.as_bytes(),
@@ -339,6 +369,12 @@ impl Connection {
         if let Some(limit) = ClusterLimit::named_by(&text) {
             let user = self.caller.as_ref().map_or("", Caller::name);
             self.server.service.records().note_refusal(limit, user, text.trim_end());
+        } else if let Ok(caller) = &self.caller
+            && let Some(ms) = caller.account.limits().max_script_ms
+            && text.contains(service::USER_SCRIPT_LIMIT)
+        {
+            self.server.service.records().note_refusal(ClusterLimit::ScriptTime, caller.name(), text.trim_end());
+            self.delayed_until = Some(caller.account.usage.throttle.after_stopped_script(Duration::from_millis(ms)));
         }
     }
 
@@ -368,6 +404,9 @@ impl Connection {
     async fn send(&mut self, reply: Resp) -> io::Result<()> {
         self.deliver_messages().await;
         self.reply(reply);
+        if let Some(until) = self.delayed_until.take() {
+            Box::pin(tokio::time::sleep_until(until)).await;
+        }
         if self.wire.send_much().await? {
             Box::pin(self.wait_while_client_reads()).await?;
         }

@@ -1,6 +1,7 @@
 //! Divides a group read that names more streams than one command may have.
 
 use std::future::Future;
+use std::time::Duration;
 
 use millstream_node_access::Caller;
 use millstream_node_network::Committed;
@@ -25,12 +26,14 @@ pub(crate) struct Gathered {
     more: bool,
     /// That of the last command; 0 if none has entered the log.
     pub(super) log_index: u64,
+    /// See [`Committed::work_time`].
+    pub(super) work_time: Duration,
 }
 
 impl Gathered {
     /// Adds the result of a command for the next `streams` streams.
     fn add(&mut self, streams: usize, committed: Option<Committed>) -> service::Result<()> {
-        let Some(Committed { outcome, entries, log_index, .. }) = committed else {
+        let Some(Committed { outcome, entries, log_index, work_time, .. }) = committed else {
             self.streams.extend((0..streams).map(|_| Delivery::default()));
             return Ok(());
         };
@@ -38,6 +41,7 @@ impl Gathered {
             return Err(Error::Internal("the reply does not fit the command"));
         };
         self.log_index = self.log_index.max(log_index);
+        self.work_time += work_time;
         self.more |= delivered.more;
         self.streams.extend(delivered.streams);
         self.entries.extend(entries);

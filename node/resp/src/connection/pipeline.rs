@@ -19,6 +19,7 @@ use tokio::time::Instant;
 use super::debezium::{DebeziumSink, EARLIER_CHANGE_FAILED};
 use super::transactions::Transaction;
 use super::{ARGUMENT_BYTES, Connection};
+use crate::server::slow_log::Timing;
 
 /// Operations in the queue. This limits the time for which one entry delays other connections.
 const OPERATIONS_MAX: usize = 2_048;
@@ -207,6 +208,7 @@ impl Connection {
     async fn execute_shared(&mut self, pipeline: &mut Pipeline, commands: Vec<Command>) -> io::Result<usize> {
         let count = commands.len();
         let began = Instant::now();
+        self.timing = Timing::default();
         let results = self.write_pipeline(commands).await;
         let time = began.elapsed();
         if let Some(first) = pipeline.requests().next() {

@@ -8,6 +8,7 @@ use millstream_streams::redis::call::{self, Operation};
 use millstream_streams::redis::streams::reads;
 use millstream_streams::redis::{Resp, encode};
 use millstream_streams::{Answer, Command, Query, ReadFrom, ReadStreams, Reply};
+use tokio::time::Instant;
 
 use super::{Barrier, Connection};
 use crate::errors;
@@ -30,6 +31,7 @@ impl Connection {
                 None => self.server.service.barrier(Freshness::Linearizable).await,
             };
             self.deadline.note(&result, began, self.server.options.wait);
+            self.timing.barrier_ended = Some(Instant::now());
             result?;
         }
         self.barrier = Some(Barrier { arrivals, unapplied: None });

@@ -9,7 +9,7 @@ use millstream_streams::redis::arguments::{ErrorReply, is_word};
 use millstream_streams::redis::call::Call;
 use millstream_streams::redis::dispatch;
 use millstream_streams::redis::local::Local;
-use millstream_streams::redis::{Resp, Version};
+use millstream_streams::redis::{Flag, Resp, Version};
 use millstream_streams::{ClusterLimit, Command};
 use tokio::time::Instant;
 
@@ -39,7 +39,7 @@ impl Connection {
             let next = match again.take() {
                 None => self.wire.next(self.bounds()).inspect(|request| {
                     if request.is_some() {
-                        self.server.count(&self.server.statistics.requests);
+                        self.count_request();
                     }
                 }),
                 request => Ok(request),
@@ -60,7 +60,7 @@ impl Connection {
                 // A group read adds input to the buffer while it waits, so the buffer must be checked again afterwards.
                 Ok(None) => self.finish(&mut pipeline).await?,
                 Err(ProtocolError::TooLarge { name }) => {
-                    self.server.count(&self.server.statistics.requests);
+                    self.count_request();
                     let text = self.too_large(&name);
                     let text = self.reject_request(&[name], text);
                     self.submit_reply(&mut pipeline, Resp::Error(text)).await?;
@@ -78,6 +78,13 @@ impl Connection {
             }
         }
         self.finish(&mut pipeline).await
+    }
+
+    fn count_request(&self) {
+        self.server.count(&self.server.statistics.requests);
+        if let Some(meter) = &self.wire.meter {
+            meter.count_call();
+        }
     }
 
     /// Adds input that is in the socket already, so that it can share the commit. Returns whether there was some.
@@ -121,9 +128,17 @@ impl Connection {
         let names = (found.command, found.subcommand);
         let began = Instant::now();
         self.client.with_info(|info| (info.command, info.last_used) = (names, Some(began)));
+        self.last_used = began;
         if pipeline.is_empty() {
             // Requests that share a log entry also share a permission as of one change of the users.
             self.refresh_caller();
+        }
+        // A client that begins with a login must not count for the default user.
+        if self.wire.meter.is_none()
+            && !found.has(Flag::NoAuth)
+            && let Err(error) = self.count_for_user()
+        {
+            return Next::Reply(error.into());
         }
         if let Err(why) = self.permit(found, &arguments) {
             if self.may_be_outdated(&why) {

@@ -78,6 +78,7 @@ fn refused_transaction(refusal: Refusal) -> Resp {
         Refusal::GuardFailed { .. } => Resp::NullArray,
         Refusal::OutOfMemory => Resp::Error(discarded(encode::OUT_OF_MEMORY)),
         full @ Refusal::StreamFull { .. } => Resp::Error(discarded(&format!("FULL {full}"))),
+        Refusal::QuotaReached(reached) => Resp::Error(discarded(&reached.redis_error())),
         Refusal::OperationRefused { refusal, .. } => Resp::Error(discarded(&describe_limit(*refusal))),
         // It was applied, and EXECABORT would tell the client that it may repeat it.
         Refusal::ReplyNotKept => encode::refused(&Refusal::ReplyNotKept),

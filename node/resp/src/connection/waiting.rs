@@ -116,7 +116,7 @@ impl Connection {
         if let Ok(gathered) = &done
             && 0 < gathered.log_index
         {
-            self.end_write(arrivals, gathered.log_index);
+            self.end_write(arrivals, gathered.log_index, gathered.work_time);
         }
         self.deadline.note(&done, began, server.options.wait);
         let ended = blocked.get().and_then(Blocked::ended);

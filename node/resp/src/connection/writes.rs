@@ -1,5 +1,7 @@
 //! Executes the commands of a connection on the leader.
 
+use std::time::Duration;
+
 use millstream_node_service::{self as service, Committed, Error};
 use millstream_streams::redis::Resp;
 use millstream_streams::redis::call::{Executed, Operation};
@@ -69,6 +71,9 @@ impl Connection {
 
     /// Executes a command. A refusal is an outcome.
     pub(crate) async fn write(&mut self, command: &Command) -> service::Result<Executed> {
+        if self.has_write_rate() {
+            Box::pin(self.wait_for_rate(std::slice::from_ref(command))).await;
+        }
         let began = self.begin_write().await?;
         let arrivals = self.wire.arrivals();
         let caller = self.caller.as_ref().map_err(|why| Error::Denied(why.clone()))?;
@@ -80,10 +85,16 @@ impl Connection {
         }
         match result {
             Ok(committed) => {
-                self.end_write(arrivals, committed.log_index);
+                self.end_write(arrivals, committed.log_index, committed.work_time);
                 Ok((committed.outcome, committed.entries))
             }
-            Err(Error::Refused(refusal)) => Ok((Err(refusal), Vec::new())),
+            Err(Error::Refused(refusal)) => {
+                // A refusal comes without its time, and a stopped script must not look as if it had only waited.
+                if command.operations().any(|it| matches!(it, Command::RunScript(_))) {
+                    self.timing.leader_work = Some(began.elapsed());
+                }
+                Ok((Err(refusal), Vec::new()))
+            }
             Err(error) => Err(error),
         }
     }
@@ -97,15 +108,20 @@ impl Connection {
 
     /// Executes the commands of several requests. See [`Service::execute_pipeline`](service::Service::execute_pipeline).
     pub(super) async fn write_pipeline(&mut self, commands: Vec<Command>) -> service::Result<Vec<Committed>> {
+        let sizes = if self.has_write_rate() { Box::pin(self.wait_for_rate(&commands)).await } else { Vec::new() };
         let began = self.begin_write().await?;
         let arrivals = self.wire.arrivals();
         let caller = self.caller.as_ref().map_err(|why| Error::Denied(why.clone()))?;
         let mode = if self.debezium.is_some() { BatchMode::AllOrNothing } else { BatchMode::ContinueOnError };
         let result = Box::pin(self.server.service.execute_pipeline(caller, commands, mode)).await;
         self.deadline.note(&result, began, self.server.options.wait);
+        // The others are executed again.
+        if let Some(others @ [_, ..]) = sizes.get(result.as_ref().map_or(0, Vec::len)..) {
+            caller.account.usage.throttle.release(others.iter().sum());
+        }
         let applied = result?;
         if let Some(first) = applied.first() {
-            self.end_write(arrivals, first.log_index);
+            self.end_write(arrivals, first.log_index, first.work_time);
         }
         Ok(applied)
     }
@@ -114,12 +130,14 @@ impl Connection {
     /// not rely on an earlier barrier.
     pub(super) async fn begin_write(&mut self) -> service::Result<Instant> {
         self.barrier = None;
+        self.timing.leader_work.get_or_insert_default();
         self.begin_wait().await
     }
 
     /// Records a write as the read barrier for the input of the first `arrivals` reads from the socket. The write was
     /// proposed after that input arrived, so it follows all writes that were acknowledged before.
-    pub(super) fn end_write(&mut self, arrivals: u64, log_index: u64) {
+    pub(super) fn end_write(&mut self, arrivals: u64, log_index: u64, work_time: Duration) {
+        *self.timing.leader_work.get_or_insert_default() += work_time;
         self.last_write = self.last_write.max(log_index);
         self.hold_messages_from(log_index);
         self.barrier = (0 < log_index).then_some(Barrier { arrivals, unapplied: Some(log_index) });

@@ -72,8 +72,8 @@ impl Connection {
 
     /// Checks the permission of a read again, because the state that was read may be newer than the permission.
     pub(crate) fn still_permits(&self, found: &'static CommandSpec, request: &[Bytes]) -> Result<(), Denied> {
-        // XDEFAULTS LIST lacks the flag, because @read would otherwise permit it.
-        let is_read = || found.has(Flag::ReadOnly) || found.index == const { table::named("xdefaults|list") }.index;
+        // These two lack the flag, because @read would otherwise permit them.
+        let is_read = || found.has(Flag::ReadOnly) || matches!(found.name, "xdefaults|list" | "xquota|list");
         if self.server.service.node().users_changed_at() == self.users_at || !is_read() {
             return Ok(());
         }
@@ -120,10 +120,26 @@ impl Connection {
                 self.users_at = caller.users_at;
                 self.caller = Ok(self.server.service.access.for_redis(caller));
                 self.publish_user();
-                Ok(Resp::OK)
+                self.count_for_user().map(|()| Resp::OK)
             }
             Err(why) => Err(ErrorReply::new(self.refuse(&why, found, Some(&user)))),
         }
+    }
+
+    /// Counts the connection for its user from now on. If the user may not have it, it ends after the returned error.
+    pub(crate) fn count_for_user(&mut self) -> Parsed<()> {
+        let Ok(caller) = &self.caller else { return Ok(()) };
+        let meter = self.client.connection.log_in(caller).map_err(|why| {
+            self.server.count(&self.server.statistics.refused_connections);
+            (self.closing, self.is_refused) = (true, true);
+            ErrorReply::err(why.to_string())
+        })?;
+        if self.wire.meter.is_none() {
+            meter.count_call();
+            meter.count_received(std::mem::take(&mut self.wire.unmetered_bytes));
+        }
+        self.wire.meter = Some(meter);
+        Ok(())
     }
 
     fn default_has_no_password(&self) -> bool {
@@ -132,15 +148,15 @@ impl Connection {
             && users.get(DEFAULT_USER).is_some_and(|default| default.user.no_password)
     }
 
-    /// Updates the user as other connections see it. If it was deleted, the connection ends after the current reply.
+    /// Updates the user as other connections see it. If it was deleted or disabled, the connection ends after the current reply.
     pub(crate) fn publish_user(&mut self) {
         if let Ok(caller) = &mut self.caller {
             caller.origin = self.client.origin();
         }
         self.client.with_info(|info| info.caller = self.caller.as_ref().ok().cloned());
-        // After the info, so that either this or `Clients::close_deleted` notices a deletion during a login.
+        // After the info, so that either this or `Clients::close_revoked` notices a change during a login.
         let users = self.server.service.node().users();
-        self.closing |= self.caller.as_ref().is_ok_and(|caller| caller.is_deleted(&users));
+        self.closing |= self.caller.as_ref().is_ok_and(|caller| !caller.is_anonymous && caller.is_revoked(&users));
     }
 
     pub(crate) async fn acl(
@@ -187,7 +203,7 @@ impl Connection {
             let user = users.changed(name, &rules).map_err(|(_, error)| ErrorReply::err(error.to_string()))?;
             Ok(ChangeUsers { set: vec![user], delete: Vec::new() })
         };
-        self.change_users(change).await.map(|_| Resp::OK)
+        self.change_users(&[name.to_owned()], change).await.map(|_| Resp::OK)
     }
 
     async fn delete_users(&mut self, left: &mut Arguments<'_>) -> Parsed<Resp> {
@@ -197,28 +213,23 @@ impl Connection {
         }
         names.sort_unstable();
         names.dedup();
-        let is_own = self.caller.as_ref().is_ok_and(|caller| names.iter().any(|name| name == caller.name()));
-        self.client.with_info(|info| info.deletes_own_user |= is_own);
-        let deleted = self.change_users(|_| Ok(ChangeUsers { set: Vec::new(), delete: names.clone() })).await;
-        if is_own && deleted.is_ok() {
-            self.closing = true;
-        } else if is_own {
-            self.client.with_info(|info| info.deletes_own_user = false);
-            // A deletion whose outcome is unknown may have been applied meanwhile.
-            self.publish_user();
-        }
-        deleted.map(encode::integer)
+        let change = |_: &Users| Ok(ChangeUsers { set: Vec::new(), delete: names.clone() });
+        self.change_users(&names, change).await.map(encode::integer)
     }
 
-    /// Returns the number of deleted users.
-    async fn change_users(&mut self, change: impl Fn(&Users) -> Parsed<ChangeUsers>) -> Parsed<u64> {
+    /// Changes the users with these names, and returns the number of deleted ones.
+    async fn change_users(&mut self, names: &[String], change: impl Fn(&Users) -> Parsed<ChangeUsers>) -> Parsed<u64> {
         let caller = self.caller.clone().map_err(|why| ErrorReply::new(errors::denied(&why)))?;
+        self.client.with_info(|info| info.changes_own_user |= names.iter().any(|name| name == caller.name()));
         let changed =
             self.server.service.accounts().change_users(&caller, |users| change(users).map_err(NotChanged)).await;
-        let changed = changed.map_err(|NotChanged(reply)| reply)?;
-        // The next request on this connection may need the new permissions.
+        // The next request may need the new permissions. Even a change whose outcome is unknown may have been applied.
         self.refresh_caller();
-        Ok(changed.deleted)
+        if !self.closing {
+            self.client.with_info(|info| info.changes_own_user = false);
+            self.publish_user();
+        }
+        changed.map(|changed| changed.deleted).map_err(|NotChanged(reply)| reply)
     }
 
     fn generate_password(&self, left: &mut Arguments<'_>) -> Parsed<Resp> {
@@ -302,14 +313,18 @@ fn described(user: &User) -> Resp {
     let flags = [(if user.enabled { "on" } else { "off" }, true), ("nopass", user.no_password)];
     let flags = flags.into_iter().filter(|(_, is_set)| *is_set).map(|(flag, _)| encode::text(flag));
     let passwords = user.passwords.iter().map(|hash| Resp::text(access::hex(hash)));
-    encode::map(vec![
+    let mut fields = vec![
         ("flags", Resp::Set(flags.collect())),
         ("passwords", Resp::Array(passwords.collect())),
         ("commands", encode::text(&user.commands)),
         ("keys", Resp::text(access::patterns_text(user))),
         ("channels", Resp::text(access::channels_text(user))),
         ("selectors", Resp::Array(Vec::new())),
-    ])
+    ];
+    if user.limits.is_some() {
+        fields.push(("limits", Resp::text(access::limits_text(user))));
+    }
+    encode::map(fields)
 }
 
 /// ACL CAT: `[category]`.

@@ -97,7 +97,7 @@ impl Connection {
 
     /// The lines for the connections of this node.
     fn list(&self, left: &mut Arguments<'_>) -> Parsed<String> {
-        let mut clients = self.server.clients.all();
+        let mut clients = self.server.clients.of_both_protocols();
         while !left.is_empty() {
             if left.take_option("TYPE", 1) {
                 keep_type(&mut clients, left.next()?)?;
@@ -114,7 +114,7 @@ impl Connection {
 
     fn kill(&mut self, left: &mut Arguments<'_>) -> Parsed<Resp> {
         let old_style = left.len() == 1;
-        let mut clients = self.server.clients.all();
+        let mut clients = self.server.clients.of_both_protocols();
         let mut skip_me = !old_style;
         if old_style {
             let address = left.next()?;
@@ -143,7 +143,7 @@ impl Connection {
                 let age = left.integer_or("maxage is not an integer or out of range")?;
                 let age = u64::try_from(age).ok().filter(|age| 0 < *age);
                 let age = Duration::from_secs(age.ok_or_else(|| ErrorReply::err("maxage should be greater than 0"))?);
-                clients.retain(|client| age <= client.since.elapsed());
+                clients.retain(|client| age <= client.connection.since.elapsed());
             } else if left.take_option("SKIPME", 1) {
                 let word = left.next()?;
                 skip_me = is_word(word, "YES");

@@ -156,6 +156,8 @@ impl Connection {
         self.watched.clear();
         self.debezium = None;
         self.caller = self.server.service.accounts().anonymous();
+        self.client.connection.log_out();
+        self.wire.meter = None;
         self.publish_user();
         self.client.with_info(|info| {
             info.name.clear();

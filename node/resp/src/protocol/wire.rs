@@ -14,6 +14,7 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
+use millstream_node_access::Meter;
 use millstream_node_world::BoxedIo;
 use millstream_streams::redis::{Resp, Version, Written};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, ReadBuf};
@@ -49,6 +50,10 @@ pub(crate) struct Traffic {
 pub(crate) struct Wire {
     io: BoxedIo,
     traffic: Arc<Traffic>,
+    /// `None` while the connection counts for no user.
+    pub(crate) meter: Option<Meter>,
+    /// The bytes that have arrived meanwhile. They count for its next user.
+    pub(crate) unmetered_bytes: usize,
     parser: Parser,
     input: BytesMut,
     /// Set by each attempt to read. The connection clears it when it updates the users for the requests in the buffer.
@@ -89,6 +94,8 @@ impl Wire {
         Self {
             io,
             traffic,
+            meter: None,
+            unmetered_bytes: 0,
             parser: Parser::new(bounds),
             input: BytesMut::new(),
             has_new_input: false,
@@ -142,6 +149,10 @@ impl Wire {
         self.has_new_input = true;
         let bytes = ready!(self.poll_socket(cx))?;
         self.traffic.received.fetch_add(bytes as u64, Ordering::Relaxed);
+        match &self.meter {
+            Some(meter) => meter.count_received(bytes),
+            None => self.unmetered_bytes += bytes,
+        }
         self.arrivals += u64::from(0 < bytes);
         Poll::Ready(Ok(bytes))
     }
@@ -365,6 +376,9 @@ impl Wire {
             }
             let is_whole = sent == rest.len();
             self.traffic.sent.fetch_add(sent as u64, Ordering::Relaxed);
+            if let Some(meter) = &self.meter {
+                meter.count_sent(sent);
+            }
             self.unsent -= sent;
             self.sent += sent;
             self.total_sent += sent as u64;

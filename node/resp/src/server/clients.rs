@@ -8,14 +8,15 @@ use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::task::Context;
 use std::time::Duration;
 
-use futures::task::AtomicWaker;
-use millstream_node_access::{Caller, Origin, Users};
+use millstream_node_access::{Caller, ClientConnection, Connections, Origin, Protocol, Registered, Traffic, Users};
 use millstream_streams::redis::Version;
 use millstream_streams::{ByKind, DEFAULT_USER};
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::{Notify, OwnedMutexGuard};
 use tokio::time::Instant;
 
+/// The last connections below `maxclients`, which only administrators get. A low limit has fewer.
+const ADMINISTRATORS_MAX: usize = 16;
 /// Replies of this many bytes wait for each other while the clients hold much memory.
 pub(crate) const LARGE_REPLY_BYTES: usize = 256 << 10;
 /// A client counts as reading for this long after it has last read a part of a large reply.
@@ -23,12 +24,14 @@ pub(crate) const READ_PAUSE_MAX: Duration = Duration::from_secs(2);
 /// How often the first waiting reply checks whether there is memory for it.
 const MEMORY_CHECK_INTERVAL: Duration = Duration::from_millis(5);
 
-/// All connections of a node.
+/// All Redis connections of a node.
 #[derive(Debug, Default)]
 pub(crate) struct Clients {
     /// The part of the ids that identifies the node.
     base: u64,
-    last: AtomicU64,
+    ever: AtomicU64,
+    /// Those of both protocols.
+    connections: Arc<Connections>,
     blocked: AtomicUsize,
     here: Mutex<BTreeMap<u64, Arc<Client>>>,
     /// Bytes that all connections hold, and may hold.
@@ -43,16 +46,10 @@ pub(crate) struct Clients {
 #[derive(Debug)]
 pub(crate) struct Client {
     pub(crate) id: u64,
-    peer: Option<SocketAddr>,
-    local: Option<SocketAddr>,
-    pub(crate) since: Instant,
+    pub(crate) connection: Arc<ClientConnection>,
     info: Mutex<ClientInfo>,
-    /// The connection must close at once.
-    is_killed: AtomicBool,
     /// The connection must close after the replies that it owes.
     is_dismissed: AtomicBool,
-    /// Wakes the task of the connection.
-    task: AtomicWaker,
     /// Notified when its wait must end.
     pub(crate) unblocked: Notify,
     /// Bytes of its requests and replies.
@@ -70,8 +67,8 @@ pub(crate) struct ClientInfo {
     pub(crate) version: Version,
     /// The user of the connection; `None`: it must authenticate first.
     pub(crate) caller: Option<Caller>,
-    /// The connection deletes its own user, and closes itself after the reply.
-    pub(crate) deletes_own_user: bool,
+    /// The connection changes or deletes its own user. If necessary, it closes itself after the reply.
+    pub(crate) changes_own_user: bool,
     /// The last command and its subcommand.
     pub(crate) command: (&'static str, Option<&'static str>),
     pub(crate) last_used: Option<Instant>,
@@ -129,9 +126,15 @@ impl Clients {
         Self { base: (node_id & 0xfff) << ID_BITS, held_max, ..Self::default() }
     }
 
+    /// Lists its connections among those of the node, which can close idle ones.
+    pub(crate) fn among(self, connections: Arc<Connections>) -> Self {
+        Self { connections, ..self }
+    }
+
     /// Adds a connection from `peer` to `local`; `None` if there are `max` already. Dropping the result removes it.
     pub(crate) fn connect(
         self: &Arc<Self>,
+        protocol: Protocol,
         peer: Option<SocketAddr>,
         local: Option<SocketAddr>,
         max: usize,
@@ -140,22 +143,25 @@ impl Clients {
         if max <= here.len() {
             return None;
         }
-        let id = self.base | (self.last.fetch_add(1, Ordering::Relaxed) + 1);
-        let client = Arc::new(Client {
-            id,
-            peer,
-            local,
-            since: Instant::now(),
-            info: Mutex::default(),
-            is_killed: AtomicBool::new(false),
+        self.ever.fetch_add(1, Ordering::Relaxed);
+        let registered = self.connections.open(protocol, peer, local);
+        let reserved = (max / 64).min(ADMINISTRATORS_MAX);
+        self.connections.make_room_beside(&registered.connection, max - here.len() - 1, reserved);
+        let client = self.client(registered.connection.clone(), ClientInfo::default());
+        here.insert(client.id, client.clone());
+        Some(Connected { clients: self.clone(), client, _registered: registered })
+    }
+
+    fn client(&self, connection: Arc<ClientConnection>, info: ClientInfo) -> Arc<Client> {
+        Arc::new(Client {
+            id: self.base | connection.number,
+            connection,
+            info: Mutex::new(info),
             is_dismissed: AtomicBool::new(false),
-            task: AtomicWaker::new(),
             unblocked: Notify::new(),
             held: AtomicUsize::new(0),
             last_read: Mutex::default(),
-        });
-        here.insert(id, client.clone());
-        Some(Connected { clients: self.clone(), client })
+        })
     }
 
     pub(crate) fn get(&self, id: u64) -> Option<Arc<Client>> {
@@ -164,8 +170,20 @@ impl Clients {
 
     /// By age, without those that are being closed.
     pub(crate) fn all(&self) -> Vec<Arc<Client>> {
-        let stays = |client: &&Arc<Client>| !client.is_killed.load(Ordering::Acquire);
+        let stays = |client: &&Arc<Client>| !client.connection.is_killed();
         self.here().values().filter(stays).cloned().collect()
+    }
+
+    /// The same with the gRPC connections, for CLIENT LIST and CLIENT KILL.
+    pub(crate) fn of_both_protocols(&self) -> Vec<Arc<Client>> {
+        let mut all = self.all();
+        for connection in self.connections.of_grpc() {
+            let info =
+                ClientInfo { caller: connection.caller(), last_used: connection.idle_since(), ..ClientInfo::default() };
+            all.push(self.client(connection, info));
+        }
+        all.sort_by_key(|client| client.id);
+        all
     }
 
     /// The lines with which other nodes list the named connections of this node, whose id is `node_id`.
@@ -194,21 +212,21 @@ impl Clients {
 
     /// The number of connections since the start.
     pub(crate) fn ever(&self) -> u64 {
-        self.last.load(Ordering::Relaxed)
+        self.ever.load(Ordering::Relaxed)
     }
 
     /// Ends each connection after its current requests.
     pub(crate) fn stop(&self) {
         self.is_stopping.store(true, Ordering::Release);
-        self.here().values().for_each(|client| client.task.wake());
+        self.here().values().for_each(|client| client.connection.task.wake());
     }
 
-    /// Closes the connections of users that were deleted.
-    pub(crate) fn close_deleted(&self, users: &Users) {
-        let is_deleted = |info: &mut ClientInfo| {
-            !info.deletes_own_user && info.caller.as_ref().is_some_and(|caller| caller.is_deleted(users))
+    /// Closes the connections of users that were deleted or disabled. A client that has not logged in yet can still do so.
+    pub(crate) fn close_revoked(&self, users: &Users) {
+        let is_revoked = |info: &mut ClientInfo| {
+            !info.changes_own_user && info.caller.as_ref().is_some_and(|it| !it.is_anonymous && it.is_revoked(users))
         };
-        self.all().iter().filter(|client| client.with_info(is_deleted)).for_each(|client| client.kill());
+        self.all().iter().filter(|client| client.with_info(is_revoked)).for_each(|client| client.kill());
     }
 
     pub(crate) fn is_stopping(&self) -> bool {
@@ -300,15 +318,14 @@ impl Client {
     }
 
     pub(crate) fn kill(&self) {
-        self.is_killed.store(true, Ordering::Release);
-        self.task.wake();
+        self.connection.kill();
     }
 
     /// Whether the connection must close at once. [`Self::kill`] and [`Clients::stop`] wake the task that called this last.
     pub(crate) fn is_killed(&self, cx: &Context<'_>) -> bool {
         // Cheaper than waiting for a notification with each poll of the connection.
-        self.task.register(cx.waker());
-        self.is_killed.load(Ordering::Acquire)
+        self.connection.task.register(cx.waker());
+        self.connection.is_killed()
     }
 
     /// Makes the connection end its wait and close, or withdraws that.
@@ -316,7 +333,7 @@ impl Client {
         self.is_dismissed.store(is_dismissed, Ordering::Release);
         if is_dismissed {
             self.unblock(Unblock::Close);
-            self.task.wake();
+            self.connection.task.wake();
         }
     }
 
@@ -348,7 +365,7 @@ impl Client {
     fn line_with(&self, id: u64, prefix: &str) -> String {
         let info = self.with_info(|info| info.clone());
         let idle = info.last_used.map_or(0, |at| at.elapsed().as_secs());
-        let age = self.since.elapsed().as_secs();
+        let age = self.connection.since.elapsed().as_secs();
         let address = self.address();
         let local_address = self.local_address();
         let flags = [
@@ -373,28 +390,32 @@ impl Client {
             (command, None) => command.to_owned(),
             (command, Some(subcommand)) => format!("{command}|{subcommand}"),
         };
+        let Traffic { received_bytes, sent_bytes, calls } = &self.connection.traffic;
+        let [received, sent, calls] = [received_bytes, sent_bytes, calls].map(|count| count.load(Ordering::Relaxed));
+        let protocol = if self.connection.protocol == Protocol::Grpc { " millstream-protocol=grpc" } else { "" };
         format!(
             "id={id} addr={prefix}{address} laddr={prefix}{local_address} fd=-1 name={name} age={age} idle={idle} flags={flags} db={db} \
              sub={sub} psub={psub} ssub={ssub} multi={multi} watch={watching} \
              qbuf=0 qbuf-free=0 argv-mem=0 multi-mem=0 rbs=0 rbp=0 obl=0 oll=0 omem=0 \
-             tot-mem={held} events=r cmd={command} user={user} redir=-1 resp={resp} lib-name={library} lib-ver={library_version}"
+             tot-mem={held} events=r cmd={command} user={user} redir=-1 resp={resp} lib-name={library} lib-ver={library_version} \
+             tot-net-in={received} tot-net-out={sent} tot-cmds={calls}{protocol}"
         )
     }
 
     pub(crate) fn address(&self) -> String {
-        shown(self.peer)
+        shown(self.connection.peer)
     }
 
     pub(crate) fn peer_ip(&self) -> Option<IpAddr> {
-        self.peer.map(|peer| peer.ip())
+        self.connection.peer.map(|peer| peer.ip())
     }
 
     pub(crate) fn origin(&self) -> Origin {
-        Origin { protocol: "redis", address: self.peer }
+        Origin { protocol: "redis", address: self.connection.peer }
     }
 
     pub(crate) fn local_address(&self) -> String {
-        shown(self.local)
+        shown(self.connection.local)
     }
 }
 
@@ -406,6 +427,7 @@ fn shown(address: Option<SocketAddr>) -> String {
 pub(crate) struct Connected {
     clients: Arc<Clients>,
     pub(crate) client: Arc<Client>,
+    _registered: Registered,
 }
 
 impl Drop for Connected {
@@ -448,9 +470,9 @@ mod tests {
     #[tokio::test]
     async fn who_waits_can_be_woken_once_and_who_leaves_is_forgotten() {
         let clients: Arc<Clients> = Arc::default();
-        let one = clients.connect(None, None, 2).expect("room");
-        let two = clients.connect(None, None, 2).expect("room");
-        assert!(clients.connect(None, None, 2).is_none());
+        let one = clients.connect(Protocol::Redis, None, None, 2).expect("room");
+        let two = clients.connect(Protocol::Redis, None, None, 2).expect("room");
+        assert!(clients.connect(Protocol::Redis, None, None, 2).is_none());
         assert!(!one.client.unblock(Unblock::Error), "it does not wait");
         let wait = Blocked::new(&clients, &one.client);
         assert_eq!(clients.blocked(), 1);
@@ -468,7 +490,8 @@ mod tests {
     #[test]
     fn a_line_for_other_nodes_has_no_real_id_or_address() {
         let clients = Arc::new(Clients::of(4_097, 0));
-        let connected = clients.connect("10.0.0.1:5".parse().ok(), "10.0.0.2:6".parse().ok(), 1).expect("room");
+        let connected =
+            clients.connect(Protocol::Redis, "10.0.0.1:5".parse().ok(), "10.0.0.2:6".parse().ok(), 1).expect("room");
         assert_eq!(clients.list_for_other_nodes(4_097), "");
         connected.client.with_info(|info| info.name = "w".into());
         let id = (1_u64 << 52) + (1 << 40) + 1;
@@ -479,7 +502,7 @@ mod tests {
     #[test]
     fn who_holds_most_is_closed_when_all_hold_too_much() {
         let clients = Arc::new(Clients::of(0, 100));
-        let connected: Vec<_> = (0..4).filter_map(|_| clients.connect(None, None, 4)).collect();
+        let connected: Vec<_> = (0..4).filter_map(|_| clients.connect(Protocol::Redis, None, None, 4)).collect();
         let there = || clients.all().iter().map(|client| client.id).collect::<Vec<_>>();
         let [one, two, three, four] = [0, 1, 2, 3].map(|at: usize| &*connected[at].client);
         one.with_info(|info| info.no_evict = true);
@@ -504,7 +527,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_small_connection_outlasts_a_large_one_that_reads() {
         let clients = Arc::new(Clients::of(1, LARGE_REPLY_BYTES));
-        let [small, large] = [(); 2].map(|()| clients.connect(None, None, 2).expect("room"));
+        let [small, large] = [(); 2].map(|()| clients.connect(Protocol::Redis, None, None, 2).expect("room"));
         clients.hold(&small.client, 1_000);
         large.client.note_sent(1);
         clients.hold(&large.client, LARGE_REPLY_BYTES);

@@ -33,7 +33,7 @@ pub(crate) async fn run(server: &Server) {
 }
 
 fn must_leave(client: &Client, obstacle: Obstacle) -> bool {
-    CONNECTION_AGE_MIN <= client.since.elapsed()
+    CONNECTION_AGE_MIN <= client.connection.since.elapsed()
         && match obstacle {
             Obstacle::Unavailable => true,
             Obstacle::Held { kind } => {

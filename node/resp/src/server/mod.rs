@@ -5,7 +5,7 @@ pub(super) mod dismissal;
 mod latency_monitor;
 mod outage;
 pub(super) mod settings;
-mod slow_log;
+pub(super) mod slow_log;
 mod statistics;
 mod subscriber_reports;
 pub(super) mod topology;
@@ -58,12 +58,15 @@ impl Server {
             let drawn = world.random.next_u64().to_le_bytes();
             part.iter_mut().zip(drawn).for_each(|(to, from)| *to = from);
         });
-        let clients = Arc::new(Clients::of(service.node().position().node_id, options.clients_bytes_max));
+        let clients = Clients::of(service.node().position().node_id, options.clients_bytes_max);
+        let clients = Arc::new(clients.among(service.access.connections.clone()));
         follow_users(&service, clients.clone());
         Arc::new(Self {
             settings: Settings::new(&options, world.logging.clone()).with("tcp-keepalive", keepalive.to_string()),
             clients,
-            sentinel_clients: Arc::new(Clients::of(service.node().position().node_id, 0)),
+            sentinel_clients: Arc::new(
+                Clients::of(service.node().position().node_id, 0).among(service.access.connections.clone()),
+            ),
             subscriber_reports: SubscriberReports::new(
                 service.clone(),
                 id.first_chunk().map_or(0, |id| u64::from_le_bytes(*id)),
@@ -109,7 +112,7 @@ impl Server {
     }
 }
 
-/// Closes the connections of each user that is deleted, and makes subscribers check their permissions, until the replica is
+/// Closes the connections of each user that is deleted or disabled, and makes subscribers check their permissions, until the replica is
 /// dropped.
 fn follow_users(service: &Service, clients: Arc<Clients>) {
     let mut changes = service.node().watch_users();
@@ -117,7 +120,7 @@ fn follow_users(service: &Service, clients: Arc<Clients>) {
     spawn(async move {
         while changes.changed().await.is_ok() {
             let users = changes.borrow_and_update().clone();
-            clients.close_deleted(&users);
+            clients.close_revoked(&users);
             channels.wake_all();
         }
     });

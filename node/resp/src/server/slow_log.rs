@@ -5,10 +5,11 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use millstream_streams::redis::Resp;
-use millstream_streams::redis::arguments::{Arguments, ErrorReply, Parsed};
+use millstream_streams::redis::arguments::{Arguments, ErrorReply, Parsed, is_word};
 use millstream_streams::redis::encode;
 use millstream_streams::redis::local::SlowLogCommand;
 use parking_lot::{Mutex, MutexGuard};
+use tokio::time::Instant;
 
 use super::clients::Client;
 
@@ -17,17 +18,44 @@ const ARGUMENTS_MAX: usize = 32;
 const ARGUMENT_BYTES_MAX: usize = 128;
 /// Entries that SLOWLOG GET returns by default.
 const COUNT_DEFAULT: i64 = 10;
+/// A full log keeps up to this many older commands that have worked for at least this time.
+const KEPT_MAX: usize = 64;
+const WORK_MIN: Duration = Duration::from_millis(10);
 const COUNT_ERROR: &str = "count should be greater than or equal to -1";
+
+/// What a connection learns about the time of its current request.
+#[derive(Debug, Default)]
+pub(crate) struct Timing {
+    /// How long the leader has worked on its commands. `None`: it has sent none.
+    pub(crate) leader_work: Option<Duration>,
+    pub(crate) barrier_ended: Option<Instant>,
+}
+
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Times {
+    work: Duration,
+    /// For other commands, disks, other nodes and its user's write rate.
+    wait: Duration,
+}
+
+impl Timing {
+    /// Divides the time of a request that has just ended.
+    pub(crate) fn divide(&self, total: Duration) -> Times {
+        let work = self.leader_work.or(self.barrier_ended.map(|at| at.elapsed())).unwrap_or(total).min(total);
+        Times { work, wait: total - work }
+    }
+}
 
 #[derive(Debug)]
 struct SlowCommand {
     number: u64,
     /// Unix time in seconds.
     at: u64,
-    time: Duration,
+    times: Times,
     request: Vec<Bytes>,
     address: String,
     name: String,
+    user: String,
 }
 
 #[derive(Debug, Default)]
@@ -43,15 +71,24 @@ struct Entries {
 }
 
 impl SlowLog {
-    /// Adds a command that took `time` and ended at `at`, a Unix time in seconds. The log keeps `entries_max` entries.
-    pub(crate) fn add(&self, request: &[Bytes], time: Duration, at: u64, client: &Client, entries_max: usize) {
+    /// Adds a command that ended at `at`, a Unix time in seconds. The log keeps `entries_max` entries.
+    pub(crate) fn add(&self, request: &[Bytes], times: Times, at: u64, client: &Client, entries_max: usize) {
         let request = shortened(request);
         let address = client.address();
-        let name = client.with_info(|info| info.name.clone());
+        let (name, user) = client.with_info(|info| (info.name.clone(), info.user().to_owned()));
         let mut log = self.entries();
         let number = log.next_number;
         log.next_number += 1;
-        log.entries.push_front(SlowCommand { number, at, time, request, address, name });
+        log.entries.push_front(SlowCommand { number, at, times, request, address, name, user });
+        if entries_max < log.entries.len() {
+            // The many commands that have waited for a slow one must not displace it.
+            let has_worked = |entry: &SlowCommand| WORK_MIN <= entry.times.work;
+            let kept = log.entries.iter().rev().take(KEPT_MAX + 1).take_while(|entry| has_worked(entry)).count();
+            if kept <= KEPT_MAX.min(entries_max / 2) {
+                let position = log.entries.len() - 1 - kept;
+                log.entries.remove(position);
+            }
+        }
         log.entries.truncate(entries_max);
     }
 
@@ -69,15 +106,16 @@ impl SlowLog {
         match subcommand {
             SlowLogCommand::Get => {
                 let count = match left.peek() {
-                    Some(_) => left.integer_or(COUNT_ERROR)?,
-                    None => COUNT_DEFAULT,
+                    Some(word) if !is_word(word, "WITHWAIT") => left.integer_or(COUNT_ERROR)?,
+                    _ => COUNT_DEFAULT,
                 };
+                let with_wait = left.take_word("WITHWAIT");
                 let count = match usize::try_from(count) {
                     Ok(count) => count,
                     Err(_) if count == -1 => usize::MAX,
                     Err(_) => return Err(ErrorReply::err(COUNT_ERROR)),
                 };
-                Ok(Resp::Array(self.entries().entries.iter().take(count).map(SlowCommand::reply).collect()))
+                Ok(Resp::Array(self.entries().entries.iter().take(count).map(|it| it.reply(with_wait)).collect()))
             }
             SlowLogCommand::Len => Ok(encode::integer(self.entries().entries.len() as u64)),
             SlowLogCommand::Reset => {
@@ -93,16 +131,21 @@ impl SlowLog {
 }
 
 impl SlowCommand {
-    fn reply(&self) -> Resp {
-        let micros = u64::try_from(self.time.as_micros()).unwrap_or(u64::MAX);
-        Resp::Array(vec![
+    /// The further fields need an option, because some clients cannot read more than Redis has.
+    fn reply(&self, with_wait: bool) -> Resp {
+        let micros = |time: Duration| encode::integer(u64::try_from(time.as_micros()).unwrap_or(u64::MAX));
+        let mut fields = vec![
             encode::integer(self.number),
             encode::integer(self.at),
-            encode::integer(micros),
+            micros(self.times.work),
             Resp::Array(self.request.iter().cloned().map(Resp::Bulk).collect()),
             Resp::text(&*self.address),
             Resp::text(&*self.name),
-        ])
+        ];
+        if with_wait {
+            fields.extend([micros(self.times.wait), Resp::text(&*self.user)]);
+        }
+        Resp::Array(fields)
     }
 }
 

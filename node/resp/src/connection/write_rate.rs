@@ -1,0 +1,43 @@
+//! Delays the writes of a user that has `max-write-rate`.
+
+use std::pin::pin;
+use std::time::Duration;
+
+use millstream_node_service::written_bytes;
+use millstream_streams::Command;
+
+use super::Connection;
+
+/// A write whose client has closed the connection is dropped if it must wait longer. That client has probably timed out, and its
+/// retries would otherwise queue behind their own earlier attempts.
+const ABANDONED_AFTER: Duration = Duration::from_secs(1);
+
+impl Connection {
+    #[inline]
+    pub(super) fn has_write_rate(&self) -> bool {
+        self.caller.as_ref().is_ok_and(|caller| caller.account.usage.throttle.has_rate())
+    }
+
+    /// Waits until the rate allows these commands, and returns the bytes of each one. Sends earlier replies meanwhile.
+    pub(super) async fn wait_for_rate(&mut self, commands: &[Command]) -> Vec<u64> {
+        let sizes: Vec<_> = commands.iter().map(written_bytes).collect();
+        let (Ok(caller), bytes @ 1..) = (&self.caller, sizes.iter().sum()) else { return sizes };
+        let usage = caller.account.usage.clone();
+        let (mut allowed, mut patience) =
+            (pin!(usage.throttle.acquire(bytes)), pin!(tokio::time::sleep(ABANDONED_AFTER)));
+        let mut has_ended = false;
+        loop {
+            // A client that has sent more is not read, so that TCP slows it down.
+            let reads = self.wire.ahead() == 0;
+            tokio::select! {
+                biased;
+                () = &mut allowed => return sizes,
+                more = self.wire.exchange(reads), if !has_ended => has_ended = !more.unwrap_or(false),
+                () = &mut patience, if has_ended => break,
+            }
+        }
+        // An error would let the later requests of a pipeline overtake this one.
+        self.client.connection.kill();
+        std::future::pending().await
+    }
+}
