@@ -150,9 +150,12 @@ def defaults(cli: Recorder) -> None:
 def settings(cli: Recorder) -> None:
     (cli.programs.folder / "password").write_text("secret")
     cli.run_all(
-        "users set --add-password-file=password ada on ~orders +@read",
+        "users set --add-password-file=password ada on ~orders +@read max-connections=5",
         "users list",
         "users delete ada",
+        "quota set orders --max-bytes=1GiB --max-memory=1GiB --max-keys=100",
+        "quota list",
+        "quota delete orders",
         "certs tls --hosts=localhost --clients=ada",
         "profile save shop --user=ada --password-file=password --tls-ca=tls/ca.pem --tls-cert=tls/localhost.pem"
         " --tls-key=tls/localhost-key.pem",

@@ -399,3 +399,14 @@ tests:
         eval_time: 2m
         exp_samples: [{ labels: '{group="g"}', value: 1 }]
       - { expr: 'ALERTS{alertstate="firing", alertname="MillstreamDeadLetters"}', eval_time: 18m, exp_samples: [] }
+  # A team approaches its quota, and then deletes data.
+  - interval: 1m
+    input_series:
+      - { series: 'millstream_quota_limit{job="millstream", prefix="shop:", limit="max_keys"}', values: "100x9" }
+      - { series: 'millstream_quota_used{job="millstream", prefix="shop:", limit="max_keys"}', values: "79x2 80x2 10x3" }
+    promql_expr_test:
+      - { expr: 'ALERTS{alertname="MillstreamQuota"}', eval_time: 2m, exp_samples: [] }
+      - expr: 'count by (prefix) (ALERTS{alertstate="firing", alertname="MillstreamQuota"})'
+        eval_time: 5m
+        exp_samples: [{ labels: '{prefix="shop:"}', value: 1 }]
+      - { expr: 'ALERTS{alertname="MillstreamQuota"}', eval_time: 7m, exp_samples: [] }

@@ -224,6 +224,14 @@ groups:
           summary: "Entries of {{ $labels.stream }} were trimmed before group {{ $labels.group }} read them"
           description: "Trim with `--references acked`, and limit the stream with a capacity."
           runbook: "docs/operations/alerts.md#millstreamunreadentriestrimmed"
+      - alert: MillstreamQuota
+        expr: max by (job, namespace, app_kubernetes_io_instance, prefix, limit) (millstream_quota_used / millstream_quota_limit) >= 0.8
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "The keys with the prefix {{ $labels.prefix }} use {{ $value | humanizePercentage }} of their quota's {{ $labels.limit }}"
+          description: "At the limit, new data is refused. Trim or delete data, or raise the limit with `millstream quota set`."
+          runbook: "docs/operations/alerts.md#millstreamquota"
       # A stream whose consumers keep making a little room may not be full at the moment of a scrape.
       - alert: MillstreamStreamFull
         expr: |

@@ -65,6 +65,7 @@ prometheus-redis-exporter --redis.addr="redis://$(cluster_address redis 1)" --ch
 
 ask() { timeout 60 python3 "$here/queries.py" "http://$CLUSTER_HOST:$port" "$@" </dev/null; }
 millstream() { timeout 30 "$(cluster_binary millstream)" "$@" </dev/null >/dev/null; }
+millstream quota set orders --max-keys 10
 millstream append orders customer=Ada
 millstream group create orders billing 0
 millstream append orders customer=Bob
@@ -107,4 +108,6 @@ millstream capacity orders --maxlen 2
 ask 'ALERTS{alertname="MillstreamStreamFull", stream="orders"}'
 millstream trim orders --maxlen 0
 ask 'ALERTS{alertname="MillstreamUnreadEntriesTrimmed", group="billing"}' 'absent(ALERTS{alertname="MillstreamStreamFull"})'
+millstream quota set orders --max-keys 1
+ask 'ALERTS{alertname="MillstreamQuota", prefix="orders", limit="max_keys"}'
 cluster_say "the metrics, the alerts and the dashboard work"

@@ -27,7 +27,7 @@ const SECTIONS: &[(&str, &[&str])] = &[
     ("Consumers", &["consume", "read-group", "ack", "nack", "pending", "claim", "autoclaim"]),
     ("Diagnosis", &["top", "report", "explain", "bug-report", "bench"]),
     ("Backup and migration", &["backup", "archive", "history", "recover", "migrate"]),
-    ("Cluster and security", &["cluster", "users", "audit", "deletions", "certs"]),
+    ("Cluster and security", &["cluster", "users", "quota", "audit", "deletions", "certs"]),
     ("Testing", &["dev"]),
     ("This program", &["profile", "completions"]),
 ];

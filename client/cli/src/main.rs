@@ -48,7 +48,7 @@ use crate::reach::Reach;
 use crate::verbs::profile::Target;
 use crate::verbs::{
     archive, audit, backup, batch, bench, bug_report, capacity, certs, cluster, consume, defaults, deletions, dev,
-    explain, history, key_field, migrate, offload, operation, policy, profile, read, recover, report, schedule,
+    explain, history, key_field, migrate, offload, operation, policy, profile, quota, read, recover, report, schedule,
     streams, top, users,
 };
 
@@ -139,6 +139,9 @@ enum Verb {
     /// Shows and changes users and their permissions
     #[command(subcommand)]
     Users(users::Users),
+    /// Limits the size and the number of the keys with a prefix
+    #[command(subcommand)]
+    Quota(quota::QuotaVerb),
     Certs(certs::Certs),
     Dev(Box<dev::Dev>),
     /// Saves and selects endpoints, user and TLS files, in $XDG_CONFIG_HOME/millstream or ~/.config/millstream
@@ -264,6 +267,7 @@ async fn run(cli: Cli, matches: &ArgMatches) -> Result<(), CliError> {
                 )
                 .await
             }
+            Verb::Quota(verb) => verb.run(&client, &mut out).await,
             Verb::Users(verb) => verb.run(&client, &mut out).await,
             // These need no connection, and have run above.
             Verb::Certs(_) | Verb::Dev(_) | Verb::Manual(_) | Verb::Profile(_) => Ok(()),

@@ -44,7 +44,7 @@ use guard::Guard;
 use http::Request;
 use millstream_node_admin::Admin;
 use pages::{
-    cluster, dead_letters, entries, entry, group, groups, key, keys, login, overview, policy, scheduled, streams,
+    cluster, dead_letters, entries, entry, group, groups, key, keys, login, overview, policy, scheduled, streams, usage,
 };
 use sessions::Sessions;
 use tower::ServiceExt;
@@ -74,6 +74,7 @@ pub fn handler(
     let router = Router::new()
         .route("/", get(page(|visit| Box::pin(overview::show(visit)))))
         .route("/cluster", get(page(|visit| Box::pin(cluster::show(visit)))))
+        .route("/usage", get(page(|visit| Box::pin(usage::show(visit)))))
         .route("/streams", get(page(|visit| Box::pin(streams::show(visit)))))
         .route("/stream", get(page(|visit| Box::pin(entries::show(visit)))))
         .route("/stream/download", get(page(|visit| Box::pin(download::entries(visit)))))

@@ -78,9 +78,9 @@ enum Verdict {
 }
 
 impl Health {
-    /// The problems that `cluster health` prints without options.
+    /// The problems and warnings that `cluster health` prints without options.
     pub(crate) fn problems(view: &View) -> Vec<String> {
-        Self { max_lag: LAG_MAX }.judge(view).1
+        [Self { max_lag: LAG_MAX }.judge(view).1, millstream_health::quota_warnings(&facts(view))].concat()
     }
 
     pub(crate) fn run(self, view: &View, out: &mut Output) -> Result<(), CliError> {
@@ -109,6 +109,11 @@ impl Health {
         if let Some(reminder) = millstream_health::unfinished_upgrade(&facts(view)) {
             text.push_str(&format!("\n  note: {reminder}"));
             json["unfinished_upgrade"] = json!(reminder);
+        }
+        let warnings = millstream_health::quota_warnings(&facts(view));
+        if !warnings.is_empty() {
+            text.extend(warnings.iter().map(|warning| format!("\n  warning: {warning}")));
+            json["quota_warnings"] = json!(warnings);
         }
         if lag_ms.is_some() {
             json["archive_lag_ms"] = json!(lag_ms);

@@ -29,6 +29,7 @@ pub(crate) mod pending;
 pub(crate) mod policy;
 mod policy_options;
 pub(crate) mod profile;
+pub(crate) mod quota;
 pub(crate) mod read;
 pub(crate) mod recover;
 pub(crate) mod report;

@@ -1,7 +1,10 @@
 //! `delete`, `trim`, `set-last-id`, `record-idempotency`, `streams`, `delete-stream`, `delete-all`.
 
+use std::cmp::Reverse;
+
 use clap::Args;
 use millstream_client::{Client, DeleteEntries, EntryId, Operation, OperationResult};
+use millstream_proto::v1 as pb;
 use serde_json::json;
 
 use crate::error::CliError;
@@ -160,26 +163,42 @@ pub(crate) struct Streams {
     /// Only names with this prefix
     #[arg(long, default_value = "")]
     prefix: String,
+    /// The order; by size or length, the largest comes first
+    #[arg(long, value_name = "ORDER", default_value = "name")]
+    sort: Order,
+}
+
+#[derive(Clone, Copy, clap::ValueEnum)]
+enum Order {
+    Name,
+    #[value(alias = "bytes")]
+    Size,
+    Length,
 }
 
 impl Streams {
     pub(crate) async fn run(self, client: &Client, out: &mut Output) -> Result<(), CliError> {
-        let mut rows = Vec::new();
-        let mut page = None;
+        let mut streams = Vec::new();
+        let mut request = pb::ListStreamsRequest { prefix: self.prefix, ..Default::default() };
         loop {
-            let streams = client.list_streams(&self.prefix, page).await?;
-            let row = |summary: millstream_client::StreamSummary| {
-                let last_id = summary.last_id.to_string().into();
-                [summary.stream.into(), summary.length.into(), last_id, summary.groups.into()]
-            };
-            rows.extend(streams.streams.into_iter().map(row));
-            page = streams.next;
-            if page.is_none() {
+            let page = client.call(request.clone()).await?;
+            streams.extend(page.streams);
+            request.page_token = page.next_page_token;
+            if request.page_token.is_empty() {
                 break;
             }
         }
-        out.table(["stream", "length", "last_id", "groups"], rows)?;
-        Ok(())
+        match self.sort {
+            Order::Name => {}
+            Order::Size => streams.sort_by_key(|stream| Reverse(stream.bytes)),
+            Order::Length => streams.sort_by_key(|stream| Reverse(stream.length)),
+        }
+        let row = |summary: pb::StreamSummary| {
+            let pb::EntryId { ms, seq } = summary.last_id.unwrap_or_default();
+            let last_id = format!("{ms}-{seq}").into();
+            [summary.stream.into(), summary.length.into(), last_id, summary.groups.into(), summary.bytes.into()]
+        };
+        Ok(out.table(["stream", "length", "last_id", "groups", "bytes"], streams.into_iter().map(row).collect())?)
     }
 }
 

@@ -4,6 +4,7 @@ use std::path::PathBuf;
 
 use clap::Subcommand;
 use millstream_client::{Client, User};
+use millstream_proto::admin::v1 as admin;
 use serde_json::json;
 
 use crate::error::CliError;
@@ -16,6 +17,9 @@ pub(crate) enum Users {
     List,
     /// Creates or changes a user with rules of Redis's ACL SETUSER, such as: on '~orders:*' +@read +xadd. A new user is
     /// disabled and may do nothing. Options must come before the name
+    ///
+    /// Three further rules set limits that each node enforces: max-connections=N, max-write-rate=SIZE (per second) and
+    /// max-script-ms=N. The value none removes a limit.
     Set {
         /// The name of the user
         name: String,
@@ -37,7 +41,10 @@ pub(crate) enum Users {
 impl Users {
     pub(crate) async fn run(self, client: &Client, out: &mut Output) -> Result<(), CliError> {
         match self {
-            Self::List => table(client.list_users().await?, out),
+            Self::List => {
+                let admin::ListUsersResponse { users, mut limits } = client.call(admin::ListUsersRequest {}).await?;
+                table(users.into_iter().map(|user| (limits.remove(&user.name), user)).collect(), out)
+            }
             Self::Set { name, mut rules, add_password_file } => {
                 if let Some(option) = rules.iter().find(|rule| rule.starts_with("--")) {
                     return Err(CliError::Usage(format!("{option} must come before the user name")));
@@ -45,7 +52,9 @@ impl Users {
                 if let Some(file) = add_password_file {
                     rules.push(format!(">{}", login::password(&file)?));
                 }
-                table(vec![client.set_user(name, rules).await?], out)
+                let admin::SetUserResponse { user, limits } =
+                    client.call(admin::SetUserRequest { name, rules }).await?;
+                table(vec![(Some(limits).filter(|limits| !limits.is_empty()), user.unwrap_or_default())], out)
             }
             Self::Delete { names } => {
                 let deleted = client.delete_users(names).await?;
@@ -55,10 +64,19 @@ impl Users {
     }
 }
 
-fn table(users: Vec<User>, out: &mut Output) -> Result<(), CliError> {
-    let rows = users.into_iter().map(|user| {
+/// Each user comes after its limits.
+fn table(users: Vec<(Option<String>, User)>, out: &mut Output) -> Result<(), CliError> {
+    let rows = users.into_iter().map(|(limits, user)| {
         let User { name, enabled, no_password, passwords, commands, streams } = user;
-        [name.into(), enabled.into(), no_password.into(), passwords.into(), commands.into(), streams.into()]
+        [
+            name.into(),
+            enabled.into(),
+            no_password.into(),
+            passwords.into(),
+            commands.into(),
+            streams.into(),
+            limits.into(),
+        ]
     });
-    Ok(out.table(["user", "enabled", "no_password", "passwords", "commands", "streams"], rows.collect())?)
+    Ok(out.table(["user", "enabled", "no_password", "passwords", "commands", "streams", "limits"], rows.collect())?)
 }

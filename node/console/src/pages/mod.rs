@@ -15,6 +15,7 @@ pub(super) mod policy;
 mod redis;
 pub(super) mod scheduled;
 pub(super) mod streams;
+pub(super) mod usage;
 
 /// The rows of a list on one page.
 const ROWS: usize = 50;

@@ -1,4 +1,4 @@
-//! Draws the live view. A low terminal omits the nodes, and a narrow one the last columns of the groups.
+//! Draws the live view. A low terminal omits the users and the nodes, and a narrow one the last columns of the groups.
 
 use millstream_client::GroupHealth;
 use ratatui::Frame;
@@ -41,7 +41,7 @@ fn overview_lines(screen: &mut Screen, area: Rect) -> Vec<Line<'static>> {
     if lines.is_empty() {
         lines.push("connecting...".into());
     }
-    for part in [node_lines(overview), vec![Line::default()]] {
+    for part in [node_lines(overview), user_lines(overview), vec![Line::default()]] {
         if lines.len() + part.len() <= room {
             lines.extend(part);
         }
@@ -62,6 +62,12 @@ fn node_lines(overview: &Overview) -> Vec<Line<'static>> {
     let styles = [first].into_iter().chain(overview.nodes.rows.iter().map(|node| of_row(node.has_problem())));
     let lines = overview.node_lines().into_iter().zip(styles).map(|(line, style)| Line::styled(line, style));
     [Line::default()].into_iter().chain(lines).collect()
+}
+
+fn user_lines(overview: &Overview) -> Vec<Line<'static>> {
+    let mut lines = overview.users.lines().into_iter().map(Line::from);
+    let Some(titles) = lines.next() else { return Vec::new() };
+    [Line::default(), titles.bold()].into_iter().chain(lines).collect()
 }
 
 /// The titles, and the rows around the selected one.

@@ -24,6 +24,7 @@ pub(super) async fn run(source: &Source<'_>, overview: Overview) -> Result<(), C
     let mut full_screen = FullScreen::enter()?;
     let mut events = terminal::events();
     let mut nodes = pin!(source.ticks().then(|()| source.nodes()));
+    let mut users = pin!(source.ticks().then(|()| source.users()));
     let mut groups = pin!(source.ticks().then(|()| source.groups()));
     let mut explanation = pin!(Fuse::terminated());
     let mut screen = Screen::new(overview);
@@ -32,6 +33,7 @@ pub(super) async fn run(source: &Source<'_>, overview: Overview) -> Result<(), C
         tokio::select! {
             () = &mut end_signal => return Ok(()),
             Some(nodes) = nodes.next() => screen.overview.nodes = nodes,
+            Some(reading) = users.next() => screen.overview.users.record(reading),
             Some(answer) = groups.next() => screen.record(answer)?,
             answer = &mut explanation => screen.show(answer),
             Some(event) = events.recv() => {

@@ -1,6 +1,6 @@
-//! `top`: the nodes and the worst groups, again and again.
+//! `top`: the nodes, the busiest users and the worst groups, again and again.
 //!
-//! `source` asks the cluster, `nodes` and `groups` turn the answers into rows and rates, and `overview` holds the latest
+//! `source` asks the cluster, `nodes`, `users` and `groups` turn the answers into rows and rates, and `overview` holds the latest
 //! ones. `plain` prints them. On a terminal, `live` runs the loop, `screen` handles keys, and `draw` draws.
 
 mod draw;
@@ -12,6 +12,7 @@ mod plain;
 mod screen;
 mod source;
 mod terminal;
+mod users;
 
 use std::io::{self, IsTerminal};
 use std::time::Duration;
@@ -30,9 +31,11 @@ use crate::reach::Reach;
 const AFTER_HELP: &str = "\
 Keys: arrows, PgUp, PgDn, Home and End select a group, Enter explains it, and q, Esc or Ctrl-C quit.
 Without a terminal, or with --iterations, it prints plain text after each interval; with --output json, one object.
-in/s counts appended entries. out/s counts the entries that a group completes: acknowledged, dead-lettered or skipped.";
+in/s counts appended entries. out/s counts the entries that a group completes: acknowledged, dead-lettered or skipped.
+The users need the permission client|list. scripts is their share of the leader's time, and throttled the time
+for which max-write-rate delays them, as a sum of all nodes.";
 
-/// Shows the nodes, and the worst groups with their rates, until interrupted
+/// Shows the nodes, the busiest users, and the worst groups with their rates, until interrupted
 #[derive(Args)]
 #[command(after_help = AFTER_HELP)]
 pub(crate) struct Top {

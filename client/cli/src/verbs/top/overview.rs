@@ -6,11 +6,13 @@ use serde_json::{Value, json};
 
 use super::groups::Groups;
 use super::nodes::Nodes;
+use super::users::Users;
 use crate::verbs::report;
 
 pub(super) struct Overview {
     prefix: String,
     pub(super) nodes: Nodes,
+    pub(super) users: Users,
     /// The last report that has arrived.
     pub(super) groups: Option<Groups>,
     /// Why the last call for a report has failed.
@@ -19,7 +21,7 @@ pub(super) struct Overview {
 
 impl Overview {
     pub(super) fn new(prefix: String) -> Self {
-        Self { prefix, nodes: Nodes::default(), groups: None, error: None }
+        Self { prefix, nodes: Nodes::default(), users: Users::default(), groups: None, error: None }
     }
 
     /// Records a report, or why there is none.
@@ -76,6 +78,7 @@ impl Overview {
             "leader_id": self.nodes.leader_id,
             "problems": self.problems(),
             "nodes": self.nodes.as_json(),
+            "users": self.users.as_json(),
             "totals": groups.map(Groups::totals_as_json),
             "groups": groups.map(Groups::rows_as_json),
         })

@@ -26,8 +26,9 @@ pub(super) async fn run(
     let mut ticks = source.ticks();
     for _ in 0..iterations.unwrap_or(u64::MAX) {
         ticks.next().await;
-        let (nodes, groups) = tokio::join!(source.nodes(), source.groups());
+        let (nodes, users, groups) = tokio::join!(source.nodes(), source.users(), source.groups());
         overview.nodes = nodes;
+        overview.users.record(users);
         overview.record(groups)?;
         match format {
             Format::Text => print_text(&overview, out)?,
@@ -46,6 +47,7 @@ fn print_text(overview: &Overview, out: &mut Output) -> io::Result<()> {
         Some(line) => vec![line],
         None => overview.groups.as_ref().map(|groups| groups.table().lines().collect()).unwrap_or_default(),
     };
-    let mut parts = [head, overview.node_lines(), groups].into_iter().filter(|lines| !lines.is_empty());
+    let mut parts =
+        [head, overview.node_lines(), overview.users.lines(), groups].into_iter().filter(|lines| !lines.is_empty());
     parts.try_for_each(|lines| out.text(&format!("{}\n", lines.join("\n"))))
 }

@@ -2,13 +2,15 @@
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use futures::{Stream, StreamExt};
 use millstream_client::{Client, ClientOptions, Error, Explanation, Report, ReportPage};
+use millstream_proto::admin::v1::GetUsageRequest;
 use tokio::time::MissedTickBehavior;
 
 use super::nodes::Nodes;
+use super::users::Reading;
 use crate::login::Login;
 use crate::reach::Reach;
 use crate::view::View;
@@ -71,6 +73,12 @@ impl<'a> Source<'a> {
         let answer = self.client(deadline).report(self.request.clone()).await;
         self.was_slow.set(answer == Err(Error::Deadline));
         answer
+    }
+
+    /// `None` without the permission, and from nodes before 0.7.0. The other calls report an outage.
+    pub(super) async fn users(&self) -> Option<Reading> {
+        let asked_at = Instant::now();
+        Some((asked_at, self.client(POLL_DEADLINE).call(GetUsageRequest {}).await.ok()?.nodes))
     }
 
     pub(super) async fn explain(&self, stream: String, group: String) -> Result<Explanation, Error> {

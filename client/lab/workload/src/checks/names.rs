@@ -81,6 +81,7 @@ checks! {
     ReplicasAreTheSame: "replicas are the same",
     CheckpointsEndBetweenCommands: "checkpoints end between commands",
     LoadedSegmentsAreUnchanged: "loaded segments are unchanged",
+    QuotasMatchRecount: "the usage of a quota equals a recount",
     LogHasNoGaps: "the log has no gaps",
     PolicyIsKept: "the policy is kept",
     TicksAreAppendedOnce: "each tick of a schedule is appended once",

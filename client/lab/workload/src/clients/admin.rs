@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use millstream_client::proto::admin::{FinalizeDeletionsRequest, GetDeletionsRequest};
+use millstream_client::proto::{DeleteQuotaRequest, Quota, SetQuotaRequest};
 use millstream_client::{Append, Client, Connector, Error};
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::Notify;
@@ -49,6 +50,8 @@ pub enum Order {
     FinalizeDeletions,
     /// Fails unless all nodes have made the deletions final.
     CheckDeletions,
+    /// Deletes the quota for a prefix and sets [a new one](Order::large_quota), which counts the keys again.
+    RenewQuota(&'static str),
     /// Sends a Redis request in database 1. Its keys must be unknown to the clients of values.
     Redis(&'static str),
     /// Changes a user by rules of ACL SETUSER.
@@ -70,6 +73,12 @@ pub enum Order {
 impl Order {
     /// The stream of [`Order::WriteAndDelete`]. Its calls are not in the history.
     pub const TEMPORARY_STREAM: &str = "temporary";
+
+    /// A quota that the clients never reach.
+    pub fn large_quota(prefix: &'static str) -> SetQuotaRequest {
+        let quota = Quota { max_bytes: Some(1 << 40), ..Quota::default() };
+        SetQuotaRequest { prefix: prefix.into(), quota: Some(quota), request: None }
+    }
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -177,6 +186,11 @@ impl Admin {
                 status if status.unfinished_nodes.is_empty() => OrderResult::Done,
                 status => return Err(format!("{status:?}").into()),
             },
+            Order::RenewQuota(prefix) => {
+                client.call(DeleteQuotaRequest { prefix: prefix.into(), request: None }).await?;
+                client.call(Order::large_quota(prefix)).await?;
+                OrderResult::Done
+            }
             Order::Redis(line) => {
                 let rng = Rng::stream(self.seed, &format!("admin resp {number}"));
                 let mut resp = RespClient::new(
