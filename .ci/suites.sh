@@ -116,6 +116,7 @@ suite catch-up full "${nodes[@]}" "$built/bounds" "${node[@]}" --catch-up --entr
 suite full-disks full "${nodes[@]}" node/interop/disks/run.sh
 # With redb, this disk fills up just when the log takes another segment, so more than a tenth must go (docs/known-limitations.md).
 suite small-full-disks full "${nodes[@]}" node/interop/disks/run.sh --size 700 --engine sled --test deletions
+suite teams full "${nodes[@]}" node/interop/teams/run.sh
 suite failover full "${nodes[@]}" node/interop/failover/run.sh --quick
 suite languages full "${nodes[@]}" node/interop/languages/run.sh
 suite systemd full "${nodes[@]}" deploy/tests/systemd.sh

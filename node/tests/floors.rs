@@ -6,10 +6,11 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 /// Modules of the state machine by layer, the lowest first. Modules of one layer do not import each other.
-const CORE_LAYERS: [&[&str]; 11] = [
+const CORE_LAYERS: [&[&str]; 12] = [
     &["limits", "levels", "mutants"],
     &["types"],
     &["encoding", "timers"],
+    &["quotas"],
     &["stream", "value", "cluster"],
     &["keyspace"],
     &["state"],

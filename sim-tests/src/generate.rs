@@ -54,7 +54,7 @@ pub fn plan_on_simulated_disk(seed: u64) -> Plan {
     if 0 < load.resp_one_in {
         add_resp_faults(&mut steps, &mut resp);
     }
-    Plan { seed, tick_ms, setup, load, heal, steps, ..Plan::default() }
+    Plan { seed, tick_ms, setup, load, has_quotas: seed.is_multiple_of(3), heal, steps, ..Plan::default() }
 }
 
 fn setup(rng: &mut Rng) -> SetupPlan {

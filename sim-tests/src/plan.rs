@@ -36,6 +36,8 @@ pub struct Plan {
     pub tick_ms: u64,
     pub setup: SetupPlan,
     pub load: Load,
+    /// The operator sets quotas during the faults.
+    pub has_quotas: bool,
     /// Duration of the phase with faults, in milliseconds. It starts when the clients work.
     pub faults_ms: u64,
     /// Time limit for the recovery, in milliseconds.
@@ -68,6 +70,7 @@ impl Default for Plan {
             tick_ms: 5,
             setup: SetupPlan::default(),
             load: Load::default(),
+            has_quotas: false,
             faults_ms: FAULTS_MS,
             settle_ms: SETTLE_MS,
             heal: Heal::All,

@@ -23,9 +23,13 @@ use crate::plan::{EnginePlan, Heal, Plan};
 use crate::recording::passed;
 use crate::scenarios::Scenario;
 use crate::trace::{self, Trace};
+use crate::workload::Order;
 
 /// Time for which clients work before the first fault.
 const WARM_UP: Duration = Duration::from_secs(2);
+/// They cover most streams and values of the clients. The operator renews one quota after another, at this interval.
+const QUOTA_PREFIXES: [&str; 14] = ["o", "t", "d", "j", "f", "q", "p", "a", "R", "L", "C", "S", "l", "m"];
+const QUOTA_INTERVAL: Duration = Duration::from_secs(2);
 /// Number of operations of each kind that prove progress after the last fault.
 const FRESH_WORK: u64 = 5;
 /// Time limit for the replacement of a member after the repair, with retries by the operator.
@@ -242,7 +246,15 @@ impl<'a> Run<'a> {
         self.cluster.phase("faults");
         self.cluster.objects().set_faults(8);
         let end = self.cluster.elapsed() + Duration::from_millis(plan.faults_ms);
+        let (mut prefixes, mut next_quota) = (QUOTA_PREFIXES.into_iter().cycle(), self.cluster.elapsed());
         while self.cluster.elapsed() < end {
+            if plan.has_quotas
+                && next_quota <= self.cluster.elapsed()
+                && let Some(prefix) = prefixes.next()
+            {
+                self.cluster.order(Order::RenewQuota(prefix));
+                next_quota += QUOTA_INTERVAL;
+            }
             self.step()?;
         }
         Ok(())

@@ -55,8 +55,8 @@ class Cluster:
         # The nodes choose their ids, as in the Helm chart.
         self.has_automatic_ids = False
 
-    def start(self, node: int, *flags: object) -> subprocess.Popen[bytes]:
-        """Starts a node, with its earlier data if it has any. Does not wait until it serves."""
+    def start(self, node: int, *flags: object, **options: Any) -> subprocess.Popen[bytes]:
+        """Starts a node, with its earlier data if it has any. Does not wait until it serves. `options` are those of `Popen`."""
         members = ",".join(f"{member}={HOST}:{port}" for member, port in self.advertised_peer_ports.items())
         command = [
             os.environ["MILLSTREAM_NODE"],
@@ -69,4 +69,4 @@ class Cluster:
             f"--initial-members={members}",
             *flags,
         ]
-        return start(self._stack, command, self._folder / f"node-{node}.log")
+        return start(self._stack, command, self._folder / f"node-{node}.log", **options)

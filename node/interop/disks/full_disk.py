@@ -148,6 +148,14 @@ class Nodes:
             (disk / "other").unlink()
 
 
+def isolate_mounts():
+    # In its own namespace, no mount outlives this program.
+    if not (shutil.which("mkfs.ext4") and Path("/dev/loop-control").exists()) or ctypes.CDLL(None).unshare(CLONE_NEWNS):
+        print("skipped: needs root, loop devices and mkfs.ext4")
+        sys.exit(77)
+    subprocess.run(["mount", "--make-rprivate", "/"], check=True)
+
+
 def mount(stack, path, size_mib):
     image = path.with_suffix(".ext4")
     with image.open("wb") as file:
@@ -269,11 +277,7 @@ def main():
     parser.add_argument("--engine", choices=["sled", "redb"], help="default: both")
     parser.add_argument("--test", choices=tests, help="default: both")
     options = parser.parse_args()
-    # In its own namespace, no mount outlives this program.
-    if not (shutil.which("mkfs.ext4") and Path("/dev/loop-control").exists()) or ctypes.CDLL(None).unshare(CLONE_NEWNS):
-        print("skipped: needs root, loop devices and mkfs.ext4")
-        sys.exit(77)
-    subprocess.run(["mount", "--make-rprivate", "/"], check=True)
+    isolate_mounts()
     for engine in [options.engine] if options.engine else ["sled", "redb"]:
         for test in [options.test] if options.test else tests:
             print(f"{test} on {engine}")

@@ -1071,6 +1071,7 @@ async fn health_and_reflection_are_served() {
         "millstream.v1.DefaultsService",
         "millstream.v1.DeliveryService",
         "millstream.v1.DiagnosticsService",
+        "millstream.v1.QuotaService",
         "millstream.v1.SessionService",
         "millstream.v1.StreamService",
     ];

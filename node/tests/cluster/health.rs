@@ -19,13 +19,14 @@ fn health(cluster: &Cluster, node: u64, service: &str) -> i32 {
     })
 }
 
-const LED: [&str; 10] = [
+const LED: [&str; 11] = [
     "",
     "millstream.v1.StreamService",
     "millstream.v1.ConsumerGroupService",
     "millstream.v1.BatchService",
     "millstream.v1.SessionService",
     "millstream.v1.DefaultsService",
+    "millstream.v1.QuotaService",
     "millstream.v1.DeliveryService",
     "millstream.v1.DiagnosticsService",
     "millstream.admin.v1.UserService",

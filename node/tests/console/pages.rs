@@ -28,6 +28,7 @@ fn every_page_of_a_follower_shows_markup_as_text_and_writes_nothing() {
             "RPUSH <x>list <x>v",
             "SADD <x>set <x>v",
             "ZADD <x>zset 1.5 <x>v",
+            "XQUOTA SET <x>s MAXKEYS 100",
         ] {
             prepare(redis, &[line]).await;
         }
@@ -36,6 +37,7 @@ fn every_page_of_a_follower_shows_markup_as_text_and_writes_nothing() {
             ("/", &["<x>s", "<x>g", "Dead letters</span>"][..]),
             ("/?prefix=<x>", &["<x>g"]),
             ("/streams", &["<x>s", "<x>d"]),
+            ("/usage", &["<x>s", "default"]),
             ("/stream?stream=<x>s", &["<x>f", "<x>v", "Live tail"]),
             ("/stream?stream=<x>s&field=<x>f&value=<x>v", &["1 of 2 entries matches"]),
             ("/stream/entry?stream=<x>s&id=1", &["<x>v", "became a dead letter", "<x>r"]),

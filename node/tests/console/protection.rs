@@ -105,6 +105,7 @@ fn a_session_has_the_current_permissions_of_its_user() {
         }
         for link in [
             "/cluster",
+            "/usage",
             "/stream?stream=salaries",
             "/stream/groups?stream=salaries",
             "/stream/scheduled?stream=salaries",

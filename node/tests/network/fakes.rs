@@ -470,6 +470,10 @@ impl CommandCalls for Idle {
         NodeDescription::default()
     }
 
+    fn usage(&self) -> Vec<millstream_proto::admin::v1::UserUsage> {
+        Vec::new()
+    }
+
     fn named_clients(&self) -> String {
         String::new()
     }

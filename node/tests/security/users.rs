@@ -46,10 +46,7 @@ fn a_user_is_limited_to_its_permissions() {
         assert!(done.starts_with("[-NOPERM ACLs rules changed") && done.ends_with(":1]"), "{done}");
 
         assert_eq!(admin.ask("ACL SETUSER alice off").await, "OK");
-        assert_eq!(alice.ask("ACL WHOAMI").await, no_command("acl|whoami"), "the user can do nothing any more");
-        assert_eq!(alice.ask("XLEN orders:1").await, no_command("xlen"));
-        assert_eq!(admin.ask("ACL SETUSER alice on").await, "OK");
-        assert_eq!(alice.ask("XLEN orders:1").await, ":1");
+        assert_eq!(alice.reply().await, "closed");
         let log = admin.ask("ACL LOG").await;
         assert!(
             log.contains(r#""reason" "auth""#) && log.contains(r#""object" "xdel""#) && !log.contains("nothing"),

@@ -108,6 +108,7 @@ impl Cluster {
                 replayer.check_segments(&replay.state, true).await?;
                 let rows = replay.state.all_rows(replay.blocks());
                 self.witness.note_restored(index, &rows.map_err(|error| ArchiveError::Damaged(error.to_string()))?);
+                self.witness.recount("the archive", &replay.state);
                 self.marks.mark("archive_restored");
             }
             Ok(())

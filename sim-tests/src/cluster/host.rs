@@ -192,7 +192,7 @@ impl Host {
         let leaps = timers.new_life();
         let (probe, state_probe) = match config.data_dir == data_dir {
             true => as_both(Probes { witness: witness.probe(&name), events: events.listener(config.node_id) }),
-            false => as_both(OnlyMarks(witness.probe(&name))),
+            false => as_both(OtherSite(witness.probe(&name))),
         };
         let world = World {
             fs: Arc::new(disk.mount()),
@@ -360,17 +360,25 @@ impl Probe for Probes {
 }
 
 /// The observer of a node whose log is not that of the simulated cluster.
-struct OnlyMarks(NodeProbe);
+struct OtherSite(NodeProbe);
 
-impl StateProbe for OnlyMarks {
+impl StateProbe for OtherSite {
     fn applied(&self, _: u64, _: u64, _: &[u8], outcome: Option<&Outcome>, repeated: bool) {
         if matches!(outcome, Some(Ok(Reply::Imported(_)))) && !repeated {
             self.mark("import_step");
         }
     }
+
+    fn restored(&self, _: u64, state: &State, _: &dyn Blocks) {
+        self.0.recount(state);
+    }
+
+    fn checkpoint(&self, _: u64, state: &State, _: &dyn Blocks) {
+        self.0.recount(state);
+    }
 }
 
-impl Probe for OnlyMarks {
+impl Probe for OtherSite {
     fn mark(&self, name: &'static str) {
         self.0.mark(name);
     }

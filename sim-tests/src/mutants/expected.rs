@@ -185,6 +185,9 @@ table! {
     MergeForgetsReadEntries: AcknowledgedEntriesRest, ["merge_with_crashes"];
     MergeIgnoresLaterAcks: AcknowledgedEntriesRest, ["merge_with_crashes"];
 
+    // Quotas.
+    QuotaMissesTrims: QuotasMatchRecount, ["merge_with_crashes"];
+
     // Mistakes of operators.
     CopyNotNoticed: HealthReportsEachDanger, ["cloned_cluster"];
     OwnWindowUsed: NoMistakeDestroysData, ["differing_windows"];

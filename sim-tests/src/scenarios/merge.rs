@@ -18,6 +18,7 @@ use super::merge_clients::{Ledger, job_of, produce, work};
 use super::tools::*;
 use crate::checks::Check;
 use crate::cluster::{Cluster, Failure, Life, SITE_STREAM, Setup, failure};
+use crate::workload::Order;
 
 pub(super) const WITH_CRASHES: Scenario = Scenario { name: "merge_with_crashes", setup, run: with_crashes };
 
@@ -46,6 +47,8 @@ fn with_crashes(cluster: &mut Cluster) -> Result<(), Failure> {
         cluster.spawn_client(work(second, "second", ledger.clone())),
     ];
     finish_jobs(cluster, &ledger, 30)?;
+    let quota = begin(cluster, &NODES, async |client| client.call(Order::large_quota(SITE_STREAM)).await);
+    join(cluster, quota)?.map_err(|error| failure(Check::OrderIsCarriedOut, error))?;
     for step in 1..=STEPS {
         for is_leader_victim in [false, true] {
             let mistake = make_mistake(cluster, &ledger)?;

@@ -134,6 +134,7 @@ pub(super) fn of_command(command: &Command) -> Option<String> {
         | Command::SetTimeOffset(_)
         | Command::SetHold(_)
         | Command::SetExpectations(_)
+        | Command::SetQuota(_)
         | Command::FinishUpgrade(_)
         | Command::FinalizeDeletions(_)
         | Command::RecordRefusal(_)

@@ -17,6 +17,9 @@ impl Witness {
             (Check::CheckpointsEndBetweenCommands, inner.checkpoints, "checkpoints"),
             (Check::LoadedSegmentsAreUnchanged, inner.checkpoints, "checkpoints"),
         ];
+        if 0 < inner.recounts {
+            examined.push((Check::QuotasMatchRecount, inner.recounts, "states"));
+        }
         examined.extend(inner.checked.iter().map(|&check| match check {
             Check::ReplicasAreTheSame => (check, inner.states.indexes().count() as u64, "states"),
             Check::QueriesMatchModel => (check, inner.queries, "queries"),

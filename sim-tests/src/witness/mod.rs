@@ -40,7 +40,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use millstream_node::replica::StateAccess;
-use millstream_streams::{Command, Entry, EntryId, RangeQuery, RowKey, StreamName};
+use millstream_streams::{Command, Entry, EntryId, RangeQuery, RowKey, State, StreamName};
 use parking_lot::{Mutex, MutexGuard};
 pub use probe::NodeProbe;
 
@@ -74,6 +74,8 @@ struct Inner {
     marks_of: BTreeMap<(String, &'static str), u64>,
     queries: u64,
     checkpoints: u64,
+    /// Number of states with quotas.
+    recounts: u64,
     /// Number of commands in the last replay.
     commands: u64,
     /// The checks that were made on the last replay.
@@ -99,6 +101,7 @@ impl Witness {
             marks_of,
             queries: 0,
             checkpoints: 0,
+            recounts: 0,
             commands: 0,
             checked: Vec::new(),
             applied_at: BTreeMap::new(),
@@ -172,10 +175,21 @@ impl Witness {
         for (node, access) in node_states {
             let Some(access) = access.upgrade() else { continue };
             access.with_state(&mut |index, state, blocks| {
+                self.recount(&node, state);
                 let mut inner = self.lock();
                 let seen = inner.states.observe(&node, index, state, blocks);
                 inner.note(Check::ReplicasAreTheSame, seen);
             });
+        }
+    }
+
+    /// Compares the usage of the quotas in a state with a recount. `owner` says whose state it is.
+    pub fn recount(&self, owner: &str, state: &State) {
+        if state.quotas().next().is_some() {
+            let mut inner = self.lock();
+            inner.recounts += 1;
+            let seen = state.verify_quotas().map_err(|it| format!("{owner} at {}: {it}", state.applied_index()));
+            inner.note(Check::QuotasMatchRecount, seen);
         }
     }
 

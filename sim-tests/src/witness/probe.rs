@@ -28,6 +28,13 @@ impl Witness {
     }
 }
 
+impl NodeProbe {
+    /// See [`Witness::recount`].
+    pub fn recount(&self, state: &State) {
+        self.witness.recount(&self.node, state);
+    }
+}
+
 impl StateProbe for NodeProbe {
     fn applied(&self, index: u64, term: u64, proposal: &[u8], outcome: Option<&Outcome>, repeated: bool) {
         if repeated {
@@ -50,6 +57,7 @@ impl StateProbe for NodeProbe {
     }
 
     fn restored(&self, index: u64, state: &State, blocks: &dyn Blocks) {
+        self.recount(state);
         let mut inner = self.witness.lock();
         let seen = inner.log.restored(&self.node, index);
         inner.note(Check::AllApplyTheSame, seen);
@@ -58,6 +66,7 @@ impl StateProbe for NodeProbe {
     }
 
     fn checkpoint(&self, index: u64, state: &State, blocks: &dyn Blocks) {
+        self.recount(state);
         let mut inner = self.witness.lock();
         inner.checkpoints += 1;
         if inner.within_commands.contains(&index) {

@@ -46,6 +46,7 @@ async function prepare(cluster) {
     overview: "/",
     cluster: "/cluster",
     streams: "/streams",
+    usage: "/usage",
     entries: "/stream?stream=orders",
     "no-match": "/stream?stream=orders&value=nothing",
     groups: "/stream/groups?stream=orders",
