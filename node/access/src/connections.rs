@@ -296,6 +296,10 @@ pub struct Meter {
 }
 
 impl Meter {
+    pub fn usage(&self) -> &Usage {
+        &self.usage
+    }
+
     #[inline]
     pub fn count_call(&self) {
         self.connection.traffic.calls.fetch_add(1, Ordering::Relaxed);

@@ -17,6 +17,8 @@ pub struct Traffic {
 pub struct Usage {
     /// Those that are open now.
     pub connections: AtomicU64,
+    /// The gRPC calls in progress that may wait for entries. They are only counted for a user with `max-connections`.
+    pub waiting_calls: AtomicU64,
     pub traffic: Traffic,
     /// The calls that have returned an error.
     pub errors: AtomicU64,

@@ -59,8 +59,8 @@ pub(super) fn check_again<B>(
             Ok(()) => Ok(caller),
             Err(_) => {
                 permit_again(&service, &caller, &path, |caller| check_rpc(caller, &path)).await.inspect_err(|_| {
-                    if let Ok(call) = MeteredCall::begin(&client, &caller) {
-                        call.0.count_error();
+                    if let Ok(call) = MeteredCall::begin(&client, &caller, &path) {
+                        call.meter.count_error();
                     }
                 })
             }

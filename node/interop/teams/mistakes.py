@@ -1,6 +1,7 @@
 """The mistakes of the team `shop`: `mistakes.py NAME REDIS_PORT GRPC_PORT PASSWORD`.
 
-Each prints a line when it has reached its full extent, and continues until it is killed. Errors do not stop it, as in a program that retries.
+Each prints a line when it has reached its full extent, and continues until it is killed. Errors do not stop it, as in a program
+that retries.
 """
 
 import base64
@@ -123,7 +124,9 @@ MISTAKES = {
     "large-hash": large_hash,
     "never-trimmed": lambda: repeat(lambda _: ("XADD", "shop:orders", "*", "data", os.urandom(10_000)), depth=100),
     "growing-hash": lambda: repeat(lambda n: ("HSET", "shop:hash", n, "x" * 10_000), depth=100),
-    "scheduled-entries": lambda: repeat(lambda _: ("XSCHEDULE", "ADD", "shop:later", "DELAY", 3_600_000, "a", "x" * 10_000), depth=100),
+    "scheduled-entries": lambda: repeat(
+        lambda _: ("XSCHEDULE", "ADD", "shop:later", "DELAY", 3_600_000, "a", "x" * 10_000), depth=100
+    ),
     "endless-script": lambda: repeat(lambda _: ("EVAL", "redis.call('INCR', 'shop:n') while true do end", 0), connections=50),
     "leaked-connections": leaked_connections,
 }

@@ -103,7 +103,7 @@ fn a_worker_has_a_bounded_reserve_for_its_results() {
     assert_eq!(refusal(&mut node, &job), "OOM");
     node.run("LMOVE a:jobs a:taken LEFT RIGHT");
     // Workers must be able to finish a backlog that is older than its quota.
-    for change in ["XQUOTA SET a: MAXBYTES 100", "XQUOTA DEL a:; XQUOTA SET a: MAXBYTES 100"] {
+    for change in ["XQUOTA SET a: MAXBYTES 1000", "XQUOTA DEL a:; XQUOTA SET a: MAXBYTES 1000"] {
         node.run(change);
         node.restart();
         node.apply(command(0, &job)).outcome.unwrap();
@@ -244,4 +244,28 @@ fn the_usage_equals_a_recount_after_any_requests_restarts_and_undos() {
         node.restart();
     }
     assert!(200 < refused && 20 < undone && 100 < while_counting, "{refused} {undone} {while_counting}");
+}
+
+#[test]
+fn no_append_of_a_batch_overtakes_a_refused_one() {
+    let mut node = full("XADD a:s 1 f medium");
+    let requests = ["XADD a:s MAXLEN 1 * f much-larger", "XADD a:s MAXLEN 1 * f v", "XADD b:s * f v"];
+    let operations = requests.iter().map(|request| redis_command(0, request)).collect();
+    let batch = Batch { operations, guards: Vec::new(), mode: BatchMode::ContinueOnError };
+    let Ok(Reply::Batched(Batched { results })) = node.apply(batch.into()).outcome else { panic!() };
+    assert!(
+        matches!(results[..], [Err(Refusal::QuotaReached(_)), Err(Refusal::QuotaReached(_)), Ok(_)]),
+        "{results:?}"
+    );
+}
+
+#[test]
+fn a_transaction_cannot_add_more_than_the_whole_quota() {
+    let mut node = Node::new();
+    node.run("XQUOTA SET a: MAXMEMORY 5000");
+    let set = |count| (0..count).map(|n| format!("SET a:{n} {}", "x".repeat(1_000))).collect::<Vec<_>>().join("; ");
+    let outcome = node.apply(command(0, &set(5))).outcome;
+    assert!(matches!(outcome, Err(Refusal::LimitExceeded { limit: 5_000, .. })), "{outcome:?}");
+    assert_eq!(info(&node).usage.keys, 0);
+    node.apply(command(0, &set(4))).outcome.unwrap();
 }

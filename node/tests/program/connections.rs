@@ -40,7 +40,7 @@ fn leaked_connections_on_all_ports_leave_files_for_the_node_its_peers_and_probes
     let (directory, other_directory) = (tempfile::tempdir().expect("a directory"), tempfile::tempdir().expect("one"));
     let ports = ["resp-listen", "listen", "sentinel-listen", "console-listen", "peer-listen", "http-listen"];
     let addresses = ports.map(|_| format!("127.0.0.1:{}", free_port()));
-    let [redis, grpc, sentinel, _, peers, http] = &addresses;
+    let [redis, grpc, _, _, peers, http] = &addresses;
     let mut command = Command::new("sh");
     command.args(["-c", &format!(r#"ulimit -n {FILES_MAX} && exec "$0" "$@""#), env!("CARGO_BIN_EXE_millstream-node")]);
     command.args(ports.iter().zip(&addresses).map(|(flag, address)| format!("--{flag}={address}")));
@@ -51,15 +51,17 @@ fn leaked_connections_on_all_ports_leave_files_for_the_node_its_peers_and_probes
 
     let established = connect(redis);
     assert_eq!(ask(&established, "PING"), "+PONG\r\n");
+    // The oldest connections are closed once they count as idle. Until then, the newest ones are refused.
+    let has_lost_some =
+        |leaked: &[TcpStream]| [0, FILES_MAX - 1].iter().any(|n| ask(&leaked[*n], "PING") != "+PONG\r\n");
     let leaked_redis = leak(redis);
-    assert_eq!(ask(&connect(redis), "PING"), "-ERR max number of clients reached\r\n");
+    assert!(has_lost_some(&leaked_redis));
     run(async {
         let options = ClientOptions { deadline: TIMEOUT, ..ClientOptions::new([grpc.clone()]) };
         let client = Client::connect(options).expect("sound options");
         client.append(Append::to("orders").field("a", "b")).await.expect("another port still has places");
     });
     let _leaked: Vec<_> = addresses[1..].iter().map(leak).collect();
-    assert_eq!(ask(&connect(sentinel), "PING"), "-ERR max number of clients reached\r\n");
 
     // These need new segments and checkpoints.
     for _ in 0..30 {

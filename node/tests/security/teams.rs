@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use millstream_client::proto::admin::{GetUsageRequest, UserUsage};
-use millstream_client::{Append, Client, ErrorReason};
+use millstream_client::{Append, Client, EntryId, ErrorReason, Read};
 use millstream_node::config::Config;
 
 use crate::resp::support::{Redis, blocked, with_resp};
@@ -103,6 +103,26 @@ fn a_user_gets_no_more_connections_than_its_limit() {
         assert!(error.to_string().contains(refusal), "{error}");
         drop(first);
         client.append(order()).await.expect("room");
+    });
+}
+
+#[test]
+fn the_waiting_calls_of_one_connection_are_limited_too() {
+    let cluster = Cluster::start(1, with_resp);
+    run(async {
+        let admin = &mut Redis::connect(&cluster, 1);
+        create_team(admin, "shop", "max-connections=5").await;
+        let client = grpc(&cluster, 1);
+        let read = || Read::new().after("shop:orders", EntryId::MIN);
+        let waiting = futures::future::try_join_all((0..100).map(|_| client.read(read().wait(TIMEOUT))));
+        let (waited, ()) = tokio::join!(waiting, async {
+            until(async || usage(&cluster, 1).await.calls == 100).await;
+            let error = client.with_deadline(Duration::from_secs(1)).read(read()).await.expect_err("no room");
+            assert!(error.to_string().contains("the user shop has 100 reads and workers in progress"), "{error}");
+            client.append(order()).await.expect("other calls continue");
+        });
+        waited.expect("they have had room");
+        client.read(read()).await.expect("room");
     });
 }
 

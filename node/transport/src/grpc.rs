@@ -35,6 +35,8 @@ const CANCELLED_MAX: usize = 16_384;
 
 /// How long a connection that must close stays open after its last call, so that the client gets the response.
 const LINGER_TIME: Duration = Duration::from_millis(250);
+/// Such a connection is closed after this time even if it has calls.
+const CLOSING_TIME_MAX: Duration = Duration::from_secs(5);
 
 /// A connection, as the calls on it see it.
 pub struct Connection {
@@ -169,10 +171,11 @@ async fn until(client: &ClientConnection, condition: fn(&ClientConnection) -> bo
     .await;
 }
 
-/// A client that has leaked its connection may never react to GOAWAY.
+/// A client that has leaked its connection may never react to GOAWAY, and may never read the responses of its calls.
 async fn closed_and_idle(client: &ClientConnection) {
     until(client, ClientConnection::must_close).await;
-    loop {
+    let end = tokio::time::Instant::now() + CLOSING_TIME_MAX;
+    while tokio::time::Instant::now() < end {
         tokio::time::sleep(LINGER_TIME).await;
         if client.idle_since().is_some_and(|since| LINGER_TIME <= since.elapsed()) {
             return;

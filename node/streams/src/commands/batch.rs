@@ -3,6 +3,7 @@ use minicbor::{Decode, Decoder, Encode, Encoder, decode, encode};
 use super::common::apply::{Apply, Context, Stop};
 pub use super::common::guard::Guard;
 use super::common::nesting::{decode_operation_results, decode_operations};
+use super::common::quota_rules::RefusedAppends;
 use super::common::transaction_memory::TransactionMemory;
 use super::{Command, Outcome, Reply};
 use crate::encoding::block::BlockError;
@@ -202,11 +203,13 @@ impl Batch {
         }
         let memory = checks_memory.then(|| TransactionMemory::begin(context.state));
         context.ignores_memory_limit = true;
+        let mut refused = RefusedAppends::default();
         let run = |each: &Command| match memory {
             Some(memory) if each.may_add_values() && memory.is_exhausted(context.state) => {
                 Ok(Err(Refusal::OutOfMemory))
             }
-            _ => each.run(context),
+            _ if context.state.keyspace.quotas().is_empty() => each.run(context),
+            _ => refused.run_in_order(each, context),
         };
         let results: Result<_, BlockError> = self.operations.iter().map(run).collect();
         context.ignores_memory_limit = ignored_before;

@@ -12,7 +12,7 @@ impl Stream {
     /// Removes a group without its rows, of which only the head depends on the stream. The same command must delete this stream.
     pub(crate) fn take_group(&mut self, name: &GroupName) -> Option<Group> {
         let mut group = Arc::unwrap_or_clone(self.groups.remove(name)?);
-        self.group_bytes -= std::mem::take(&mut group.counted_bytes);
+        self.group_changes.get_or_insert_default().bytes -= std::mem::take(&mut group.counted_bytes);
         group.mark_head();
         group.newly_finished = None;
         Some(group)

@@ -67,10 +67,16 @@ pub(crate) struct Stream {
     dirty_groups: CowSet<GroupName>,
     /// Rows of the stream were passed on for writing.
     stored: bool,
+    /// `None` if no group has changed since the last freeze.
+    group_changes: Option<Box<GroupChanges>>,
+}
+
+#[derive(Debug, Clone, Default)]
+struct GroupChanges {
     /// The sum of [`Group::counted_bytes`].
-    group_bytes: u64,
+    bytes: u64,
     /// The group that was last handed out to be changed. Only its [`Group::counted_bytes`] may be outdated.
-    open_group: Option<GroupName>,
+    open: Option<GroupName>,
 }
 
 /// What only some streams track about their groups and indexes. A million others must take little memory.
@@ -135,8 +141,7 @@ impl Stream {
             dirty_head: true,
             dirty_groups: CowSet::default(),
             stored: false,
-            group_bytes: 0,
-            open_group: None,
+            group_changes: None,
         }
     }
 
@@ -194,9 +199,10 @@ impl Stream {
 
     /// The entries, and a group to change.
     pub(crate) fn with_group(&mut self, name: &GroupName) -> Option<(&Entries, &mut Group)> {
-        if self.open_group.as_ref() != Some(name) && self.groups.contains_key(name) {
+        let open = self.group_changes.as_ref().and_then(|changes| changes.open.as_ref());
+        if open != Some(name) && self.groups.contains_key(name) {
             self.count_open_group();
-            self.open_group = Some(name.clone());
+            self.group_changes.get_or_insert_default().open = Some(name.clone());
             self.dirty_groups.insert(name.clone());
         }
         let group = Arc::make_mut(self.groups.get_mut(name)?);
@@ -214,11 +220,11 @@ impl Stream {
 
     /// Takes over what a command has changed in the group from [`Stream::with_group`].
     fn count_open_group(&mut self) {
-        if let Some(name) = &self.open_group
+        if let Some(GroupChanges { bytes, open: Some(name) }) = self.group_changes.as_deref_mut()
             && let Some(group) = self.groups.get_mut(name)
         {
             let group = Arc::make_mut(group);
-            count_group(&mut self.group_bytes, name, group);
+            count_group(bytes, name, group);
             if let Some(ranges) = group.newly_finished.take() {
                 self.add_noted(ranges);
             }
@@ -229,7 +235,8 @@ impl Stream {
     /// last one.
     pub(crate) fn dirty_bytes(&mut self) -> u64 {
         self.count_open_group();
-        let groups = self.group_bytes + DELETION_BYTES * self.gone_group_count() as u64;
+        let changed = self.group_changes.as_ref().map_or(0, |changes| changes.bytes);
+        let groups = changed + DELETION_BYTES * self.gone_group_count() as u64;
         let schedule = self.schedule.as_ref().map_or(0, |schedule| schedule.dirty_bytes());
         let finished = self.finished().map_or(0, Finished::dirty_bytes);
         self.entries.dirty_bytes() + self.producers().dirty_bytes() + groups + schedule + finished
@@ -275,7 +282,7 @@ impl Stream {
     pub(crate) fn add_group(&mut self, name: GroupName, mut group: Group) {
         debug_assert!(!self.groups.contains_key(&name), "the group {name:?} exists already");
         self.dirty_groups.insert(name.clone());
-        count_group(&mut self.group_bytes, &name, &mut group);
+        count_group(&mut self.group_changes.get_or_insert_default().bytes, &name, &mut group);
         self.note_new_group(&group);
         self.groups.insert(name.clone(), Arc::new(group));
         self.index_group(&name);
@@ -284,7 +291,7 @@ impl Stream {
     /// Deletes a group; false if it does not exist.
     pub(crate) fn delete_group(&mut self, name: &GroupName) -> bool {
         let Some(group) = self.groups.remove(name) else { return false };
-        self.group_bytes -= group.counted_bytes;
+        self.group_changes.get_or_insert_default().bytes -= group.counted_bytes;
         self.note_deleted_group(&group);
         self.index_group(name);
         if let Some(timers) = &mut self.timers {

@@ -137,8 +137,7 @@ impl Stream {
     /// Takes the changes since the last freeze.
     pub(crate) fn freeze(&mut self, info: &KeyInfo, frozen: &mut Piece) {
         self.stored = true;
-        self.group_bytes = 0;
-        self.open_group = None;
+        self.group_changes = None;
         if let Some(tracking) = self.tracking.as_mut().filter(|tracking| !tracking.gone_groups.is_empty()) {
             frozen.delete(GoneGroups(info.incarnation, std::mem::take(&mut tracking.gone_groups)));
         }

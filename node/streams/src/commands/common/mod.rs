@@ -5,7 +5,7 @@
 //! - [`applied`]: the results of a log entry. [`read_ahead`] finds the blocks that an entry will need.
 //! - [`requests`] applies each request once. [`rule_set`] lists the steps and limits that earlier releases replace.
 //! - [`effects`]: the writes of scripts.
-//! - [`full_streams`] and [`quota_check`] refuse requests for which there is no room.
+//! - [`full_streams`], [`quota_check`] and [`quota_rules`] refuse requests for which there is no room.
 //! - [`expiry`] deletes what has expired. [`notify`] and [`stream_events`] publish keyspace notifications.
 //! - [`transaction_limits`] and [`transaction_memory`]: the limits that the commands of a transaction share.
 
@@ -24,9 +24,10 @@ pub(super) mod parts;
 mod pause;
 pub(super) mod proposal;
 mod quota_check;
+pub(super) mod quota_rules;
 pub(super) mod read_ahead;
 pub(super) mod removal;
-mod requests;
+pub(crate) mod requests;
 pub(crate) mod rule_set;
 mod stream_events;
 mod transaction_limits;
