@@ -49,6 +49,7 @@ operations! {
     Append DeleteEntries Trim DeleteStream DeleteAll SetLastId ConfigureStream RecordIdempotency
     CreateGroup SetGroupPosition DeleteGroup CreateConsumer DeleteConsumer
     ReadGroup Ack AckAndDelete Nack Claim AutoClaim Settle Schedule CancelScheduled
+    SetString SetHashFields DeleteHashFields
     Range Read GetStream InspectStream GetPending ListPending ListGroups ListConsumers
 }
 

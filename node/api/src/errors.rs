@@ -124,6 +124,14 @@ impl ApiError {
         if let NoRoom::UserLimit { max, .. } = why { error.with("limit", max) } else { error }
     }
 
+    /// A user with `max-connections` has `max` calls that may wait for entries.
+    pub(crate) fn too_many_waiting_calls(user: &str, max: u64) -> Self {
+        let message = format!(
+            "the user {user} has {max} reads and workers in progress; end unused ones, or raise max-connections"
+        );
+        Self { message, ..Self::overloaded(max) }
+    }
+
     /// The results of request keys have reached `bytes_max`, or the user's share of it. The next ones expire after `wait`.
     pub(crate) fn too_many_request_keys(bytes_max: u64, wait: Duration) -> Self {
         let message = Refusal::TooManyRequestKeys.to_string();
@@ -262,10 +270,12 @@ impl From<Refusal> for ApiError {
                 Self::invalid("stream", message).with("indexed", indexed).with("length", length)
             }
             Refusal::WrongType { .. } | Refusal::NoKeyField { .. } => Self::invalid("stream", message),
-            // Only commands of Redis clients get these.
-            Refusal::OutOfMemory | Refusal::Value(_) | Refusal::Outdated | Refusal::ReplyNotKept => {
-                Self::invalid("message", message)
+            // A worker must wait with its result, instead of failing its entry.
+            Refusal::OutOfMemory => {
+                let message = "the values have reached maxmemory; retry when some are deleted".to_owned();
+                Self { retry_delay: Some(STREAM_FULL_DELAY), ..Self::new(reasons::STREAM_FULL.number, message) }
             }
+            Refusal::Value(_) | Refusal::Outdated | Refusal::ReplyNotKept => Self::invalid("message", message),
             // The service checks the permission again.
             Refusal::UsersChanged { .. } => Self::new(ErrorReason::PermissionDenied, message),
         }

@@ -6,7 +6,8 @@
 //! - [`parse`], [`response`]: parts of requests and responses. [`codec`]: their bytes.
 //! - [`errors`]: errors with their reasons. [`advice`]: what they say about holds and other nodes.
 //! - [`router`]: the handler of each path, and what applies to every call, such as deadlines. [`credentials`]: who calls.
-//! - [`users`]: the service for users. [`quotas`]: that for quotas. [`metered`] counts each call for its user.
+//! - [`users`]: the service for users. [`quotas`]: that for quotas. [`values`]: that for strings and hashes.
+//! - [`metered`] counts each call for its user.
 //! - [`health`]: the health service, `grpc.health.v1`.
 
 mod advice;
@@ -42,6 +43,7 @@ mod streams;
 mod tests;
 mod undo;
 mod users;
+mod values;
 
 use std::sync::Arc;
 
@@ -55,6 +57,7 @@ use millstream_proto::admin::v1::{archive_service_server, cluster_service_server
 use millstream_proto::v1::{
     batch_service_server, consumer_group_service_server, defaults_service_server, delivery_service_server,
     diagnostics_service_server, quota_service_server, session_service_server, stream_service_server,
+    value_service_server,
 };
 use prost::Message;
 use prost_types::FileDescriptorSet;
@@ -104,6 +107,7 @@ pub fn handler(admin: Admin, bug_report: BugReport, stopping: watch::Receiver<bo
         .rpcs(batch_service_server::SERVICE_NAME, batch::RPCS)
         .rpcs(session_service_server::SERVICE_NAME, sessions::RPCS)
         .rpcs(quota_service_server::SERVICE_NAME, quotas::RPCS)
+        .rpcs(value_service_server::SERVICE_NAME, values::RPCS)
         .method(cluster::BACKUP, cluster::backups(api.admin.clone()))
         .method(bug_report::PATH, bug_report::handler(bug_report))
         .rpcs(cluster_service_server::SERVICE_NAME, cluster::RPCS)

@@ -160,11 +160,11 @@ impl Router {
         Box::pin(async move {
             let (api, caller, call) = (&*api, &caller, &call);
             let handler = tower::service_fn(move |request: tonic::Request<Bytes>| async move {
-                call.0.count_received(request.get_ref().len());
+                call.meter.count_received(request.get_ref().len());
                 let result = rpc(api, caller, request.into_inner()).await;
                 match &result {
-                    Ok(response) => call.0.count_sent(response.get_ref().len()),
-                    Err(_) => call.0.count_error(),
+                    Ok(response) => call.meter.count_sent(response.get_ref().len()),
+                    Err(_) => call.meter.count_error(),
                 }
                 result.map_err(|status| advice::complete(status, &api.service))
             });
@@ -184,15 +184,16 @@ impl Router {
         }
         let origin = Origin { protocol: "grpc", address: connection.client.peer };
         if let Some(caller) = credentials::caller(&self.api.service, &request, connection) {
-            let call = MeteredCall::begin(&connection.client, &caller)?;
+            let call = MeteredCall::begin(&connection.client, &caller, request.uri().path())?;
             return Ok(handle(Caller { origin, ..caller }, call, request, connection));
         }
         let caller = credentials::check_again(self.api.service.clone(), &request, connection);
         // The call may outlive the borrowed connection.
         let connection = Connection::new(connection.client.clone());
         Ok(Box::pin(async move {
-            let begin = |caller| Ok((MeteredCall::begin(&connection.client, &caller)?, caller));
-            match caller.await.map_err(ApiError::from).and_then(begin) {
+            let caller = caller.await.map_err(ApiError::from);
+            let begin = |caller| Ok((MeteredCall::begin(&connection.client, &caller, request.uri().path())?, caller));
+            match caller.and_then(begin) {
                 Ok((call, caller)) => handle(Caller { origin, ..caller }, call, request, &connection).await,
                 Err(error) => Ok(Status::from(error).into_http()),
             }

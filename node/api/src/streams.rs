@@ -120,6 +120,7 @@ impl Call for pb::ReadRequest {
                 entries: payloads.entries(&found.ids)?,
                 next_after: Some(response::id(found.next_after)),
                 more: found.more,
+                trimmed_id: found.trimmed_id.map(response::id),
             })
         };
         let streams = read.streams.iter().zip(found).map(stream).collect::<Result<_>>()?;

@@ -50,8 +50,11 @@ impl State {
         blocks: &dyn Blocks,
         has_client: bool,
     ) -> Result<Applied, ApplyError> {
-        let Decoded { bytes, proposal, fingerprint } = decoded;
+        let Decoded { bytes, proposal, mut fingerprint } = decoded;
         let command = &proposal.command;
+        if let Some(request) = proposal.request.filter(|request| request.is_key()) {
+            fingerprint = self.key_fingerprint(request, command, fingerprint);
+        }
         debug_assert!(
             self.meta.applied < index || crate::mutant!(AppliesTwice),
             "entry {index} is applied after entry {}",

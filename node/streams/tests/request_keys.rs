@@ -152,3 +152,39 @@ fn a_batch_that_a_full_stream_has_refused_completely_is_not_kept() {
         assert_eq!(replica.state.stream_info(&"s".parse().unwrap()).unwrap().length, u64::from(!is_kept));
     }
 }
+
+#[test]
+fn a_repetition_may_belong_to_another_trace() {
+    for (rules, is_same) in [(Rules::V0_6, false), (Rules::V0_7, true)] {
+        let mut replica = Replica::upgraded();
+        replica.apply(None, WriteValues::switch_to(rules).into());
+        replica.send(1, "XADD s * f v traceparent 1").outcome.unwrap();
+        assert_eq!(replica.send(1, "XADD s * f v traceparent 2 tracestate 3").repeated, is_same);
+        assert_eq!(replica.send(1, "XADD s * f v").repeated, is_same);
+        assert_eq!(replica.send(1, "XADD s * f w traceparent 1").outcome, Err(Refusal::SequenceReused { sequence: 0 }));
+    }
+}
+
+#[test]
+fn a_traced_request_can_be_repeated_across_the_switch_of_the_rules() {
+    let mut replica = Replica::upgraded();
+    replica.send(1, "XADD s * f v traceparent 1").outcome.unwrap();
+    replica.apply(None, WriteValues::switch_to(Rules::V0_7).into());
+    assert!(replica.send(1, "XADD s * f v traceparent 1").repeated);
+}
+
+#[test]
+fn only_the_rules_of_0_6_record_a_refusal_at_maxmemory() {
+    for (rules, is_kept) in [(Rules::V0_6, true), (Rules::V0_7, false)] {
+        let mut replica = Replica::upgraded();
+        replica.apply(None, WriteValues::switch_to(rules).into());
+        replica
+            .apply(None, WriteValues::internal(Vec::new(), KeyWrite::SetMemoryLimit(1 << 20)).into())
+            .outcome
+            .unwrap();
+        replica.apply(None, redis_command(0, "SETRANGE large 2000000 x")).outcome.unwrap();
+        assert_eq!(replica.send(1, "SET a b").outcome, Err(Refusal::OutOfMemory));
+        replica.apply(None, redis_command(0, "DEL large"));
+        assert_eq!(replica.send(1, "SET a b").outcome.is_err(), is_kept);
+    }
+}

@@ -9,4 +9,5 @@ mod reasons;
 mod requests;
 mod streams;
 pub(crate) mod support;
+mod values;
 mod waits;

@@ -1074,6 +1074,7 @@ async fn health_and_reflection_are_served() {
         "millstream.v1.QuotaService",
         "millstream.v1.SessionService",
         "millstream.v1.StreamService",
+        "millstream.v1.ValueService",
     ];
     assert_eq!(names, expected);
 

@@ -310,7 +310,8 @@ pub struct RequestIdentity {
     /// has separate keys, which cover all streams and calls. The same key with another request is refused with
     /// IDEMPOTENCY_CONFLICT. While the kept results have reached `request-keys-max-bytes`, or the user's share of it, new
     /// keys are refused with OVERLOADED. Below feature level 11, keys are refused with INVALID_ARGUMENT. STREAM_FULL
-    /// is not kept as a result, and neither is a batch that has changed nothing because of it.
+    /// is not kept as a result, and neither is a batch that has changed nothing because of it. From feature level 13 on,
+    /// requests count as the same if their entries differ only in the fields `traceparent` and `tracestate`.
     #[prost(string, tag = "4")]
     pub key: ::prost::alloc::string::String,
 }
@@ -1147,6 +1148,11 @@ pub struct StreamEntries {
     /// There may be more entries after `next_after`.
     #[prost(bool, tag = "4")]
     pub more: bool,
+    /// Set if a trim or the retention has deleted entries after the requested id: the greatest id among them. For deletions
+    /// before the node's last start, it knows only an upper bound, and so can also set this if the requested entry was the
+    /// last one deleted. Absent in a batch, and from nodes before 0.7.0.
+    #[prost(message, optional, tag = "5")]
+    pub trimmed_id: ::core::option::Option<EntryId>,
 }
 /// Response of StreamService.Read. All lists are empty if no entry arrived during the wait.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -8475,6 +8481,758 @@ pub mod delivery_service_server {
         const NAME: &'static str = SERVICE_NAME;
     }
 }
+/// Request of ValueService.SetString.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SetStringRequest {
+    /// The key, 1 to 1,024 bytes.
+    #[prost(string, tag = "1")]
+    pub key: ::prost::alloc::string::String,
+    /// The new value.
+    #[prost(bytes = "bytes", tag = "2")]
+    pub value: ::prost::bytes::Bytes,
+    /// The key is deleted after this time, at most ten years. 0: it is kept.
+    #[prost(uint64, tag = "3")]
+    pub ttl_ms: u64,
+    /// Makes the call safe to retry. Absent: a repeated call is applied again.
+    #[prost(message, optional, tag = "4")]
+    pub request: ::core::option::Option<RequestIdentity>,
+}
+/// Response of ValueService.SetString.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SetStringResponse {
+    /// The answering node and the log index of its state.
+    #[prost(message, optional, tag = "1")]
+    pub header: ::core::option::Option<ResponseHeader>,
+    /// The position of the command in the log.
+    #[prost(message, optional, tag = "2")]
+    pub receipt: ::core::option::Option<Receipt>,
+}
+/// Request of ValueService.GetString.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GetStringRequest {
+    /// The key, 1 to 1,024 bytes.
+    #[prost(string, tag = "1")]
+    pub key: ::prost::alloc::string::String,
+    /// How current the answer must be. Absent: linearizable.
+    #[prost(message, optional, tag = "2")]
+    pub options: ::core::option::Option<ReadOptions>,
+}
+/// Response of ValueService.GetString.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GetStringResponse {
+    /// The answering node and the log index of its state.
+    #[prost(message, optional, tag = "1")]
+    pub header: ::core::option::Option<ResponseHeader>,
+    /// Absent: the key does not exist.
+    #[prost(bytes = "bytes", optional, tag = "2")]
+    pub value: ::core::option::Option<::prost::bytes::Bytes>,
+}
+/// Request of ValueService.SetHashFields.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct SetHashFieldsRequest {
+    /// The key, 1 to 1,024 bytes.
+    #[prost(string, tag = "1")]
+    pub key: ::prost::alloc::string::String,
+    /// 1 to 10,000 fields. The other fields of the hash stay.
+    #[prost(message, repeated, tag = "2")]
+    pub fields: ::prost::alloc::vec::Vec<Field>,
+    /// Makes the call safe to retry. Absent: a repeated call is applied again.
+    #[prost(message, optional, tag = "3")]
+    pub request: ::core::option::Option<RequestIdentity>,
+}
+/// Response of ValueService.SetHashFields.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SetHashFieldsResponse {
+    /// The answering node and the log index of its state.
+    #[prost(message, optional, tag = "1")]
+    pub header: ::core::option::Option<ResponseHeader>,
+    /// The position of the command in the log.
+    #[prost(message, optional, tag = "2")]
+    pub receipt: ::core::option::Option<Receipt>,
+    /// Number of fields that the hash did not have before.
+    #[prost(uint64, tag = "3")]
+    pub added: u64,
+}
+/// Request of ValueService.DeleteHashFields.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DeleteHashFieldsRequest {
+    /// The key, 1 to 1,024 bytes.
+    #[prost(string, tag = "1")]
+    pub key: ::prost::alloc::string::String,
+    /// The names of 1 to 10,000 fields. Unknown ones are ignored.
+    #[prost(bytes = "bytes", repeated, tag = "2")]
+    pub names: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
+    /// Makes the call safe to retry. Absent: a repeated call is applied again.
+    #[prost(message, optional, tag = "3")]
+    pub request: ::core::option::Option<RequestIdentity>,
+}
+/// Response of ValueService.DeleteHashFields.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DeleteHashFieldsResponse {
+    /// The answering node and the log index of its state.
+    #[prost(message, optional, tag = "1")]
+    pub header: ::core::option::Option<ResponseHeader>,
+    /// The position of the command in the log.
+    #[prost(message, optional, tag = "2")]
+    pub receipt: ::core::option::Option<Receipt>,
+    /// Number of deleted fields.
+    #[prost(uint64, tag = "3")]
+    pub deleted: u64,
+}
+/// Request of ValueService.GetHashFields.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GetHashFieldsRequest {
+    /// The key, 1 to 1,024 bytes.
+    #[prost(string, tag = "1")]
+    pub key: ::prost::alloc::string::String,
+    /// The names of up to 10,000 fields. Empty: all fields, in pages of about 1,000.
+    #[prost(bytes = "bytes", repeated, tag = "2")]
+    pub names: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
+    /// Without `names`: `next_cursor` of the previous response. 0: from the start.
+    #[prost(uint64, tag = "3")]
+    pub cursor: u64,
+    /// How current the answer must be. Absent: linearizable.
+    #[prost(message, optional, tag = "4")]
+    pub options: ::core::option::Option<ReadOptions>,
+}
+/// Response of ValueService.GetHashFields.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct GetHashFieldsResponse {
+    /// The answering node and the log index of its state.
+    #[prost(message, optional, tag = "1")]
+    pub header: ::core::option::Option<ResponseHeader>,
+    /// The fields that exist. Without `names`, they have no particular order, and a later page can repeat one.
+    #[prost(message, repeated, tag = "2")]
+    pub fields: ::prost::alloc::vec::Vec<Field>,
+    /// Use this as `cursor` for the next page. 0: this is the last page.
+    #[prost(uint64, tag = "3")]
+    pub next_cursor: u64,
+}
+/// Generated client implementations.
+#[cfg(feature = "services")]
+pub mod value_service_client {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+        clippy::double_must_use,
+    )]
+    use tonic::codegen::*;
+    use tonic::codegen::http::Uri;
+    /// The few calls on values that views and snapshots need. The Redis protocol has all others, on the same data. The
+    /// writes are also operations of a batch, so a worker can update a view together with its acknowledgement.
+    /// StreamService.DeleteStream deletes a key of any type.
+    ///
+    /// The errors of all calls are those of StreamService. A key of another type is refused with INVALID_ARGUMENT. While the
+    /// values have reached `maxmemory` or a quota, a write that adds to them is refused with STREAM_FULL. Nodes before 0.7.0
+    /// lack these calls.
+    #[derive(Debug, Clone)]
+    pub struct ValueServiceClient<T> {
+        inner: tonic::client::Grpc<T>,
+    }
+    impl<T> ValueServiceClient<T>
+    where
+        T: tonic::client::GrpcService<tonic::body::Body>,
+        T::Error: Into<StdError>,
+        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
+        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
+    {
+        pub fn new(inner: T) -> Self {
+            let inner = tonic::client::Grpc::new(inner);
+            Self { inner }
+        }
+        pub fn with_origin(inner: T, origin: Uri) -> Self {
+            let inner = tonic::client::Grpc::with_origin(inner, origin);
+            Self { inner }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> ValueServiceClient<InterceptedService<T, F>>
+        where
+            F: tonic::service::Interceptor,
+            T::ResponseBody: Default,
+            T: tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+                Response = http::Response<
+                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
+                >,
+            >,
+            <T as tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
+        {
+            ValueServiceClient::new(InterceptedService::new(inner, interceptor))
+        }
+        /// Compress requests with the given encoding.
+        ///
+        /// This requires the server to support it otherwise it might respond with an
+        /// error.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.send_compressed(encoding);
+            self
+        }
+        /// Enable decompressing responses.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.accept_compressed(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_decoding_message_size(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_encoding_message_size(limit);
+            self
+        }
+        /// Sets a string (SET). Unlike SET, it replaces no key of another type.
+        pub async fn set_string(
+            &mut self,
+            request: impl tonic::IntoRequest<super::SetStringRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::SetStringResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::SmallBuffers::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/millstream.v1.ValueService/SetString",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("millstream.v1.ValueService", "SetString"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Returns a string (GET).
+        pub async fn get_string(
+            &mut self,
+            request: impl tonic::IntoRequest<super::GetStringRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::GetStringResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::SmallBuffers::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/millstream.v1.ValueService/GetString",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("millstream.v1.ValueService", "GetString"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Sets fields of a hash, and creates a missing one (HSET).
+        pub async fn set_hash_fields(
+            &mut self,
+            request: impl tonic::IntoRequest<super::SetHashFieldsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::SetHashFieldsResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::SmallBuffers::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/millstream.v1.ValueService/SetHashFields",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("millstream.v1.ValueService", "SetHashFields"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Deletes fields of a hash (HDEL). A hash without fields is deleted.
+        pub async fn delete_hash_fields(
+            &mut self,
+            request: impl tonic::IntoRequest<super::DeleteHashFieldsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::DeleteHashFieldsResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::SmallBuffers::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/millstream.v1.ValueService/DeleteHashFields",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("millstream.v1.ValueService", "DeleteHashFields"),
+                );
+            self.inner.unary(req, path, codec).await
+        }
+        /// Returns some fields of a hash, or all of them page by page (HMGET, HSCAN). A missing hash is treated as empty. It
+        /// needs the permission `hgetall`.
+        pub async fn get_hash_fields(
+            &mut self,
+            request: impl tonic::IntoRequest<super::GetHashFieldsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::GetHashFieldsResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::SmallBuffers::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/millstream.v1.ValueService/GetHashFields",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("millstream.v1.ValueService", "GetHashFields"));
+            self.inner.unary(req, path, codec).await
+        }
+    }
+}
+/// Generated server implementations.
+#[cfg(feature = "services")]
+pub mod value_service_server {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+        clippy::double_must_use,
+    )]
+    use tonic::codegen::*;
+    /// Generated trait containing gRPC methods that should be implemented for use with ValueServiceServer.
+    #[async_trait]
+    pub trait ValueService: std::marker::Send + std::marker::Sync + 'static {
+        /// Sets a string (SET). Unlike SET, it replaces no key of another type.
+        async fn set_string(
+            &self,
+            request: tonic::Request<super::SetStringRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::SetStringResponse>,
+            tonic::Status,
+        >;
+        /// Returns a string (GET).
+        async fn get_string(
+            &self,
+            request: tonic::Request<super::GetStringRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::GetStringResponse>,
+            tonic::Status,
+        >;
+        /// Sets fields of a hash, and creates a missing one (HSET).
+        async fn set_hash_fields(
+            &self,
+            request: tonic::Request<super::SetHashFieldsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::SetHashFieldsResponse>,
+            tonic::Status,
+        >;
+        /// Deletes fields of a hash (HDEL). A hash without fields is deleted.
+        async fn delete_hash_fields(
+            &self,
+            request: tonic::Request<super::DeleteHashFieldsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::DeleteHashFieldsResponse>,
+            tonic::Status,
+        >;
+        /// Returns some fields of a hash, or all of them page by page (HMGET, HSCAN). A missing hash is treated as empty. It
+        /// needs the permission `hgetall`.
+        async fn get_hash_fields(
+            &self,
+            request: tonic::Request<super::GetHashFieldsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::GetHashFieldsResponse>,
+            tonic::Status,
+        >;
+    }
+    /// The few calls on values that views and snapshots need. The Redis protocol has all others, on the same data. The
+    /// writes are also operations of a batch, so a worker can update a view together with its acknowledgement.
+    /// StreamService.DeleteStream deletes a key of any type.
+    ///
+    /// The errors of all calls are those of StreamService. A key of another type is refused with INVALID_ARGUMENT. While the
+    /// values have reached `maxmemory` or a quota, a write that adds to them is refused with STREAM_FULL. Nodes before 0.7.0
+    /// lack these calls.
+    #[derive(Debug)]
+    pub struct ValueServiceServer<T> {
+        inner: Arc<T>,
+        accept_compression_encodings: EnabledCompressionEncodings,
+        send_compression_encodings: EnabledCompressionEncodings,
+        max_decoding_message_size: Option<usize>,
+        max_encoding_message_size: Option<usize>,
+    }
+    impl<T> ValueServiceServer<T> {
+        pub fn new(inner: T) -> Self {
+            Self::from_arc(Arc::new(inner))
+        }
+        pub fn from_arc(inner: Arc<T>) -> Self {
+            Self {
+                inner,
+                accept_compression_encodings: Default::default(),
+                send_compression_encodings: Default::default(),
+                max_decoding_message_size: None,
+                max_encoding_message_size: None,
+            }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> InterceptedService<Self, F>
+        where
+            F: tonic::service::Interceptor,
+        {
+            InterceptedService::new(Self::new(inner), interceptor)
+        }
+        /// Enable decompressing requests with the given encoding.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.accept_compression_encodings.enable(encoding);
+            self
+        }
+        /// Compress responses with the given encoding, if the client supports it.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.send_compression_encodings.enable(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.max_decoding_message_size = Some(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.max_encoding_message_size = Some(limit);
+            self
+        }
+    }
+    impl<T, B> tonic::codegen::Service<http::Request<B>> for ValueServiceServer<T>
+    where
+        T: ValueService,
+        B: Body + std::marker::Send + 'static,
+        B::Error: Into<StdError> + std::marker::Send + 'static,
+    {
+        type Response = http::Response<tonic::body::Body>;
+        type Error = std::convert::Infallible;
+        type Future = BoxFuture<Self::Response, Self::Error>;
+        fn poll_ready(
+            &mut self,
+            _cx: &mut Context<'_>,
+        ) -> Poll<std::result::Result<(), Self::Error>> {
+            Poll::Ready(Ok(()))
+        }
+        fn call(&mut self, req: http::Request<B>) -> Self::Future {
+            match req.uri().path() {
+                "/millstream.v1.ValueService/SetString" => {
+                    #[allow(non_camel_case_types)]
+                    struct SetStringSvc<T: ValueService>(pub Arc<T>);
+                    impl<
+                        T: ValueService,
+                    > tonic::server::UnaryService<super::SetStringRequest>
+                    for SetStringSvc<T> {
+                        type Response = super::SetStringResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::SetStringRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as ValueService>::set_string(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = SetStringSvc(inner);
+                        let codec = crate::codec::SmallBuffers::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/millstream.v1.ValueService/GetString" => {
+                    #[allow(non_camel_case_types)]
+                    struct GetStringSvc<T: ValueService>(pub Arc<T>);
+                    impl<
+                        T: ValueService,
+                    > tonic::server::UnaryService<super::GetStringRequest>
+                    for GetStringSvc<T> {
+                        type Response = super::GetStringResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::GetStringRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as ValueService>::get_string(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = GetStringSvc(inner);
+                        let codec = crate::codec::SmallBuffers::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/millstream.v1.ValueService/SetHashFields" => {
+                    #[allow(non_camel_case_types)]
+                    struct SetHashFieldsSvc<T: ValueService>(pub Arc<T>);
+                    impl<
+                        T: ValueService,
+                    > tonic::server::UnaryService<super::SetHashFieldsRequest>
+                    for SetHashFieldsSvc<T> {
+                        type Response = super::SetHashFieldsResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::SetHashFieldsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as ValueService>::set_hash_fields(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = SetHashFieldsSvc(inner);
+                        let codec = crate::codec::SmallBuffers::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/millstream.v1.ValueService/DeleteHashFields" => {
+                    #[allow(non_camel_case_types)]
+                    struct DeleteHashFieldsSvc<T: ValueService>(pub Arc<T>);
+                    impl<
+                        T: ValueService,
+                    > tonic::server::UnaryService<super::DeleteHashFieldsRequest>
+                    for DeleteHashFieldsSvc<T> {
+                        type Response = super::DeleteHashFieldsResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::DeleteHashFieldsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as ValueService>::delete_hash_fields(&inner, request)
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = DeleteHashFieldsSvc(inner);
+                        let codec = crate::codec::SmallBuffers::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/millstream.v1.ValueService/GetHashFields" => {
+                    #[allow(non_camel_case_types)]
+                    struct GetHashFieldsSvc<T: ValueService>(pub Arc<T>);
+                    impl<
+                        T: ValueService,
+                    > tonic::server::UnaryService<super::GetHashFieldsRequest>
+                    for GetHashFieldsSvc<T> {
+                        type Response = super::GetHashFieldsResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::GetHashFieldsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as ValueService>::get_hash_fields(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = GetHashFieldsSvc(inner);
+                        let codec = crate::codec::SmallBuffers::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                _ => {
+                    Box::pin(async move {
+                        let mut response = http::Response::new(
+                            tonic::body::Body::default(),
+                        );
+                        let headers = response.headers_mut();
+                        headers
+                            .insert(
+                                tonic::Status::GRPC_STATUS,
+                                (tonic::Code::Unimplemented as i32).into(),
+                            );
+                        headers
+                            .insert(
+                                http::header::CONTENT_TYPE,
+                                tonic::metadata::GRPC_CONTENT_TYPE,
+                            );
+                        Ok(response)
+                    })
+                }
+            }
+        }
+    }
+    impl<T> Clone for ValueServiceServer<T> {
+        fn clone(&self) -> Self {
+            let inner = self.inner.clone();
+            Self {
+                inner,
+                accept_compression_encodings: self.accept_compression_encodings,
+                send_compression_encodings: self.send_compression_encodings,
+                max_decoding_message_size: self.max_decoding_message_size,
+                max_encoding_message_size: self.max_encoding_message_size,
+            }
+        }
+    }
+    /// Generated gRPC service name
+    pub const SERVICE_NAME: &str = "millstream.v1.ValueService";
+    impl<T> tonic::server::NamedService for ValueServiceServer<T> {
+        const NAME: &'static str = SERVICE_NAME;
+    }
+}
 /// A condition for the batch (WATCH).
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Guard {
@@ -8508,7 +9266,7 @@ pub struct BatchOperation {
     /// One must be set.
     #[prost(
         oneof = "batch_operation::Operation",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 29, 30, 31"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 29, 30, 31, 32, 33, 34"
     )]
     pub operation: ::core::option::Option<batch_operation::Operation>,
 }
@@ -8609,6 +9367,15 @@ pub mod batch_operation {
         /// See DeliveryService.CancelScheduled.
         #[prost(message, tag = "31")]
         CancelScheduled(super::CancelScheduledRequest),
+        /// See ValueService.SetString.
+        #[prost(message, tag = "32")]
+        SetString(super::SetStringRequest),
+        /// See ValueService.SetHashFields.
+        #[prost(message, tag = "33")]
+        SetHashFields(super::SetHashFieldsRequest),
+        /// See ValueService.DeleteHashFields.
+        #[prost(message, tag = "34")]
+        DeleteHashFields(super::DeleteHashFieldsRequest),
     }
 }
 /// Request of BatchService.Batch.
@@ -8653,7 +9420,7 @@ pub struct BatchResult {
     /// One is set.
     #[prost(
         oneof = "batch_result::Result",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 32, 33, 34"
     )]
     pub result: ::core::option::Option<batch_result::Result>,
 }
@@ -8756,6 +9523,15 @@ pub mod batch_result {
         /// Result of `cancel_scheduled`.
         #[prost(message, tag = "31")]
         CancelScheduled(super::CancelScheduledResponse),
+        /// Result of `set_string`.
+        #[prost(message, tag = "32")]
+        SetString(super::SetStringResponse),
+        /// Result of `set_hash_fields`.
+        #[prost(message, tag = "33")]
+        SetHashFields(super::SetHashFieldsResponse),
+        /// Result of `delete_hash_fields`.
+        #[prost(message, tag = "34")]
+        DeleteHashFields(super::DeleteHashFieldsResponse),
     }
 }
 /// Response of BatchService.Batch.

@@ -111,7 +111,11 @@ fn plan(replica: &Replica, query: &Query, bytes_max: usize) -> Result<QueryPlan>
         query => !matches!(query, Query::Length(_)),
     };
     let now_ms = if needs_time { replica.time().now_ms() } else { 0 };
-    Ok(replica.with_state(|state| state.plan_query(query, now_ms, bytes_max as u64))?)
+    replica.with_state(|state| {
+        let mut plan = state.plan_query(query, now_ms, bytes_max as u64)?;
+        plan.note_trims(state, query);
+        Ok(plan)
+    })
 }
 
 fn run(mut plan: QueryPlan, blocks: &dyn Blocks, bytes_max: usize) -> Result<Answered> {

@@ -133,7 +133,7 @@ impl Model {
             let ids = admitted(behind.iter().copied().take(wanted), budget);
             self.corners.reach_if(ids.len() < wanted, "4.10 read stopped by size or total");
             let next_after = ids.last().copied().unwrap_or(after);
-            all.push(Found { more: ids.len() < behind.len(), ids, next_after });
+            all.push(Found { more: ids.len() < behind.len(), ids, next_after, trimmed_id: None });
         }
         all
     }

@@ -312,6 +312,10 @@ impl Sessions {
         &self.keys
     }
 
+    pub(crate) fn recorded_fingerprint(&self, request: RequestId) -> Option<u64> {
+        self.keys.get(request.key()).map(|(fingerprint, _)| fingerprint)
+    }
+
     pub(crate) fn admit_key(
         &mut self,
         request: RequestId,

@@ -187,6 +187,9 @@ pub struct Found {
     /// There are more entries after `next_after`.
     #[n(2)]
     pub more: bool,
+    /// The greatest trimmed id, if that is after the requested position. Only [`QueryPlan::note_trims`] sets it.
+    #[cbor(skip)]
+    pub trimmed_id: Option<EntryId>,
 }
 
 impl Apply for Query {
@@ -338,6 +341,17 @@ impl QueryPlan {
         self.values.as_ref().is_some_and(|(values, _)| values.is_heavy())
     }
 
+    /// Adds to the answer of a read which trims it has missed. `state` is that of the plan. Replicas can differ in this.
+    #[inline]
+    pub fn note_trims(&mut self, state: &State, query: &Query) {
+        let (Query::Read(read), Answer::Read(found)) = (query, &mut self.answer) else { return };
+        for (read, found) in read.streams.iter().zip(found) {
+            if let (ReadFrom::After(after), Some(stream)) = (read.from, state.keyspace.stream(&read.stream)) {
+                found.trimmed_id = Some(stream.entries.trimmed_id()).filter(|trimmed| after < *trimmed);
+            }
+        }
+    }
+
     /// Computes the answer to a query on values. Call it before [`QueryPlan::run`].
     pub fn read_values(&mut self) -> Result<(), Refusal> {
         let Some(&(_, limits)) = self.values.as_ref() else { return Ok(()) };
@@ -481,7 +495,7 @@ impl State {
             Query::Read(read) => {
                 let plan = |StreamRead { stream, from }: &StreamRead| {
                     let after = self.read_after(stream, *from);
-                    let found = Found { ids: Vec::new(), next_after: after, more: false };
+                    let found = Found { ids: Vec::new(), next_after: after, more: false, trimmed_id: None };
                     (found, self.read(&ReadQuery { stream: stream.clone(), after, count: read.count }))
                 };
                 let (found, entries) = read.streams.iter().map(plan).unzip();

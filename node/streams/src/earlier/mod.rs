@@ -42,6 +42,8 @@ impl State {
 
 const V0_6: RuleSet = RuleSet {
     apply: commands::apply,
+    key_fingerprint: |_, whole| whole,
+    record_key: request_keys::record_unless_full,
     trims_scattered: false,
     set_policy: groups::set_policy_of_0_6,
     // The read did that itself, except for the entries that were no longer in the stream.

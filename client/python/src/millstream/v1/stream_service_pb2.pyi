@@ -165,16 +165,18 @@ class ReadRequest(_message.Message):
     def __init__(self, streams: _Optional[_Iterable[_Union[ReadPosition, _Mapping]]] = ..., count: _Optional[int] = ..., wait: _Optional[_Union[_duration_pb2.Duration, _Mapping]] = ..., options: _Optional[_Union[_common_pb2.ReadOptions, _Mapping]] = ..., total_count: _Optional[int] = ..., max_bytes: _Optional[int] = ...) -> None: ...
 
 class StreamEntries(_message.Message):
-    __slots__ = ("stream", "entries", "next_after", "more")
+    __slots__ = ("stream", "entries", "next_after", "more", "trimmed_id")
     STREAM_FIELD_NUMBER: _ClassVar[int]
     ENTRIES_FIELD_NUMBER: _ClassVar[int]
     NEXT_AFTER_FIELD_NUMBER: _ClassVar[int]
     MORE_FIELD_NUMBER: _ClassVar[int]
+    TRIMMED_ID_FIELD_NUMBER: _ClassVar[int]
     stream: str
     entries: _containers.RepeatedCompositeFieldContainer[_common_pb2.Entry]
     next_after: _common_pb2.EntryId
     more: bool
-    def __init__(self, stream: _Optional[str] = ..., entries: _Optional[_Iterable[_Union[_common_pb2.Entry, _Mapping]]] = ..., next_after: _Optional[_Union[_common_pb2.EntryId, _Mapping]] = ..., more: bool = ...) -> None: ...
+    trimmed_id: _common_pb2.EntryId
+    def __init__(self, stream: _Optional[str] = ..., entries: _Optional[_Iterable[_Union[_common_pb2.Entry, _Mapping]]] = ..., next_after: _Optional[_Union[_common_pb2.EntryId, _Mapping]] = ..., more: bool = ..., trimmed_id: _Optional[_Union[_common_pb2.EntryId, _Mapping]] = ...) -> None: ...
 
 class ReadResponse(_message.Message):
     __slots__ = ("header", "streams")

@@ -33,6 +33,7 @@ type Trim = fn(&mut Stream, &TrimPolicy, bool, &mut u64, Trimming<'_>) -> Result
 pub(crate) struct RuleSet {
     pub(crate) apply: fn(&Command, &mut Context<'_>) -> Result<Reply, Stop>,
     pub(crate) naming_limit: fn(&Command, Refusal, &State) -> Refusal,
+    pub(crate) key_fingerprint: fn(&Command, u64) -> u64,
     pub(crate) admit_key: fn(&mut State, RequestId, u64) -> Admission,
     pub(crate) record_key: fn(&mut State, RequestId, u64, &Outcome, u64),
 
@@ -76,6 +77,7 @@ impl RuleSet {
     pub(crate) const CURRENT: RuleSet = RuleSet {
         apply: Command::apply,
         naming_limit: Command::naming_limit,
+        key_fingerprint: Command::fingerprint_without_traces,
         admit_key: State::admit_key,
         record_key: State::record_key,
 

@@ -10,6 +10,7 @@ use crate::redis::spec::{ANY, CommandSpec, FIRST, READ, READ_WRITE, WRITE, spec}
 pub(crate) const ROWS: &[CommandSpec] = &[
     spec("hdel", -3, "write fast @hash", writes!(|it| it.key()?.blobs().map(HashWrite::Delete)))
         .keys(FIRST, WRITE)
+        .rpcs(&["ValueService/DeleteHashFields"])
         .docs("hash", "2.0.0", "Deletes fields.", "key field ..."),
     spec("hexists", 3, "readonly fast @hash", reads!(|it| it.key()?.blob().map(HashRead::Exists)))
         .keys(FIRST, ANY)
@@ -19,6 +20,7 @@ pub(crate) const ROWS: &[CommandSpec] = &[
         .docs("hash", "2.0.0", "Returns the value of a field.", "key field"),
     spec("hgetall", 2, "readonly @hash", reads!(|it| it.key()?.then(HashRead::GetAll)))
         .keys(FIRST, READ)
+        .rpcs(&["ValueService/GetHashFields"])
         .docs("hash", "2.0.0", "Returns all fields and values.", "key"),
     spec("hincrby", 4, "write denyoom fast @hash",
         writes!(|it| Ok(HashWrite::Increment(it.key()?.blob()?, it.integer()?))))
@@ -48,6 +50,7 @@ pub(crate) const ROWS: &[CommandSpec] = &[
             "key cursor:integer [MATCH pattern:pattern] [COUNT count:integer] [NOVALUES]"),
     spec("hset", -4, "write denyoom fast @hash", writes!(hset))
         .keys(FIRST, WRITE)
+        .rpcs(&["ValueService/SetHashFields"])
         .docs("hash", "2.0.0", "Sets fields.", "key data(field value) ..."),
     spec("hsetnx", 4, "write denyoom fast @hash",
         writes!(|it| Ok(HashWrite::SetIfAbsent(it.key()?.blob()?, it.blob()?))))

@@ -31,6 +31,7 @@ pub(crate) const ROWS: &[CommandSpec] = &[
         .docs("string", "8.4.0", "Returns a hash of a string.", "key"),
     spec("get", 2, "readonly fast @string", reads!(|it| it.key()?.then(StringRead::Get)))
         .keys(FIRST, READ)
+        .rpcs(&["ValueService/GetString"])
         .docs("string", "1.0.0", "Returns a string.", "key"),
     spec("getdel", 2, "write fast @string", writes!(|it| it.key()?.then(StringWrite::GetAndDelete)))
         .keys(FIRST, READ_WRITE)
@@ -76,6 +77,7 @@ pub(crate) const ROWS: &[CommandSpec] = &[
         .docs("string", "2.6.0", "Sets a string that expires.", "key milliseconds:integer value"),
     spec("set", -3, "write denyoom @string", writes!(set))
         .keys(FIRST, WRITE)
+        .rpcs(&["ValueService/SetString"])
         .docs("string", "1.0.0", "Sets a string.",
             "key value [condition(NX|XX|IFEQ ifeq-value|IFNE ifne-value|IFDEQ ifdeq-digest|IFDNE ifdne-digest)] [GET] \
              [expiration(EX seconds:integer|PX milliseconds:integer|EXAT unix-time-seconds:unix-time|PXAT \

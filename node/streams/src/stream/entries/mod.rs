@@ -64,6 +64,8 @@ pub(crate) struct Entries {
     copied_bytes: u64,
     /// The size of the deleted entries that are still in bodies.
     deleted_bytes: u64,
+    /// The greatest id that a trim has deleted. It is not stored, so no command may depend on it. See [`Entries::assume_trimmed`].
+    trimmed_id: EntryId,
     segments: Option<Box<Segments>>,
     pub(crate) key_index: Option<Box<KeyIndex>>,
 }
@@ -128,6 +130,7 @@ impl Entries {
             gone_rows: 0,
             copied_bytes: 0,
             deleted_bytes: 0,
+            trimmed_id: EntryId::MIN,
             segments: None,
             key_index: None,
         }
@@ -238,6 +241,7 @@ impl Entries {
             if !self.is_excess(bound, block) || limit.is_some_and(|limit| limit < removed + live) {
                 break;
             }
+            self.trimmed_id = self.trimmed_id.max(block.meta.last_live);
             self.drop_block(first);
             removed += live;
         }
@@ -272,11 +276,11 @@ impl Entries {
     pub(crate) fn trim_segment(&mut self, first: EntryId, bound: Bound, limit: Option<u64>) -> bool {
         let is_excess =
             |block: &IndexedBlock| self.is_excess(bound, block) && block.meta.live() <= limit.unwrap_or(u64::MAX);
-        let is_deleted = self.may_delete_unread(first) && self.blocks.get(first).is_some_and(is_excess);
-        if is_deleted {
-            self.delete_block(first);
-        }
-        is_deleted
+        let deleted = self.blocks.get(first).filter(|block| self.may_delete_unread(first) && is_excess(block));
+        let Some(block) = deleted else { return false };
+        self.trimmed_id = self.trimmed_id.max(block.meta.last_live);
+        self.delete_block(first);
+        true
     }
 
     /// Deletes the block with this [key](BlockSpan::key) without reading it.
@@ -429,7 +433,8 @@ impl Entries {
             }
             let body = self.view(first, block, blocks)?;
             let later = body.live(block.meta.dead).filter(|(_, entry)| after < entry.id());
-            let (marks, stopped) = self.select(later, bound, left, &mut judge);
+            let (marks, last_marked, stopped) = self.select(later, bound, left, &mut judge);
+            self.trimmed_id = self.trimmed_id.max(last_marked);
             removed += u64::from(marks.count_ones());
             next = self.blocks.range((Excluded(first), Unbounded)).next().map(|(first, _)| first);
             if marks != 0 {
@@ -442,33 +447,49 @@ impl Entries {
         Ok(removed)
     }
 
-    /// Returns the positions of the entries of one block that a trim deletes, as bits, and whether the trim ends in this block.
+    /// Returns the positions of the entries of one block that a trim deletes, as bits, the id of the last one, and whether the trim
+    /// ends in this block.
     fn select<'a>(
         &self,
         entries: impl Iterator<Item = (usize, impl Into<OutlinedEntry<'a>>)>,
         bound: Bound,
         limit: Option<u64>,
         judge: &mut impl FnMut(OutlinedEntry<'_>) -> Verdict,
-    ) -> (u128, bool) {
+    ) -> (u128, EntryId, bool) {
         let Counters { mut length, mut bytes, .. } = self.counters;
-        let (mut marks, mut removed) = (0u128, 0);
+        let (mut marks, mut last, mut removed) = (0u128, EntryId::MIN, 0);
         for (position, entry) in entries {
             let entry = entry.into();
             if bound.holds(length, bytes, entry.id()) || limit.is_some_and(|limit| limit <= removed) {
-                return (marks, true);
+                return (marks, last, true);
             }
             match judge(entry) {
                 Verdict::Remove => {
                     marks |= 1u128 << position;
+                    last = entry.id();
                     length = length.saturating_sub(1);
                     bytes = bytes.saturating_sub(size(entry.packed_len()));
                     removed += 1;
                 }
                 Verdict::PassOver => {}
-                Verdict::Stop => return (marks, true),
+                Verdict::Stop => return (marks, last, true),
             }
         }
-        (marks, false)
+        (marks, last, false)
+    }
+
+    /// No trim has deleted an entry after this id.
+    pub(crate) fn trimmed_id(&self) -> EntryId {
+        self.trimmed_id
+    }
+
+    /// For counters that come from elsewhere: if entries are missing, any id before the first entry may have been trimmed.
+    fn assume_trimmed(&mut self) {
+        let Counters { length, entries_added, first_id, last_id, .. } = self.counters;
+        if length < entries_added {
+            let last = if length == 0 { last_id } else { first_id.prev().unwrap_or_default() };
+            self.trimmed_id = self.trimmed_id.max(last);
+        }
     }
 
     /// Counts an entry as deleted that only a group had.
@@ -490,6 +511,8 @@ impl Entries {
         }
         self.counters = counters;
         self.dirty_head = true;
+        self.assume_trimmed();
+        self.trimmed_id = self.trimmed_id.min(last_id);
         // The open block can contain deleted entries with ids greater than the new last id. These ids can be used
         // again, but not in this block, so it is sealed.
         if self.open.is_some_and(|open| last_id < open.last) {

@@ -161,6 +161,7 @@ impl Entries {
             return Err(malformed(format!("last id {} is smaller than that of an entry", head.last_id)));
         }
         self.refresh_first_id();
+        self.assume_trimmed();
         self.dirty_head = false;
         self.key_index.as_mut().map_or(Ok(()), |index| index.finish_restore())
     }

@@ -34,7 +34,8 @@ impl Entries {
             let all = outlined.chain(rest.iter().map(|(position, entry)| (position, entry.into())));
             all.filter(|(position, _)| !is_dead(block.meta.dead, *position))
         };
-        let (marks, _) = self.select(live().filter(|(_, entry)| after < entry.id()), bound, limit, &mut judge);
+        let (marks, last_marked, _) =
+            self.select(live().filter(|(_, entry)| after < entry.id()), bound, limit, &mut judge);
         if marks == 0 {
             return Ok(0);
         }
@@ -51,6 +52,7 @@ impl Entries {
             && block.meta.is_mostly_dead_with(marks)
             && (self.is_recent(block) || is_sparse || self.is_mostly_deleted_after(deletion.bytes));
         let body = if is_rewritten { Some(self.view(first, block, blocks)?) } else { None };
+        self.trimmed_id = self.trimmed_id.max(last_marked);
         self.apply_deletion(first, deletion);
         if let Some(body) = body {
             self.rewrite(first, &body);
