@@ -37,7 +37,8 @@ pub struct ClientOptions {
     /// `127.0.0.1:7420`. For a cluster with users and TLS: `https://user:password@host:port`.
     pub endpoints: Vec<String>,
     /// Time limit of a call with all its retries, in addition to the time that it waits for entries. It should exceed
-    /// the duration of an election. Default: 10 seconds.
+    /// the duration of an election. Default: 10 seconds, plus the time that a large message needs on a slow link. Any
+    /// other limit is kept exactly.
     pub deadline: Duration,
     /// Time limit for a connection, after which another node is tried. Default: 1 second.
     pub connect_timeout: Duration,
@@ -61,7 +62,7 @@ impl Default for ClientOptions {
     fn default() -> Self {
         Self {
             endpoints: vec!["127.0.0.1:7420".to_owned()],
-            deadline: Duration::from_secs(10),
+            deadline: retry::DEADLINE_DEFAULT,
             connect_timeout: Duration::from_secs(1),
             sessions: true,
             connector: Arc::new(TcpConnector),
@@ -93,6 +94,8 @@ pub struct Client {
     pub(crate) on_full_stream: Option<ErrorCallback>,
     pub(crate) discovers: bool,
     pub(crate) fails_if_held: bool,
+    #[cfg(feature = "opentelemetry")]
+    pub(crate) has_tracing: bool,
 }
 
 type ErrorCallback = Arc<dyn Fn(&Error) + Send + Sync>;
@@ -131,6 +134,8 @@ impl Client {
             on_full_stream: None,
             discovers: false,
             fails_if_held: false,
+            #[cfg(feature = "opentelemetry")]
+            has_tracing: false,
         })
     }
 

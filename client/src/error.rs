@@ -6,6 +6,8 @@ use std::fmt;
 use millstream_proto::reasons;
 use millstream_proto::v1::ErrorReason;
 
+use crate::entry_id::EntryId;
+
 /// Why a call failed. The library has already retried what is safe to retry. [`Error::is_retryable`] and
 /// [`Error::has_no_side_effects`] help to decide whether to repeat the call.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -53,6 +55,12 @@ pub enum Error {
         /// `field` names the limit that was reached, and `limit` is its value.
         metadata: BTreeMap<String, String>,
     },
+    /// A [tail](crate::Tail::report_trims) has missed entries, because they were trimmed.
+    #[non_exhaustive]
+    Trimmed {
+        /// No later entry is missing, so another tail can continue after this id.
+        trimmed_id: EntryId,
+    },
 }
 
 impl Error {
@@ -67,7 +75,7 @@ impl Error {
             Error::Unavailable { .. } | Error::OutcomeUnknown { .. } | Error::Deadline | Error::StreamFull { .. } => {
                 true
             }
-            Error::InvalidEndpoint { .. } => false,
+            Error::InvalidEndpoint { .. } | Error::Trimmed { .. } => false,
         }
     }
 
@@ -94,7 +102,8 @@ impl Error {
             Error::OutcomeUnknown { .. }
             | Error::Deadline
             | Error::InvalidEndpoint { .. }
-            | Error::StreamFull { .. } => None,
+            | Error::StreamFull { .. }
+            | Error::Trimmed { .. } => None,
         }
     }
 }
@@ -108,6 +117,7 @@ impl fmt::Display for Error {
             Error::Unavailable { message, .. } => write!(f, "unavailable: {message}"),
             Error::OutcomeUnknown { message } => write!(f, "outcome unknown: {message}"),
             Error::StreamFull { message, .. } => write!(f, "refused: {message} ({})", reasons::STREAM_FULL.name),
+            Error::Trimmed { trimmed_id } => write!(f, "entries up to {trimmed_id} were trimmed before they were read"),
             Error::Deadline => f.write_str("deadline exceeded"),
             Error::InvalidEndpoint { endpoint, problem } => write!(f, "invalid endpoint {endpoint:?}: {problem}"),
         }

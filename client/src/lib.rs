@@ -15,7 +15,8 @@
 //! A [`Consumer`] runs a handler for each entry of a group that has a [`Policy`], and a [`Producer`] appends entries in
 //! batches. Both continue when a node fails.
 //!
-//! [`ClientOptions::with_user`] and `TlsConnector` (feature `tls`) are for clusters with users and encryption.
+//! [`ClientOptions::with_user`] and `TlsConnector` (feature `tls`) are for clusters with users and encryption. The feature `json`
+//! converts entries from and to the types of serde, and `opentelemetry` adds traces.
 //!
 //! The library has no global state, starts no threads and uses the clock of tokio. Connections and random numbers come
 //! from [`ClientOptions`], so that a simulation can replace them.
@@ -43,10 +44,13 @@ mod consumer;
 mod entry_id;
 mod error;
 mod generated;
+#[cfg(feature = "json")]
+mod json;
 mod lock;
 mod login;
 mod producer;
 mod requests;
+mod trace;
 mod transport;
 mod types;
 
@@ -58,6 +62,8 @@ pub use consumer::options::*;
 pub use entry_id::*;
 pub use error::*;
 pub use generated::*;
+#[cfg(feature = "json")]
+pub use json::*;
 pub use millstream_proto::admin::v1::{GetStatusResponse as NodeStatus, Member, NodeRole, User};
 pub use millstream_proto::v1::{ConsumerInfo, ConsumerPending, ErrorReason};
 pub use producer::*;
@@ -65,6 +71,7 @@ pub use requests::archive::*;
 pub use requests::backup::*;
 pub use requests::batch::*;
 pub use requests::cluster::*;
+pub use requests::dead_letters::*;
 pub use requests::defaults::*;
 pub use requests::deliveries::*;
 pub use requests::describe::*;
@@ -75,10 +82,12 @@ pub use requests::policies::*;
 pub use requests::policy_options::*;
 pub use requests::reads::*;
 pub use requests::scheduled::*;
+pub use requests::schedules::*;
 pub use requests::settings::*;
 pub use requests::settlements::*;
 pub use requests::streams::*;
 pub use requests::switch::*;
+pub use requests::tail::*;
 pub use transport::connect::*;
 #[cfg(feature = "tls")]
 pub use transport::tls::*;

@@ -55,6 +55,8 @@ pub struct Producer {
     space: Arc<Semaphore>,
     buffer_bytes: u32,
     task: tokio::task::JoinHandle<()>,
+    #[cfg(feature = "opentelemetry")]
+    has_tracing: bool,
 }
 
 /// The future result of [`Producer::send`]. The entry is appended even if this is dropped.
@@ -99,12 +101,27 @@ impl Producer {
         let (queue, items) = mpsc::unbounded_channel();
         let batcher = Batcher { client: client.clone(), lane: Lane::default(), first_error: None };
         let space = Arc::new(Semaphore::new(buffer_bytes as usize));
-        Self { queue, space, buffer_bytes, task: tokio::spawn(batcher.run(items)) }
+        Self {
+            queue,
+            space,
+            buffer_bytes,
+            task: tokio::spawn(batcher.run(items)),
+            #[cfg(feature = "opentelemetry")]
+            has_tracing: client.has_tracing,
+        }
     }
 
     /// Waits for space in the buffer, and adds an entry to it. The returned future has the entry's id or its error,
     /// like [`Client::append`]. If this call is cancelled, the entry is not appended.
     pub async fn send(&self, append: Append) -> PendingAppend {
+        #[cfg(feature = "opentelemetry")]
+        let append = {
+            let mut append = append;
+            if self.has_tracing {
+                crate::trace::spans::produce("create", &mut append.0);
+            }
+            append
+        };
         let bytes = append.0.encoded_len() + ENTRY_OVERHEAD_BYTES;
         let permits = u32::try_from(bytes).unwrap_or(u32::MAX).min(self.buffer_bytes);
         // The semaphore is never closed.

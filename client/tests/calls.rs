@@ -9,8 +9,8 @@ use futures::TryStreamExt;
 use millstream_client::{
     AckAndDelete, Append, AutoClaim, Batch, Claim, Client, ClientOptions, ConfigureStream, Consumer, CreateGroup,
     DeleteEntries, EntryId, Error, ErrorReason, GroupPosition, InspectStream, ListPending, ListScheduled, Nack,
-    Operation, OperationResult, Policy, Range, Read, ReadGroup, Redrive, Removal, Report, Schedule, SetLastId, Settle,
-    SettleAction, Trim, proto,
+    Operation, OperationResult, Policy, Range, Read, ReadGroup, RecurringSchedule, Redrive, Removal, Report, Schedule,
+    SetLastId, Settle, SettleAction, Trim,
 };
 use prost::Message;
 
@@ -81,23 +81,29 @@ async fn every_rpc_has_a_method() {
     let _ = client.explain_group("s", "g").await;
     let _ = client.report(Report::worst_first()).await;
     let _ = client.history("k", Range::of("s")).await;
-    // These have only the general method so far.
-    let _ = client.call(proto::SetKeyFieldRequest::default()).await;
-    let _ = client.call(proto::GetKeyFieldRequest::default()).await;
-    let _ = client.call(proto::EraseKeyRequest::default()).await;
-    let _ = client.call(proto::SetRecurringScheduleRequest::default()).await;
-    let _ = client.call(proto::ListSchedulesRequest::default()).await;
-    let _ = client.call(proto::PauseScheduleRequest::default()).await;
-    let _ = client.call(proto::ResumeScheduleRequest::default()).await;
-    let _ = client.call(proto::TriggerScheduleRequest::default()).await;
-    let _ = client.call(proto::DeleteScheduleRequest::default()).await;
+    let _ = client.set_key_field("s", "k").await;
+    let _ = client.get_key_field("s").await;
+    let _ = client.erase_key("s", "k").await;
+    let _ = client.set_recurring_schedule(RecurringSchedule::cron("s", "n", "* * * * *")).await;
+    let _ = client.list_schedules("s").try_collect::<Vec<_>>().await;
+    let _ = client.pause_schedule("s", "n").await;
+    let _ = client.resume_schedule("s", "n").await;
+    let _ = client.trigger_schedule("s", "n").await;
+    let _ = client.delete_schedule("s", "n").await;
+    let _ = client.perform(Operation::set_string("k", "v", None)).await;
+    let _ = client.perform(Operation::set_hash_fields("k", [("f", "v")])).await;
+    let _ = client.perform(Operation::delete_hash_fields("k", ["f"])).await;
+    let _ = client.get_string("k").await;
+    let _ = client.get_hash("k").await;
     let shutdown = tokio::time::sleep(Duration::from_secs(1));
     let _ = Consumer::new(&client, "s", "g", "c").run_until(shutdown, async |_| Ok(())).await;
     let _ = client.close().await;
 
     let files = prost_types::FileDescriptorSet::decode(millstream_proto::DESCRIPTORS).expect("descriptors");
     let public = files.file.iter().filter(|file| file.package() == "millstream.v1");
-    let methods = public.flat_map(|file| &file.service).flat_map(|service| &service.method);
+    // Quotas are for administrators, who have the general method `call`.
+    let services = public.flat_map(|file| &file.service).filter(|service| service.name() != "QuotaService");
+    let methods = services.flat_map(|service| &service.method);
     let expected: BTreeSet<String> = methods.map(|method| snake(method.name())).collect();
     let unused: Vec<&String> = expected.iter().filter(|call| cluster.seen(call).is_empty()).collect();
     assert!(unused.is_empty(), "not called: {unused:?}");

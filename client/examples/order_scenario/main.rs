@@ -4,8 +4,10 @@
 //! order_scenario produce HOST:PORT[,HOST:PORT...] STREAM    appends each line of the input, and prints its id
 //! order_scenario work HOST:PORT[,HOST:PORT...] STREAM       prints each order that the group `billing` has billed
 //! order_scenario contract ROLE STREAM [NUMBER...]           the program for the contract of workers
+//! order_scenario abilities ABILITY STREAM                   the program for the abilities of all libraries
 //! ```
 
+mod abilities;
 mod contract;
 
 use std::error::Error;
@@ -22,6 +24,11 @@ async fn main() -> Result<(), Box<dyn Error>> {
         && first == "contract"
     {
         return contract::run(rest).await.map_err(|error| error.to_string().into());
+    }
+    if let [_, first, ability, stream] = arguments.as_slice()
+        && first == "abilities"
+    {
+        return abilities::run(ability, stream).await;
     }
     let [_, role, endpoints, stream] = arguments.as_slice() else { return Err(USAGE.into()) };
     let client = Client::connect(ClientOptions::new(endpoints.split(',')))?.with_deadline(Duration::from_secs(60));

@@ -1,6 +1,7 @@
 //! The retry loop: attempts of a call, and the classification of their errors.
 
 use std::collections::BTreeMap;
+use std::pin::pin;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
@@ -19,6 +20,7 @@ use super::session::{Lane, Ticket};
 use crate::login::PASSWORD_REPLACED;
 use crate::transport::endpoints::Address;
 use crate::transport::grpc::{self, CallError};
+use crate::transport::keep_alive;
 use crate::{Client, Error, Rpc as _};
 
 /// Response metadata in which a follower that forwarded a call names the leader.
@@ -28,6 +30,11 @@ const REDIRECTIONS_MAX: u32 = 2;
 
 /// A call with a request key is not sent again this long after an attempt that may have been applied: nodes keep a key for 5 minutes.
 const KEY_RETRY_TIME: Duration = Duration::from_secs(240);
+
+pub(crate) const DEADLINE_DEFAULT: Duration = Duration::from_secs(10);
+
+/// How long a response that is still arriving may exceed the default deadline: the largest page at 1 Mbit/s.
+const DOWNLOAD_TIME_MAX: Duration = Duration::from_secs(50);
 
 /// Why an attempt failed.
 enum AttemptError {
@@ -225,10 +232,22 @@ impl Client {
             }
             Err(_) => return Err(AttemptError::TimedOut { sent: false }),
         };
+        let body = request.body();
+        let allows_overtime = self.deadline == DEADLINE_DEFAULT;
+        let deadline = if allows_overtime { deadline + keep_alive::upload_time(body.len()) } else { deadline };
         let timeout = node_timeout(deadline.saturating_duration_since(Instant::now()));
         let authorization = self.authorization();
-        let sent = grpc::send(&connection, request.path(), authorization.as_ref(), Some(timeout), request.body());
-        match tokio::time::timeout_at(deadline, async { sent?.unary().await }).await {
+        let sent = grpc::send(&connection, request.path(), authorization.as_ref(), Some(timeout), body);
+        let mut response = pin!(async { sent?.unary().await });
+        let mut result = tokio::time::timeout_at(deadline, &mut response).await;
+        while result.is_err()
+            && allows_overtime
+            && connection.keep_alive.is_receiving()
+            && Instant::now() < deadline + DOWNLOAD_TIME_MAX
+        {
+            result = tokio::time::timeout(Duration::from_secs(1), &mut response).await;
+        }
+        match result {
             Ok(Ok((metadata, response))) => {
                 if let Some(leader) = metadata.get(LEADER_METADATA).and_then(|leader| leader.to_str().ok()) {
                     self.shared.endpoints.suggest(leader);

@@ -186,6 +186,13 @@ rpcs! {
         "DeleteQuota" DeleteQuotaRequest => DeleteQuotaResponse: mutation;
         "ListQuotas" ListQuotasRequest => ListQuotasResponse: query;
     }
+    "millstream.v1.ValueService" pb {
+        "SetString" SetStringRequest => SetStringResponse: mutation;
+        "GetString" GetStringRequest => GetStringResponse: query;
+        "SetHashFields" SetHashFieldsRequest => SetHashFieldsResponse: mutation;
+        "DeleteHashFields" DeleteHashFieldsRequest => DeleteHashFieldsResponse: mutation;
+        "GetHashFields" GetHashFieldsRequest => GetHashFieldsResponse: query;
+    }
     "millstream.v1.DiagnosticsService" pb {
         "Explain" ExplainRequest => ExplainResponse: query;
         "Report" ReportRequest => ReportResponse: query;

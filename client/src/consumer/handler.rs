@@ -30,6 +30,12 @@ pub struct Delivery {
 }
 
 impl Delivery {
+    /// A delivery for the unit test of a handler. It belongs to no group, so a node would refuse [`ack_with`](Self::ack_with): test the
+    /// function that returns the batch instead.
+    pub fn new(entry: Entry, delivery_count: u64) -> Self {
+        Self { entry, delivery_count, token: 0, loss: Arc::default(), start: Arc::default() }
+    }
+
     /// Executes `results` and acknowledges this delivery, atomically. So the results are stored once, however often the entry is
     /// delivered. The acknowledgement is the last operation of the batch. After a success, the result of the handler has no effect.
     ///
@@ -163,6 +169,27 @@ fn cut(reason: &dyn fmt::Display) -> String {
 
 /// A handler without its type, so that the consumer's loop is compiled once.
 pub(super) type Handler = Arc<dyn Fn(Delivery) -> BoxFuture<'static, Result<(), Failure>> + Send + Sync>;
+
+/// Runs a handler within a span for each delivery.
+#[cfg(feature = "opentelemetry")]
+pub(super) fn traced(handler: Handler) -> Handler {
+    use opentelemetry::context::FutureExt as _;
+
+    use crate::trace::spans;
+
+    Arc::new(move |delivery| {
+        let span = spans::process(&delivery.start.stream, &delivery.start.group, &delivery.entry);
+        let handler = handler.clone();
+        let handled = async move { handler(delivery).await }.with_context(span.clone());
+        Box::pin(handled.inspect(move |result| match result {
+            Err(Failure(SettleAction::Reject(reason))) => spans::fail(&span, "reject", reason.clone()),
+            Err(Failure(SettleAction::Fail(reason) | SettleAction::FailWithDelay(reason, _))) => {
+                spans::fail(&span, "retry", reason.clone());
+            }
+            _ => {}
+        }))
+    })
+}
 
 /// Runs the handler, and returns the settlement for its result.
 pub(super) async fn handle(handler: Handler, delivery: Delivery, timeout: Option<Duration>) -> SettleAction {

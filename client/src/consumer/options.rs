@@ -146,6 +146,8 @@ impl Consumer {
             return Err(ConsumerError::InvalidConcurrency);
         }
         let handler: Handler = Arc::new(move |delivery| Box::pin(handler(delivery)));
+        #[cfg(feature = "opentelemetry")]
+        let handler = if settings.client.has_tracing { super::handler::traced(handler) } else { handler };
         driver::run(settings, handler, Box::pin(shutdown.map(drop))).await
     }
 }

@@ -105,7 +105,7 @@ pub struct BatchDone {
 /// An operation as a value, for a [`Batch`] or for [`Client::perform`]. Requests with options, such as [`Append`], are
 /// converted by `into()`; the others are created here. In a batch, a read must not wait.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Operation(Sent);
+pub struct Operation(pub(super) Sent);
 
 impl Operation {
     /// See [`Client::trim`].
@@ -298,6 +298,12 @@ operations! {
     Schedule => Scheduled: mutation from;
     /// See [`Client::cancel_scheduled`].
     CancelScheduled => ScheduledCancelled: mutation;
+    /// See [`Operation::set_string`].
+    SetString => Receipt: mutation;
+    /// The number of new fields. See [`Operation::set_hash_fields`].
+    SetHashFields => u64: mutation;
+    /// The number of deleted fields. See [`Operation::delete_hash_fields`].
+    DeleteHashFields => u64: mutation;
 }
 
 fn refusal(error: pb::OperationError) -> Error {
@@ -322,13 +328,13 @@ impl Client {
     /// batch; the error's metadata `operation` is its position, counted from 0.
     /// In that mode, it waits for room in a full stream like [`Client::append`].
     pub async fn batch(&self, batch: Batch) -> Result<BatchDone, Error> {
-        self.send(batch.0).await
+        Ok(self.call_traced(batch.0).await?.value())
     }
 
     /// [`Client::batch`] with a [request key](Client::with_request_key). Also returns true if the key was used before, so that this
     /// call has changed nothing, and has the first results. A node before 0.6.0 does not tell.
     pub async fn batch_with_key(&self, key: impl Into<String>, batch: Batch) -> Result<(BatchDone, bool), Error> {
-        let response = self.with_request_key(key).call(batch.0).await?;
+        let response = self.with_request_key(key).call_traced(batch.0).await?;
         let is_repeated = response.receipt.is_some_and(|receipt| receipt.repeated);
         Ok((response.value(), is_repeated))
     }
@@ -375,6 +381,9 @@ mod tests {
             Settle::new("s", "g", "c").into(),
             Schedule::at("s", 1).into(),
             Operation::cancel_scheduled("s", [id]),
+            Operation::set_string("k", "v", None),
+            Operation::set_hash_fields("k", [("f", "v")]),
+            Operation::delete_hash_fields("k", ["f"]),
         ]
     }
 

@@ -10,7 +10,7 @@ use millstream_proto::v1::schedule_idempotency::KeyChoice;
 use millstream_proto::v1::schedule_request::Due;
 
 use super::{messages, pages};
-use crate::types::{bound, id, ms, to_ids};
+use crate::types::{Response, bound, id, ms, to_ids};
 use crate::{Client, EntryId, Error, Scheduled, ScheduledAppended, ScheduledCancelled, ScheduledPage};
 
 /// An entry to append later, at most ten years from now (XSCHEDULE ADD). It gets its id when it is due.
@@ -115,7 +115,7 @@ impl Client {
         if !schedule.0.name.is_empty() {
             self.require_version::<pb::GetKeyFieldRequest>("0.7.0", "name").await?;
         }
-        self.send(schedule.0).await
+        Ok(self.call_traced(schedule.0).await?.value())
     }
 
     /// Returns the first page of scheduled entries. A stream that does not exist has none.

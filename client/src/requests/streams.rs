@@ -166,7 +166,7 @@ impl Client {
     ///
     /// While the stream is full, it waits until shortly before the deadline, and then fails with [`Error::StreamFull`].
     pub async fn append(&self, append: Append) -> Result<Appended, Error> {
-        self.send(append.0).await
+        Ok(self.call_traced(append.0).await?.value())
     }
 
     /// Deletes entries. A stream that does not exist is empty.

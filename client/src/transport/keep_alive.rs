@@ -32,6 +32,11 @@ pub(super) const NODE: HeaderName = HeaderName::from_static("millstream-node");
 /// Returns the id of the node that answers on another connection to the same address.
 pub(super) type Ask = Box<dyn Fn() -> BoxFuture<'static, Option<HeaderValue>> + Send + Sync>;
 
+/// The time that a large request may need on a slow link.
+pub(crate) fn upload_time(bytes: usize) -> Duration {
+    Duration::from_millis(if LARGE_REQUEST_BYTES < bytes { bytes as u64 / SLOW_LINK_BYTES_PER_MS } else { 0 })
+}
+
 /// The activity on one connection.
 #[derive(Debug)]
 pub(crate) struct KeepAlive {
@@ -61,6 +66,11 @@ impl KeepAlive {
     pub(crate) fn begin(self: &Arc<Self>) -> InProgress {
         self.calls.fetch_add(1, Ordering::Relaxed);
         InProgress(self.clone(), 0)
+    }
+
+    /// Whether a part of a response has just arrived.
+    pub(crate) fn is_receiving(&self) -> bool {
+        self.received.lock().elapsed() < INTERVAL
     }
 
     /// Returns when a ping has no answer in time.

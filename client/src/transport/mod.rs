@@ -4,7 +4,7 @@ pub(crate) mod connect;
 mod connection;
 pub(crate) mod endpoints;
 pub(crate) mod grpc;
-mod keep_alive;
+pub(crate) mod keep_alive;
 pub(crate) mod pool;
 #[cfg(feature = "tls")]
 pub(crate) mod tls;

@@ -22,6 +22,7 @@ use millstream_proto::v1::delivery_service_server::DeliveryServiceServer;
 use millstream_proto::v1::diagnostics_service_server::DiagnosticsServiceServer;
 use millstream_proto::v1::session_service_server::{SessionService, SessionServiceServer};
 use millstream_proto::v1::stream_service_server::{StreamService, StreamServiceServer};
+use millstream_proto::v1::value_service_server::{ValueService, ValueServiceServer};
 use millstream_proto::{admin, reasons};
 use tokio::io::DuplexStream;
 use tokio::sync::mpsc;
@@ -122,6 +123,7 @@ impl Cluster {
                 .add_service(DefaultsServiceServer::new(node.clone()))
                 .add_service(DeliveryServiceServer::new(node.clone()))
                 .add_service(DiagnosticsServiceServer::new(node.clone()))
+                .add_service(ValueServiceServer::new(node.clone()))
                 .add_service(BatchServiceServer::new(node.clone()))
                 .add_service(SessionServiceServer::new(node.clone()))
                 .add_service(admin::v1::cluster_service_server::ClusterServiceServer::new(node))
@@ -325,7 +327,7 @@ fn reading() -> pb::ReadResponse {
     let entry = pb::Entry { id: Some(pb::EntryId { ms: 1, seq: 1 }), fields: Vec::new() };
     let read = |stream: &str, entries: Vec<pb::Entry>, more| {
         let next_after = Some(pb::EntryId { ms: 1, seq: 1 });
-        pb::StreamEntries { stream: stream.to_owned(), entries, next_after, more }
+        pb::StreamEntries { trimmed_id: None, stream: stream.to_owned(), entries, next_after, more }
     };
     let streams = vec![read("orders", vec![entry], true), read("refunds", Vec::new(), false)];
     pb::ReadResponse { streams, ..Default::default() }
@@ -337,7 +339,8 @@ fn appended_after(world: &World, after: u64) -> pb::ReadResponse {
     let new = world.appended.iter().zip(1..).skip(after as usize);
     let entries = new.map(|(fields, seq)| pb::Entry { id: id(seq), fields: fields.clone() }).collect();
     let next_after = id(world.appended.len() as u64);
-    let streams = vec![pb::StreamEntries { stream: "bench".to_owned(), entries, next_after, more: false }];
+    let streams =
+        vec![pb::StreamEntries { trimmed_id: None, stream: "bench".to_owned(), entries, next_after, more: false }];
     pb::ReadResponse { streams, ..Default::default() }
 }
 
@@ -755,5 +758,15 @@ impl DefaultsService for Node {
         list_defaults(ListDefaultsRequest) -> ListDefaultsResponse,
         preview_defaults(PreviewDefaultsRequest) -> PreviewDefaultsResponse,
         apply_defaults(ApplyDefaultsRequest) -> ApplyDefaultsResponse,
+    }
+}
+
+impl ValueService for Node {
+    methods! {
+        set_string(SetStringRequest) -> SetStringResponse,
+        get_string(GetStringRequest) -> GetStringResponse,
+        set_hash_fields(SetHashFieldsRequest) -> SetHashFieldsResponse,
+        delete_hash_fields(DeleteHashFieldsRequest) -> DeleteHashFieldsResponse,
+        get_hash_fields(GetHashFieldsRequest) -> GetHashFieldsResponse,
     }
 }
