@@ -6,7 +6,7 @@ import os
 import signal
 import threading
 import time
-from collections.abc import Callable, Coroutine, Iterator, Sequence
+from collections.abc import Awaitable, Callable, Coroutine, Iterator, Sequence
 from concurrent.futures import Future
 from contextlib import contextmanager
 from typing import Any, Concatenate, ParamSpec, TypeVar
@@ -57,12 +57,12 @@ class Client:
         """See `AsyncClient.call`."""
         return wait(self._inner.call(request, response_type, timeout=timeout))
 
-    def tail(self, stream: str, after: EntryId | str | None = None) -> Iterator[Entry]:
+    def tail(self, stream: str, after: EntryId | str | None = None, *, report_trims: bool = False) -> Iterator[Entry]:
         """See `AsyncClient.tail`. If another thread closes the client, the iterator raises ClosedError."""
-        entries, last_id = wait(self._inner._start_tail(stream, after))
+        entries, last_id = wait(self._inner._start_tail(stream, after, report_trims))
         while True:
             yield from entries
-            entries, last_id = wait(self._inner._continue_tail(stream, last_id))
+            entries, last_id = wait(self._inner._continue_tail(stream, last_id, report_trims))
 
     close = _blocking(AsyncClient.close)
     append = _blocking(AsyncClient.append)
@@ -97,6 +97,23 @@ class Client:
     run_scheduled = _blocking(AsyncClient.run_scheduled)
     list_scheduled = _blocking(AsyncClient.list_scheduled)
     cancel_scheduled = _blocking(AsyncClient.cancel_scheduled)
+    set_group_position = _blocking(AsyncClient.set_group_position)
+    set_recurring_schedule = _blocking(AsyncClient.set_recurring_schedule)
+    list_schedules = _blocking(AsyncClient.list_schedules)
+    pause_schedule = _blocking(AsyncClient.pause_schedule)
+    resume_schedule = _blocking(AsyncClient.resume_schedule)
+    trigger_schedule = _blocking(AsyncClient.trigger_schedule)
+    delete_schedule = _blocking(AsyncClient.delete_schedule)
+    dead_letters = _blocking(AsyncClient.dead_letters)
+    discard_dead_letters = _blocking(AsyncClient.discard_dead_letters)
+    cancel = _blocking(AsyncClient.cancel)
+    set_key_field = _blocking(AsyncClient.set_key_field)
+    get_key_field = _blocking(AsyncClient.get_key_field)
+    history = _blocking(AsyncClient.history)
+    erase_key = _blocking(AsyncClient.erase_key)
+    commit = _blocking(AsyncClient.commit)
+    get_string = _blocking(AsyncClient.get_string)
+    get_hash = _blocking(AsyncClient.get_hash)
 
 
 class Producer:
@@ -162,12 +179,16 @@ class Consumer:
                 raise TypeError("the handler returned a coroutine; use AsyncConsumer")
             return result
 
+        def run_in_thread(delivery: Delivery) -> Awaitable[object]:
+            job, tracing = functools.partial(handle, delivery), client._inner._tracing
+            return self._workers.run(job if tracing is None else tracing.bind(job))
+
         self._workers: Workers
         self._inner = AsyncConsumer(
             client._inner,
             stream,
             group,
-            lambda delivery: self._workers.run(functools.partial(handle, delivery)),
+            run_in_thread,
             name=name,
             concurrency=concurrency,
             max_entries=max_entries,

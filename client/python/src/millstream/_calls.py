@@ -30,6 +30,7 @@ from .v1 import (
     quota_service_pb2,
     session_service_pb2,
     stream_service_pb2,
+    value_service_pb2,
 )
 from .v1.common_pb2 import RequestIdentity
 
@@ -57,6 +58,7 @@ _SERVICE_MODULES = (
     quota_service_pb2,
     session_service_pb2,
     stream_service_pb2,
+    value_service_pb2,
 )
 _METHODS = {
     method.input_type.full_name: method

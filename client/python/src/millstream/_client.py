@@ -4,17 +4,15 @@ import asyncio
 import logging
 import math
 import time
-from collections.abc import AsyncIterator, Iterable, Iterator, Sequence
-from datetime import datetime
-
-from google.protobuf.message import Message
+from collections.abc import AsyncIterator, Iterable, Iterator
 
 from . import _convert as convert
-from ._calls import Calls, Response, wait_of
-from ._errors import AlreadyExistsError, OutcomeUnknownError, Reason, RefusedError, UnavailableError, encoding, invalid
+from ._base import PAGE_ENTRIES_MAX
+from ._dead_letters import DeadLetterCalls
+from ._errors import AlreadyExistsError, TrimmedError, UnavailableError, encoding, invalid
+from ._event_sourcing import EventSourcingCalls
 from ._failure import pauses
-from ._options import Options
-from ._transport import Transport
+from ._schedules import ScheduleCalls
 from ._types import (
     Appended,
     Capacity,
@@ -28,8 +26,6 @@ from ._types import (
     PendingEntry,
     Policy,
     PolicyInfo,
-    Redriven,
-    Scheduled,
     Settlement,
     StreamChanges,
     StreamInfo,
@@ -44,15 +40,8 @@ from .v1 import stream_service_pb2 as streams
 
 log = logging.getLogger("millstream")
 
-PAGE_ENTRIES_MAX = 10_000
 # A longer wait takes several calls, so that an outage is reported long before the wait ends.
 CALL_WAIT_SECONDS_MAX = 10.0
-# A call that each version has added.
-_CALLS_BY_VERSION: dict[str, tuple[type[Message], type[Message]]] = {
-    "0.4.0": (delivery.RunScheduledRequest, delivery.RunScheduledResponse),
-    "0.5.0": (streams.GetCapacityRequest, streams.GetCapacityResponse),
-    "0.7.0": (streams.GetKeyFieldRequest, streams.GetKeyFieldResponse),
-}
 
 
 def _has_expiry(policy: Policy | None) -> bool:
@@ -67,21 +56,13 @@ def _waits_ms(wait: float) -> Iterator[int]:
         wait = end - time.monotonic()
 
 
-class AsyncClient:
+class AsyncClient(ScheduleCalls, DeadLetterCalls, EventSourcingCalls):
     """A client for one event loop. It connects with the first call.
 
     A call is retried at the other nodes until `Options.timeout`, and a write is applied at most once. Each call can raise
     RefusedError or UnavailableError, and a write also OutcomeUnknownError. A cancelled write may still be applied.
     A write that adds to a full stream waits for room, and raises StreamFullError near the end of that time.
     """
-
-    def __init__(self, options: Options | str | Sequence[str] | None = None) -> None:
-        """Takes the options, or only the endpoints. Without an argument it uses `Options.from_env`."""
-        if options is None:
-            options = Options.from_env()
-        self.options = options if isinstance(options, Options) else Options(endpoints=options)
-        self._transport = Transport(self.options)
-        self._calls = Calls(self._transport)
 
     async def __aenter__(self) -> "AsyncClient":
         return self
@@ -96,14 +77,6 @@ class AsyncClient:
         finally:
             self._transport.close()
 
-    async def call(self, request: Message, response_type: type[Response], *, timeout: float | None = None) -> Response:
-        """Makes any unary call of `millstream.v1`, with retries. The client fills `request` of a write that has no key there.
-
-        `timeout` limits the whole call. By default it is `Options.timeout` plus the `wait` of the request.
-        """
-        seconds = self.options.timeout + wait_of(request) if timeout is None else convert.check_seconds("timeout", timeout)
-        return await self._calls.call(request, response_type, seconds)
-
     async def append(
         self,
         stream: str,
@@ -112,6 +85,7 @@ class AsyncClient:
         max_length: int | None = None,
         key: str | None = None,
         if_last_id: EntryId | str | None = None,
+        if_key_last_id: EntryId | str | None = None,
     ) -> EntryId:
         """Appends an entry, and creates a missing stream. With `max_length`, it then trims the stream to that length.
 
@@ -120,9 +94,10 @@ class AsyncClient:
 
         With `if_last_id`, it raises ConflictError unless that is the stream's last id; "0-0" means that it never had an entry.
         The user then also needs the permissions `multi` and `watch`. Both options need version 0.5.0 on all nodes.
+        `if_key_last_id` is the same condition on the entries with this entry's value in the key field; see `set_key_field`.
         """
         with encoding():
-            append = convert.to_append(stream, fields, max_length)
+            append = convert.to_append(stream, fields, max_length, if_key_last_id)
             request_key = None if key is None else convert.check_key(key)
         return convert.from_id((await self._append(append, request_key, if_last_id)).id)
 
@@ -136,6 +111,7 @@ class AsyncClient:
         idempotency_key: str | bytes | None = None,
         max_length: int | None = None,
         if_last_id: EntryId | str | None = None,
+        if_key_last_id: EntryId | str | None = None,
     ) -> Appended:
         """Like `append`, but needs either `request_key` or `producer`, and tells whether the entry was appended before.
 
@@ -146,12 +122,9 @@ class AsyncClient:
         """
         if (request_key is None) == (producer is None):
             raise invalid("key", "exactly one of request_key and producer is needed")
-        if (producer is None) != (idempotency_key is None):
-            raise invalid("idempotency_key", "must be given together with a producer")
         with encoding():
-            append = convert.to_append(stream, fields, max_length)
-            if producer is not None:
-                convert.set_idempotency(append.idempotency, producer, idempotency_key)
+            append = convert.to_append(stream, fields, max_length, if_key_last_id)
+            convert.set_producer(append, producer, idempotency_key)
             if request_key is not None:
                 convert.check_key(request_key, "request_key")
         response = await self._append(append, request_key, if_last_id)
@@ -161,6 +134,8 @@ class AsyncClient:
         self, append: streams.AppendRequest, request_key: str | None, if_last_id: EntryId | str | None
     ) -> streams.AppendResponse:
         request: streams.AppendRequest | batches.BatchRequest = append
+        if append.HasField("if_key_last_id"):
+            await self._require("if_key_last_id", "0.7.0")
         if if_last_id is not None:
             with encoding():
                 guard = batches.Guard(stream=append.stream, last_id=convert.to_id(if_last_id))
@@ -195,21 +170,17 @@ class AsyncClient:
         *,
         count: int | None = None,
         reverse: bool = False,
+        after: EntryId | str | None = None,
     ) -> list[Entry]:
-        """Returns the entries from `start` to `end` inclusive: all of them, or the first `count`. A missing stream has none."""
-        limit = 2**63 if count is None else convert.check_count("count", count, 2**63)
+        """Returns the entries from `start` to `end` inclusive: all of them, or the first `count`. A missing stream has none.
+
+        `after` is an exclusive start.
+        """
         with encoding():
             request = streams.RangeRequest(
-                stream=stream, start=convert.to_bound(start), end=convert.to_bound(end), reverse=reverse
+                stream=stream, start=convert.to_start(start, after), end=convert.to_bound(end), reverse=reverse
             )
-        entries: list[Entry] = []
-        while True:
-            request.count = min(limit - len(entries), PAGE_ENTRIES_MAX)
-            page = await self.call(request, streams.RangeResponse)
-            entries.extend(map(convert.from_entry, page.entries))
-            if not page.more or not page.entries or len(entries) == limit:
-                return entries
-            (request.end if reverse else request.start).exclusive.CopyFrom(page.entries[-1].id)
+        return await self._entries(request, count)
 
     async def read(self, stream: str, after: EntryId | str | None = None, *, count: int = 1000, wait: float = 0) -> list[Entry]:
         """Returns the next entries after an id, by default from the start: at most `count` (up to 10,000), and about 2 MiB.
@@ -227,33 +198,45 @@ class AsyncClient:
                 return [convert.from_entry(entry) for entry in entries]
         return []
 
-    async def tail(self, stream: str, after: EntryId | str | None = None) -> AsyncIterator[Entry]:
+    async def tail(self, stream: str, after: EntryId | str | None = None, *, report_trims: bool = False) -> AsyncIterator[Entry]:
         """Yields the entries after an id without end; by default those that are appended after the iteration begins.
 
         Raises UnavailableError only if the first call fails. Later it reconnects without a time limit, and repeats or skips no
-        entry that the stream still has.
+        entry that the stream still has. With `report_trims`, it raises TrimmedError if entries were trimmed before it read them.
         """
-        entries, last_id = await self._start_tail(stream, after)
+        entries, last_id = await self._start_tail(stream, after, report_trims)
         while True:
             for entry in entries:
                 yield entry
-            entries, last_id = await self._continue_tail(stream, last_id)
+            entries, last_id = await self._continue_tail(stream, last_id, report_trims)
 
-    async def _start_tail(self, stream: str, after: EntryId | str | None) -> tuple[list[Entry], EntryId]:
+    async def _start_tail(self, stream: str, after: EntryId | str | None, report_trims: bool) -> tuple[list[Entry], EntryId]:
         """Does not wait: the retry of a call that waits for new entries would skip those between the attempts."""
         with encoding():
             position = streams.ReadPosition(stream=stream, new_entries=True)
             if after is not None:
                 position.after.CopyFrom(convert.to_id(after))
-        [page] = (await self.call(streams.ReadRequest(streams=[position]), streams.ReadResponse)).streams
+        if report_trims:
+            await self._require("report_trims", "0.7.0")
+        return await self._read_for_tail(streams.ReadRequest(streams=[position]), report_trims)
+
+    async def _read_for_tail(self, request: streams.ReadRequest, report_trims: bool) -> tuple[list[Entry], EntryId]:
+        [page] = (await self.call(request, streams.ReadResponse)).streams
+        if report_trims and page.HasField("trimmed_id"):
+            trimmed_id = str(convert.from_id(page.trimmed_id))
+            message = f"entries up to {trimmed_id} were trimmed before they were read"
+            raise TrimmedError(message, metadata={"trimmed_id": trimmed_id})
         return [convert.from_entry(entry) for entry in page.entries], convert.from_id(page.next_after)
 
-    async def _continue_tail(self, stream: str, after: EntryId) -> tuple[list[Entry], EntryId]:
+    async def _continue_tail(self, stream: str, after: EntryId, report_trims: bool) -> tuple[list[Entry], EntryId]:
+        request = streams.ReadRequest(streams=[streams.ReadPosition(stream=stream, after=convert.to_id(after))])
+        request.wait.FromMilliseconds(convert.to_ms("wait", CALL_WAIT_SECONDS_MAX))
         delays = pauses()
         while True:
             try:
-                if entries := await self.read(stream, after, wait=CALL_WAIT_SECONDS_MAX):
-                    return entries, entries[-1].id
+                entries, last_id = await self._read_for_tail(request, report_trims)
+                if entries:
+                    return entries, last_id
             except UnavailableError as error:
                 log.warning("reading %s again after: %s", stream, error)
                 await asyncio.sleep(next(delays))
@@ -344,12 +327,13 @@ class AsyncClient:
         return (await self.call(request, streams.DeleteStreamResponse)).deleted
 
     async def create_group(self, stream: str, group: str, *, after: EntryId | str | None = None, exist_ok: bool = False) -> bool:
-        """Creates a group, and a missing stream. The group reads the entries after the id `after`; by default all.
+        """Creates a group, and a missing stream. The group reads the entries after the id `after`: by default all, and with "$"
+        only new ones.
 
         If the group exists, this raises AlreadyExistsError, or returns False with `exist_ok`.
         """
         with encoding():
-            position = groups.GroupPosition(after=convert.to_id(EntryId(0) if after is None else after))
+            position = convert.to_position(after)
             request = groups.CreateGroupRequest(stream=stream, group=group, position=position, create_stream=True)
         try:
             await self.call(request, groups.CreateGroupResponse)
@@ -358,6 +342,12 @@ class AsyncClient:
                 raise
             return False
         return True
+
+    async def set_group_position(self, stream: str, group: str, after: EntryId | str) -> None:
+        """Moves a group, so that it reads the entries after an id next. "0-0" is the start, and "$" the end."""
+        with encoding():
+            request = groups.SetGroupPositionRequest(stream=stream, group=group, position=convert.to_position(after))
+        await self.call(request, groups.SetGroupPositionResponse)
 
     async def delete_group(self, stream: str, group: str) -> bool:
         """Deletes a group with its pending entries. Returns False if it did not exist."""
@@ -452,30 +442,14 @@ class AsyncClient:
         with encoding():
             update = convert.to_update(changes, remove)
             request = delivery.SetPolicyRequest(stream=stream, group=group, policy=convert.to_policy(changes), update=update)
+        if _has_expiry(changes):
+            await self._require("update", "0.7.0")
         await self._require("update", "0.5.0" if delivery.POLICY_OPTION_MAX_IN_FLIGHT_PER_TENANT in update else "0.4.0")
         await self._set_policy(request)
 
     async def _set_policy(self, request: delivery.SetPolicyRequest) -> None:
         for warning in (await self.call(request, delivery.SetPolicyResponse)).warnings:
             log.warning("the policy of the group %r of %r: %s", request.group, request.stream, warning)
-
-    async def _require(self, field: str, version: str) -> None:
-        """Refuses `field` if the node is older than `version`: it would ignore what it does not know, and store another policy.
-
-        The version in the status needs a permission of its own. An empty request for a call of that version needs none, and
-        changes nothing.
-        """
-        request_type, response_type = _CALLS_BY_VERSION[version]
-        try:
-            await self.call(request_type(), response_type)
-        except OutcomeUnknownError as error:
-            raise UnavailableError(str(error), error.reason, error.metadata) from None
-        except RefusedError as error:
-            if error.reason is Reason.UNSPECIFIED and ": UNIMPLEMENTED: " in str(error):
-                raise invalid(field, f"needs version {version} or later on all nodes") from None
-            expected = (Reason.INVALID_ARGUMENT, Reason.LIMIT_EXCEEDED, Reason.PERMISSION_DENIED, Reason.STREAM_NOT_FOUND)
-            if error.reason not in expected:
-                raise
 
     async def get_policy(self, stream: str, group: str) -> PolicyInfo:
         """Returns the policy of a group with its counters."""
@@ -501,85 +475,3 @@ class AsyncClient:
             messages = [convert.to_settlement(settlement) for settlement in settlements]
             request = delivery.SettleRequest(stream=stream, group=group, consumer=consumer, settlements=messages)
         return [result.accepted for result in (await self.call(request, delivery.SettleResponse)).results]
-
-    async def redrive(
-        self,
-        stream: str,
-        group: str,
-        dead_letter_stream: str,
-        start: EntryId | str | None = None,
-        end: EntryId | str | None = None,
-    ) -> Redriven:
-        """Returns the group's dead letters to it: all that exist now, or those with ids from `start` to `end` inclusive.
-
-        Each 1,000 dead letters are one command, so an error can leave a part of them returned.
-        """
-        # Without an end, entries that fail again at once could keep this method running.
-        last = await self.range(dead_letter_stream, count=1, reverse=True) if end is None else []
-        with encoding():
-            request = delivery.RedriveRequest(
-                stream=stream,
-                group=group,
-                dead_letter_stream=dead_letter_stream,
-                start=convert.to_bound(start),
-                end=convert.to_bound(last[0].id if last else end),
-            )
-        redriven = skipped = 0
-        while True:
-            page = await self.call(request, delivery.RedriveResponse)
-            redriven, skipped = redriven + page.redriven, skipped + page.skipped
-            if not page.HasField("next_start"):
-                return Redriven(redriven, skipped)
-            request.start.inclusive.CopyFrom(page.next_start)
-
-    async def schedule(self, stream: str, fields: Fields, *, delay: float | None = None, at: datetime | None = None) -> EntryId:
-        """Stores an entry that the server appends after `delay` seconds or at a time. Returns its ticket."""
-        with encoding():
-            request = convert.to_schedule(stream, fields, delay, at)
-        return convert.from_id((await self.call(request, delivery.ScheduleResponse)).ticket)
-
-    async def schedule_once(
-        self,
-        stream: str,
-        fields: Fields,
-        *,
-        producer: str | bytes,
-        key: str | bytes | None = None,
-        delay: float | None = None,
-        at: datetime | None = None,
-    ) -> Scheduled:
-        """Like `schedule`, unless `producer` has scheduled an entry with this key, or without a key one with these fields.
-
-        This idempotency key is remembered for the stream's window after the entry is due. Nodes before 0.4.0 ignore it.
-        """
-        with encoding():
-            request = convert.to_schedule(stream, fields, delay, at)
-            convert.set_idempotency(request.idempotency, producer, key)
-        response = await self.call(request, delivery.ScheduleResponse)
-        return Scheduled(convert.from_id(response.ticket), response.duplicate)
-
-    async def run_scheduled(self, stream: str, tickets: Ids) -> list[EntryId]:
-        """Appends 1 to 10,000 scheduled entries now, and returns their ids. Unknown tickets are ignored."""
-        with encoding():
-            request = delivery.RunScheduledRequest(stream=stream, tickets=convert.to_ids("tickets", tickets))
-        return [convert.from_id(entry_id) for entry_id in (await self.call(request, delivery.RunScheduledResponse)).ids]
-
-    async def list_scheduled(self, stream: str, start: EntryId | str | None = None, *, count: int | None = None) -> list[Entry]:
-        """Returns the scheduled entries from the ticket `start` on: all of them, or the first `count`. Each id is a ticket."""
-        limit = 2**63 if count is None else convert.check_count("count", count, 2**63)
-        with encoding():
-            request = delivery.ListScheduledRequest(stream=stream, start=convert.to_bound(start))
-        entries: list[Entry] = []
-        while True:
-            request.count = min(limit - len(entries), PAGE_ENTRIES_MAX)
-            page = await self.call(request, delivery.ListScheduledResponse)
-            entries.extend(Entry(convert.from_id(entry.ticket), convert.from_fields(entry.fields)) for entry in page.entries)
-            if not page.HasField("next_start") or len(entries) == limit:
-                return entries
-            request.start.inclusive.CopyFrom(page.next_start)
-
-    async def cancel_scheduled(self, stream: str, tickets: Ids) -> int:
-        """Deletes 1 to 10,000 scheduled entries. Returns the number of those that were not appended yet."""
-        with encoding():
-            request = delivery.CancelScheduledRequest(stream=stream, tickets=convert.to_ids("tickets", tickets))
-        return (await self.call(request, delivery.CancelScheduledResponse)).cancelled

@@ -1,7 +1,7 @@
 """Checks arguments, and converts between the library's values and protobuf messages."""
 
 import math
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable
 from datetime import datetime
 from typing import TYPE_CHECKING, Any, SupportsIndex, TypeAlias
 
@@ -9,7 +9,9 @@ from google.protobuf.descriptor import FieldDescriptor
 from google.protobuf.message import Message
 
 from . import _types
-from ._errors import encoding, invalid
+from ._errors import invalid
+from ._fields import to_bytes as to_bytes
+from ._fields import to_pairs
 from ._types import (
     Capacity,
     CapacityInfo,
@@ -28,7 +30,6 @@ from ._types import (
     Settlement,
     StreamChanges,
     StreamInfo,
-    Value,
 )
 from .v1 import common_pb2 as common
 from .v1 import consumer_group_service_pb2 as groups
@@ -79,50 +80,29 @@ def to_ms(field: str, seconds: float) -> int:
     return math.ceil(round(check_seconds(field, seconds, allow_zero=True) * 1000, 3))
 
 
-def to_bytes(value: str | bytes) -> bytes:
-    if isinstance(value, str):
-        return value.encode()
-    if isinstance(value, bytes):
-        return value
-    raise TypeError(f"expected str or bytes, not {type(value).__name__}")
-
-
 def to_optional_bytes(value: str | bytes | None) -> bytes | None:
     return None if value is None else to_bytes(value)
 
 
-def to_value(value: Value) -> bytes:
-    if isinstance(value, str | bytes):
-        return to_bytes(value)
-    # A bool is an int, but readers could expect "1", "true" or "True".
-    if isinstance(value, bool) or not isinstance(value, int | float):
-        raise TypeError(f"expected str, bytes, int or float, not {type(value).__name__}")
-    if isinstance(value, int):
-        return b"%d" % value
-    if not math.isfinite(value):
-        raise ValueError("a number must be finite")
-    # A subclass, such as NumPy's float64, has another repr.
-    return repr(float(value)).encode()
-
-
 def to_fields(fields: Fields) -> list[common.Field]:
-    with encoding("fields"):
-        pairs: Iterable[tuple[str | bytes, Value]] = fields.items() if isinstance(fields, Mapping) else fields
-        messages = []
-        for pair in pairs:
-            # A string of two characters would unpack like a pair.
-            if not isinstance(pair, tuple | list):
-                raise TypeError("expected a mapping, or pairs of name and value")
-            name, value = pair
-            messages.append(common.Field(name=to_bytes(name), value=to_value(value)))
-    if not messages:
-        raise invalid("fields", "at least one is needed")
-    return messages
+    return to_pairs(fields, common.Field)
 
 
-def to_append(stream: str, fields: Fields, max_length: int | None = None) -> streams.AppendRequest:
+def to_append(
+    stream: str, fields: Fields, max_length: int | None = None, if_key_last_id: EntryId | str | None = None
+) -> streams.AppendRequest:
     trim = None if max_length is None else common.TrimPolicy(max_length=max_length)
-    return streams.AppendRequest(stream=stream, fields=to_fields(fields), trim=trim)
+    request = streams.AppendRequest(stream=stream, fields=to_fields(fields), trim=trim)
+    if if_key_last_id is not None:
+        request.if_key_last_id.CopyFrom(to_id(if_key_last_id))
+    return request
+
+
+def set_producer(append: streams.AppendRequest, producer: str | bytes | None, idempotency_key: str | bytes | None) -> None:
+    if (producer is None) != (idempotency_key is None):
+        raise invalid("idempotency_key", "must be given together with a producer")
+    if producer is not None:
+        set_idempotency(append.idempotency, producer, idempotency_key)
 
 
 def check_key(key: str, field: str = "key") -> str:
@@ -158,6 +138,18 @@ def to_ids(field: str, ids: Ids) -> list[common.EntryId]:
 
 def to_bound(entry_id: EntryId | str | None) -> common.IdBound | None:
     return None if entry_id is None else common.IdBound(inclusive=to_id(entry_id))
+
+
+def to_start(start: EntryId | str | None, after: EntryId | str | None) -> common.IdBound | None:
+    if start is not None and after is not None:
+        raise invalid("after", "cannot be combined with start")
+    return to_bound(start) if after is None else common.IdBound(exclusive=to_id(after))
+
+
+def to_position(after: EntryId | str | None) -> groups.GroupPosition:
+    if after == "$":
+        return groups.GroupPosition(end=True)
+    return groups.GroupPosition(after=to_id(EntryId(0) if after is None else after))
 
 
 def to_condition(condition: Condition) -> delivery.FieldCondition:
@@ -254,7 +246,11 @@ def to_policy(policy: Policy) -> delivery.Policy:
     return delivery.Policy(**to_arguments(delivery.Policy.DESCRIPTOR.fields, policy))
 
 
-def to_schedule(stream: str, fields: Fields, delay: float | None, at: datetime | None) -> delivery.ScheduleRequest:
+def to_schedule(
+    stream: str, fields: Fields, delay: float | None, at: datetime | None, name: str | None = None, keep_due: bool = False
+) -> delivery.ScheduleRequest:
+    if name == "":
+        raise invalid("name", "must not be empty")
     if (delay is None) == (at is None):
         raise invalid("due", "exactly one of delay and at is needed")
     return delivery.ScheduleRequest(
@@ -262,6 +258,8 @@ def to_schedule(stream: str, fields: Fields, delay: float | None, at: datetime |
         fields=to_fields(fields),
         delay_ms=None if delay is None else to_ms("delay", delay),
         unix_ms=None if at is None else max(0, round(at.timestamp() * 1000)),
+        name=name,
+        keep_due=keep_due,
     )
 
 

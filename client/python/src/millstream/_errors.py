@@ -67,7 +67,7 @@ class AlreadyExistsError(RefusedError):
 
 
 class ConflictError(RefusedError):
-    """A condition of the write does not hold. For `if_last_id`, `metadata["last_id"]` is the stream's last id."""
+    """A condition of the write does not hold. `metadata` has the present id as "last_id" or "key_last_id"."""
 
 
 class AccessDeniedError(RefusedError):
@@ -91,6 +91,19 @@ class OutcomeUnknownError(MillstreamError):
 
 class ClosedError(MillstreamError):
     """The client or producer is closed, or the consumer has already run."""
+
+
+class DecodeError(MillstreamError, ValueError):
+    """An entry does not fit the type of `Entry.decode`. If a handler raises it, its entry becomes a dead letter at once."""
+
+
+class TrimmedError(MillstreamError):
+    """A tail has missed entries, because they were trimmed."""
+
+    @property
+    def trimmed_id(self) -> str:
+        """No later entry is missing, so another tail can continue after this id."""
+        return self.metadata["trimmed_id"]
 
 
 _REFUSALS: dict[Reason, type[RefusedError]] = {

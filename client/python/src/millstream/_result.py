@@ -1,46 +1,20 @@
-"""The entries that a handler stores together with its acknowledgement."""
+"""Stores the batch that a handler has returned, together with its acknowledgement."""
 
 import asyncio
 import inspect
 import logging
-from datetime import datetime
+from contextlib import nullcontext
 
 from . import _convert as convert
+from ._batch import Result
 from ._client import AsyncClient
-from ._errors import ConflictError, OutcomeUnknownError, Reason, UnavailableError, encoding
+from ._errors import ConflictError, OutcomeUnknownError, Reason, UnavailableError
 from ._failure import pauses
-from ._types import Action, Delivery, Fields, Settlement
+from ._types import Action, Delivery, Settlement
 from .v1.batch_service_pb2 import BatchOperation, BatchRequest, BatchResponse
 from .v1.delivery_service_pb2 import ConsumeStart, SettleRequest
 
 log = logging.getLogger("millstream")
-
-
-class Result:
-    """A handler returns this to store entries atomically with the acknowledgement: once, however often the handler runs.
-
-    It can have 9,999 entries with 4 MiB together, and needs version 0.5.0 on all nodes. If a node refuses it, the delivery fails.
-    An AccessDeniedError releases the entry and ends the consumer instead. While a stream is full, the result waits.
-    The methods return the result itself, and raise InvalidArgumentError for invalid arguments.
-    """
-
-    # Unlike the class, this name is the same in all copies of the package.
-    _is_millstream_result = True
-
-    def __init__(self) -> None:
-        self._operations: list[BatchOperation] = []
-
-    def append(self, stream: str, fields: Fields, *, max_length: int | None = None) -> "Result":
-        """Adds an entry for a stream. With `max_length`, the stream is then trimmed to that length."""
-        with encoding():
-            self._operations.append(BatchOperation(append=convert.to_append(stream, fields, max_length)))
-        return self
-
-    def schedule(self, stream: str, fields: Fields, *, delay: float | None = None, at: datetime | None = None) -> "Result":
-        """Adds an entry that the server appends `delay` seconds after the acknowledgement, or at a time."""
-        with encoding():
-            self._operations.append(BatchOperation(schedule=convert.to_schedule(stream, fields, delay, at)))
-        return self
 
 
 def _is_result(value: object) -> bool:
@@ -66,13 +40,25 @@ async def store(client: AsyncClient, start: ConsumeStart, delivery: Delivery, re
     ack = convert.to_settlement(Settlement(delivery.id, Action.ACK, delivery.token))
     settle = SettleRequest(stream=start.stream, group=start.group, consumer=start.consumer, settlements=[ack])
     # The settlement is last, so that an error has the index that the operation has in the result.
-    request = BatchRequest(operations=[*result._operations, BatchOperation(settle=settle)])
+    request = BatchRequest(operations=[*result.operations, BatchOperation(settle=settle)], guards=result.guards)
+    with nullcontext() if client._tracing is None else client._tracing.produce("send", request):
+        await _repeat(client, request, result._needs_0_7, delivery, stopping)
+
+
+async def _repeat(
+    client: AsyncClient, request: BatchRequest, needs_0_7: bool, delivery: Delivery, stopping: asyncio.Event
+) -> None:
     has_warned = False
     for pause in pauses():
         try:
+            if needs_0_7:
+                await client._require("result", "0.7.0")
             await client._calls.call_unless_full(request, BatchResponse, client.options.timeout)
             return
-        except ConflictError:
+        except ConflictError as conflict:
+            # Only the settlement names an entry. Any other condition is the handler's, which then decides again.
+            if "id" not in conflict.metadata:
+                raise
             log.warning("entry %s was settled before, or its lease is lost; this attempt stored no result", delivery.id)
             return
         except (UnavailableError, OutcomeUnknownError) as error:
