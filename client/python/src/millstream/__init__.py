@@ -4,6 +4,7 @@
 methods for asyncio. All durations are seconds. `millstream.v1` and `millstream.admin.v1` contain the generated messages.
 """
 
+from ._batch import Batch, Result
 from ._blocking import Client, Consumer, Producer
 from ._client import AsyncClient
 from ._consumer import AsyncConsumer
@@ -12,6 +13,7 @@ from ._errors import (
     AlreadyExistsError,
     ClosedError,
     ConflictError,
+    DecodeError,
     InvalidArgumentError,
     MillstreamError,
     NotFoundError,
@@ -19,22 +21,25 @@ from ._errors import (
     Reason,
     RefusedError,
     StreamFullError,
+    TrimmedError,
     UnavailableError,
 )
 from ._handler import Reject, Retry
+from ._json import json_fields
 from ._options import Options, Tls
 from ._producer import AsyncProducer
-from ._result import Result
 from ._types import (
     Action,
     Appended,
     CapacityInfo,
     Condition,
+    DeadLetter,
     Delivery,
     Entry,
     EntryId,
     Fields,
     GroupInfo,
+    NamedSchedule,
     PendingEntry,
     Redriven,
     Scheduled,
@@ -50,12 +55,15 @@ __all__ = [
     "AsyncClient",
     "AsyncConsumer",
     "AsyncProducer",
+    "Batch",
     "CapacityInfo",
     "Client",
     "ClosedError",
     "Condition",
     "ConflictError",
     "Consumer",
+    "DeadLetter",
+    "DecodeError",
     "Delivery",
     "Entry",
     "EntryId",
@@ -63,6 +71,7 @@ __all__ = [
     "GroupInfo",
     "InvalidArgumentError",
     "MillstreamError",
+    "NamedSchedule",
     "NotFoundError",
     "Options",
     "OutcomeUnknownError",
@@ -79,7 +88,9 @@ __all__ = [
     "StreamFullError",
     "StreamInfo",
     "Tls",
+    "TrimmedError",
     "UnavailableError",
+    "json_fields",
 ]
 
 # The rest of this file is generated from the .proto files by proto/generate.sh. Do not edit it.

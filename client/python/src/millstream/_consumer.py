@@ -13,11 +13,12 @@ from contextlib import suppress
 from functools import partial
 
 from . import _convert as convert
+from ._batch import Result
 from ._client import AsyncClient
-from ._errors import AccessDeniedError, ClosedError, OutcomeUnknownError, UnavailableError, encoding, invalid
+from ._errors import AccessDeniedError, ClosedError, DecodeError, OutcomeUnknownError, UnavailableError, encoding, invalid
 from ._failure import Failure, needs_newer_nodes, pauses
 from ._handler import Reject, Retry, blocking_handler, is_error, reason_of, returns_only_constants
-from ._result import Result, problem_of, store
+from ._result import problem_of, store
 from ._transport import Stream
 from ._types import Action, Delivery, Settlement
 from .v1 import delivery_service_pb2 as pb
@@ -84,7 +85,7 @@ class AsyncConsumer:
         self.name = _default_name() if name is None else name
         # The process for which the default name was made.
         self._named_in = os.getpid() if name is None else None
-        self._client = client
+        self._client, self._tracing = client, client._tracing
         self._transport, self._timeout, self._handler = client._transport, client.options.timeout, handler
         self._concurrency = convert.check_count("concurrency", concurrency, WINDOW_ENTRIES_MAX)
         self._grace = convert.check_seconds("grace", grace, allow_zero=True)
@@ -380,7 +381,7 @@ class AsyncConsumer:
             delivery = self._waiting.popleft()
             if delivery.token in self._held:
                 self._progress_at = time.monotonic()
-                task = self._loop.create_task(self._handle(delivery))
+                task = self._loop.create_task(self._handle(delivery) if self._tracing is None else self._handle_in_span(delivery))
                 self._running[task] = delivery
                 task.add_done_callback(partial(self._handler_ended, self._progress_at))
             else:
@@ -431,6 +432,11 @@ class AsyncConsumer:
         self._settle(delivery, Action.FAIL, reason)
         self._use_free_place(limit)
 
+    async def _handle_in_span(self, delivery: Delivery) -> None:
+        assert self._tracing is not None
+        with self._tracing.process(self._start, delivery):
+            await self._handle(delivery)
+
     async def _handle(self, delivery: Delivery) -> None:
         task, timer = asyncio.current_task(self._loop), None
         assert task is not None
@@ -446,6 +452,8 @@ class AsyncConsumer:
                 raise result
         # A handler also raises CancelledError if it awaits a task that was cancelled.
         except (Exception, asyncio.CancelledError) as error:
+            if self._tracing is not None:
+                self._tracing.fail(error)
             if task in self._running:
                 self._fail(delivery, error)
             return
@@ -466,7 +474,7 @@ class AsyncConsumer:
             self._settle(delivery, Action.ACK)
 
     def _fail(self, delivery: Delivery, error: BaseException) -> None:
-        if isinstance(error, Reject):
+        if isinstance(error, Reject | DecodeError):
             self._settle(delivery, Action.REJECT, reason_of(error))
         elif isinstance(error, Retry):
             log.info("delivery %d of entry %s asks for a delay of %g s", delivery.delivery_count, delivery.id, error.after)
@@ -486,6 +494,8 @@ class AsyncConsumer:
                 self._stop_with(error, delivery)
             else:
                 log.warning("the result of entry %s was refused: %s", delivery.id, error)
+                if self._tracing is not None:
+                    self._tracing.fail(error)
                 self._settle(delivery, Action.FAIL, reason_of(error))
         finally:
             self._held.pop(delivery.token, None)

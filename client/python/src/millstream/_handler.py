@@ -7,7 +7,7 @@ import math
 from contextlib import suppress
 from typing import TypeGuard
 
-from ._errors import InvalidArgumentError, invalid
+from ._errors import DecodeError, InvalidArgumentError, invalid
 
 REASON_BYTES_MAX = 1024
 DELAY_SECONDS_MAX = 30 * 86400
@@ -42,7 +42,7 @@ def reason_of(error: BaseException) -> str:
         text = str(error)
     if not text:
         text = type(error).__name__
-    elif not isinstance(error, Reject | Retry):
+    elif not isinstance(error, Reject | Retry | DecodeError):
         text = f"{type(error).__name__}: {text}"
     # The cut can split a character.
     return text.encode(errors="replace")[:REASON_BYTES_MAX].decode(errors="ignore")

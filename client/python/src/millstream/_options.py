@@ -11,6 +11,7 @@ from ._convert import check_seconds
 from ._errors import InvalidArgumentError, invalid
 
 DEFAULT_PORT = 7420
+DEFAULT_TIMEOUT = 10.0
 _ADDRESS = re.compile(r"([A-Za-z0-9._-]{1,253}|\[[0-9A-Fa-f:.]{2,45}\])(?::([0-9]{1,5}))?")
 
 
@@ -58,8 +59,13 @@ class Options:
     user: str | None = None
     password: str | None = field(default=None, repr=False)
     tls: Tls | None = None
-    timeout: float = 10.0
-    """The time limit of a call with all its retries, in seconds. It should exceed the duration of a failover."""
+    timeout: float = DEFAULT_TIMEOUT
+    """The time limit of a call with all its retries, in seconds. It should exceed the duration of a failover.
+
+    With the default, a call continues while a large message is on its way over a slow link. Any other limit is kept exactly.
+    """
+    tracing: bool = False
+    """Makes spans with OpenTelemetry's global tracer provider, and continues the trace of each entry in its handler."""
 
     def __post_init__(self) -> None:
         self.addresses()
@@ -70,7 +76,7 @@ class Options:
             raise invalid("user", "must not contain a colon")
 
     @staticmethod
-    def from_env() -> "Options":
+    def from_env(*, tracing: bool = False) -> "Options":
         """Reads the variables of the command line: MILLSTREAM_ENDPOINTS, _USER, _PASSWORD, _PASSWORD_FILE and _TLS_*."""
 
         def variable(name: str) -> str | None:
@@ -85,6 +91,7 @@ class Options:
             user=user,
             password=password if user else None,
             tls=None if tls == Tls() else tls,
+            tracing=tracing,
         )
 
     def addresses(self) -> list[str]:

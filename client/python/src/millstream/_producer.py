@@ -88,6 +88,7 @@ class AsyncProducer:
         # In a session of its own, each batch declares all earlier ones complete. The server then refuses a late attempt of an
         # abandoned batch, which would break the order.
         self._calls = Calls(client._transport)
+        self._tracing = client._tracing
         self._closed = False
         self._room_deadline = math.inf
         self._start_empty()
@@ -163,6 +164,10 @@ class AsyncProducer:
             append = convert.to_append(self._stream, fields)
             if key is not None:
                 append.request.key = convert.check_key(key)
+        if self._tracing is not None:
+            # The entry is sent later, together with those of other traces.
+            with self._tracing.produce("create", append):
+                pass
         operation = batches.BatchOperation(append=append)
         queued = _Queued(operation, operation.ByteSize(), _Result())
         # A running future cannot be cancelled.

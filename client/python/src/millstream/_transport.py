@@ -18,10 +18,10 @@ import grpc
 
 from ._errors import ClosedError, InvalidArgumentError, Reason, invalid
 from ._failure import Failure
-from ._options import Options, PasswordFromFile, Tls, read_file
+from ._options import DEFAULT_TIMEOUT, Options, PasswordFromFile, Tls, read_file
 from ._process import current_process, keep
 from ._proxy import is_loopback, proxy_for
-from ._watch import Watch
+from ._watch import TICK_SECONDS, Watch
 
 _CHANNEL_OPTIONS = [
     # Watch notices a silent node. The pings with which gRPC measures a link wait behind all data on a slow one.
@@ -38,6 +38,11 @@ _CHANNEL_OPTIONS = [
 ]
 # After this time beyond its deadline, grpcio is not expected to end a call any more.
 _OVERDUE_SECONDS = 1.0
+# How much longer than the default time limit a large message may take: the largest page at 1 Mbit/s.
+_OVERTIME_SECONDS = 50.0
+_LARGE_REQUEST_BYTES = 32 << 10
+# The calls whose responses can be large.
+_PAGES = ("/Range", "/History", "/Read", "/ReadGroup", "/ListScheduled", "/GetString", "/GetHashFields")
 
 _Metadata = tuple[tuple[str, str], ...]
 
@@ -145,6 +150,7 @@ class Transport:
         self._connections: dict[str, _Connection] = {}
         self._process = current_process()
         self._closed = False
+        self._allows_overtime = options.timeout == DEFAULT_TIMEOUT
         self.address = self._addresses[0]
 
     def move_on(self, failed: str, leader: str | None = None) -> None:
@@ -230,16 +236,33 @@ class Transport:
         """Makes one attempt. Raises Failure."""
         loop, done = asyncio.get_running_loop(), asyncio.Event()
         connection, metadata = self._connection(address), self._metadata
+        overdue: asyncio.TimerHandle
 
         def on_end(call: Any) -> None:
             connection.watch.ended(call)
             _notify(loop, done.set)
 
+        def on_time_limit() -> None:
+            nonlocal overdue
+            if not connection.watch.is_transferring() or loop.time() >= began + timeout + _OVERTIME_SECONDS:
+                call.cancel()
+                overdue = loop.call_later(_OVERDUE_SECONDS, done.set)
+            else:
+                overdue = loop.call_later(TICK_SECONDS, on_time_limit)
+
         with self._process.calling():
             connection.watch.begin(loop)
-            call = connection.unary_method(path).future(request, timeout=timeout, metadata=metadata)
+            if self._allows_overtime and (len(request) > _LARGE_REQUEST_BYTES or path.endswith(_PAGES)):
+                began, limit = loop.time(), timeout + _OVERTIME_SECONDS
+                overdue = loop.call_later(timeout, on_time_limit)
+            else:
+                limit, overdue = timeout, loop.call_later(timeout + _OVERDUE_SECONDS, done.set)
+            try:
+                call = connection.unary_method(path).future(request, timeout=limit, metadata=metadata)
+            except BaseException:
+                overdue.cancel()
+                raise
             call.add_done_callback(on_end)
-            overdue = loop.call_later(timeout + _OVERDUE_SECONDS, done.set)
             try:
                 await done.wait()
                 # Closing a channel waits for its calls, so one whose call did not end is left open.

@@ -3,21 +3,34 @@
 import re
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import KW_ONLY, dataclass, field
+from datetime import datetime
 from enum import Enum
-from typing import Any
+from typing import Any, ClassVar, Protocol, TypeVar, cast
 
-from ._errors import invalid
+from . import _json
+from ._errors import DecodeError, invalid
+from ._fields import to_pairs
 
+T = TypeVar("T")
 Value = str | bytes | int | float
+
+
+class _Dataclass(Protocol):
+    __dataclass_fields__: ClassVar[dict[str, Any]]
+
+
+class _PydanticModel(Protocol):
+    def model_dump(self) -> dict[str, Any]: ...
+
 
 # Released in 0.4.0. The compatibility check compares the members of a union by their names.
 _TextFields = Mapping[str, str | bytes] | Mapping[bytes, str | bytes] | Iterable[tuple[str | bytes, str | bytes]]
 
 # With Value instead of Any, mypy refuses a literal that has both text and numbers: for a union, it infers dict[str, object].
-Fields = Mapping[str, Any] | Mapping[bytes, Any] | Iterable[tuple[str | bytes, Value]] | _TextFields
-"""The fields of a new entry: a mapping, or pairs if a name occurs twice.
+Fields = Mapping[str, Any] | Mapping[bytes, Any] | Iterable[tuple[str | bytes, Value]] | _TextFields | _Dataclass | _PydanticModel
+"""The fields of a new entry: a mapping, pairs if a name occurs twice, or an object for `Entry.decode`.
 
-A value is bytes, text, which is stored as UTF-8, or an int or a finite float, which is stored as text.
+A value is bytes, text, which is stored as UTF-8, or an int, finite float, Decimal, UUID, date or time, which is stored as text.
 """
 
 
@@ -51,7 +64,7 @@ class Entry:
     fields: tuple[tuple[bytes, bytes], ...]
 
     def get(self, name: str | bytes) -> bytes | None:
-        """Returns the value of the first field with this name, or None."""
+        """Returns the bytes of the first field with this name, or None. They equal no text; `entry[name]` is text."""
         wanted = name.encode() if isinstance(name, str) else name
         return next((value for key, value in self.fields if key == wanted), None)
 
@@ -62,6 +75,21 @@ class Entry:
             raise KeyError(name)
         return value.decode()
 
+    __getitem__ = text
+
+    def __contains__(self, name: str | bytes) -> bool:
+        return self.get(name) is not None
+
+    def decode(self, wanted: type[T]) -> T:
+        """Returns the dataclass, pydantic model or dict that one of our libraries has stored.
+
+        Raises DecodeError if it does not fit. The fields of other entries count as strings.
+        """
+        try:
+            return cast(T, _json.decode(self.fields, wanted))
+        except (ValueError, RecursionError) as error:
+            raise DecodeError(f"cannot decode entry {self.id}: {error}") from error
+
 
 @dataclass(frozen=True, slots=True)
 class Delivery(Entry):
@@ -71,6 +99,52 @@ class Delivery(Entry):
     token: int
     cancelled: bool = field(default=False, compare=False, repr=False, kw_only=True)
     """Becomes true when the handler should stop: after `handler_timeout` or `grace`, or when the lease is lost."""
+
+    def __post_init__(self) -> None:
+        if type(self.fields) is not tuple:
+            pairs = to_pairs(self.fields, lambda name, value: (name, value)) if self.fields else []
+            object.__setattr__(self, "fields", tuple(pairs))
+
+    @staticmethod
+    def of(fields: Fields, *, id: EntryId | str = "1-0", delivery_count: int = 1) -> "Delivery":
+        """Makes a delivery for the unit test of a handler, from the fields of an append."""
+        pairs = to_pairs(fields, lambda name, value: (name, value))
+        return Delivery(EntryId.parse(str(id)), tuple(pairs), delivery_count, 0)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class DeadLetter(Entry):
+    """`id` is that in the dead-letter stream, and `fields` are those of the original entry."""
+
+    stream: str
+    original_id: EntryId
+    group: str
+    consumer: str
+    """The last one. Empty if there was none."""
+    delivery_count: int
+    reason: str
+
+
+@dataclass(frozen=True, kw_only=True)
+class NamedSchedule:
+    """A recurring schedule, or a scheduled entry with a name. Each tick is in exactly one of the last four counters."""
+
+    name: str
+    fields: tuple[tuple[bytes, bytes], ...]
+    next_times: tuple[datetime, ...]
+    """When up to three next entries are due. Empty during a pause."""
+    every: float | None
+    cron: str | None
+    time_zone: str | None
+    no_overlap_group: str | None
+    paused: bool
+    last_id: EntryId | None
+    """The last entry that it has appended."""
+    appended: int
+    missed: int
+    """Ticks without an entry of their own, because a later tick had passed too."""
+    skipped_full: int
+    skipped_overlap: int
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

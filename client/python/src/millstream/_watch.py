@@ -64,6 +64,10 @@ class Watch:
         """Tells whether the connection has not answered calls that were too short for the ticks to give it up."""
         return not self.calls and self._heard_at < self._woken_at < time.monotonic() - DEAD_TICKS * TICK_SECONDS
 
+    def is_transferring(self) -> bool:
+        """Tells whether a large message delays the health checks, although the node answers on the second connection."""
+        return self._unconfirmed + 1 < self._silent
+
     def begin(self, loop: asyncio.AbstractEventLoop) -> None:
         """Must precede the start of a call."""
         if not self.calls and (now := time.monotonic()) - self._heard_at >= IDLE_SECONDS:
