@@ -1,9 +1,13 @@
+import { inspect } from 'node:util';
+import { isUint8Array } from 'node:util/types';
 import type { MessageInitShape } from '@bufbuild/protobuf';
 import * as check from './check.js';
-import { fromId, toAppend, toGroup, toId, toIds, toSchedule, toStream, toTrim } from './convert.js';
+import {
+  fromBytes, fromId, toAppend, toBytes, toFields, toGroup, toId, toIds, toKey, toNames, toPosition, toSchedule, toStream, toTrim,
+} from './convert.js';
 import { OutcomeUnknownError } from './errors.js';
 import type * as pb from './gen/millstream/v1/batch_service_pb.js';
-import type { AppendOptions, Due, EntryId, Fields, Threshold } from './types.js';
+import type { AppendOptions, Due, EntryId, Fields, ScheduleOptions, Threshold, Value } from './types.js';
 
 /** @internal */
 export type Operation = MessageInitShape<typeof pb.BatchOperationSchema>;
@@ -13,7 +17,7 @@ export const IS_BATCH = Symbol.for('millstream.Batch');
 
 /**
  * Up to 10,000 operations that are applied in their order, all or none. Pass it to `Client.commit`, or return it from a handler.
- * Each method adds the call of the same name in `Client`, or throws InvalidArgumentError.
+ * Each method adds an operation, or throws InvalidArgumentError. In tests, compare batches with `assert.deepEqual`.
  */
 export class Batch {
   /** @internal */
@@ -30,14 +34,18 @@ export class Batch {
   }
 
   /** Its result is the id. */
-  append(stream: string, fields: Fields, options: Pick<AppendOptions, 'maxLength'> | Pick<AppendOptions, 'idempotency'> = {}): this {
-    const { maxLength, idempotency } = check.object<AppendOptions>('options', options, ['maxLength', 'idempotency']);
-    return this.#add({ operation: { case: 'append', value: toAppend(stream, fields, maxLength, idempotency) } });
+  append(
+    stream: string, fields: Fields,
+    options: Pick<AppendOptions, 'maxLength'> | Pick<AppendOptions, 'idempotency'> | Pick<AppendOptions, 'ifKeyLastId'> = {},
+  ): this {
+    check.object('options', options, ['maxLength', 'idempotency', 'ifKeyLastId']);
+    return this.#add({ operation: { case: 'append', value: toAppend(stream, fields, options) } });
   }
 
   /** Its result is the ticket. */
-  schedule(stream: string, fields: Fields, due: Due): this {
-    return this.#add({ operation: { case: 'schedule', value: toSchedule(stream, fields, due) } });
+  schedule(stream: string, fields: Fields, due: Due, options: ScheduleOptions = {}): this {
+    check.object('options', options, ['name', 'keepDue', 'idempotency']);
+    return this.#add({ operation: { case: 'schedule', value: toSchedule(stream, fields, due, options) } });
   }
 
   /** Its result is the number of cancelled entries. */
@@ -60,10 +68,65 @@ export class Batch {
     return this.#add({ operation: { case: 'deleteStream', value: toStream(stream) } });
   }
 
+  /** Moves a group, as `Client.setGroupPosition` does. Its result is true. */
+  setGroupPosition(stream: string, group: string, after: EntryId): this {
+    return this.#add({ operation: { case: 'setGroupPosition', value: { ...toGroup(stream, group), position: toPosition(after) } } });
+  }
+
+  /** Sets a string, which is deleted after `ttlMs`. A key of another type is refused. Its result is true. */
+  setString(key: string, value: Value, options: { ttlMs?: number } = {}): this {
+    const { ttlMs } = check.object('options', options, ['ttlMs']);
+    const request = { ...toKey(key), value: toBytes('value', value), ttlMs: BigInt(ttlMs === undefined ? 0 : check.integer('ttlMs', ttlMs, 1)) };
+    return this.#add({ operation: { case: 'setString', value: request } });
+  }
+
+  /** Sets up to 10,000 fields of a hash, and keeps the others. Its result is the number of new fields. */
+  setHashFields(key: string, fields: Fields): this {
+    return this.#add({ operation: { case: 'setHashFields', value: { ...toKey(key), fields: toFields(fields) } } });
+  }
+
+  /** Its result is the number of deleted fields. */
+  deleteHashFields(key: string, names: readonly (string | Uint8Array)[]): this {
+    return this.#add({ operation: { case: 'deleteHashFields', value: { ...toKey(key), names: toNames(names) } } });
+  }
+
+  /** Deletes a key of any type, also a stream. Its result is whether the key existed. */
+  deleteKey(key: string): this {
+    return this.deleteStream(check.text('key', key));
+  }
+
+  /** Its conditions and operations as text, for people. */
+  toString(): string {
+    const parts = [...this.guards, ...this.operations.map(({ operation }) => operation)];
+    return `Batch ${inspect(readable(parts), { depth: null, breakLength: 120 })}`;
+  }
+
+  /** @internal */
+  [inspect.custom](): string {
+    return this.toString();
+  }
+
+  /** @internal Earlier nodes would ignore one of its options. */
+  get needsVersion07(): boolean {
+    return this.operations.some(({ operation }) => (
+      operation?.case === 'append' ? !!operation.value.ifKeyLastId : operation?.case === 'schedule' && !!operation.value.name
+    ));
+  }
+
   #add(operation: Operation): this {
     this.operations.push(operation);
     return this;
   }
+}
+
+/** Shows bytes as text, and omits what only protobuf needs. */
+function readable(value: unknown): unknown {
+  if (isUint8Array(value)) return fromBytes(value);
+  if (Array.isArray(value)) return value.map(readable);
+  if (typeof value !== 'object' || value === null) return value;
+  if ('case' in value && 'value' in value) return { [String(value.case)]: readable(value.value) };
+  const properties = Object.entries(value).filter(([name, content]) => name !== '$typeName' && content !== undefined);
+  return Object.fromEntries(properties.map(([name, content]) => [name, readable(content)]));
 }
 
 /** @internal */
@@ -75,6 +138,9 @@ export function fromResult({ result }: pb.BatchResult): EntryId | number | boole
     case 'ack': return Number(result.value.acknowledged);
     case 'trim': return Number(result.value.trimmed);
     case 'deleteStream': return result.value.deleted;
+    case 'setGroupPosition': case 'setString': return true;
+    case 'setHashFields': return Number(result.value.added);
+    case 'deleteHashFields': return Number(result.value.deleted);
     default: throw new OutcomeUnknownError('the response has the result of another operation');
   }
 }

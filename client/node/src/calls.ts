@@ -5,7 +5,9 @@ import * as check from './check.js';
 import { ClosedError, invalid, MillstreamError, OutcomeUnknownError, RefusedError, StreamFullError } from './errors.js';
 import { BACKOFF_MS_MAX, Failure, fullPauseMs } from './failure.js';
 import { SessionService } from './gen/millstream/v1/session_service_pb.js';
+import { StreamService } from './gen/millstream/v1/stream_service_pb.js';
 import { abortable } from './signals.js';
+import type { Tracing } from './tracing.js';
 import type { Overtime, Transport } from './transport.js';
 import type { CallOptions, WriteOptions } from './types.js';
 
@@ -22,7 +24,7 @@ const DEFAULT_TIMEOUT_MS = 10_000;
 /** 1 Mbit/s, less the headers. */
 const SLOW_LINK_BYTES_PER_MS = 100;
 /** The calls that return entries, and the size of their largest responses with the default limits of a node. */
-const PAGES = new Set(['Range', 'Read', 'ListScheduled']);
+const PAGES = new Set(['Range', 'History', 'Read', 'ListScheduled', 'GetString', 'GetHashFields']);
 const PAGE_BYTES_MAX = 5 << 20;
 
 type Request<M extends DescMethodUnary> = MessageInitShape<M['input']>;
@@ -52,8 +54,14 @@ export class Calls {
   readonly #allowsOvertime: boolean;
   #session?: Session;
   #opening?: Promise<void>;
+  #knowsVersion07 = false;
 
-  constructor(readonly transport: Transport, timeoutMs: number | undefined) {
+  /** @internal */
+  readonly tracing?: Tracing;
+
+  /** @internal */
+  constructor(readonly transport: Transport, timeoutMs: number | undefined, tracing?: Tracing) {
+    this.tracing = tracing;
     this.timeoutMs = timeoutMs ?? DEFAULT_TIMEOUT_MS;
     this.#allowsOvertime = timeoutMs === undefined;
   }
@@ -64,8 +72,26 @@ export class Calls {
   }
 
   /** Makes a call that is applied at most once. While a stream is full, it repeats the call, each time with a new sequence. */
-  async write<M extends DescMethodUnary>(method: M, request: Request<M>, options: WriteOptions): Promise<Response<M>> {
-    const deadline = performance.now() + this.timeoutMs;
+  write<M extends DescMethodUnary>(method: M, request: Request<M>, options: WriteOptions, waitMs = 0): Promise<Response<M>> {
+    if (!this.tracing) return this.#write(method, request, options, waitMs);
+    return this.tracing.send(method.name, request, (traced) => this.#write(method, traced, options, waitMs));
+  }
+
+  /** Refuses `field` if the node is older than 0.7.0, because it would ignore it. An empty request of that version needs no permission. */
+  async requireVersion07(field: string, signal: AbortSignal | undefined): Promise<void> {
+    if (this.#knowsVersion07) return;
+    try {
+      await this.read(StreamService.method.getKeyField, {}, { signal });
+    } catch (error) {
+      if (!(error instanceof RefusedError)) throw error;
+      if (error.message.includes(': UNIMPLEMENTED: ')) throw invalid(field, 'needs version 0.7.0 or later on all nodes');
+      if (!['INVALID_ARGUMENT', 'LIMIT_EXCEEDED', 'PERMISSION_DENIED'].includes(error.reason)) throw error;
+    }
+    this.#knowsVersion07 = true;
+  }
+
+  async #write<M extends DescMethodUnary>(method: M, request: Request<M>, options: WriteOptions, waitMs: number): Promise<Response<M>> {
+    const deadline = performance.now() + this.timeoutMs + waitMs;
     const lastStart = deadline - Math.min(ANSWER_MS, this.timeoutMs / 2);
     for (let refusals = 0; ; refusals++) {
       try {

@@ -1,14 +1,19 @@
+import { call } from './any-call.js';
 import { Batch, fromResult } from './batch.js';
 import { Calls } from './calls.js';
 import * as check from './check.js';
-import { fromId, toAppend, toGroup, toId, toIds, toSchedule, toStream, toTrim } from './convert.js';
-import type { Entry } from './entry.js';
+import {
+  fromBytes, fromId, optional, toAppend, toFields, toGroup, toIds, toKey, toPosition, toSchedule, toStream, toTrim,
+} from './convert.js';
+import type { DeadLetter, Entry } from './entry.js';
 import { invalid, RefusedError } from './errors.js';
 import { BatchService } from './gen/millstream/v1/batch_service_pb.js';
-import { ConsumerGroupService, type GroupPosition } from './gen/millstream/v1/consumer_group_service_pb.js';
+import { References } from './gen/millstream/v1/common_pb.js';
+import { ConsumerGroupService } from './gen/millstream/v1/consumer_group_service_pb.js';
 import { DefaultsService } from './gen/millstream/v1/defaults_service_pb.js';
 import { DeliveryService } from './gen/millstream/v1/delivery_service_pb.js';
 import { StreamService } from './gen/millstream/v1/stream_service_pb.js';
+import { ValueService } from './gen/millstream/v1/value_service_pb.js';
 import type { ConsumeOptions, Handler } from './handler.js';
 import { optionsFromEnv, toSettings, type ClientOptions } from './options.js';
 import * as pages from './pages.js';
@@ -16,11 +21,13 @@ import {
   emitWarnings, fromCapacityInfo, fromPolicyInfo, fromStreamSettings, toCapacity, toChanges, toDefaults, toPattern, toPolicy, toUpdate,
 } from './settings.js';
 import { Producer, type ProducerOptions } from './producer.js';
+import { toNamed, toRecurrence } from './schedules.js';
+import { Tracing } from './tracing.js';
 import { Transport } from './transport.js';
 import type {
   AppendOptions, AppendResult, CallOptions, Capacity, CapacityInfo, ConsumerInfo, Defaults, Due, EntryId, Fields, GroupInfo,
-  IdempotencyWindow, ListOptions, PatternDefaults, PendingEntry, Policy, PolicyChanges, PolicyInfo, RangeOptions, StreamChanges, StreamInfo,
-  StreamSettings, Threshold, WriteOptions,
+  IdempotencyWindow, ListOptions, NamedSchedule, PatternDefaults, PendingEntry, Policy, PolicyChanges, PolicyInfo, RangeOptions, Recurrence,
+  ScheduleOptions, StreamChanges, StreamInfo, StreamSettings, TailOptions, Threshold, Value, WriteOptions,
 } from './types.js';
 import { Worker } from './worker.js';
 
@@ -37,7 +44,7 @@ export class Client {
   /** Without an argument, it uses `optionsFromEnv`. Throws InvalidArgumentError. */
   constructor(options: ClientOptions = optionsFromEnv()) {
     const settings = toSettings(options);
-    this.#calls = new Calls(new Transport(settings), settings.timeoutMs);
+    this.#calls = new Calls(new Transport(settings), settings.timeoutMs, optional(options.tracing, (api) => new Tracing(api)));
   }
 
   /** Closes the session and the connections, and ends all calls. Stop workers and close producers first. */
@@ -58,13 +65,17 @@ export class Client {
   }
 
   async #append(stream: string, fields: Fields, options: AppendOptions): Promise<AppendResult> {
-    const { maxLength, ifLastId, idempotency, ...write } = check.options(options, 'maxLength', 'ifLastId', 'idempotency', 'key');
+    const { maxLength, ifLastId, ifKeyLastId, idempotency, ...write } =
+      check.options(options, 'maxLength', 'ifLastId', 'ifKeyLastId', 'idempotency', 'key');
+    const append = { maxLength, idempotency, ifKeyLastId };
     if (ifLastId === undefined) {
-      const request = toAppend(stream, fields, maxLength, idempotency);
+      const request = toAppend(stream, fields, append);
+      if (ifKeyLastId !== undefined) await this.#calls.requireVersion07('ifKeyLastId', write.signal);
       const { id, duplicate } = await this.#calls.write(StreamService.method.append, request, write);
       return { id: fromId(id), duplicate };
     }
-    const { operations, guards } = new Batch().ifLastId(stream, ifLastId).append(stream, fields, { maxLength, idempotency });
+    const { operations, guards } = new Batch().ifLastId(stream, ifLastId).append(stream, fields, append);
+    if (ifKeyLastId !== undefined) await this.#calls.requireVersion07('ifKeyLastId', write.signal);
     const result = (await this.#calls.write(BatchService.method.batch, { operations, guards }, write)).results[0]!;
     return { id: fromResult(result) as EntryId, duplicate: result.result.case === 'append' && result.result.value.duplicate };
   }
@@ -83,13 +94,14 @@ export class Client {
 
   /** Returns a producer, which appends to a stream in batches. Keep it for many entries: each producer opens a session. */
   producer(stream: string, options: ProducerOptions = {}): Producer {
-    return new Producer(this.#calls.transport, stream, options);
+    return new Producer(this.#calls, stream, options);
   }
 
   /** Applies a batch, and returns one result for each operation. In a refusal, `metadata.operation` is the index of its cause. */
   async commit(batch: Batch, options: WriteOptions = {}): Promise<(EntryId | number | boolean)[]> {
     if (!(batch instanceof Batch)) throw invalid('batch', 'must be a Batch');
     const request = { operations: [...batch.operations], guards: [...batch.guards] };
+    if (batch.needsVersion07) await this.#calls.requireVersion07('batch', options.signal);
     return (await this.#calls.write(BatchService.method.batch, request, options)).results.map(fromResult);
   }
 
@@ -102,7 +114,7 @@ export class Client {
    * Yields the entries after the id `after`, and waits for further ones. By default it starts at the end that the stream has when the
    * iteration begins. Once a node has answered, it reconnects without a time limit.
    */
-  tail(stream: string, options: CallOptions & { after?: EntryId } = {}): AsyncGenerator<Entry, void> {
+  tail(stream: string, options: TailOptions = {}): AsyncGenerator<Entry, void> {
     return pages.tail(this.#calls, stream, options);
   }
 
@@ -144,6 +156,7 @@ export class Client {
    */
   async setDefaults(pattern: string | Uint8Array, defaults: Defaults, options: WriteOptions = {}): Promise<boolean> {
     const request = { pattern: toPattern(pattern), defaults: toDefaults(defaults) };
+    if (defaults.keyField !== undefined || hasExpiry(defaults.policy)) await this.#calls.requireVersion07('defaults', options.signal);
     return (await this.#calls.write(DefaultsService.method.setDefaults, request, options)).replaced;
   }
 
@@ -180,9 +193,7 @@ export class Client {
    */
   async createGroup(stream: string, group: string, options: WriteOptions & { after?: EntryId } = {}): Promise<boolean> {
     const { after = '0-0', ...write } = check.options(options, 'after', 'key');
-    const position: GroupPosition['position'] =
-      after === '$' ? { case: 'end', value: true } : { case: 'after', value: toId('after', after) };
-    const request = { ...toGroup(stream, group), position: { position }, createStream: true };
+    const request = { ...toGroup(stream, group), position: toPosition(after), createStream: true };
     try {
       await this.#calls.write(ConsumerGroupService.method.createGroup, request, write);
       return true;
@@ -190,6 +201,11 @@ export class Client {
       if (error instanceof RefusedError && error.reason === 'GROUP_EXISTS') return false;
       throw error;
     }
+  }
+
+  /** Moves a group, so that it reads the entries after an id again, or skips those before. '0-0' is the start, and '$' the end. */
+  async setGroupPosition(stream: string, group: string, after: EntryId, options: WriteOptions = {}): Promise<void> {
+    await this.#calls.write(ConsumerGroupService.method.setGroupPosition, { ...toGroup(stream, group), position: toPosition(after) }, options);
   }
 
   /** Deletes a group with its pending entries. Returns false if it did not exist. */
@@ -233,12 +249,14 @@ export class Client {
   /** Replaces the whole policy of a group. null removes it. A probable mistake causes a process warning named MillstreamWarning. */
   async setPolicy(stream: string, group: string, policy: Policy | null, options: WriteOptions = {}): Promise<void> {
     const request = { ...toGroup(stream, group), policy: policy === null ? undefined : toPolicy(policy) };
+    if (hasExpiry(policy)) await this.#calls.requireVersion07('policy', options.signal);
     emitWarnings(request, await this.#calls.write(DeliveryService.method.setPolicy, request, options));
   }
 
   /** Sets the given options of a policy, removes those that are null, and keeps the others. It warns as `setPolicy`. */
   async updatePolicy(stream: string, group: string, changes: PolicyChanges, options: WriteOptions = {}): Promise<void> {
     const request = { ...toGroup(stream, group), ...toUpdate(changes) };
+    if (hasExpiry(changes)) await this.#calls.requireVersion07('changes', options.signal);
     emitWarnings(request, await this.#calls.write(DeliveryService.method.setPolicy, request, options));
   }
 
@@ -267,9 +285,32 @@ export class Client {
     return pages.redrive(this.#calls, stream, group, deadLetterStream, options);
   }
 
+  /** Yields the dead letters in a dead-letter stream, like `range`. It skips other entries. */
+  deadLetters(deadLetterStream: string, options: RangeOptions = {}): AsyncGenerator<DeadLetter, void> {
+    return pages.deadLetters(this.#calls, deadLetterStream, options);
+  }
+
+  /** Deletes up to 10,000 dead letters by their ids in that stream. Returns the number of those that existed. */
+  discardDeadLetters(deadLetterStream: string, ids: readonly EntryId[], options: WriteOptions = {}): Promise<number> {
+    return this.cancel(deadLetterStream, ids, options);
+  }
+
+  /**
+   * Cancels up to 10,000 jobs in all groups, by deleting their entries. The signal of a running handler aborts, and its result is not
+   * stored. Returns the number of those that existed.
+   */
+  async cancel(stream: string, ids: readonly EntryId[], options: WriteOptions = {}): Promise<number> {
+    const request = { ...toStream(stream), ids: toIds('ids', ids), references: References.DELETE };
+    if (ids.length === 0) return 0;
+    return Number((await this.#calls.write(StreamService.method.deleteEntries, request, options)).deleted);
+  }
+
   /** Stores an entry that the server appends when it is due. Returns a ticket, which identifies the entry until then. */
-  async schedule(stream: string, fields: Fields, due: Due, options: WriteOptions = {}): Promise<EntryId> {
-    return fromId((await this.#calls.write(DeliveryService.method.schedule, toSchedule(stream, fields, due), options)).ticket);
+  async schedule(stream: string, fields: Fields, due: Due, options: WriteOptions & ScheduleOptions = {}): Promise<EntryId> {
+    const { key, signal } = check.options(options, 'name', 'keepDue', 'idempotency', 'key');
+    const request = toSchedule(stream, fields, due, options);
+    if (request.name) await this.#calls.requireVersion07('name', signal);
+    return fromId((await this.#calls.write(DeliveryService.method.schedule, request, { key, signal })).ticket);
   }
 
   /** Yields the scheduled entries in the order in which they are due. Each id is a ticket. */
@@ -288,4 +329,86 @@ export class Client {
     const request = { ...toStream(stream), tickets: toIds('tickets', tickets) };
     return Number((await this.#calls.write(DeliveryService.method.cancelScheduled, request, options)).cancelled);
   }
+
+  /** Appends an entry at each tick. Returns false if the schedule was like this already, so each instance can call this at its start. */
+  async setRecurringSchedule(
+    stream: string, name: string, fields: Fields, recurrence: Recurrence, options: WriteOptions = {},
+  ): Promise<boolean> {
+    const request = { ...toNamed(stream, name), fields: toFields(fields), recurrence: toRecurrence(recurrence) };
+    return (await this.#calls.write(DeliveryService.method.setRecurringSchedule, request, options)).changed;
+  }
+
+  /** Yields the recurring schedules and the scheduled entries with names, in byte order of those. */
+  schedules(stream: string, options: CallOptions = {}): AsyncGenerator<NamedSchedule, void> {
+    return pages.schedules(this.#calls, stream, options);
+  }
+
+  /** Stops the ticks of a recurring schedule. They are not made up later. Returns false if it was paused already. */
+  async pauseSchedule(stream: string, name: string, options: WriteOptions = {}): Promise<boolean> {
+    return (await this.#calls.write(DeliveryService.method.pauseSchedule, toNamed(stream, name), options)).changed;
+  }
+
+  /** Continues a schedule with its next tick. Returns false if it was not paused. */
+  async resumeSchedule(stream: string, name: string, options: WriteOptions = {}): Promise<boolean> {
+    return (await this.#calls.write(DeliveryService.method.resumeSchedule, toNamed(stream, name), options)).changed;
+  }
+
+  /** Appends the entry of a named schedule now, and returns its id. A recurring one keeps its next tick. */
+  async triggerSchedule(stream: string, name: string, options: WriteOptions = {}): Promise<EntryId> {
+    return fromId((await this.#calls.write(DeliveryService.method.triggerSchedule, toNamed(stream, name), options)).id);
+  }
+
+  /** Deletes a recurring schedule, or the entry that waits with this name. Returns false if there was none. */
+  async deleteSchedule(stream: string, name: string, options: WriteOptions = {}): Promise<boolean> {
+    return (await this.#calls.write(DeliveryService.method.deleteSchedule, toNamed(stream, name), options)).deleted;
+  }
+
+  /**
+   * Lets a stream index its entries by a field, for `history` and `ifKeyLastId`. null removes the index. A missing stream is created,
+   * and existing entries are indexed after the call.
+   */
+  async setKeyField(stream: string, field: string | null, options: WriteOptions = {}): Promise<void> {
+    const request = { ...toStream(stream), keyField: Buffer.from(field === null ? '' : check.text('field', field)), createStream: true };
+    await this.#calls.write(StreamService.method.setKeyField, request, options);
+  }
+
+  /** Returns the name of the key field, if the stream has one. Fails with NotFoundError if the stream is missing. */
+  async getKeyField(stream: string, options: CallOptions = {}): Promise<string | undefined> {
+    return fromBytes((await this.#calls.read(StreamService.method.getKeyField, toStream(stream), options)).keyField) || undefined;
+  }
+
+  /** Yields the entries with this value in the key field, like `range`. Fails with InvalidArgumentError if there is no index. */
+  history(stream: string, key: Value, options: RangeOptions = {}): AsyncGenerator<Entry, void> {
+    return pages.history(this.#calls, stream, key, options);
+  }
+
+  /** Deletes all entries with this value in the key field, and returns their number. An error can leave a part of them deleted. */
+  eraseKey(stream: string, key: Value, options: CallOptions = {}): Promise<number> {
+    return pages.eraseKey(this.#calls, stream, key, options);
+  }
+
+  /** Returns a string as UTF-8 text, if the key exists. A `Batch` sets it. */
+  async getString(key: string, options: CallOptions = {}): Promise<string | undefined> {
+    return optional((await this.#calls.read(ValueService.method.getString, toKey(key), options)).value, fromBytes);
+  }
+
+  /**
+   * Returns all fields of a hash as UTF-8 text, or those of up to 10,000 `names` that it has. A missing hash is empty. Without `names`,
+   * each 1,000 fields take a call, so they can be from different times.
+   */
+  getHash(key: string, options: CallOptions & { names?: readonly string[] } = {}): Promise<Record<string, string>> {
+    return pages.hash(this.#calls, key, options);
+  }
+
+  /**
+   * Makes any other unary call of `millstream.v1`, such as `call('ListStreams', { prefix: 'orders' })`, with retries. The request and
+   * the response have the JSON form of Protocol Buffers: bytes are base64, and numbers of 64 bits are returned as strings.
+   */
+  call<Response = Record<string, unknown>>(method: string, request: object, options: WriteOptions = {}): Promise<Response> {
+    return call(this.#calls, method, request, options) as Promise<Response>;
+  }
+}
+
+function hasExpiry(policy: PolicyChanges | null | undefined): boolean {
+  return (policy?.maxWaitMs ?? policy?.deadlineField ?? null) !== null;
 }

@@ -5,9 +5,10 @@ import { create } from '@bufbuild/protobuf';
 import * as check from './check.js';
 import { invalid } from './errors.js';
 import * as pb from './gen/millstream/v1/common_pb.js';
-import type { ScheduleRequest } from './gen/millstream/v1/delivery_service_pb.js';
+import type { GroupPosition } from './gen/millstream/v1/consumer_group_service_pb.js';
+import { ScheduleIdempotencySchema, type ScheduleRequest } from './gen/millstream/v1/delivery_service_pb.js';
 import { IdempotencySchema, type Idempotency } from './gen/millstream/v1/stream_service_pb.js';
-import type { Due, EntryId, Fields, IdempotencyKey, Threshold, Value } from './types.js';
+import type { AppendOptions, Due, EntryId, Fields, IdempotencyKey, ScheduleOptions, Threshold, Value } from './types.js';
 
 const UINT64_MAX = 2n ** 64n - 1n;
 
@@ -44,7 +45,7 @@ export function toBytes(field: string, value: Value): Buffer {
   // A copy, because the caller may reuse the buffer before the request is encoded.
   if (isUint8Array(value)) return Buffer.from(value);
   if (typeof value === 'bigint' || Number.isFinite(value)) return Buffer.from(String(value));
-  throw invalid(field, 'must be a string, a finite number, a bigint or a Uint8Array; use JSON.stringify for other values');
+  throw invalid(field, 'must be a string, a finite number, a bigint or a Uint8Array; jsonFields() stores other values');
 }
 
 /** Returns a view of the bytes, not a copy. */
@@ -76,14 +77,31 @@ export function toGroup(stream: string, group: string): { stream: string; group:
   return { ...toStream(stream), group: check.text('group', group) };
 }
 
-export function toAppend(
-  stream: string, fields: Fields, maxLength?: number, idempotency?: IdempotencyKey,
-): { stream: string; fields: pb.Field[]; trim?: pb.TrimPolicy; idempotency?: Idempotency } {
-  const trim = maxLength === undefined ? undefined : toTrim({ maxLength });
-  return { ...toStream(stream), fields: toFields(fields), trim, idempotency: optional(idempotency, toIdempotency) };
+export function toKey(key: string): { key: string } {
+  return { key: check.text('key', key) };
 }
 
-function toIdempotency(idempotency: IdempotencyKey): Idempotency {
+export function toNames(names: readonly (string | Uint8Array)[]): Buffer[] {
+  return check.list('names', names).map((name) => toBytes('names', name));
+}
+
+export function toPosition(after: EntryId): Pick<GroupPosition, 'position'> {
+  return { position: after === '$' ? { case: 'end', value: true } : { case: 'after', value: toId('after', after) } };
+}
+
+export function toAppend(
+  stream: string, fields: Fields, { maxLength, idempotency, ifKeyLastId }: AppendOptions,
+): { stream: string; fields: pb.Field[]; trim?: pb.TrimPolicy; idempotency?: Idempotency; ifKeyLastId?: pb.EntryId } {
+  return {
+    ...toStream(stream),
+    fields: toFields(fields),
+    trim: maxLength === undefined ? undefined : toTrim({ maxLength }),
+    idempotency: optional(idempotency, toIdempotency),
+    ifKeyLastId: ifKeyLastId === undefined ? undefined : toId('ifKeyLastId', ifKeyLastId),
+  };
+}
+
+export function toIdempotency(idempotency: IdempotencyKey): Idempotency {
   const { producer, key } = check.object('idempotency', idempotency, ['producer', 'key']);
   return create(IdempotencySchema, {
     producerId: Buffer.from(check.text('idempotency.producer', producer)),
@@ -101,7 +119,11 @@ export function toTrim(threshold: Threshold): pb.TrimPolicy {
   });
 }
 
-export function toSchedule(stream: string, fields: Fields, due: Due): Pick<ScheduleRequest, 'stream' | 'fields' | 'due'> {
+export function toSchedule(
+  stream: string, fields: Fields, due: Due, { name, keepDue = false, idempotency }: ScheduleOptions,
+): Omit<ScheduleRequest, '$typeName'> {
+  if (name === '') throw invalid('name', 'must not be empty');
+  const key = optional(idempotency, toIdempotency);
   const { delayMs, at } = check.object('due', due, ['delayMs', 'at']);
   if ((delayMs === undefined) === (at === undefined)) throw invalid('due', 'needs either delayMs or at');
   if (at !== undefined && !(isDate(at) && at.getTime() >= 0)) throw invalid('at', 'must be a valid Date from 1970 on');
@@ -109,5 +131,8 @@ export function toSchedule(stream: string, fields: Fields, due: Due): Pick<Sched
     ...toStream(stream),
     fields: toFields(fields),
     due: at ? { case: 'unixMs', value: BigInt(at.getTime()) } : { case: 'delayMs', value: check.uint64('delayMs', delayMs) },
+    name: check.text('name', name ?? ''),
+    keepDue: check.boolean('keepDue', keepDue),
+    idempotency: key && create(ScheduleIdempotencySchema, { producerId: key.producerId, keyChoice: key.keyChoice }),
   };
 }

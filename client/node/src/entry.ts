@@ -1,5 +1,7 @@
 import { asBuffer, fromBytes, fromId, toBytes } from './convert.js';
+import { DecodeError } from './errors.js';
 import type * as pb from './gen/millstream/v1/common_pb.js';
+import { decode } from './json.js';
 import type { EntryId } from './types.js';
 
 /** An entry of a stream. */
@@ -27,10 +29,56 @@ export class Entry {
     return this.#raw.map(({ name, value }) => [asBuffer(name), asBuffer(value)]);
   }
 
+  /**
+   * Returns the object that `jsonFields` or another of our libraries has stored. The fields of other entries count as strings.
+   * Only `check` verifies the type: pass a function that returns the object or throws, such as `schema.parse` of zod.
+   * Throws DecodeError.
+   */
+  decode<T = Record<string, unknown>>(check?: (value: unknown) => T): T {
+    try {
+      const value = decode(this.#raw);
+      return check ? check(value) : (value as T);
+    } catch (cause) {
+      const error = new DecodeError(`cannot decode entry ${this.id}: ${cause instanceof Error ? cause.message : String(cause)}`);
+      throw Object.assign(error, { cause });
+    }
+  }
+
   /** Returns the bytes of the first field with this name. */
   buffer(name: string | Uint8Array): Buffer | undefined {
     const wanted = toBytes('name', name);
     const field = this.#raw.find((candidate) => wanted.equals(candidate.name));
     return field && asBuffer(field.value);
   }
+}
+
+/** The last fields of a dead letter. */
+const ORIGIN = ['stream', 'id', 'group', 'consumer', 'deliveries', 'reason'].map((name) => `dead-letter-${name}`);
+
+/** `id` is that in the dead-letter stream, and `fields` are those of the original entry. */
+export class DeadLetter extends Entry {
+  readonly stream: string;
+  readonly originalId: EntryId;
+  readonly group: string;
+  /** The last one. Empty if there was none. */
+  readonly consumer: string;
+  readonly deliveryCount: number;
+  readonly reason: string;
+
+  /** @internal */
+  constructor({ id, fields }: pb.Entry) {
+    super(id, fields.slice(0, -ORIGIN.length));
+    const origin = (index: number): string => fromBytes(fields.at(index - ORIGIN.length)!.value);
+    this.stream = origin(0);
+    this.originalId = origin(1);
+    this.group = origin(2);
+    this.consumer = origin(3);
+    this.deliveryCount = Number(origin(4));
+    this.reason = origin(5);
+  }
+}
+
+/** @internal */
+export function isDeadLetter({ fields }: pb.Entry): boolean {
+  return fields.length >= ORIGIN.length && fields.slice(-ORIGIN.length).every(({ name }, index) => fromBytes(name) === ORIGIN[index]);
 }

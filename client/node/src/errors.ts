@@ -19,7 +19,7 @@ export class RefusedError extends MillstreamError {}
 export class InvalidArgumentError extends RefusedError {}
 /** The stream or group does not exist. */
 export class NotFoundError extends RefusedError {}
-/** The stream has another last id than `ifLastId`; it is in `metadata.last_id`. */
+/** `ifLastId` or `ifKeyLastId` does not hold. The present id is in `metadata.last_id` or `metadata.key_last_id`. */
 export class ConflictError extends RefusedError {}
 /** The request key belongs to another request. */
 export class AlreadyExistsError extends RefusedError {}
@@ -35,6 +35,16 @@ export class OutcomeUnknownError extends MillstreamError {}
 export class ClosedError extends MillstreamError {}
 /** Too many entries of a producer have no result yet. The entry was not queued. */
 export class QueueFullError extends MillstreamError {}
+
+/** An entry does not fit `Entry.decode`. If a handler throws it, its entry becomes a dead letter at once. */
+export class DecodeError extends MillstreamError {}
+
+/** A tail has missed entries, because they were trimmed. No entry after `trimmedId` is missing, so another tail can continue there. */
+export class TrimmedError extends MillstreamError {
+  constructor(readonly trimmedId: string) {
+    super(`entries up to ${trimmedId} were trimmed before they were read`);
+  }
+}
 
 /** The signal of the call aborted; `cause` is its reason. A write that had begun may still be applied. */
 export class AbortError extends MillstreamError {

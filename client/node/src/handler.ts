@@ -1,8 +1,12 @@
 // What the handler of a worker receives, returns and throws.
 
+import { create } from '@bufbuild/protobuf';
+import * as check from './check.js';
+import { toFields, toId } from './convert.js';
 import { Entry } from './entry.js';
 import { invalid } from './errors.js';
-import type { LeasedEntry } from './gen/millstream/v1/delivery_service_pb.js';
+import { LeasedEntrySchema, type LeasedEntry } from './gen/millstream/v1/delivery_service_pb.js';
+import type { EntryId, Fields } from './types.js';
 
 const DELAY_MS_MAX = 30 * 86_400_000;
 
@@ -46,6 +50,13 @@ export class Delivery extends Entry {
   constructor({ entry, deliveryCount }: LeasedEntry) {
     super(entry?.id, entry?.fields ?? []);
     this.deliveryCount = Number(deliveryCount);
+  }
+
+  /** Makes a delivery for the unit test of a handler, from the fields of an append. */
+  static of(fields: Fields, options: { id?: EntryId; deliveryCount?: number } = {}): Delivery {
+    const { id = '1-0', deliveryCount = 1 } = check.object('options', options, ['id', 'deliveryCount']);
+    const entry = { id: toId('id', id), fields: toFields(fields) };
+    return new Delivery(create(LeasedEntrySchema, { entry, deliveryCount: check.uint64('deliveryCount', deliveryCount) }));
   }
 
   /** Aborts when the handler's result can no longer count: the lease is lost, or `handlerTimeoutMs` or `graceMs` has passed. */

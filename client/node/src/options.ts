@@ -4,6 +4,7 @@ import * as check from './check.js';
 import { invalid } from './errors.js';
 import { Login, passwordFromFile } from './login.js';
 import { Certificates, readFiles } from './tls.js';
+import type { OpenTelemetry } from './tracing.js';
 
 /**
  * The contents of PEM files, or their paths. Files are read for each connection, so they can be renewed.
@@ -30,6 +31,11 @@ export interface ClientOptions {
    * Default: 10,000, plus the time that a large request or page needs on a link of 1 Mbit/s.
    */
   timeoutMs?: number;
+  /**
+   * The module `@opentelemetry/api`. The client then makes spans with its global tracer provider, and continues the trace of each entry in
+   * its handler. Default: no tracing.
+   */
+  tracing?: OpenTelemetry;
 }
 
 /** The options after their check. */
@@ -58,7 +64,7 @@ export function optionsFromEnv(): ClientOptions {
 }
 
 export function toSettings(options: ClientOptions): Settings {
-  check.object('options', options, ['endpoints', 'user', 'password', 'tls', 'timeoutMs']);
+  check.object('options', options, ['endpoints', 'user', 'password', 'tls', 'timeoutMs', 'tracing']);
   const { endpoints = '127.0.0.1', tls, timeoutMs } = options;
   const listed = typeof endpoints === 'string' ? endpoints.split(',') : check.list('endpoints', endpoints);
   if (listed.length === 0) throw invalid('endpoints', 'at least one is needed');

@@ -3,16 +3,21 @@
 import { durationFromMs } from '@bufbuild/protobuf/wkt';
 import type { Calls } from './calls.js';
 import * as check from './check.js';
-import { bound, fromId, optional, toBound, toGroup, toId, toStream } from './convert.js';
-import { Entry } from './entry.js';
-import { invalid, UnavailableError } from './errors.js';
+import { bound, fromBytes, fromId, optional, toBound, toBytes, toGroup, toId, toKey, toNames, toStream } from './convert.js';
+import { DeadLetter, Entry, isDeadLetter } from './entry.js';
+import { invalid, TrimmedError, UnavailableError } from './errors.js';
+import type * as common from './gen/millstream/v1/common_pb.js';
 import { ConsumerGroupService } from './gen/millstream/v1/consumer_group_service_pb.js';
 import { DefaultsService } from './gen/millstream/v1/defaults_service_pb.js';
 import { DeliveryService } from './gen/millstream/v1/delivery_service_pb.js';
 import { StreamService, type ReadPosition } from './gen/millstream/v1/stream_service_pb.js';
+import { ValueService } from './gen/millstream/v1/value_service_pb.js';
+import { fromSchedule } from './schedules.js';
 import { fromPatternDefaults } from './settings.js';
 import { throwIfAborted } from './signals.js';
-import type { CallOptions, ConsumerInfo, EntryId, GroupInfo, ListOptions, PatternDefaults, PendingEntry, RangeOptions } from './types.js';
+import type {
+  CallOptions, ConsumerInfo, GroupInfo, ListOptions, NamedSchedule, PatternDefaults, PendingEntry, RangeOptions, TailOptions, Value,
+} from './types.js';
 
 const PAGE_ITEMS_MAX = 1000;
 const TAIL_WAIT_MS = 10_000;
@@ -36,18 +41,42 @@ async function* paged<Item, Cursor>(
 }
 
 export function range(calls: Calls, stream: string, options: RangeOptions): AsyncGenerator<Entry, void> {
-  const { start, end, reverse = false, signal } = check.options(options, 'start', 'end', 'count', 'reverse');
+  return entries(calls, stream, undefined, options, toEntries);
+}
+
+export function history(calls: Calls, stream: string, key: Value, options: RangeOptions): AsyncGenerator<Entry, void> {
+  return entries(calls, stream, toBytes('key', key), options, toEntries);
+}
+
+export function deadLetters(calls: Calls, stream: string, options: RangeOptions): AsyncGenerator<DeadLetter, void> {
+  return entries(calls, stream, undefined, options, (page) => page.filter(isDeadLetter).map((entry) => new DeadLetter(entry)));
+}
+
+function toEntries(page: common.Entry[]): Entry[] {
+  return page.map(({ id, fields }) => new Entry(id, fields));
+}
+
+/** With a `key`, only the entries with that value in the key field. */
+function entries<Item>(
+  calls: Calls, stream: string, key: Buffer | undefined, options: RangeOptions, convert: (page: common.Entry[]) => Item[],
+): AsyncGenerator<Item, void> {
+  const { start, after, end, reverse = false, signal } = check.options(options, 'start', 'after', 'end', 'count', 'reverse');
+  if (start !== undefined && after !== undefined) throw invalid('after', 'cannot be combined with start');
   if (typeof reverse !== 'boolean') throw invalid('reverse', 'must be a boolean');
-  const request = { ...toStream(stream), start: toBound('start', start), end: toBound('end', end), reverse };
+  const first = after === undefined ? toBound('start', start) : bound('exclusive', toId('after', after));
+  const request = { ...toStream(stream), start: first, end: toBound('end', end), reverse };
   const moving = reverse ? 'end' : 'start';
   return paged(options, request[moving], async (cursor, count) => {
-    const { entries, more } = await calls.read(StreamService.method.range, { ...request, [moving]: cursor, count }, { signal });
-    return [entries.map(({ id, fields }) => new Entry(id, fields)), more ? bound('exclusive', entries.at(-1)?.id) : undefined];
+    const next = { ...request, [moving]: cursor, count };
+    const { range, history } = StreamService.method;
+    const page = await (key ? calls.read(history, { ...next, key }, { signal }) : calls.read(range, next, { signal }));
+    return [convert(page.entries), page.more ? bound('exclusive', page.entries.at(-1)?.id) : undefined];
   });
 }
 
-export function tail(calls: Calls, stream: string, options: CallOptions & { after?: EntryId }): AsyncGenerator<Entry, void> {
-  const { after, signal } = check.options(options, 'after');
+export function tail(calls: Calls, stream: string, options: TailOptions): AsyncGenerator<Entry, void> {
+  const { after, reportTrims = false, signal } = check.options(options, 'after', 'reportTrims');
+  check.boolean('reportTrims', reportTrims);
   check.text('stream', stream);
   const first: ReadPosition['position'] =
     after === undefined ? { case: 'newEntries', value: true } : { case: 'after', value: toId('after', after) };
@@ -56,8 +85,10 @@ export function tail(calls: Calls, stream: string, options: CallOptions & { afte
     const waitMs = position === first ? 0 : TAIL_WAIT_MS;
     const request = { streams: [{ stream, position }], count, wait: waitMs ? durationFromMs(waitMs) : undefined };
     try {
-      const { entries, nextAfter } = (await calls.read(StreamService.method.read, request, { signal }, waitMs)).streams[0]!;
-      return [entries.map(({ id, fields }) => new Entry(id, fields)), { case: 'after', value: nextAfter! }];
+      if (reportTrims) await calls.requireVersion07('reportTrims', signal);
+      const page = (await calls.read(StreamService.method.read, request, { signal }, waitMs)).streams[0]!;
+      if (reportTrims && page.trimmedId) throw new TrimmedError(fromId(page.trimmedId));
+      return [toEntries(page.entries), { case: 'after', value: page.nextAfter! }];
     } catch (error) {
       if (position === first || !(error instanceof UnavailableError)) throw error;
       return [[], position];
@@ -71,6 +102,35 @@ export function scheduled(calls: Calls, stream: string, options: ListOptions): A
     const page = await calls.read(DeliveryService.method.listScheduled, { ...toStream(stream), start, count }, { signal });
     return [page.entries.map(({ ticket, fields }) => new Entry(ticket, fields)), bound('inclusive', page.nextStart)];
   });
+}
+
+export function schedules(calls: Calls, stream: string, options: CallOptions): AsyncGenerator<NamedSchedule, void> {
+  return paged<NamedSchedule, string>(check.options(options), undefined, async (start) => {
+    const page = await calls.read(DeliveryService.method.listSchedules, { ...toStream(stream), start }, options);
+    return [page.schedules.map(fromSchedule), page.nextStart || undefined];
+  });
+}
+
+export async function hash(calls: Calls, key: string, options: CallOptions & { names?: readonly string[] }): Promise<Record<string, string>> {
+  const { names, signal } = check.options(options, 'names');
+  const request = { ...toKey(key), names: optional(names, toNames), cursor: 0n };
+  if (names?.length === 0) return {};
+  const fields = new Map<string, string>();
+  do {
+    const page = await calls.read(ValueService.method.getHashFields, request, { signal });
+    for (const { name, value } of page.fields) fields.set(fromBytes(name), fromBytes(value));
+    request.cursor = page.nextCursor;
+  } while (request.cursor !== 0n);
+  return Object.fromEntries(fields);
+}
+
+export async function eraseKey(calls: Calls, stream: string, key: Value, options: CallOptions): Promise<number> {
+  const request = { ...toStream(stream), key: toBytes('key', key) };
+  for (let total = 0; ;) {
+    const { erased, more } = await calls.write(StreamService.method.eraseKey, request, check.options(options));
+    total += Number(erased);
+    if (!more) return total;
+  }
 }
 
 export function pending(calls: Calls, stream: string, group: string, options: ListOptions): AsyncGenerator<PendingEntry, void> {

@@ -2,14 +2,14 @@ import { setImmediate } from 'node:timers/promises';
 import type { Operation } from './batch.js';
 import { Calls } from './calls.js';
 import * as check from './check.js';
-import { fromId, toFields } from './convert.js';
+import { fromId, optional, toFields, toIdempotency } from './convert.js';
 import { ClosedError, invalid, InvalidArgumentError, OutcomeUnknownError, QueueFullError, refusal, type Reason } from './errors.js';
 import { fullPauseMs } from './failure.js';
 import { BatchMode, BatchService } from './gen/millstream/v1/batch_service_pb.js';
 import { ErrorReason } from './gen/millstream/v1/errors_pb.js';
 import { abortable, throwIfAborted } from './signals.js';
-import type { Transport } from './transport.js';
-import type { CallOptions, EntryId, Fields } from './types.js';
+import type { Tracing } from './tracing.js';
+import type { CallOptions, EntryId, Fields, IdempotencyKey } from './types.js';
 
 const BATCH_ENTRIES_MAX = 1000;
 /** With the rest of the request, half of the 1 MiB that nginx accepts by default. A larger entry is sent alone. */
@@ -44,6 +44,7 @@ interface Queued extends Prepared {
  */
 export class Producer {
   readonly #calls: Calls;
+  readonly #tracing?: Tracing;
   readonly #stream: string;
   /** The size of an operation without its fields. */
   readonly #operationBytes: number;
@@ -60,7 +61,8 @@ export class Producer {
   #closed = false;
 
   /** @internal */
-  constructor(transport: Transport, stream: string, options: ProducerOptions) {
+  constructor({ transport, tracing }: Calls, stream: string, options: ProducerOptions) {
+    this.#tracing = tracing;
     check.object('options', options, ['maxEntries', 'maxBytes', 'timeoutMs']);
     const { maxEntries = 100_000, maxBytes = 32 << 20, timeoutMs = 60_000 } = options;
     this.#stream = check.text('stream', stream);
@@ -72,11 +74,14 @@ export class Producer {
     this.#calls = new Calls(transport, check.integer('timeoutMs', timeoutMs, 1, check.TIMER_MS_MAX));
   }
 
-  /** Returns the id when the entry is stored. Fails as `Client.append`, or with QueueFullError. After an abort, the entry stays queued. */
-  async append(fields: Fields, options?: CallOptions): Promise<EntryId> {
-    const signal = options === undefined ? undefined : check.options(options).signal;
+  /**
+   * Returns the id when the entry is stored, or that of the first entry with its `idempotency` key. Fails as `Client.append`, or with
+   * QueueFullError. After an abort, the entry stays queued.
+   */
+  async append(fields: Fields, options?: CallOptions & { idempotency?: IdempotencyKey }): Promise<EntryId> {
+    const signal = options === undefined ? undefined : check.options(options, 'idempotency').signal;
     throwIfAborted(signal);
-    const entry = this.#prepare(fields);
+    const entry = this.#prepare(fields, options?.idempotency);
     if (!this.#hasRoom(entry)) throw new QueueFullError(`${this.#queue.length} entries have no result yet; await them, or use appendAll`);
     return abortable(this.#enqueue(entry), signal);
   }
@@ -119,10 +124,12 @@ export class Producer {
     return stored;
   }
 
-  #prepare(given: Fields): Prepared {
-    const fields = toFields(given);
-    const bytes = fields.reduce((sum, { name, value }) => sum + name.length + value.length + OVERHEAD_BYTES, this.#operationBytes);
-    return { operation: { operation: { case: 'append', value: { stream: this.#stream, fields } } }, bytes };
+  #prepare(fields: Fields, key?: IdempotencyKey): Prepared {
+    const append = { stream: this.#stream, fields: toFields(fields), idempotency: optional(key, toIdempotency) };
+    this.#tracing?.create(append);
+    const others = this.#operationBytes + (key ? Buffer.byteLength(key.producer + key.key) + OVERHEAD_BYTES : 0);
+    const bytes = append.fields.reduce((sum, { name, value }) => sum + name.length + value.length + OVERHEAD_BYTES, others);
+    return { operation: { operation: { case: 'append', value: append } }, bytes };
   }
 
   #hasRoom({ bytes }: Prepared): boolean {

@@ -29,6 +29,8 @@ export interface AppendOptions extends WriteOptions {
   maxLength?: number;
   /** Fails with a ConflictError unless this is the last id of the stream. '0-0': the stream has never had an entry. */
   ifLastId?: EntryId;
+  /** The same condition on the entries with this entry's value in the stream's key field; see `setKeyField`. */
+  ifKeyLastId?: EntryId;
   /** Appends only if the stream does not remember this key of this producer. Otherwise the result is the id of the first entry. */
   idempotency?: IdempotencyKey;
 }
@@ -64,6 +66,8 @@ export interface ListOptions extends CallOptions {
 export interface RangeOptions extends ListOptions {
   /** The greatest id, inclusive. Default: to the last. */
   end?: EntryId;
+  /** An exclusive start. */
+  after?: EntryId;
   /** Begins with the greatest id. */
   reverse?: boolean;
 }
@@ -72,6 +76,52 @@ export interface RangeOptions extends ListOptions {
 export type Threshold = { maxLength: number; minId?: never } | { minId: EntryId; maxLength?: never };
 /** When a scheduled entry is appended: at most ten years from now. */
 export type Due = { delayMs: number; at?: never } | { at: Date; delayMs?: never };
+
+export interface ScheduleOptions {
+  /** The entry replaces the one that waits with this name. */
+  name?: string;
+  /** With `name`: the entry is due when the replaced one was, so that constant updates cannot postpone it forever. */
+  keepDue?: boolean;
+  /** Schedules the entry only once. The key is remembered for the stream's window after the entry is due. */
+  idempotency?: IdempotencyKey;
+}
+
+/** When a recurring schedule has its ticks. Exactly one of `everyMs` and `cron` is needed. */
+export interface Recurrence {
+  /** At the multiples of this time since the Unix epoch: one second to ten years. */
+  everyMs?: number;
+  /** Five fields, or six that begin with the second. */
+  cron?: string;
+  /** With `cron`: a name such as 'Europe/Berlin'. Default: UTC. */
+  timeZone?: string;
+  /** A tick is skipped while this group has not finished the schedule's last entry. The group must exist. */
+  noOverlapGroup?: string;
+}
+
+/** A recurring schedule, or a scheduled entry with a name. Each tick is in exactly one of the last four counters. */
+export interface NamedSchedule {
+  name: string;
+  fields: Readonly<Record<string, string>>;
+  /** Undefined for a scheduled entry. */
+  recurrence?: Recurrence;
+  /** When up to three next entries are due. Empty during a pause. */
+  nextTimes: Date[];
+  paused: boolean;
+  /** The last entry that it has appended. */
+  lastId?: EntryId;
+  appended: number;
+  /** Ticks without an entry of their own, because a later tick had passed too. */
+  missed: number;
+  skippedFull: number;
+  skippedOverlap: number;
+}
+
+export interface TailOptions extends CallOptions {
+  /** Default: the end that the stream has when the iteration begins. */
+  after?: EntryId;
+  /** Fails with TrimmedError instead of skipping entries that were trimmed before they were read. */
+  reportTrims?: boolean;
+}
 
 export interface StreamInfo {
   /** The number of entries. */

@@ -10,7 +10,7 @@ import type { Calls } from './calls.js';
 import * as check from './check.js';
 import { optional, toGroup } from './convert.js';
 import {
-  AccessDeniedError, ConflictError, invalid, MillstreamError, OutcomeUnknownError, StreamFullError, UnavailableError,
+  AccessDeniedError, ConflictError, DecodeError, invalid, MillstreamError, OutcomeUnknownError, StreamFullError, UnavailableError,
 } from './errors.js';
 import { fullPauseMs } from './failure.js';
 import { BatchService } from './gen/millstream/v1/batch_service_pb.js';
@@ -26,7 +26,7 @@ const TURN_MS = 10;
 /** If all handlers are busy for this time, the entries that wait go to other consumers. */
 const STALL_MS = 2000;
 /** How a node of an earlier version refuses a batch that settles an entry. Every other entry would fail in the same way. */
-const OLDER_NODE = /runs a version without|one of its choices must be set/;
+const OLDER_NODE = /runs a version without|one of its choices must be set|or later on all nodes/;
 const LEASE_LOST = 'the lease is lost; the entry may be processed again';
 
 export class Worker {
@@ -40,6 +40,8 @@ export class Worker {
   readonly #running = new Map<LeasedEntry, Delivery>();
   /** Deliveries whose handler has returned a batch. They count against the concurrency, so that 1 keeps the results in order. */
   readonly #committing = new Set<LeasedEntry>();
+  /** With tracing: what marks the span of a delivery as failed. */
+  readonly #spans = new WeakMap<Delivery, (error: unknown) => void>();
   readonly #ended = new AbortController();
   #stopping = false;
   #fatal?: Error;
@@ -210,8 +212,17 @@ export class Worker {
     this.#continue();
   }
 
-  async #process(entry: LeasedEntry, startedAt: number): Promise<void> {
+  #process(entry: LeasedEntry, startedAt: number): Promise<void> {
     const delivery = new Delivery(entry);
+    const { tracing } = this.calls;
+    if (!tracing) return this.#complete(entry, delivery, startedAt);
+    return tracing.process(this.#start.stream, this.#start.group, delivery, (fail) => {
+      this.#spans.set(delivery, fail);
+      return this.#complete(entry, delivery, startedAt);
+    });
+  }
+
+  async #complete(entry: LeasedEntry, delivery: Delivery, startedAt: number): Promise<void> {
     this.#running.set(entry, delivery);
     let batch: Batch | undefined;
     try {
@@ -248,17 +259,23 @@ export class Worker {
   }
 
   /** Applies a batch together with the acknowledgement. The lease is extended meanwhile. */
-  async #commit(entry: LeasedEntry, delivery: Delivery, batch: Batch): Promise<void> {
+  #commit(entry: LeasedEntry, delivery: Delivery, batch: Batch): Promise<void> {
     const { stream, group, consumer } = this.#start;
     const settlements = [toSettlement(entry, { action: SettleAction.ACK })];
     // It is last, so that an error has the index that the operation has in the handler's batch.
     const settle: Operation = { operation: { case: 'settle', value: { stream, group, consumer, settlements } } };
     const request = { operations: [...batch.operations, settle], guards: [...batch.guards] };
+    const store = (sent: typeof request): Promise<void> => this.#store(entry, delivery, sent, batch.needsVersion07);
+    return this.calls.tracing ? this.calls.tracing.send('Batch', request, store) : store(request);
+  }
+
+  async #store(entry: LeasedEntry, delivery: Delivery, request: Pick<Batch, 'operations' | 'guards'>, needsVersion07: boolean): Promise<void> {
     this.#committing.add(entry);
     this.#progressed();
     let [failures, isWaitReported] = [0, false];
     while (this.#subscription.holds(entry)) {
       try {
+        if (needsVersion07) await this.calls.requireVersion07('batch', this.#ended.signal);
         await this.calls.writeUnlessFull(BatchService.method.batch, request, { signal: this.#ended.signal });
         this.#subscription.forget(entry);
       } catch (error) {
@@ -273,7 +290,8 @@ export class Worker {
           // An outage is no failure of the entry. The token lets only one of the attempts succeed.
           void this.#report(error, delivery);
           await this.calls.transport.pause(fullPauseMs(failures++), this.#ended.signal);
-        } else if (error instanceof ConflictError && 'operation' in error.metadata) {
+        } else if (error instanceof ConflictError && 'id' in error.metadata) {
+          // Only the settlement names an entry. Any other condition is the handler's, which then decides again.
           this.#subscription.forget(entry);
           void this.#report(new MillstreamError(LEASE_LOST, error.reason, error.metadata), delivery);
         } else if (error instanceof AccessDeniedError || (error instanceof MillstreamError && OLDER_NODE.test(error.message))) {
@@ -287,10 +305,11 @@ export class Worker {
   }
 
   #fail(entry: LeasedEntry, delivery: Delivery, error: unknown): void {
+    this.#spans.get(delivery)?.(error);
     // The loss was reported, and is the likely cause of the error.
     if (!this.#subscription.holds(entry)) return;
     const outcome: Outcome = { action: SettleAction.FAIL, reason: reasonOf(error) };
-    if (error instanceof Reject) outcome.action = SettleAction.REJECT;
+    if (error instanceof Reject || error instanceof DecodeError) outcome.action = SettleAction.REJECT;
     else if (error instanceof Retry) outcome.delayMs = BigInt(error.delayMs);
     else void this.#report(error, delivery);
     this.#subscription.settle(entry, outcome);
@@ -333,7 +352,7 @@ function print(error: unknown, delivery?: Delivery): void {
 
 function reasonOf(error: unknown): string {
   try {
-    const isDeliberate = error instanceof Reject || error instanceof Retry;
+    const isDeliberate = error instanceof Reject || error instanceof Retry || error instanceof DecodeError;
     const text = error instanceof Error || typeof error === 'string' ? String(error) : inspect(error);
     return ((isDeliberate && error.message) || text).slice(0, REASON_LENGTH_MAX).toWellFormed();
   } catch {
