@@ -8,7 +8,7 @@ use prost_types::{DescriptorProto, FileDescriptorSet};
 
 const GENERATED: &str = "src/generated";
 const SERVICES: &str = r#"#[cfg(feature = "services")]"#;
-pub(crate) const FILES: [&str; 13] = [
+pub(crate) const FILES: [&str; 14] = [
     "millstream/v1/errors.proto",
     "millstream/v1/session_service.proto",
     "millstream/v1/stream_service.proto",
@@ -18,6 +18,7 @@ pub(crate) const FILES: [&str; 13] = [
     "millstream/v1/defaults_service.proto",
     "millstream/v1/diagnostics_service.proto",
     "millstream/v1/quota_service.proto",
+    "millstream/v1/value_service.proto",
     "millstream/admin/v1/cluster_service.proto",
     "millstream/admin/v1/user_service.proto",
     "millstream/admin/v1/archive_service.proto",

@@ -35,12 +35,12 @@ install_protoc() {
   export LD_LIBRARY_PATH
 }
 
-# Go and grpc-go 1.64. Packages are built below $work/go/src.
+# Go, grpc-go 1.64 and OpenTelemetry. Packages are built below $work/go/src.
 install_go() {
   local folder
   install_conda_tool go-nocgo 1.26
   unpack_debian trixie protoc-gen-go{,-grpc} golang-github-golang-protobuf-1-5-dev golang-google-{grpc,protobuf,genproto}-dev \
-    golang-golang-x-{net,sys,text}-dev
+    golang-golang-x-{net,sys,text}-dev golang-opentelemetry-otel-dev golang-github-{go-logr-logr,go-logr-stdr,google-uuid}-dev
   PATH=$folder/usr/bin:$PATH
   unset GOROOT
   export GO111MODULE=off CGO_ENABLED=0 GOFLAGS=-trimpath GOPATH=$work/go:$folder/usr/share/gocode GOCACHE=$folder/build

@@ -2,6 +2,7 @@
 //!
 //! `model` describes the messages without regard to a language. Each other module writes one language.
 
+mod go;
 mod model;
 mod python;
 mod rust;
@@ -36,6 +37,7 @@ fn the_libraries_are_up_to_date() {
     update("client/python/src/millstream/_types.py", &python::types(&model));
     update("client/python/src/millstream/__init__.py", &python::exports(&model));
     update("client/node/src/generated.ts", &typescript::types(&model));
+    update("client/go/generated.go", &go::types(&model));
 
     let has_rustfmt = Command::new("rustfmt").arg("--version").output().is_ok_and(|output| output.status.success());
     if has_rustfmt {
