@@ -1,0 +1,138 @@
+// Package millstream is the client library of Millstream, a replicated stream store.
+//
+// A [Client] retries each call at the other nodes, and applies a write at most once. A [Producer] appends entries in batches,
+// [Client.Consume] runs a worker, and [Client.Tail] follows a stream.
+//
+// A call ends at the deadline of its context, or without one after [Options.Timeout]. It can fail with [ErrRefused], [ErrUnavailable] or
+// [ErrClosed], and a write also with [ErrOutcomeUnknown]. A write that adds to a full stream waits for room, and fails with
+// [ErrStreamFull] shortly before its time is up.
+package millstream
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"log/slog"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"millstream/pb"
+)
+
+// Client is a handle to a cluster. A whole program can share it.
+type Client struct {
+	transport *transport
+	calls     *calls
+	logger    *slog.Logger
+	tracer    Tracer
+	// A node has answered a call of version 0.7.0.
+	knowsVersion07 atomic.Bool
+}
+
+// New checks the options, and returns a client that connects with its first call. The error is an [ErrInvalidArgument].
+func New(options Options) (*Client, error) {
+	transport, err := newTransport(options)
+	if err != nil {
+		return nil, err
+	}
+	if options.Timeout < 0 {
+		return nil, invalid("Timeout", "must not be negative")
+	}
+	logger := cmp.Or(options.Logger, slog.Default())
+	return &Client{transport: transport, calls: newCalls(transport, options.Timeout), logger: logger, tracer: options.Tracer}, nil
+}
+
+// Close closes the session and the connections, and ends all calls. Stop workers and close producers first. It returns nil.
+func (c *Client) Close() error {
+	c.calls.close()
+	c.transport.close()
+	return nil
+}
+
+// Call makes any unary call of the package pb, with retries. It fills the identity of a write that has no request key.
+func (c *Client) Call(ctx context.Context, request, response proto.Message) error {
+	if request == nil || response == nil {
+		return invalid("request", "needs a request and a response")
+	}
+	return c.call(ctx, proto.Clone(request), response)
+}
+
+// call may change the request, but none of the operations in it.
+func (c *Client) call(ctx context.Context, request, response proto.Message) (err error) {
+	if c.tracer != nil {
+		end := c.traceEntries(ctx, "send", request)
+		defer func() { end(err) }()
+	}
+	if needsVersion07(request) {
+		if err := c.requireVersion07(ctx); err != nil {
+			return err
+		}
+	}
+	return c.calls.call(ctx, request, response)
+}
+
+// message is a pointer to a generated message.
+type message[T any] interface {
+	*T
+	proto.Message
+}
+
+// invoke makes a call, and returns its response. That is empty after an error.
+func invoke[T any, Response message[T]](ctx context.Context, c *Client, request proto.Message) (Response, error) {
+	response := Response(new(T))
+	return response, c.call(ctx, request, response)
+}
+
+// needsVersion07 reports whether an earlier node would ignore a part of the request, such as its condition.
+func needsVersion07(request proto.Message) bool {
+	hasExpiry := func(policy *pb.Policy) bool { return policy.GetMaxWaitMs() > 0 || len(policy.GetDeadlineField()) > 0 }
+	switch request := request.(type) {
+	case *pb.AppendRequest:
+		return request.GetIfKeyLastId() != nil
+	case *pb.ScheduleRequest:
+		return request.GetName() != ""
+	case *pb.SetPolicyRequest:
+		return hasExpiry(request.Policy)
+	case *pb.SetDefaultsRequest:
+		return hasExpiry(request.Defaults.GetPolicy()) || len(request.Defaults.GetKeyField()) > 0
+	case *pb.BatchRequest:
+		for _, operation := range request.Operations {
+			if needsVersion07(operation.GetAppend()) || needsVersion07(operation.GetSchedule()) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// requireVersion07 sends an empty request of that version, which needs no permission and changes nothing.
+func (c *Client) requireVersion07(ctx context.Context) error {
+	if c.knowsVersion07.Load() {
+		return nil
+	}
+	err := c.calls.call(ctx, &pb.GetKeyFieldRequest{}, &pb.GetKeyFieldResponse{})
+	if err != nil && strings.Contains(err.Error(), ": Unimplemented: ") {
+		return invalid("request", "needs version 0.7.0 or later on all nodes")
+	}
+	if err != nil && !errors.Is(err, ErrInvalidArgument) && details(err).Reason != "PERMISSION_DENIED" {
+		return err
+	}
+	c.knowsVersion07.Store(true)
+	return nil
+}
+
+// toMs rounds up. A negative duration counts as 0.
+func toMs(duration time.Duration) uint64 {
+	ms := max(duration, 0) / time.Millisecond
+	if ms*time.Millisecond < duration {
+		ms++
+	}
+	return uint64(ms)
+}
+
+func fromMs(ms uint64) time.Duration {
+	return time.Duration(ms) * time.Millisecond
+}
