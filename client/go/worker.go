@@ -1,0 +1,292 @@
+package millstream
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"math/rand/v2"
+	"os"
+	"sync"
+	"time"
+
+	"millstream/pb"
+)
+
+const (
+	windowEntriesMax = 10_000
+	// If no handler has started for this time, the entries that wait go to other consumers.
+	stallTime = 2 * time.Second
+)
+
+// The causes with which the context of a handler ends.
+var (
+	errLeaseLost    = errors.New("the lease is lost; the entry may be processed again")
+	errJobCancelled = errors.New("the entry was cancelled")
+	errGracePassed  = errors.New("the handler did not finish within the grace time")
+)
+
+// ConsumeOptions change a worker.
+type ConsumeOptions struct {
+	// Concurrency is the number of handlers that run at a time, at most 10,000. Zero: 1.
+	Concurrency int
+
+	// HandlerTimeout fails a delivery and ends its context, and another handler takes the place. The late result is ignored. The time in
+	// which a returned batch waits does not count. Zero: no limit.
+	HandlerTimeout time.Duration
+
+	// Grace is how long handlers may run after a stop. Then their contexts end, and their entries are released. Zero: 30 s.
+	Grace time.Duration
+
+	// Name is that of the consumer. The default is unique, contains the host name and the process id, and is deleted after a stop.
+	Name string
+
+	// MaxEntries and MaxBytes limit the entries that the worker holds, including those that wait for a handler. Zero: twice
+	// Concurrency, and 16 MiB.
+	MaxEntries, MaxBytes int
+}
+
+// worker has the state of one call of Client.Consume.
+type worker struct {
+	client  *Client
+	handler Handler
+	options ConsumeOptions
+	start   *pb.ConsumeStart
+	logger  *slog.Logger
+	timeout time.Duration
+	// It has the values of the caller's context, and ends when the worker returns.
+	lifetime context.Context
+	// It has an element when the state may have changed.
+	changed chan struct{}
+
+	// It guards the rest, and the jobs. Only run, update, locked, later, wait, and the methods that block are called without it.
+	mu sync.Mutex
+	// The deliveries whose leases the worker extends, by their tokens.
+	held        map[uint64]*job
+	waiting     []*job
+	running     map[*job]bool
+	unconfirmed map[uint64]*pb.Settlement
+	// The number of jobs whose batches are on their way. They count against the concurrency, so that 1 keeps the results in order.
+	storing int
+	// The most unsettled entries. It is lower than in start while the handlers are slow.
+	window uint32
+	// When a handler has last started, or entries have begun to wait.
+	progressAt            time.Time
+	lease                 time.Duration
+	extension, stallCheck *time.Timer
+	// Nil unless a node has accepted a call.
+	call                                        *consumeCall
+	canResize, isDrained                        bool
+	isStopping, isClosing, hasConnectionStopped bool
+	// A node has got the start of a call, and may already lease entries for it.
+	isCalling bool
+	fatal     error
+}
+
+// Consume passes the entries of a group to a handler until the context ends, and extends their leases. The group needs a policy with a
+// lease. At the end, it releases the entries that wait, lets the running handlers finish, and returns nil.
+//
+// It fails with [ErrUnavailable] if the first connection takes [Options.Timeout]; later it reconnects without a limit. It fails with
+// [ErrRefused] if a node refuses it, as after the deletion of the group, or if the user may not apply the batch of a handler. It fails
+// with [ErrOutcomeUnknown] if results remain unconfirmed after a stop.
+func (c *Client) Consume(ctx context.Context, stream, group string, handler Handler, options ConsumeOptions) error {
+	options.Concurrency, options.Grace = cmp.Or(options.Concurrency, 1), cmp.Or(options.Grace, 30*time.Second)
+	options.MaxEntries = cmp.Or(options.MaxEntries, min(2*options.Concurrency, windowEntriesMax))
+	switch {
+	case handler == nil:
+		return invalid("handler", "must not be nil")
+	case min(options.Concurrency, options.MaxEntries) < 1 || max(options.Concurrency, options.MaxEntries) > windowEntriesMax:
+		return invalid("options", "Concurrency and MaxEntries must be from 1 to 10,000")
+	case options.MaxBytes < 0 || options.Grace < time.Millisecond || options.HandlerTimeout != 0 && options.HandlerTimeout < time.Millisecond:
+		return invalid("options", "MaxBytes must not be negative, and Grace and HandlerTimeout must be at least 1 ms")
+	case ctx.Err() != nil:
+		return nil
+	}
+	host, _ := os.Hostname()
+	start := &pb.ConsumeStart{
+		Stream:         stream,
+		Group:          group,
+		Consumer:       cmp.Or(options.Name, fmt.Sprintf("%s-%d-%06x", host, os.Getpid(), rand.N(1<<24))),
+		MaxEntries:     uint32(options.MaxEntries),
+		MaxBytes:       uint64(options.MaxBytes),
+		ExtendsLeases:  true,
+		DeleteConsumer: options.Name == "",
+	}
+	lifetime, end := context.WithCancel(context.WithoutCancel(ctx))
+	defer end()
+	w := &worker{
+		client:      c,
+		handler:     handler,
+		options:     options,
+		start:       start,
+		logger:      c.logger.With("stream", stream, "group", group),
+		timeout:     cmp.Or(c.calls.timeout, defaultTimeout),
+		lifetime:    lifetime,
+		changed:     make(chan struct{}, 1),
+		held:        map[uint64]*job{},
+		running:     map[*job]bool{},
+		unconfirmed: map[uint64]*pb.Settlement{},
+		window:      start.MaxEntries,
+	}
+	defer context.AfterFunc(ctx, func() { w.update(w.stop) })()
+	return w.run()
+}
+
+func (w *worker) run() (err error) {
+	go func() {
+		err := w.stayConnected(w.lifetime)
+		w.update(func() {
+			w.fatal, w.hasConnectionStopped = cmp.Or(w.fatal, err), true
+			w.stop()
+		})
+	}()
+	for !w.wait(time.Hour, func() bool { return w.isStopping }) {
+	}
+	w.wait(w.options.Grace, func() bool { return len(w.running) == 0 })
+	w.update(w.abandonHandlers)
+	w.wait(w.timeout, func() bool {
+		return w.storing == 0 && (w.hasConnectionStopped || len(w.unconfirmed) == 0 && (!w.isCalling || w.isDrained))
+	})
+	w.update(func() {
+		results := w.storing
+		for _, settlement := range w.unconfirmed {
+			if settlement.Action != pb.SettleAction_SETTLE_ACTION_RELEASE {
+				results++
+			}
+		}
+		if err = w.fatal; err == nil && results > 0 {
+			err = &Error{message: fmt.Sprintf("no node confirmed the results of %d deliveries", results), kind: ErrOutcomeUnknown}
+		}
+		// The node must end the call. After a cancelled one, it would keep the consumer.
+		if w.isClosing = true; w.call != nil {
+			w.call.finish()
+		}
+	})
+	w.wait(closeTime, func() bool { return w.call == nil })
+	return err
+}
+
+// update changes the state.
+func (w *worker) update(change func()) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	change()
+	if w.isStopping {
+		signal(w.changed)
+	}
+}
+
+func (w *worker) locked(condition func() bool) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return condition()
+}
+
+func (w *worker) later(delay time.Duration, change func()) *time.Timer {
+	return time.AfterFunc(delay, func() { w.update(change) })
+}
+
+// wait returns whether a condition for the shutdown has become true within the limit.
+func (w *worker) wait(limit time.Duration, condition func() bool) bool {
+	timer := time.NewTimer(limit)
+	defer timer.Stop()
+	for !w.locked(condition) {
+		select {
+		case <-w.changed:
+		case <-timer.C:
+			return false
+		}
+	}
+	return true
+}
+
+func (w *worker) stop() {
+	if !w.isStopping {
+		w.isStopping = true
+		w.sendDrain()
+		w.releaseWaiting()
+	}
+}
+
+func (w *worker) abandonHandlers() {
+	if len(w.running) > 0 {
+		w.logger.Warn("millstream: handlers did not finish; their entries are released", "handlers", len(w.running))
+	}
+	for job := range w.running {
+		delete(w.running, job)
+		job.cancel(errGracePassed)
+		w.release(job)
+	}
+}
+
+func (w *worker) releaseWaiting() {
+	for _, job := range w.waiting {
+		w.release(job)
+	}
+	w.waiting = nil
+}
+
+func (w *worker) accept(message *pb.LeasedEntries) {
+	if len(w.waiting) == 0 {
+		w.progressAt = time.Now()
+	}
+	for _, leased := range message.Entries {
+		job := &job{Delivery: Delivery{fromEntry(leased.Entry), int64(leased.DeliveryCount)}, token: leased.Token}
+		w.held[job.token], w.waiting = job, append(w.waiting, job)
+	}
+	if w.isStopping {
+		w.releaseWaiting()
+	}
+	w.setLease(message.LeaseMs)
+	w.startHandlers()
+}
+
+func (w *worker) startHandlers() {
+	for len(w.waiting) > 0 && len(w.running)+w.storing < w.options.Concurrency {
+		job := w.waiting[0]
+		w.waiting[0], w.waiting = nil, w.waiting[1:]
+		if w.held[job.token] == nil {
+			// The lease is lost. This only frees the entry's place in the window.
+			w.release(job)
+			continue
+		}
+		w.progressAt = time.Now()
+		w.begin(job)
+	}
+	if w.stallCheck == nil {
+		w.checkStall()
+	}
+}
+
+// checkStall gives the entries that wait behind slow handlers to other consumers.
+func (w *worker) checkStall() {
+	w.stallCheck = nil
+	if len(w.waiting) == 0 || !w.canResize {
+		return
+	}
+	if rest := stallTime - time.Since(w.progressAt); rest > 0 {
+		w.stallCheck = w.later(rest, w.checkStall)
+		return
+	}
+	// Before the releases, or the node would deliver those entries to this worker again.
+	w.resize(0)
+	w.releaseWaiting()
+}
+
+func (w *worker) resize(window int) {
+	if uint32(window) != w.window {
+		w.window = uint32(window)
+		w.sendWindow()
+	}
+}
+
+// vacate gives the place of a job to the next one. Entries are fetched ahead only behind fast handlers.
+func (w *worker) vacate(job *job) {
+	if time.Since(job.startedAt) < stallTime {
+		w.resize(w.options.MaxEntries)
+	} else {
+		w.resize(min(w.options.MaxEntries, w.options.Concurrency))
+	}
+	w.startHandlers()
+}
