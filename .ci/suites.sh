@@ -87,6 +87,7 @@ suite optimised-demo default --lane=own --needs=programs deploy/local/run.sh --r
 suite manual default "${own[@]}" .ci/manual
 suite python-short default "${own[@]}" client/python/test.sh -k test_examples -k test_appends -k when_the_leader_is_killed
 suite node-short default "${own[@]}" client/node/test.sh package producer worker
+suite go default "${own[@]}" client/go/test.sh
 suite python full "${own[@]}" client/python/test.sh
 suite node full "${own[@]}" client/node/test.sh
 
@@ -119,6 +120,7 @@ suite small-full-disks full "${nodes[@]}" node/interop/disks/run.sh --size 700 -
 suite teams full "${nodes[@]}" node/interop/teams/run.sh
 suite failover full "${nodes[@]}" node/interop/failover/run.sh --quick
 suite languages full "${nodes[@]}" node/interop/languages/run.sh
+suite services full "${nodes[@]}" node/interop/services/run.sh
 suite systemd full "${nodes[@]}" deploy/tests/systemd.sh
 suite containers full --needs=old-node "${nodes[@]}" deploy/tests/compose.sh
 suite dev-container full "${nodes[@]}" deploy/tests/dev.sh

@@ -1,0 +1,194 @@
+// These tests have one node. node/interop/languages tests failovers, the contract of workers, and the abilities of all libraries.
+package millstream_test
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"log/slog"
+	"net"
+	"os"
+	"runtime"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"millstream"
+	"millstream/millstreamtest"
+)
+
+func TestMain(m *testing.M) {
+	node := must(millstreamtest.StartNode())
+	defer node.Stop()
+	os.Clearenv()
+	check(os.Setenv("MILLSTREAM_ENDPOINTS", node.Endpoint))
+	m.Run()
+}
+
+func check(err error) {
+	if err != nil {
+		panic(err)
+	}
+}
+
+func must[T any](value T, err error) T {
+	check(err)
+	return value
+}
+
+func second[T any](_ T, err error) error {
+	return err
+}
+
+// connect returns a stream with the group "g", whose entries become dead letters after one failure.
+func connect(t *testing.T) (ctx context.Context, client *millstream.Client, stream string) {
+	options := millstream.OptionsFromEnv()
+	options.Logger = slog.New(slog.NewTextHandler(testWriter{t}, nil))
+	client = must(millstream.New(options))
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	t.Cleanup(func() { cancel(); client.Close() })
+	stream = t.Name()
+	must(client.CreateGroup(ctx, stream, "g", millstream.Start))
+	check(client.SetPolicy(ctx, stream, "g", millstream.Policy{Lease: time.Hour, MaxDeliveries: 1, DeadLetterStream: stream + ":dead"}))
+	return ctx, client, stream
+}
+
+type testWriter struct{ *testing.T }
+
+func (w testWriter) Write(line []byte) (int, error) {
+	w.Log(string(line))
+	return len(line), nil
+}
+
+func TestErrorsHaveKinds(t *testing.T) {
+	ctx, client, stream := connect(t)
+	entry := millstream.Map{"n": "1"}
+	must(client.Append(ctx, stream, entry, millstream.RequestKey(stream)))
+	check(client.SetCapacity(ctx, stream, millstream.Capacity{MaxLength: 1}))
+	short, cancel := context.WithTimeout(ctx, 3*time.Second)
+	defer cancel()
+	full := second(client.Append(short, stream, entry))
+
+	listener := must(net.Listen("tcp", "127.0.0.1:0"))
+	check(listener.Close())
+	absent := must(millstream.New(millstream.Options{Endpoints: []string{listener.Addr().String()}, Timeout: 200 * time.Millisecond}))
+	unavailable := second(absent.Append(context.Background(), stream, entry))
+	check(absent.Close())
+
+	for _, pair := range [][2]error{
+		{second(client.Append(ctx, stream, millstream.Map{})), millstream.ErrInvalidArgument},
+		{second(client.Append(ctx, stream, millstream.JSON(7))), millstream.ErrInvalidArgument},
+		{second(client.Append(ctx, stream, entry, millstream.KeepDue())), millstream.ErrInvalidArgument},
+		{second(client.Append(ctx, stream, millstream.Map{"n": "2"}, millstream.RequestKey(stream))), millstream.ErrAlreadyExists},
+		{second(client.Info(ctx, "missing")), millstream.ErrNotFound},
+		{second(client.Info(ctx, "missing")), millstream.ErrRefused},
+		{full, millstream.ErrStreamFull},
+		{unavailable, millstream.ErrUnavailable},
+		{second(absent.Info(ctx, stream)), millstream.ErrClosed},
+	} {
+		if !errors.Is(pair[0], pair[1]) {
+			t.Errorf("%v is not %v", pair[0], pair[1])
+		}
+	}
+}
+
+func TestEachFailureOfAHandlerBecomesItsReason(t *testing.T) {
+	ctx, client, stream := connect(t)
+	reasons := []string{"panic: oops", "ended its goroutine", "<nil>", "no customer", "at least one", "time limit"}
+	for _, reason := range reasons {
+		must(client.Append(ctx, stream, millstream.Map{"reason": reason}))
+	}
+	handler := func(ctx context.Context, delivery millstream.Delivery) (*millstream.Batch, error) {
+		switch slices.Index(reasons, delivery.Get("reason")) {
+		case 0:
+			panic("oops")
+		case 1:
+			runtime.Goexit()
+		case 2:
+			return nil, (*fs.PathError)(nil)
+		case 3:
+			return nil, millstream.Reject(errors.New("no customer"))
+		case 4:
+			return millstream.NewBatch().Append("results", millstream.Map{}), nil
+		}
+		<-ctx.Done()
+		return nil, nil
+	}
+	working, stop := context.WithCancel(ctx)
+	ended := make(chan error)
+	go func() {
+		ended <- client.Consume(working, stream, "g", handler, millstream.ConsumeOptions{HandlerTimeout: 2 * time.Second})
+	}()
+	count := 0
+	for letter, err := range client.Tail(ctx, stream+":dead", millstream.Start, millstream.TailOptions{}) {
+		check(err)
+		if !strings.Contains(letter.Get("dead-letter-reason"), letter.Get("reason")) {
+			t.Errorf("the dead letter is %v", letter.Fields)
+		}
+		if count++; count == len(reasons) {
+			break
+		}
+	}
+	stop()
+	check(<-ended)
+}
+
+func TestAStopAtAnyMomentLeavesNoLeaseAndNoConsumer(t *testing.T) {
+	ctx, client, stream := connect(t)
+	handler := func(context.Context, millstream.Delivery) (*millstream.Batch, error) { return nil, nil }
+	for n := range 50 {
+		must(client.Append(ctx, stream, millstream.Map{"n": "1"}))
+		working, stop := context.WithTimeout(ctx, time.Duration(n*n)*5*time.Microsecond)
+		check(client.Consume(working, stream, "g", handler, millstream.ConsumeOptions{}))
+		stop()
+	}
+	if leased := must(client.GetPolicy(ctx, stream, "g")).InFlight; leased != 0 {
+		t.Errorf("%d entries are leased", leased)
+	}
+	for group, err := range client.Groups(ctx, stream) {
+		if must(group, err).Consumers != 0 {
+			t.Errorf("%d consumers remain", group.Consumers)
+		}
+	}
+}
+
+func TestAProducerKeepsTheOrderOfEachSender(t *testing.T) {
+	ctx, client, stream := connect(t)
+	producer := client.NewProducer(stream, millstream.ProducerOptions{MaxEntries: 50})
+	var senders sync.WaitGroup
+	for sender := range 4 {
+		senders.Add(1)
+		go func() {
+			defer senders.Done()
+			for n := range 500 {
+				must(producer.Send(ctx, millstream.Map{"sender": strconv.Itoa(sender), "n": strconv.Itoa(n)}))
+			}
+		}()
+	}
+	senders.Wait()
+	check(producer.Close(ctx))
+	counts := map[string]int{}
+	for entry, err := range client.Range(ctx, stream, millstream.RangeOptions{}) {
+		sender := must(entry, err).Get("sender")
+		if entry.Get("n") != strconv.Itoa(counts[sender]) {
+			t.Fatalf("%v follows %d entries of its sender", entry, counts[sender])
+		}
+		counts[sender]++
+	}
+	if length := must(client.Info(ctx, stream)).Length; length != 2000 {
+		t.Errorf("the stream has %d entries", length)
+	}
+}
+
+func TestTheReadmeShowsTheExamples(t *testing.T) {
+	examples := string(must(os.ReadFile("example_test.go")))
+	for _, part := range strings.Split(string(must(os.ReadFile("README.md"))), "```go\n")[1:] {
+		code, _, _ := strings.Cut(part, "```")
+		if !strings.Contains(strings.Join(strings.Fields(examples), " "), strings.Join(strings.Fields(code), " ")) {
+			t.Errorf("no example has this code:\n%s", code)
+		}
+	}
+}
