@@ -1,16 +1,24 @@
 import com.google.gson.Gson;
 import com.google.gson.reflect.TypeToken;
+import io.grpc.ChannelCredentials;
 import io.grpc.EquivalentAddressGroup;
+import io.grpc.Grpc;
+import io.grpc.InsecureChannelCredentials;
 import io.grpc.ManagedChannel;
-import io.grpc.ManagedChannelBuilder;
+import io.grpc.Metadata;
 import io.grpc.NameResolver;
+import io.grpc.TlsChannelCredentials;
+import io.grpc.stub.MetadataUtils;
+import java.io.File;
 import java.io.IOException;
 import java.io.InputStreamReader;
 import java.net.InetSocketAddress;
 import java.net.URI;
 import java.nio.charset.StandardCharsets;
+import java.util.Base64;
 import java.util.List;
 import java.util.Map;
+import java.util.Objects;
 import java.util.concurrent.TimeUnit;
 
 final class Connection {
@@ -18,9 +26,9 @@ final class Connection {
   @SuppressWarnings("deprecation") // The replacement of nameResolverFactory applies to the whole process.
   static ManagedChannel connect(List<String> addresses) throws IOException {
     try (var json = new InputStreamReader(Connection.class.getResourceAsStream("/service_config.json"), StandardCharsets.UTF_8)) {
-      return ManagedChannelBuilder.forTarget("nodes:///localhost")
+      return Grpc.newChannelBuilder("nodes:///localhost", credentials())
           .nameResolverFactory(resolver(addresses))
-          .usePlaintext()
+          .intercept(MetadataUtils.newAttachHeadersInterceptor(login()))
           .defaultServiceConfig(new Gson().fromJson(json, new TypeToken<Map<String, Object>>() {}))
           .enableRetry()
           // By default, a request of more than 1 MiB is not retried.
@@ -31,6 +39,34 @@ final class Connection {
           .keepAliveTimeout(2, TimeUnit.SECONDS)
           .build();
     }
+  }
+
+  /** Uses TLS if MILLSTREAM_TLS_CA names a file. The certificates of all nodes must contain the authority, "localhost". */
+  private static ChannelCredentials credentials() throws IOException {
+    String ca = System.getenv("MILLSTREAM_TLS_CA");
+    if (ca == null) {
+      return InsecureChannelCredentials.create();
+    }
+    var tls = TlsChannelCredentials.newBuilder().trustManager(new File(ca));
+    String certificate = System.getenv("MILLSTREAM_TLS_CERT");
+    if (certificate != null) {
+      tls.keyManager(new File(certificate), new File(required("MILLSTREAM_TLS_KEY")));
+    }
+    return tls.build();
+  }
+
+  private static Metadata login() {
+    var headers = new Metadata();
+    String user = System.getenv("MILLSTREAM_USER");
+    if (user != null) {
+      byte[] login = (user + ":" + required("MILLSTREAM_PASSWORD")).getBytes(StandardCharsets.UTF_8);
+      headers.put(Metadata.Key.of("authorization", Metadata.ASCII_STRING_MARSHALLER), "Basic " + Base64.getEncoder().encodeToString(login));
+    }
+    return headers;
+  }
+
+  private static String required(String variable) {
+    return Objects.requireNonNull(System.getenv(variable), variable + " is not set");
   }
 
   private static NameResolver.Factory resolver(List<String> addresses) {

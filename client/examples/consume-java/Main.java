@@ -17,7 +17,7 @@ final class Main {
         .filter(field -> field.getName().toStringUtf8().equals("order"))
         .map(field -> field.getValue().toStringUtf8())
         .findFirst()
-        .orElseThrow(() -> new IllegalArgumentException("no order"));
+        .orElseThrow(() -> new AssertionError("no order"));
     if (order.endsWith("declined") || (order.endsWith("busy") && leased.getDeliveryCount() == 1)) {
       throw new IllegalStateException("payment failed");
     }

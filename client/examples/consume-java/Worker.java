@@ -65,7 +65,7 @@ final class Worker implements StreamObserver<ConsumeResponse> {
         try {
           handler.accept(leased);
           done.complete(null);
-        } catch (RuntimeException failure) {
+        } catch (Throwable failure) { // An Error, too: the entry would otherwise wait for the time limit.
           done.completeExceptionally(failure);
         }
       });

@@ -1,13 +1,17 @@
 """What the examples with generated stubs promise beyond the scenario."""
 
 import re
+import subprocess
+import textwrap
 import time
 import unittest
 
-from fixture import COMMANDS, ROOT, ClusterCase
+import launcher
+from cases import Case
+from fixture import COMMANDS, ROOT, ClusterCase, GrpcNodes
 from support import wait_for
 
-EXAMPLES = [name for name in COMMANDS if name in ("go", "java", "node")]
+EXAMPLES = [name for name in COMMANDS if name in ("java", "node")]
 
 
 @unittest.skipUnless(EXAMPLES, "no example is selected")
@@ -62,5 +66,24 @@ class Examples(ClusterCase):
             self.assertEqual(reasons, ["no order"] * 4)
 
     def test_the_manual_shows_the_code_of_the_example(self):
-        [producer] = re.findall(r"```go\n(.*?)```", (ROOT / "docs/grpc.md").read_text(), re.DOTALL)
-        self.assertIn(producer, (ROOT / "client/examples/consume-go/producer.go").read_text())
+        [producer] = re.findall(r"```java\n(.*?)```", (ROOT / "docs/grpc.md").read_text(), re.DOTALL)
+        self.assertIn(textwrap.indent(producer, "    "), (ROOT / "client/examples/consume-java/Producer.java").read_text())
+
+
+@unittest.skipUnless("java" in EXAMPLES, "Java is not selected")
+class SecureJava(ClusterCase):
+    @classmethod
+    def start_nodes(cls, stack):
+        cls.nodes = GrpcNodes(stack, cls.folder, Case("standalone", clients=(), is_secure=True))
+        cls.nodes.leader()
+
+    def produce(self, password):
+        variables = {"MILLSTREAM_TLS_CA": str(self.nodes.ca), "MILLSTREAM_USER": "admin", "MILLSTREAM_PASSWORD": password}
+        command = [*COMMANDS["java"], "produce", ",".join(self.nodes.endpoints), "orders"]
+        environment = launcher.ENVIRONMENT | variables
+        return subprocess.run(command, input="1 tea\n", env=environment, capture_output=True, text=True, timeout=90)
+
+    def test_tls_and_login(self):
+        self.assertIn("UNAUTHENTICATED", self.produce("wrong").stderr)
+        accepted = self.produce(self.nodes.password)
+        self.assertEqual(self.nodes.admin[1].xrange("orders"), [(accepted.stdout.strip(), {"order": "1 tea"})], accepted.stderr)

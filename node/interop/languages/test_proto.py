@@ -2,6 +2,7 @@
 
 import json
 import os
+import re
 import shutil
 import subprocess
 import unittest
@@ -51,3 +52,11 @@ class Generation(unittest.TestCase):
         plugins += [{"local": program, "out": name} for name, program in PLUGINS.items()]
         run("buf", "generate", "--template", json.dumps({"version": "v2", "plugins": plugins}), "--output", WORK / "buf")
         self.assert_generated(WORK / "buf")
+
+    def test_buf_sets_another_import_path_as_the_manual_shows(self):
+        [template] = re.findall(r"(?s)```yaml\n(.*?)```", (ROOT / "docs/reference/grpc-semantics.md").read_text())
+        module = WORK / "go/src/example.com/shop"
+        (PROTO / "buf.gen.yaml").write_text(template)
+        run("buf", "generate", "--output", module)
+        self.assertIn('"example.com/shop/gen/millstream/v1"', "".join(path.read_text() for path in module.rglob("admin/v1/*.go")))
+        run("go", "build", "./...", cwd=module)
