@@ -4,28 +4,29 @@
 # one to measure it. Further tests put the programs behind one address, and switch them to another site.
 #
 # Usage: node/interop/languages/run.sh [PART...] [--clients=LIST] [--rows=LIST]     default: all parts
-#   rust, python, typescript    the libraries
-#   go, java, node              the examples with generated stubs and proto/service_config.json
+#   rust, python, typescript, go   the libraries; Go with the race detector
+#   java, node                  the examples with generated stubs and proto/service_config.json
 #   c-core                      the same with grpcio
 #   proto                       code generation with protoc and buf; the methods of the service config
 #   protocol                    gzip, the reason trailer, and the requests in docs/grpc.md
 #   secure                      grpcio and grpc-js with TLS and a user; sessions and error details with plain stubs
-#   contract                    docs/reference/workers.md and docs/networks.md with five clients; prints a table
-#     --clients=LIST            some of rust,python,node,cli,stubs
+#   abilities                   each cell of the table in docs/libraries.md; --clients selects libraries
+#   contract                    docs/reference/workers.md and docs/networks.md with six clients; prints a table
+#     --clients=LIST            some of rust,python,node,go,cli,stubs
 #     --rows=LIST               some rows of that table, such as killed,nginx
 #
-# go, java, proto and contract need micromamba and Debian 12 or newer. Elsewhere they are skipped, and the exit code is 77.
+# go, java, proto, abilities and contract need micromamba and Debian 12 or newer. Elsewhere they are skipped, and the exit code is 77.
 set -euo pipefail
 
 suite=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
-parts=(rust python typescript go java node c-core proto protocol secure contract)
-selected=() clients=rust,python,node,cli,stubs rows=
+parts=(rust python typescript go java node c-core proto protocol secure abilities contract)
+selected=() clients=rust,python,node,go,cli,stubs rows=
 usage() { sed -n '2,/^set /s/^# \?//p' "${BASH_SOURCE[0]}"; }
 for part; do
   if [[ $part == -h || $part == --help ]]; then
     usage
     exit
-  elif [[ $part =~ ^--clients=((rust|python|node|cli|stubs)(,|$))+$ ]]; then
+  elif [[ $part =~ ^--clients=((rust|python|node|go|cli|stubs)(,|$))+$ ]]; then
     clients=${part#*=}
   elif [[ $part == --rows=* ]]; then
     rows=${part#*=}
@@ -50,6 +51,8 @@ source "$here/install.sh"
 source "$CLUSTER_ROOT/client/node/tools.sh"
 # shellcheck source=SCRIPTDIR/install.sh
 source "$suite/install.sh"
+# shellcheck source=SCRIPTDIR/../../../client/go/tools.sh
+source "$CLUSTER_ROOT/client/go/tools.sh"
 
 work=$(mktemp -d)
 tests_pid=
@@ -86,12 +89,8 @@ prepare() {
       command=(node "$work/client/examples/node/main.mjs")
       ;;
     go)
-      install_protoc
-      install_go
-      mkdir -p "$work/go/src/consume"
-      cp "$examples"/consume-go/*.go "$work/go/src/consume"
-      (cd "$work/go/src/consume" && gofmt -d . && go generate generate.go && go vet && go build)
-      command=("$work/go/src/consume/consume")
+      build_go_program
+      command=("$work/with_go")
       ;;
     java)
       install_protoc
@@ -110,8 +109,35 @@ prepare() {
       install_java
       install_node_tools
       ;;
+    abilities) prepare_abilities ;;
     contract) prepare_contract ;;
   esac
+}
+
+build_go_program() (
+  [[ ! -f $work/with_go ]] || exit 0
+  stage_go_module
+  use_race_detector
+  cp -r "$suite/programs/with_go" "$work/go/src"
+  cd "$work/go/src/with_go"
+  go build -o "$work/with_go"
+  # The part `proto` generates a module of the same name.
+  rm -rf "$work/go/src/millstream"
+)
+
+# Writes the command of each library to $work/abilities-LIBRARY.words.
+prepare_abilities() {
+  if [[ $clients == *rust* ]]; then printf '%s\n' "$(cluster_binary examples/order_scenario)" abilities >"$work/abilities-rust.words"; fi
+  if [[ $clients == *python* ]]; then printf '%s\n' "$python" "$suite/programs/abilities.py" >"$work/abilities-python.words"; fi
+  if [[ $clients == *node* ]]; then
+    cp -r "$suite/programs/abilities-node" "$work"
+    install_node_package "$work/abilities-node"
+    printf '%s\n' node "$work/abilities-node/main.mjs" >"$work/abilities-node.words"
+  fi
+  if [[ $clients == *go* ]]; then
+    build_go_program
+    printf '%s\n' "$work/with_go" abilities >"$work/abilities-go.words"
+  fi
 }
 
 # Installs the proxies and the workers of 0.5.0, and writes the command of each client to $work/contract-CLIENT.words.
@@ -126,6 +152,8 @@ prepare_contract() {
     [[ -d $work/typescript ]] || install_node_package "$work/typescript"
     cp "$programs/with_node.mjs" "$work/typescript"
   fi
+  if [[ $clients == *go* ]]; then build_go_program; fi
+  printf '%s\n' "$work/with_go" contract >"$work/contract-go.words"
   printf '%s\n' "$(cluster_binary examples/order_scenario)" contract >"$work/contract-rust.words"
   printf '%s\n' "$python" "$programs/with_python.py" >"$work/contract-python.words"
   printf '%s\n' node "$work/typescript/with_node.mjs" >"$work/contract-node.words"
@@ -135,7 +163,7 @@ prepare_contract() {
 
 # Runs Python with these arguments. After a failure, the script goes on, and ends with 1.
 run_tests() {
-  LANGUAGES_WORK=$work MILLSTREAM_NODE=$(cluster_binary millstream-node) PYTHONDONTWRITEBYTECODE=1 PATH=$(cluster_binary ''):$PATH \
+  GORACE=halt_on_error=1 LANGUAGES_WORK=$work MILLSTREAM_NODE=$(cluster_binary millstream-node) PYTHONDONTWRITEBYTECODE=1 PATH=$(cluster_binary ''):$PATH \
     PYTHONPATH=$suite:$suite/../common:$suite/../failover:$CLUSTER_ROOT/client/python/src \
     timeout 900 "$python" -W ignore::ResourceWarning "$@" </dev/null &
   tests_pid=$!
@@ -146,7 +174,8 @@ run_tests() {
 
 cluster_build --example order_scenario
 find_node
-cat "$CLUSTER_ROOT/client/python/requirements.txt" <(grep '^redis=' "$suite/../failover/requirements.txt") >"$work/requirements.txt"
+cat "$CLUSTER_ROOT/client/python/requirements.txt" "$suite/requirements-abilities.txt" \
+  <(grep '^redis=' "$suite/../failover/requirements.txt") >"$work/requirements.txt"
 python_install "$work/requirements.txt"
 python=$python_folder/bin/python
 # The copies of the examples find the .proto files three folders above their own.
@@ -155,7 +184,7 @@ ln -s "$CLUSTER_ROOT/proto" "$work/proto"
 tests=(test_checker)
 result=0
 for part in "${parts[@]}"; do
-  if [[ $part =~ ^(go|java|proto|contract)$ ]] && ! can_install_compilers; then
+  if [[ $part =~ ^(go|java|proto|abilities|contract)$ ]] && ! can_install_compilers; then
     cluster_say "skipped: $part, which needs micromamba and Debian 12 or newer"
     result=77
     continue

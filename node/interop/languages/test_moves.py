@@ -11,7 +11,7 @@ from forwarder import Forwarder
 from nodes import PROGRAM
 from support import check, wait_for
 
-LIBRARIES = [name for name in COMMANDS if name in ("rust", "python", "typescript")]
+LIBRARIES = [name for name in COMMANDS if name in ("rust", "python", "typescript", "go")]
 # The stream of `millstream consume`.
 CONSUME = "consume"
 
