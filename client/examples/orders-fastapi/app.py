@@ -1,75 +1,82 @@
-"""The HTTP service: it accepts orders, and lists their invoices."""
+"""The HTTP service: it adds items to orders, and shows the totals and a live feed."""
 
 from collections.abc import AsyncIterator
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, suppress
+from pathlib import Path as File
 from typing import Annotated
 
-from fastapi import FastAPI, Header, Query, Request
-from fastapi.responses import JSONResponse
-from millstream import (
-    AlreadyExistsError,
-    AsyncClient,
-    InvalidArgumentError,
-    MillstreamError,
-    OutcomeUnknownError,
-    StreamFullError,
-    UnavailableError,
-)
-from pydantic import BaseModel, Field
-from streams import INVOICES, ORDERS
+from fastapi import FastAPI, Header, HTTPException, Path, Request
+from fastapi.responses import FileResponse, JSONResponse
+from fastapi.sse import EventSourceResponse, ServerSentEvent
+from millstream import AsyncClient, Batch, ConflictError, OutcomeUnknownError, UnavailableError
+from shop import EVENTS, NIGHTS, TOTALS, Item, ItemAdded, options, provider
 
-STATUS_CODES = {
-    AlreadyExistsError: 409,
-    InvalidArgumentError: 422,
-    OutcomeUnknownError: 503,
-    StreamFullError: 503,
-    UnavailableError: 503,
-}
-
-
-class Order(BaseModel):
-    customer: str = Field(min_length=1, max_length=200)
-    article: str = Field(min_length=1, max_length=200)
-    quantity: int = Field(ge=1, le=1000)
-
-
-class Invoice(BaseModel):
-    id: str
-    order: str
-    cents: int
-
-
-client = AsyncClient()
+ITEMS_MAX = 5
+Order = Annotated[str, Path(max_length=200)]
+EventId = Annotated[str, Header(pattern=r"^[0-9]{1,19}-[0-9]{1,19}$")]
+client: AsyncClient
 
 
 @asynccontextmanager
 async def lifespan(_: FastAPI) -> AsyncIterator[None]:
-    async with client:
+    # A client that is closed stays closed, so each start, as in a test, makes its own.
+    global client
+    async with AsyncClient(options()) as client:
+        await client.set_key_field(EVENTS, "order")
+        await client.set_recurring_schedule(NIGHTS, "report", {"job": "report"}, cron="0 3 * * *", time_zone="Europe/Berlin")
         yield
+    provider.force_flush()
 
 
 app = FastAPI(title="Orders", lifespan=lifespan)
 
 
-@app.exception_handler(MillstreamError)
-async def report(_: Request, error: MillstreamError) -> JSONResponse:
-    if type(error) not in STATUS_CODES:
-        raise error
-    status = STATUS_CODES[type(error)]
-    # The text of an outage contains the addresses of nodes.
-    return JSONResponse({"detail": "repeat the request" if status == 503 else str(error)}, status)
+async def unavailable(_request: Request, _error: Exception) -> JSONResponse:
+    # The text of the error contains the addresses of nodes.
+    return JSONResponse({"detail": "repeat the request"}, 503)
 
 
-@app.post("/orders", status_code=201)
-async def place_order(order: Order, idempotency_key: Annotated[str, Header(min_length=1, max_length=200)]) -> dict[str, str]:
-    """Stores an order. For 5 minutes, a request with the same key returns the same id."""
-    # The prefix separates these keys from those of the user's other streams.
-    order_id = await client.append(ORDERS, order.model_dump(), key=f"{ORDERS}:{idempotency_key}")
-    return {"id": str(order_id)}
+app.add_exception_handler(UnavailableError, unavailable)
+app.add_exception_handler(OutcomeUnknownError, unavailable)
 
 
-@app.get("/invoices")
-async def list_invoices(after: str = "0-0", wait: Annotated[int, Query(ge=0, le=60)] = 0) -> list[Invoice]:
-    """Returns up to 100 invoices after an id. If there is none, it waits up to `wait` seconds."""
-    entries = await client.read(INVOICES, after, count=100, wait=wait)
-    return [Invoice(id=str(entry.id), order=entry.text("order"), cents=int(entry.text("cents"))) for entry in entries]
+@app.post("/orders/{order}/items", status_code=201)
+async def add_item(order: Order, item: Item, idempotency_key: Annotated[str, Header(min_length=1, max_length=200)]) -> ItemAdded:
+    """Adds an item, unless the order is full. A repeated request adds nothing."""
+    while True:
+        history = await client.history(EVENTS, order)
+        events: list[ItemAdded] = [entry.decode(ItemAdded) for entry in history]
+        if earlier := next((event for event in events if event.request == idempotency_key), None):
+            if (earlier.article, earlier.cents) != (item.article, item.cents):
+                raise HTTPException(409, "the key belongs to another item")
+            return earlier
+        if len(history) >= ITEMS_MAX:
+            raise HTTPException(409, "the order is full")
+        event = ItemAdded(order=order, request=idempotency_key, position=len(history), **item.model_dump())
+        with suppress(ConflictError):
+            await client.append(EVENTS, event, if_key_last_id=history[-1].id if history else "0-0")
+            return event
+
+
+@app.get("/orders/{order}/total")
+async def total(order: Order) -> int:
+    """Returns the sum of an order in cents, as far as the worker has come."""
+    return int((await client.get_hash(TOTALS, [order])).get(order, 0))
+
+
+@app.post("/totals/rebuild", status_code=202)
+async def rebuild() -> None:
+    """Lets the worker compute all totals again."""
+    await client.commit(Batch().delete_key(TOTALS).set_group_position(EVENTS, "totals", "0-0"))
+
+
+@app.get("/feed", response_class=EventSourceResponse)
+async def feed(last_event_id: EventId = "0-0") -> AsyncIterator[ServerSentEvent]:
+    """Sends all events. A browser that connects again names the last one that it has."""
+    async for entry in client.tail(EVENTS, last_event_id):
+        yield ServerSentEvent(id=str(entry.id), data=entry.decode(ItemAdded))
+
+
+@app.get("/", include_in_schema=False)
+def page() -> FileResponse:
+    return FileResponse(File(__file__).with_name("index.html"))

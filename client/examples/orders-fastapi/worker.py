@@ -1,22 +1,34 @@
-"""The worker: it writes one invoice for each order, until SIGINT or SIGTERM."""
+"""The workers: `worker.py totals` keeps the total of each order, and `worker.py reports` has work each night."""
 
-from millstream import Backoff, Client, Consumer, Delivery, Policy, Reject, Result
-from streams import DEAD_LETTERS, INVOICES, ORDERS
+import sys
+from dataclasses import replace
 
-GROUP = "billing"
-POLICY = Policy(lease=30, backoff=Backoff(1, 60), max_deliveries=5, dead_letter_stream=DEAD_LETTERS)
-PRICES_IN_CENTS = {"flour": 250, "oats": 180}
+from millstream import Backoff, Batch, Client, Consumer, Delivery, Policy
+from shop import DEAD_LETTERS, EVENTS, NIGHTS, REPORTS, TOTALS, ItemAdded, options
+
+POLICY = Policy(lease=10, backoff=Backoff(1, 60), max_deliveries=5, dead_letter_stream=DEAD_LETTERS)
 
 
-def bill(order: Delivery) -> Result:
-    price = PRICES_IN_CENTS.get(order.text("article"))
-    if price is None:
-        raise Reject("unknown article")
-    return Result().append(INVOICES, {"order": str(order.id), "cents": price * int(order.text("quantity"))})
+def add_to_total(client: Client, delivery: Delivery) -> Batch:
+    """The ordering key lets only one handler work on an order, and the batch is stored with the acknowledgement."""
+    event = delivery.decode(ItemAdded)
+    # A handler that runs during a rebuild can still store an old total, so the first item starts anew.
+    total = int(client.get_hash(TOTALS, [event.order]).get(event.order, 0)) if event.position else 0
+    return Batch().set_hash_fields(TOTALS, {event.order: total + event.cents})
 
+
+def report(client: Client, _tick: Delivery) -> Batch:
+    totals = client.get_hash(TOTALS)
+    return Batch().append(REPORTS, {"orders": len(totals), "cents": sum(map(int, totals.values()))})
+
+
+GROUPS = {"totals": (EVENTS, add_to_total, replace(POLICY, ordering_key="order")), "reports": (NIGHTS, report, POLICY)}
 
 if __name__ == "__main__":
-    with Client() as client:
-        client.create_group(ORDERS, GROUP, exist_ok=True)
-        client.set_policy(ORDERS, GROUP, POLICY)
-        Consumer(client, ORDERS, GROUP, bill, concurrency=8, handler_timeout=60).run()
+    if len(sys.argv) != 2 or (group := sys.argv[1]) not in GROUPS:
+        sys.exit("usage: worker.py totals|reports")
+    stream, handler, policy = GROUPS[group]
+    with Client(options()) as client:
+        client.create_group(stream, group, exist_ok=True)
+        client.set_policy(stream, group, policy)
+        Consumer(client, stream, group, lambda delivery: handler(client, delivery), concurrency=8, handler_timeout=60).run()

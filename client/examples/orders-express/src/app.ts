@@ -1,97 +1,68 @@
-// The HTTP API: appends orders to the stream and shows its content.
-import express, { type Express, type NextFunction, type Request, type Response } from 'express';
-import {
-  AlreadyExistsError, InvalidArgumentError, OutcomeUnknownError, UnavailableError, type Client, type Entry,
-} from 'millstream-client';
-import { config } from './config.js';
-import { BadRequest, parseOrder } from './orders.js';
+// The routes: they add items to orders, and show the totals and a live feed.
+import { Readable } from 'node:stream';
+import { pipeline } from 'node:stream/promises';
+import { fileURLToPath } from 'node:url';
+import express, { type ErrorRequestHandler, type Express } from 'express';
+import { Batch, type Client, ConflictError, type Entry, jsonFields, OutcomeUnknownError, UnavailableError } from 'millstream-client';
+import { EVENTS, Item, NIGHTS, toEvent, TOTALS } from './shop.js';
 
-const { stream, group, dead, maxLength, alertLag, alertPendingMs } = config;
+const ITEMS_MAX = 5;
 
-export function createApp(client: Client): Express {
-  const app = express();
-  app.use(express.json({ limit: '100kb' }));
-
-  app.post('/orders', async (request, response) => {
-    const order = parseOrder(request.body);
-    const key = `order:${order.orderId}`;
-    const { id, duplicate } = await client.appendOnce(stream, { data: JSON.stringify(order) }, { key, maxLength });
-    response.status(201).json({ orderId: order.orderId, messageId: id, duplicate });
-  });
-
-  app.get('/orders/history', async (request, response) => {
-    // The library checks the ids.
-    const { start, end, order } = request.query as Record<string, string | undefined>;
-    const entries = await all(client.range(stream, { start, end, reverse: order === 'desc', count: countOf(request) }));
-    response.json({ count: entries.length, orders: entries.map(view) });
-  });
-
-  app.get('/orders/pending', async (request, response) => {
-    const orders = await all(client.pending(stream, group, { count: countOf(request) }));
-    response.json({ count: orders.length, orders });
-  });
-
-  app.get('/orders/dead', async (request, response) => {
-    const entries = await all(client.range(dead, { count: countOf(request) }));
-    response.json({ count: entries.length, orders: entries.map(view) });
-  });
-
-  app.get('/stream/info', async (_, response) => {
-    const [groups, consumers] = await Promise.all([all(client.groups(stream)), all(client.consumers(stream, group))]);
-    response.json({ stream: await client.info(stream), groups, consumers });
-  });
-
-  app.get('/alerts', async (_, response) => {
-    response.json({ alerts: await all(alerts(client)) });
-  });
-
-  app.get('/health', async (_, response) => {
-    response.json(await client.getPolicy(stream, group));
-  });
-
-  app.use((error: Error, _: Request, response: Response, next: NextFunction) => {
-    if (response.headersSent) return next(error);
-    response.status(statusOf(error)).json({ error: error.message });
-  });
-  return app;
-}
-
-async function* alerts(client: Client): AsyncGenerator<object> {
-  for await (const { name, lag = 0 } of client.groups(stream)) {
-    if (name === group && lag > alertLag) yield { alert: 'lag', entries: lag, limit: alertLag };
-  }
-  for await (const { id } of client.pending(stream, group, { count: 1 })) {
-    // An id begins with the time of its append.
-    const ms = Date.now() - parseInt(id);
-    if (ms > alertPendingMs) yield { alert: 'oldest-pending', entry: id, ms, limit: alertPendingMs };
+/** Adds an item, unless the order is full. A repeated request adds nothing. Returns the reason of a refusal. */
+export async function addItem(client: Client, item: Item): Promise<string | undefined> {
+  for (;;) {
+    const history = (await Readable.from(client.history(EVENTS, item.order)).toArray()) as Entry[];
+    const repeated = history.map((entry) => entry.decode(toEvent)).find(({ request }) => request === item.request);
+    if (repeated) return repeated.article === item.article && repeated.cents === item.cents ? undefined : 'the key belongs to another item';
+    if (history.length >= ITEMS_MAX) return 'the order is full';
+    try {
+      await client.append(EVENTS, jsonFields({ ...item, position: history.length }), { ifKeyLastId: history.at(-1)?.id ?? '0-0' });
+      return;
+    } catch (error) {
+      if (!(error instanceof ConflictError)) throw error;
+    }
   }
 }
 
-function statusOf(error: Error & { status?: number }): number {
-  if (error instanceof InvalidArgumentError) return 400;
-  if (error instanceof AlreadyExistsError) return 409;
-  if (error instanceof UnavailableError || error instanceof OutcomeUnknownError) return 503;
-  return error.status ?? 500;
-}
+// The text of the error contains the addresses of nodes.
+const unavailable: ErrorRequestHandler = (error, _request, response, next) => {
+  if (error instanceof UnavailableError || error instanceof OutcomeUnknownError) response.status(503).json({ detail: 'repeat the request' });
+  else next(error);
+};
 
-function countOf({ query }: Request): number {
-  const count = Number(query.count ?? 10);
-  if (!Number.isInteger(count) || count < 1 || count > 1000) throw new BadRequest('count must be a number from 1 to 1000');
-  return count;
-}
+export async function createApp(client: Client): Promise<Express> {
+  await client.setKeyField(EVENTS, 'order');
+  await client.setRecurringSchedule(NIGHTS, 'report', { job: 'report' }, { cron: '0 3 * * *', timeZone: 'Europe/Berlin' });
+  const app = express().use(express.json());
 
-/** Entries of other programs may not be JSON. They are shown unchanged. */
-function view({ id, fields }: Entry): object {
-  try {
-    return { ...fields, id, data: JSON.parse(fields.data ?? '') as unknown };
-  } catch {
-    return { ...fields, id };
-  }
-}
+  app.post('/orders/:order/items', async (request, response) => {
+    const { data, error } = Item.safeParse({ ...request.body, order: request.params.order, request: request.get('Idempotency-Key') });
+    if (error) return void response.status(422).json({ detail: error.issues });
+    const detail = await addItem(client, data);
+    response.status(detail ? 409 : 201).json(detail ? { detail } : data);
+  });
 
-/** Node.js 20 lacks Array.fromAsync. */
-async function all<T>(iterable: AsyncIterable<T>): Promise<T[]> {
-  const items: T[] = [];
-  for await (const item of iterable) items.push(item);
-  return items;
+  // The sum of an order in cents, as far as the worker has come.
+  app.get('/orders/:order/total', async ({ params: { order } }, response) => {
+    const [cents = 0] = Object.values(await client.getHash(TOTALS, { names: [order] }));
+    response.json(Number(cents));
+  });
+
+  app.post('/totals/rebuild', async (_request, response) => {
+    await client.commit(new Batch().deleteKey(TOTALS).setGroupPosition(EVENTS, 'totals', '0-0'));
+    response.status(202).json(null);
+  });
+
+  // All events. A browser that connects again names the last one that it has.
+  app.get('/feed', async (request, response) => {
+    const [after, closed] = [request.get('Last-Event-ID') ?? '0-0', new AbortController()];
+    if (!/^\d{1,19}-\d{1,19}$/.test(after)) return void response.status(422).json({ detail: 'Last-Event-ID is not an id' });
+    response.on('close', () => closed.abort()).writeHead(200, { 'Content-Type': 'text/event-stream' }).flushHeaders();
+    const entries = Readable.from(client.tail(EVENTS, { after, signal: closed.signal }));
+    const events = entries.map((entry: Entry) => `id: ${entry.id}\ndata: ${JSON.stringify(entry.decode(toEvent))}\n\n`);
+    await pipeline(events, response).catch((error) => closed.signal.aborted || console.error(error));
+  });
+
+  app.get('/', (_request, response) => response.sendFile(fileURLToPath(new URL('../index.html', import.meta.url)), { dotfiles: 'allow' }));
+  return app.use(unavailable);
 }
