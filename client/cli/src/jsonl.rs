@@ -21,7 +21,7 @@ use crate::error::CliError;
 use crate::full_stream;
 use crate::lines::{Line, Lines};
 use crate::output::{Output, say, warn};
-use crate::record::Record;
+use crate::record::{JSON_ARRAY, Record};
 use crate::remembered::RememberedKeys;
 use crate::verb::mismatch;
 
@@ -404,11 +404,19 @@ fn read_ahead(input: Box<dyn Read + Send>, template: Append, keep_ids: bool) -> 
         };
         let mut group = Vec::new();
         let mut bytes = 0;
+        let mut is_first = true;
         for number in 1.. {
             match lines.next() {
+                // Otherwise, only the last object of the array would be appended, because no comma follows it.
+                Ok(Some(Line::Text(text))) if is_first && starts_long_array(&text) => {
+                    let problem = format!("{JSON_ARRAY}. The other lines were not read");
+                    group.push(Item { number, line: Line::Text(text), entry: Err(problem) });
+                    break;
+                }
                 Ok(Some(line)) => {
                     let is_empty = matches!(&line, Line::Text(text) if text.trim_ascii().is_empty());
                     if !is_empty {
+                        is_first = false;
                         let entry = line.text().and_then(|text| entry(text, &template, keep_ids));
                         let item = Item { number, line, entry };
                         bytes += item.bytes();
@@ -434,6 +442,12 @@ fn read_ahead(input: Box<dyn Read + Send>, template: Append, keep_ids: bool) -> 
         }
     });
     receiver
+}
+
+/// Whether a JSON array starts in this line, and continues in the next one.
+fn starts_long_array(line: &[u8]) -> bool {
+    let line = line.trim_ascii();
+    line == b"[" || (line.starts_with(b"[") && line[1..].trim_ascii().starts_with(b"{") && !line.ends_with(b"]"))
 }
 
 fn entry(line: &str, template: &Append, keep_ids: bool) -> Result<Append, String> {

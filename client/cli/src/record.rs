@@ -37,10 +37,12 @@ impl Record {
     }
 }
 
+pub(crate) const JSON_ARRAY: &str = "a JSON array: one object per line is expected, as `jq -c '.[]'` writes them";
+
 /// Explains the error, with a hint for common causes.
 fn not_an_object(line: &str, error: &serde_json::Error) -> String {
     if line.trim_start().starts_with('[') {
-        return "a JSON array: one object per line is expected, as `jq -c '.[]'` writes them".to_owned();
+        return JSON_ARRAY.to_owned();
     }
     // The caller adds the line number in the file.
     let problem = error.to_string().replace(" at line 1 column ", " at column ");

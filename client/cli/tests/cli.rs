@@ -179,6 +179,17 @@ async fn a_file_of_lines_is_appended_in_order_and_refusals_are_numbered() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn nothing_of_an_array_with_one_object_in_each_line_is_appended() {
+    let cluster = Cluster::default();
+    let node = cluster.start_tcp().await;
+    for lines in ["[\n{\"a\":1},\n{\"a\":2}\n]\n", "\n[ {\"a\":1},\r\n{\"a\":2}\r\n]"] {
+        let (code, _, stderr) = millstream_with(&node, &["append", "orders", "--jsonl", "-"], lines);
+        assert!(code == 1 && stderr.contains("jq -c") && stderr.contains("other lines were not read"), "{stderr}");
+    }
+    assert_eq!(cluster.appended(), [""; 0]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn an_import_with_more_lines_than_idempotency_keys_warns_once() {
     let cluster = Cluster::default();
     let node = cluster.start_tcp().await;
