@@ -70,9 +70,10 @@ fn decode<T: DeserializeOwned>(entry: &Entry) -> Result<T, String> {
         let value = value.map_err(|_| format!("the field {name} is not JSON"))?;
         properties.insert(name, value);
     }
-    let decoded = serde_json::to_string(&properties).and_then(|json| serde_json::from_str(&json));
+    let json = serde_json::to_string(&properties).map_err(|error| error.to_string())?;
+    let decoded = serde_path_to_error::deserialize(&mut serde_json::Deserializer::from_str(&json));
     // The position is in a text that the caller does not have.
-    decoded.map_err(|error| error.to_string().replace(&format!(" at line 1 column {}", error.column()), ""))
+    decoded.map_err(|error| error.to_string().replace(&format!(" at line 1 column {}", error.inner().column()), ""))
 }
 
 macro_rules! json_methods {

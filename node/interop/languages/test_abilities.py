@@ -9,7 +9,7 @@ import re
 import subprocess
 import time
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack
+from contextlib import ExitStack, suppress
 from functools import wraps
 
 import launcher
@@ -49,7 +49,12 @@ class Abilities(ClusterCase):
         cls.environment = launcher.ENVIRONMENT | {"MILLSTREAM_ENDPOINTS": f"{launcher.HOST}:{cluster.grpc_ports[1]}"}
         cls.redis = stack.enter_context(redis.Redis(launcher.HOST, cluster.resp_ports[1], protocol=2, decode_responses=True))
         cls.command = cls.redis.execute_command
-        wait_for("the newest commands", lambda: cls.command("XKEYFIELD", "ready", "key", "MKSTREAM"))
+
+        def has_newest_commands():
+            with suppress(redis.RedisError):
+                return cls.command("XKEYFIELD", "ready", "key", "MKSTREAM")
+
+        wait_for("the node", has_newest_commands)
 
     def words(self, stream, ability=None, library=None):
         own_ability, own_library = stream.split("-")
