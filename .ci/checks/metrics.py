@@ -9,11 +9,12 @@ import baseline
 from nodes import Node, programs_in, wait_until
 
 # The values of these labels depend on the data or the build. Queries select the values of all others by name.
-VARIABLE_LABELS = {"stream", "group", "member", "version"}
+VARIABLE_LABELS = {"stream", "group", "member", "version", "prefix", "user"}
 # These metrics have samples only after an answer of another member or of the archive.
 LATE_ON_LEADER = {"member_lag_entries", "member_answers", "feature_level", "failures_tolerated", "archive_lag_seconds"}
 # These need a survey of all streams.
 LATE_ON_LEADER |= {"group_last_trimmed_unread_seconds", "stream_waiting_for_group_entries", "group_last_dead_letter_seconds"}
+LATE_ON_LEADER |= {"quota_used"}
 LATE_ON_STANDBY = {"standby_source_stale"}
 TYPE = re.compile(r"^# TYPE (\w+) (\w+)$", re.MULTILINE)
 SAMPLE = re.compile(r"^(\w+)(?:\{(.*)\})? ", re.MULTILINE)
@@ -65,6 +66,7 @@ def pages(build: Path) -> str:
             "append orders item=book",
             "range orders",
             "capacity orders --maxlen=100",
+            "quota set orders --max-keys=10 --max-bytes=1GiB --max-memory=1GiB",
             "group create orders billing 0",
             "policy set orders billing --lease=1h",
             "read-group billing ada orders=>",
