@@ -64,8 +64,8 @@ func (b *Batch) SetGroupPosition(stream, group string, after ID) *Batch {
 // SetString sets a string, which is deleted after ttl unless that is 0. A key of another type is refused.
 func (b *Batch) SetString(key, value string, ttl time.Duration) *Batch {
 	var err error
-	if ttl < 0 {
-		err = invalid("ttl", "must not be negative")
+	if ttl != 0 && ttl < time.Millisecond {
+		err = invalid("ttl", "must be 0 or at least 1 ms")
 	}
 	request := &pb.SetStringRequest{Key: key, Value: []byte(value), TtlMs: toMs(ttl)}
 	return b.add(&pb.BatchOperation{Operation: &pb.BatchOperation_SetString{SetString: request}}, err)

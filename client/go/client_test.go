@@ -83,6 +83,8 @@ func TestErrorsHaveKinds(t *testing.T) {
 		{second(client.Append(ctx, stream, millstream.JSON(7))), millstream.ErrInvalidArgument},
 		{second(client.Append(ctx, stream, entry, millstream.KeepDue())), millstream.ErrInvalidArgument},
 		{second(client.Append(ctx, stream, millstream.Map{"n": "2"}, millstream.RequestKey(stream))), millstream.ErrAlreadyExists},
+		{second(client.Append(ctx, stream, millstream.JSON(map[string]string{"traceparent": "mine"}))), millstream.ErrInvalidArgument},
+		{second(client.Commit(ctx, millstream.NewBatch().SetString("key", "value", 3600))), millstream.ErrInvalidArgument},
 		{second(client.Info(ctx, "missing")), millstream.ErrNotFound},
 		{second(client.Info(ctx, "missing")), millstream.ErrRefused},
 		{full, millstream.ErrStreamFull},
@@ -97,7 +99,7 @@ func TestErrorsHaveKinds(t *testing.T) {
 
 func TestEachFailureOfAHandlerBecomesItsReason(t *testing.T) {
 	ctx, client, stream := connect(t)
-	reasons := []string{"panic: oops", "ended its goroutine", "<nil>", "no customer", "at least one", "time limit"}
+	reasons := []string{"panic: oops", "ended its goroutine", "<nil>", "no customer", "at least one", "own entry", "time limit"}
 	for _, reason := range reasons {
 		must(client.Append(ctx, stream, millstream.Map{"reason": reason}))
 	}
@@ -113,6 +115,8 @@ func TestEachFailureOfAHandlerBecomesItsReason(t *testing.T) {
 			return nil, millstream.Reject(errors.New("no customer"))
 		case 4:
 			return millstream.NewBatch().Append("results", millstream.Map{}), nil
+		case 5:
+			return millstream.NewBatch().Ack(stream, "g", delivery.ID), nil
 		}
 		<-ctx.Done()
 		return nil, nil

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"runtime/debug"
+	"slices"
 	"strings"
 	"time"
 
@@ -142,6 +143,13 @@ func (w *worker) store(ctx context.Context, job *job, batch *Batch) (err error) 
 	ack := &pb.Settlement{Id: toID(job.ID), Token: job.token, Action: pb.SettleAction_SETTLE_ACTION_ACK}
 	settle := &pb.SettleRequest{Stream: w.start.Stream, Group: w.start.Group, Consumer: w.start.Consumer, Settlements: []*pb.Settlement{ack}}
 	request := batch.request()
+	for _, operation := range request.Operations {
+		other := operation.GetAck()
+		isOwn := func(id *pb.EntryId) bool { return fromID(id) == job.ID }
+		if other.GetStream() == w.start.Stream && other.GetGroup() == w.start.Group && slices.ContainsFunc(other.GetIds(), isOwn) {
+			return invalid("batch", "must not acknowledge the handler's own entry, because the worker does that")
+		}
+	}
 	// It is last, so that an error has the index that the operation has in the handler's batch.
 	request.Operations = append(request.Operations, &pb.BatchOperation{Operation: &pb.BatchOperation_Settle{Settle: settle}})
 	if w.client.tracer != nil {

@@ -31,8 +31,10 @@ func (payload jsonPayload) encode() ([]*pb.Field, error) {
 	if json.Unmarshal(encoded, &properties) != nil || properties == nil {
 		return nil, invalid("fields", "must be a struct or a map")
 	}
-	if _, isUsed := properties[jsonFields]; isUsed {
-		return nil, invalid("fields", "the name "+jsonFields+" is reserved")
+	for _, name := range []string{jsonFields, "traceparent", "tracestate"} {
+		if _, isUsed := properties[name]; isUsed {
+			return nil, invalid("fields", "the name "+name+" is reserved")
+		}
 	}
 	var fields []*pb.Field
 	names := []string{}

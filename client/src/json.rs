@@ -13,6 +13,7 @@ use crate::{Append, Delivery, Entry, EntryId, Failure, RecurringSchedule, Schedu
 
 /// The field that names the fields whose values are JSON. All others are text.
 const JSON_FIELDS: &str = "json-fields";
+const NOT_PROPERTIES: [&str; 3] = [JSON_FIELDS, "traceparent", "tracestate"];
 
 /// Why an entry does not fit a type.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -33,8 +34,8 @@ impl std::error::Error for DecodeError {}
 fn encode(value: &impl Serialize) -> serde_json::Result<Vec<pb::Field>> {
     let json = serde_json::to_string(value)?;
     let properties: BTreeMap<String, &RawValue> = serde_json::from_str(&json)?;
-    if properties.contains_key(JSON_FIELDS) {
-        return Err(serde_json::Error::custom(format_args!("the name {JSON_FIELDS} is reserved")));
+    if let Some(name) = NOT_PROPERTIES.iter().find(|name| properties.contains_key(**name)) {
+        return Err(serde_json::Error::custom(format_args!("the name {name} is reserved")));
     }
     let field = |name: &str, value: String| pb::Field { name: Bytes::from(name.to_owned()), value: value.into() };
     let (mut fields, mut json_fields) = (Vec::new(), Vec::new());
@@ -60,7 +61,7 @@ fn decode<T: DeserializeOwned>(entry: &Entry) -> Result<T, String> {
     let mut properties = BTreeMap::new();
     for (name, value) in &entry.fields {
         let name = String::from_utf8_lossy(name);
-        if [JSON_FIELDS, "traceparent", "tracestate"].contains(&&*name) || properties.contains_key(&name) {
+        if NOT_PROPERTIES.contains(&&*name) || properties.contains_key(&name) {
             continue;
         }
         let text = str::from_utf8(value).map_err(|_| format!("the field {name} is not UTF-8"))?;
@@ -83,7 +84,7 @@ macro_rules! json_methods {
             ///
             /// # Errors
             ///
-            /// The value cannot be serialised, is no JSON object, or has the field `json-fields`.
+            /// The value cannot be serialised, is no JSON object, or has a field `json-fields`, `traceparent` or `tracestate`.
             pub fn json(mut self, value: &impl Serialize) -> serde_json::Result<Self> {
                 self.0.fields = encode(value)?;
                 Ok(self)

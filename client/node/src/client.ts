@@ -306,9 +306,10 @@ export class Client {
   }
 
   /** Stores an entry that the server appends when it is due. Returns a ticket, which identifies the entry until then. */
-  async schedule(stream: string, fields: Fields, due: Due, options: WriteOptions & ScheduleOptions = {}): Promise<EntryId> {
-    const { key, signal } = check.options(options, 'name', 'keepDue', 'idempotency', 'key');
-    const request = toSchedule(stream, fields, due, options);
+  async schedule(stream: string, fields: Fields, due: Due, options: WriteOptions | (WriteOptions & ScheduleOptions) = {}): Promise<EntryId> {
+    const all: WriteOptions & ScheduleOptions = options;
+    const { key, signal } = check.options(all, 'name', 'keepDue', 'idempotency', 'key');
+    const request = toSchedule(stream, fields, due, all);
     if (request.name) await this.#calls.requireVersion07('name', signal);
     return fromId((await this.#calls.write(DeliveryService.method.schedule, request, { key, signal })).ticket);
   }

@@ -21,7 +21,7 @@ export function jsonFields<T extends object>(value: T): Record<string, string> {
     throw invalid('fields', (error as Error).message);
   }
   if (typeof properties !== 'object' || properties === null || Array.isArray(properties)) throw invalid('fields', 'must be an object');
-  if (JSON_FIELDS in properties) throw invalid('fields', `the name ${JSON_FIELDS} is reserved`);
+  for (const name of NOT_PROPERTIES) if (name in properties) throw invalid('fields', `the name ${name} is reserved`);
   const entries = Object.entries(properties as Record<string, unknown>);
   const names = entries.filter(([, content]) => typeof content !== 'string').map(([name]) => name);
   const fields = entries.map(([name, content]) => [name, typeof content === 'string' ? content : JSON.stringify(content)]);
@@ -29,8 +29,10 @@ export function jsonFields<T extends object>(value: T): Record<string, string> {
   return Object.fromEntries(fields) as Record<string, string>;
 }
 
-/** JSON.stringify would silently store null or {} for these. */
-function refuseLoss(name: string, value: unknown): unknown {
+/** JSON.stringify would silently store null or another object for these. */
+function refuseLoss(this: Record<string, unknown>, name: string, value: unknown): unknown {
+  // `value` is the result of toJSON.
+  if (ArrayBuffer.isView(this[name])) throw new Error(`${name || 'the value'} has bytes; store them as a string, such as base64`);
   if (value instanceof Map || value instanceof Set || (typeof value === 'number' && !Number.isFinite(value))) {
     throw new Error(`${name || 'the value'} cannot be stored as JSON`);
   }

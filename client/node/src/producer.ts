@@ -78,10 +78,11 @@ export class Producer {
    * Returns the id when the entry is stored, or that of the first entry with its `idempotency` key. Fails as `Client.append`, or with
    * QueueFullError. After an abort, the entry stays queued.
    */
-  async append(fields: Fields, options?: CallOptions & { idempotency?: IdempotencyKey }): Promise<EntryId> {
-    const signal = options === undefined ? undefined : check.options(options, 'idempotency').signal;
+  async append(fields: Fields, options?: CallOptions | (CallOptions & { idempotency?: IdempotencyKey })): Promise<EntryId> {
+    const all: (CallOptions & { idempotency?: IdempotencyKey }) | undefined = options;
+    const signal = all === undefined ? undefined : check.options(all, 'idempotency').signal;
     throwIfAborted(signal);
-    const entry = this.#prepare(fields, options?.idempotency);
+    const entry = this.#prepare(fields, all?.idempotency);
     if (!this.#hasRoom(entry)) throw new QueueFullError(`${this.#queue.length} entries have no result yet; await them, or use appendAll`);
     return abortable(this.#enqueue(entry), signal);
   }

@@ -116,12 +116,12 @@ export interface NamedSchedule {
   skippedOverlap: number;
 }
 
-export interface TailOptions extends CallOptions {
+export type TailOptions = CallOptions & {
   /** Default: the end that the stream has when the iteration begins. */
   after?: EntryId;
   /** Fails with TrimmedError instead of skipping entries that were trimmed before they were read. */
   reportTrims?: boolean;
-}
+};
 
 export interface StreamInfo {
   /** The number of entries. */

@@ -229,7 +229,7 @@ export class Worker {
       const result = await this.#handle(delivery);
       const problem = problemOf(result);
       if (problem) this.#stopWith(invalid('handler', problem), entry);
-      else if (result instanceof Batch) batch = result;
+      else if (result instanceof Batch) batch = this.#checked(result, entry);
       else if (isError(result)) this.#fail(entry, delivery, result);
       else this.#subscription.settle(entry, { action: SettleAction.ACK });
     } catch (error) {
@@ -238,6 +238,17 @@ export class Worker {
     this.#running.delete(entry);
     if (batch) await this.#commit(entry, delivery, batch);
     this.#vacate(startedAt);
+  }
+
+  /** A second acknowledgement would look like a lost lease. */
+  #checked(batch: Batch, { entry }: LeasedEntry): Batch {
+    for (const { operation } of batch.operations) {
+      if (operation?.case !== 'ack' || operation.value.stream !== this.#start.stream || operation.value.group !== this.#start.group) continue;
+      if (operation.value.ids?.some(({ ms, seq }) => ms === entry?.id?.ms && seq === entry?.id?.seq)) {
+        throw invalid('batch', "must not acknowledge the handler's own entry, because the worker does that");
+      }
+    }
+    return batch;
   }
 
   /** Returns the result of the handler, or fails at its time limit. */

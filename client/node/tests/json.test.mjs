@@ -16,5 +16,5 @@ test('an integer is not rounded', () => {
 });
 
 test('what JSON would lose is refused', () => {
-  for (const value of [[1], { a: NaN }, { a: new Set([1]) }, { a: 1n }]) assert.throws(() => jsonFields(value), InvalidArgumentError);
+  for (const value of [[1], { a: NaN }, { a: new Set([1]) }, { a: 1n }, { a: Buffer.of(1) }, { traceparent: '' }]) assert.throws(() => jsonFields(value), InvalidArgumentError);
 });

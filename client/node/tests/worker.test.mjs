@@ -212,3 +212,11 @@ scenario('a reconnect is printed without a stack trace', async ({ t, connect, po
   link.reset();
   assert.match(await printed, /^.+$/);
 });
+
+scenario("a batch must not acknowledge the handler's own entry", async ({ client, stream, dead, policy, fill, consume, finished }) => {
+  await policy({ maxDeliveries: 1, deadLetterStream: dead });
+  await fill(1);
+  consume(({ id }) => new Batch().ack(stream, 'g', [id]));
+  await finished();
+  assert.match((await all(client.deadLetters(dead)))[0].reason, /own entry/);
+});

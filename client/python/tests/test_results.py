@@ -51,6 +51,18 @@ class Results(Case):
         self.assertEqual((self.outputs(), self.is_finished(), self.info().failed), ([2], True, 0))
         self.assertEqual([entry.text("n") for entry in self.client.list_scheduled(self.output)], ["3"])
 
+    def test_a_result_must_not_acknowledge_its_own_entry(self):
+        def handle(delivery):
+            consumer.stop()
+            return m.Batch().ack(self.stream, "g", [delivery.id])
+
+        self.fill(1)
+        consumer = m.Consumer(self.client, self.stream, "g", handle)
+        with self.assertLogs("millstream") as logs:
+            consumer.run()
+        self.assertIn("own entry", logs.output[0])
+        self.assertEqual(self.info().failed, 1)
+
     def assert_released(self):
         self.assertEqual((self.is_finished(), self.info().in_flight, self.info().failed), (False, 0, 0))
 
@@ -66,7 +78,7 @@ class Results(Case):
             self.assertRaises(m.InvalidArgumentError, m.Consumer, self.client, self.stream, "g", handler)
             with self.assertRaises(m.InvalidArgumentError):
                 await m.AsyncConsumer(self.connect_async(), self.stream, "g", handler).run()
-        spec = importlib.util.find_spec("millstream._result")
+        spec = importlib.util.find_spec("millstream._batch")
         spec.loader.exec_module(second := importlib.util.module_from_spec(spec))
         for value in (generator(None), async_generator(None), [m.Result()], (None, m.Result()), second.Result()):
             consumer = m.Consumer(self.client, self.stream, "g", lambda _, value=value: value)

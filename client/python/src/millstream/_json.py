@@ -26,10 +26,20 @@ def is_model(value: object) -> bool:
     return hasattr(type(value), "__dataclass_fields__") or hasattr(type(value), "model_dump")
 
 
+def _refuse_loss(value: object) -> None:
+    """pydantic would store asterisks for a secret, and bytes as text, which other languages take for base64."""
+    if isinstance(value, bytes) or hasattr(value, "get_secret_value"):
+        raise TypeError(f"{type(value).__name__} cannot be stored as JSON; use str")
+    if isinstance(value, dict | list | tuple | set):
+        for item in value.values() if isinstance(value, dict) else value:
+            _refuse_loss(item)
+
+
 def to_plain(value: Any) -> Any:
     """Converts one level of a value that `json` does not know."""
     if hasattr(type(value), "model_dump"):
-        return value.model_dump(mode="json")
+        _refuse_loss(value.model_dump(round_trip=True))
+        return value.model_dump(mode="json", round_trip=True)
     if is_model(value):
         return {field.name: getattr(value, field.name) for field in dataclasses.fields(value)}
     if isinstance(value, date | time):
@@ -55,8 +65,8 @@ def json_fields(value: object) -> dict[str, str]:
         properties = json.loads(_dumps(value))
         if not isinstance(properties, dict):
             raise TypeError("expected a mapping, a dataclass or a pydantic model")
-        if JSON_FIELDS in properties:
-            raise ValueError(f"the name {JSON_FIELDS} is reserved")
+        if reserved := [name for name in _NOT_PROPERTIES if name in properties]:
+            raise ValueError(f"the name {reserved[0]} is reserved")
         names = [name for name, content in properties.items() if not isinstance(content, str)]
         for name in names:
             properties[name] = _dumps(properties[name])
@@ -108,7 +118,7 @@ def _convert(value: Any, wanted: Any, path: str) -> Any:
     if origin in (Union, types.UnionType):
         if value is None and types.NoneType in arguments:
             return None
-        for alternative in arguments:
+        for alternative in sorted(arguments, key=lambda alternative: _loss(value, alternative)):
             with suppress(ValueError):
                 return _convert(value, alternative, path)
     elif origin is Literal:
@@ -138,6 +148,13 @@ def _convert(value: Any, wanted: Any, path: str) -> Any:
     raise ValueError(f"{path.removeprefix('.') or 'the entry'} must be {expected}, not {_dumps(value)[:50]}")
 
 
+def _loss(value: Any, wanted: Any) -> int:
+    """Ranks the members of a union, so that one that keeps the whole value is tried first."""
+    if isinstance(value, dict) and dataclasses.is_dataclass(wanted):
+        return len(value.keys() ^ {field.name for field in dataclasses.fields(wanted)})
+    return int(wanted is float and type(value) is int)
+
+
 def _to_key(key: str, wanted: Any, path: str) -> Any:
     """JSON has only strings as keys."""
     try:
@@ -151,13 +168,18 @@ _hints_of = cache(get_type_hints)
 
 def _to_dataclass(properties: dict[str, Any], wanted: Any, path: str) -> Any:
     """Ignores unknown properties, so that producers can add some."""
-    arguments = {}
+    arguments: dict[str, Any] = {}
+    attributes: dict[str, Any] = {}
     for field in dataclasses.fields(wanted):
-        if field.init and field.name in properties:
-            arguments[field.name] = _convert(properties[field.name], _hints_of(wanted)[field.name], f"{path}.{field.name}")
+        if field.name in properties:
+            target = arguments if field.init else attributes
+            target[field.name] = _convert(properties[field.name], _hints_of(wanted)[field.name], f"{path}.{field.name}")
         elif field.init and field.default is dataclasses.MISSING and field.default_factory is dataclasses.MISSING:
             raise ValueError(f"{path}.{field.name} is missing".removeprefix("."))
-    return wanted(**arguments)
+    instance = wanted(**arguments)
+    for name, value in attributes.items():
+        object.__setattr__(instance, name, value)
+    return instance
 
 
 def _to_scalar(value: Any, wanted: Any) -> Any:

@@ -8,7 +8,7 @@ from contextlib import nullcontext
 from . import _convert as convert
 from ._batch import Result
 from ._client import AsyncClient
-from ._errors import ConflictError, OutcomeUnknownError, Reason, UnavailableError
+from ._errors import ConflictError, OutcomeUnknownError, Reason, UnavailableError, invalid
 from ._failure import pauses
 from ._types import Action, Delivery, Settlement
 from .v1.batch_service_pb2 import BatchOperation, BatchRequest, BatchResponse
@@ -38,6 +38,9 @@ async def store(client: AsyncClient, start: ConsumeStart, delivery: Delivery, re
     Raises RefusedError or ClosedError, and UnavailableError only if there is no room and `stopping` is set.
     """
     ack = convert.to_settlement(Settlement(delivery.id, Action.ACK, delivery.token))
+    # A second acknowledgement would look like a lost lease.
+    if any((it.ack.stream, it.ack.group) == (start.stream, start.group) and ack.id in it.ack.ids for it in result.operations):
+        raise invalid("batch", "must not acknowledge the handler's own entry, because the consumer does that")
     settle = SettleRequest(stream=start.stream, group=start.group, consumer=start.consumer, settlements=[ack])
     # The settlement is last, so that an error has the index that the operation has in the result.
     request = BatchRequest(operations=[*result.operations, BatchOperation(settle=settle)], guards=result.guards)
