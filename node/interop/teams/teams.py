@@ -45,6 +45,8 @@ class Cluster:
                 (folder / f"node-{node}").symlink_to(disk / "data")
             self.nodes.start(node, preexec_fn=lambda: resource.setrlimit(resource.RLIMIT_NOFILE, (1024, 1024)))
         health = self.shell("until millstream cluster health >/dev/null 2>&1; do sleep 0.2; done; millstream cluster health")
+        # A new cluster accepts the newest commands a moment after the others.
+        self.shell("until millstream quota set other: --max-keys 1 2>/dev/null; do sleep 0.2; done")
         self.leader = json.loads(health)["leader_id"]
         with redis.Redis(launcher.HOST, self.nodes.resp_ports[self.leader]) as admin:
             admin.config_set("maxmemory", MEMORY_BYTES, "scheduled-max-bytes", MEMORY_BYTES)
@@ -63,7 +65,7 @@ class Cluster:
         return (self.folder / f"{name}-password").read_text().strip()
 
     def busiest_user(self):
-        updates = self.shell("millstream top --iterations 2 || true").splitlines()
+        updates = self.shell("millstream top --iterations 2 --output json || true").splitlines()
         users = json.loads(updates[-1]).get("users") if updates else None
         return users[0]["user"] if users else "no answer"
 
@@ -106,7 +108,7 @@ def run(stack, folder, mistake, has_limits):
     shop, mail, crm = (cluster.add_team(name, has_limits) for name in ["shop", "mail", "crm"])
     resp_port, grpc_ports = cluster.nodes.resp_ports[cluster.leader], cluster.nodes.grpc_ports
     follower = f"{launcher.HOST}:{grpc_ports[cluster.leader % 3 + 1]}"
-    library = stack.enter_context(millstream.Client([follower], user="crm", password=crm))
+    library = stack.enter_context(millstream.Client(millstream.Options(endpoints=follower, user="crm", password=crm)))
     library.append("crm:events", {"a": "b"})
     teams = [redis_calls(mistakes.connect(resp_port, "mail", mail)), [lambda: library.append("crm:events", {"a": "b"})]]
 
