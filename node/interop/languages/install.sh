@@ -51,10 +51,13 @@ install_java() {
   local folder major
   major=$(javac -version 2>&1 | sed -nE 's/^javac ([0-9]+).*/\1/p') || major=
   ((${major:-0} >= 17)) || install_conda_tool openjdk 17
-  unpack_debian bookworm lib{grpc,protobuf,netty,jctools,guava,google-gson,perfmark,geronimo-annotation-1.3-spec}-java
+  unpack_debian bookworm lib{grpc,protobuf,netty,jctools,guava,google-gson,perfmark,geronimo-annotation-1.3-spec}-java \
+    libnetty-tcnative-{java,jni} libapr1
   # The optimising compiler would take more CPU time than it saves in these short runs.
   export JAVA_TOOL_OPTIONS='-XX:TieredStopAtLevel=1 -XX:+UseSerialGC'
   export JARS=$folder/usr/share/java
+  LD_LIBRARY_PATH=$folder/usr/lib/$(uname -m)-linux-gnu${LD_LIBRARY_PATH:+:$LD_LIBRARY_PATH}
+  export LD_LIBRARY_PATH
 }
 
 # HAProxy 2.6 and nginx 1.22. Their packages are unpacked, not installed: they would start services.

@@ -58,5 +58,5 @@ class Generation(unittest.TestCase):
         module = WORK / "go/src/example.com/shop"
         (PROTO / "buf.gen.yaml").write_text(template)
         run("buf", "generate", "--output", module)
-        self.assertIn('"example.com/shop/gen/millstream/v1"', "".join(path.read_text() for path in module.rglob("admin/v1/*.go")))
+        self.assertRegex((module / "gen/millstream/v1/common.pb.go").read_text(), "(?m)^package millstreamv1$")
         run("go", "build", "./...", cwd=module)
