@@ -8,8 +8,8 @@ from typing import Annotated
 from fastapi import FastAPI, Header, HTTPException, Path, Request
 from fastapi.responses import FileResponse, JSONResponse
 from fastapi.sse import EventSourceResponse, ServerSentEvent
-from millstream import AsyncClient, Batch, ConflictError, OutcomeUnknownError, UnavailableError
-from shop import EVENTS, NIGHTS, TOTALS, Item, ItemAdded, options, provider
+from millstream import AsyncClient, Batch, ConflictError, Options, OutcomeUnknownError, UnavailableError
+from shop import EVENTS, NIGHTS, TOTALS, Item, ItemAdded, provider
 
 ITEMS_MAX = 5
 Order = Annotated[str, Path(max_length=200)]
@@ -21,7 +21,7 @@ client: AsyncClient
 async def lifespan(_: FastAPI) -> AsyncIterator[None]:
     # A client that is closed stays closed, so each start, as in a test, makes its own.
     global client
-    async with AsyncClient(options()) as client:
+    async with AsyncClient(Options.from_env(tracing=True)) as client:
         await client.set_key_field(EVENTS, "order")
         await client.set_recurring_schedule(NIGHTS, "report", {"job": "report"}, cron="0 3 * * *", time_zone="Europe/Berlin")
         yield

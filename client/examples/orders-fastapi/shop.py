@@ -1,8 +1,7 @@
-"""What the service and the workers share: the events, the names of the keys, and the connection."""
+"""What the service and the workers share: the events, the names of the keys, and the tracer."""
 
 import os
 
-from millstream import Options
 from opentelemetry import trace
 from opentelemetry.sdk.trace import TracerProvider
 from opentelemetry.sdk.trace.export import BatchSpanProcessor, ConsoleSpanExporter
@@ -32,7 +31,3 @@ provider = TracerProvider()
 trace.set_tracer_provider(provider)
 if os.environ.get("PRINT_SPANS"):
     provider.add_span_processor(BatchSpanProcessor(ConsoleSpanExporter()))
-
-
-def options() -> Options:
-    return Options.from_env(tracing=True)

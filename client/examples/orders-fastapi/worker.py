@@ -3,8 +3,8 @@
 import sys
 from dataclasses import replace
 
-from millstream import Backoff, Batch, Client, Consumer, Delivery, Policy
-from shop import DEAD_LETTERS, EVENTS, NIGHTS, REPORTS, TOTALS, ItemAdded, options
+from millstream import Backoff, Batch, Client, Consumer, Delivery, Options, Policy
+from shop import DEAD_LETTERS, EVENTS, NIGHTS, REPORTS, TOTALS, ItemAdded
 
 POLICY = Policy(lease=10, backoff=Backoff(1, 60), max_deliveries=5, dead_letter_stream=DEAD_LETTERS)
 
@@ -28,7 +28,7 @@ if __name__ == "__main__":
     if len(sys.argv) != 2 or (group := sys.argv[1]) not in GROUPS:
         sys.exit("usage: worker.py totals|reports")
     stream, handler, policy = GROUPS[group]
-    with Client(options()) as client:
+    with Client(Options.from_env(tracing=True)) as client:
         client.create_group(stream, group, exist_ok=True)
         client.set_policy(stream, group, policy)
         Consumer(client, stream, group, lambda delivery: handler(client, delivery), concurrency=8, handler_timeout=60).run()

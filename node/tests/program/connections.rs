@@ -49,8 +49,13 @@ fn leaked_connections_on_all_ports_leave_files_for_the_node_its_peers_and_probes
     node.logs("millstream-node is up");
     let leak = |address: &String| (0..FILES_MAX).map(|_| connect(address)).collect::<Vec<_>>();
 
-    let established = connect(redis);
-    assert_eq!(ask(&established, "PING"), "+PONG\r\n");
+    // A user with few connections keeps them, however long they are idle.
+    let (established, start) = (connect(redis), Instant::now());
+    while ask(&established, "ACL SETUSER other on >password ~* +@all") != "+OK\r\n" {
+        assert!(start.elapsed() < TIMEOUT, "the user was not created");
+        std::thread::sleep(Duration::from_millis(50));
+    }
+    assert_eq!(ask(&established, "AUTH other password"), "+OK\r\n");
     // The oldest connections are closed once they count as idle. Until then, the newest ones are refused.
     let has_lost_some =
         |leaked: &[TcpStream]| [0, FILES_MAX - 1].iter().any(|n| ask(&leaked[*n], "PING") != "+PONG\r\n");
