@@ -202,7 +202,9 @@ impl Admission {
                 return Some(Ok(io));
             }
             let free = self.own.available_permits() + self.limits.shared.available_permits();
-            let closed = self.limits.clients.make_room(free, self.limits.shares.own);
+            // The connections of the console are never closed for room, so a leak of them would displace all idle clients.
+            let is_console = matches!(self.port, Port::Console);
+            let closed = if is_console { 0 } else { self.limits.clients.make_room(free, self.limits.shares.own) };
             if 0 < closed {
                 self.count(None, closed);
                 // Lets the tasks of those connections end.
