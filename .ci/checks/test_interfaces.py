@@ -50,7 +50,7 @@ class Interfaces(unittest.TestCase):
             "Entry.text: name accepts bytes": ("_types", "text(self, name: str | bytes)", "text(self, name: str)"),
             "EntryId.ms: int": ("_types", "    ms: int", "    ms: float"),
             "EntryId.__lt__": ("_types", "order=True, ", ""),
-            "Options.__init__: timeout = 10.0": ("_options", "float = 10.0", "float = 1.0"),
+            "Options.__init__: timeout = 10.0": ("_options", "TIMEOUT = 10.0", "TIMEOUT = 1.0"),
             "Reason.ID_ZERO = 3": ("_errors", "ID_ZERO = 3", "ID_ZERO = 998"),
             "InvalidArgumentError: is a ValueError": ("_errors", "(RefusedError, ValueError)", "(RefusedError)"),
             "NotFoundError.metadata": ("_errors", "self.metadata =", "self.details ="),

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Installs the libraries from a git URL, and so from the last commit. It then tests client/examples/orders-fastapi and orders-express,
-# which have the same routes: over HTTP, in headless Chromium, and in a chaos run. It installs Debian's chromium if that is missing.
+# Installs the libraries for Python and Node.js from a git URL, and so from the last commit. It then tests orders-fastapi and
+# orders-express of client/examples over HTTP, in headless Chromium, and in a chaos run. It installs Debian's chromium if that is missing.
 #
 # Usage: node/interop/services/run.sh [ARGUMENT...]     ARGUMENT: for unittest, such as: -k Express
 set -euo pipefail
@@ -33,11 +33,6 @@ mkdir "$work/express"
 cp -r "$examples"/orders-express/{src,*.json,index.html} "$work/express"
 (cd "$work/express" && npm install --no-save --loglevel error --no-audit --no-fund "git+file://$CLUSTER_ROOT#$commit::path:client/node" &&
   npm run --silent build)
-
-cargo new --quiet --vcs none "$work/rust"
-cp "$CLUSTER_ROOT/Cargo.lock" "$work/rust"
-echo "millstream-client = { git = \"file://$CLUSTER_ROOT\", rev = \"$commit\", features = [\"json\"] }" >>"$work/rust/Cargo.toml"
-cargo check --quiet --manifest-path "$work/rust/Cargo.toml"
 
 # shellcheck disable=SC2119 # nothing else to build
 cluster_build

@@ -120,7 +120,7 @@ class Service:
         script = " & ".join(map(shlex.join, programs)) + " & wait"
         verify = shlex.join([sys.executable, customer.__file__, "verify"])
         checks = ["--unique-field", "shop:events", "request", "--nothing-pending", "--max-pause=15s", f"--verify={verify}"]
-        options = ["--for=60s", "--grace=20s", f"--report={self.logs}/timeline.html"]
+        options = ["--for=60s", "--grace=20s", "--output=text", f"--report={self.logs}/timeline.html"]
         run = self.start("chaos", "millstream", "dev", "chaos", *options, *checks, "--", "sh", "-c", script)
         # Unlike a kill, this also ends the nodes.
         self.addCleanup(lambda: (run.terminate(), run.wait(60)))
