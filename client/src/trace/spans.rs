@@ -36,7 +36,8 @@ fn attributes(operation: &'static str, stream: Option<&str>) -> Vec<KeyValue> {
 pub(crate) fn produce(operation: &'static str, request: &mut dyn HasEntries) -> Option<Context> {
     let entries = request.entries();
     let streams: BTreeSet<_> = entries.iter().map(|(stream, _)| *stream).collect();
-    let stream = Some(*streams.first()?).filter(|_| streams.len() == 1);
+    let first = *streams.first()?;
+    let stream = if streams.len() == 1 { Some(first) } else { None };
     let name = stream.map_or(operation.to_owned(), |stream| format!("{operation} {stream}"));
     let tracer = global::tracer("millstream");
     let span = tracer.span_builder(name).with_kind(SpanKind::Producer).with_attributes(attributes(operation, stream));
