@@ -115,7 +115,7 @@ suite small-streams full "${nodes[@]}" "$built/bounds" "${node[@]}" --small-stre
 # At this size the node catches up from the log, without a snapshot.
 suite catch-up full "${nodes[@]}" "$built/bounds" "${node[@]}" --catch-up --entries 200000
 suite full-disks full "${nodes[@]}" node/interop/disks/run.sh
-# With redb, this disk fills up just when the log takes another segment, so more than a tenth must go (docs/known-limitations.md).
+# With redb, this disk fills up just when the log takes another segment, so more than a tenth must go (docs/reference/known-limitations.md).
 suite small-full-disks full "${nodes[@]}" node/interop/disks/run.sh --size 700 --engine sled --test deletions
 suite teams full "${nodes[@]}" node/interop/teams/run.sh
 suite failover full "${nodes[@]}" node/interop/failover/run.sh --quick

@@ -21,7 +21,7 @@ x-node: &node
     MILLSTREAM_ADMIN_FILE: /etc/millstream/admin
     # Making and verifying a backup needs room for a copy of the data.
     TMPDIR: /backups
-    # How Redis clients find a node; see docs/failover.md. Variables of the same names change these values.
+    # How Redis clients find a node; see docs/guide/failover.md. Variables of the same names change these values.
     MILLSTREAM_RESP_MODE: ${MILLSTREAM_RESP_MODE:-standalone}
     MILLSTREAM_SENTINEL_NAME: ${MILLSTREAM_SENTINEL_NAME:-mymaster}
     MILLSTREAM_SENTINEL_LISTEN: 0.0.0.0:26379

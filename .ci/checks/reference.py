@@ -115,7 +115,7 @@ def verbs(program: Path, path: list[str], described: set[tuple[str, str, str]]) 
         yield after and f"```text\n{after}\n```"
     # All flags of the client apply to each of its verbs, but only some flags of the node do.
     if is_node and (shared := [row[0] for row in rows if row in described]):
-        yield f"It also accepts these [flags of the node](../reference.md#flags): {', '.join(shared)}."
+        yield f"It also accepts these [flags of the node](configuration.md#flags): {', '.join(shared)}."
     for names in below.values():
         for verb in names:
             yield from verbs(program, [*path, verb], described or set(rows))

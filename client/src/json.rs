@@ -1,4 +1,4 @@
-//! Entries from and to the types of serde, in the form that all our libraries share (docs/libraries.md, "JSON entries").
+//! Entries from and to the types of serde, in the form that all our libraries share (docs/reference/libraries.md, "JSON entries").
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;

@@ -24,7 +24,7 @@ case_failed_installation() {
   uninstall
   if upgrade --set image.tag=wrong --wait --timeout 5s 2>/dev/null; then cluster_fail "the installation should fail"; fi
   wait_for kubectl get pods "$name"-{0,1,2}
-  manual kubernetes.md "A failed installation"
+  manual operations/kubernetes.md "A failed installation"
 }
 
 case_earlier_charts() {
@@ -69,7 +69,7 @@ case_way_back() {
   set_value manualUpgrade true
   upgrade
   rolls_out latest
-  wait_for manual kubernetes.md "Keep a way back"
+  wait_for manual operations/kubernetes.md "Keep a way back"
   wait_for has_metric "$name-0.$name-nodes.shop.svc" upgrade_unfinished 0.0
 }
 
@@ -116,7 +116,7 @@ case_stop() {
   local before
   serve
   before=$(claims)
-  manual kubernetes.md "Stop all nodes"
+  manual operations/kubernetes.md "Stop all nodes"
   has_no_pods || cluster_fail "all nodes should have stopped"
   upgrade
   wait_for has_nodes 3
@@ -155,7 +155,7 @@ case_one_node() {
 
 case_lost_volume() {
   serve
-  lose_volumes 1 -- manual kubernetes.md "A lost volume"
+  lose_volumes 1 -- manual operations/kubernetes.md "A lost volume"
 }
 
 case_lost_majority() {
@@ -185,7 +185,7 @@ case_cluster_secret() {
   local before pod
   serve
   before=$(secret cluster-secret)
-  manual kubernetes.md "A new cluster secret"
+  manual operations/kubernetes.md "A new cluster secret"
   for pod in 0 1 2; do wait_for has_logged "$pod" "all nodes have the new cluster secret"; done
   upgrade
   [[ $(secret cluster-secret) != "$before" ]] || cluster_fail "an upgrade should keep the new secret"
@@ -196,10 +196,10 @@ case_larger_volumes() {
   serve
   before=$(pods)
   set_value persistence '{ size: 40Gi }'
-  manual kubernetes.md "Enlarge the volumes"
+  manual operations/kubernetes.md "Enlarge the volumes"
   wait_for has_nodes 3
   [[ $(pods) == "$before" ]] || cluster_fail "no node should restart"
-  lose_volumes 1 -- manual kubernetes.md "A lost volume"
+  lose_volumes 1 -- manual operations/kubernetes.md "A lost volume"
   [[ $(kubectl get pvc -l "$nodes" -o 'jsonpath={..requests.storage}' | tr ' ' '\n' | sort -u) == 40Gi ]] ||
     cluster_fail "old and new claims should have the new size"
 }

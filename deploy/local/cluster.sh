@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# Builds the programs, and runs `millstream dev` (docs/chaos.md) for the test suites. Sourced by run.sh beside this file and by
+# Builds the programs, and runs `millstream dev` (docs/guide/chaos.md) for the test suites. Sourced by run.sh beside this file and by
 # other scripts; needs bash and cargo. The functions that run.sh does not use also need coreutils.
 
 CLUSTER_ROOT=$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)

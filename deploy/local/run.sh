@@ -10,7 +10,7 @@ usage() {
 Usage: deploy/local/run.sh [--demo | --traffic] [--release] [--redis] [--no-console] [--data-dir DIR] [--base-port PORT]
 
 Builds Millstream and runs `millstream dev`: three nodes on loopback in the foreground. Ctrl-C stops them; their data
-stay, and the next start goes on with them. docs/chaos.md describes how to break and repair them.
+stay, and the next start goes on with them. docs/guide/chaos.md describes how to break and repair them.
 
   --demo            run the order pipeline on a new cluster and kill its leader on the way, cut the next leader off, delete
                     the orders by mistake and recover them from the archive; then verify, write a timeline, and exit

@@ -62,7 +62,7 @@ class Ledger:
 
 
 class RedisShop:
-    """Follows docs/failover.md. After an error, a thread connects to the next address."""
+    """Follows docs/guide/failover.md. After an error, a thread connects to the next address."""
 
     def __init__(self, arguments: argparse.Namespace, password: str | None) -> None:
         self.ledger = Ledger("orders-redis")

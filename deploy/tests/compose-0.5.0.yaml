@@ -17,7 +17,7 @@ x-node: &node
     MILLSTREAM_INITIAL_MEMBERS: 1=node-1:7421,2=node-2:7421,3=node-3:7421
     MILLSTREAM_TLS_CA: /etc/millstream/ca.pem
     MILLSTREAM_ADMIN_FILE: /etc/millstream/admin
-    # How Redis clients find a node; see docs/failover.md. Variables of the same names change these values.
+    # How Redis clients find a node; see docs/guide/failover.md. Variables of the same names change these values.
     MILLSTREAM_RESP_MODE: ${MILLSTREAM_RESP_MODE:-standalone}
     MILLSTREAM_SENTINEL_NAME: ${MILLSTREAM_SENTINEL_NAME:-mymaster}
     MILLSTREAM_SENTINEL_LISTEN: 0.0.0.0:26379

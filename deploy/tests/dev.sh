@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Runs `millstream dev` in the image on Podman, with the commands of docs/chaos.md. An application on the host uses the published ports
+# Runs `millstream dev` in the image on Podman, with the commands of docs/guide/chaos.md. An application on the host uses the published ports
 # during faults. See common.sh for the variables. Exits with code 77 (skipped) without root or namespaces.
 set -euo pipefail
 

@@ -82,7 +82,7 @@ UNIT
   on "$1" systemctl daemon-reload
 }
 
-# docs/operations/install.md and docs/security.md.
+# docs/operations/install.md and docs/operations/security.md.
 install_node() {
   local host=stream-$1.example.net
   on "$1" apt-get install --yes /share/millstream.deb >"$work/apt.log" 2>&1

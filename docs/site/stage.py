@@ -1,7 +1,8 @@
 """Copies the pages of docs/SUMMARY.md, and all files that they link to, into a source folder for mdBook.
 
 mdBook reads one folder, but the pages are all over the repository. The copy has the same layout, so docs/NAME.md becomes
-docs/NAME.html. A README becomes the index of its folder, and a linked folder without one gets a list of its files.
+docs/NAME.html. A README becomes the index of its folder, and a linked folder without one gets a list of its files. Markdown
+outside docs/ that is not listed is for developers, and is copied like source code.
 
 Usage, in the top folder of the repository: stage.py DESTINATION
 """
@@ -43,6 +44,8 @@ class Site:
     def __init__(self, destination: Path) -> None:
         self.destination = destination
         self.files = repository_files()
+        links = CODE_OR_LINK.finditer(SUMMARY.read_text())
+        self.pages = {resolve(SUMMARY, match["path"]) for match in links if match["path"]}
         self.errors: list[str] = []
 
     def create(self, path: Path) -> Path:
@@ -57,10 +60,11 @@ class Site:
             target /= "README.md"
         if target not in self.files:
             return self.add_folder(target)
-        return staged_page(target) if target.suffix == ".md" else self.add_file(target)
+        return staged_page(target) if target in self.pages else self.add_file(target)
 
     def add_file(self, file: Path) -> Path:
-        staged = file if file.suffix in SHOWN_BY_BROWSERS else Path(f"{file}.txt")
+        # mdBook would turn a link to NAME.md.txt into one to NAME.html.
+        staged = file if file.suffix in SHOWN_BY_BROWSERS else Path(f"{str(file).removesuffix('.md')}.txt")
         shutil.copyfile(file, self.create(staged))
         return staged
 
@@ -92,12 +96,11 @@ class Site:
 
     def add_pages(self) -> None:
         self.add_page(SUMMARY, Path("SUMMARY.md"))
-        listed = {resolve(SUMMARY, match["path"]) for match in CODE_OR_LINK.finditer(SUMMARY.read_text()) if match["path"]}
         moved = tomllib.loads(Path(__file__).with_name("book.toml").read_text())["output"]["html"]["redirect"]
         for page in sorted(file for file in self.files if file.suffix == ".md" and file != SUMMARY):
-            if page in listed:
+            if page in self.pages:
                 self.add_page(page, staged_page(page))
-            elif f"/{page.with_suffix('.html')}" not in moved and not page.parts[0].startswith("."):
+            elif f"/{page.with_suffix('.html')}" not in moved and page.parts[0] == "docs":
                 self.errors.append(f"{page}: error: the page is not in {SUMMARY}")
 
 

@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# Lets the nodes of `millstream dev`, and all that connect to them, use TLS and a user, as docs/security.md
+# Lets the nodes of `millstream dev`, and all that connect to them, use TLS and a user, as docs/operations/security.md
 # describes. Sourced by the scripts of the clients.
 
 # Creates certificates and a password in the folder $1. Nodes and clients find them by the variables. Further arguments

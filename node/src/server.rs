@@ -434,7 +434,7 @@ fn check_protection(config: &Config, must_authenticate: bool, refuses_unprotecte
         Some(problem) if !config.security.insecure => {
             tracing::warn!(
                 problem,
-                "OTHER MACHINES CAN REACH THIS NODE, AND IT REQUIRES NO AUTHENTICATION: see docs/security.md"
+                "OTHER MACHINES CAN REACH THIS NODE, AND IT REQUIRES NO AUTHENTICATION: see docs/operations/security.md"
             );
             Ok(())
         }

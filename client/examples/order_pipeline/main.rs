@@ -56,7 +56,7 @@ struct Arguments {
     /// Client addresses of the nodes 1, 2, 3
     #[arg(long, value_delimiter = ',', required = true)]
     endpoints: Vec<String>,
-    /// The folder in which N.kill and N.start request that node N is killed or started (docs/chaos.md)
+    /// The folder in which N.kill and N.start request that node N is killed or started (docs/guide/chaos.md)
     #[arg(long, required_unless_present = "continuous")]
     cluster_dir: Option<PathBuf>,
     /// Append and process orders until the program is stopped, without killing a node and without the final checks

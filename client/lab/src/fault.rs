@@ -13,7 +13,7 @@ pub(crate) const LOST_REPLIES: &str = "lose replies";
 /// The description of [`Fault::LoseRequests`].
 pub(crate) const LOST_REQUESTS: &str = "lose requests";
 
-/// A fault, or the end of faults. `docs/chaos.md` describes the effects.
+/// A fault, or the end of faults. `docs/guide/chaos.md` describes the effects.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Fault {
     Kill(Targets),

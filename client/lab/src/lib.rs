@@ -1,4 +1,4 @@
-//! A cluster of real nodes on this machine, with injected faults. `millstream dev` is its command line, and `docs/chaos.md` its
+//! A cluster of real nodes on this machine, with injected faults. `millstream dev` is its command line, and `docs/guide/chaos.md` its
 //! manual.
 //!
 //! The nodes have no switch for faults. A [`Cluster`] sends signals to its own child processes, and passes their connections through

@@ -1,4 +1,4 @@
-// Entries from and to objects, in the form that all our libraries share (docs/libraries.md).
+// Entries from and to objects, in the form that all our libraries share (docs/reference/libraries.md).
 
 import { isUtf8 } from 'node:buffer';
 import { fromBytes } from './convert.js';

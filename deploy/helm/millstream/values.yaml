@@ -38,7 +38,7 @@ tls:
   # MILLSTREAM_TLS_CLIENT_AUTH, also "client auth".
   existingSecret: ""
 
-# To change either later, see "Enlarge the volumes" in docs/kubernetes.md.
+# To change either later, see "Enlarge the volumes" in docs/operations/kubernetes.md.
 persistence:
   size: 20Gi
   # Default: that of Kubernetes. Each write waits for an fsync on a majority of the volumes.
@@ -63,7 +63,7 @@ extraEnv: []
 extraVolumes: []
 extraVolumeMounts: []
 
-# How Redis clients find a node; see docs/failover.md. An image of 0.2.0 ignores these values.
+# How Redis clients find a node; see docs/guide/failover.md. An image of 0.2.0 ignores these values.
 redis:
   # standalone, one-primary or cluster. Sentinel works in each mode.
   mode: standalone

@@ -41,14 +41,14 @@ class Case:
     mode: str
     clients: tuple[Client, ...]
     faults: tuple[str, ...] = FAULTS
-    # TLS, and a user with the permissions of docs/failover.md.
+    # TLS, and a user with the permissions of docs/guide/failover.md.
     is_secure: bool = False
     sentinel_without_auth: bool = False
     # The nodes have no Sentinel port, and the clients get the Redis ports as their Sentinels.
     sentinel_at_redis_port: bool = False
     # The nodes advertise a name and ports that are forwarded to their listen addresses.
     has_nat: bool = False
-    # The clients get only addresses, and none of the settings of docs/failover.md.
+    # The clients get only addresses, and none of the settings of docs/guide/failover.md.
     has_default_settings: bool = False
     # The longest permitted time without service after a kill.
     kill_seconds_max: float = 5

@@ -12,7 +12,7 @@ from nodes import IDS, Nodes
 from support import check, wait_for
 from workload import Workload
 
-# The permissions in docs/failover.md.
+# The permissions in docs/guide/failover.md.
 PERMISSIONS = "~orders:* +@stream +@connection +@transaction -@dangerous +info"
 SENTINEL_PERMISSIONS = "+role"
 REDIS_PORT_PERMISSIONS = "+subscribe +psubscribe"

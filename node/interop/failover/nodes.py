@@ -140,7 +140,7 @@ class Nodes:
         return node is not None and (node == target or owns_connection(self.processes[node].pid, source, destination))
 
     def _create_credentials(self, administrator: str) -> list[str]:
-        """Follows docs/security.md, and returns the flags of the nodes."""
+        """Follows docs/operations/security.md, and returns the flags of the nodes."""
         certs = self._folder / "certs"
         subprocess.run([PROGRAM.with_name("millstream"), "certs", certs, "--hosts", HOST], check=True, stdout=subprocess.DEVNULL)
         (certs / "admin").write_text(administrator)

@@ -12,7 +12,7 @@ if [[ ${1:-} == -h || ${1:-} == --help ]]; then
   cat <<'TEXT'
 Usage: node/interop/lab/run.sh [--planted-bugs | --mistakes] [-k TEXT]
 
-Tests the clusters, faults and chaos runs of docs/chaos.md on loopback.
+Tests the clusters, faults and chaos runs of docs/guide/chaos.md on loopback.
 
   --planted-bugs  instead shows that each check of `dev chaos` fails with a planted bug
   --mistakes      instead counts how often it finds the mistakes of client/examples/chaos; 50 minutes on two cores

@@ -1,4 +1,4 @@
-"""Each fault has the effect that docs/chaos.md states, and heals."""
+"""Each fault has the effect that docs/guide/chaos.md states, and heals."""
 
 import json
 import shutil

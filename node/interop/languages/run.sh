@@ -8,10 +8,10 @@
 #   java, node                  the examples with generated stubs and proto/service_config.json
 #   c-core                      the same with grpcio
 #   proto                       code generation with protoc and buf; the methods of the service config
-#   protocol                    gzip, the reason trailer, and the requests in docs/grpc.md
+#   protocol                    gzip, the reason trailer, and the requests in docs/guide/grpc.md
 #   secure                      grpcio and grpc-js with TLS and a user; sessions and error details with plain stubs
-#   abilities                   each cell of the table in docs/libraries.md; --clients selects libraries
-#   contract                    docs/reference/workers.md and docs/networks.md with six clients; prints a table
+#   abilities                   each cell of the table in docs/reference/libraries.md; --clients selects libraries
+#   contract                    docs/reference/workers.md and docs/guide/networks.md with six clients; prints a table
 #     --clients=LIST            some of rust,python,node,go,cli,stubs
 #     --rows=LIST               some rows of that table, such as killed,nginx
 #

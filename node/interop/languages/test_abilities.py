@@ -1,4 +1,4 @@
-"""Tests each cell of the table of abilities in docs/libraries.md. The docstring of a test is the name of its row.
+"""Tests each cell of the table of abilities in docs/reference/libraries.md. The docstring of a test is the name of its row.
 
 Each library has a program that takes the name of an ability and a stream, whose group is `g`. The tests prepare the stream, and
 check the program's output and what it has stored.
@@ -87,7 +87,7 @@ class Abilities(ClusterCase):
         return [fields for _, fields in self.redis.xrange(stream)]
 
     def test_the_table_has_these_rows_and_the_names_that_the_programs_use(self):
-        table = (ROOT / "docs/libraries.md").read_text().split("\n## Abilities\n")[1].split("\n## ")[0]
+        table = (ROOT / "docs/reference/libraries.md").read_text().split("\n## Abilities\n")[1].split("\n## ")[0]
         rows = [[cell.strip() for cell in line.split("|")[1:-1]] for line in table.splitlines() if line.startswith("|")][2:]
         tests = [test.__doc__ for name, test in vars(Abilities).items() if name.startswith("test_") and test.__doc__]
         self.assertEqual([re.sub(r"\[(.*?)\]\(.*?\)", r"\1", row[0]) for row in rows], tests)

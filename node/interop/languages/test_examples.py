@@ -66,7 +66,7 @@ class Examples(ClusterCase):
             self.assertEqual(reasons, ["no order"] * 4)
 
     def test_the_manual_shows_the_code_of_the_example(self):
-        [producer] = re.findall(r"```java\n(.*?)```", (ROOT / "docs/grpc.md").read_text(), re.DOTALL)
+        [producer] = re.findall(r"```java\n(.*?)```", (ROOT / "docs/guide/grpc.md").read_text(), re.DOTALL)
         self.assertIn(textwrap.indent(producer, "    "), (ROOT / "client/examples/consume-java/Producer.java").read_text())
 
 

@@ -66,7 +66,7 @@ class Protocol(ClusterCase):
         self.redis.xadd("orders", {"order": "17"}, id="1700000000000-0")
         read = ReadGroupRequest(group="billing", consumer="worker-1", streams=[{"stream": "orders", "new_entries": True}])
         [delivery] = ConsumerGroupServiceStub(self.channel).ReadGroup(read).streams[0].entries
-        request = documented("grpc.md", "Exactly-once processing", BatchRequest())
+        request = documented("guide/grpc.md", "Exactly-once processing", BatchRequest())
         request.operations[0].settle.settlements[0].token = delivery.token
         self.assert_applied_once(request)
         self.assertEqual(self.redis.xlen("invoices"), 1)

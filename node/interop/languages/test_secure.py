@@ -1,4 +1,4 @@
-"""Stock gRPC clients with TLS and a user, as docs/grpc.md describes them."""
+"""Stock gRPC clients with TLS and a user, as docs/guide/grpc.md describes them."""
 
 import base64
 import re
@@ -60,7 +60,7 @@ class Secure(ClusterCase):
 
     def connect(self):
         """Returns one channel to all nodes. Its option comes from the manual, so that the advice is tested."""
-        option = re.search(r'\("(grpc\.default_authority)", "([^"]+)"\)', (ROOT / "docs/grpc.md").read_text()).groups()
+        option = re.search(r'\("(grpc\.default_authority)", "([^"]+)"\)', (ROOT / "docs/guide/grpc.md").read_text()).groups()
         header = ("authorization", "Basic " + base64.b64encode(f"admin:{self.nodes.password}".encode()).decode())
         login = grpc.metadata_call_credentials(lambda _, done: done((header,), None))
         credentials = grpc.composite_channel_credentials(grpc.ssl_channel_credentials(self.nodes.ca.read_bytes()), login)

@@ -18,7 +18,7 @@ from program import FOLLOW, Migration
 from proxy import DelayingProxy
 from servers import Client, ReplyError, Server, Servers, Word, leader_first, url_of, wait_for
 
-# The user of docs/moving-from-redis.md.
+# The user of docs/guide/moving-from-redis.md.
 READ_ONLY = ("~*", "+@read", "+@connection", "+info", "+time", "+function|list", "+cluster|slots", "+cluster|nodes")
 READ_ONLY_6 = ("~*", "+@read", "+@connection", "+info", "+time", "+select", "+readonly", "+cluster|slots", "+cluster|nodes")
 # With entries of this size, a copy needs enough transactions for a fault to occur during it.

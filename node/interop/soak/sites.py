@@ -146,7 +146,7 @@ class Sites:
 
 
 def secure(certs: Path) -> list[str]:
-    """Follows docs/security.md. Makes the command line log in as the administrator, and returns the flags of the nodes."""
+    """Follows docs/operations/security.md. Makes the command line log in as the administrator, and returns the flags of the nodes."""
     run("MILLSTREAM_CLI", "certs", certs, "--hosts", HOST)
     password = secrets.token_hex(32)
     (certs / "admin").write_text(f"admin:{password}")

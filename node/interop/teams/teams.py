@@ -1,6 +1,6 @@
 """Three teams share three nodes on loopback, and the team `shop` makes one mistake in each run. Needs Linux, root and mkfs.ext4.
 
-The teams are created by the commands in docs/teams.md. With those limits, the other two must get no error and wait at most
+The teams are created by the commands in docs/operations/teams.md. With those limits, the other two must get no error and wait at most
 0.3 s, and `millstream top` must name `shop` first. One of them uses Redis at the node of `shop`, which is the leader, and one
 gRPC at a follower.
 """
@@ -30,7 +30,7 @@ WAIT_MAX = 0.3
 # The smallest cluster in which the manual allows three such quotas.
 DISK_MIB = 1536
 MEMORY_BYTES = 256 << 20
-MANUAL = Path(__file__).parents[3] / "docs/teams.md"
+MANUAL = Path(__file__).parents[3] / "docs/operations/teams.md"
 
 
 class Cluster:

@@ -97,9 +97,9 @@ fn every_relative_link_resolves() {
 fn missing_files_and_headings_do_not_resolve() {
     let readme = repository().join("README.md");
     assert!(resolves(&readme, "#millstream"));
-    assert!(resolves(&readme, "docs/operations.md#prepare-for-production"));
+    assert!(resolves(&readme, "docs/operations/production.md#prepare-for-production"));
     assert!(!resolves(&readme, "docs/missing.md"));
-    assert!(!resolves(&readme, "docs/operations.md#missing"));
+    assert!(!resolves(&readme, "docs/operations/production.md#missing"));
 }
 
 #[test]

@@ -354,7 +354,7 @@ fn rules_that_were_written_for_redis_are_accepted() {
 
 #[test]
 fn the_example_user_of_the_documentation_serves_programs_and_nothing_else() {
-    let page = include_str!("../../../docs/security.md").replace("\\\n  ", "");
+    let page = include_str!("../../../docs/operations/security.md").replace("\\\n  ", "");
     let command = page.lines().find_map(|line| line.split_once("users set --add-password-file shop-password "));
     let name_and_rules = command.expect("the example").1.replace('\'', "");
     let cluster = Cluster::start(1, with_resp);

@@ -6853,7 +6853,7 @@ pub mod delivery_service_client {
     )]
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
-    /// Policies of consumer groups, scheduled entries, and a stream of deliveries. docs/delivery.md explains the rules.
+    /// Policies of consumer groups, scheduled entries, and a stream of deliveries. docs/guide/delivery.md explains the rules.
     ///
     /// The errors of all calls are those of ConsumerGroupService. Until all members of the cluster support these calls, the
     /// commands among them are refused with INVALID_ARGUMENT.
@@ -7582,7 +7582,7 @@ pub mod delivery_service_server {
             request: tonic::Request<tonic::Streaming<super::ConsumeRequest>>,
         ) -> std::result::Result<tonic::Response<Self::ConsumeStream>, tonic::Status>;
     }
-    /// Policies of consumer groups, scheduled entries, and a stream of deliveries. docs/delivery.md explains the rules.
+    /// Policies of consumer groups, scheduled entries, and a stream of deliveries. docs/guide/delivery.md explains the rules.
     ///
     /// The errors of all calls are those of ConsumerGroupService. Until all members of the cluster support these calls, the
     /// commands among them are refused with INVALID_ARGUMENT.
@@ -10089,7 +10089,7 @@ pub mod defaults_service_client {
     )]
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
-    /// Defaults by name pattern. docs/defaults.md explains the rules. Every call needs administrative rights.
+    /// Defaults by name pattern. docs/guide/defaults.md explains the rules. Every call needs administrative rights.
     ///
     /// The errors of all calls are those of StreamService. Below feature level 11, the commands among them are refused
     /// with INVALID_ARGUMENT.
@@ -10357,7 +10357,7 @@ pub mod defaults_service_server {
             tonic::Status,
         >;
     }
-    /// Defaults by name pattern. docs/defaults.md explains the rules. Every call needs administrative rights.
+    /// Defaults by name pattern. docs/guide/defaults.md explains the rules. Every call needs administrative rights.
     ///
     /// The errors of all calls are those of StreamService. Below feature level 11, the commands among them are refused
     /// with INVALID_ARGUMENT.
@@ -11050,7 +11050,7 @@ pub mod diagnostics_service_client {
     )]
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
-    /// Explains entries and groups, and compares all groups. The calls write nothing to the log. docs/console.md has the rules.
+    /// Explains entries and groups, and compares all groups. The calls write nothing to the log. docs/guide/console.md has the rules.
     ///
     /// An age is the time since the `ms` of an entry's id. It is unknown for ids that are no times, such as 1-0.
     #[derive(Debug, Clone)]
@@ -11201,7 +11201,7 @@ pub mod diagnostics_service_server {
             request: tonic::Request<super::ReportRequest>,
         ) -> std::result::Result<tonic::Response<super::ReportResponse>, tonic::Status>;
     }
-    /// Explains entries and groups, and compares all groups. The calls write nothing to the log. docs/console.md has the rules.
+    /// Explains entries and groups, and compares all groups. The calls write nothing to the log. docs/guide/console.md has the rules.
     ///
     /// An age is the time since the `ms` of an entry's id. It is unknown for ids that are no times, such as 1-0.
     #[derive(Debug)]
@@ -11524,7 +11524,7 @@ pub mod quota_service_client {
     )]
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
-    /// Quotas by key prefix. docs/teams.md explains them. Every call needs administrative rights.
+    /// Quotas by key prefix. docs/operations/teams.md explains them. Every call needs administrative rights.
     ///
     /// At a quota, a call that would add data is refused with STREAM_FULL. The metadata `quota` then has the prefix.
     ///
@@ -11716,7 +11716,7 @@ pub mod quota_service_server {
             tonic::Status,
         >;
     }
-    /// Quotas by key prefix. docs/teams.md explains them. Every call needs administrative rights.
+    /// Quotas by key prefix. docs/operations/teams.md explains them. Every call needs administrative rights.
     ///
     /// At a quota, a call that would add data is refused with STREAM_FULL. The metadata `quota` then has the prefix.
     ///

@@ -1,4 +1,4 @@
-"""Entries from and to dataclasses and pydantic models, in the form that all our libraries share (docs/libraries.md)."""
+"""Entries from and to dataclasses and pydantic models, in the form that all our libraries share (docs/reference/libraries.md)."""
 
 import dataclasses
 import json

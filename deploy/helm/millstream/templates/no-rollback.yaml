@@ -26,5 +26,5 @@ spec:
           args:
             - >-
               Revision {{ .Release.Revision }} would stop all nodes, so nothing was changed. Now roll back to the revision that
-              helm history shows as deployed; see docs/kubernetes.md#rollbacks
+              helm history shows as deployed; see docs/operations/kubernetes.md#rollbacks
 {{- end }}

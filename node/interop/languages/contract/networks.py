@@ -1,4 +1,4 @@
-"""The rows of docs/networks.md. A row may return a measurement for the table."""
+"""The rows of docs/guide/networks.md. A row may return a measurement for the table."""
 
 import signal
 import socket

@@ -277,7 +277,7 @@ def dependency(trial):
     trial.redis.xgroup_create(trial.stream, "billing", "0", mkstream=True)
     warning = trial.run("policy").succeed().stderr
     check("backoff" in warning, f"the warning is {warning!r}")
-    example = re.search(r"(?m)^millstream policy set orders billing (.*)", (ROOT / "docs/grpc.md").read_text())[1]
+    example = re.search(r"(?m)^millstream policy set orders billing (.*)", (ROOT / "docs/guide/grpc.md").read_text())[1]
     trial.cli("policy", "set", trial.stream, "billing", *example.replace("'{orders}:dead'", f"{trial.stream}:dead").split())
     trial.add(*(f"{name} need={service}" for name in jobs))
     worker = trial.work(concurrency=len(jobs))

@@ -28,7 +28,7 @@ from shrink import shrink
 from steps import Broken, Step, describe
 from value_sequence import ValueSequence
 
-PAGES = [Path(__file__).resolve().parents[4] / name for name in ("node/tests/docs/conformance.md", "docs/redis.md", "docs/values.md")]
+PAGES = [Path(__file__).resolve().parents[4] / name for name in ("node/tests/docs/conformance.md", "docs/reference/redis.md", "docs/reference/values.md")]
 
 
 @dataclass

@@ -1,7 +1,7 @@
 """Random Lua programs over the operators and libraries, with values at the edges of their ranges.
 
 `$name` in a template stands for one of TEMPLATES[name]. The programs avoid what Lua leaves unspecified: the order of `pairs` and
-of assignments, and the length of a table with holes. They also avoid the differences that docs/values.md lists.
+of assignments, and the length of a table with holes. They also avoid the differences that docs/reference/values.md lists.
 """
 
 import random

@@ -1,4 +1,4 @@
-"""The differences from Redis that node/tests/docs/conformance.md and docs/redis.md document, with one narrow rule for each.
+"""The differences from Redis that node/tests/docs/conformance.md and docs/reference/redis.md document, with one narrow rule for each.
 
 A rule is applied to the first position where two replies differ. It either removes what it explains from both replies,
 and the comparison continues with the rest; or it decides that the two servers hold different data from now on, and the

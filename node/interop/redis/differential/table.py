@@ -56,7 +56,7 @@ def permission_problems(redis: Connection, other: Connection) -> list[str]:
     samples = [commands.expand(pattern) for patterns in values.PATTERNS.values() for pattern in patterns for _ in range(6)]
     # In Redis, the pattern * does not match the empty key.
     samples = [sample for sample in samples if b"" not in sample]
-    # See docs/security.md.
+    # See docs/operations/security.md.
     samples = [sample for sample in samples if sample[0].upper() != b"BITFIELD" or {b"SET", b"INCRBY"} & set(sample)]
     problems = []
     for user, rules in USERS.items():

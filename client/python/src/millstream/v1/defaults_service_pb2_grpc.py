@@ -6,7 +6,7 @@ from millstream.v1 import defaults_service_pb2 as millstream_dot_v1_dot_defaults
 
 
 class DefaultsServiceStub(object):
-    """Defaults by name pattern. docs/defaults.md explains the rules. Every call needs administrative rights.
+    """Defaults by name pattern. docs/guide/defaults.md explains the rules. Every call needs administrative rights.
 
     The errors of all calls are those of StreamService. Below feature level 11, the commands among them are refused
     with INVALID_ARGUMENT.
@@ -46,7 +46,7 @@ class DefaultsServiceStub(object):
 
 
 class DefaultsServiceServicer(object):
-    """Defaults by name pattern. docs/defaults.md explains the rules. Every call needs administrative rights.
+    """Defaults by name pattern. docs/guide/defaults.md explains the rules. Every call needs administrative rights.
 
     The errors of all calls are those of StreamService. Below feature level 11, the commands among them are refused
     with INVALID_ARGUMENT.
@@ -125,7 +125,7 @@ def add_DefaultsServiceServicer_to_server(servicer, server):
 
  # This class is part of an EXPERIMENTAL API.
 class DefaultsService(object):
-    """Defaults by name pattern. docs/defaults.md explains the rules. Every call needs administrative rights.
+    """Defaults by name pattern. docs/guide/defaults.md explains the rules. Every call needs administrative rights.
 
     The errors of all calls are those of StreamService. Below feature level 11, the commands among them are refused
     with INVALID_ARGUMENT.

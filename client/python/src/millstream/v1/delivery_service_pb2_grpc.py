@@ -6,7 +6,7 @@ from millstream.v1 import delivery_service_pb2 as millstream_dot_v1_dot_delivery
 
 
 class DeliveryServiceStub(object):
-    """Policies of consumer groups, scheduled entries, and a stream of deliveries. docs/delivery.md explains the rules.
+    """Policies of consumer groups, scheduled entries, and a stream of deliveries. docs/guide/delivery.md explains the rules.
 
     The errors of all calls are those of ConsumerGroupService. Until all members of the cluster support these calls, the
     commands among them are refused with INVALID_ARGUMENT.
@@ -106,7 +106,7 @@ class DeliveryServiceStub(object):
 
 
 class DeliveryServiceServicer(object):
-    """Policies of consumer groups, scheduled entries, and a stream of deliveries. docs/delivery.md explains the rules.
+    """Policies of consumer groups, scheduled entries, and a stream of deliveries. docs/guide/delivery.md explains the rules.
 
     The errors of all calls are those of ConsumerGroupService. Until all members of the cluster support these calls, the
     commands among them are refused with INVALID_ARGUMENT.
@@ -358,7 +358,7 @@ def add_DeliveryServiceServicer_to_server(servicer, server):
 
  # This class is part of an EXPERIMENTAL API.
 class DeliveryService(object):
-    """Policies of consumer groups, scheduled entries, and a stream of deliveries. docs/delivery.md explains the rules.
+    """Policies of consumer groups, scheduled entries, and a stream of deliveries. docs/guide/delivery.md explains the rules.
 
     The errors of all calls are those of ConsumerGroupService. Until all members of the cluster support these calls, the
     commands among them are refused with INVALID_ARGUMENT.

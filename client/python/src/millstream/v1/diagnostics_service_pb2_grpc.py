@@ -6,7 +6,7 @@ from millstream.v1 import diagnostics_service_pb2 as millstream_dot_v1_dot_diagn
 
 
 class DiagnosticsServiceStub(object):
-    """Explains entries and groups, and compares all groups. The calls write nothing to the log. docs/console.md has the rules.
+    """Explains entries and groups, and compares all groups. The calls write nothing to the log. docs/guide/console.md has the rules.
 
     An age is the time since the `ms` of an entry's id. It is unknown for ids that are no times, such as 1-0.
     """
@@ -30,7 +30,7 @@ class DiagnosticsServiceStub(object):
 
 
 class DiagnosticsServiceServicer(object):
-    """Explains entries and groups, and compares all groups. The calls write nothing to the log. docs/console.md has the rules.
+    """Explains entries and groups, and compares all groups. The calls write nothing to the log. docs/guide/console.md has the rules.
 
     An age is the time since the `ms` of an entry's id. It is unknown for ids that are no times, such as 1-0.
     """
@@ -72,7 +72,7 @@ def add_DiagnosticsServiceServicer_to_server(servicer, server):
 
  # This class is part of an EXPERIMENTAL API.
 class DiagnosticsService(object):
-    """Explains entries and groups, and compares all groups. The calls write nothing to the log. docs/console.md has the rules.
+    """Explains entries and groups, and compares all groups. The calls write nothing to the log. docs/guide/console.md has the rules.
 
     An age is the time since the `ms` of an entry's id. It is unknown for ids that are no times, such as 1-0.
     """

@@ -6,7 +6,7 @@ from millstream.v1 import quota_service_pb2 as millstream_dot_v1_dot_quota__serv
 
 
 class QuotaServiceStub(object):
-    """Quotas by key prefix. docs/teams.md explains them. Every call needs administrative rights.
+    """Quotas by key prefix. docs/operations/teams.md explains them. Every call needs administrative rights.
 
     At a quota, a call that would add data is refused with STREAM_FULL. The metadata `quota` then has the prefix.
 
@@ -38,7 +38,7 @@ class QuotaServiceStub(object):
 
 
 class QuotaServiceServicer(object):
-    """Quotas by key prefix. docs/teams.md explains them. Every call needs administrative rights.
+    """Quotas by key prefix. docs/operations/teams.md explains them. Every call needs administrative rights.
 
     At a quota, a call that would add data is refused with STREAM_FULL. The metadata `quota` then has the prefix.
 
@@ -93,7 +93,7 @@ def add_QuotaServiceServicer_to_server(servicer, server):
 
  # This class is part of an EXPERIMENTAL API.
 class QuotaService(object):
-    """Quotas by key prefix. docs/teams.md explains them. Every call needs administrative rights.
+    """Quotas by key prefix. docs/operations/teams.md explains them. Every call needs administrative rights.
 
     At a quota, a call that would add data is refused with STREAM_FULL. The metadata `quota` then has the prefix.
 

@@ -23,7 +23,7 @@ use crate::table::{Bound, Table, Unit};
 
 /// How much more an operation may cost the large node.
 const RATIO_MAX: f64 = 1.2;
-/// The same among many streams, as docs/known-limitations.md states it. Each operation then has another stream, so a checkpoint
+/// The same among many streams, as docs/reference/known-limitations.md states it. Each operation then has another stream, so a checkpoint
 /// writes rows for each of them, and the search for a name misses the CPU's caches.
 const STREAMS_RATIO_MAX: f64 = 1.6;
 const SMALL_ENTRIES: u64 = 10_000;

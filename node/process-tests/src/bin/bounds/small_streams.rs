@@ -27,7 +27,7 @@ const IN_FLIGHT: usize = 6;
 const FULL: u64 = 1_000_000;
 /// Bound of the peak during a restart, relative to the memory at rest.
 const RESTART_RATIO_MAX: f64 = 1.2;
-/// The same after a crash, as docs/performance.md states it. In a profile of the page faults, two thirds of the additional memory
+/// The same after a crash, as docs/explanation/performance.md states it. In a profile of the page faults, two thirds of the additional memory
 /// are the checkpoint of the replayed changes, and the rest is mostly buffers of the log. Neither grows with the number of streams.
 const REPLAY_RATIO_MAX: f64 = 1.35;
 /// Bytes that a restart may need in addition with fewer than [`FULL`] streams, where buffers of fixed size dominate.

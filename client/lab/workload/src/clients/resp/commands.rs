@@ -128,7 +128,7 @@ pub(super) fn outcome(action: &Action, reply: Reply) -> Outcome {
     }
 }
 
-/// Maps an error to an outcome by the table of errors in docs/redis.md. An error that is not in the table is its own
+/// Maps an error to an outcome by the table of errors in docs/reference/redis.md. An error that is not in the table is its own
 /// reason, which the checkers reject.
 pub(super) fn failed(text: String) -> Outcome {
     let code = text.split(' ').next().unwrap_or_default();

@@ -1,7 +1,7 @@
 //! A RESP client, which connects to the RESP server of any node.
 //!
 //! It makes exactly one attempt for each call and reports everything the reply says. Published Redis clients retry
-//! and interpret errors themselves; they are tested with real processes (docs/redis.md).
+//! and interpret errors themselves; they are tested with real processes (docs/reference/redis.md).
 //!
 //! The client keeps one connection to one node. It moves on to the next node when that node does not answer or
 //! reports that it cannot serve.
