@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import Any
 
 import trends
+from judge_features import Row, judge_features, none_of
 from ledger import APPLICATIONS, QUEUES, Ledger
 
 # A job may wait for its lease of 30 s, and for two of BullMQ's searches for stalled jobs. A second fault can repeat that.
@@ -33,9 +34,8 @@ RETRYABLE = re.compile(
     # A lease has expired, or ioredis has repeated a completion whose reply was lost. The queue retries an unfinished job.
     r"|^Error: (Missing key|Missing lock|could not renew lock) for job|^MillstreamError: .*(lease)"
 )
-
-# A name, its figures, and whether they are acceptable.
-Row = tuple[str, str, bool]
+# Redis clients get this error only while the disks are full.
+DISK_FULL = re.compile(r"^ReplyError: (OOM)\b")
 
 
 @dataclass
@@ -52,6 +52,7 @@ class Step:
     alert_window: float = 0
     is_outage: bool = False
     stops_workers: bool = False
+    fills_disks: bool = False
 
     def covers(self, at: float, afterwards: float) -> bool:
         return self.start <= at <= self.end + afterwards
@@ -76,17 +77,31 @@ def judge_jobs(ledger: Ledger, steps: list[Step]) -> Iterator[Row]:
             faults["stuck"] = {job for job, at in jobs.added.items() if exceeds(STUCK_SECONDS, at, jobs.done.get(job, at), steps)}
             yield f"{name}: left or given up", str(ledger.left.get(name, "unknown")), ledger.left.get(name) == 0
         for fault, found in faults.items():
-            yield f"{name}: {fault}", f"{len(found):,}, such as {list(found)[:5]}" if found else "0", not found
+            yield none_of(f"{name}: {fault}", found)
 
 
 def judge_errors(ledger: Ledger, steps: list[Step]) -> Iterator[Row]:
     kinds: Counter[tuple[str, bool]] = Counter()
     for at, name, text in ledger.errors:
         match = RETRYABLE.search(text) if any(step.covers(at, 60) for step in steps) else None
+        if not match and any(step.fills_disks and step.covers(at, 0) for step in steps):
+            match = DISK_FULL.search(text)
         kind = match[match.lastindex or 0] if match else re.sub(r"\d+", "N", text)[:200]
         kinds[f"{name}: {kind}", bool(match)] += 1
     for (kind, is_retryable), count in sorted(kinds.items()):
         yield kind, f"{count:,}", is_retryable
+
+
+def judge_full_disks(ledger: Ledger, steps: list[Step]) -> Iterator[Row]:
+    for step in (step for step in steps if step.fills_disks):
+        refusals = [at for at, _, text in ledger.errors if step.covers(at, 0) and DISK_FULL.search(text)]
+        yield "full disks: refusals", f"{len(refusals):,}", bool(refusals)
+        jobs = {name: ledger.jobs[name] for name in APPLICATIONS}
+        lost = [(name, job) for name, it in jobs.items() for job in it.unfinished() if step.covers(it.added[job], 0)]
+        yield none_of("full disks: acknowledged and lost", lost)
+        times = {name: (at - step.repaired for at in it.added.values()) for name, it in jobs.items()}
+        resumed = {name for name in jobs if any(0 < seconds <= PAUSE_SECONDS_MAX for seconds in times[name])}
+        yield none_of("full disks: not resumed in time", jobs.keys() - resumed)
 
 
 def judge_pauses(ledger: Ledger, steps: list[Step], ended: float) -> Iterator[Row]:
@@ -144,6 +159,7 @@ def report(folder: Path) -> bool:
             *(("failed", failure, False) for failure in run["failures"]),
         ],
         "Jobs": judge_jobs(ledger, steps),
+        "Upgrade and features": [*judge_features(ledger), *judge_full_disks(ledger, steps)],
         "Errors, which must be retryable and follow a fault": judge_errors(ledger, steps),
         f"Longest pauses in seconds: {', '.join(APPLICATIONS)}": judge_pauses(ledger, steps, ended),
         f"The thirds of the minutes {(start - began) / 60:.0f} to {(end - began) / 60:.0f}": (

@@ -6,8 +6,11 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-QUEUES = ("jobs", "bullmq")
+QUEUES = ("jobs", "bullmq", "go")
 APPLICATIONS = (*QUEUES, "events")
+ERASED_ACCOUNT = "closed"
+SCHEDULES = ("interval", "cron")
+QUOTA_BYTES = 32_000
 
 
 @dataclass
@@ -36,6 +39,8 @@ class Ledger:
         # The time and the duration of each probe of the machine.
         self.probes: list[tuple[float, float]] = []
         self.left: dict[str, int] = {}
+        # The time and the details of all other records, by their kind.
+        self.facts: dict[str, list[tuple[Any, ...]]] = defaultdict(list)
         self._offset = 0
 
     def read(self, folder: Path) -> "Ledger":
@@ -67,3 +72,5 @@ class Ledger:
                 self.probes.append((began, at - began))
             case "left", counts:
                 self.left = counts
+            case kind, *details:
+                self.facts[kind].append((at, *details))
