@@ -1,27 +1,25 @@
 """The faults, and the procedures of the manual."""
 
-import os
 import shlex
 import signal
 import time
 from collections.abc import Iterator
-from contextlib import ExitStack, contextmanager
+from contextlib import contextmanager
 from dataclasses import dataclass
-from pathlib import Path
 
 from applications import Applications
-from servers import HTTP, eventually
-from sites import NODES, Site, Sites
+from servers import eventually
+from sites import Sites
 
 
 @dataclass
 class Actions:
-    folder: Path
     sites: Sites
     applications: Applications
 
     def configure(self) -> None:
-        self.sites.cli("configure", "jobs", "--maxlen=0", "--references=acked")
+        for queue in ("jobs", "orders"):
+            self.sites.cli("configure", queue, "--maxlen=0", "--references=acked")
         # The events have no retention, so only offloading keeps the disks level.
         self.sites.cli("offload", "events", "--keep-bytes=1MiB")
 
@@ -62,29 +60,15 @@ class Actions:
         with self._without_workers(how):
             time.sleep(1)
 
-    def upgrade(self) -> None:
-        """docs/operations/upgrade.md: a backup, then the standby, and the leader last."""
-        old = self._versions()
-        os.environ["MILLSTREAM_NODE"] = str(self.folder / "programs/millstream-node")
-        # In reverse order. All parts run even if one fails, or the rest of the soak would test the old version.
-        with ExitStack() as parts:
-            for site in self.sites.both:
-                for node in NODES:
-                    parts.callback(self._upgrade_node, site, node)
-            self.sites.cli("backup", self.folder / "before-upgrade.backup")
-        new = self._versions()
-        print(f"        from {', '.join(old)} to {', '.join(new)}")
-        assert len(new) == 1 and new.isdisjoint(old), f"the versions were {old}, and are {new}"
-
-    def _upgrade_node(self, site: Site, node: int) -> None:
-        site.restart(node)
-        url = f"http://{site.metrics[node]}/readyz"
-        eventually(f"node {node} of the {site.name} site is ready", lambda: HTTP.open(url, timeout=10)).close()
-        site.wait_until_healthy()
-        self.applications.wait_for_progress()
-
-    def _versions(self) -> set[str]:
-        return {str(row["version"]) for site in self.sites.both for row in site.cli("cluster", "status")}
+    def fill_disks(self, seconds: float) -> None:
+        """Fills all disks of the second site, so it must be the active one."""
+        disks, end = self.sites.second.disks, time.monotonic() + seconds
+        try:
+            while time.monotonic() < end:
+                disks.fill()
+                time.sleep(0.5)
+        finally:
+            disks.free()
 
     def backlog(self, jobs: int) -> None:
         with self._without_workers():
@@ -113,9 +97,8 @@ class Actions:
 
     def switch(self) -> None:
         """docs/operations/standby.md: a planned switch, after which the first site becomes the standby."""
-        first, second = self.sites.both
-        first.cli("cluster", "switch", "--to", second.endpoints)
-        self.sites.active = second
+        first = self.sites.first
+        self.sites.switch()
         try:
             self.applications.wait_for_progress()
         finally:
@@ -124,7 +107,7 @@ class Actions:
 
     def audit(self) -> None:
         self.applications.finish()
-        offloaded = self.sites.second.nodes.metric(1, "offloaded_bytes")
+        offloaded = self.sites.second.metric(1, "offloaded_bytes")
         print(f"        {offloaded / (1 << 20):.0f} MiB are offloaded")
         assert offloaded > 0, "no events were offloaded"
         self.sites.cli("archive", "verify", "--all")

@@ -4,70 +4,77 @@ import json
 import secrets
 import signal
 import subprocess
+import time
 from contextlib import ExitStack
+from itertools import product
 from pathlib import Path
 
 import launcher
 from ledger import APPLICATIONS, QUEUES, Jobs, Ledger
 from servers import eventually
-from sites import Site, Sites
+from sites import Sites
 
 WORKERS = 2
-PERMISSIONS = "on ~jobs ~dead ~events ~bull:* +@all -@dangerous +info"
+KEYS = "~jobs ~dead ~events ~bull:* ~orders ~invoices ~accounts ~codes ~expired"
 
 
 class Applications:
     def __init__(self, stack: ExitStack, folder: Path, sites: Sites) -> None:
-        self._stack, self._folder = stack, folder
-        password = secrets.token_hex(32)
-        (folder / "certs/shop").write_text(password)
-        sites.cli("users", "set", f"--add-password-file={folder}/certs/shop", "shop", *PERMISSIONS.split())
-        self._environment = launcher.ENVIRONMENT | {"MILLSTREAM_USER": "shop", "MILLSTREAM_PASSWORD": password}
-        self._records = stack.enter_context((folder / "applications.jsonl").open("ab"))
+        self._stack, self._folder, self._sites = stack, folder, sites
+        self._environment = launcher.ENVIRONMENT | self.add_user("shop", KEYS)
+        self._environment["MILLSTREAM_ENDPOINTS"] = ",".join(site.endpoints for site in sites.both)
+        self._environment["SENTINELS"] = ",".join(address for site in sites.both for address in site.sentinels)
+        self._records = stack.enter_context((folder / "applications.jsonl").open("ab", buffering=0))
         self._ledger = Ledger()
-        self._workers: list[subprocess.Popen[bytes]] = []
-        # A standby of 0.5.0 refuses writes with an error that cannot be retried, so clients must not know it yet.
-        self._deploy(sites.first)
-
-    def _deploy(self, *sites: Site) -> None:
-        self._environment["MILLSTREAM_ENDPOINTS"] = ",".join(site.endpoints for site in sites)
-        self._environment["SENTINELS"] = ",".join(address for site in sites for address in site.sentinels)
-        numbers = {name: max(self.jobs(name).added, default=-1) + 1 for name in APPLICATIONS}
-        self._producer = self._start("producer", json.dumps(numbers))
-        eventually("the first jobs", lambda: all(number in self.jobs(name).added for name, number in numbers.items()))
+        self._producers: dict[str, subprocess.Popen[bytes]] = {}
+        self._workers: dict[tuple[str, int], subprocess.Popen[bytes]] = {}
+        self.start_producer("producer")
+        eventually("the first jobs", lambda: all(self.jobs(name).added for name in APPLICATIONS))
         self.start_workers()
 
-    def redeploy(self, *sites: Site) -> None:
-        """Restarts all programs with the addresses of these sites."""
-        try:
-            stop(self._producer, signal.SIGTERM)
-            self.stop_workers()
-        finally:
-            self._deploy(*sites)
+    def add_user(self, name: str, keys: str) -> dict[str, str]:
+        """Returns the variables for its login."""
+        password, file = secrets.token_hex(32), self._folder / "certs" / name
+        file.write_text(password)
+        self._sites.cli("users", "set", f"--add-password-file={file}", name, *f"on {keys} +@all -@dangerous +info".split())
+        return {"MILLSTREAM_USER": name, "MILLSTREAM_PASSWORD": password}
 
-    def _start(self, name: str, *arguments: str) -> subprocess.Popen[bytes]:
-        command = ["node", self._folder / f"bullmq/application/{name}.mjs", *arguments]
-        options = {"env": self._environment, "cwd": self._folder, "stdin": subprocess.PIPE, "stdout": self._records, "bufsize": 0}
-        return launcher.start(self._stack, command, self._folder / f"{name}.log", **options)
+    def start_producer(self, name: str, *arguments: str, **variables: str) -> None:
+        self._producers[name] = self._start(name, *arguments, **variables)
+
+    def _start(self, name: str, *arguments: str, **variables: str) -> subprocess.Popen[bytes]:
+        built = self._folder / "programs" / name
+        program = [built] if built.exists() else ["node", self._folder / f"bullmq/application/{name}.mjs"]
+        environment = self._environment | variables
+        options = {"env": environment, "cwd": self._folder, "stdin": subprocess.PIPE, "stdout": self._records, "bufsize": 0}
+        return launcher.start(self._stack, [*program, *arguments], self._folder / f"{name}.log", **options)
+
+    def record(self, kind: str, *details: object) -> None:
+        self._records.write(f"{json.dumps([time.monotonic(), kind, *details])}\n".encode())
+
+    def ledger(self) -> Ledger:
+        return self._ledger.read(self._folder)
 
     def jobs(self, name: str) -> Jobs:
-        return self._ledger.read(self._folder).jobs[name]
+        return self.ledger().jobs[name]
 
     def start_workers(self) -> None:
         """Starts those that do not run. Fails afterwards if one has ended by itself."""
-        codes = [worker.returncode for worker in self._workers if worker.poll() is not None]
-        self._workers = [worker for worker in self._workers if worker.returncode is None]
-        self._workers += [self._start("worker") for _ in range(WORKERS - len(self._workers))]
+        codes = {key: worker.returncode for key, worker in self._workers.items() if worker.poll() is not None}
+        for key in product(("worker", "go-worker"), range(WORKERS)):
+            if key in codes or key not in self._workers:
+                self._workers[key] = self._start(key[0])
         assert not codes, f"workers have ended by themselves, with the exit codes {codes}"
 
     def stop_workers(self, how: signal.Signals = signal.SIGTERM) -> None:
         while self._workers:
-            stop(self._workers.pop(), how)
+            stop(self._workers.popitem()[1], how)
 
     def add_backlog(self, count: int) -> None:
-        assert self._producer.stdin
+        commands = self._producers["producer"].stdin
+        assert commands
         goal = len(self.jobs("jobs").added) + count
-        self._producer.stdin.write(b"%d\n" % count)
+        commands.write(b"%d\n" % count)
         eventually("the backlog", lambda: len(self.jobs("jobs").added) >= goal, 600)
 
     def wait_for_progress(self) -> None:
@@ -79,9 +86,13 @@ class Applications:
 
     def finish(self) -> None:
         try:
-            stop(self._producer, signal.SIGTERM)
+            with ExitStack() as stops:
+                for producer in self._producers.values():
+                    stops.callback(stop, producer, signal.SIGTERM)
         finally:
-            assert self._start("audit").wait(600) == 0, "the audit has failed; see audit.log"
+            # As the administrator, who may also read the team's stream. A standby would answer with older data.
+            variables = launcher.ENVIRONMENT | {"MILLSTREAM_ENDPOINTS": self._sites.active.endpoints}
+            assert self._start("audit", **variables).wait(600) == 0, "the audit has failed; see audit.log"
         self.stop_workers()
 
 

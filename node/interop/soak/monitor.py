@@ -56,12 +56,14 @@ class Monitor:
         stack.callback(self._stops.set)
 
     def _alerts(self) -> dict[str, list[str]]:
-        """Names such as "first/NodeDown", by their state."""
+        """Names such as "first/NodeDown" or, with a stream or a prefix, "first/DeadLetters/jobs", by their state."""
         alerts: dict[str, list[str]] = {"pending": [], "firing": []}
         with HTTP.open(f"http://{self._address}/api/v1/alerts", timeout=20) as response:
             for alert in json.load(response)["data"]["alerts"]:
                 labels = alert["labels"]
-                alerts[alert["state"]].append(f"{labels.get('namespace')}/{labels['alertname'].removeprefix('Millstream')}")
+                name = f"{labels.get('namespace')}/{labels['alertname'].removeprefix('Millstream')}"
+                subject = labels.get("stream") or labels.get("prefix")
+                alerts[alert["state"]].append(f"{name}/{subject}" if subject else name)
         return alerts
 
     def _run(self) -> None:

@@ -2,9 +2,12 @@
 
 from collections.abc import Callable
 from dataclasses import dataclass, field
+from math import inf
 from signal import SIGKILL, SIGTERM
 
 from actions import Actions
+from features import Features
+from upgrade import Upgrade
 
 MINUTES = 90
 # The trends are judged between the steps at these minutes. The backlog has filled the caches by then. In between, only the nodes
@@ -20,30 +23,43 @@ class Step:
     action: Callable[[], None]
     must_fire: list[str] = field(default_factory=list)
     may_fire: list[str] = field(default_factory=list)
-    # How long the rules of these alerts look back.
+    # How long the rules of these alerts look back, or `inf` if their cause stays.
     alert_window: float = 0
     # No application can expect progress during this step.
     is_outage: bool = False
     # Only the producers can expect progress during this step.
     stops_workers: bool = False
+    # The cluster must refuse new data during this step.
+    fills_disks: bool = False
 
 
-def plan(do: Actions, is_full: bool) -> list[Step]:
+def plan(do: Actions, upgrade: Upgrade, features: Features, is_full: bool) -> list[Step]:
     # Most alerts wait for a minute. A short run has time for only one such fault.
     long, brief = (100, 15) if is_full else (8, 3)
 
     def if_full(*alerts: str) -> list[str]:
         return list(alerts) if is_full else []
 
+    def at_both(*alerts: str) -> list[str]:
+        return [f"{site}/{alert}" for site in ("first", "second") for alert in alerts]
+
     down = ["first/NodeDown", "first/MemberDown"]
-    trimmed = ["first/UnreadEntriesTrimmed", "second/UnreadEntriesTrimmed"]
+    trimmed = at_both("UnreadEntriesTrimmed/jobs")
+    lasting = at_both("DeadLetters/codes", "DeadLettersWait/codes", "Quota/team:", "StreamFull/team:uploads")
     return [
-        Step(3, "kill the leader of the last release", lambda: do.lab("kill 1", brief)),
-        Step(6, "isolate the leader of the last release", lambda: do.lab("isolate 1", brief)),
-        Step(9, "restart the workers", lambda: do.restart_workers(SIGTERM)),
-        Step(12, "upgrade", do.upgrade),
-        Step(14, "give the applications both sites", lambda: do.applications.redeploy(*do.sites.both), is_outage=True),
-        Step(15, "kill all nodes", lambda: do.lab("kill all"), may_fire=["first/NoLeader"], is_outage=True),
+        Step(2, "kill the leader of the last release", lambda: do.lab("kill 1", brief)),
+        Step(4, "isolate the leader of the last release", lambda: do.lab("isolate 1", brief)),
+        Step(5, "restart the workers", lambda: do.restart_workers(SIGTERM)),
+        # From here on, the steps change the leader more than five times in most quarters of an hour.
+        Step(6, "upgrade with a way back", upgrade.back_up_and_begin, may_fire=at_both("FrequentElections"), alert_window=inf),
+        Step(9, "kill the leader before the way back", lambda: do.lab("kill 1", brief)),
+        Step(10, "go back to the last release", upgrade.go_back),
+        Step(12, "upgrade again", upgrade.begin),
+        Step(14, "finish the upgrade", upgrade.finish),
+        Step(14, "use the new features", features.start, ["first/DeadLetters/codes", "first/Quota/team:"], lasting, inf),
+        # Before the backlog, because it replaces the stores and the logs, which would distort the trends.
+        Step(15, "erase an account", features.erase),
+        Step(16, "kill all nodes", lambda: do.lab("kill all"), may_fire=["first/NoLeader"], is_outage=True),
         Step(17, "backlog, and kill the workers", lambda: do.backlog(100_000 if is_full else 5_000), stops_workers=True),
         Step(23, "wrong trim and undo", do.undo, trimmed[:1], trimmed, alert_window=900, stops_workers=True),
         Step(27, "wipe a follower", lambda: do.lab("wipe 3")),
@@ -71,5 +87,15 @@ def plan(do: Actions, is_full: bool) -> list[Step]:
         Step(73, "restart the workers again", lambda: do.restart_workers(SIGTERM)),
         Step(76, "restart the leader", lambda: do.lab("restart 3", leader=3)),
         Step(80, "switch sites", do.switch),
-        Step(85, "kill the new leader", lambda: do.kill_at_second_site(long), if_full("second/NodeDown", "second/MemberDown")),
+        Step(
+            83,
+            "fill the disks",
+            # Longer than the timeout of a call.
+            lambda: do.fill_disks(45 if is_full else 20),
+            ["second/WritesRefused"],
+            alert_window=60,
+            is_outage=True,
+            fills_disks=True,
+        ),
+        Step(86, "kill the new leader", lambda: do.kill_at_second_site(long), if_full("second/NodeDown", "second/MemberDown")),
     ]

@@ -1,7 +1,8 @@
 """Two secured sites of three nodes, and their object store.
 
 The first site runs in the lab, which injects the faults. The second one uses the launcher of the drills, because the lab waits
-for a leader at its start, and a standby has none.
+for a leader at its start, and a standby has none. Only its nodes have disks of their own, because the lab deletes a data
+directory to wipe it.
 """
 
 import json
@@ -9,14 +10,16 @@ import os
 import secrets
 import shlex
 from abc import ABC, abstractmethod
+from collections.abc import Sequence
 from contextlib import ExitStack
 from pathlib import Path
 from typing import Any
 
 import launcher
 from dev import Dev
+from disks import Disks
 from launcher import HOST
-from servers import Nodes, Seaweed, eventually, run
+from servers import HTTP, Nodes, Seaweed, eventually, run
 
 NODES = (1, 2, 3)
 # With the defaults, the log and the archive would still be growing to their limits at the end, and would hide a leak.
@@ -36,6 +39,8 @@ class Site(ABC):
     sentinels: list[str]
     metrics: dict[int, str]
     data: dict[int, Path]
+    # The flags that only the program in MILLSTREAM_NODE knows.
+    version_flags: Sequence[str] = ()
 
     @abstractmethod
     def pid(self, node: int) -> int | None:
@@ -48,6 +53,11 @@ class Site(ABC):
     def cli(self, *arguments: object, code: int | None = 0) -> list[Any]:
         output, _ = run("MILLSTREAM_CLI", "--endpoints", self.endpoints, *arguments, code=code)
         return [json.loads(line) for line in output.splitlines()]
+
+    def metric(self, node: int, name: str) -> float:
+        with HTTP.open(f"http://{self.metrics[node]}/metrics", timeout=30) as response:
+            lines = response.read().decode().splitlines()
+        return sum(float(line.split()[-1]) for line in lines if line.startswith(f"millstream_{name} "))
 
     def wait_until_healthy(self) -> None:
         def is_healthy() -> bool:
@@ -74,7 +84,8 @@ class FirstSite(Site):
     def configure(self, *further_flags: str) -> None:
         """Sets the program and the flags for the next start of each node."""
         self._flags += further_flags
-        self._program.write_text(f'#!/bin/sh\nexec {shlex.join([os.environ["MILLSTREAM_NODE"], *self._flags])} "$@"\n')
+        command = shlex.join([os.environ["MILLSTREAM_NODE"], *self._flags, *self.version_flags])
+        self._program.write_text(f'#!/bin/sh\nexec {command} "$@"\n')
         self._program.chmod(0o700)
 
     def pid(self, node: int) -> int | None:
@@ -106,6 +117,7 @@ class SecondSite(Site):
         self.sentinels = [f"{HOST}:{launcher.free_port()}" for _ in NODES]
         self.metrics = {node: f"{HOST}:{port}" for node, port in self.nodes.http_ports.items()}
         self.data = {node: folder / f"node-{node}" for node in NODES}
+        self.disks = Disks(stack, self.data.values())
         for node in NODES:
             self.restart(node)
 
@@ -118,7 +130,7 @@ class SecondSite(Site):
             self.nodes.processes[node].terminate()
             self.nodes.processes[node].wait(120)
         ports = [f"--http-listen={self.metrics[node]}", f"--sentinel-listen={self.sentinels[node - 1]}"]
-        self.nodes.processes[node] = self.nodes.start(node, *ports, *self.nodes.flags)
+        self.nodes.processes[node] = self.nodes.start(node, *ports, *self.nodes.flags, *self.version_flags)
 
 
 class Sites:
@@ -133,6 +145,17 @@ class Sites:
         self.both = (self.first, self.second)
         # The site that accepts writes.
         self.active: Site = self.first
+        self._announcement = folder / "active-site"
+        self._announcement.write_text(self.active.endpoints)
+
+    def switch(self) -> None:
+        """Makes the second site the active one. The file with the active endpoints is empty meanwhile."""
+        self._announcement.write_text("")
+        try:
+            self.first.cli("cluster", "switch", "--to", self.second.endpoints)
+            self.active = self.second
+        finally:
+            self._announcement.write_text(self.active.endpoints)
 
     def cli(self, *arguments: object) -> list[Any]:
         return self.active.cli(*arguments)
@@ -146,7 +169,7 @@ class Sites:
 
 
 def secure(certs: Path) -> list[str]:
-    """Follows docs/operations/security.md. Makes the command line log in as the administrator, and returns the flags of the nodes."""
+    """Follows docs/operations/security.md. Logs the command line in as the administrator, and returns the nodes' flags."""
     run("MILLSTREAM_CLI", "certs", certs, "--hosts", HOST)
     password = secrets.token_hex(32)
     (certs / "admin").write_text(f"admin:{password}")

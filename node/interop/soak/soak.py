@@ -15,18 +15,23 @@ from typing import Any
 import judge
 from actions import Actions
 from applications import Applications
+from features import Features
+from full_disk import isolate_mounts
 from monitor import Monitor
 from plan import MINUTES, STEADY, plan
 from sites import Sites
+from upgrade import Upgrade
 
 FULL_MINUTES = 60
 
 
 def soak(stack: ExitStack, folder: Path, minutes: int) -> None:
     sites = Sites(stack, folder)
-    actions = Actions(folder, sites, Applications(stack, folder, sites))
+    applications = Applications(stack, folder, sites)
+    actions = Actions(sites, applications)
     actions.configure()
     actions.settle()
+    upgrade, features = Upgrade(folder, sites, applications), Features(sites, applications)
     Monitor(stack, folder, sites)
     began = time.monotonic()
     run: dict[str, Any] = {"began": began, "is_full": minutes >= FULL_MINUTES, "steady": [], "steps": [], "failures": []}
@@ -50,7 +55,7 @@ def soak(stack: ExitStack, folder: Path, minutes: int) -> None:
             run["failures"].append(f"{name}: {error!r}")
 
     stack.callback(save)
-    for step in plan(actions, run["is_full"]):
+    for step in plan(actions, upgrade, features, run["is_full"]):
         start = begin(step.minute, step.name)
         if step.minute in STEADY:
             run["steady"].append(start)
@@ -65,6 +70,7 @@ def soak(stack: ExitStack, folder: Path, minutes: int) -> None:
 
 def main() -> int:
     folder = Path(sys.argv[1])
+    isolate_mounts()
     print(f"samples and logs: {folder}")
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))
     # The load is fixed and small. With priority, other work on the machine changes the latencies less.
@@ -77,9 +83,11 @@ def main() -> int:
         soak(stack, folder, int(sys.argv[2]))
     if not judge.report(folder):
         return 1
-    for pattern in ("programs", "bullmq", "store", "first/lab/[0-9]", "second/node-[0-9]"):
+    for pattern in ("programs", "bullmq", "store", "first/lab/[0-9]"):
         for data in folder.glob(pattern):
             shutil.rmtree(data)
+    for image in folder.glob("second/*.ext4"):
+        image.unlink()
     return 0
 
 
