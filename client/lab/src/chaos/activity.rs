@@ -40,6 +40,16 @@ pub(super) struct Activity {
     counted_streams: u64,
 }
 
+/// A time in which the cluster served, and the program did not work.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct Standstill {
+    /// The group that did not read its new entries. `None` if the program did nothing.
+    pub(super) group: Option<GroupName>,
+    /// When the work stopped. The cluster may not have served at that time.
+    pub(super) began_ms: u64,
+    pub(super) period: Period,
+}
+
 /// The sum of a counter that starts again when its stream is deleted.
 #[derive(Clone, Default)]
 struct Counter {
@@ -99,6 +109,19 @@ impl Progress {
         self.growths < GROWTHS_MIN || calm_ms(used, faults) * 3 / 4 < paused_ms
     }
 
+    /// The pauses of a stream that a fault can have caused. The cluster cannot know whether the producer had work in the others.
+    fn interruptions(&self, end_ms: u64, has_finished: bool, faults: &[Fault]) -> Vec<Period> {
+        if self.is_quiet(faults) {
+            return Vec::new();
+        }
+        let mut pauses = if has_finished { self.pauses.clone() } else { self.pauses_until(end_ms) };
+        pauses.retain(|pause| {
+            let beginning = Period { end_ms: pause.start_ms + PAUSE_MIN_MS, ..*pause };
+            calm_ms(beginning, faults) < PAUSE_MIN_MS
+        });
+        pauses
+    }
+
     fn pauses_until(&self, end_ms: u64) -> Vec<Period> {
         let last = self.since_ms.filter(|start_ms| start_ms + PAUSE_MIN_MS <= end_ms);
         self.pauses.iter().copied().chain(last.map(|start_ms| Period { start_ms, end_ms })).collect()
@@ -146,9 +169,8 @@ impl Activity {
         self.newest.groups.keys().filter(|(stream, _)| !stream.starts_with(PREFIX))
     }
 
-    /// The periods up to `end_ms` in which the cluster served, and in which the program did nothing (`None`), or one of its groups
-    /// did not read its new entries. The time that it needs after one of its `starts` does not count.
-    pub(super) fn standstills(&self, starts: &[u64], end_ms: u64) -> Vec<(Option<GroupName>, Period)> {
+    /// The standstills up to `end_ms`. The time that the program needs after one of its `starts` does not count.
+    pub(super) fn standstills(&self, starts: &[u64], end_ms: u64) -> Vec<Standstill> {
         let groups = self.deliveries.iter().filter(|(name, _)| !name.0.starts_with(PREFIX));
         let all = [(None, &self.program)].into_iter().chain(groups.map(|(name, it)| (Some(name), it)));
         let mut standstills = Vec::new();
@@ -157,7 +179,11 @@ impl Activity {
                 |it: &Period| it.end_ms < end_ms && starts.iter().any(|ms| (it.start_ms..it.end_ms).contains(ms));
             for pause in progress.pauses_until(end_ms).into_iter().filter(|pause| !is_start(pause)) {
                 let served = self.serving.iter().filter_map(|serving| overlap(*serving, pause));
-                standstills.extend(served.map(|period| (name.cloned(), period)));
+                standstills.extend(served.map(|period| Standstill {
+                    group: name.cloned(),
+                    began_ms: pause.start_ms,
+                    period,
+                }));
             }
         }
         standstills
@@ -266,12 +292,19 @@ impl Activity {
             .then(|| format!("the figures of {streams} streams and {groups} groups: there are too many"))
     }
 
-    /// The streams and groups of a program that has ended at `end_ms`. `faults` are sorted by their starts.
-    pub(super) fn summary(self, end_ms: u64, faults: &[Fault]) -> (Vec<StreamActivity>, Vec<GroupActivity>) {
+    /// The streams and groups of a program that has ended at `end_ms`. `has_finished`: it has exited by itself with success.
+    /// `faults` are sorted by their starts.
+    pub(super) fn summary(
+        self,
+        end_ms: u64,
+        has_finished: bool,
+        faults: &[Fault],
+    ) -> (Vec<StreamActivity>, Vec<GroupActivity>) {
         let streams = self.streams.into_iter().filter(|(name, _)| !name.starts_with(PREFIX));
-        let streams = streams.map(|(stream, it)| {
-            let pauses = if it.is_quiet(faults) { Vec::new() } else { it.pauses_until(end_ms) };
-            StreamActivity { stream, appended: it.counter.sum, pauses }
+        let streams = streams.map(|(stream, it)| StreamActivity {
+            stream,
+            appended: it.counter.sum,
+            pauses: it.interruptions(end_ms, has_finished, faults),
         });
         let groups = self.groups.into_iter().filter(|(name, _)| !name.0.starts_with(PREFIX)).map(|(name, progress)| {
             let figures = self.newest.groups.get(&name).copied().unwrap_or_default();
@@ -320,7 +353,7 @@ mod tests {
     #[test]
     fn a_stream_that_is_quiet_without_faults_has_no_pauses() {
         let activity = run(&[("dead", |ms| ms % 3_000 == 0), ("orders", |ms| !(5_001..9_000).contains(&ms))]);
-        let (streams, _) = activity.summary(20_000, &[fault(5_000, 8_500)]);
+        let (streams, _) = activity.summary(20_000, false, &[fault(5_000, 8_500)]);
         assert_eq!(
             (&streams[0].pauses[..], &streams[1].pauses[..]),
             (&[][..], &[Period { start_ms: 5_000, end_ms: 9_000 }][..])
@@ -337,14 +370,22 @@ mod tests {
         assert!(activity.gap().is_some());
         activity.add_final_count("b".to_owned(), 9);
         assert_eq!(activity.gap(), None);
-        let (streams, _) = activity.summary(0, &[]);
+        let (streams, _) = activity.summary(0, false, &[]);
         assert_eq!((streams[0].appended, streams[1].appended), (8, 9));
     }
 
     #[test]
     fn a_producer_that_stops_for_good_has_paused() {
-        let (streams, _) = run(&[("orders", |ms| ms <= 2_000)]).summary(20_000, &[fault(2_000, 3_000)]);
+        let (streams, _) = run(&[("orders", |ms| ms <= 2_000)]).summary(20_000, false, &[fault(2_000, 3_000)]);
         assert_eq!(streams[0].pauses, [Period { start_ms: 2_000, end_ms: 20_000 }]);
+    }
+
+    #[test]
+    fn a_producer_that_has_finished_or_rests_without_a_fault_has_not_paused() {
+        let (streams, _) = run(&[("orders", |ms| ms <= 2_000)]).summary(20_000, true, &[fault(2_000, 3_000)]);
+        assert_eq!(streams[0].pauses, []);
+        let rests = run(&[("orders", |ms| !(8_001..12_000).contains(&ms))]);
+        assert_eq!(rests.summary(20_000, false, &[fault(10_000, 11_000)]).0[0].pauses, []);
     }
 
     #[test]
@@ -353,7 +394,10 @@ mod tests {
             ("millstream-chaos:0", |ms| !(5_001..9_000).contains(&ms)),
             ("orders", |ms| !(5_001..15_000).contains(&ms)),
         ]);
-        assert_eq!(activity.standstills(&[0], 20_000), [(None, Period { start_ms: 9_000, end_ms: 15_000 })]);
+        assert_eq!(
+            activity.standstills(&[0], 20_000),
+            [Standstill { group: None, began_ms: 5_000, period: Period { start_ms: 9_000, end_ms: 15_000 } }]
+        );
         assert_eq!(activity.standstills(&[0, 5_100], 20_000), []);
     }
 
@@ -392,7 +436,7 @@ mod tests {
                 Sample { applied_index, appended: [("s".into(), appended)].into(), groups, ..Sample::default() },
             );
         }
-        let (streams, groups) = activity.summary(5_000, &[]);
+        let (streams, groups) = activity.summary(5_000, false, &[]);
         let period = |start_ms, end_ms| Period { start_ms, end_ms };
         assert_eq!((streams[0].appended, &streams[0].pauses[..]), (9, &[][..]));
         assert_eq!(

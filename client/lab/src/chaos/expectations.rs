@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use crate::fault::Fault;
+
 /// The last fault lasts this much longer than the pause that is allowed.
 const OUTAGE_MARGIN: Duration = Duration::from_secs(6);
 
@@ -10,7 +12,13 @@ const OUTAGE_MARGIN: Duration = Duration::from_secs(6);
 pub struct Expectations {
     /// No two entries of these have the same value.
     pub unique: Vec<Values>,
+    /// These values end with numbers, of which none is left out.
+    pub no_gaps: Vec<Values>,
     pub exactly_once: Vec<Results>,
+    /// Entries with the same one of these values get their results in order. The stream is an input of `exactly_once`.
+    pub in_order: Vec<Values>,
+    /// The number of dead letters that all groups together may make.
+    pub max_dead_letters: Option<u64>,
     /// A command of the shell that must succeed after the program.
     pub verify: Option<String>,
     /// For how long the program may stand still while the cluster serves.
@@ -44,8 +52,16 @@ impl Results {
 }
 
 impl Expectations {
-    pub(super) fn loses_replies(&self) -> bool {
-        !self.unique.is_empty() || self.kills_program()
+    /// The faults of the clients' connections that the checks need.
+    pub(super) fn losses(&self) -> Vec<Fault> {
+        let mut losses = Vec::new();
+        if !self.unique.is_empty() || self.max_dead_letters.is_some() || self.kills_program() {
+            losses.push(Fault::LoseReplies);
+        }
+        if !self.no_gaps.is_empty() {
+            losses.push(Fault::LoseRequests);
+        }
+        losses
     }
 
     pub(super) fn kills_program(&self) -> bool {
@@ -62,6 +78,6 @@ impl Expectations {
         let results = self.exactly_once.iter().flat_map(|results| {
             [&results.input.stream].into_iter().chain(&results.streams).map(|stream| results.values_in(stream))
         });
-        self.unique.iter().cloned().chain(results)
+        self.unique.iter().chain(&self.no_gaps).chain(&self.in_order).cloned().chain(results)
     }
 }

@@ -19,7 +19,7 @@ use std::time::Duration;
 use futures::future::join_all;
 use millstream_client::{Client, ClientOptions};
 pub use millstream_timeline::Judgement;
-use millstream_timeline::{self as timeline, Timeline};
+use millstream_timeline::{self as timeline, Period, Timeline};
 use millstream_workload::clients::Workload;
 use millstream_workload::entropy::Rng;
 use tokio::sync::watch;
@@ -117,6 +117,7 @@ pub async fn run(mut options: Options, run: &Run) -> Result<Report, Error> {
         first_refusal: OnceCell::new(),
         kills: RefCell::default(),
         repaired_ms: Cell::new(0),
+        worked: Cell::new(Period { start_ms: 0, end_ms: 0 }),
     };
     let ended = tokio::select! {
         result = cluster.serve_during(async {
@@ -139,11 +140,11 @@ pub async fn run(mut options: Options, run: &Run) -> Result<Report, Error> {
         ended => ended?,
     };
     faults.iter_mut().for_each(|fault| fault.end_ms = fault.end_ms.min(duration_ms));
-    let Driver { observer, steps, skipped, first_refusal, .. } = driver;
+    let Driver { observer, steps, skipped, first_refusal, worked, .. } = driver;
     let is_untested =
         program.is_some() && faults.is_empty() && steps.iter().any(|step| !matches!(step.fault, Fault::Heal(_)));
     let untested = is_untested.then(|| "all faults, because the program had exited".to_owned());
-    let timeline = Timeline {
+    let mut timeline = Timeline {
         title: format!("Chaos run with seed {}", run.seed),
         command: String::new(),
         duration_ms,
@@ -155,6 +156,13 @@ pub async fn run(mut options: Options, run: &Run) -> Result<Report, Error> {
         program,
         refused_step: first_refusal.into_inner().filter(|_| run.scenario.is_some()).or(untested),
     };
+    let starvation = timeline.starvation(worked.get());
+    if let Some(program) = &mut timeline.program
+        && starvation.is_some()
+    {
+        judge::withhold(&mut program.checks);
+        program.starvation = starvation;
+    }
     let is_kept = cluster.options.data_dir.is_some() || timeline.checks.iter().any(|check| check.failure.is_some());
     if is_kept {
         cluster.keep_data();
@@ -174,9 +182,14 @@ impl Run {
         if let Some(results) = self.expectations.exactly_once.iter().find(|it| it.streams.contains(&it.input.stream)) {
             return Err(Error::Usage(format!("the results of {} must be in another stream", results.input.stream)));
         }
+        let has_results =
+            |keys: &&Values| self.expectations.exactly_once.iter().any(|it| it.input.stream == keys.stream);
+        if let Some(Values { stream, .. }) = self.expectations.in_order.iter().find(|keys| !has_results(keys)) {
+            return Err(Error::Usage(format!("--in-order needs --exactly-once {stream}, which names the results")));
+        }
         let Some(path) = &self.scenario else {
             let duration = self.duration.unwrap_or(DURATION_DEFAULT);
-            let mut steps = scenario::generate(self.seed, nodes, duration, self.expectations.loses_replies());
+            let mut steps = scenario::generate(self.seed, nodes, duration, &self.expectations.losses());
             if let Some(outage) = self.expectations.outage() {
                 if duration < outage + OUTAGE_LEAD {
                     let least_s = (outage + OUTAGE_LEAD).as_secs_f64().ceil();
@@ -208,6 +221,8 @@ struct Driver<'a> {
     kills: RefCell<Vec<timeline::Fault>>,
     /// The time at which the last fault has ended.
     repaired_ms: Cell<u64>,
+    /// From the first start of the program until it has stopped.
+    worked: Cell<Period>,
 }
 
 impl Driver<'_> {
@@ -288,6 +303,7 @@ impl Driver<'_> {
         self.kills.replace(killer.kills);
         // A program may verify its work when it is told to stop.
         let stopped = program.stop().await?;
+        self.worked.set(Period { start_ms, end_ms: cluster.now_ms() });
         let is_killed = own_exit.is_none() && stopped.signal() == Some(libc::SIGKILL);
         let exit = own_exit.or(Some(stopped).filter(|status| !is_usual_after_sigterm(*status)));
         drop(program);
@@ -328,7 +344,7 @@ impl Driver<'_> {
         if observer.activity.lock().is_workload_deleted() {
             return Err(deleted);
         }
-        let (streams, groups) = activity.summary(end_ms, &faults);
+        let (streams, groups) = activity.summary(end_ms, own_exit.is_some_and(|status| status.success()), &faults);
         let how = match exit.map(|status| (status.code(), status)) {
             Some((Some(code), _)) => format!("exited with code {code}"),
             Some(_) if is_killed => "did not stop at SIGTERM, and was killed".to_owned(),
@@ -339,6 +355,7 @@ impl Driver<'_> {
             command: quoted(&run.program),
             ending: format!("{how} after {:.1} s", (end_ms - start_ms) as f64 / 1e3),
             has_failed: exit.is_some_and(|status| !status.success()),
+            starvation: None,
             checks,
             streams,
             groups,

@@ -18,11 +18,11 @@ const DURATION_MAX: Duration = Duration::from_secs(3_600);
 const FILE_BYTES_MAX: u64 = 1 << 20;
 /// The longest random fault.
 const FAULT_MAX: Duration = Duration::from_secs(5);
-/// How long replies are lost at a time.
+/// How long replies or requests are lost at a time.
 const LOSS: Duration = Duration::from_secs(2);
 /// The shortest time between two faults.
 const GAP_MIN: Duration = Duration::from_secs(1);
-/// Random faults between two losses of replies.
+/// Random faults between two losses of the same kind.
 const FAULTS_PER_LOSS: usize = 2;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -151,8 +151,8 @@ fn targets(value: &Spanned<toml::Value>) -> Result<Targets, Mistake> {
 }
 
 /// Random faults. Each kind occurs once before any is repeated, so that a short run has many kinds. A longer run of a seed begins
-/// with the faults of a shorter one.
-pub(super) fn generate(seed: u64, nodes: usize, duration: Duration, loses_replies: bool) -> Vec<Step> {
+/// with the faults of a shorter one. Each of the `losses` recurs between them.
+pub(super) fn generate(seed: u64, nodes: usize, duration: Duration, losses: &[Fault]) -> Vec<Step> {
     let mut rng = Rng::stream(seed, "faults");
     let (mut steps, mut kinds) = (Vec::new(), Vec::new());
     let mut at = Duration::from_secs(2);
@@ -160,8 +160,9 @@ pub(super) fn generate(seed: u64, nodes: usize, duration: Duration, loses_replie
         if duration <= at {
             break;
         }
-        let (faults, lasts) = if loses_replies && position % (FAULTS_PER_LOSS + 1) == 0 {
-            (vec![Fault::LoseReplies], LOSS)
+        let loss = losses.get(position % (FAULTS_PER_LOSS + losses.len()));
+        let (faults, lasts) = if let Some(loss) = loss {
+            (vec![loss.clone()], LOSS)
         } else {
             if kinds.is_empty() {
                 kinds = all_kinds(&mut rng, nodes);
@@ -169,8 +170,8 @@ pub(super) fn generate(seed: u64, nodes: usize, duration: Duration, loses_replie
             let faults = kinds.swap_remove(rng.below(kinds.len() as u64) as usize);
             (faults, rng.duration(Duration::from_millis(1_500), FAULT_MAX))
         };
-        // The cluster needs no time to recover from lost replies.
-        let needs = if faults == [Fault::LoseReplies] { LOSS - GAP_MIN } else { lasts };
+        // The cluster needs no time to recover from a loss.
+        let needs = if loss.is_some() { LOSS - GAP_MIN } else { lasts };
         steps.extend(faults.into_iter().map(|fault| Step { at, fault, lasts: Some(lasts) }));
         at += needs + rng.duration(GAP_MIN, Duration::from_secs(3));
     }
@@ -242,16 +243,19 @@ mod tests {
 
     #[test]
     fn a_seed_repeats_its_faults() {
-        let [short, long] = [60, 600].map(|seconds| generate(7, 5, Duration::from_secs(seconds), false));
+        let [short, long] = [60, 600].map(|seconds| generate(7, 5, Duration::from_secs(seconds), &[]));
         assert!(7 <= short.len() && long.starts_with(&short));
         assert!(long.iter().all(|step| step.fault.check(5).is_ok()));
-        assert_ne!(short, generate(8, 5, Duration::from_secs(60), false));
+        assert_ne!(short, generate(8, 5, Duration::from_secs(60), &[]));
     }
 
     #[test]
     fn replies_are_lost_on_request_and_the_outage_meets_no_other_fault() {
         let losses = |steps: &[Step]| steps.iter().filter(|step| step.fault == Fault::LoseReplies).count();
-        let [plain, mut lossy] = [false, true].map(|loses| generate(7, 3, Duration::from_secs(60), loses));
+        let minute = |losses: &[Fault]| generate(7, 3, Duration::from_secs(60), losses);
+        let (plain, mut lossy) = (minute(&[]), minute(&[Fault::LoseReplies]));
+        let both = minute(&[Fault::LoseReplies, Fault::LoseRequests]);
+        assert!(3 <= losses(&both) && 3 <= both.iter().filter(|step| step.fault == Fault::LoseRequests).count());
         assert!(losses(&plain) == 0 && 4 <= losses(&lossy));
         let at = Duration::from_secs(46);
         end_with_outage(&mut lossy, at, Duration::from_secs(60));

@@ -8,6 +8,7 @@ mod operations;
 mod page;
 mod period;
 mod program;
+mod starvation;
 mod terminal;
 #[cfg(test)]
 mod tests;

@@ -153,6 +153,8 @@ pub struct Program {
     pub ending: String,
     /// Whether it has ended with an error.
     pub has_failed: bool,
+    /// Present if the machine was too busy to judge the program; see [`Timeline::starvation`].
+    pub starvation: Option<String>,
     /// The checks that the user has asked for.
     pub checks: Vec<ProgramCheck>,
     pub streams: Vec<StreamActivity>,
@@ -164,7 +166,7 @@ pub struct Program {
 pub struct StreamActivity {
     pub stream: String,
     pub appended: u64,
-    /// Periods of at least a second without an append, after the first one and while the program ran. Empty if the stream was mostly quiet
+    /// Periods of at least a second without an append that began at a fault, while the program ran. Empty if the stream was mostly quiet
     /// even without faults.
     pub pauses: Vec<Period>,
 }

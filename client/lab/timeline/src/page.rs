@@ -3,13 +3,13 @@
 use askama::Template;
 use millstream_text::number::grouped;
 
-use crate::Timeline;
 use crate::chart::{self, Chart};
 use crate::operations::{request, result};
 use crate::program::pauses;
 use crate::traffic::Traffic;
 use crate::verdict::Verdict;
 use crate::words::{clip, instant, length, plural};
+use crate::{GroupActivity, Program, Timeline};
 
 /// Further streams and groups of the program are collapsed.
 const OPEN_ROWS: usize = 10;
@@ -19,7 +19,9 @@ const OPEN_ROWS: usize = 10;
 struct Page<'a> {
     run: &'a Timeline,
     verdicts: Vec<(&'static str, Verdict)>,
-    /// Values with their names.
+    /// Values with their names, about the user's program. Empty without one.
+    program_figures: Vec<(String, &'static str)>,
+    /// The same about the run's own clients.
     figures: [(String, &'static str); 7],
     chart: Chart,
     tables: Vec<Table>,
@@ -51,7 +53,20 @@ pub(crate) fn render(run: &Timeline) -> String {
         (traffic.latency(50), "median latency"),
         (traffic.latency(99), "99th percentile"),
     ];
-    Page { run, verdicts: run.verdicts(), figures, chart: Chart::of(run), tables: tables(run) }.to_string()
+    let program_figures = run.program.iter().flat_map(program_figures).collect();
+    Page { run, verdicts: run.verdicts(), program_figures, figures, chart: Chart::of(run), tables: tables(run) }
+        .to_string()
+}
+
+fn program_figures(program: &Program) -> [(String, &'static str); 5] {
+    let sum = |figure: fn(&GroupActivity) -> u64| grouped(program.groups.iter().map(figure).sum());
+    [
+        (grouped(program.streams.iter().map(|stream| stream.appended).sum()), "appended by your program"),
+        (sum(|group| group.lag), "undelivered"),
+        (sum(|group| group.pending), "still pending"),
+        (sum(|group| group.repeated_deliveries), "repeated deliveries"),
+        (sum(|group| group.dead_letters), "dead letters"),
+    ]
 }
 
 fn tables(run: &Timeline) -> Vec<Table> {

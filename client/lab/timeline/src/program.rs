@@ -6,6 +6,11 @@ use crate::words::{clip, length};
 use crate::{GroupActivity, Period, Program, StreamActivity};
 
 impl Program {
+    /// The dead letters of all groups.
+    pub(crate) fn dead_letters(&self) -> usize {
+        self.groups.iter().map(|group| group.dead_letters as usize).sum()
+    }
+
     /// The streams, those that paused longest first.
     pub(crate) fn ranked_streams(&self) -> Vec<&StreamActivity> {
         let mut streams: Vec<_> = self.streams.iter().collect();

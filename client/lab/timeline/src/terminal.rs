@@ -86,7 +86,7 @@ fn program(program: &Program) -> Vec<String> {
             grouped(groups.iter().map(|group| group.lag).sum()),
             grouped(groups.iter().map(|group| group.pending).sum()),
             grouped(groups.iter().map(|group| group.repeated_deliveries).sum()),
-            plural(groups.iter().map(|group| group.dead_letters as usize).sum(), "dead letter"),
+            plural(program.dead_letters(), "dead letter"),
             pauses(&group_pauses),
         ));
     }
@@ -94,7 +94,7 @@ fn program(program: &Program) -> Vec<String> {
         lines.push(check_line(check.result.look().0, &check.name, &check.counted));
         let Some(finding) = &check.finding else { continue };
         let cases = finding.cases.iter().take(CASES_MAX).map(|case| format!("  {}", case.line()));
-        let texts = [clip(&finding.problem, 400)].into_iter().chain(cases).chain([clip(&finding.advice, 400)]);
+        let texts = [clip(&finding.problem, 400)].into_iter().chain(cases).chain([clip(&finding.advice, 600)]);
         lines.extend(texts.map(|text| format!("{:6} {text}", "")));
     }
     lines

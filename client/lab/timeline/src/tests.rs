@@ -54,6 +54,7 @@ fn run(name: &str, duration_ms: u64, streams: usize) -> Timeline {
             command: name(),
             ending: name(),
             has_failed: false,
+            starvation: None,
             checks: Vec::new(),
             streams: vec![stream; streams],
             groups: vec![group; streams],
@@ -98,7 +99,40 @@ fn the_cluster_and_the_program_have_their_own_verdicts() {
     run.checks[0].failure = Some(Failure { problem: "lost".into(), at_ms: None, calls: vec![] });
     assert_eq!(run.judgements(), (Failed, Some(NotJudged)));
     run.program.as_mut().expect("a program").has_failed = true;
-    assert!(run.text().ends_with("Your program: FAILED: it exited\n"));
+    assert!(run.text().ends_with("Your program: FAILED: it exited (0 dead letters)\n"));
+    run.program.as_mut().expect("a program").starvation = Some("overloaded".into());
+    assert!(run.text().ends_with("Your program: NOT JUDGED: overloaded (0 dead letters)\n"));
+}
+
+#[test]
+fn the_verdict_counts_the_dead_letters_and_the_program_comes_before_the_test_clients() {
+    let mut run = run("shop", 10_000, 2);
+    let program = run.program.as_mut().expect("a program");
+    (program.groups[0].dead_letters, program.groups[1].dead_letters) = (70, 1);
+    program.checks.push(ProgramCheck::judged("--must-exit".into(), String::new(), None));
+    assert!(run.text().ends_with("Your program: PASSED: 1 check found no mistake (71 dead letters)\n"));
+    let page = run.html();
+    let position = |part| page.find(part).expect(part);
+    assert!(position("appended by your program") < position("pause in appends"));
+    assert!(position("pause in appends") < position("Test clients"));
+}
+
+#[test]
+fn slow_calls_show_starvation_only_outside_of_faults() {
+    let starvation = |slow: std::ops::Range<u64>, fault_end_ms| {
+        let mut run = run("x", 40_000, 1);
+        run.faults.truncate(1);
+        run.faults[0].end_ms = fault_end_ms;
+        for call in run.calls.iter_mut().filter(|call| slow.contains(&call.made_ms)) {
+            call.response.as_mut().expect("a response").ms += 200;
+        }
+        run.starvation(Period { start_ms: 0, end_ms: 40_000 })
+    };
+    assert_eq!(starvation(0..20_000, 18_000), None);
+    assert_eq!(starvation(30_000..34_000, 18_000), None, "a short stall");
+    assert_eq!(starvation(30_000..36_000, 0), None, "less than a quarter");
+    let reason = starvation(30_000..40_000, 18_000).expect("starved");
+    assert!(reason.contains("in 10 of 20 seconds"), "{reason}");
 }
 
 #[test]

@@ -66,7 +66,10 @@ impl Timeline {
         let program = self.program.as_ref()?;
         let with = |result| program.checks.iter().filter(move |check| check.result == result);
         let (failed, checks) = (with(Judgement::Failed).count(), plural(program.checks.len(), "check"));
-        let (judgement, reason) = if program.has_failed {
+        let has_objection = program.has_failed || with(Judgement::Passed).count() < program.checks.len();
+        let (judgement, reason) = if has_objection && let Some(starvation) = &program.starvation {
+            (Judgement::NotJudged, starvation.clone())
+        } else if program.has_failed {
             (Judgement::Failed, format!("it {}", clip(&program.ending, 120)))
         } else if !self.failures().is_empty() {
             (Judgement::NotJudged, "the cluster may have caused what its checks found".to_owned())
@@ -81,6 +84,6 @@ impl Timeline {
         } else {
             (Judgement::Passed, format!("{checks} found no mistake"))
         };
-        Some(Verdict::new(judgement, reason))
+        Some(Verdict::new(judgement, format!("{reason} ({})", plural(program.dead_letters(), "dead letter"))))
     }
 }

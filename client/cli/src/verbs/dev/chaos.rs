@@ -18,7 +18,7 @@ use crate::output::{Format, Output};
 /// Runs a program on a new cluster under faults, and then checks that nothing was lost
 #[derive(Args)]
 #[command(
-    after_help = "Exit codes: 0 passed, 1 the cluster has failed a check, 2 usage, or a check of the program could not run, 3 the cluster did not start, \
+    after_help = "Exit codes: 0 passed, 1 the cluster has failed a check, 2 usage, or the program could not be judged, 3 the cluster did not start, \
                   4 the program or one of its checks has failed."
 )]
 pub(super) struct Chaos {
@@ -55,10 +55,19 @@ struct Checks {
     /// No two entries of the stream have the same value in the field. The run loses replies
     #[arg(long, num_args = 2, value_names = ["STREAM", "FIELD"])]
     unique_field: Vec<String>,
+    /// The field ends with a counter, and no number is missing. The run loses requests
+    #[arg(long, num_args = 2, value_names = ["STREAM", "FIELD"])]
+    no_gaps: Vec<String>,
     /// Each value of the field appears once in RESULTS, which are streams separated by commas, or among the dead letters. The run
     /// kills and restarts the program
     #[arg(long, num_args = 3, value_names = ["STREAM", "FIELD", "RESULTS"])]
     exactly_once: Vec<String>,
+    /// Entries with the same value in the field get their results in order. Needs --exactly-once for the stream
+    #[arg(long, num_args = 2, value_names = ["STREAM", "FIELD"])]
+    in_order: Vec<String>,
+    /// All groups together make at most this many dead letters. The run loses replies
+    #[arg(long, value_name = "N")]
+    max_dead_letters: Option<u64>,
     /// This command of the shell succeeds after the program has ended. The run kills and restarts the program
     #[arg(long, value_name = "COMMAND", value_parser = clap::builder::NonEmptyStringValueParser::new())]
     verify: Option<String>,
@@ -75,13 +84,27 @@ struct Checks {
 
 impl Checks {
     fn expectations(self) -> Expectations {
-        let Self { unique, unique_field, exactly_once, verify, nothing_pending, max_pause, must_exit } = self;
+        let Self {
+            unique,
+            unique_field,
+            no_gaps,
+            exactly_once,
+            in_order,
+            max_dead_letters,
+            verify,
+            nothing_pending,
+            max_pause,
+            must_exit,
+        } = self;
         let values = |words: &[String]| Values { stream: words[0].clone(), field: words.get(1).cloned() };
         let results =
             |words: &[String]| Results { input: values(words), streams: words[2].split(',').map(Into::into).collect() };
         Expectations {
             unique: unique.chunks(1).chain(unique_field.chunks_exact(2)).map(values).collect(),
+            no_gaps: no_gaps.chunks_exact(2).map(values).collect(),
             exactly_once: exactly_once.chunks_exact(3).map(results).collect(),
+            in_order: in_order.chunks_exact(2).map(values).collect(),
+            max_dead_letters,
             verify,
             max_pause,
             nothing_pending,
@@ -105,9 +128,16 @@ impl Chaos {
         let (cluster, program) = timeline.judgements();
         let mut checks = timeline.program.iter().flat_map(|program| &program.checks);
         let unchecked = checks.find(|check| check.result == Judgement::NotJudged).map(|check| &check.name);
+        let is_starved = timeline
+            .program
+            .as_ref()
+            .is_some_and(|it| it.starvation.is_some() && (it.has_failed || unchecked.is_some()));
         let result = match (cluster, program, timeline.refused_step.as_ref().or(unchecked)) {
             (Judgement::Failed, ..) => Err(CliError::Reported { exit_code: 1 }),
             (_, Some(Judgement::Failed), _) => Err(CliError::Reported { exit_code: 4 }),
+            _ if is_starved => {
+                Err(CliError::Usage("the machine was too busy to judge the program; repeat the run".to_owned()))
+            }
             (.., Some(skipped)) => Err(CliError::Usage(format!("the run has skipped {skipped}"))),
             _ => Ok(()),
         };

@@ -16,7 +16,7 @@ use crate::node::Node;
 
 const INTERVAL: Duration = Duration::from_millis(200);
 const READ_TIMEOUT: Duration = Duration::from_secs(2);
-/// Further entries of a stream count as missed. Each takes about 100 bytes.
+/// Further entries of a stream count as missed. Each takes about 130 bytes.
 const ENTRIES_MAX: u64 = 1_000_000;
 const SHOWN_BYTES_MAX: usize = 60;
 
@@ -30,6 +30,37 @@ pub(super) struct Seen {
     pub(super) value: u64,
     /// For example "order=17".
     pub(super) shown: String,
+    /// `None` if the value does not end with a number.
+    pub(super) counter: Option<Counter>,
+}
+
+/// A value such as "17" or "shop-2/0017". Values with the same prefix are sorted by their numbers.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Counter {
+    /// The hash of the text before the number.
+    pub(super) prefix: u64,
+    pub(super) number: u64,
+}
+
+impl Counter {
+    fn parse(value: &[u8]) -> Option<Self> {
+        let digits = value.iter().rev().take_while(|byte| byte.is_ascii_digit()).count();
+        let (prefix, number) = value.split_at(value.len() - digits);
+        Some(Self { prefix: hash(prefix), number: str::from_utf8(number).ok()?.parse().ok()? })
+    }
+}
+
+fn hash(value: impl Hash) -> u64 {
+    let mut hasher = DefaultHasher::new();
+    value.hash(&mut hasher);
+    hasher.finish()
+}
+
+/// The entries by the hashes of their values, each list in the given order.
+pub(super) fn by_value<'a>(entries: impl IntoIterator<Item = &'a Seen>) -> BTreeMap<u64, Vec<&'a Seen>> {
+    let mut values: BTreeMap<_, Vec<_>> = BTreeMap::new();
+    entries.into_iter().for_each(|entry| values.entry(entry.value).or_default().push(entry));
+    values
 }
 
 /// The entries of one stream, in the order of their ids.
@@ -55,12 +86,16 @@ impl Column {
         if fields.is_empty() {
             return;
         }
-        let mut hasher = DefaultHasher::new();
-        fields.hash(&mut hasher);
         let text = fields.iter().flat_map(|(name, value)| [&b" "[..], &name[..], b"=", &value[..]]).flatten();
         let shown: Vec<u8> = text.skip(1).take(SHOWN_BYTES_MAX).copied().collect();
         let shown = String::from_utf8_lossy(&shown).into_owned();
-        self.entries.push(Seen { id: entry.id, at_ms, value: hasher.finish(), shown });
+        self.entries.push(Seen {
+            id: entry.id,
+            at_ms,
+            value: hash(&fields),
+            shown,
+            counter: Counter::parse(&fields[0].1),
+        });
     }
 }
 

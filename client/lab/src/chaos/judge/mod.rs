@@ -1,7 +1,14 @@
 //! Judges the user's program after it has ended, by what the cluster has.
 
-mod entries;
+mod cases;
+mod dead_letters;
+mod duplicates;
+mod gaps;
 mod ledger;
+mod order;
+mod results;
+#[cfg(test)]
+mod testing;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
@@ -11,28 +18,28 @@ use std::time::Duration;
 use futures::future::join_all;
 use millstream_client::{Client, EntryId, Error, ErrorReason, ListPending, PendingEntry};
 use millstream_text::duration::spaced;
-use millstream_text::number::grouped;
 use millstream_timeline::{Case, Fault, Finding, Judgement, Period, ProgramCheck};
 use millstream_workload::history::GroupName;
 use tokio::time::timeout;
 
-use self::entries::Evidence;
+use self::cases::{CASES_MAX, NOTICE_MS, between, case, cause, count};
 use self::ledger::Column;
 pub(super) use self::ledger::Ledger;
-use super::expectations::{Expectations, Results};
+use self::results::Evidence;
+use super::activity::Standstill;
+use super::expectations::{Expectations, Results, Values};
 use super::killer::KILL;
 use crate::cluster::Cluster;
-use crate::fault::LOST_REPLIES;
+use crate::fault::{LOST_REPLIES, LOST_REQUESTS};
 use crate::program::Program;
 
-/// The cases of one kind that a finding lists.
-const CASES_MAX: usize = 10;
-/// The lab notices an entry up to this long after its append.
-const NOTICE_MS: u64 = 300;
+const MUST_EXIT: &str = "--must-exit";
 /// The pending entries that are read of one group.
 const PENDING_MAX: usize = 1_000_000;
 /// An entry that was delivered later than this before the end is still in progress.
 const IN_PROGRESS_MS: u64 = 1_000;
+/// The fault that stops a program begins at most this long after its last progress.
+const STANDSTILL_CAUSE_MS: u64 = 1_500;
 const VERIFY_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// What is known about the run of a program.
@@ -43,7 +50,7 @@ pub(super) struct Judge<'a> {
     /// Sorted by their starts.
     pub(super) faults: &'a [Fault],
     pub(super) groups: Vec<GroupName>,
-    pub(super) standstills: Vec<(Option<GroupName>, Period)>,
+    pub(super) standstills: Vec<Standstill>,
     /// A group whose worker has stopped before the end of its work.
     pub(super) abandoned: Option<GroupName>,
     /// The status, if the program has ended by itself.
@@ -63,7 +70,17 @@ pub(super) struct Judge<'a> {
 
 impl Judge<'_> {
     pub(super) async fn check(&self, expectations: &Expectations) -> Vec<ProgramCheck> {
-        let Expectations { unique, exactly_once, verify, max_pause, nothing_pending, must_exit } = expectations;
+        let Expectations {
+            unique,
+            no_gaps,
+            exactly_once,
+            in_order,
+            verify,
+            max_pause,
+            max_dead_letters,
+            nothing_pending,
+            must_exit,
+        } = expectations;
         let unread =
             |name: String| move |error: Error| ProgramCheck::not_judged(name, format!("the lab cannot read: {error}"));
         let has_fault = |description| self.faults.iter().any(|fault| fault.description.starts_with(description));
@@ -88,13 +105,31 @@ impl Judge<'_> {
         for values in unique {
             let column = self.ledger.complete(self.cluster, self.client, values).await;
             let check = column.map(|it| {
-                unless_untested(entries::unique(values, &it, self.faults), without_loss(&values.stream, &it))
+                unless_untested(duplicates::check(values, &it, self.faults), without_loss(&values.stream, &it))
             });
-            checks.push(check.unwrap_or_else(unread(entries::unique_name(values))));
+            checks.push(check.unwrap_or_else(unread(duplicates::name(values))));
         }
-        for results in exactly_once {
-            let check = self.results(results).await.unwrap_or_else(unread(entries::results_name(results)));
-            checks.push(unless_untested(check, without_kill));
+        for values in no_gaps {
+            let column = self.ledger.complete(self.cluster, self.client, values).await;
+            let check = column.map(|it| {
+                unless_untested(
+                    gaps::check(values, &it, self.due_ms, self.faults),
+                    self.without_lost_request(&it).or(without_fault),
+                )
+            });
+            checks.push(check.unwrap_or_else(unread(gaps::name(values))));
+        }
+        for expected in exactly_once {
+            let check = self.evidence(expected).await.map(|it| results::check(expected, &it, self.faults));
+            checks.push(unless_untested(check.unwrap_or_else(unread(results::name(expected))), without_kill));
+            for keys in in_order.iter().filter(|keys| keys.stream == expected.input.stream) {
+                let check = self.in_order(keys, expected).await.unwrap_or_else(unread(order::name(keys)));
+                checks.push(unless_untested(check, without_kill));
+            }
+        }
+        if let Some(allowed) = *max_dead_letters {
+            let check = self.dead_letters(allowed).await.unwrap_or_else(unread(dead_letters::name(allowed)));
+            checks.push(unless_untested(check, without_fault.or(abandoned.as_deref())));
         }
         if *nothing_pending {
             let name = "--nothing-pending".to_owned();
@@ -133,34 +168,52 @@ impl Judge<'_> {
         has_stopped.then_some("nothing was appended after replies were lost; the program must continue after an error")
     }
 
-    async fn results(&self, expected: &Results) -> Result<ProgramCheck, Error> {
+    /// Why the run does not show what a producer does after a failed append. `None` if it does, or if the user has chosen the faults.
+    fn without_lost_request(&self, column: &Column) -> Option<&'static str> {
+        let (first, last) = (column.entries.first()?, column.entries.last()?);
+        let is_survived = |fault: &Fault| {
+            fault.description == LOST_REQUESTS && first.at_ms <= fault.start_ms && fault.end_ms <= last.at_ms
+        };
+        if !self.is_random || self.faults.iter().any(is_survived) {
+            return None;
+        }
+        Some("nothing was appended before and after requests were lost; continue after an error, or raise --for")
+    }
+
+    async fn evidence(&self, expected: &Results) -> Result<Evidence, Error> {
         let Self { cluster, client, ledger, .. } = *self;
         let stream = &expected.input.stream;
         let groups = match client.list_groups_all(stream).await {
             Err(error) if error.reason() == Some(ErrorReason::StreamNotFound) => Vec::new(),
             groups => groups?,
         };
-        let (mut pending, mut dead_streams) = (BTreeSet::new(), BTreeSet::new());
-        for group in &groups {
-            pending.extend(self.pending(stream, &group.group).await?.iter().map(|entry| entry.id));
-            dead_streams
-                .extend(client.get_policy(stream, &group.group).await?.policy.and_then(|it| it.dead_letter_stream));
-        }
-        let read_by_all = groups.iter().map(|group| group.last_delivered_id).min();
         let mut evidence = Evidence {
             input: ledger.complete(cluster, client, &expected.input).await?,
-            results: Vec::new(),
-            dead_letters: Vec::new(),
-            is_finished: &|id| Some(id) <= read_by_all && !pending.contains(&id),
+            last_delivered: groups.iter().map(|group| group.last_delivered_id).min(),
+            has_leases: true,
             due_ms: self.due_ms,
+            ..Evidence::default()
         };
+        let mut dead_streams = BTreeSet::new();
+        for group in &groups {
+            let pending = self.pending(stream, &group.group).await?;
+            let policy = client.get_policy(stream, &group.group).await?.policy.unwrap_or_default();
+            evidence.has_leases &= pending.is_empty() || policy.lease.is_some();
+            evidence.pending.extend(pending.iter().map(|entry| entry.id));
+            dead_streams.extend(policy.dead_letter_stream);
+        }
         for name in &expected.streams {
             evidence.results.push(ledger.complete(cluster, client, &expected.values_in(name)).await?);
         }
         for name in &dead_streams {
             evidence.dead_letters.push(ledger.complete(cluster, client, &expected.values_in(name)).await?);
         }
-        Ok(entries::results(expected, &evidence, self.faults))
+        Ok(evidence)
+    }
+
+    async fn in_order(&self, keys: &Values, expected: &Results) -> Result<ProgramCheck, Error> {
+        let column = self.ledger.complete(self.cluster, self.client, keys).await?;
+        Ok(order::check(keys, &column, &self.evidence(expected).await?, self.faults))
     }
 
     async fn pending(&self, stream: &str, group: &str) -> Result<Vec<PendingEntry>, Error> {
@@ -177,8 +230,9 @@ impl Judge<'_> {
         if self.groups.is_empty() {
             return Ok(ProgramCheck::not_judged(name, "the program has no group".to_owned()));
         }
-        let (now_ms, mut left, mut cases) = (self.cluster.now_ms(), 0, Vec::new());
+        let (now_ms, mut left, mut cases, mut has_leases) = (self.cluster.now_ms(), 0, Vec::new(), true);
         for (stream, group) in &self.groups {
+            let left_before = left;
             for entry in self.pending(stream, group).await? {
                 let delivered_ms = now_ms.saturating_sub(entry.idle_ms.unwrap_or(0));
                 let is_in_progress = entry.idle_ms.is_some() && self.end_ms < delivered_ms + IN_PROGRESS_MS;
@@ -188,24 +242,19 @@ impl Judge<'_> {
                 left += 1;
                 if cases.len() < CASES_MAX {
                     let owner = entry.consumer.map(|consumer| format!(", consumer {consumer}")).unwrap_or_default();
-                    let period = Period { start_ms: delivered_ms, end_ms: delivered_ms };
-                    let around = Period { end_ms: delivered_ms + NOTICE_MS, ..period };
-                    cases.push(case(
-                        format!("{stream} / {group}{owner}"),
-                        [entry.id],
-                        period,
-                        around,
-                        KILL,
-                        self.faults,
-                    ));
+                    let (subject, period) = (format!("{stream} / {group}{owner}"), between(delivered_ms, delivered_ms));
+                    let fault = cause(self.faults, between(delivered_ms, delivered_ms + NOTICE_MS), KILL);
+                    cases.push(Case { fault, ..case(subject, [entry.id], period) });
                 }
+            }
+            if left_before < left {
+                let policy = self.client.get_policy(stream, group).await?.policy;
+                has_leases &= policy.is_some_and(|policy| policy.lease.is_some());
             }
         }
         let finding = (0 < left).then(|| Finding {
             problem: format!("{} still pending.", count(left, "entry is", "entries are")),
-            advice: "After a restart or a lost reply, read the consumer's pending entries (XREADGROUP with the id 0), claim those of \
-                     others (XAUTOCLAIM), or give the group a lease. --grace must suffice for the lease, the backoff and the backlog."
-                .to_owned(),
+            advice: results::pending_advice(has_leases).to_owned(),
             cases,
         });
         Ok(ProgramCheck::judged(name, count(self.groups.len(), "group", "groups"), finding))
@@ -224,14 +273,15 @@ impl Judge<'_> {
     fn max_pause(&self, limit: Duration) -> ProgramCheck {
         let (limit_ms, length) = (limit.as_millis() as u64, |period: &Period| period.end_ms - period.start_ms);
         let seconds = |ms: u64| format!("{:.1} s", ms as f64 / 1e3);
-        let longest_ms = self.standstills.iter().map(|(_, period)| length(period)).max().unwrap_or(0);
-        let too_long = self.standstills.iter().filter(|(_, period)| limit_ms < length(period));
-        let cases = too_long.take(CASES_MAX).map(|(group, period)| {
+        let longest_ms = self.standstills.iter().map(|it| length(&it.period)).max().unwrap_or(0);
+        let too_long = self.standstills.iter().filter(|it| limit_ms < length(&it.period));
+        let cases = too_long.take(CASES_MAX).map(|Standstill { group, began_ms, period }| {
             let what = group.as_ref().map_or_else(
                 || "no append and no acknowledgement".to_owned(),
                 |(stream, group)| format!("{stream} / {group} read no new entry"),
             );
-            case(format!("{what} for {}", seconds(length(period))), [], *period, *period, "freeze node", self.faults)
+            let fault = cause(self.faults, between(*began_ms, began_ms + STANDSTILL_CAUSE_MS), "freeze node");
+            Case { fault, ..case(format!("{what} for {}", seconds(length(period))), [], *period) }
         });
         let finding = (limit_ms < longest_ms).then(|| Finding {
             problem: format!("The program stood still for {} while the cluster served.", seconds(longest_ms)),
@@ -246,7 +296,7 @@ impl Judge<'_> {
     fn must_exit(&self) -> ProgramCheck {
         let (problem, advice) = match self.exit {
             Some(status) if status.success() => {
-                return ProgramCheck::judged("--must-exit".into(), "exit code 0".into(), None);
+                return ProgramCheck::judged(MUST_EXIT.into(), "exit code 0".into(), None);
             }
             Some(status) => {
                 (format!("The program ended with {status}."), "Its output says why. It must retry after a fault.")
@@ -256,13 +306,10 @@ impl Judge<'_> {
                 "Give each call that can block a timeout. If the program is only slow, raise --for or --grace.",
             ),
         };
-        let period = Period { start_ms: self.end_ms, end_ms: self.end_ms };
-        let cases = vec![case("the end of the program".to_owned(), [], period, period, "", self.faults)];
-        ProgramCheck::judged(
-            "--must-exit".into(),
-            String::new(),
-            Some(Finding { problem, advice: advice.into(), cases }),
-        )
+        let period = between(self.end_ms, self.end_ms);
+        let fault = cause(self.faults, period, "");
+        let cases = vec![Case { fault, ..case("the end of the program".to_owned(), [], period) }];
+        ProgramCheck::judged(MUST_EXIT.into(), String::new(), Some(Finding { problem, advice: advice.into(), cases }))
     }
 
     async fn verify(&self, command: &str) -> ProgramCheck {
@@ -303,6 +350,16 @@ fn unless_untested(check: ProgramCheck, reason: Option<&str>) -> ProgramCheck {
     }
 }
 
+/// Takes back the results of the checks after the machine has starved the run: a slow program looks broken, and it meets too few faults
+/// to show that it is correct. Only a successful exit still counts.
+pub(super) fn withhold(checks: &mut [ProgramCheck]) {
+    for check in checks {
+        if check.name != MUST_EXIT || check.result != Judgement::Passed {
+            *check = ProgramCheck::not_judged(check.name.clone(), "the machine was overloaded".to_owned());
+        }
+    }
+}
+
 /// The last ids of the streams of these groups. All entries are due in a stream that cannot be read.
 pub(super) async fn last_ids(client: &Client, groups: Vec<GroupName>) -> BTreeMap<String, EntryId> {
     let streams: BTreeSet<_> = groups.into_iter().map(|(stream, _)| stream).collect();
@@ -311,26 +368,4 @@ pub(super) async fn last_ids(client: &Client, groups: Vec<GroupName>) -> BTreeMa
         (stream, id)
     };
     join_all(streams.into_iter().map(last_id)).await.into_iter().collect()
-}
-
-/// A case with the first fault in the period `searched`. One whose description begins with `likely` is preferred.
-fn case(
-    subject: String,
-    ids: impl IntoIterator<Item = EntryId>,
-    period: Period,
-    searched: Period,
-    likely: &str,
-    faults: &[Fault],
-) -> Case {
-    let is_near = |fault: &&Fault| {
-        fault.start_ms <= searched.end_ms && searched.start_ms <= fault.end_ms.saturating_add(NOTICE_MS)
-    };
-    let fault = faults.iter().filter(is_near).min_by_key(|fault| !fault.description.starts_with(likely));
-    let entries = ids.into_iter().map(|id| id.to_string()).collect();
-    Case { subject, entries, period, fault: fault.map(|fault| fault.description.clone()) }
-}
-
-/// For example "2 entries".
-fn count(number: usize, one: &str, many: &str) -> String {
-    format!("{} {}", grouped(number as u64), if number == 1 { one } else { many })
 }

@@ -64,11 +64,11 @@ impl Chart {
         chart.ticks = times.map(|ms| (chart.x(ms), format!("{} s", ms as f64 / 1000.0))).collect();
         chart.add_phases(run);
         chart.add_faults(run);
-        chart.add_nodes(run);
-        chart.add_traffic(&run.calls);
         if let Some(program) = &run.program {
             chart.add_program(program);
         }
+        chart.add_nodes(run);
+        chart.add_traffic(&run.calls);
         if let Some((_, failure)) = run.failures().first() {
             chart.add_operations(&run.involved(failure));
             chart.violation = Some(match failure.at_ms {
