@@ -269,6 +269,27 @@ fn a_removed_node_detects_its_removal() {
 }
 
 #[test]
+fn a_removal_that_would_end_the_majority_is_refused() {
+    let mut cluster = Cluster::start(3, with_stable_leader);
+    let leader = cluster.leader();
+    let others: Vec<u64> = (1..=3).filter(|id| *id != leader).collect();
+    let (down, running) = (others[0], others[1]);
+    cluster.kill(down);
+    cluster.eventually("a silent member", || {
+        let members = cluster.status(leader).members;
+        members.into_iter().find(|member| member.node_id == down && member.answers == Some(false))
+    });
+    let client = cluster.client([leader]);
+    for node in [running, leader] {
+        let impatient = client.with_deadline(Duration::from_secs(3));
+        let error = run(impatient.change_voters([], [node], Duration::ZERO)).expect_err("refused");
+        refused(error, ErrorReason::MembershipNotReady, &format!("start or remove node {down} first"));
+    }
+    run(client.append(Append::to("orders").field("number", "1"))).expect("the cluster still serves");
+    assert_eq!(run(client.change_voters([], [down], Duration::ZERO)).expect("removed").len(), 2);
+}
+
+#[test]
 fn unsafe_membership_changes_are_refused() {
     let mut cluster = Cluster::start(3, with_stable_leader);
     let leader = cluster.leader();

@@ -199,6 +199,9 @@ impl<'a> Members<'a> {
                 false => refused(*node_id, "it has never registered: remove it first, and the leader in a second call"),
             });
         }
+        if voters != members.voters {
+            self.check_majority_answers(&voters)?;
+        }
         let about = add.iter().chain(remove).next().copied().unwrap_or(0);
         // Learners first: their removal takes a single entry.
         let learners: BTreeSet<_> = removed.iter().copied().filter(|id| !members.voters.contains(id)).collect();
@@ -226,6 +229,23 @@ impl<'a> Members<'a> {
         let working = voters.iter().filter(|id| !contact.has_lost_entries(**id) && !silent.contains(id)).count();
         if millstream_health::spare(working, voters.len()) < 0 {
             return Err(refused(*node_id, format!("it {LOST_ENTRIES} first")));
+        }
+        Ok(())
+    }
+
+    /// Refuses voters of which no majority answers. A change takes effect before its commit, so it would stop the cluster. The caller
+    /// may repeat the call, because a new leader has not heard from all nodes yet.
+    fn check_majority_answers(self, voters: &BTreeSet<NodeId>) -> Result<(), MembershipError> {
+        let shared = &self.replica.inner.shared;
+        let metrics = self.replica.inner.raft.metrics().borrow_watched().clone();
+        let is_silent = |id: &NodeId| shared.contact.answers(&metrics, *id, shared.config.raft.lease()) == Some(false);
+        let silent: BTreeSet<NodeId> = voters.iter().copied().filter(is_silent).collect();
+        if millstream_health::spare(voters.len() - silent.len(), voters.len()) < 0 {
+            let problem = format!(
+                "after this change, too few voters would run for a majority: start or remove {} first",
+                millstream_health::nodes(&silent)
+            );
+            return Err(MembershipError::NotReady { node_id: None, problem });
         }
         Ok(())
     }
