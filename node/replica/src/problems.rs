@@ -146,6 +146,12 @@ impl Health<'_> {
         if status.leader_id == Some(status.node_id) {
             let reverted = ids().filter(|id| shared.contact.has_lost_entries(*id));
             facts.node_problems.extend(reverted.map(|id| format!("its follower {id} {LOST_ENTRIES}")));
+            // The facts do not say to which set a voter belongs, so the majority that follows from them can be too large.
+            if 1 < status.voter_sets.len() {
+                let problem = "its change of the voters is not complete; stop no node, because writes need a majority of both \
+                               the former and the new voters";
+                facts.node_problems.push(problem.to_owned());
+            }
             facts.quota_problems = self.replica.with_state(quota_problems);
         }
         if let Some(time) = shared.sync_latency.slow() {

@@ -1,5 +1,6 @@
 //! The status of a replica.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use millstream_node_config::Engine;
@@ -94,6 +95,8 @@ pub struct Status {
     /// The digest of the state at `applied_index`.
     pub state_digest: u128,
     pub members: Vec<MemberStatus>,
+    /// The sets of voters of which a commit needs a majority. There are two while several voters change at once.
+    pub voter_sets: Vec<BTreeSet<NodeId>>,
     /// The last comparison with the states of other replicas. Only a leader compares.
     pub comparison: Comparison,
     pub scrub: ScrubStatus,
@@ -127,10 +130,15 @@ impl Status {
     /// the leader finds out which members answer.
     pub fn failures_tolerated(&self) -> Option<usize> {
         self.leader_id?;
-        let voters = || self.members.iter().filter(|member| member.voter);
-        let majority = voters().count() / 2 + 1;
-        Some(voters().filter(|voter| voter.is_connected).count().saturating_sub(majority))
+        let connected = self.members.iter().filter(|member| member.is_connected).map(|member| member.node_id);
+        Some(spare_voters(&self.voter_sets, &connected.collect()))
     }
+}
+
+/// How many of the running nodes can fail while each set keeps its majority.
+fn spare_voters(voter_sets: &[BTreeSet<NodeId>], running: &BTreeSet<NodeId>) -> usize {
+    let spare = |voters: &BTreeSet<NodeId>| voters.intersection(running).count().saturating_sub(voters.len() / 2 + 1);
+    voter_sets.iter().map(spare).min().unwrap_or(0)
 }
 
 impl Replica {
@@ -203,6 +211,7 @@ impl Replica {
             nodes_without_room: pressure::voters_without(shared, &self.inner.raft).into_iter().collect(),
             state_digest,
             members: members.collect(),
+            voter_sets: metrics.membership_config.membership().get_joint_config().to_vec(),
             comparison: shared.digests.comparison(),
             scrub: shared.scrub.status(),
             removed: shared.removal.is_known(),
@@ -221,5 +230,18 @@ impl Replica {
             archive: self.inner.archiver.as_ref().and_then(|archiver| archiver.status(self, has_segments)),
             hold: shared.hold.kind(),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn both_sets_of_a_change_need_a_majority() {
+        let sets = [BTreeSet::from([1, 2, 3]), BTreeSet::from([1, 4, 5])];
+        assert_eq!(spare_voters(&sets, &BTreeSet::from([1, 2, 3, 4, 5])), 1);
+        assert_eq!(spare_voters(&sets, &BTreeSet::from([1, 2, 3, 4])), 0);
+        assert_eq!(spare_voters(&sets[..1], &BTreeSet::from([1, 2, 3, 4])), 1);
     }
 }
