@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-use crate::support::{Cluster, peer, run, with_stable_leader};
+use crate::support::{Cluster, image, peer, run, with_stable_leader, write_image};
 use futures::TryStreamExt;
 use millstream_client::{Append, Client, Freshness, Range};
 use millstream_node::config::{Config, Engine};
@@ -279,4 +279,36 @@ fn a_transfer_that_is_cut_short_anywhere_leaves_a_usable_node() {
     cluster.converged();
     let local = cluster.client([behind]).with_freshness(Freshness::Local);
     assert_eq!(run(length(&local, "large")), 10 + 16 * 20);
+}
+
+#[test]
+fn a_log_that_has_lost_its_end_is_refused_after_a_snapshot() {
+    let mut cluster = Cluster::start(3, |config| {
+        with_stable_leader(config);
+        config.checkpoint.entries = 20;
+        (config.log.entries_kept, config.log.bytes_kept, config.log.bytes_kept_for_transfer) = (1, 1, 1);
+    });
+    let leader = cluster.leader();
+    let node = leader % 3 + 1;
+    let behind = cluster.status(node).last_log_index;
+    cluster.stop(node);
+    let wal = cluster.data_dir(node).join("wal");
+    let old_log = image(&wal);
+    let client = cluster.client([leader]);
+    cluster.eventually("a purged log", || {
+        run(client.append(Append::to("orders").field("f", "v"))).expect("appended");
+        (behind + 20 < cluster.status(leader).first_log_index).then_some(())
+    });
+    cluster.boot(node).expect("it starts");
+    cluster.converged();
+    cluster.eventually("a snapshot that the log has reached", || {
+        let mark = format!("state/{}/FROM_LOG", installed(&cluster, node) + 1);
+        cluster.data_dir(node).join(mark).exists().then_some(())
+    });
+    cluster.stop(node);
+    fs::remove_dir_all(&wal).expect("removed");
+    fs::create_dir(&wal).expect("created");
+    write_image(&wal, &old_log);
+    let error = cluster.boot(node).expect_err("it must not vote").to_string();
+    assert!(error.contains("the log ends at entry"), "{error}");
 }

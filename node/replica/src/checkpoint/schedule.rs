@@ -18,8 +18,9 @@ use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use millstream_node_storage::StoreError;
 use millstream_node_types::NodeId;
-use millstream_node_world::spawn;
+use millstream_node_world::{is_disk_full, spawn};
 use openraft::async_runtime::WatchReceiver;
 use tokio::time::Instant;
 
@@ -59,6 +60,8 @@ pub(crate) fn schedule_checkpoints(replica: &Replica) {
         let mut was_refused = false;
         // When the node last looked for deletions, and the index that it had applied.
         let mut looked = (Instant::now(), 0);
+        // The last checkpoint that the durable log is known to have reached.
+        let mut reached_index = 0;
         loop {
             tokio::select! {
                 biased;
@@ -93,6 +96,11 @@ pub(crate) fn schedule_checkpoints(replica: &Replica) {
                 // Fails only if Raft has stopped, which another task handles.
                 let _ = raft.trigger().snapshot().await;
             }
+            if reached_index != shared.checkpoint_index()
+                && let Some(index) = mark_if_log_reached(&shared).await
+            {
+                reached_index = index;
+            }
             shared.outgoing.expire();
             shared.incoming.expire();
             let floor = followers.floor(&raft, shared.log.first_index());
@@ -105,6 +113,31 @@ pub(crate) fn schedule_checkpoints(replica: &Replica) {
             }
         }
     });
+}
+
+/// Records that the durable log has reached the checkpoint, and returns the index of that checkpoint; `None` if it is too early. An
+/// installed snapshot is ahead of the log for a moment. After that moment, a start must refuse a log that ends before the state.
+async fn mark_if_log_reached(shared: &Subsystems) -> Option<u64> {
+    // No other snapshot may replace the generation meanwhile.
+    let writer = shared.checkpoints.writer.clone().try_lock_owned().ok()?;
+    let covered = shared.checkpoint()?.last_log_id?;
+    // In this order, because the entries that contradict a snapshot are durable until they are removed.
+    if shared.log.contradicts(&covered) || shared.log.durable_index() < covered.index {
+        return None;
+    }
+    let state_dir = shared.state_dir.clone();
+    let mark = move || {
+        let marked = state_dir.mark_log_reached();
+        drop(writer);
+        Ok(marked)
+    };
+    match shared.world.blocking(mark).await.ok()? {
+        Ok(()) => {}
+        // The attempt is repeated after the next checkpoint.
+        Err(StoreError::Io(error)) if is_disk_full(&error) => {}
+        Err(error) => shared.failure.stop_node(format!("{error}; repair the disk and start the node again")),
+    }
+    Some(covered.index)
 }
 
 /// Whether the newest checkpoint still has to be reported to openraft.

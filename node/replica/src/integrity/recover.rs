@@ -222,6 +222,12 @@ mod tests {
             let checked = check_log_end(&open(), &wal.group(0), Some(9));
             assert_eq!(matches!(checked, Err(StartError::LogEndsEarly { applied: 9, .. })), is_refused);
         }
+        open().mark_log_reached().unwrap();
+        let checked = check_log_end(&open(), &wal.group(0), Some(9));
+        assert!(
+            matches!(checked, Err(StartError::LogEndsEarly { applied: 9, .. })),
+            "the log had reached the snapshot"
+        );
         wal.close().await;
     }
 

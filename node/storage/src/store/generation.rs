@@ -5,7 +5,7 @@
 //! state/CURRENT.new               the next pointer, synced; has no effect until it is renamed
 //! state/<generation>/<engine>/    the store's files
 //! state/<generation>/BATCHES      "<number of the last batch> <crc32c>\n"
-//! state/<generation>/FROM_LOG     empty; present in the copies of the first generation, and in their copies
+//! state/<generation>/FROM_LOG     empty; present once the log has reached the state; the first generation needs none
 //! state/broken-<generation>/      a corrupt store, kept for the operator
 //! state/broken-<n>/REPLACED       empty; present since the node has had a complete state again
 //! state/FINAL                     "<log index> <crc32c>\n"; no file has data that was deleted up to that index
@@ -312,11 +312,20 @@ impl StateDir {
         Ok(NextGeneration { store: Arc::clone(&generation) as _, generation })
     }
 
-    /// Whether the current state has only ever been changed by applying this node's log, and so cannot be ahead of that log. A state
-    /// from a snapshot can. Blocks on files.
+    /// Whether the current state cannot be ahead of this node's log. A state from a snapshot can, until
+    /// [`StateDir::mark_log_reached`] is called. Blocks on files.
     pub fn is_from_log(&self) -> Result<bool, StoreError> {
         let current = Arc::clone(&self.state().current);
         Ok(current.number == 1 || self.world.fs.exists(&current.directory.join(FROM_LOG))?)
+    }
+
+    /// Records that the durable log has reached the current state. The generation must not be replaced meanwhile. Blocks on files.
+    pub fn mark_log_reached(&self) -> Result<(), StoreError> {
+        if !self.is_from_log()? {
+            let path = self.state().current.directory.join(FROM_LOG);
+            self.world.fs.write_atomically(&path, &[])?;
+        }
+        Ok(())
     }
 
     /// Records that `next` is a copy of the current generation, for [`StateDir::is_from_log`]. Blocks on files.
