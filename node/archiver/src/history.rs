@@ -148,6 +148,7 @@ impl Replayer {
                 {
                     let Search { history, key, .. } = &mut *search.lock();
                     if history.searched.is_empty() && since_ms < start.unix_ms && replay.state.has_had_keys() {
+                        // The command line recognises this problem by its last words.
                         history.problems.push(format!(
                             "nothing before {start} could be searched, because this archive begins there"
                         ));

@@ -16,6 +16,10 @@ use super::recover::{Source, past};
 use crate::error::CliError;
 use crate::output::{Output, say, warn};
 
+const SINCE_DEFAULT: &str = "1d";
+/// How the problem ends with which a node reports that its archive begins after `--since`.
+const BEGINS_LATER: &str = "because this archive begins there";
+
 /// Lists the commands that have deleted or trimmed data, and prints the command that undoes each
 #[derive(Args)]
 pub(crate) struct History {
@@ -25,7 +29,7 @@ pub(crate) struct History {
     #[arg(long, value_name = "N", default_value_t = 0, requires = "key")]
     db: u32,
     /// Where the search begins, such as 14:05, 3d or 2026-12-26. A later time is faster
-    #[arg(long, value_name = "TIME", default_value = "1d", value_parser = past)]
+    #[arg(long, value_name = "TIME", default_value = SINCE_DEFAULT, value_parser = past)]
     since: u64,
     #[command(flatten)]
     source: Source,
@@ -46,7 +50,10 @@ impl History {
         if all_keys && !history.all_keys {
             return Err(CliError::Usage("this node is older than 0.5.0, and needs a key".to_owned()));
         }
-        history.problems.iter().for_each(|problem| warn(escape::line(problem)));
+        let has_chosen_time = past(SINCE_DEFAULT) != Ok(self.since);
+        for problem in warnings(&history, has_chosen_time) {
+            warn(escape::line(problem));
+        }
         if 0 < history.omitted {
             say(format_args!(
                 "{} {} events are left out",
@@ -108,6 +115,12 @@ impl History {
     }
 }
 
+/// The problems that matter to the user. Every archive of a new cluster begins after the default of `--since`.
+fn warnings(history: &pb::History, has_chosen_time: bool) -> Vec<&str> {
+    let needs_earlier = has_chosen_time || history.events.is_empty();
+    history.problems.iter().map(String::as_str).filter(|it| needs_earlier || !it.ends_with(BEGINS_LATER)).collect()
+}
+
 fn undo_command(pb::KeySelection { database, keys }: pb::KeySelection, point: &str) -> Option<String> {
     let options = format!("--merge {point}{}", db_option(database));
     Some(match keys? {
@@ -153,6 +166,17 @@ fn shell_word(bytes: &[u8]) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_start_of_the_archive_is_named_only_if_the_user_may_need_more() {
+        let (start, damage) =
+            ("nothing before 35 could be searched, because this archive begins there", "it is damaged");
+        let mut history = pb::History { problems: vec![start.to_owned(), damage.to_owned()], ..Default::default() };
+        assert_eq!(warnings(&history, false), [start, damage]);
+        history.events.push(pb::HistoryEvent::default());
+        assert_eq!(warnings(&history, false), [damage]);
+        assert_eq!(warnings(&history, true), [start, damage]);
+    }
 
     #[test]
     fn a_key_stays_one_word_of_the_printed_command() {
