@@ -15,7 +15,7 @@ use crate::arguments::Arguments;
 use crate::service_access::Service;
 use crate::{config_file, memory};
 
-/// Checks a configuration file, and prints the result. Fails with what a start would refuse.
+/// Checks a configuration file, and prints the result. Fails with what a start or the other members would refuse.
 pub(crate) fn run(file: &Path) -> Result<(), String> {
     check(file).map_err(|problem| match problem.contains("Permission denied") {
         true => format!("{problem}; if only the service may read it, run this check with sudo"),
@@ -28,6 +28,9 @@ fn check(file: &Path) -> Result<(), String> {
     let mut config = Arguments::from_file(file)?.config().map_err(in_file)?;
     memory::read_into(&mut config.limits);
     let mut checked = Server::check(&World::real(), &config).map_err(|error| in_file(error.to_string()))?;
+    if !checked.peer_problems.is_empty() {
+        return Err(in_file(checked.peer_problems.join("; ")));
+    }
     for (flag, address) in config.listeners() {
         // Any port shows whether this machine has the address. A running node may use the configured one.
         let host = address.rsplit_once(':').map_or(address, |(host, _)| host);

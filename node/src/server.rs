@@ -74,6 +74,8 @@ pub struct Checked {
     pub notes: Vec<String>,
     /// What needs attention, but does not prevent a start.
     pub warnings: Vec<String>,
+    /// Those warnings with which the node starts, but cannot work with the other members.
+    pub peer_problems: Vec<String>,
 }
 
 /// A running node.
@@ -100,6 +102,11 @@ impl Server {
         for tls in ports.all_tls() {
             checked.notes.extend(tls.notes());
             checked.warnings.extend(tls.warnings());
+        }
+        if config.initial_members.len() != 1
+            && let Some(tls) = &ports.peer_tls
+        {
+            checked.peer_problems = tls.peer_problems();
         }
         // The ports usually share their certificate.
         for lines in [&mut checked.notes, &mut checked.warnings] {

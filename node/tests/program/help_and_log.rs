@@ -273,7 +273,22 @@ fn config_check_reports_expiry_and_warns_of_tls_without_authentication() {
     assert!(check(31, "").contains("warning: TLS alone does not authenticate clients at 0.0.0.0:7420"));
     assert!(check(29, "require-auth = true").contains("n1.pem expires within 30 days"));
     assert!(!check(31, "join = true\npeer-advertise = 'n1:7421'").contains("is not for"));
-    assert!(check(31, "join = true\npeer-advertise = 'n4:7421'").contains("n1.pem is not for n4"));
+}
+
+#[test]
+fn config_check_fails_if_other_members_would_refuse_the_certificate() {
+    let (directory, ca, other) = (tempfile::tempdir().expect("a directory"), Ca::new("ours"), Ca::new("other"));
+    let until = SystemTime::now() + 31 * DAY;
+    let tls = tls_until(&ca, until);
+    let (is_valid, said) = check_file(directory.path(), &format!("{tls}join = true\npeer-advertise = 'n4:7421'"));
+    assert!(!is_valid && said.contains("n1.pem is not for n4"), "{said}");
+
+    let (files, other_ca) = (ca.sign("n1", true, until), other.sign("n1", true, until).ca.expect("set"));
+    let tls = format!("tls-cert = {:?}\ntls-key = {:?}\ntls-ca = {other_ca:?}\n", files.certificate, files.key);
+    let (is_valid, said) = check_file(directory.path(), &format!("{tls}join = true\npeer-advertise = 'n1:7421'"));
+    assert!(!is_valid && said.contains("no CA in"), "{said}");
+    let (is_valid, said) = check_file(directory.path(), &tls);
+    assert!(is_valid && said.contains("no CA in"), "a node that is alone needs no other one: {said}");
 }
 
 #[test]

@@ -270,13 +270,22 @@ impl Tls {
             let state = if not_after < now { "has expired" } else { "expires within 30 days" };
             format!("the certificate {} {state}, at {}: replace it", path.display(), date(not_after))
         });
-        // On the ports for clients, the CAs may be those of client certificates only.
-        let refusal = current.refusal().filter(|_| self.role.is_peers());
-        let refused = current.too_early(now).into_iter().chain(refusal);
         let certificate = self.files.certificate.display();
-        let refused = refused.map(|why| format!("the certificate {certificate} may be refused: {why}"));
-        let wrong_host = self.wrong_host(&current).filter(|_| self.role.is_peers());
-        expiring.chain(refused).chain(wrong_host.map(|why| format!("the certificate {certificate} is {why}"))).collect()
+        let too_early =
+            current.too_early(now).map(|why| format!("the certificate {certificate} may be refused: {why}"));
+        expiring.chain(too_early).chain(self.peer_problems()).collect()
+    }
+
+    /// Those [warnings](Self::warnings) that keep other nodes from connecting: a wrong CA or host.
+    pub fn peer_problems(&self) -> Vec<String> {
+        // On the ports for clients, the CAs may be those of client certificates only.
+        if !self.role.is_peers() {
+            return Vec::new();
+        }
+        let (current, certificate) = (self.current(), self.files.certificate.display());
+        let refused = current.refusal().map(|why| format!("the certificate {certificate} may be refused: {why}"));
+        let wrong_host = self.wrong_host(&current).map(|why| format!("the certificate {certificate} is {why}"));
+        refused.into_iter().chain(wrong_host).collect()
     }
 
     /// Why other nodes would refuse the certificate of `configs` at this node's address.
