@@ -37,6 +37,8 @@ test_deb() {
     printf 'aws_access_key_id = id\naws_secret_access_key = key\n' >certs/archive-credentials
     install -o millstream-node -m 400 -t /etc/millstream certs/*
     sed 's/^#\([a-z-]* = \)/\1/' /etc/millstream/node.toml >all.toml
+    # The check reads the archive, and the bucket of the example is not ours.
+    sed -i "s|^archive = .*|archive = \"$PWD/archive\"|" all.toml
     millstream-node config check all.toml
 
     # An upgrade changes neither the settings nor the running node.

@@ -3,17 +3,22 @@
 use std::io::Write;
 use std::net::UdpSocket;
 use std::path::Path;
+use std::time::Duration;
 
 use clap::CommandFactory;
 use millstream_node::config::{Config, forms_own_cluster, unreachable_peer_port};
 use millstream_node::server::Server;
 use millstream_node::storage::DataDir;
 use millstream_node::world::World;
+use millstream_node_archive::Archive;
 use millstream_streams::limits::VALUE_MEMORY_BYTES_DEFAULT;
 
 use crate::arguments::Arguments;
 use crate::service_access::Service;
 use crate::{config_file, memory};
+
+/// How long the check waits for each location of an archive.
+const ARCHIVE_TIME_MAX: Duration = Duration::from_secs(10);
 
 /// Checks a configuration file, and prints the result. Fails with what a start or the other members would refuse.
 pub(crate) fn run(file: &Path) -> Result<(), String> {
@@ -38,6 +43,7 @@ fn check(file: &Path) -> Result<(), String> {
             .map_err(|error| in_file(format!("{flag}: this machine cannot listen at {address}: {error}")))?;
     }
     checked.warnings.extend(member_warnings(&World::real(), &config));
+    checked.warnings.extend(archive_warnings(&config)?);
     let service = Service::find();
     checked
         .warnings
@@ -53,6 +59,26 @@ fn check(file: &Path) -> Result<(), String> {
     }
     let _ = writeln!(std::io::stdout(), "{} is valid", file.display());
     Ok(())
+}
+
+/// Lists each location of an archive, and writes nothing. A failure is only a warning, because a node serves without its archive, and
+/// the service may have other credentials in its environment.
+fn archive_warnings(config: &Config) -> Result<Vec<String>, String> {
+    let runtime =
+        tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(|error| error.to_string())?;
+    let mut warnings = Vec::new();
+    for store in config.archive.locations() {
+        let listed = runtime.block_on(async { tokio::time::timeout(ARCHIVE_TIME_MAX, Archive::all(&store)).await });
+        let problem = match listed {
+            Ok(Ok(_)) => continue,
+            Ok(Err(error)) => error.to_string(),
+            Err(_) => format!("no answer within {} s", ARCHIVE_TIME_MAX.as_secs()),
+        };
+        warnings.push(format!("the archive at {} cannot be read: {problem}", store.location()));
+    }
+    // The lookup of a name may still hang.
+    runtime.shutdown_background();
+    Ok(warnings)
 }
 
 /// The reasons why the node may not become a working member of the intended cluster.

@@ -292,13 +292,21 @@ fn config_check_fails_if_other_members_would_refuse_the_certificate() {
 }
 
 #[test]
-fn config_check_warns_of_each_relative_path() {
+fn config_check_warns_of_each_relative_path_and_of_an_unreadable_archive() {
     let directory = tempfile::tempdir().expect("a directory");
     std::fs::write(directory.path().join("admin"), "admin:secret").expect("written");
     std::fs::write(directory.path().join("keys"), "aws_access_key_id=a\naws_secret_access_key=b\n").expect("written");
-    let content = "admin-file = 'admin'\ndata-dir = 'data'\nsegments-from = 'old'\nsentinel-name = 'name'\n\
-                   archive = 's3://bucket/prefix?endpoint=http://127.0.0.1:9&credentials-file=keys'";
-    let (is_valid, said) = check_file(directory.path(), content);
+    let store = TcpListener::bind("127.0.0.1:0").expect("a port");
+    let address = store.local_addr().expect("bound");
+    // The store closes each connection without an answer.
+    std::thread::spawn(move || store.incoming().for_each(drop));
+    let content = format!(
+        "admin-file = 'admin'\ndata-dir = 'data'\nsegments-from = 'old'\nsentinel-name = 'name'\n\
+         archive = 's3://bucket/prefix?endpoint=http://{address}&credentials-file=keys'"
+    );
+    let (is_valid, said) = check_file(directory.path(), &content);
+    let unreadable: Vec<_> = said.lines().filter(|line| line.contains(" cannot be read: ")).collect();
+    assert!(matches!(unreadable[..], [only] if only.starts_with("warning: the archive at s3://bucket")), "{said}");
     let warned = said.lines().filter_map(|line| Some(line.strip_prefix("warning: ")?.split_once(" is relative")?.0));
     let expected = ["admin-file: admin", "archive: keys", "data-dir: data", "segments-from: old"];
     assert_eq!((is_valid, warned.collect()), (true, std::collections::BTreeSet::from(expected)), "{said}");
