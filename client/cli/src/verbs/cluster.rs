@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use clap::Subcommand;
 use millstream_client::proto::admin::AcceptableProblem;
-use millstream_client::{Client, Member};
+use millstream_client::{Client, Error, ErrorReason, Member};
 use serde_json::{Value, json};
 
 use crate::confirm;
@@ -175,7 +175,23 @@ async fn remove(client: &Client, view: &View, node_ids: &[u64]) -> Result<Vec<Me
         // The removal works without it, too.
         let _ = client.transfer_leader(next.node_id).await;
     }
-    Ok(client.change_voters([], node_ids.iter().copied(), Duration::ZERO).await?)
+    match client.change_voters([], node_ids.iter().copied(), Duration::ZERO).await {
+        Err(error) if view.leader_id().is_some() => Err(removal_error(error).into()),
+        result => Ok(result?),
+    }
+}
+
+/// The error of a removal in a cluster that had a leader. The library repeats the call and returns only its last error, but an earlier
+/// attempt may have reached the log.
+fn removal_error(error: Error) -> Error {
+    let problem = match error {
+        Error::Unavailable { reason, message } if reason != Some(ErrorReason::MembershipNotReady) => message,
+        Error::Deadline => "no answer within the deadline".to_owned(),
+        error => return error,
+    };
+    Error::OutcomeUnknown {
+        message: format!("{problem}; the removal may still take effect, so check `cluster status`"),
+    }
 }
 
 fn status(view: &View, out: &mut Output) -> Result<(), CliError> {
@@ -242,4 +258,18 @@ fn members(members: Vec<Member>, out: &mut Output) -> Result<(), CliError> {
         [node_id.into(), votes.into(), peer_address.into(), client_address.into(), matched_index.into()]
     });
     Ok(out.table(["node", "votes", "peer_address", "address", "matched_index"], rows.collect())?)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_removal_that_loses_the_leader_has_an_unknown_outcome() {
+        let unavailable = |reason| Error::Unavailable { reason: Some(reason), message: "why".to_owned() };
+        let text = removal_error(unavailable(ErrorReason::NoLeader)).to_string();
+        assert!(text.starts_with("outcome unknown: why; "), "{text}");
+        assert!(!removal_error(Error::Deadline).has_no_side_effects());
+        assert!(removal_error(unavailable(ErrorReason::MembershipNotReady)).has_no_side_effects());
+    }
 }
