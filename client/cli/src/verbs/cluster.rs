@@ -26,7 +26,7 @@ pub(crate) enum Cluster {
     Health(Health),
     Accept(Accept),
     /// Turns on the formats and features of the new version, if the nodes have --manual-upgrade. Afterwards no node can go back to the
-    /// previous version
+    /// previous version. Upgrade a standby first: the cluster does not know its version, and an earlier one stops
     FinishUpgrade,
     /// Adds a node that was started with --join as a learner: it receives the log and has no vote
     Add {
