@@ -152,6 +152,10 @@ impl Health<'_> {
                                the former and the new voters";
                 facts.node_problems.push(problem.to_owned());
             }
+            // A script that waits for a healthy cluster may use those features next.
+            if self.replica.members().is_upgrade_due() {
+                facts.node_problems.push("it is still turning on the features of this version".to_owned());
+            }
             facts.quota_problems = self.replica.with_state(quota_problems);
         }
         if let Some(time) = shared.sync_latency.slow() {

@@ -82,3 +82,16 @@ fn a_new_cluster_has_the_newest_formats_despite_the_flag() {
         config.manual_upgrade = true;
     }));
 }
+
+#[test]
+fn a_new_cluster_has_all_features_once_its_members_have_registered() {
+    let mut cluster = Cluster::prepare(3, crate::support::with_stable_leader);
+    for id in 1..=3 {
+        cluster.boot(id).expect("it starts");
+    }
+    let replica = cluster.server(1).replica();
+    let level = cluster.eventually("all registrations", || {
+        replica.with_state(|state| (1..=3).all(|id| state.node(id).is_some()).then(|| state.feature_level()))
+    });
+    assert_eq!(level, FEATURE_LEVEL);
+}

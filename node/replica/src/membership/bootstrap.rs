@@ -101,9 +101,9 @@ async fn register_as_leader(replica: &Replica) {
         }
         if replica.with_state(|state| state.cluster_id() == Some(&cluster_id)) {
             shared.feature_levels.is_new_cluster.store(true, Ordering::Relaxed);
-            replica.members().finish_upgrade_if_automatic().await;
         }
     }
+    replica.members().finish_upgrade_if_automatic().await;
     let register = RegisterNode {
         node_id: shared.node_id(),
         incarnation: shared.data_dir.identity().incarnation,

@@ -12,7 +12,7 @@ use millstream_streams::levels::{FEATURE_LEVEL, Version};
 
 use crate::handle::{Members, Replica};
 
-/// Time between two attempts. A new cluster lacks the newest features for this time.
+/// Time between two attempts.
 const INTERVAL: Duration = Duration::from_millis(100);
 
 /// Runs until the upgrade is finished.
@@ -33,15 +33,18 @@ impl Members<'_> {
     }
 
     /// Finishes the upgrade if this node leads, and needs no operator for that. The next call repeats what fails.
-    pub(super) async fn finish_upgrade_if_automatic(self) {
-        // The flags are checked last, because they arrive together with the versions.
-        if self.replica.leader().leads_for().is_some()
-            && self.has_upgrade_to_finish()
-            && self.check_upgraded().is_ok()
-            && !self.is_upgrade_manual()
-        {
+    ///
+    /// Each registration of a node calls this first. So a new cluster has all features once it knows the addresses of its members.
+    pub(crate) async fn finish_upgrade_if_automatic(self) {
+        if self.replica.leader().leads_for().is_some() && self.is_upgrade_due() {
             let _ = self.replica.writes().propose(None, FinishUpgrade { version: Version::NEWEST }.into()).await;
         }
+    }
+
+    /// Whether the upgrade is about to finish by itself.
+    pub(crate) fn is_upgrade_due(self) -> bool {
+        // The flags are checked last, because they arrive together with the versions.
+        self.has_upgrade_to_finish() && self.check_upgraded().is_ok() && !self.is_upgrade_manual()
     }
 
     /// Why the upgrade is not finished, for the operator. `None` if it is, or if it is about to finish by itself.
