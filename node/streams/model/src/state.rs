@@ -74,7 +74,7 @@ pub struct Stream {
     pub groups: BTreeMap<GroupName, Group>,
     pub config: StreamConfig,
     pub capacity: Capacity,
-    /// The last group was deleted while the retention kept what groups had not finished.
+    /// The stream has had no group under a retention that keeps what groups have not finished.
     pub waits_for_group: bool,
     pub producers: Producers,
     /// The log index of the last command that changed the stream or one of its groups.

@@ -217,6 +217,7 @@ impl Model {
         if !exists && !create_stream {
             return Err(Refusal::StreamNotFound { stream: name.clone() }.into());
         }
+        let is_current = Rules::V0_7 <= self.rules;
         let stream = self.streams.entry(name.clone()).or_default();
         if retention.is_some_and(|retention| !capacity::fits(stream.capacity, retention)) {
             return Err(invalid().into());
@@ -232,7 +233,12 @@ impl Model {
             self.corners.reach_if(!stream.producers.keys.is_empty(), "4.2 another setting made all keys forgotten");
             stream.producers.keys.clear();
         }
-        if !exists || stream.config != before {
+        let marks = stream.waits_for_group;
+        if is_current && let Some(retention) = retention {
+            let is_acked = retention.references == References::Acked && retention.has_limit();
+            stream.waits_for_group |= is_acked && stream.groups.is_empty();
+        }
+        if !exists || stream.config != before || marks != stream.waits_for_group {
             stream.last_change_index = index;
         }
         Ok(StreamConfigured { config: stream.config })

@@ -2,6 +2,7 @@ use minicbor::{Decode, Encode};
 
 use super::common::apply::{Apply, Context, Stop};
 use crate::stream::config::{Retention, StreamConfig, check_idempotency};
+use crate::stream::references::References;
 use crate::types::names::StreamName;
 use crate::types::refusal::Refusal;
 
@@ -53,14 +54,27 @@ impl Apply for ConfigureStream {
 
     fn apply(&self, context: &mut Context<'_>) -> Result<StreamConfigured, Stop> {
         // A dead letter would otherwise take this retention for a default, and remove it.
-        let defaults = &context.state.keyspace.defaults;
-        let is_like_default =
-            self.retention.map(|retention| defaults.for_stream(&self.stream, None).retention == Some(retention));
-        self.configure(is_like_default, context)
+        let is_own = self.is_like_default(context);
+        let configured = self.configure(is_own, context)?;
+        if self.retention.is_some_and(|it| it.references == References::Acked && it.has_limit()) {
+            let mut stream = context.state.keyspace.find_stream_mut(&self.stream)?;
+            // Without a group, every entry would count as acknowledged.
+            if stream.groups.is_empty() && !stream.extensions().waits_for_group {
+                stream.change_extensions(|it| it.waits_for_group = true);
+                stream.touch(context.index);
+            }
+        }
+        Ok(configured)
     }
 }
 
 impl ConfigureStream {
+    /// Whether the new retention equals the default one; `None` if the command has no retention.
+    pub(crate) fn is_like_default(&self, context: &Context<'_>) -> Option<bool> {
+        let defaults = &context.state.keyspace.defaults;
+        self.retention.map(|retention| defaults.for_stream(&self.stream, None).retention == Some(retention))
+    }
+
     /// `is_like_default`: whether the new retention equals the default one; `None` leaves that mark as it is.
     pub(crate) fn configure(
         &self,

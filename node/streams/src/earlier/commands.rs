@@ -19,6 +19,10 @@ pub(super) fn apply(command: &Command, context: &mut Context<'_>) -> Result<Repl
         Command::SetGroupPosition(set) => set_group_position(set, context)?.into(),
         Command::DeleteGroup(delete) if rules < Rules::V0_6 => delete_group(delete, context)?.into(),
         Command::ConfigureStream(configure) if rules < Rules::V0_6 => configure.configure(None, context)?.into(),
+        Command::ConfigureStream(configure) => {
+            let is_own = configure.is_like_default(context);
+            configure.configure(is_own, context)?.into()
+        }
         Command::Offload(Offload::LookAhead(..)) if rules < Rules::V0_6 => return Err(Refusal::Outdated.into()),
         Command::SetPolicy(_) if rules < Rules::V0_6 => {
             command.apply(context)?;

@@ -61,7 +61,7 @@ pub(crate) struct Extensions {
     pub(crate) capacity: Capacity,
     /// A retention of acknowledged entries deletes nothing while the stream has no group. It is set with such a retention from the
     /// defaults, because a producer may create the stream before the workers create their group. From the rules of 0.6.0 on, it is also
-    /// set when the last group is deleted.
+    /// set when the last group is deleted, and from those of 0.7.0 on, when a client gives such a retention to a stream without groups.
     #[n(1)]
     pub(crate) waits_for_group: bool,
     /// Where the last trim of acknowledged entries has stopped. Only the rules of 0.5.0 use it.

@@ -31,7 +31,7 @@ pub enum Rules {
     /// A suspect is alone among all streams of a read. A paused group returns a consumer's own entries, and refuses claims. A group that
     /// is moved back replays each ordering key in order, and so does a redrive. A claim of an entry in flight counts as a lost delivery. The
     /// deletion of an entry ends its backoff. Missing pages of deferred ids are rebuilt. A retention rewrites fewer blocks
-    /// of a backlog.
+    /// of a backlog. Each retention with ACKED waits for the first group.
     #[n(4)]
     V0_7,
 }

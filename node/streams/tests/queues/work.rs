@@ -209,6 +209,21 @@ fn the_backlog_of_a_deleted_last_group_waits_for_the_next_one() {
 }
 
 #[test]
+fn a_retention_that_a_client_sets_waits_for_the_first_group() {
+    let mut jobs = Jobs::checked_by(Some(Default::default()), "NONE");
+    jobs.run("XGROUP DESTROY s g");
+    jobs.add(3, "n 1");
+    jobs.retain(WORK_QUEUE).unwrap();
+    jobs.restart();
+    jobs.wait(9_000);
+    assert_eq!(jobs.length("s"), 3);
+    jobs.run("XGROUP CREATE s g 0");
+    assert_eq!(jobs.drain(9), [1, 2, 3]);
+    jobs.wait(9_000);
+    assert_eq!(jobs.length("s"), 0);
+}
+
+#[test]
 fn only_an_explicit_id_gives_up_the_backlog_of_a_deleted_group() {
     let mut jobs = Jobs::checked_by(Some(Default::default()), "NONE");
     jobs.retain(Retention { max_length: Some(5), ..WORK_QUEUE }).unwrap();
