@@ -76,6 +76,8 @@ pub struct Stream {
     pub capacity: Capacity,
     /// The stream has had no group under a retention that keeps what groups have not finished.
     pub waits_for_group: bool,
+    /// A client has set a retention with a limit, under the rules of 0.7.0.
+    pub has_own_retention: bool,
     pub producers: Producers,
     /// The log index of the last command that changed the stream or one of its groups.
     pub last_change_index: u64,

@@ -233,12 +233,13 @@ impl Model {
             self.corners.reach_if(!stream.producers.keys.is_empty(), "4.2 another setting made all keys forgotten");
             stream.producers.keys.clear();
         }
-        let marks = stream.waits_for_group;
+        let marks = (stream.waits_for_group, stream.has_own_retention);
         if is_current && let Some(retention) = retention {
             let is_acked = retention.references == References::Acked && retention.has_limit();
             stream.waits_for_group |= is_acked && stream.groups.is_empty();
+            stream.has_own_retention = retention.has_limit();
         }
-        if !exists || stream.config != before || marks != stream.waits_for_group {
+        if !exists || stream.config != before || marks != (stream.waits_for_group, stream.has_own_retention) {
             stream.last_change_index = index;
         }
         Ok(StreamConfigured { config: stream.config })

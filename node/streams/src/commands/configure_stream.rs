@@ -53,8 +53,9 @@ impl Apply for ConfigureStream {
     }
 
     fn apply(&self, context: &mut Context<'_>) -> Result<StreamConfigured, Stop> {
-        // A dead letter would otherwise take this retention for a default, and remove it.
-        let is_own = self.is_like_default(context);
+        // A dead letter would otherwise take this retention for a default, even for a later one, and remove it.
+        let has_limit = self.retention.is_some_and(|it| it.has_limit());
+        let is_own = if has_limit { Some(true) } else { self.is_like_default(context) };
         let configured = self.configure(is_own, context)?;
         if self.retention.is_some_and(|it| it.references == References::Acked && it.has_limit()) {
             let mut stream = context.state.keyspace.find_stream_mut(&self.stream)?;
@@ -75,12 +76,8 @@ impl ConfigureStream {
         self.retention.map(|retention| defaults.for_stream(&self.stream, None).retention == Some(retention))
     }
 
-    /// `is_like_default`: whether the new retention equals the default one; `None` leaves that mark as it is.
-    pub(crate) fn configure(
-        &self,
-        is_like_default: Option<bool>,
-        context: &mut Context<'_>,
-    ) -> Result<StreamConfigured, Stop> {
+    /// `is_own`: whether the new retention is marked as that of a client; `None` leaves that mark as it is.
+    pub(crate) fn configure(&self, is_own: Option<bool>, context: &mut Context<'_>) -> Result<StreamConfigured, Stop> {
         let keyspace = &mut context.state.keyspace;
         let is_missing = keyspace.stream(&self.stream).is_none();
         if let Some(retention) = &self.retention {
@@ -108,8 +105,8 @@ impl ConfigureStream {
             stream.set_config(config);
         }
         let old_extensions = stream.extensions();
-        if let Some(is_like_default) = is_like_default {
-            stream.change_extensions(|it| it.has_own_retention = is_like_default.then_some(true));
+        if let Some(is_own) = is_own {
+            stream.change_extensions(|it| it.has_own_retention = if is_own { Some(true) } else { None });
         }
         if is_missing || config != old || stream.extensions() != old_extensions {
             stream.touch(context.index);

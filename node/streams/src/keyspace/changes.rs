@@ -100,7 +100,7 @@ impl Changes {
             object.count_for_quota(quotas);
         }
         self.count_scheduled(object);
-        self.may_have_capacities |= object.stream.has_extensions();
+        self.may_have_capacities |= object.stream.has_capacity();
         let incarnation = object.info.incarnation;
         if (object.timer_ms.is_some() || object.may_have_deadline()) && self.unscheduled.last() != Some(&incarnation) {
             self.unscheduled.push(incarnation);

@@ -67,7 +67,7 @@ impl KeyspaceBuilder {
         let keyspace = &mut self.keyspace;
         let incarnation = info.incarnation;
         keyspace.streams_may_expire |= info.expires_at_ms.is_some();
-        keyspace.changes.may_have_capacities |= stream.has_extensions();
+        keyspace.changes.may_have_capacities |= stream.has_capacity();
         if stream.entries.segments().is_some() {
             keyspace.offloading.insert(incarnation);
         }

@@ -38,7 +38,7 @@ impl Stream {
     /// The limit of its capacity that the stream has reached, with its value.
     #[inline]
     pub(crate) fn full(&self, blocks: &dyn Blocks) -> Result<Option<(CapacityLimit, u64)>, BlockError> {
-        if self.has_extensions() && !crate::mutant!(FullStreamAccepts) {
+        if self.has_capacity() && !crate::mutant!(FullStreamAccepts) {
             self.compare_with_capacity(blocks)
         } else {
             Ok(None)

@@ -71,7 +71,7 @@ pub(crate) struct Extensions {
     /// the rows of earlier rules keep their bytes.
     #[n(3)]
     pub(crate) has_lost_group: Option<bool>,
-    /// A client has set the retention, although it equals that of the defaults.
+    /// A client has set the retention. Under the rules of 0.6.0, it is set only if the retention equals that of the defaults.
     #[n(4)]
     pub(crate) has_own_retention: Option<bool>,
 }

@@ -39,6 +39,7 @@ use self::producers::{NO_PRODUCERS, Producers};
 use self::schedule::Schedule;
 use self::unfinished_index::UnfinishedIndex;
 use crate::types::blob::Blob;
+use crate::types::capacity::Capacity;
 use crate::types::cow_map::{CowMap, CowSet};
 use crate::types::names::GroupName;
 use crate::types::refusal::Refusal;
@@ -157,6 +158,11 @@ impl Stream {
     #[inline]
     pub(crate) fn has_extensions(&self) -> bool {
         self.extensions.is_some()
+    }
+
+    #[inline]
+    pub(crate) fn has_capacity(&self) -> bool {
+        self.extensions.as_deref().is_some_and(|it| it.capacity != Capacity::default())
     }
 
     pub(crate) fn extensions(&self) -> Extensions {

@@ -157,3 +157,21 @@ fn a_dead_letter_leaves_a_retention_that_a_client_has_set() {
     jobs.wait(9_000);
     assert_eq!((jobs.length("s:failed"), max_length(&jobs, "s:failed")), (1, Some(5)));
 }
+
+#[test]
+fn a_dead_letter_leaves_a_retention_that_is_older_than_an_equal_default() {
+    let mut jobs = Jobs::newest("LEASE 100 MAXDELIVERIES 1 DEADLETTER s:failed");
+    let configure = ConfigureStream {
+        stream: "s:failed".parse().unwrap(),
+        create_stream: true,
+        idempotency_duration_s: None,
+        idempotency_keys_max: None,
+        retention: Some(Retention { max_length: Some(5), ..Retention::default() }),
+    };
+    jobs.apply(configure.into()).outcome.unwrap();
+    jobs.run("XDEFAULTS SET s* RETENTION MAXLEN 5");
+    jobs.add(1, "n 1");
+    assert_eq!(jobs.read("ada", 1), [1]);
+    jobs.wait(9_000);
+    assert_eq!((jobs.length("s:failed"), max_length(&jobs, "s:failed")), (1, Some(5)));
+}
