@@ -206,8 +206,9 @@ impl Ledger {
     /// Each entry is in the lag, pending, finished or counted as trimmed, and the capacity holds.
     fn check_sums(&self, View { state, report, pending, .. }: &View<'_>) -> Checked {
         let (count, lost) = (self.unfinished.len() as u64, self.lost);
-        // After a deletion, the lag of a report may include the read entries of one block.
-        let excess_max = if self.has_cancelled { BLOCK_ENTRIES as u64 - 1 } else { 0 };
+        // After a deletion, a report counts the block with the group's position as a whole, if that is not in memory.
+        let has_offloaded = state.offload_info(&report.stream).is_some_and(|info| 0 < info.offloaded_entries);
+        let excess_max = if self.has_cancelled && has_offloaded { BLOCK_ENTRIES as u64 - 1 } else { 0 };
         let is_counted = (count..=count + excess_max).contains(&(report.lag + report.pending));
         let adds_up = is_counted && report.trimmed_unread == lost && count <= CAPACITY;
         require(adds_up || self.is_estimated, || format!("{count} entries are unfinished, and {lost} were lost"))?;

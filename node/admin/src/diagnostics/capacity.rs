@@ -31,7 +31,7 @@ impl Admin {
             return Some(Explanation::new(Finding::StreamFull, sentence, next_step));
         }
         let ((limit, value), info) =
-            self.replica.with_state(|state| Some((reached(state, stream)?, state.stream_info(stream).ok()?)))?;
+            self.replica.with_state(|state| Some((self.reached(state, stream)?, state.stream_info(stream).ok()?)))?;
         let (singular, plural) = limit.unit();
         let capacity = counted(value, singular, plural);
         let sentence = format!("The stream is full and refuses appends: it has reached its capacity of {capacity}.");
@@ -53,16 +53,15 @@ impl Admin {
     pub fn full_streams<'a>(&self, streams: impl Iterator<Item = &'a StreamName>) -> BTreeSet<&'a StreamName> {
         let mut streams: BTreeSet<_> = streams.collect();
         streams.retain(|stream| {
-            self.replica.with_state(|state| state.full_quota(stream).is_some() || reached(state, stream).is_some())
+            self.replica.with_state(|state| state.full_quota(stream).is_some() || self.reached(state, stream).is_some())
         });
         streams
     }
-}
 
-fn reached(state: &State, stream: &StreamName) -> Option<(CapacityLimit, u64)> {
-    // This spares the streams without a capacity a visit of all their groups.
-    state.capacity(stream)?;
-    state.capacity_info(stream).ok()?.reached()
+    /// It runs under the lock of the state, so it must not wait for the disk. Appends keep the blocks that it needs in the cache.
+    fn reached(&self, state: &State, stream: &StreamName) -> Option<(CapacityLimit, u64)> {
+        state.reached_capacity(stream, &self.replica.reads().cached_blocks())
+    }
 }
 
 /// What makes room, and the next step.

@@ -4,6 +4,7 @@ use std::convert::Infallible;
 
 use minicbor::{Decode, Encode};
 
+use crate::encoding::block::Blocks;
 use crate::keyspace::defaults::Defaults;
 use crate::state::State;
 use crate::stream::Stream;
@@ -83,6 +84,13 @@ impl State {
     /// Visits each group. Refuses with `StreamNotFound`.
     pub fn capacity_info(&self, stream: &StreamName) -> Result<CapacityInfo, Refusal> {
         self.keyspace.find_stream(stream).map(|stream| CapacityInfo::of(stream, self.rules()))
+    }
+
+    /// The limit by which the stream would refuse an append, with its value. After a deletion, that may need a block for each group that
+    /// is near the limit. If `blocks` lacks one, the estimate of [`CapacityInfo`] decides.
+    pub fn reached_capacity(&self, stream: &StreamName, blocks: &dyn Blocks) -> Option<(CapacityLimit, u64)> {
+        let stream = self.keyspace.stream(stream)?;
+        stream.full(blocks).unwrap_or_else(|_| CapacityInfo::of(stream, self.rules()).reached())
     }
 
     /// `None` if the stream does not exist or has no capacity.

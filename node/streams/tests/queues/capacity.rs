@@ -95,3 +95,18 @@ fn a_stream_with_less_room_than_a_node_or_a_segment_does_not_stay_full() {
     assert!((1_000..=1_010).contains(&jobs.length("s")));
     assert_ne!(jobs.state.segments().filter(|it| jobs.state.is_offloaded(*it)).count(), 0);
 }
+
+#[test]
+fn a_cancellation_does_not_make_a_stream_look_full() {
+    let mut jobs = Jobs::newest("NONE");
+    jobs.run("XCAPACITY s MAXUNFINISHED 10");
+    jobs.add(10, "n 1");
+    let finished = jobs.read("ada", 5);
+    jobs.ack(&finished);
+    jobs.run("XDELEX s DELREF IDS 1 8");
+    jobs.add(5, "n 1");
+    jobs.restart();
+    assert_eq!(jobs.state.reached_capacity(&names().0, &jobs.store), None);
+    jobs.add(1, "n 1");
+    assert_eq!(jobs.state.reached_capacity(&names().0, &jobs.store), Some((CapacityLimit::Unfinished, 10)));
+}
