@@ -257,9 +257,16 @@ fn check(
             || !state.consumer_exists(stream, &call.group, &call.consumer)?;
         if let Some(min_idle_ms) = call.claim_min_idle_ms
             && *from == GroupReadFrom::New
-            && availability == (Availability::Nothing { may_claim: true })
         {
-            let due_ms = state.next_claimable_ms(stream, &call.group, min_idle_ms, claimed_until_ms)?;
+            let due_ms = match availability {
+                Availability::Entries { .. } => None,
+                Availability::Nothing { may_claim: true } => {
+                    state.next_claimable_ms(stream, &call.group, min_idle_ms, claimed_until_ms)?
+                }
+                Availability::Nothing { may_claim: false } | Availability::OnlyForOthers => {
+                    state.next_claimable_at_limit_ms(stream, &call.group, &call.consumer, min_idle_ms)?
+                }
+            };
             found.due_ms = found.due_ms.into_iter().chain(due_ms).min();
         }
     }

@@ -176,7 +176,7 @@ impl Group {
     }
 
     /// How many more entries the limit for one consumer allows.
-    fn own_capacity(&self, consumer: &ConsumerName) -> u64 {
+    pub(crate) fn own_capacity(&self, consumer: &ConsumerName) -> u64 {
         let limit = self.policy.as_ref().and_then(|policy| policy.max_in_flight_per_consumer).unwrap_or(u64::MAX);
         limit.saturating_sub(self.of_consumer(consumer).len() as u64)
     }

@@ -40,7 +40,10 @@ impl Reader<'_, '_> {
         let capacity = self.group.capacity(self.consumer).min(wanted as u64);
         self.corners.reach_if(capacity == 0, "policy: a read reached a limit in flight");
         if capacity == 0 {
-            return Delivery::default();
+            return match min_idle_ms {
+                Some(min_idle_ms) if is_current => self.claim_at_limit(wanted, min_idle_ms, no_ack, has_others),
+                _ => Delivery::default(),
+            };
         }
         let count = self.group.allowance(None, capacity) as usize;
         self.corners.reach_if((count as u64) < capacity, "policy: a read reached the rate limit");
@@ -64,6 +67,38 @@ impl Reader<'_, '_> {
         if !looks_ahead && !is_probe {
             new = self.select_new(again.free(), keeps_unread, false);
         }
+        let delivery = self.give(again, new, no_ack);
+        self.corners.reach_if(is_probe && !delivery.ids.is_empty(), "policy: a probe was delivered");
+        delivery
+    }
+
+    /// Idle entries add none to the group's entries in flight, and a consumer's own entries add none to its own.
+    fn claim_at_limit(&mut self, wanted: usize, min_idle_ms: u64, no_ack: bool, has_others: bool) -> Delivery {
+        let capacity = self.group.flow_capacity().min(wanted as u64);
+        let mut count = self.group.allowance(None, capacity);
+        if 0 < capacity && count == 0 {
+            self.group.spend(None, 0, true);
+        }
+        let is_idle = |it: &&Pending| it.consumer.is_some() && min_idle_ms <= self.now_ms - it.delivered_ms;
+        let mut idle: Vec<_> = self.group.pending.iter().filter(is_idle).cloned().collect();
+        let room = self.group.own_capacity(self.consumer);
+        if room == 0 {
+            idle.retain(|it| it.consumer.as_ref() == Some(self.consumer));
+            idle.sort_by_key(|it| it.id);
+        } else {
+            count = count.min(room);
+        }
+        let mut selected = Selected { entries: Vec::new(), count: count as usize, has_others };
+        for pending in idle.iter().take(count as usize) {
+            if selected.free() == 0 || !self.select_again(pending.id, &mut selected) {
+                break;
+            }
+        }
+        if selected.entries.is_empty() { Delivery::default() } else { self.give(selected, Vec::new(), no_ack) }
+    }
+
+    fn give(&mut self, again: Selected, new: Vec<Pending>, no_ack: bool) -> Delivery {
+        let is_current = Rules::V0_7 <= self.group.rules;
         let mut delivery = Delivery::default();
         let previous =
             |it: &Pending| Redelivery { idle_ms: self.now_ms - it.delivered_ms, delivery_count: it.delivery_count };
@@ -79,7 +114,6 @@ impl Reader<'_, '_> {
         }
         self.group.spend(None, delivery.ids.len() as u64, self.group.has_backlog(self.stream));
         if !delivery.ids.is_empty() {
-            self.corners.reach_if(is_probe, "policy: a probe was delivered");
             self.group.pause_if_open();
         }
         // The reply needs the copies. From 0.7.0 on, `Model::collect` acknowledges their entries.

@@ -138,6 +138,27 @@ impl State {
         Ok(first.map(|pending| pending.consumer.map_or(0, |_| pending.delivered_ms.saturating_add(min_idle_ms))))
     }
 
+    /// As [`State::next_claimable_ms`] for a consumer to which the group may deliver no further entry.
+    pub fn next_claimable_at_limit_ms(
+        &self,
+        stream: &StreamName,
+        group: &GroupName,
+        consumer: &ConsumerName,
+        min_idle_ms: u64,
+    ) -> Result<Option<u64>, Refusal> {
+        let (_, group) = self.keyspace.find_group(stream, group)?;
+        let Some(consumer) = group.number(consumer) else { return Ok(None) };
+        if self.rules() < Rules::V0_7 || group.claim_capacity() == 0 {
+            return Ok(None);
+        }
+        let delivered_ms = if group.capacity_of(consumer) == 0 {
+            group.pending_of(consumer).map(|pending| pending.delivered_ms).min()
+        } else {
+            group.pending().in_order_from(Some(0)).next().map(|pending| pending.delivered_ms)
+        };
+        Ok(delivered_ms.map(|ms| ms.saturating_add(min_idle_ms)))
+    }
+
     /// Refuses with `GroupNotFound`.
     pub fn consumer_exists(
         &self,

@@ -57,7 +57,7 @@ pub enum Availability {
     Entries { has_policy: bool },
     /// Only other consumers can get entries, because this one has as many as the policy allows.
     OnlyForOthers,
-    /// There are no entries. `may_claim`: a read with CLAIM may still find pending ones.
+    /// There are no entries. `may_claim`: no limit restricts the pending ones that a read with CLAIM may find.
     Nothing { may_claim: bool },
 }
 

@@ -32,6 +32,7 @@ pub enum Rules {
     /// is moved back replays each ordering key in order, and so does a redrive. A claim of an entry in flight counts as a lost delivery. The
     /// deletion of an entry ends its backoff. Missing pages of deferred ids are rebuilt. A retention rewrites fewer blocks
     /// of a backlog. Each retention with ACKED waits for the first group.
+    /// A read with CLAIM takes idle entries at a limit of entries in flight.
     #[n(4)]
     V0_7,
 }

@@ -262,3 +262,26 @@ fn a_late_release_is_ignored_after_the_next_consumer_has_claimed_its_own_entry()
     let late = Nack { consumer: Some("ada".parse().unwrap()), ..nack };
     assert_eq!(jobs.apply(late.into()).outcome, Ok(Nacked { released: 0 }.into()));
 }
+
+#[test]
+fn a_read_claims_idle_entries_at_a_limit_of_entries_in_flight() {
+    for (policy, consumer, expected) in [
+        ("MAXINFLIGHT 2", "bob", &[1, 2][..]),
+        ("CONSUMERINFLIGHT 2", "ada", &[1, 2]),
+        ("MAXINFLIGHT 2 CONSUMERINFLIGHT 1", "bob", &[2]),
+    ] {
+        let mut jobs = Jobs::checked_by(Some(Default::default()), policy);
+        jobs.add(3, "n 1");
+        jobs.read("ada", 2);
+        jobs.read(consumer, 2);
+        let (stream, group) = names();
+        let due_ms = jobs.state.next_claimable_at_limit_ms(&stream, &group, &consumer.parse().unwrap(), 50);
+        assert_eq!(due_ms, Ok(Some(jobs.now_ms + 50)), "{policy}");
+        let claim = redis_command(0, &format!("XREADGROUP GROUP g {consumer} CLAIM 50 STREAMS s >"));
+        assert!(jobs.apply(claim.clone()).entries.is_empty(), "{policy}");
+        jobs.wait(50);
+        let claimed = jobs.apply(claim).entries;
+        assert_eq!(claimed.iter().flatten().map(|entry| entry.id.ms).collect::<Vec<_>>(), expected, "{policy}");
+        assert_eq!(jobs.info().in_flight, 2, "{policy}");
+    }
+}

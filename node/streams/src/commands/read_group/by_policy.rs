@@ -23,7 +23,7 @@ impl Reader<'_> {
         // 1. The limits decide how many entries the consumer may get.
         let capacity = group.capacity_for(consumer);
         if capacity == 0 {
-            return Ok(Delivery::default());
+            return self.claim_at_limit(read, unix_ms, is_alone, budget);
         }
         let mut count = capacity.min(group.rate_allowance(now_ms)).min(read.count() as u64) as usize;
         if count == 0 {
@@ -70,6 +70,39 @@ impl Reader<'_> {
         if delivery.ids.is_empty() {
             obstacles.add(is_unfinished, missing);
         }
+        Ok(Delivery { is_suspect: if selection.has_suspect { Some(true) } else { None }, ..delivery })
+    }
+
+    /// Takes only idle entries. Without a lease, nothing else would free the places of a consumer that has crashed.
+    fn claim_at_limit(
+        mut self,
+        read: &ReadGroup,
+        unix_ms: u64,
+        is_alone: bool,
+        budget: &mut Budget,
+    ) -> Result<Delivery, BlockError> {
+        let Reader { entries, ref mut group, consumer, now_ms, blocks } = self;
+        let Some(min_idle_ms) = read.claim_min_idle_ms else { return Ok(Delivery::default()) };
+        if group.claim_capacity() == 0 {
+            return Ok(Delivery::default());
+        }
+        let count = group.claim_capacity().min(group.rate_allowance(now_ms)).min(read.count() as u64);
+        if count == 0 {
+            group.note_deliveries(0, true, now_ms);
+            return Ok(Delivery::default());
+        }
+        let room = group.capacity_of(consumer);
+        let count = if room == 0 { count } else { count.min(room) };
+        let mut selection = Selection::new(entries, blocks, count as usize, is_alone, now_ms, unix_ms);
+        if room == 0 {
+            selection.take_own_idle(group, consumer, min_idle_ms, budget)?;
+        } else {
+            selection.take_idle(group, min_idle_ms, budget)?;
+        }
+        if selection.taken.is_empty() {
+            return Ok(Delivery::default());
+        }
+        let delivery = self.give(&selection.taken, Vec::new(), read.no_ack);
         Ok(Delivery { is_suspect: if selection.has_suspect { Some(true) } else { None }, ..delivery })
     }
 

@@ -147,9 +147,31 @@ impl<'a> Selection<'a> {
     }
 
     /// Selects entries whose consumers have been idle for long enough.
-    fn take_idle(&mut self, group: &mut Group, min_idle_ms: u64, budget: &mut Budget) -> Result<(), BlockError> {
+    pub(super) fn take_idle(
+        &mut self,
+        group: &mut Group,
+        min_idle_ms: u64,
+        budget: &mut Budget,
+    ) -> Result<(), BlockError> {
         let idle = group.pending().in_order_from(Some(0)).take_while(|it| it.is_claimable(min_idle_ms, self.now_ms));
-        let ids: Vec<_> = idle.take(self.room()).map(|pending| pending.id).collect();
+        let ids = idle.take(self.room()).map(|pending| pending.id).collect();
+        self.take_each(group, ids, budget)
+    }
+
+    /// The same among the entries of one consumer, the smallest ids first.
+    pub(super) fn take_own_idle(
+        &mut self,
+        group: &mut Group,
+        consumer: u64,
+        min_idle_ms: u64,
+        budget: &mut Budget,
+    ) -> Result<(), BlockError> {
+        let idle = group.pending_of(consumer).filter(|it| it.is_claimable(min_idle_ms, self.now_ms));
+        let ids = idle.take(self.room()).map(|pending| pending.id).collect();
+        self.take_each(group, ids, budget)
+    }
+
+    fn take_each(&mut self, group: &mut Group, ids: Vec<EntryId>, budget: &mut Budget) -> Result<(), BlockError> {
         for id in ids {
             if !self.has_room() || !self.take(group, id, budget)? {
                 break;

@@ -3,6 +3,7 @@
 use crate::limits::{HELD_ENTRIES_MAX, WAITING_ENTRIES_MAX};
 use crate::stream::entries::Entries;
 use crate::stream::group::Group;
+use crate::stream::group::pending::Pending;
 
 impl Group {
     pub(crate) fn is_paused(&self) -> bool {
@@ -19,13 +20,24 @@ impl Group {
         self.pending.len() - self.pending.released()
     }
 
+    /// The entries that the consumer with this number has, the smallest ids first.
+    pub(crate) fn pending_of(&self, consumer: u64) -> impl Iterator<Item = &Pending> {
+        let ids = self.consumer(consumer).into_iter().flat_map(|consumer| consumer.pending().iter());
+        ids.filter_map(move |id| self.pending.get(*id))
+    }
+
     /// How many more entries the group may deliver.
     fn capacity(&self) -> u64 {
         let limit = self.policy().and_then(|policy| policy.max_in_flight).unwrap_or(u64::MAX);
+        limit.saturating_sub(self.in_flight()).min(self.claim_capacity())
+    }
+
+    /// How many entries in flight a read may claim. That adds none, so the limit of the group does not apply.
+    pub(crate) fn claim_capacity(&self) -> u64 {
         if self.is_paused() && !crate::mutant!(PauseIgnored) || self.has_too_many_dead_letters() {
             return 0;
         }
-        limit.saturating_sub(self.in_flight()).min(self.flow_capacity())
+        self.flow_capacity()
     }
 
     /// How many more entries the consumer with this number may have, whatever the limit of the group.
