@@ -284,3 +284,21 @@ fn a_held_cluster_can_stop_a_schedule_before_it_catches_up() {
         assert_eq!(command.passes(&ClusterHold::Forming), is_applied, "{verb}");
     }
 }
+
+#[test]
+fn watch_notices_the_changes_of_a_recurring_schedule() {
+    let mut jobs = Jobs::newest("NONE");
+    for (request, is_noticed) in [
+        ("REPEAT s report EVERY 1000 a 1", true),
+        ("REPEAT s report EVERY 1000 a 1", false),
+        ("REPEAT s report EVERY 1000 a 2", true),
+        ("REPEAT s report EVERY 2000 a 2", true),
+        ("PAUSE s report", true),
+        ("DEL s report", true),
+    ] {
+        let guard = jobs.state.watch("s".parse().unwrap(), jobs.now_ms);
+        jobs.run(&format!("XSCHEDULE {request}"));
+        jobs.restart();
+        assert_eq!(jobs.state.check_guards(&[guard], jobs.now_ms).is_err(), is_noticed, "{request}");
+    }
+}

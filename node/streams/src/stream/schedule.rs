@@ -6,8 +6,10 @@
 //! A name stands for one such entry, or for a [recurring](super::recurring) schedule, which has no ticket.
 
 use minicbor::{Decode, Encode};
+use xxhash_rust::xxh3::xxh3_64;
 
 use super::recurring::Recurring;
+use crate::encoding::codec;
 use crate::encoding::freeze::Piece;
 use crate::encoding::row::row_kind;
 use crate::encoding::tracked::{RowValue, TrackedMap};
@@ -47,6 +49,8 @@ pub(crate) struct Schedule {
     bytes: u64,
     /// The number of the last ticket. The stream's head row stores it.
     added: u64,
+    /// The exclusive or of the [hashes](Named::declaration_hash) of the names.
+    declarations_hash: u64,
 }
 
 impl RowValue for Fields {
@@ -68,6 +72,12 @@ impl Named {
     pub(crate) fn size(&self, name: &ScheduleName) -> u64 {
         KEPT_ENTRY_BYTES + name.as_bytes().len() as u64 + self.stored_bytes()
     }
+
+    /// A hash of what clients have set for a recurring schedule; 0 for a ticket. The log contains it, so its inputs must not change.
+    fn declaration_hash(&self, name: &ScheduleName) -> u64 {
+        let Named::Recurring(fields, recurring) = self else { return 0 };
+        xxh3_64(&codec::encode(&(name, fields, &recurring.recurrence, &recurring.no_overlap, recurring.is_paused)))
+    }
 }
 
 /// What an entry adds to the size of a schedule.
@@ -82,6 +92,11 @@ impl Schedule {
 
     pub(crate) fn added(&self) -> u64 {
         self.added
+    }
+
+    /// It changes when a client changes a recurring schedule, and is 0 without any.
+    pub(crate) fn declarations_hash(&self) -> u64 {
+        self.declarations_hash
     }
 
     /// Makes the numbers of later tickets greater than `last`.
@@ -194,6 +209,7 @@ impl Schedule {
         let old = self.named.set(name.clone(), named.clone());
         if let Some(old) = &old {
             self.bytes -= old.size(name);
+            self.declarations_hash ^= old.declaration_hash(name);
             match old {
                 Named::Once(ticket) => _ = self.names.remove(ticket),
                 Named::Recurring(_, recurring) => _ = self.by_due.remove(&(recurring.due_ms, name.clone())),
@@ -207,6 +223,7 @@ impl Schedule {
 
     fn index_named(&mut self, name: &ScheduleName, named: &Named) {
         self.bytes += named.size(name);
+        self.declarations_hash ^= named.declaration_hash(name);
         match named {
             Named::Once(ticket) => _ = self.names.insert(*ticket, name.clone()),
             Named::Recurring(_, recurring) if recurring.is_paused => {}

@@ -103,6 +103,8 @@ impl State {
         let entries = (counters.entries_added, counters.length, counters.last_id, counters.max_deleted_id);
         let scheduled = object.stream.schedule.as_ref().map_or((0, 0), |schedule| (schedule.added(), schedule.len()));
         let parts = (object.info.incarnation, object.info.expires_at_ms, entries, scheduled, object.stream.config());
-        Some(xxh3_64(&codec::encode(&parts)))
+        // This is 0 in the logs of releases without recurring schedules.
+        let recurring = object.stream.schedule.as_ref().map_or(0, |schedule| schedule.declarations_hash());
+        Some(xxh3_64(&codec::encode(&parts)) ^ recurring)
     }
 }
