@@ -302,3 +302,16 @@ fn watch_notices_the_changes_of_a_recurring_schedule() {
         assert_eq!(jobs.state.check_guards(&[guard], jobs.now_ms).is_err(), is_noticed, "{request}");
     }
 }
+
+#[test]
+fn a_held_cluster_can_change_the_expiry_of_a_group() {
+    for (options, is_applied) in [
+        ("UPDATE UNSET MAXWAIT", true),
+        ("UPDATE MAXWAIT 9000", true),
+        ("UPDATE MAXWAIT 9000 LEASE 9", false),
+        ("NONE", false),
+    ] {
+        let command = redis_command(0, &format!("XGROUP POLICY s g {options}"));
+        assert_eq!(command.passes(&ClusterHold::Restored), is_applied, "{options}");
+    }
+}

@@ -310,7 +310,7 @@ macro_rules! command_table {
             28 "fire_timers" fire_timers::FireTimers => TimersFired, Node, None, Refused, NotAudited, WITH_TIMERS []
             /// Replaces or removes the policy of a group.
             29 "set_policy" set_policy::SetPolicy => PolicySet,
-                Keys("xgroup|policy"), Bounded, Refused, Audited, WITH_POLICIES [
+                Keys("xgroup|policy"), Bounded, AppliedUnlessSwitchingIf(changes_only_expiry), Audited, WITH_POLICIES [
                 spec("xgroup|policy", -5, "write @stream", Parse(policy_options::set_policy, groups::ok_reply))
                     .keys(Parsed { first: 2 }, READ_WRITE).other_keys(WRITE).rpcs(&["DeliveryService/SetPolicy"])
                     .docs("stream", "0.3.0", "Millstream only: replaces, changes or removes the policy of a group.",

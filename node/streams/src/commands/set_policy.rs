@@ -50,6 +50,13 @@ impl SetPolicy {
             || updated.any(|option| matches!(option, PolicyOption::MaxWait | PolicyOption::DeadlineField))
     }
 
+    /// Returns true if it changes only the options for expiry. After a restore, they would make dead letters of the whole backlog as
+    /// soon as the hold ends. Only 0.7.0 knows them, so all replicas let such a command pass.
+    pub(super) fn changes_only_expiry(&self) -> bool {
+        let is_expiry = |option: &PolicyOption| matches!(option, PolicyOption::MaxWait | PolicyOption::DeadlineField);
+        self.update.as_ref().is_some_and(|options| !options.is_empty() && options.iter().all(is_expiry))
+    }
+
     /// The policy that a group with the policy `current` gets.
     fn resolve(&self, current: Option<&Policy>) -> Result<Option<Policy>, Refusal> {
         let (Some(given), Some(options)) = (&self.policy, &self.update) else {

@@ -60,6 +60,8 @@ pub enum WhileHeld {
     AppliedIf(bool),
     /// Refused during a switch of sites, because the standby may not get what follows the start of the switch.
     AppliedUnlessSwitching,
+    /// The same if the method that the table names returns true, and refused otherwise.
+    AppliedUnlessSwitchingIf(bool),
 }
 
 /// Whether the audit log records who has executed a command.

@@ -13,6 +13,7 @@ impl Command {
             WhileHeld::Applied => true,
             WhileHeld::AppliedIf(condition) => condition,
             WhileHeld::AppliedUnlessSwitching => !matches!(hold, ClusterHold::Switch(_)),
+            WhileHeld::AppliedUnlessSwitchingIf(condition) => condition && !matches!(hold, ClusterHold::Switch(_)),
         })
     }
 }
