@@ -122,6 +122,8 @@ fn a_refusal_has_its_reason() {
         ("* * *", "UTC", "Invalid pattern"),
         ("0 0 0 1 1 * 2030", "UTC", "Invalid pattern"),
         ("", "UTC", "empty"),
+        ("*/90 * * * *", "UTC", "the step 90 is more than the 60"),
+        ("0 0 1,0/36 * * *", "UTC", "the step 36 is more than the 24"),
         ("0 0 30 2 *", "UTC", "never fires"),
         ("*/30 2 * 3 0#2", "America/New_York", "never fires"),
         ("@daily", "Europe/Atlantis", "Europe/Berlin"),

@@ -45,6 +45,20 @@ impl Parsed {
     }
 }
 
+/// Refuses a step beyond the range of its field. `*/90` would fire every hour, and not every 90 minutes.
+fn check_steps(expression: &str) -> Result<(), Refusal> {
+    // From the weekday to the optional second.
+    for (field, max) in expression.rsplit(' ').zip([7_u64, 12, 31, 24, 60, 60]) {
+        let mut steps = field.split(',').filter_map(|item| item.split_once('/')?.1.parse::<u64>().ok());
+        if let Some(step) = steps.find(|step| max < *step) {
+            let problem =
+                format!("the step {step} is more than the {max} values of its field; use an interval instead");
+            return Err(Refusal::invalid("cron", problem));
+        }
+    }
+    Ok(())
+}
+
 impl Cron {
     /// Refuses an invalid expression, one that never fires, and an unknown time zone. The default zone is UTC.
     pub fn new(expression: &str, time_zone: Option<&str>) -> Result<Cron, Refusal> {
@@ -53,6 +67,7 @@ impl Cron {
         Refusal::check_limit("time_zone", time_zone.len() as u64, CRON_BYTES_MAX as u64)?;
         let expression = expression.split_whitespace().collect::<Vec<_>>().join(" ");
         let parsed = Parsed::new(&expression, time_zone)?;
+        check_steps(&expression)?;
         let time_zone = parsed.zone.iana_name().unwrap_or(time_zone).to_owned();
         if parsed.times_from(LAST_YEARS_MS).next().is_none() {
             return Err(Refusal::invalid("cron", "never fires, because no day has such a date and time"));
