@@ -180,6 +180,23 @@ fn a_tick_is_skipped_while_the_last_entry_is_unfinished() {
 }
 
 #[test]
+fn a_trigger_does_not_hide_the_unfinished_entry_of_a_tick() {
+    let mut jobs = checked();
+    jobs.run("XSCHEDULE REPEAT s report NOOVERLAP g EVERY 1000 a 1");
+    jobs.wait(1_500);
+    let running = jobs.read("ada", 9);
+    jobs.run("XSCHEDULE TRIGGER s report");
+    let triggered = jobs.read("bob", 9);
+    jobs.ack(&triggered);
+    jobs.restart();
+    jobs.wait(1_000);
+    assert_eq!(counters(&mut jobs), [2, 0, 0, 1]);
+    jobs.ack(&running);
+    jobs.wait(1_000);
+    assert_eq!(counters(&mut jobs), [3, 0, 0, 1]);
+}
+
+#[test]
 fn a_tick_into_a_full_stream_is_skipped() {
     let mut jobs = Jobs::newest("LEASE 1000");
     jobs.run("XCAPACITY s MAXLEN 2");

@@ -51,8 +51,16 @@ impl Model {
         }
         let old = stream.recurring.get(&name).cloned();
         let counters = TickCounters::default();
-        let mut new =
-            Recurring { recurrence, no_overlap, due_ms: 0, is_paused: false, outstanding: 0, last: None, counters };
+        let mut new = Recurring {
+            recurrence,
+            no_overlap,
+            due_ms: 0,
+            is_paused: false,
+            outstanding: 0,
+            last: None,
+            counters,
+            before_triggers: None,
+        };
         if let Some((_, old)) = &old {
             new = Recurring { recurrence: new.recurrence, no_overlap: new.no_overlap, ..old.clone() };
         }
@@ -98,6 +106,8 @@ impl Model {
         let id = self.append_plainly(index, stream, fields)?.id;
         let (_, recurring) = self.recurring_mut(stream, name)?;
         let planned_ms = planned_ms.max(recurring.last.map_or(0, |last| last.planned_ms));
+        let earlier = recurring.before_triggers.or(recurring.last.map(|last| last.id));
+        recurring.before_triggers = if recurring.no_overlap.is_some() { earlier } else { None };
         recurring.last = Some(LastTick { planned_ms, id });
         recurring.counters.appended += 1;
         Ok(ScheduleTriggered { id })
@@ -173,8 +183,11 @@ impl Model {
                 let missed = std::mem::take(&mut recurring.outstanding) - 1;
                 self.corners.reach_if(0 < missed, "recurring: ticks were missed");
                 recurring.counters.missed += missed;
-                let previous = recurring.no_overlap.as_ref().zip(recurring.last);
-                if previous.is_some_and(|(group, last)| self.streams[stream].is_unfinished(group, last.id)) {
+                let previous = [recurring.before_triggers, recurring.last.map(|last| last.id)];
+                let overlaps = |group: &GroupName| {
+                    previous.iter().flatten().any(|id| self.streams[stream].is_unfinished(group, *id))
+                };
+                if recurring.no_overlap.as_ref().is_some_and(overlaps) {
                     self.corners.reach("recurring: a tick would have overlapped");
                     recurring.counters.skipped_overlap += 1;
                 } else if self.streams[stream].refusal(stream).is_some() {
@@ -183,6 +196,7 @@ impl Model {
                     self.corners.reach("recurring: a tick was appended");
                     let planned_ms = planned_ms.max(recurring.last.map_or(0, |last| last.planned_ms));
                     recurring.last = Some(LastTick { planned_ms, id: self.streams[stream].last_id });
+                    recurring.before_triggers = None;
                     recurring.counters.appended += 1;
                 } else {
                     return;

@@ -227,7 +227,7 @@ impl Apply for TriggerSchedule {
         }
         let id = NewId::Auto.resolve(stream.entries.counters().last_id, now_ms)?;
         (rules.append)(&mut stream, id, &fields, FieldsFrom::State);
-        recurring.note_appended(now_ms, id);
+        recurring.note_triggered(now_ms, id);
         stream.schedule_mut().set_named(&self.name, Some(Named::Recurring(own_fields, Box::new(recurring))));
         stream.touch(context.index);
         context.changes.push(Change::Appended { stream: self.stream.clone(), entries: 1 });

@@ -29,6 +29,9 @@ pub struct Recurring {
     pub last: Option<LastTick>,
     #[n(6)]
     pub counters: TickCounters,
+    /// With `no_overlap`: the entry that was the last one before the triggers since the last tick. It may still be unfinished.
+    #[n(7)]
+    pub before_triggers: Option<EntryId>,
 }
 
 /// The last entry that a schedule has appended.
@@ -61,7 +64,16 @@ pub struct TickCounters {
 impl Recurring {
     pub(crate) fn new(recurrence: Recurrence, no_overlap: Option<GroupName>, now_ms: u64) -> Recurring {
         let (due_ms, counters) = (recurrence.due_after(now_ms), TickCounters::default());
-        Recurring { recurrence, no_overlap, due_ms, is_paused: false, outstanding: 0, last: None, counters }
+        Recurring {
+            recurrence,
+            no_overlap,
+            due_ms,
+            is_paused: false,
+            outstanding: 0,
+            last: None,
+            counters,
+            before_triggers: None,
+        }
     }
 
     /// Continues with the first tick after `now_ms`. It is also after the last entry, in case the clocks were set back.
@@ -70,7 +82,16 @@ impl Recurring {
         self.outstanding = 0;
     }
 
+    pub(crate) fn note_triggered(&mut self, now_ms: u64, id: EntryId) {
+        let earlier = self.before_triggers.or(self.last.map(|last| last.id));
+        self.note_appended(now_ms, id);
+        if self.no_overlap.is_some() {
+            self.before_triggers = earlier;
+        }
+    }
+
     pub(crate) fn note_appended(&mut self, planned_ms: u64, id: EntryId) {
+        self.before_triggers = None;
         let planned_ms = self.last.map_or(planned_ms, |last| last.planned_ms.max(planned_ms));
         self.last = Some(LastTick { planned_ms, id });
         self.counters.appended += 1;

@@ -119,7 +119,7 @@ impl Firing {
         Ok(true)
     }
 
-    /// Returns true if the schedule names a group that has not finished its last entry.
+    /// Returns true if the schedule names a group that has not finished its last entry, or the one before the triggers.
     fn overlaps(
         &mut self,
         stream: &StreamName,
@@ -129,11 +129,19 @@ impl Firing {
         let found =
             recurring.no_overlap.as_ref().and_then(|group| context.state.keyspace.find_group(stream, group).ok());
         let Some(((stream, group), last)) = found.zip(recurring.last) else { return Ok(false) };
-        if let Some(is_unfinished) = stream.is_known_unfinished(group, last.id) {
-            return Ok(is_unfinished);
+        for id in recurring.before_triggers.into_iter().chain([last.id]) {
+            let is_unfinished = match stream.is_known_unfinished(group, id) {
+                Some(is_unfinished) => is_unfinished,
+                None => {
+                    self.appended_bytes += BLOCK_BYTES as u64;
+                    stream.is_unread(group, id, context.blocks)?
+                }
+            };
+            if is_unfinished {
+                return Ok(true);
+            }
         }
-        self.appended_bytes += BLOCK_BYTES as u64;
-        stream.is_unread(group, last.id, context.blocks)
+        Ok(false)
     }
 }
 
