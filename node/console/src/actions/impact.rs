@@ -89,7 +89,15 @@ pub(super) async fn of_command(visit: &Visit, command: &Command) -> Result<Vec<S
             deletion(visit, stream, &limits).await
         }
         Command::ConfigureStream(ConfigureStream { stream, retention: Some(limits), .. }) => {
-            deletion(visit, stream, limits).await
+            if limits.references != References::Acked || visit.admin.read_by_all(stream).is_some() {
+                return deletion(visit, stream, limits).await;
+            }
+            let (info, _) = visit.admin.stream_for(&visit.caller, stream)?;
+            Ok(vec![
+                format!("This deletes 0 entries of {}.", text::number(info.length)),
+                "With acked, nothing is deleted until the stream has a group. Choose keep if it will have none."
+                    .to_owned(),
+            ])
         }
         Command::EraseKey(EraseKey { stream, key, last_id }) => {
             let (stream, key, count) = (stream.clone(), Some(*key), ERASED_ENTRIES_MAX as u32);
