@@ -58,6 +58,9 @@ impl Diagnostics {
                 response.next = (count < groups.len()).then(|| cursor(&groups[count - 1]));
             }
             None => {
+                if request.prefix == "forgotten" {
+                    response.waiting_for_group.push(pb::WaitingStream { stream: "forgotten".to_owned(), length: 5 });
+                }
                 response.totals = Some(pb::ReportTotals {
                     streams: groups.len() as u64,
                     groups: groups.len() as u64,

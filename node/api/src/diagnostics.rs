@@ -78,6 +78,9 @@ impl Api {
             response.groups = self.report_rows(self.fitting(&report.groups));
             response.totals = Some(report.totals);
             response.time_ms = report.time_ms;
+            for (stream, length) in &report.waiting_for_group {
+                response.waiting_for_group.push(pb::WaitingStream { stream: stream.to_string(), length: *length });
+            }
         }
         response.header = Some(self.header());
         Ok(Response::new(response.encode_to_vec()))

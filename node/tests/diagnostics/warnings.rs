@@ -61,3 +61,17 @@ fn a_filter_that_matches_nothing_is_explained() {
         check(&cluster, None, Finding::UpToDate, &["Nothing to do"]).await;
     });
 }
+
+#[test]
+fn streams_that_wait_for_a_group_are_reported() {
+    let cluster = Cluster::start(1, with_resp);
+    run(async {
+        let redis = &mut Redis::connect(&cluster, 1);
+        prepare(redis, &["XDEFAULTS SET * RETENTION MAXLEN 0 ACKED", "XADD a 1 f v", "XADD b 1 f v", "XADD b 2 f v"])
+            .await;
+        prepare(redis, &["XADD c 1 f v", "XGROUP CREATE c g 0"]).await;
+        let report = client(&cluster, 1).report(pb::ReportRequest::default()).await.expect("reported").into_inner();
+        let waiting: Vec<_> = report.waiting_for_group.iter().map(|it| (it.stream.as_str(), it.length)).collect();
+        assert_eq!(waiting, [("b", 2), ("a", 1)]);
+    });
+}

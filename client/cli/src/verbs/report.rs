@@ -6,12 +6,14 @@ use millstream_text::escape::bytes_as_text;
 use serde_json::{Value, json};
 
 use crate::error::CliError;
-use crate::output::{Format, Output};
+use crate::output::{Format, Output, warn};
 use crate::table::Align::{Left, Right};
 use crate::table::Table;
 
 /// For this long after a loss, the server reports a group as behind.
 const RECENT_LOSS_MS: u64 = 3_600_000;
+/// The most groups in one response.
+const PAGE_MAX: u32 = 10_000;
 
 const AFTER_HELP: &str = "\
 Conditions, the worst first:
@@ -39,11 +41,28 @@ pub(crate) struct Report {
 
 impl Report {
     pub(crate) async fn run(self, client: &Client, out: &mut Output) -> Result<(), CliError> {
-        let groups = client.report_all(&self.prefix, self.count.map(|count| count as usize)).await?;
+        let count = self.count.unwrap_or(u32::MAX);
+        let first = millstream_client::Report::worst_first().prefix(&self.prefix).count(count.min(PAGE_MAX));
+        let page = client.report(first).await?;
+        let wanted = page.totals.map_or(0, |totals| totals.groups).min(count.into());
+        let groups = if (page.groups.len() as u64) < wanted {
+            client.report_all(&self.prefix, Some(count as usize)).await?
+        } else {
+            page.groups
+        };
         match out.format() {
             Format::Json => groups.iter().try_for_each(|group| out.json(as_json(group)))?,
             Format::Text if groups.is_empty() => out.text(&no_groups(&self.prefix))?,
             Format::Text => out.text_table(&table(&groups))?,
+        }
+        // Programs expect a group in each line of the output.
+        out.flush()?;
+        for waiting in &page.waiting_for_group {
+            warn(format_args!(
+                "{} has no group, so its retention deletes nothing (length {}); create a group at the position 0",
+                bytes_as_text(waiting.stream.as_bytes()),
+                waiting.length
+            ));
         }
         Ok(())
     }

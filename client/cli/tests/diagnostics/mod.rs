@@ -77,6 +77,14 @@ async fn a_report_is_a_table_or_json_lines() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_report_warns_of_a_stream_without_a_group() {
+    let (_cluster, node) = cluster().await;
+    let (code, stdout, stderr) = millstream(&node, &["report", "--prefix", "forgotten"]);
+    assert_eq!((code, stdout.as_str()), (0, ""));
+    assert!(stderr.contains("forgotten has no group, so its retention deletes nothing (length 5)"), "{stderr}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn an_older_node_is_a_clear_refusal() {
     let (cluster, node) = cluster().await;
     cluster.script("tcp", "report", vec![Step::Foreign(tonic::Code::Unimplemented); 2]);

@@ -1,5 +1,6 @@
 //! Reports on the groups of all streams that a user may read.
 
+use std::cmp::Reverse;
 use std::sync::Arc;
 
 use millstream_node_access::Caller;
@@ -15,6 +16,7 @@ const STEP_WORK: u64 = 4_000;
 /// The work for one page by name.
 const PAGE_WORK: u64 = 10 * STEP_WORK;
 const FULL_STREAMS_MAX: usize = 10;
+const WAITING_STREAMS_MAX: usize = 10;
 
 impl Admin {
     /// Returns the `count` worst groups, the worst first. A report on very many streams may be some seconds old.
@@ -64,6 +66,9 @@ impl Admin {
             }
             let room = FULL_STREAMS_MAX - report.full_streams.len();
             report.full_streams.extend(full.into_iter().take(room).cloned());
+            report.waiting_for_group.extend(page.waiting_for_group);
+            report.waiting_for_group.sort_by_key(|(_, length)| Reverse(*length));
+            report.waiting_for_group.truncate(WAITING_STREAMS_MAX);
             report.work += page.work;
             let last = report.groups.last().filter(|_| report.groups.len() == count).map(GroupReport::rank);
             let is_worse = |group: &GroupReport| last.as_ref().is_none_or(|last| group.rank() < *last);

@@ -25,6 +25,8 @@ pub struct Report {
     pub totals: ReportTotals,
     /// The first few streams by name that have a group and are full.
     pub full_streams: BTreeSet<StreamName>,
+    /// The longest few streams whose entries wait for a group, with their lengths.
+    pub waiting_for_group: Vec<(StreamName, u64)>,
     /// Only in the report for the metrics.
     pub extremes: Extremes,
     /// When the report began, in milliseconds since the Unix epoch.
