@@ -11,6 +11,18 @@ impl State {
         self.keyspace.quotas().list()
     }
 
+    /// Returns true if a quota applies to this name. The stream need not exist.
+    pub fn has_quota(&self, stream: &StreamName) -> bool {
+        self.keyspace.quotas().find(stream.as_bytes()).is_some()
+    }
+
+    /// The quota of a stream, if it refuses new values and scheduled entries for lack of memory.
+    pub fn full_memory_quota(&self, stream: &StreamName) -> Option<QuotaReached> {
+        let (prefix, state) = self.keyspace.quotas().find(stream.as_bytes())?;
+        let value = state.row.quota.max_memory_bytes.filter(|max| *max <= state.usage.memory_bytes)?;
+        Some(QuotaReached { prefix: prefix.clone(), limit: QuotaLimit::Memory, value, stream: None })
+    }
+
     /// The quota that refuses appends to an existing stream.
     #[inline]
     pub fn full_quota(&self, stream: &StreamName) -> Option<QuotaReached> {

@@ -90,6 +90,13 @@ impl State {
         page
     }
 
+    /// The ticks that the existing schedules of a stream have skipped because it was full, and to avoid an overlap. `None` if it has no
+    /// named schedule.
+    pub fn skipped_ticks(&self, stream: &StreamName) -> Option<(u64, u64)> {
+        let schedule = self.keyspace.stream(stream)?.schedule.as_ref()?;
+        (0 < self.named_schedule_count(stream)).then(|| schedule.skipped_ticks())
+    }
+
     /// The number of named schedules; 0 if the stream does not exist.
     pub fn named_schedule_count(&self, stream: &StreamName) -> u64 {
         let schedule = self.keyspace.stream(stream).and_then(|stream| stream.schedule.as_ref());

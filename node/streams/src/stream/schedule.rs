@@ -47,6 +47,10 @@ pub(crate) struct Schedule {
     by_due: CowSet<(u64, ScheduleName)>,
     /// The size of the entries and the names, as [`SCHEDULED_BYTES_MAX`] counts it.
     bytes: u64,
+    /// The sum of the ticks that the recurring schedules have skipped because the stream was full. It is not stored.
+    skipped_full: u64,
+    /// The same for the ticks that they have skipped to avoid an overlap.
+    skipped_overlap: u64,
     /// The number of the last ticket. The stream's head row stores it.
     added: u64,
     /// The exclusive or of the [hashes](Named::declaration_hash) of the names.
@@ -179,6 +183,11 @@ impl Schedule {
         due.filter_map(|(_, name)| Some((name, self.recurring(name)?.1)))
     }
 
+    /// The ticks that were skipped for a full stream, and those that were skipped to avoid an overlap.
+    pub(crate) fn skipped_ticks(&self) -> (u64, u64) {
+        (self.skipped_full, self.skipped_overlap)
+    }
+
     /// The bytes that [`Schedule::remove_named`] frees.
     pub(crate) fn size_of_named(&self, name: &ScheduleName) -> u64 {
         match self.named().get(name) {
@@ -212,7 +221,11 @@ impl Schedule {
             self.declarations_hash ^= old.declaration_hash(name);
             match old {
                 Named::Once(ticket) => _ = self.names.remove(ticket),
-                Named::Recurring(_, recurring) => _ = self.by_due.remove(&(recurring.due_ms, name.clone())),
+                Named::Recurring(_, recurring) => {
+                    _ = self.by_due.remove(&(recurring.due_ms, name.clone()));
+                    self.skipped_full = self.skipped_full.saturating_sub(recurring.counters.skipped_full);
+                    self.skipped_overlap = self.skipped_overlap.saturating_sub(recurring.counters.skipped_overlap);
+                }
             }
         }
         if let Some(named) = &named {
@@ -226,8 +239,13 @@ impl Schedule {
         self.declarations_hash ^= named.declaration_hash(name);
         match named {
             Named::Once(ticket) => _ = self.names.insert(*ticket, name.clone()),
-            Named::Recurring(_, recurring) if recurring.is_paused => {}
-            Named::Recurring(_, recurring) => _ = self.by_due.insert((recurring.due_ms, name.clone())),
+            Named::Recurring(_, recurring) => {
+                if !recurring.is_paused {
+                    _ = self.by_due.insert((recurring.due_ms, name.clone()));
+                }
+                self.skipped_full = self.skipped_full.saturating_add(recurring.counters.skipped_full);
+                self.skipped_overlap = self.skipped_overlap.saturating_add(recurring.counters.skipped_overlap);
+            }
         }
     }
 
