@@ -241,7 +241,7 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.stream }} is at its capacity and refuses appends"
+          summary: "{{ $labels.stream }} is at its capacity or quota, and refuses appends"
           description: "`millstream explain` says what makes room."
           runbook: "docs/operations/alerts.md#millstreamstreamfull"
       - alert: MillstreamOldPendingEntry

@@ -1,4 +1,4 @@
-//! Counts the requests of this node's clients that a full stream has refused.
+//! Counts the requests of this node's clients that a full stream or its quota has refused.
 
 use std::collections::BTreeMap;
 
@@ -25,6 +25,11 @@ impl RefusedAppends {
             Ok(Reply::Batched(done)) => done.results.iter().for_each(|result| self.count(result.as_ref())),
             Ok(Reply::Pipelined(done)) => done.results.iter().for_each(|result| self.count(result.as_ref())),
             Err(Refusal::StreamFull { stream, .. }) => self.add(stream),
+            Err(Refusal::QuotaReached(reached)) => {
+                if let Some(stream) = &reached.stream {
+                    self.add(stream);
+                }
+            }
             _ => {}
         }
     }
@@ -38,11 +43,11 @@ impl RefusedAppends {
         }
     }
 
-    /// Returns the counts of the streams that still have a capacity, and forgets the others. At the limit, it also forgets the tenth
-    /// that has been quiet longest, so that past refusals cannot hide present ones.
-    pub fn read(&self, has_capacity: impl Fn(&StreamName) -> bool) -> BTreeMap<StreamName, u64> {
+    /// Returns the counts of the streams that still have a capacity or a quota, and forgets the others. At the limit, it also forgets
+    /// the tenth that has been quiet longest, so that past refusals cannot hide present ones.
+    pub fn read(&self, can_be_full: impl Fn(&StreamName) -> bool) -> BTreeMap<StreamName, u64> {
         let mut counts = self.0.lock();
-        counts.retain(|stream, _| has_capacity(stream));
+        counts.retain(|stream, _| can_be_full(stream));
         if STREAMS_MAX <= counts.len() {
             let mut by_age: Vec<_> = counts.iter().map(|(stream, it)| (it.quiet_reads, stream.clone())).collect();
             by_age.sort();

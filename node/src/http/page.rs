@@ -331,7 +331,7 @@ async fn data(admin: &Admin, replica: &Replica) -> Vec<Family> {
         .rows(redelivered),
     ];
     families.extend(policy_families(&policies));
-    families.extend(capacity_families(admin, streams.iter().map(|(_, stream)| stream)));
+    families.extend(capacity_families(admin, replica, streams.iter().map(|(_, stream)| stream)));
     families
 }
 
@@ -353,9 +353,14 @@ fn seconds_until_due(admin: &Admin, stream: &StreamName) -> Option<f64> {
 }
 
 /// Those of `streams` that have a capacity, and any other stream that has refused an append.
-fn capacity_families<'a>(admin: &Admin, streams: impl Iterator<Item = &'a StreamName>) -> [Family; 2] {
+fn capacity_families<'a>(
+    admin: &Admin,
+    replica: &Replica,
+    streams: impl Iterator<Item = &'a StreamName>,
+) -> [Family; 2] {
     let has_capacity = |stream: &StreamName| admin.capacity_of(stream).is_some();
-    let mut counts = admin.service.metrics.as_ref().map(|it| it.refused_appends.read(has_capacity)).unwrap_or_default();
+    let can_be_full = |stream: &StreamName| has_capacity(stream) || replica.with_state(|state| state.has_quota(stream));
+    let mut counts = admin.service.metrics.as_ref().map(|it| it.refused_appends.read(can_be_full)).unwrap_or_default();
     for stream in streams.filter(|stream| has_capacity(stream)) {
         // Prometheus sees the first increase only if the counter was 0 before.
         counts.entry(stream.clone()).or_default();
@@ -364,9 +369,12 @@ fn capacity_families<'a>(admin: &Admin, streams: impl Iterator<Item = &'a Stream
     let full = counts.keys().map(|stream| (labels(stream), f64::from(admin.explain_full_stream(stream).is_some())));
     let refused = counts.iter().map(|(stream, count)| (labels(stream), Value::Count(*count)));
     [
-        Family::gauge("stream_full", "Whether a stream has reached its capacity").rows(full),
-        Family::counter("stream_refused_appends", "Appends of this node's clients that a full stream has refused")
-            .rows(refused),
+        Family::gauge("stream_full", "Whether a stream has reached its capacity or its quota").rows(full),
+        Family::counter(
+            "stream_refused_appends",
+            "Appends of this node's clients that a full stream or a quota has refused",
+        )
+        .rows(refused),
     ]
 }
 

@@ -191,6 +191,22 @@ fn metrics_count_refused_appends_and_trimmed_unread_entries() {
 }
 
 #[test]
+fn metrics_count_appends_that_a_quota_refuses() {
+    let cluster = Cluster::start(1, |config| {
+        with_resp(config);
+        config.http_listen = Some(ADDRESS.into());
+    });
+    run(async {
+        let mut redis = Redis::connect(&cluster, 1);
+        assert_eq!(redis.ask("XQUOTA SET shop: MAXBYTES 1").await, "OK");
+        redis.ask("XADD shop:s * a b").await;
+        assert!(redis.ask("XADD shop:s * a b").await.starts_with("-FULL"));
+        let refused = "millstream_stream_refused_appends_total{stream=\"shop:s\"} 1";
+        assert_metrics(&cluster, &[refused, "millstream_stream_full{stream=\"shop:s\"} 1.0"]).await;
+    });
+}
+
+#[test]
 fn the_worst_groups_have_metrics_behind_a_thousand_other_streams() {
     let cluster = Cluster::start(1, |config| {
         with_resp(config);
