@@ -40,6 +40,16 @@ impl Admin {
         Some(Explanation::new(Finding::StreamFull, sentence, next_step).and([cause.to_owned()]).and(slowest))
     }
 
+    /// Such a quota refuses no append, but a handler whose result has a value or a scheduled entry waits for it.
+    pub(super) fn describe_full_memory_quota(&self, stream: &StreamName) -> Option<String> {
+        let quota = self.replica.with_state(|state| state.full_memory_quota(stream))?;
+        Some(format!(
+            "The prefix {} has reached its quota of {} of memory, so it refuses new values and scheduled entries.",
+            quoted(&quota.prefix),
+            counted(quota.value, "byte", "bytes")
+        ))
+    }
+
     fn name_slowest_group(&self, stream: &StreamName) -> Option<String> {
         let (is_wanted, now_ms) = (&|name: &StreamName| name == stream, self.now_ms());
         let query =

@@ -66,7 +66,8 @@ impl Admin {
         let Some((id, status)) = id.zip(status) else {
             let filter = self.explain_filter(caller, stream, facts.info.policy.as_ref()).await;
             let filter = filter.or_else(|| self.explain_filter_without_entries(&facts));
-            return Ok(group::explain(&facts, self.explain_full_stream(stream).into_iter().chain(filter)));
+            let explanation = group::explain(&facts, self.explain_full_stream(stream).into_iter().chain(filter));
+            return Ok(explanation.and(self.describe_full_memory_quota(stream)));
         };
 
         let found = self.range_of(stream, id, id, 1).await?.entries.pop();
