@@ -59,6 +59,8 @@ fn raft(replica: &Replica, status: &Status) -> Vec<Family> {
     let problems = millstream_health::problems(&facts, millstream_health::LAG_MAX);
     let count = |kind| problems.iter().filter(|problem| problem.kind == kind).count() as f64;
     let archive_problems = Some(count(Kind::Archive)).filter(|count| status.archive.is_some() || 0.0 < *count);
+    let final_index = facts.first().map_or(0, |own| own.final_deletions_index);
+    let is_finalizing = replica.with_state(|state| state.finalization()).is_some_and(|it| final_index < it.log_index);
     vec![
         Family::gauge("build_info", "The version of the node; always 1")
             .row([("version", env!("CARGO_PKG_VERSION"))], 1.0),
@@ -96,6 +98,8 @@ fn raft(replica: &Replica, status: &Status) -> Vec<Family> {
             .rows(status.feature_level.map(|level| ([] as [(&str, &str); 0], f64::from(level)))),
         Family::gauge("upgrade_unfinished", "Whether the cluster still keeps the formats of an earlier version")
             .value(f64::from(millstream_health::unfinished_upgrade(&facts).is_some())),
+        Family::gauge("finalization_unfinished", "Whether the node has yet to finish `millstream deletions finalize`")
+            .value(f64::from(is_finalizing)),
         Family::gauge("store_format", "The format of the state store: 1 until its migration is complete, then 2")
             .value(f64::from(status.store_format)),
         Family::gauge(
@@ -258,14 +262,21 @@ async fn data(admin: &Admin, replica: &Replica) -> Vec<Family> {
         let counts = streams.iter().map(|(_, stream)| (stream, state.scheduled_count(stream)));
         counts.filter(|(_, count)| 0 < *count).map(|(stream, count)| (of_stream(stream), count as f64)).collect()
     });
+    let mut skipped_ticks = Vec::new();
+    for (_, stream) in &streams {
+        if let Some((full, overlap)) = replica.with_state(|state| state.skipped_ticks(stream)) {
+            for (reason, count) in [("full", full), ("overlap", overlap)] {
+                skipped_ticks.push(([("stream", stream.to_string()), ("reason", reason.to_owned())], count as f64));
+            }
+        }
+    }
     let next_due =
         streams.iter().filter_map(|(_, stream)| Some((of_stream(stream), seconds_until_due(admin, stream)?)));
     let (keys, (value_bytes, value_bytes_max)) =
         replica.with_state(|state| ((0..DATABASES).map(|db| state.key_count(db)).sum::<usize>(), state.value_memory()));
     let request_keys = replica.with_state(|state| state.request_key_memory());
     let lateness = replica.with_state(|state| state.lateness(replica.time().now_ms_of(state)));
-    let mut families =
-        vec![
+    let mut families = vec![
         Family::gauge("request_key_memory_bytes", "Approximate memory of the kept results of request keys")
             .value(request_keys.bytes as f64),
         Family::gauge("request_key_memory_limit_bytes", "The limit on that memory, request-keys-max-bytes")
@@ -303,14 +314,23 @@ async fn data(admin: &Admin, replica: &Replica) -> Vec<Family> {
         .rows(waiting),
         Family::gauge("stream_scheduled_entries", "Entries that are appended to a stream later").rows(scheduled),
         Family::gauge("stream_next_scheduled_seconds", "Time until the next scheduled entry is due").rows(next_due),
+        // It is no counter, because it falls when a schedule is deleted.
+        Family::gauge(
+            "stream_skipped_ticks",
+            "Ticks that the existing schedules of a stream have skipped: full or overlap",
+        )
+        .rows(skipped_ticks),
         Family::gauge("schedule_overdue_seconds", "Time for which the earliest scheduled entry or tick has been due")
             .value(lateness.schedules_ms as f64 / 1_000.0),
         Family::gauge("retry_overdue_seconds", "Time for which the earliest end of a lease or a backoff has been due")
             .value(lateness.retries_ms as f64 / 1_000.0),
         Family::counter("group_trimmed_unread_entries", "Entries that were trimmed before a group read them")
             .rows(trimmed),
-        Family::gauge("group_last_trimmed_unread_seconds", "Time since a group has lost an unread entry, up to an hour")
-            .rows(losses),
+        Family::gauge(
+            "group_last_trimmed_unread_seconds",
+            "Time since a group has lost an unread entry, up to an hour",
+        )
+        .rows(losses),
         Family::gauge("group_last_dead_letter_seconds", "Time since this node saw a new dead letter, up to an hour")
             .rows(letters),
         Family::gauge("group_lag_entries", "Entries that a group has not read yet").rows(lag),

@@ -207,6 +207,25 @@ fn metrics_count_appends_that_a_quota_refuses() {
 }
 
 #[test]
+fn skipped_ticks_and_finalizations_have_metrics() {
+    let cluster = Cluster::start(1, |config| {
+        with_resp(config);
+        config.http_listen = Some(ADDRESS.into());
+    });
+    run(async {
+        let lines = ["XADD s * a b", "XSCHEDULE REPEAT s n EVERY 1000 a b", "XCAPACITY s MAXLEN 1"];
+        crate::diagnostics::prepare(&mut Redis::connect(&cluster, 1), &lines).await;
+        let no_overlap = "millstream_stream_skipped_ticks{stream=\"s\",reason=\"overlap\"} 0.0";
+        assert_metrics(&cluster, &[no_overlap, "millstream_finalization_unfinished 0.0"]).await;
+    });
+    cluster.eventually("skipped tick", || {
+        let (_, text) = run(ask(&cluster, "GET /metrics"));
+        let series = "millstream_stream_skipped_ticks{stream=\"s\",reason=\"full\"} ";
+        text.lines().any(|line| line.strip_prefix(series).is_some_and(|count| count != "0.0")).then_some(())
+    });
+}
+
+#[test]
 fn the_worst_groups_have_metrics_behind_a_thousand_other_streams() {
     let cluster = Cluster::start(1, |config| {
         with_resp(config);
