@@ -736,6 +736,7 @@ async fn a_stream_is_described_in_full() {
             "  pending       1-1 given back, 4 times",
             "  consumer      ada: pending 0, seen 5, active -",
             "(more)",
+            "scheduled       entries: 2; named schedules: 0",
         ]
     );
 }

@@ -3,7 +3,7 @@
 use clap::Args;
 use millstream_client::{
     Capacity, Client, ConsumerDetails, Entry, Error, GroupDetails, InspectStream, Operation, OperationResult,
-    PendingDetails, StreamDetails, StreamInfo,
+    PendingDetails, StreamDetails, StreamInfo, proto as pb,
 };
 use millstream_text::escape;
 use serde_json::{Value, json};
@@ -42,7 +42,7 @@ impl Verb for Info {
 }
 
 impl Info {
-    /// Also shows the capacity and whether the retention waits, which a batch cannot read.
+    /// Also shows the capacity, the schedules and whether the retention waits, which a batch cannot read.
     pub(crate) async fn run(&self, client: &Client, out: &mut Output) -> Result<(), CliError> {
         let (mut text, mut json) = describe(client.perform(self.operation()?).await?)?;
         match client.get_capacity(&self.stream).await {
@@ -62,7 +62,26 @@ impl Info {
             Err(Error::Refused { .. }) => {}
             Err(error) => return Err(error.into()),
         }
+        match self.count_schedules(client).await {
+            Ok((entries, named)) => {
+                if 0 < entries || 0 < named {
+                    text.push_str(&format!("\nscheduled       entries: {entries}; named schedules: {named}"));
+                }
+                json["scheduled_entries"] = entries.into();
+                json["named_schedules"] = named.into();
+            }
+            // The node may be older than 0.7.0, or the user may lack the permission.
+            Err(Error::Refused { .. }) => {}
+            Err(error) => return Err(error.into()),
+        }
         Ok(out.result(text, json)?)
+    }
+
+    /// The numbers of scheduled entries and of named schedules.
+    async fn count_schedules(&self, client: &Client) -> Result<(u64, u64), Error> {
+        let entries = pb::ListScheduledRequest { stream: self.stream.clone(), count: 1, ..Default::default() };
+        let named = pb::ListSchedulesRequest { stream: self.stream.clone(), count: 1, ..Default::default() };
+        Ok((client.call(entries).await?.total, client.call(named).await?.total))
     }
 }
 
