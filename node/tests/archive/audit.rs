@@ -93,6 +93,15 @@ fn omitted_commands_are_counted_without_a_further_command() {
 }
 
 #[test]
+fn the_limits_of_a_retention_are_recorded() {
+    let (cluster, _) = start(1);
+    write(&cluster, &["XDEFAULTS SET a* RETENTION MAXLEN 7 ACKED"]);
+    let records = records_with(&cluster, |record| record.command == "xdefaults|set");
+    let found: Vec<_> = records.iter().map(|record| record.detail.as_str()).collect();
+    assert_eq!(found, ["a* retention max_length=7 references=acked"]);
+}
+
+#[test]
 fn capacities_and_defaults_are_recorded_but_no_preview_and_no_undone_script() {
     let (cluster, _) = start(1);
     write(

@@ -4,8 +4,8 @@ use millstream_streams::commands::values::{KeyWrite, SetIf, SetWrite, SortedSetW
 use millstream_streams::limits::DATABASES;
 use millstream_streams::redis::table;
 use millstream_streams::{
-    Audit, Command, Datum, Key, KeySummary, References, Removal, Reply, RunScript, Scope, SetQuota, State, ValueType,
-    ValuesWritten,
+    Audit, Command, Datum, Key, KeySummary, References, Removal, Reply, Retention, RunScript, Scope, SetQuota, State,
+    ValueType, ValuesWritten,
 };
 
 use crate::audit::log::{Action, Loss, text};
@@ -130,11 +130,20 @@ impl Action {
             Command::PauseGroup(it) if it.paused => on_key("xgroup|pause", &it.stream, it.group.as_bytes()),
             Command::PauseGroup(it) => on_key("xgroup|resume", &it.stream, it.group.as_bytes()),
             Command::Redrive(it) => on_key("xredrive", &it.stream, it.group.as_bytes()),
-            Command::ConfigureStream(it) => on_key("xcfgset", &it.stream, it.retention.map_or(b"", |_| b"retention")),
+            Command::ConfigureStream(it) => {
+                let detail = it.retention.map(describe_retention).unwrap_or_default();
+                on_key("xcfgset", &it.stream, detail.as_bytes())
+            }
             Command::SetDefaults(it) if it.defaults.is_none() => {
                 Self::administrative(DELETE_DEFAULTS, text(&it.pattern))
             }
-            Command::SetDefaults(it) => Self::administrative("xdefaults|set", text(&it.pattern)),
+            Command::SetDefaults(it) => {
+                let mut detail = text(&it.pattern);
+                if let Some(retention) = it.defaults.as_ref().and_then(|defaults| defaults.retention) {
+                    detail = format!("{detail} {}", describe_retention(retention));
+                }
+                Self::administrative("xdefaults|set", detail)
+            }
             Command::SetQuota(SetQuota { prefix, quota: None }) => Self::administrative(DELETE_QUOTA, text(prefix)),
             Command::SetQuota(SetQuota { prefix, quota: Some(quota) }) => {
                 let mut detail = text(prefix);
@@ -199,6 +208,21 @@ impl Action {
         };
         (0 < removed).then_some(Self { removed: Some(removed), ..self })
     }
+}
+
+/// The trims of a retention have no records, so this one must explain them.
+fn describe_retention(Retention { max_length, min_id, max_age_ms, max_bytes, references }: Retention) -> String {
+    let mut detail = "retention".to_owned();
+    detail.extend(max_length.map(|max| format!(" max_length={max}")));
+    detail.extend(min_id.map(|id| format!(" min_id={id}")));
+    detail.extend(max_age_ms.map(|max| format!(" max_age_ms={max}")));
+    detail.extend(max_bytes.map(|max| format!(" max_bytes={max}")));
+    detail.push_str(match references {
+        References::Keep => " references=keep",
+        References::Delete => " references=delete",
+        References::Acked => " references=acked",
+    });
+    detail
 }
 
 fn change_of_scripts(run: &RunScript) -> Option<&'static str> {
