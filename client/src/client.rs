@@ -111,6 +111,8 @@ pub(crate) struct Shared {
     pub(crate) random: Random,
     /// A write of a handle [that fails if held](Client::failing_if_held) has succeeded.
     pub(crate) has_written: AtomicBool,
+    /// A node has shown that it runs 0.7.0 or later.
+    pub(crate) knows_0_7: AtomicBool,
 }
 
 impl Client {
@@ -125,6 +127,7 @@ impl Client {
             waiting: Lane::default(),
             random,
             has_written: AtomicBool::new(false),
+            knows_0_7: AtomicBool::new(false),
         };
         Ok(Self {
             shared: Arc::new(shared),
@@ -200,6 +203,10 @@ impl Client {
     /// request identity and the read options; it replaces those in `request`, unless sessions are disabled or
     /// the identity has a key.
     pub async fn call<R: Rpc>(&self, request: R) -> Result<R::Response, Error> {
+        let check = self.version_check(&request);
+        if let Some(check) = check {
+            check.await?;
+        }
         R::response(self.call_any(request.boxed()).await?)
     }
 

@@ -2,7 +2,10 @@
 
 use std::time::Duration;
 
-use millstream_client::{EntryId, ErrorReason, FieldCondition, Policy, PolicyOption, RateLimit, Schedule, proto as pb};
+use millstream_client::{
+    Append, Batch, EntryId, ErrorReason, FieldCondition, Policy, PolicyOption, Producer, RateLimit, Schedule,
+    proto as pb,
+};
 
 use crate::support::{Cluster, Step};
 
@@ -78,4 +81,25 @@ async fn a_scheduled_entry_has_a_key_and_is_appended_early() {
     assert!(scheduled.duplicate);
     assert!(cluster.delivery_requests()[1].contains(r#"producer_id: b"p", key_choice: Some(Key(b"k"))"#));
     assert_eq!(client.run_scheduled("s", [scheduled.ticket]).await.expect("appended").ids, [EntryId::new(2, 3)]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_old_node_gets_no_condition_or_name_that_it_would_ignore() {
+    // The fake nodes lack GetKeyField, like those of 0.6.0.
+    let cluster = Cluster::new(&["a:1"]);
+    let client = cluster.client(&["a:1"]);
+    let append = Append::to("s").field("f", "v").if_key_last_id(EntryId::MIN);
+    let named = Schedule::after("s", SECOND).field("f", "v").name("n");
+    let producer = Producer::new(&client);
+    let errors = [
+        client.append(append.clone()).await.err(),
+        client.batch(Batch::new().add(append.clone())).await.err(),
+        producer.send(append).await.await.err(),
+        client.schedule(named.clone()).await.err(),
+        client.batch(Batch::new().add(named)).await.err(),
+    ];
+    for error in errors {
+        assert!(error.expect("refused").to_string().contains("needs version 0.7.0"));
+    }
+    assert!(cluster.seen("append").is_empty() && cluster.seen("batch").is_empty());
 }

@@ -27,3 +27,4 @@ pub(crate) mod switch;
 pub(crate) mod tail;
 mod users;
 mod values;
+mod version;

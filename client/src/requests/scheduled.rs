@@ -112,9 +112,6 @@ impl Client {
     /// Stores an entry that the server appends when it is due. A missing stream is created. The call is refused with
     /// LIMIT_EXCEEDED if the scheduled entries of the stream would exceed 128 MiB.
     pub async fn schedule(&self, schedule: Schedule) -> Result<Scheduled, Error> {
-        if !schedule.0.name.is_empty() {
-            self.require_version::<pb::GetKeyFieldRequest>("0.7.0", "name").await?;
-        }
         Ok(self.call_traced(schedule.0).await?.value())
     }
 
