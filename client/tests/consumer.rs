@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use millstream_client::{
     Append, Batch, Client, Consumer, ConsumerError, ConsumerEvent, ConsumerTotals, Delivery, ErrorReason, Failure,
+    Operation,
 };
 use tokio::time::sleep;
 
@@ -169,4 +170,22 @@ async fn an_entry_whose_result_finds_no_room_is_released_instead_of_failed() {
         results.retain(|message| message != "Extend 1");
         assert_eq!(results, ["Release 1", "drain"], "{timeout:?}");
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_result_must_not_acknowledge_its_own_entry() {
+    let cluster = Cluster::new(&["a:1"]);
+    cluster.provide(&["a"]);
+    let client = cluster.client(&["a:1"]);
+    let consumer = consumer(&client);
+    let handler = move |delivery: Delivery| {
+        let client = client.clone();
+        async move {
+            let results = Batch::new().add(Operation::ack("s", "g", [delivery.entry.id]));
+            delivery.ack_with(&client, results).await.map(drop).map_err(Failure::retry)
+        }
+    };
+    assert_eq!(counts(consumer.run_until(sleep(LEASE), handler).await), [0, 1, 0, 0, 0, 0]);
+    assert!(cluster.consume_messages()[0].contains("own entry"));
+    assert!(cluster.seen("batch").is_empty());
 }

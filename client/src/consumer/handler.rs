@@ -10,8 +10,11 @@ use std::time::Duration;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use millstream_proto::v1 as pb;
+use millstream_proto::v1::batch_operation::Operation;
 use tokio::sync::Notify;
 
+use crate::requests::policies::invalid;
+use crate::types::to_id;
 use crate::{Batch, BatchDone, Client, Entry, Error, Settle, SettleAction};
 
 /// An entry for the handler of a [`Consumer`](crate::Consumer).
@@ -40,11 +43,24 @@ impl Delivery {
     /// delivered. The acknowledgement is the last operation of the batch. After a success, the result of the handler has no effect.
     ///
     /// If the lease is lost, nothing is stored, and the error is GUARD_FAILED. Needs 0.5.0 on all members.
+    /// If `results` acknowledges the entry itself, the error is INVALID_ARGUMENT.
     ///
     /// It waits for room in a full stream like [`Client::batch`]. If it finds none, and the handler then times out or returns
     /// [`Failure::retry`], the entry is released, so the delivery does not count.
     pub async fn ack_with(&self, client: &Client, results: Batch) -> Result<BatchDone, Error> {
         let pb::ConsumeStart { stream, group, consumer, .. } = &*self.start;
+        // A second acknowledgement would look like a lost lease.
+        for operation in &results.0.operations {
+            if let Some(Operation::Ack(other)) = &operation.operation
+                && (&other.stream, &other.group) == (stream, group)
+                && other.ids.contains(&to_id(self.entry.id))
+            {
+                return Err(invalid(
+                    "batch",
+                    "must not acknowledge the handler's own entry, because `ack_with` does that",
+                ));
+            }
+        }
         let ack = Settle::new(stream, group, consumer).delivery(self.entry.id, self.token, SettleAction::Ack);
         let before = self.loss.may_be_acknowledged.swap(true, Ordering::SeqCst);
         // The handler's timeout can cancel this call while it waits.

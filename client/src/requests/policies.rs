@@ -41,7 +41,7 @@ impl Policy {
 }
 
 /// The refusal that a node gives for an invalid field.
-fn invalid(field: &str, problem: &str) -> Error {
+pub(crate) fn invalid(field: &str, problem: &str) -> Error {
     let metadata = BTreeMap::from([("field".to_owned(), field.to_owned()), ("problem".to_owned(), problem.to_owned())]);
     Error::Refused { reason: ErrorReason::InvalidArgument, message: format!("{field}: {problem}"), metadata }
 }
