@@ -35,6 +35,12 @@ pub enum Request {
     Fault(Fault),
     /// Interrupts the process of the cluster, as Ctrl-C does. [`send`] returns when that process has ended.
     Stop,
+    /// Another request, with a user who may ask the nodes for their status.
+    WithLogin {
+        user: String,
+        password: String,
+        request: Box<Request>,
+    },
 }
 
 /// The response to a [`Request`].
@@ -139,14 +145,20 @@ impl Cluster {
         timeout(REQUEST_TIMEOUT, (&mut stream).take(REQUEST_BYTES_MAX).read_to_end(&mut request)).await??;
         // SAFETY: the call has no arguments, and cannot fail.
         let is_same_user = stream.peer_cred()?.uid() == unsafe { libc::geteuid() };
-        let response = match serde_json::from_slice(&request) {
+        let request = match serde_json::from_slice(&request) {
             _ if !is_same_user => Err(Error::Refused("another user has started this cluster".to_owned())),
+            Ok(Request::WithLogin { user, password, request }) => self.add_login(&user, &password).map(|()| *request),
+            Ok(request) => Ok(request),
+            Err(error) => Err(Error::Usage(format!("the cluster does not understand the request: {error}"))),
+        };
+        let response = match request {
             Ok(Request::Status) => Ok(Response::Status(self.status().await)),
             Ok(Request::Stop) => return self.answer_stop(stream).await,
             Ok(Request::Fault(fault)) => {
                 self.inject(&fault).await.map(|it| Response::Fault { done: it.description, nodes: it.nodes })
             }
-            Err(error) => Err(Error::Usage(format!("the cluster does not understand the request: {error}"))),
+            Ok(Request::WithLogin { .. }) => Err(Error::Usage("a request can have only one login".to_owned())),
+            Err(error) => Err(error),
         };
         stream.write_all(&serde_json::to_vec(&response)?).await
     }

@@ -2,6 +2,7 @@
 
 use std::fs::File;
 use std::io::{BufRead, BufReader, Write};
+use std::net::TcpStream;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 
@@ -67,6 +68,33 @@ fn stop_ends_the_program_with_sigterm() {
     if let Some(code) = start_and_stop(&["--nodes", "1", "--", "/bin/sleep", "600"], &["leader"]) {
         assert_eq!(code, 128 + libc::SIGTERM);
     }
+}
+
+#[test]
+fn status_uses_the_login_of_its_command_line() {
+    if !Path::new(PROGRAM).with_file_name("millstream-node").exists() {
+        writeln!(std::io::stderr(), "skipped: millstream-node is not built; use --workspace").expect("written");
+        return;
+    }
+    let directory = tempfile::tempdir().expect("a directory");
+    let child = dev(directory.path()).args(["--free-ports", "--nodes", "1"]).stdout(Stdio::piped()).spawn();
+    let mut launcher = Launcher(child.expect("the binary starts"));
+    let mut line = String::new();
+    BufReader::new(launcher.0.stdout.as_mut().expect("piped")).read_line(&mut line).expect("a line");
+    let status: Value = serde_json::from_str(&line).expect("JSON");
+    let mut redis = TcpStream::connect(status["nodes"][0]["redis"].as_str().expect("an address")).expect("connected");
+    redis.write_all(b"ACL SETUSER default resetpass >secret\r\n").expect("written");
+    let mut reply = String::new();
+    BufReader::new(redis).read_line(&mut reply).expect("a reply");
+    assert_eq!(reply, "+OK\r\n");
+
+    let role = |login: &[&str]| {
+        let output = dev(directory.path()).arg("status").args(login).env("MILLSTREAM_PASSWORD", "secret").output();
+        let status: Value = serde_json::from_slice(&output.expect("the binary runs").stdout).expect("JSON");
+        status["nodes"][0]["role"].clone()
+    };
+    assert_eq!(role(&[]), "unreachable");
+    assert_eq!(role(&["--user", "default"]), "leader");
 }
 
 #[test]

@@ -47,6 +47,8 @@ pub struct Cluster {
     changing: tokio::sync::Mutex<()>,
     pub(crate) network: Arc<Network>,
     client: Client,
+    /// For nodes that refuse `client`, because their users were created after the start.
+    later_client: Mutex<Option<Client>>,
     group: Guard,
     directory: Directory,
     _reservations: Reservations,
@@ -81,6 +83,7 @@ impl Cluster {
         let cluster = Self {
             nodes,
             client: Client::connect(options.client.clone())?.with_deadline(STATUS_TIMEOUT),
+            later_client: Mutex::default(),
             options,
             time: Time::real(),
             faults: Mutex::default(),

@@ -4,12 +4,12 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use futures::future::join_all;
-use millstream_client::{NodeRole, NodeStatus};
+use millstream_client::{Client, NodeRole, NodeStatus};
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep};
 
 use super::active::Effect;
-use super::{Cluster, POLL_INTERVAL, exit_with_log};
+use super::{Cluster, POLL_INTERVAL, STATUS_TIMEOUT, exit_with_log};
 use crate::error::Error;
 use crate::network::ports::{Port, Ports};
 use crate::node::Node;
@@ -69,12 +69,26 @@ impl Cluster {
         if node.pid().is_none() { Some("down") } else { is_frozen.then_some("frozen") }
     }
 
+    /// From now on, a node that refuses the login of the options is asked as this user.
+    pub(crate) fn add_login(&self, user: &str, password: &str) -> Result<(), Error> {
+        let client = Client::connect(self.options.client.clone().with_user(user, password))?;
+        *self.later_client.lock() = Some(client.with_deadline(STATUS_TIMEOUT));
+        Ok(())
+    }
+
     /// The error is a sentence about the node.
     pub(crate) async fn ask(&self, node: &Node) -> Result<NodeStatus, String> {
         if let Some(outage) = self.outage(node) {
             return Err(format!("node {} is {outage}", node.number));
         }
-        let answer = self.client.status(&node.ports.grpc.direct.to_string()).await;
+        let address = node.ports.grpc.direct.to_string();
+        let mut answer = self.client.status(&address).await;
+        let later_client = self.later_client.lock().clone();
+        if matches!(answer, Err(millstream_client::Error::Refused { .. }))
+            && let Some(client) = later_client
+        {
+            answer = client.status(&address).await;
+        }
         answer.map_err(|error| format!("node {} gives no status: {error}", node.number))
     }
 

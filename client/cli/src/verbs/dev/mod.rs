@@ -103,6 +103,15 @@ impl Dev {
             Verb::Slow { side, delay } => Request::Fault(Fault::Slow(side.target, delay)),
             Verb::Heal { target } => Request::Fault(Fault::Heal(target)),
         };
+        // Most requests need no login, so a user without a password is no error.
+        let request = match login.credentials_for(&[], &[]) {
+            Ok(Some((user, password))) => Request::WithLogin {
+                user: String::from_utf8_lossy(&user).into_owned(),
+                password: String::from_utf8_lossy(&password).into_owned(),
+                request: Box::new(request),
+            },
+            Ok(None) | Err(_) => request,
+        };
         match &control::send(&options::directory(self.data_dir), &request).await? {
             Response::Status(status) => start::print(status, out)?,
             response @ Response::Fault { done, .. } => out.result(done, json!(response))?,
