@@ -217,3 +217,21 @@ async fn stopped(mut stop: watch::Receiver<bool>) {
     // An error means that the whole node was dropped.
     let _ = stop.wait_for(|stop| *stop).await;
 }
+
+#[cfg(test)]
+mod tests {
+    use tokio::time::Instant;
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_closing_connection_ends_at_the_deadline_even_if_a_call_remains() {
+        let registered = Arc::new(Connections::default()).open(Protocol::Grpc, None, None);
+        let client = &*registered.connection;
+        client.begin_work();
+        client.close();
+        let start = Instant::now();
+        tokio::time::timeout(2 * CLOSING_TIME_MAX, closed_and_idle(client)).await.expect("the connection ends");
+        assert!(CLOSING_TIME_MAX <= start.elapsed());
+    }
+}
