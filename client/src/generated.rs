@@ -1665,6 +1665,8 @@ pub struct ReportPage {
     pub next: Option<ReportCursor>,
     /// When the node examined the groups, in milliseconds since the Unix epoch. Compute rates with it.
     pub time_ms: u64,
+    /// The 10 longest streams whose entries wait for a group, the longest first. Empty for a request by name.
+    pub waiting_for_group: Vec<WaitingStream>,
 }
 
 impl ReportPage {
@@ -1674,6 +1676,7 @@ impl ReportPage {
             totals: message.totals.map(ReportTotals::from_message),
             next: message.next.map(ReportCursor::from_message),
             time_ms: message.time_ms,
+            waiting_for_group: message.waiting_for_group.into_iter().map(WaitingStream::from_message).collect(),
         }
     }
 }
@@ -1683,6 +1686,22 @@ impl Response for pb::ReportResponse {
 
     fn value(self) -> ReportPage {
         ReportPage::from_message(self)
+    }
+}
+
+/// A stream that has no group, and whose retention of acknowledged entries deletes nothing until it has one.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+#[non_exhaustive]
+pub struct WaitingStream {
+    /// The stream's name.
+    pub stream: String,
+    /// The number of its entries.
+    pub length: u64,
+}
+
+impl WaitingStream {
+    pub(crate) fn from_message(message: pb::WaitingStream) -> Self {
+        Self { stream: message.stream, length: message.length }
     }
 }
 

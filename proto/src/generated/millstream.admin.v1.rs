@@ -724,8 +724,8 @@ pub mod cluster_service_client {
         }
         /// Makes learners voters and removes members, as one change.
         /// Errors: MEMBER_NOT_FOUND if a node is not in the cluster; MEMBERSHIP_REFUSED if no voter would remain;
-        /// MEMBERSHIP_NOT_READY if a node is too far behind to vote; COMMIT_UNKNOWN if the change may be incomplete: repeat
-        /// the call to complete it.
+        /// MEMBERSHIP_NOT_READY if a node is too far behind to vote, or if no majority of the new voters runs; COMMIT_UNKNOWN
+        /// if the change may be incomplete: repeat the call to complete it.
         pub async fn change_voters(
             &mut self,
             request: impl tonic::IntoRequest<super::ChangeVotersRequest>,
@@ -1002,8 +1002,8 @@ pub mod cluster_service_server {
         >;
         /// Makes learners voters and removes members, as one change.
         /// Errors: MEMBER_NOT_FOUND if a node is not in the cluster; MEMBERSHIP_REFUSED if no voter would remain;
-        /// MEMBERSHIP_NOT_READY if a node is too far behind to vote; COMMIT_UNKNOWN if the change may be incomplete: repeat
-        /// the call to complete it.
+        /// MEMBERSHIP_NOT_READY if a node is too far behind to vote, or if no majority of the new voters runs; COMMIT_UNKNOWN
+        /// if the change may be incomplete: repeat the call to complete it.
         async fn change_voters(
             &self,
             request: tonic::Request<super::ChangeVotersRequest>,

@@ -10865,6 +10865,19 @@ pub struct ReportResponse {
     /// When the node examined the groups, in milliseconds since the Unix epoch. Compute rates with it.
     #[prost(uint64, tag = "5")]
     pub time_ms: u64,
+    /// The 10 longest streams whose entries wait for a group, the longest first. Empty for a request by name.
+    #[prost(message, repeated, tag = "6")]
+    pub waiting_for_group: ::prost::alloc::vec::Vec<WaitingStream>,
+}
+/// A stream that has no group, and whose retention of acknowledged entries deletes nothing until it has one.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct WaitingStream {
+    /// The stream's name.
+    #[prost(string, tag = "1")]
+    pub stream: ::prost::alloc::string::String,
+    /// The number of its entries.
+    #[prost(uint64, tag = "2")]
+    pub length: u64,
 }
 /// The main finding of an explanation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]

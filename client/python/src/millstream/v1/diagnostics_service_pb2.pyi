@@ -179,15 +179,25 @@ class ReportTotals(_message.Message):
     def __init__(self, streams: _Optional[int] = ..., groups: _Optional[int] = ..., unhealthy_groups: _Optional[int] = ..., entries_added: _Optional[int] = ..., lag: _Optional[int] = ..., pending: _Optional[int] = ..., dead_letters: _Optional[int] = ...) -> None: ...
 
 class ReportResponse(_message.Message):
-    __slots__ = ("header", "groups", "totals", "next", "time_ms")
+    __slots__ = ("header", "groups", "totals", "next", "time_ms", "waiting_for_group")
     HEADER_FIELD_NUMBER: _ClassVar[int]
     GROUPS_FIELD_NUMBER: _ClassVar[int]
     TOTALS_FIELD_NUMBER: _ClassVar[int]
     NEXT_FIELD_NUMBER: _ClassVar[int]
     TIME_MS_FIELD_NUMBER: _ClassVar[int]
+    WAITING_FOR_GROUP_FIELD_NUMBER: _ClassVar[int]
     header: _common_pb2.ResponseHeader
     groups: _containers.RepeatedCompositeFieldContainer[GroupReport]
     totals: ReportTotals
     next: ReportCursor
     time_ms: int
-    def __init__(self, header: _Optional[_Union[_common_pb2.ResponseHeader, _Mapping]] = ..., groups: _Optional[_Iterable[_Union[GroupReport, _Mapping]]] = ..., totals: _Optional[_Union[ReportTotals, _Mapping]] = ..., next: _Optional[_Union[ReportCursor, _Mapping]] = ..., time_ms: _Optional[int] = ...) -> None: ...
+    waiting_for_group: _containers.RepeatedCompositeFieldContainer[WaitingStream]
+    def __init__(self, header: _Optional[_Union[_common_pb2.ResponseHeader, _Mapping]] = ..., groups: _Optional[_Iterable[_Union[GroupReport, _Mapping]]] = ..., totals: _Optional[_Union[ReportTotals, _Mapping]] = ..., next: _Optional[_Union[ReportCursor, _Mapping]] = ..., time_ms: _Optional[int] = ..., waiting_for_group: _Optional[_Iterable[_Union[WaitingStream, _Mapping]]] = ...) -> None: ...
+
+class WaitingStream(_message.Message):
+    __slots__ = ("stream", "length")
+    STREAM_FIELD_NUMBER: _ClassVar[int]
+    LENGTH_FIELD_NUMBER: _ClassVar[int]
+    stream: str
+    length: int
+    def __init__(self, stream: _Optional[str] = ..., length: _Optional[int] = ...) -> None: ...

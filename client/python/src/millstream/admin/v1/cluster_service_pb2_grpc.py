@@ -94,8 +94,8 @@ class ClusterServiceServicer(object):
     def ChangeVoters(self, request, context):
         """Makes learners voters and removes members, as one change.
         Errors: MEMBER_NOT_FOUND if a node is not in the cluster; MEMBERSHIP_REFUSED if no voter would remain;
-        MEMBERSHIP_NOT_READY if a node is too far behind to vote; COMMIT_UNKNOWN if the change may be incomplete: repeat
-        the call to complete it.
+        MEMBERSHIP_NOT_READY if a node is too far behind to vote, or if no majority of the new voters runs; COMMIT_UNKNOWN
+        if the change may be incomplete: repeat the call to complete it.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
