@@ -252,6 +252,7 @@ fn status(node: LocalNode<'_>) -> (pb::GetStatusResponse, pb::StatusExtension) {
         nodes_without_room,
         state_digest,
         members,
+        voter_sets: _,
         comparison,
         scrub,
         removed,
