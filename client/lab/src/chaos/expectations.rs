@@ -73,6 +73,12 @@ impl Expectations {
         self.max_pause.map(|pause| pause + OUTAGE_MARGIN)
     }
 
+    /// The streams in which a repeated append is a mistake.
+    pub(super) fn appended_once(&self) -> impl Iterator<Item = &String> {
+        let results = self.exactly_once.iter().flat_map(|results| &results.streams);
+        self.unique.iter().map(|values| &values.stream).chain(results)
+    }
+
     /// The values that must be collected during the run.
     pub(super) fn watched(&self) -> impl Iterator<Item = Values> {
         let results = self.exactly_once.iter().flat_map(|results| {

@@ -30,8 +30,10 @@ const WORK: Duration = Duration::from_millis(200);
 const SLICE: Duration = Duration::from_millis(1);
 /// The time for the cluster to apply what the program has sent in a slice.
 const SETTLE: Duration = Duration::from_millis(8);
-/// After this time, the program is killed at any moment.
+/// After this time, the program runs at its full speed until it has made progress.
 const SEARCH_MAX: Duration = Duration::from_millis(1_500);
+/// A search fails while a fault of the cluster blocks the program. After this many, the program is killed at any moment.
+const SEARCHES_MAX: usize = 3;
 /// The streams whose groups are read at each look.
 const STREAMS_MAX: usize = 8;
 
@@ -88,20 +90,28 @@ impl Killer<'_> {
     /// Returns the stopped program, and what it has just done.
     async fn next_moment(&mut self, group: Group) -> (Stopped, &'static str) {
         // A program with a slow start must get to its work. The first samples still show that of its predecessor.
-        let started_ms = self.cluster.now_ms() + 500;
-        while !self.activity.lock().has_progress_after(started_ms) {
-            sleep(POLL_INTERVAL).await;
-        }
-        sleep(self.rng.duration(Duration::from_millis(500), Duration::from_secs(2))).await;
+        self.until_progress_after(self.cluster.now_ms() + 500).await;
+        sleep(self.rng.duration(Duration::from_millis(200), Duration::from_secs(1))).await;
         // Every third kill follows a delivery. A search that has failed is repeated.
         let deliveries = self.kills.iter().filter(|kill| kill.description.ends_with(AFTER_DELIVERY)).count();
         let (change, moment) = match 3 * deliveries < self.kills.len() {
             true => (Ordering::Greater, AFTER_DELIVERY),
             false => (Ordering::Less, " after an acknowledgement"),
         };
-        match timeout(SEARCH_MAX, self.search(&group.with_descendants(), change)).await {
-            Ok(Some(stopped)) => (stopped, moment),
-            _ => (group.with_descendants().stop(), ""),
+        for _ in 0..SEARCHES_MAX {
+            match timeout(SEARCH_MAX, self.search(&group.with_descendants(), change)).await {
+                Ok(Some(stopped)) => return (stopped, moment),
+                Ok(None) => break,
+                // A program that hangs for good must be killed too.
+                Err(_) => _ = timeout(SEARCH_MAX, self.until_progress_after(self.cluster.now_ms())).await,
+            }
+        }
+        (group.with_descendants().stop(), "")
+    }
+
+    async fn until_progress_after(&self, ms: u64) {
+        while !self.activity.lock().has_progress_after(ms) {
+            sleep(POLL_INTERVAL).await;
         }
     }
 

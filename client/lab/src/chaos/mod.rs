@@ -250,7 +250,7 @@ impl Driver<'_> {
         observer.begin_phase("faults", &format!("seed {}, nodes at {}", run.seed, cluster.endpoints().join(",")));
         let stdout = || if run.redirects_output { Stdio::from(std::io::stderr()) } else { Stdio::inherit() };
         let start = || Program::start_with(cluster, &run.program, stdout(), run.expectations.kills_program());
-        run.expectations.unique.iter().for_each(|values| cluster.network.lost_appends.watch(&values.stream));
+        run.expectations.appended_once().for_each(|stream| cluster.network.lost_appends.watch(stream));
         let (has_exited, start_ms) = (watch::Sender::new(false), cluster.now_ms());
         let Some(mut program) = start()? else {
             self.faults_and_repair(&has_exited).await;

@@ -18,6 +18,15 @@ impl LostAppends {
         self.0.lock().get(stream) == Some(&true)
     }
 
+    pub(super) fn is_watching(&self) -> bool {
+        !self.0.lock().is_empty()
+    }
+
+    /// Whether the requests of a client may append to a watched stream.
+    pub(super) fn has_append(&self, requests: &[u8]) -> bool {
+        self.0.lock().keys().any(|stream| may_append(requests, stream.as_bytes()))
+    }
+
     /// `requests` is what a client has sent between its last reply and the dropped one.
     pub(super) fn note(&self, requests: &[u8]) {
         for (stream, is_lost) in &mut *self.0.lock() {
@@ -61,6 +70,7 @@ mod tests {
         ] {
             let lost = LostAppends::default();
             lost.watch("orders");
+            assert_eq!(lost.has_append(requests.as_bytes()), expected, "{requests:?}");
             lost.note(requests.as_bytes());
             assert_eq!(lost.contains("orders"), expected, "{requests:?}");
         }

@@ -28,6 +28,10 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(120);
 /// While replies are lost, a new connection first gets up to this many. Otherwise a client would repeat one call until the fault ends,
 /// and a worker that reads before it appends would never lose the reply to an append.
 const SPARED_REPLIES_MAX: usize = 7;
+/// If a check watches appends, only one of this many new connections is treated like that. The others get all replies until they
+/// append, because a client may first need many: from a Sentinel, for its handshake, and for a read. It has no factor in common with
+/// the number of choices above.
+const COUNTED_ONE_IN: usize = 5;
 const RETRY_PAUSE: Duration = Duration::from_millis(10);
 
 /// What all proxies share.
@@ -40,9 +44,29 @@ pub(crate) struct Network {
 }
 
 impl Network {
+    /// What a new connection to this node still gets while replies are lost.
+    fn spared_replies(&self, node: usize) -> Spared {
+        if !self.loses_replies(node) {
+            return Spared::Parts(0);
+        }
+        let number = self.reconnections.fetch_add(1, Ordering::Relaxed);
+        if self.lost_appends.is_watching() && !number.is_multiple_of(COUNTED_ONE_IN) {
+            return Spared::UntilAppend;
+        }
+        Spared::Parts(number % (SPARED_REPLIES_MAX + 1))
+    }
+
     fn loses_replies(&self, node: usize) -> bool {
         self.links.borrow().fault(Some(Host::Node(node)), Some(Host::Clients)) == Some(LinkFault::Reset)
     }
+}
+
+/// What still passes a [`LinkFault::Reset`].
+#[derive(Clone, Copy)]
+enum Spared {
+    Parts(usize),
+    /// All replies before the first one to an append.
+    UntilAppend,
 }
 
 /// One end of a connection. The search for a node takes milliseconds, so it begins only at the first fault.
@@ -50,6 +74,14 @@ type End = Shared<BoxFuture<'static, Option<Host>>>;
 
 /// Gets each part of the data before it is passed on.
 type OnPart<'a> = &'a (dyn Fn(&[u8]) + Sync);
+
+/// What the proxy learns about the requests of a connection.
+struct Taps<'a> {
+    on_request: OnPart<'a>,
+    on_reply: OnPart<'a>,
+    /// Whether an append to a watched stream waits for its reply.
+    is_appending: &'a (dyn Fn() -> bool + Sync),
+}
 
 fn known(host: Host) -> End {
     std::future::ready(Some(host)).boxed().shared()
@@ -85,12 +117,13 @@ pub(crate) async fn serve(network: Arc<Network>, number: usize, port: Port, is_f
             } else {
                 known(Host::Clients)
             };
-            let inward =
-                Direction { links: network.links.subscribe(), from: source, to: known(Host::Node(number)), spared: 0 };
-            let spared = match network.loses_replies(number) {
-                true => network.reconnections.fetch_add(1, Ordering::Relaxed) % (SPARED_REPLIES_MAX + 1),
-                false => 0,
+            let inward = Direction {
+                links: network.links.subscribe(),
+                from: source,
+                to: known(Host::Node(number)),
+                spared: Spared::Parts(0),
             };
+            let spared = network.spared_replies(number);
             let (refused, network) = (refused.clone(), network.clone());
             tokio::spawn(async move {
                 let unanswered = Mutex::new(Vec::<u8>::new());
@@ -100,7 +133,9 @@ pub(crate) async fn serve(network: Arc<Network>, number: usize, port: Port, is_f
                     }
                 };
                 let on_reply = |_: &[u8]| unanswered.lock().clear();
-                let ended = relay(stream, port, inward, spared, &on_request, &on_reply).await;
+                let is_appending = || network.lost_appends.has_append(&unanswered.lock());
+                let taps = Taps { on_request: &on_request, on_reply: &on_reply, is_appending: &is_appending };
+                let ended = relay(stream, port, inward, spared, taps).await;
                 match ended.map_err(|error| error.kind()) {
                     Err(io::ErrorKind::ConnectionRefused) => refused.notify_one(),
                     Err(io::ErrorKind::ConnectionAborted) => network.lost_appends.note(&unanswered.lock()),
@@ -115,9 +150,8 @@ async fn relay(
     mut outer: TcpStream,
     port: Port,
     mut inward: Direction,
-    spared: usize,
-    on_request: OnPart<'_>,
-    on_reply: OnPart<'_>,
+    spared: Spared,
+    taps: Taps<'_>,
 ) -> io::Result<()> {
     // In a real network, a connection that begins and ends during a partition never reaches the node.
     let mut early = Vec::new();
@@ -141,8 +175,11 @@ async fn relay(
     let outward = Direction { links: inward.links.clone(), from: inward.to.clone(), to: inward.from.clone(), spared };
     let ((from_outer, to_outer), (from_inner, to_inner)) = (outer.split(), inner.split());
     // Each direction ends by itself, so that a client gets the last reply of a node that no longer reads.
-    let requests = inward.copy(early.as_slice().chain(from_outer), to_inner, on_request);
-    let (requests, replies) = (std::pin::pin!(requests), std::pin::pin!(outward.copy(from_inner, to_outer, on_reply)));
+    let requests = inward.copy(early.as_slice().chain(from_outer), to_inner, taps.on_request, taps.is_appending);
+    let (requests, replies) = (
+        std::pin::pin!(requests),
+        std::pin::pin!(outward.copy(from_inner, to_outer, taps.on_reply, taps.is_appending)),
+    );
     match futures::future::select(requests, replies).await {
         futures::future::Either::Left((Err(error), _)) if error.kind() == io::ErrorKind::ConnectionAborted => {
             Err(error)
@@ -158,14 +195,13 @@ struct Direction {
     links: watch::Receiver<Links>,
     from: End,
     to: End,
-    /// The parts that still pass a [`LinkFault::Reset`].
-    spared: usize,
+    spared: Spared,
 }
 
 impl Direction {
     async fn fault(&mut self) -> Option<LinkFault> {
         if self.links.borrow_and_update().is_empty() {
-            self.spared = 0;
+            self.spared = Spared::Parts(0);
             return None;
         }
         let (from, to) = (self.from.clone().await, self.to.clone().await);
@@ -182,6 +218,7 @@ impl Direction {
         mut input: impl AsyncRead + Unpin,
         mut output: impl AsyncWrite + Unpin,
         on_part: OnPart<'_>,
+        is_appending: &(dyn Fn() -> bool + Sync),
     ) -> io::Result<()> {
         // Each part with the time of its arrival. An empty one is the end.
         let mut delayed: VecDeque<(Instant, Vec<u8>)> = VecDeque::new();
@@ -192,7 +229,11 @@ impl Direction {
                 self.until_open().await;
                 let delay = match self.fault().await {
                     Some(LinkFault::Reset) => {
-                        self.spared = self.spared.checked_sub(1).ok_or(io::ErrorKind::ConnectionAborted)?;
+                        self.spared = match self.spared {
+                            Spared::Parts(left @ 1..) => Spared::Parts(left - 1),
+                            Spared::UntilAppend if !is_appending() => Spared::UntilAppend,
+                            _ => return Err(io::ErrorKind::ConnectionAborted.into()),
+                        };
                         Duration::ZERO
                     }
                     Some(LinkFault::Slow(delay)) => delay,
@@ -234,9 +275,13 @@ mod tests {
         let links = watch::Sender::new(Links::default());
         let add = |fault| links.send_modify(|links| links.add((Host::Clients, Host::Node(1)), fault));
         let ((mut sender, input), (output, mut receiver)) = (tokio::io::duplex(1), tokio::io::duplex(64));
-        let direction =
-            Direction { links: links.subscribe(), from: known(Host::Clients), to: known(Host::Node(1)), spared: 0 };
-        tokio::spawn(direction.copy(input, output, &|_| {}));
+        let direction = Direction {
+            links: links.subscribe(),
+            from: known(Host::Clients),
+            to: known(Host::Node(1)),
+            spared: Spared::Parts(0),
+        };
+        tokio::spawn(direction.copy(input, output, &|_| {}, &|| false));
 
         let (start, delay, mut received) = (Instant::now(), Duration::from_secs(1), vec![0; 3]);
         add(LinkFault::Slow(delay));
@@ -258,9 +303,13 @@ mod tests {
         let links = watch::Sender::new(Links::default());
         links.send_modify(|links| links.add((Host::Node(1), Host::Clients), LinkFault::Reset));
         let ((mut sender, input), (output, mut receiver)) = (tokio::io::duplex(1), tokio::io::duplex(64));
-        let direction =
-            Direction { links: links.subscribe(), from: known(Host::Node(1)), to: known(Host::Clients), spared: 2 };
-        let copying = tokio::spawn(direction.copy(input, output, &|_| {}));
+        let direction = Direction {
+            links: links.subscribe(),
+            from: known(Host::Node(1)),
+            to: known(Host::Clients),
+            spared: Spared::Parts(2),
+        };
+        let copying = tokio::spawn(direction.copy(input, output, &|_| {}, &|| false));
         sender.write_all(b"abc").await.expect("open");
         assert_eq!(
             copying.await.expect("no panic").map_err(|error| error.kind()),
@@ -269,5 +318,23 @@ mod tests {
         let mut received = Vec::new();
         receiver.read_to_end(&mut received).await.expect("closed");
         assert_eq!(received, b"ab");
+    }
+
+    #[tokio::test]
+    async fn a_reset_can_wait_for_the_reply_to_an_append() {
+        let links = watch::Sender::new(Links::default());
+        links.send_modify(|links| links.add((Host::Node(1), Host::Clients), LinkFault::Reset));
+        let ((mut sender, input), (output, mut receiver)) = (tokio::io::duplex(1), tokio::io::duplex(64));
+        let (from, to) = (known(Host::Node(1)), known(Host::Clients));
+        let direction = Direction { links: links.subscribe(), from, to, spared: Spared::UntilAppend };
+        let replies = AtomicUsize::new(0);
+        let count = |_: &[u8]| _ = replies.fetch_add(1, Ordering::Relaxed);
+        let is_appending = || replies.load(Ordering::Relaxed) == 10;
+        let (copied, _) =
+            tokio::join!(direction.copy(input, output, &count, &is_appending), sender.write_all(b"0123456789ab"));
+        assert_eq!(copied.map_err(|error| error.kind()), Err(io::ErrorKind::ConnectionAborted));
+        let mut received = Vec::new();
+        receiver.read_to_end(&mut received).await.expect("closed");
+        assert_eq!(received, b"0123456789");
     }
 }
