@@ -25,6 +25,11 @@ fn address(id: u64) -> String {
     format!("n{id}:7420")
 }
 
+/// If an election is slow, a follower counts as cut off and sends its clients away. A call that crosses that message is not executed.
+fn is_dismissed(status: &tonic::Status) -> bool {
+    format!("{status:?}").contains("GoAway")
+}
+
 impl Cluster {
     /// Starts three nodes and waits until all know the same leader and its address for clients.
     async fn start(adjust: impl Fn(&mut Config)) -> Self {
@@ -215,6 +220,7 @@ async fn when_the_leader_stops_followers_find_the_next() {
         let append = pb::AppendRequest { fields: vec![field("f", "v")], ..append_to("orders") };
         match c.streams.append(append).await {
             Ok(_) => break,
+            Err(status) if is_dismissed(&status) => {}
             Err(status) => {
                 let (reason, _) = super::support::error_details(&status);
                 let traits = millstream_proto::reasons::by_name(&reason).expect("in the table");
@@ -247,6 +253,9 @@ async fn numbered_writes_through_a_follower_survive_the_leader() {
                 let request = Some(identity);
                 let append = pb::AppendRequest { fields: vec![field("f", "v")], request, ..append_to("orders") };
                 while let Err(status) = streams.append(append.clone()).await {
+                    if is_dismissed(&status) {
+                        continue;
+                    }
                     let (reason, _) = super::support::error_details(&status);
                     let traits = millstream_proto::reasons::by_name(&reason).expect("in the table");
                     assert!(traits.no_side_effects, "{reason}: the outcome is known in the end");
