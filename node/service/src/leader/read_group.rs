@@ -263,9 +263,8 @@ fn check(
                 Availability::Nothing { may_claim: true } => {
                     state.next_claimable_ms(stream, &call.group, min_idle_ms, claimed_until_ms)?
                 }
-                Availability::Nothing { may_claim: false } | Availability::OnlyForOthers => {
-                    state.next_claimable_at_limit_ms(stream, &call.group, &call.consumer, min_idle_ms)?
-                }
+                Availability::Nothing { may_claim: false } | Availability::OnlyForOthers => state
+                    .next_claimable_at_limit_ms(stream, &call.group, &call.consumer, min_idle_ms, claimed_until_ms)?,
             };
             found.due_ms = found.due_ms.into_iter().chain(due_ms).min();
         }

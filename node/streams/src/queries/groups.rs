@@ -145,16 +145,18 @@ impl State {
         group: &GroupName,
         consumer: &ConsumerName,
         min_idle_ms: u64,
+        after: Option<u64>,
     ) -> Result<Option<u64>, Refusal> {
         let (_, group) = self.keyspace.find_group(stream, group)?;
         let Some(consumer) = group.number(consumer) else { return Ok(None) };
-        if self.rules() < Rules::V0_7 || group.claim_capacity() == 0 {
+        if group.claim_capacity() == 0 {
             return Ok(None);
         }
+        let from_ms = after.map_or(0, |after_ms| after_ms.saturating_add(1).saturating_sub(min_idle_ms));
         let delivered_ms = if group.capacity_of(consumer) == 0 {
-            group.pending_of(consumer).map(|pending| pending.delivered_ms).min()
+            group.pending_of(consumer).map(|pending| pending.delivered_ms).filter(|ms| from_ms <= *ms).min()
         } else {
-            group.pending().in_order_from(Some(0)).next().map(|pending| pending.delivered_ms)
+            group.pending().in_order_from(Some(from_ms)).next().map(|pending| pending.delivered_ms)
         };
         Ok(delivered_ms.map(|ms| ms.saturating_add(min_idle_ms)))
     }

@@ -275,8 +275,10 @@ fn a_read_claims_idle_entries_at_a_limit_of_entries_in_flight() {
         jobs.read("ada", 2);
         jobs.read(consumer, 2);
         let (stream, group) = names();
-        let due_ms = jobs.state.next_claimable_at_limit_ms(&stream, &group, &consumer.parse().unwrap(), 50);
-        assert_eq!(due_ms, Ok(Some(jobs.now_ms + 50)), "{policy}");
+        let due_ms =
+            |after| jobs.state.next_claimable_at_limit_ms(&stream, &group, &consumer.parse().unwrap(), 50, after);
+        assert_eq!(due_ms(None), Ok(Some(jobs.now_ms + 50)), "{policy}");
+        assert_eq!(due_ms(Some(jobs.now_ms + 50)), Ok(None), "a read that has claimed nothing is not repeated at once");
         let claim = redis_command(0, &format!("XREADGROUP GROUP g {consumer} CLAIM 50 STREAMS s >"));
         assert!(jobs.apply(claim.clone()).entries.is_empty(), "{policy}");
         jobs.wait(50);

@@ -66,10 +66,23 @@ fn has_suspect_next(group: &Group, read: &ReadGroup, now_ms: u64) -> bool {
     probe.or(idle).or(ready).or(in_turn).is_some_and(|id| group.is_suspect_if_claimed(id))
 }
 
+/// Returns true if the consumer is at its limit, and would claim a suspect among its own entries first.
+fn has_own_idle_suspect(group: &Group, read: &ReadGroup, now_ms: u64) -> bool {
+    let (Some(min_idle_ms), Some(consumer)) = (read.claim_min_idle_ms, group.number(&read.consumer)) else {
+        return false;
+    };
+    if 0 < group.capacity_of(consumer) {
+        return false;
+    }
+    let first = group.pending_of(consumer).find(|pending| pending.is_claimable(min_idle_ms, now_ms));
+    first.is_some_and(|pending| group.is_suspect_if_claimed(pending.id))
+}
+
 impl State {
     /// Returns true if a read would probably deliver a suspect.
     pub fn has_suspect_for(&self, read: &ReadGroup) -> bool {
         let mut groups = read.streams.iter().filter_map(|it| self.keyspace.find_group(&it.stream, &read.group).ok());
-        groups.any(|(_, group)| has_suspect_next(group, read, self.clock_ms()))
+        let now_ms = self.clock_ms();
+        groups.any(|(_, group)| has_suspect_next(group, read, now_ms) || has_own_idle_suspect(group, read, now_ms))
     }
 }

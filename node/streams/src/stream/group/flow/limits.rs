@@ -1,6 +1,6 @@
 //! How many entries a group may deliver, and how many it has.
 
-use crate::limits::{HELD_ENTRIES_MAX, WAITING_ENTRIES_MAX};
+use crate::limits::{HELD_ENTRIES_MAX, WAITING_ENTRIES_MAX, WORK_MAX};
 use crate::stream::entries::Entries;
 use crate::stream::group::Group;
 use crate::stream::group::pending::Pending;
@@ -20,10 +20,10 @@ impl Group {
         self.pending.len() - self.pending.released()
     }
 
-    /// The entries that the consumer with this number has, the smallest ids first.
+    /// The entries that the consumer with this number has, the smallest ids first. Only the first [`WORK_MAX`] are examined.
     pub(crate) fn pending_of(&self, consumer: u64) -> impl Iterator<Item = &Pending> {
         let ids = self.consumer(consumer).into_iter().flat_map(|consumer| consumer.pending().iter());
-        ids.filter_map(move |id| self.pending.get(*id))
+        ids.take(WORK_MAX as usize).filter_map(move |id| self.pending.get(*id))
     }
 
     /// How many more entries the group may deliver.
