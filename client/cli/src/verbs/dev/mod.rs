@@ -105,12 +105,13 @@ impl Dev {
         };
         // Most requests need no login, so a user without a password is no error.
         let request = match login.credentials_for(&[], &[]) {
-            Ok(Some((user, password))) => Request::WithLogin {
+            // A cluster of 0.6.0 knows no login, and must still be stopped.
+            Ok(Some((user, password))) if !matches!(request, Request::Stop) => Request::WithLogin {
                 user: String::from_utf8_lossy(&user).into_owned(),
                 password: String::from_utf8_lossy(&password).into_owned(),
                 request: Box::new(request),
             },
-            Ok(None) | Err(_) => request,
+            _ => request,
         };
         match &control::send(&options::directory(self.data_dir), &request).await? {
             Response::Status(status) => start::print(status, out)?,
