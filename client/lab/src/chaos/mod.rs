@@ -23,7 +23,7 @@ use millstream_timeline::{self as timeline, Period, Timeline};
 use millstream_workload::clients::Workload;
 use millstream_workload::entropy::Rng;
 use tokio::sync::watch;
-use tokio::time::{Instant, sleep_until, timeout};
+use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use self::activity::PREFIX;
 pub use self::expectations::{Expectations, Results, Values};
@@ -46,6 +46,8 @@ const SCENARIO_TAIL: Duration = Duration::from_secs(2);
 const KILL_FREE_MAX: Duration = Duration::from_secs(20);
 /// The time without kills before the long outage, and the least time before it.
 const OUTAGE_LEAD: Duration = Duration::from_secs(2);
+/// After the repair, the run's own clients work for at least this long before the program is blamed.
+const CALM_MS_MIN: u64 = 10_000;
 /// Variables with these beginnings after `MILLSTREAM_` belong to a real cluster, or would lock the lab's clients out.
 const REMOVED_VARIABLES: [&str; 12] = [
     "TLS_",
@@ -221,7 +223,7 @@ struct Driver<'a> {
     kills: RefCell<Vec<timeline::Fault>>,
     /// The time at which the last fault has ended.
     repaired_ms: Cell<u64>,
-    /// From the first start of the program until it has stopped.
+    /// From the first start of the program until it was judged.
     worked: Cell<Period>,
 }
 
@@ -303,7 +305,6 @@ impl Driver<'_> {
         self.kills.replace(killer.kills);
         // A program may verify its work when it is told to stop.
         let stopped = program.stop().await?;
-        self.worked.set(Period { start_ms, end_ms: cluster.now_ms() });
         let is_killed = own_exit.is_none() && stopped.signal() == Some(libc::SIGKILL);
         let exit = own_exit.or(Some(stopped).filter(|status| !is_usual_after_sigterm(*status)));
         drop(program);
@@ -344,6 +345,12 @@ impl Driver<'_> {
         if observer.activity.lock().is_workload_deleted() {
             return Err(deleted);
         }
+        let has_failed = exit.is_some_and(|status| !status.success());
+        if has_failed || checks.iter().any(|check| check.result == Judgement::Failed) {
+            // Only a time without faults shows whether the machine is to blame.
+            sleep(Duration::from_millis((self.repaired_ms.get() + CALM_MS_MIN).saturating_sub(cluster.now_ms()))).await;
+        }
+        self.worked.set(Period { start_ms, end_ms: cluster.now_ms() });
         let (streams, groups) = activity.summary(end_ms, own_exit.is_some_and(|status| status.success()), &faults);
         let how = match exit.map(|status| (status.code(), status)) {
             Some((Some(code), _)) => format!("exited with code {code}"),
@@ -354,7 +361,7 @@ impl Driver<'_> {
         Ok(Some(timeline::Program {
             command: quoted(&run.program),
             ending: format!("{how} after {:.1} s", (end_ms - start_ms) as f64 / 1e3),
-            has_failed: exit.is_some_and(|status| !status.success()),
+            has_failed,
             starvation: None,
             checks,
             streams,

@@ -76,7 +76,7 @@ impl Case {
     /// For example "order=17 (5-0, 6-0) at 2.100 s; fault: lose replies".
     pub(crate) fn line(&self) -> String {
         let entries = if self.entries.is_empty() { String::new() } else { format!(" ({})", self.entries.join(", ")) };
-        let fault = self.fault.as_ref().map_or_else(|| "no fault".to_owned(), |it| format!("fault: {}", clip(it, 80)));
-        format!("{}{} at {}; {fault}", clip(&self.subject, 120), clip(&entries, 120), instant(self.period.start_ms))
+        let fault = self.fault.as_ref().map(|it| format!("; fault: {}", clip(it, 80))).unwrap_or_default();
+        format!("{}{} at {}{fault}", clip(&self.subject, 120), clip(&entries, 120), instant(self.period.start_ms))
     }
 }

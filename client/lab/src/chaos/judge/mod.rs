@@ -40,6 +40,8 @@ const PENDING_MAX: usize = 1_000_000;
 const IN_PROGRESS_MS: u64 = 1_000;
 /// The fault that stops a program begins at most this long after its last progress.
 const STANDSTILL_CAUSE_MS: u64 = 1_500;
+/// A producer that usually appends this often meets each longer loss of requests.
+const APPEND_INTERVAL_MS_MAX: u64 = 1_500;
 const VERIFY_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// What is known about the run of a program.
@@ -128,7 +130,9 @@ impl Judge<'_> {
             }
         }
         if let Some(allowed) = *max_dead_letters {
-            let check = self.dead_letters(allowed).await.unwrap_or_else(unread(dead_letters::name(allowed)));
+            let check =
+                dead_letters::check(allowed, self.client, &self.groups, self.faults, self.cluster.now_ms()).await;
+            let check = check.unwrap_or_else(unread(dead_letters::name(allowed)));
             checks.push(unless_untested(check, without_fault.or(abandoned.as_deref())));
         }
         if *nothing_pending {
@@ -172,12 +176,23 @@ impl Judge<'_> {
     fn without_lost_request(&self, column: &Column) -> Option<&'static str> {
         let (first, last) = (column.entries.first()?, column.entries.last()?);
         let is_survived = |fault: &Fault| {
-            fault.description == LOST_REQUESTS && first.at_ms <= fault.start_ms && fault.end_ms <= last.at_ms
+            let is_long = fault.start_ms + APPEND_INTERVAL_MS_MAX < fault.end_ms;
+            fault.description == LOST_REQUESTS && is_long && first.at_ms <= fault.start_ms && fault.end_ms <= last.at_ms
         };
-        if !self.is_random || self.faults.iter().any(is_survived) {
+        if !self.is_random {
             return None;
         }
-        Some("nothing was appended before and after requests were lost; continue after an error, or raise --for")
+        if !self.faults.iter().any(is_survived) {
+            return Some(
+                "nothing was appended before and after requests were lost; continue after an error, or raise --for",
+            );
+        }
+        let intervals = column.entries.windows(2).map(|pair| pair[1].at_ms.saturating_sub(pair[0].at_ms));
+        let short = intervals.filter(|ms| *ms <= APPEND_INTERVAL_MS_MAX).count();
+        if 2 * short < column.entries.len() {
+            return Some("the appends may have missed the lost requests; append more often");
+        }
+        None
     }
 
     async fn evidence(&self, expected: &Results) -> Result<Evidence, Error> {
