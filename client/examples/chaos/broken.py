@@ -10,7 +10,7 @@ class NoKey(Shop):
     """Repeats an append without an idempotency key."""
 
     def place(self, order: int) -> None:
-        self.call("XADD", "orders", "*", "order", order)
+        self.call("XADD", "orders", "*", "order", order, "customer", order % 5)
 
 
 class AcknowledgesFirst(Shop):

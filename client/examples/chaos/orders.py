@@ -40,7 +40,7 @@ class Shop:
 
     def place(self, order: int) -> None:
         # With IDMP, the stream ignores a repetition of this order.
-        self.call("XADD", "orders", "IDMP", "shop", order, "*", "order", order)
+        self.call("XADD", "orders", "IDMP", "shop", order, "*", "order", order, "customer", order % 5)
 
     def read(self, start: str) -> list[tuple[str, dict[str, str]]]:
         streams = self.call("XREADGROUP", "GROUP", "billing", "worker-1", "COUNT", 10, "STREAMS", "orders", start)

@@ -46,6 +46,43 @@ TWO_PRODUCERS = """
 "$1" -c "$2" &
 for n in $(seq 3000); do printf '{"n":%d}\\n' "$n"; sleep 0.1; done | "$0" --timeout=30s append lines --jsonl -
 """
+# Unlike the example, it does not wait for the end of a fault.
+DROPS_ORDERS = f"""
+import contextlib, itertools, sys, time
+sys.path.insert(0, {str(EXAMPLE)!r})
+from orders import RedisError, Shop
+redis = Shop().redis
+for order in itertools.count(1):
+    with contextlib.suppress(RedisError):
+        redis.execute_command("XADD", "orders", "*", "order", f"ORD-{{order:05}}")
+    time.sleep(0.1)
+"""
+GIVES_UP = f"""
+import sys
+sys.path.insert(0, {str(EXAMPLE)!r})
+from orders import Shop
+class GivesUp(Shop):
+    def bill(self, entry_id, order):
+        if int(order) % 2:
+            return super().bill(entry_id, order)
+        self.call("XNACK", "orders", "billing", "FATAL", "IDS", 1, entry_id)
+shop = GivesUp()
+shop.call("XGROUP CREATE", "orders", "billing", "0", "MKSTREAM")
+shop.call("XGROUP", "POLICY", "orders", "billing", "DEADLETTER", "dead")
+shop.run()
+"""
+# It bills ten orders at a time, the newest first.
+OVERTAKES = f"""
+import sys
+sys.path.insert(0, {str(EXAMPLE)!r})
+from orders import Shop
+class Overtakes(Shop):
+    def receive(self):
+        self.read(">")
+        entries = self.read("0")
+        return entries[::-1] if len(entries) == 10 else []
+Overtakes().run()
+"""
 STOPS_AT_ERROR = f"""
 import contextlib, itertools, sys, time
 sys.path.insert(0, {str(EXAMPLE)!r})
@@ -88,6 +125,36 @@ class Judge(Case):
         finding = failed_checks(self.report(done, 4, "failed"))["--exactly-once"]
         self.assertIn("acknowledged without a result", finding["problem"])
         self.assertIn("kill the program", finding["cases"][0]["fault"])
+
+    def test_lost_requests_find_a_producer_that_drops_orders(self):
+        options = ["--seed=1", "--for=16s", "--grace=3s", "--no-gaps", "orders", "order"]
+        done = self.dev("chaos", *options, "--", sys.executable, "-c", DROPS_ORDERS)
+        finding = failed_checks(self.report(done, 4, "failed"))["--no-gaps"]
+        self.assertIn("never stored in orders", finding["problem"])
+        self.assertIn("lose requests", [case["fault"] for case in finding["cases"]])
+
+    def test_dead_letters_fail_only_the_check_that_limits_them(self):
+        options = ["--for=12s", "--grace=3s", "--exactly-once", "orders", "order", "invoices", "--max-dead-letters=2"]
+        done = self.chaos(LOST_REPLIES, *options, "--", sys.executable, "-c", GIVES_UP, **ENDLESS)
+        found = failed_checks(self.report(done, 4, "failed"))
+        self.assertEqual(list(found), ["--max-dead-letters"])
+        self.assertEqual({case["fault"] for case in found["--max-dead-letters"]["cases"]}, {None})
+        self.assertRegex((self.folder / "timeline.html").read_text(), r"found a mistake \([1-9]\d* dead letters\)")
+
+    def test_a_result_that_overtakes_one_of_its_key_is_found(self):
+        options = ["--for=12s", "--grace=3s", "--exactly-once", "orders", "order", "invoices", "--in-order", "orders", "customer"]
+        done = self.chaos("", *options, "--", sys.executable, "-c", OVERTAKES, **ENDLESS)
+        case = failed_checks(self.report(done, 4, "failed"))["--in-order"]["cases"][0]
+        self.assertRegex(case["subject"], r"^customer=\d: order=\d+ came after order=\d+$")
+
+    def test_a_starved_run_blames_no_program(self):
+        # The program stops the nodes for most of the time, as a busy machine would. The run does not know that as a fault.
+        script = """
+            nodes=$(cat "$MILLSTREAM_LOCAL_DIR"/?.pid)
+            for _ in $(seq 30); do kill -STOP $nodes; sleep 0.3; kill -CONT $nodes; sleep 0.01; done
+            exit 1"""
+        done = self.chaos("", "--for=1m", "--must-exit", "--", "sh", "-c", script)
+        self.assertIn("overloaded", self.report(done, 2, "not_judged")["program"]["starvation"])
 
     def test_a_kill_finds_forgotten_pending_entries(self):
         done = self.chaos("", "--for=30s", "--grace=1s", "--nothing-pending", "--", *program("forgets-pending"), **ENDLESS)
@@ -160,6 +227,7 @@ class Judge(Case):
         self.assert_exit(self.dev("chaos", "--must-exit"), 2, "need that program")
         self.assert_exit(self.dev("chaos", "--for=10s", "--max-pause=10s", "--", "true"), 2, "--for 18s")
         self.assert_exit(self.dev("chaos", "--exactly-once", "orders", "order", "orders", "--", "true"), 2, "another stream")
+        self.assert_exit(self.dev("chaos", "--in-order", "orders", "customer", "--", "true"), 2, "needs --exactly-once orders")
         self.assertEqual(list(self.folder.iterdir()), [])
 
     def test_parallel_runs_have_their_own_pages(self):
