@@ -17,15 +17,15 @@ Usage: deploy/bench/queue.sh [--backlogs LIST] [--parts LIST] [--no-bullmq] [--s
                              [--limit SECONDS] [--attach COMMAND]
 
 Runs a queue with 1,000 unequal tenants, jobs of 1 kB, retries, a retention and an archive on three nodes, and the same jobs with BullMQ
-on one Redis with `appendfsync always`. Then measures single costs of such a queue on one node. Each row gets new servers, whose data is
-in TMPDIR, by default /var/tmp. Prints Markdown, and fails if a load does. deploy/bench/README.md has the method.
+on three nodes and on one Redis with `appendfsync always`. Then measures single costs of such a queue on one node. Each row gets new
+servers, whose data is in TMPDIR, by default /var/tmp. Prints Markdown, and fails if a load does. deploy/bench/README.md has the method.
 
 Downloads Redis 8.8 with micromamba, and BullMQ with npm. Builds Millstream, unless MILLSTREAM_NODE names a node or MILLSTREAM_NO_BUILD=1.
 The nodes inherit the environment, such as MILLSTREAM_ENGINE. A list has commas, and can be `none`.
 
   --backlogs LIST     the jobs that wait; the CPU times are compared with those of the first [0,100000,1000000]
   --parts LIST        the loads on one node [tenants,groups,capped-1k,capped-8k]
-  --no-bullmq         measures only Millstream
+  --no-bullmq         measures only our library
   --seconds N         duration of a round, at least 5 [5]
   --rounds N          the rounds at the highest rate, and those at half of it [3]
   --warm-up SECONDS   time at the highest rate before the first round [5]
@@ -35,7 +35,7 @@ The nodes inherit the environment, such as MILLSTREAM_ENGINE. A list has commas,
 TEXT
 }
 
-backlogs=0,100000,1000000 parts=tenants,groups,capped-1k,capped-8k systems=(Millstream BullMQ)
+backlogs=0,100000,1000000 parts=tenants,groups,capped-1k,capped-8k systems=(Millstream BullMQ-on-nodes BullMQ)
 seconds=5 rounds=3 warm_up=5 limit=900 attach=
 while (($# > 0)); do
   case $1 in
@@ -101,11 +101,12 @@ measure_queue() {
     mkdir "$SERVERS_DIR/archive"
     MILLSTREAM_ARCHIVE=$SERVERS_DIR/archive servers_start_nodes nodes 3
     leader=$(leader_index)
-    name='Millstream, three nodes' address=$SERVERS_HOST:${SERVERS_RESP_PORTS[leader]} attached=$attach
+    name='BullMQ, three nodes' address=$SERVERS_HOST:${SERVERS_RESP_PORTS[leader]}
+    if [[ $1 == Millstream ]]; then name='our library, three nodes' attached=$attach; fi
     endpoints=$(cluster_join "${SERVERS_CLIENT_PORTS[@]/#/$SERVERS_HOST:}")
     pids=("${SERVERS_NODE_PIDS[@]:leader}" "${SERVERS_NODE_PIDS[@]:0:leader}")
   fi
-  load queue.mjs "$1" "$2" "$warm_up" "$seconds" "$rounds" "$address" "$endpoints" "$attached" "${pids[@]}" || note=' (**failed**)'
+  load queue.mjs "${1%-on-nodes}" "$2" "$warm_up" "$seconds" "$rounds" "$address" "$endpoints" "$attached" "${pids[@]}" || note=' (**failed**)'
   [[ $1 == BullMQ || $(leader_index) == "$leader" ]] || note+=' (**the leader has changed**)'
   [[ -z $note ]] || status=1
   remove_servers
