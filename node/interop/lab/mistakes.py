@@ -1,4 +1,4 @@
-"""How often the documented command finds the mistakes of client/examples/chaos and of shops/, and whether it blames a correct program.
+"""Whether the documented command finds the mistakes of client/examples/chaos and shops/, and blames no correct program.
 
 A language model wrote the programs in shops/ from a description of the shop, without sight of the checks.
 """

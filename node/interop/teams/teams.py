@@ -1,8 +1,8 @@
 """Three teams share three nodes on loopback, and the team `shop` makes one mistake in each run. Needs Linux, root and mkfs.ext4.
 
-The teams are created by the commands in docs/operations/teams.md. With those limits, the other two must get no error and wait at most
-0.3 s, and `millstream top` must name `shop` first. One of them uses Redis at the node of `shop`, which is the leader, and one
-gRPC at a follower.
+The teams are created by the commands in docs/operations/teams.md. With those limits, the other two must get no error and wait
+at most 0.3 s, and `millstream top` must name `shop` first. One of them uses Redis at the node of `shop`, which is the leader,
+and one gRPC at a follower.
 """
 
 import argparse
