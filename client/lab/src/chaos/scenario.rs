@@ -63,6 +63,7 @@ enum Verb {
     Partition,
     Slow,
     LoseReplies,
+    LoseRequests,
     Heal,
 }
 
@@ -102,7 +103,11 @@ impl Table {
     fn step(&self, nodes: usize) -> Result<Step, Mistake> {
         let verb = *self.r#do.get_ref();
         let optional_keys = [
-            ("target", self.target.as_ref().map(Spanned::span), verb != Verb::LoseReplies),
+            (
+                "target",
+                self.target.as_ref().map(Spanned::span),
+                !matches!(verb, Verb::LoseReplies | Verb::LoseRequests),
+            ),
             ("other", self.other.as_ref().map(Spanned::span), verb == Verb::Partition),
             ("one_way", self.one_way.as_ref().map(Spanned::span), verb == Verb::Partition),
             ("delay", self.delay.as_ref().map(Spanned::span), verb == Verb::Slow),
@@ -131,6 +136,7 @@ impl Table {
                 Fault::Slow(target?, parse_delay(delay.get_ref()).map_err(|problem| (delay.span(), problem))?)
             }
             Verb::LoseReplies => Fault::LoseReplies,
+            Verb::LoseRequests => Fault::LoseRequests,
             Verb::Heal => Fault::Heal(named),
         };
         fault
@@ -239,6 +245,12 @@ mod tests {
     fn a_file_from_windows_is_read() {
         let steps = parse("\u{feff}[[step]]\r\nat = '1s'\r\ndo = 'heal'\r\n", 3);
         assert_eq!(steps, Ok(vec![Step { at: Duration::from_secs(1), fault: Fault::Heal(None), lasts: None }]));
+    }
+
+    #[test]
+    fn a_scenario_can_lose_requests() {
+        let steps = parse("[[step]]\nat = '1s'\ndo = 'lose-requests'\n", 3).expect("valid");
+        assert_eq!(steps[0].fault, Fault::LoseRequests);
     }
 
     #[test]

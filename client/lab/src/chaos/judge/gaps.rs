@@ -40,9 +40,9 @@ pub(super) fn check(values: &Values, column: &Column, due_ms: u64, faults: &[Fau
             gaps.push((missing, *before, *after));
         }
     }
-    // For example, the values are times or random.
-    if !has_neighbours {
-        return ProgramCheck::not_judged(name(values), "no two values are consecutive numbers".to_owned());
+    // For example, the values are times, or a few that recur.
+    if !has_neighbours || 2 * numbered.len() < column.entries.len() {
+        return ProgramCheck::not_judged(name(values), "the values do not come from a counter".to_owned());
     }
     gaps.sort_by_key(|(_, before, _)| before.at_ms);
     let cases = gaps.iter().take(CASES_MAX).map(|(missing, before, after)| {
@@ -95,13 +95,19 @@ mod tests {
     }
 
     #[test]
-    fn a_gap_after_the_repair_may_still_be_filled() {
+    fn a_gap_at_the_end_may_still_be_filled() {
         assert_eq!(judge(&["1", "2", "4"], 1_500).result, Judgement::Passed);
     }
 
     #[test]
     fn values_that_are_no_counter_are_not_judged() {
-        for orders in [&["1", "2", "three"][..], &["1000", "1107", "1213"], &["1", "2", "99999999999999999999"], &[]] {
+        for orders in [
+            &["1", "2", "three"][..],
+            &["1000", "1107", "1213"],
+            &["a0", "a1", "a0", "a1", "a0"],
+            &["1", "2", "99999999999999999999"],
+            &[],
+        ] {
             assert_eq!(judge(orders, 9_000).result, Judgement::NotJudged, "{orders:?}");
         }
         let trimmed = Column { missed: 1, ..column(&[1, 2, 4], Some("order")) };

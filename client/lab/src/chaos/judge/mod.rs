@@ -42,6 +42,8 @@ const IN_PROGRESS_MS: u64 = 1_000;
 const STANDSTILL_CAUSE_MS: u64 = 1_500;
 /// A producer that usually appends this often meets each longer loss of requests.
 const APPEND_INTERVAL_MS_MAX: u64 = 1_500;
+/// Without a fault, an append that a later one has overtaken is stored within this time.
+const APPEND_MS_MAX: u64 = 5_000;
 const VERIFY_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// What is known about the run of a program.
@@ -111,11 +113,12 @@ impl Judge<'_> {
             });
             checks.push(check.unwrap_or_else(unread(duplicates::name(values))));
         }
+        let gaps_due_ms = self.due_ms.max(self.end_ms.saturating_sub(APPEND_MS_MAX));
         for values in no_gaps {
             let column = self.ledger.complete(self.cluster, self.client, values).await;
             let check = column.map(|it| {
                 unless_untested(
-                    gaps::check(values, &it, self.due_ms, self.faults),
+                    gaps::check(values, &it, gaps_due_ms, self.faults),
                     self.without_lost_request(&it).or(without_fault),
                 )
             });

@@ -65,6 +65,10 @@ pub(super) fn check(values: &Values, keys: &Column, evidence: &Evidence, faults:
     if compared == 0 {
         return ProgramCheck::not_judged(name(values), "no key has several results".to_owned());
     }
+    if 0 < late && !evidence.has_all_dead_letters() {
+        let reason = "a result came late, but it may belong to a dead letter that was redriven";
+        return ProgramCheck::not_judged(name(values), reason.to_owned());
+    }
     let finding = (0 < late).then(|| Finding {
         problem: format!(
             "{} of {} processed after a later entry of the same key.",

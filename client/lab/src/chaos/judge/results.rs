@@ -42,9 +42,13 @@ enum Fate {
 }
 
 impl Evidence {
-    /// Whether the lab has seen all results and dead letters.
     pub(super) fn has_all_results(&self) -> bool {
-        self.results.iter().chain(&self.dead_letters).all(|column| column.missed == 0)
+        self.results.iter().all(|column| column.missed == 0)
+    }
+
+    /// False after a redrive, which deletes its dead letters.
+    pub(super) fn has_all_dead_letters(&self) -> bool {
+        self.dead_letters.iter().all(|column| column.missed == 0)
     }
 
     pub(super) fn dead_values(&self) -> BTreeSet<u64> {
@@ -88,6 +92,10 @@ pub(super) fn check(expected: &Results, evidence: &Evidence, faults: &[Fault]) -
     let dead = evidence.dead_values();
     let (buried, missing): (Vec<&Seen>, Vec<_>) =
         due.iter().filter(|entry| !stored.contains_key(&entry.value)).partition(|entry| dead.contains(&entry.value));
+    if !evidence.has_all_dead_letters() && missing.iter().any(|entry| evidence.fate(entry.id) == Fate::Acknowledged) {
+        let reason = "an entry has no result, but it may have been a dead letter that was deleted";
+        return ProgramCheck::not_judged(name, reason.to_owned());
+    }
 
     let (mut problems, mut advice, mut cases) = (Vec::new(), Vec::new(), Vec::new());
     for fate in [Fate::Acknowledged, Fate::Pending, Fate::Undelivered, Fate::WithoutGroup] {
@@ -204,6 +212,16 @@ mod tests {
         );
         assert_eq!(cases[0].subject, "order=2 has no result");
         assert!(advice.ends_with("only if the acknowledgement succeeds."), "{advice}");
+    }
+
+    #[test]
+    fn a_redrive_prevents_the_verdict_only_if_a_result_is_missing() {
+        let after_redrive = |invoices| {
+            let dead_letters = vec![Column { missed: 1, ..Column::default() }];
+            judge(&Evidence { dead_letters, ..evidence(invoices) }, &[]).result
+        };
+        assert_eq!(after_redrive(&[1, 2, 4, 5, 3]), Judgement::Passed);
+        assert_eq!(after_redrive(&[1, 2, 4, 5]), Judgement::NotJudged);
     }
 
     #[test]
