@@ -71,6 +71,7 @@ def pages(build: Path) -> str:
             "policy set orders billing --lease=1h",
             "read-group billing ada orders=>",
             "schedule add orders --delay=1h item=pen",
+            "schedule repeat orders yearly item=calendar --cron=@yearly",
             "append events item=book",
             "group create events audit 0",
             "trim events --maxlen=0",
