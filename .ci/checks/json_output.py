@@ -263,14 +263,17 @@ def local_cluster(cli: Recorder) -> None:
 
 
 def chaos(cli: Recorder) -> None:
-    """The program has pauses, exits before the scenario's step, and fails a check by making a node crash."""
+    """The program has pauses, exits before the scenario's last step, and fails a check by making a node crash."""
     millstream = shlex.quote(str(cli.programs.build / "millstream"))
-    (cli.programs.folder / "scenario.toml").write_text('step = [{at = "30m", do = "heal"}]')
+    # A stream has a pause only if it stops during a fault, and continues later.
+    steps = 'step = [{at = "0s", do = "slow", target = "2", delay = "1ms"}, {at = "30m", do = "heal"}]'
+    (cli.programs.folder / "scenario.toml").write_text(steps)
     # One process appends all entries. With a second for the start of each, the stream would count as quiet, and have no pauses.
     (cli.programs.folder / "program.sh").write_text(
         f"""for n in $(seq 40); do echo '{{"item": "1"}}'; sleep 0.1; done | {millstream} append orders --jsonl -\n"""
         f"{millstream} group create orders billing 0\n"
         'kill -ALRM "$(cat "$MILLSTREAM_LOCAL_DIR/3.pid")"; sleep 6\n'
+        f"{millstream} append orders item=2; sleep 1\n"
     )
     paths = (".checks[].failure", ".program.streams[].pauses[]", ".program.groups[].pauses[]")
     cli.repeat("dev chaos --scenario=scenario.toml -- sh program.sh", *paths)
