@@ -66,8 +66,8 @@ sources_hash() (
   cd "$CLUSTER_ROOT"
   {
     rustc --version
-    find Cargo.{toml,lock} .cargo node proto deploy/man-pages deploy/bench/pgo.sh -type f ! -name '*.md' ! -path '*/tests/*' -print0 |
-      LC_ALL=C sort -z | xargs -0 sha256sum
+    find Cargo.{toml,lock} .cargo node proto deploy/man-pages deploy/bench/pgo.sh -type f ! -name '*.md' ! -path '*/tests/*' \
+      ! -path 'node/interop/*' ! -path 'node/process-tests/*' -print0 | LC_ALL=C sort -z | xargs -0 sha256sum
   } | sha256sum
 )
 
