@@ -77,7 +77,8 @@ class Chaos(Case):
         streams = {stream["stream"]: stream for stream in program["streams"]}
         appended = {name: stream["appended"] for name, stream in streams.items()}
         self.assertEqual(appended, {"orders": 10, "jobs": 3, "dead": 3, "ticks": 40})
-        self.assertTrue(any(pause["end_ms"] - pause["start_ms"] >= 2000 for pause in streams["ticks"]["pauses"]), streams)
+        # The producer rests by itself: the run has no fault.
+        self.assertEqual(streams["ticks"]["pauses"], [])
 
     def test_exit_code_1_keeps_the_data_of_a_planted_bug(self):
         report = find(self, "batches are whole")

@@ -123,7 +123,7 @@ class Judge(Case):
         checks = ["--exactly-once", "orders", "order", "invoices"]
         done = self.chaos("", "--for=30s", "--grace=1s", *checks, "--", *program("acknowledges-first"), **ENDLESS)
         finding = failed_checks(self.report(done, 4, "failed"))["--exactly-once"]
-        self.assertIn("acknowledged without a result", finding["problem"])
+        self.assertIn("acknowledged or skipped without a result", finding["problem"])
         self.assertIn("kill the program", finding["cases"][0]["fault"])
 
     def test_lost_requests_find_a_producer_that_drops_orders(self):
