@@ -712,6 +712,19 @@ async fn truncated_results_are_marked() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_retention_that_drops_acked_by_omission_causes_a_warning() {
+    let cluster = Cluster::default();
+    let node = cluster.start_tcp().await;
+    let (code, _, stderr) = millstream(&node, &["configure", "orders", "--maxlen=0"]);
+    assert_eq!((code, stderr.contains("drops `--references acked`")), (0, true), "{stderr}");
+    // These print no warning.
+    stdout(&node, "configure orders --maxlen=0 --references=acked");
+    stdout(&node, "configure orders --maxlen=0 --references=keep");
+    stdout(&node, "configure orders --no-retention");
+    stdout(&node, "configure orders --idempotency-keys=5");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_stream_is_described_in_full() {
     let cluster = Cluster::default();
     let node = cluster.start_tcp().await;

@@ -385,7 +385,7 @@ impl StreamService for Node {
         trim(TrimRequest) -> TrimResponse,
         inspect_stream(InspectStreamRequest) -> InspectStreamResponse = |_world| details();,
         set_last_id(SetLastIdRequest) -> SetLastIdResponse,
-        configure_stream(ConfigureStreamRequest) -> ConfigureStreamResponse,
+        configure_stream(ConfigureStreamRequest) -> ConfigureStreamResponse = |_world| pb::ConfigureStreamResponse::default();,
         set_capacity(SetCapacityRequest) -> SetCapacityResponse,
         get_capacity(GetCapacityRequest) -> GetCapacityResponse,
         set_key_field(SetKeyFieldRequest) -> SetKeyFieldResponse,
@@ -396,7 +396,10 @@ impl StreamService for Node {
         delete_all(DeleteAllRequest) -> DeleteAllResponse,
         list_streams(ListStreamsRequest) -> ListStreamsResponse,
         delete_stream(DeleteStreamRequest) -> DeleteStreamResponse,
-        get_stream(GetStreamRequest) -> GetStreamResponse = |_world| pb::GetStreamResponse::default();,
+        get_stream(GetStreamRequest) -> GetStreamResponse = |_world| pb::GetStreamResponse {
+            config: details().stream.and_then(|stream| stream.config),
+            ..Default::default()
+        };,
     }
 
     fn append<'a, 'b>(&'a self, request: Request<pb::AppendRequest>) -> Answer<'b, pb::AppendResponse>

@@ -3,11 +3,12 @@
 use std::time::Duration;
 
 use clap::Args;
-use millstream_client::{ConfigureStream, EntryId, Operation, OperationResult, Retention, StreamConfig};
+use millstream_client::{Client, ConfigureStream, EntryId, Error, Operation, OperationResult, Retention, StreamConfig};
 use serde_json::{Value, json};
 
+use crate::confirm;
 use crate::error::CliError;
-use crate::output::Output;
+use crate::output::{Output, warn};
 use crate::parse::{self, References};
 use crate::verb::{Verb, mismatch};
 
@@ -68,6 +69,32 @@ impl RetentionArgs {
         let retention =
             Retention { max_length, min_id, max_age, max_bytes, references: references.unwrap_or_default().into() };
         (no_retention || retention != Retention::default()).then_some(retention)
+    }
+}
+
+impl Configure {
+    /// Asks before a retention loses `acked` only because the flag is missing. Without a terminal it warns, so that scripts continue.
+    pub(crate) async fn check_references(&self, client: &Client) -> Result<(), CliError> {
+        let has_limits = self.retention.retention().is_some() && !self.retention.no_retention;
+        if !has_limits || self.retention.references.is_some() {
+            return Ok(());
+        }
+        let present = match client.get_stream_settings(&self.stream).await {
+            Ok(settings) => settings.retention.references,
+            // The stream may not exist, or the user may lack the permission.
+            Err(Error::Refused { .. }) => return Ok(()),
+            Err(error) => return Err(error.into()),
+        };
+        if present != millstream_client::References::Acked {
+            return Ok(());
+        }
+        warn(format_args!(
+            "the new retention drops `--references acked`, so it also deletes unread and pending entries. Repeat that flag to keep them"
+        ));
+        match confirm::ask("Replace the retention?")? {
+            Some(false) => Err(CliError::Usage("nothing was changed".to_owned())),
+            Some(true) | None => Ok(()),
+        }
     }
 }
 
