@@ -170,6 +170,24 @@ impl View {
         ))
     }
 
+    /// A warning, without a final period, if one node serves alone while other endpoints belong to no cluster.
+    ///
+    /// In a larger cluster, such an endpoint is a new node that waits for `cluster add`.
+    pub(crate) fn lone_member_warning(&self) -> Option<String> {
+        let [member] = self.members() else { return None };
+        let is_outside = |status: &&NodeStatus| status.cluster_id.is_empty() && status.node_id != member.node_id;
+        let outside: BTreeSet<u64> = self.statuses().filter(is_outside).map(|status| status.node_id).collect();
+        if outside.is_empty() {
+            return None;
+        }
+        Some(format!(
+            "node {} serves alone, without {}. Unless `cluster add` is to follow, its first start lacked initial-members: see \
+             docs/operations/install.md",
+            member.node_id,
+            nodes(&outside)
+        ))
+    }
+
     /// The leader's id, as far as known.
     pub(crate) fn leader_id(&self) -> Option<u64> {
         let newest = self.statuses().filter(|status| status.leader_id != 0).max_by_key(|status| status.term);

@@ -17,6 +17,7 @@ Exit codes:
   1  degraded: it serves, but a member is down, behind, short of disk space, has a slow disk or another state,
      or it has three or more members and would not survive the loss of a voter,
      or it has fewer voters than before, or a standby lacks a node,
+     or it has one member while other endpoints belong to no cluster,
      or a node's clock or the cluster's time is more than 2 s off,
      or members cannot connect to each other, or differ in a flag that must agree,
      or the archive needs attention, or the node is held,
@@ -129,7 +130,8 @@ impl Health {
             let verdict = if view.is_silent() { Verdict::Unavailable } else { Verdict::Unknown };
             return (verdict, view.errors().collect());
         }
-        let problems = dangers(view, self.max_lag);
+        let mut problems = dangers(view, self.max_lag);
+        problems.extend(view.lone_member_warning());
         // Without the leader's status, the facts of a follower say who answers the leader.
         let mut facts = view.reports().filter_map(|report| report.health_facts.first());
         let follower = facts.find(|it| view.leader().is_none() && Some(it.leader_id) == view.leader_id());
@@ -151,7 +153,7 @@ impl Health {
 
 #[cfg(test)]
 mod tests {
-    use millstream_client::{Error, NodeRole};
+    use millstream_client::{Error, NodeRole, NodeStatus};
     use millstream_proto::admin::v1::HealthFacts;
 
     use super::*;
@@ -219,6 +221,20 @@ mod tests {
             "node 3 has no vote until `millstream cluster promote 3`",
         ];
         check(&cluster, Verdict::Degraded, &problems);
+    }
+
+    #[test]
+    fn a_node_that_serves_without_the_other_endpoints_is_degraded() {
+        let mut cluster = view(2, &[]);
+        report(&mut cluster, 1).status.members.truncate(1);
+        for node_id in [2, 3] {
+            report(&mut cluster, node_id as usize).status = NodeStatus { node_id, ..NodeStatus::default() };
+        }
+        let problem = "node 1 serves alone, without nodes 2, 3. Unless `cluster add` is to follow, its first start lacked \
+                       initial-members: see docs/operations/install.md";
+        check(&cluster, Verdict::Degraded, &[problem]);
+        cluster.asked.truncate(1);
+        check(&cluster, Verdict::Healthy, &[]);
     }
 
     #[test]
