@@ -1,4 +1,7 @@
 import asyncio
+import os
+import subprocess
+import sys
 from concurrent.futures import ThreadPoolExecutor
 
 import millstream as m
@@ -12,6 +15,25 @@ class Producer(Case):
         self.assertEqual([result.result(0) for result in results], [entry.id for entry in self.client.range(self.stream)])
         self.assertEqual(self.numbers(), list(range(300)))
         self.assertRaises(m.ClosedError, producer.send, {"n": "late"})
+
+    def test_a_producer_that_was_not_closed_warns_of_its_lost_entries(self):
+        def errors(program):
+            environment = {**os.environ, "MILLSTREAM_ENDPOINTS": ",".join(self.client.options.addresses())}
+            start = f"import asyncio, millstream as m\nstream = {self.stream!r}\n"
+            command = [sys.executable, "-c", start + program]
+            return subprocess.run(command, env=environment, capture_output=True, text=True, check=True, timeout=120).stderr
+
+        forgets = """
+async def main():
+    async with m.AsyncClient() as client:
+        producer = m.AsyncProducer(client, stream)
+        for number in range(3):
+            await producer.send({"n": number})
+asyncio.run(main())"""
+        self.assertIn("was not closed; entries that may be lost: 3", errors(forgets))
+        self.assertNotIn("was not closed", errors("m.Producer(m.Client(), stream).send({'n': 1}).result()"))
+        client = "client = m.Client()\nproducer = m.Producer(client, stream)\nclient.close()\n"
+        self.assertIn("entries that may be lost: 1", errors(client + "producer.send({'n': 1})"))
 
     def test_threads_share_a_producer(self):
         with m.Producer(self.client, self.stream, max_entries=8) as producer, ThreadPoolExecutor(4) as threads:

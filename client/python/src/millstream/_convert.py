@@ -253,6 +253,8 @@ def to_schedule(
         raise invalid("name", "must not be empty")
     if (delay is None) == (at is None):
         raise invalid("due", "exactly one of delay and at is needed")
+    if at is not None and not isinstance(at, datetime):
+        raise invalid("at", "must be a datetime")
     return delivery.ScheduleRequest(
         stream=stream,
         fields=to_fields(fields),

@@ -6,6 +6,7 @@ import logging
 import math
 import os
 import time
+import weakref
 from collections import deque
 from collections.abc import Iterator
 from concurrent.futures import Future
@@ -67,6 +68,19 @@ class _Queued:
         return self.operation.append.request.key
 
 
+@dataclass(slots=True)
+class _Unconfirmed:
+    """Counts the entries that are not stored, and whose failure no flush has reported. It outlives its producer."""
+
+    stream: str
+    process_id: int
+    count: int = 0
+
+    def warn(self) -> None:
+        if self.count and self.process_id == os.getpid():
+            log.warning("the producer of the stream %r was not closed; entries that may be lost: %d", self.stream, self.count)
+
+
 class AsyncProducer:
     """Appends entries to one stream in the order of `send`, each at most once, also across a failover.
 
@@ -102,6 +116,9 @@ class AsyncProducer:
         self._progress = asyncio.Event()
         self._sender: asyncio.Task[None] | None = None
         self._first_error: Exception | None = None
+        self._unconfirmed = _Unconfirmed(self._stream, self._process_id)
+        # At the latest when the process exits.
+        weakref.finalize(self, self._unconfirmed.warn)
 
     def _forget_inherited_entries(self) -> None:
         """The parent of a fork appends the entries that it has queued."""
@@ -144,6 +161,7 @@ class AsyncProducer:
         # Lets the futures of `send` receive their results.
         await asyncio.sleep(0)
         error, self._first_error = self._first_error, None
+        self._unconfirmed.count = self._accepted - self._finished
         if error is not None:
             raise error
 
@@ -178,6 +196,7 @@ class AsyncProducer:
                 await self._wait_for_progress()
             self._queue.append(queued)
             self._accepted += 1
+            self._unconfirmed.count += 1
             self._bytes += queued.size
         if self._sender is None or self._sender.done():
             self._sender = asyncio.create_task(self._send_all())
@@ -241,6 +260,7 @@ class AsyncProducer:
     def _finish(self, entries: list[_Queued], outcomes: list[EntryId | Exception]) -> None:
         for queued, outcome in zip(entries, outcomes, strict=True):
             if isinstance(outcome, EntryId):
+                self._unconfirmed.count -= 1
                 queued.result.set_result(outcome)
             else:
                 queued.result.set_exception(outcome)
