@@ -63,7 +63,8 @@ cp "$here/package/node.toml" "$doc"
 # The manual, with its pages outside docs/ and the files that its tasks need. The layout of the repository keeps the links valid.
 mapfile -t pages < <(sed -n 's|.*](\.\./\(.*\))$|\1|p' "$CLUSTER_ROOT/docs/SUMMARY.md")
 tar --create --directory="$CLUSTER_ROOT" --exclude=docs/site docs "${pages[@]}" proto/{millstream/{v1,admin},service_config.json} \
-  deploy/{prometheus/{alerts.yaml,grafana.json},haproxy/{haproxy,grpc}.cfg,nginx/grpc.conf} | tar --extract --no-same-owner --directory="$doc"
+  deploy/{prometheus/{alerts.yaml,grafana.json},haproxy/{haproxy,grpc}.cfg,nginx/grpc.conf,helm/millstream} |
+  tar --extract --no-same-owner --directory="$doc"
 (cd "$CLUSTER_ROOT" && python3 "$here/package/licences.py") >"$doc/copyright"
 install -D -m 644 -t "$tree/lib/systemd/system" "$here/systemd/millstream-node.service"
 # The sources may be private to their owner.

@@ -1,7 +1,7 @@
 """Copies the pages of docs/SUMMARY.md, and all files that they link to, into a source folder for mdBook.
 
 mdBook reads one folder, but the pages are all over the repository. The copy has the same layout, so docs/NAME.md becomes
-docs/NAME.html. A README becomes the index of its folder, and a linked folder without one gets a list of its files. Markdown
+docs/NAME.html. A listed README becomes the index of its folder, and any other linked folder gets a list of its files. Markdown
 outside docs/ that is not listed is for developers, and is copied like source code.
 
 Usage, in the top folder of the repository: stage.py DESTINATION
@@ -56,7 +56,7 @@ class Site:
         """Returns the place of a link's target in the copy, or None if the target does not exist."""
         if target == SUMMARY:
             return Path("toc.html")
-        if target / "README.md" in self.files:
+        if target / "README.md" in self.pages:
             target /= "README.md"
         if target not in self.files:
             return self.add_folder(target)
