@@ -717,6 +717,8 @@ async fn a_retention_that_drops_acked_by_omission_causes_a_warning() {
     let node = cluster.start_tcp().await;
     let (code, _, stderr) = millstream(&node, &["configure", "orders", "--maxlen=0"]);
     assert_eq!((code, stderr.contains("drops `--references acked`")), (0, true), "{stderr}");
+    let (_, _, stderr) = millstream_with(&node, &["batch", "-"], "configure orders --maxlen=0");
+    assert!(stderr.contains("of orders drops `--references acked`"), "{stderr}");
     // These print no warning.
     stdout(&node, "configure orders --maxlen=0 --references=acked");
     stdout(&node, "configure orders --maxlen=0 --references=keep");

@@ -72,6 +72,9 @@ impl Batch {
             batch = batch.last_id(stream, id);
         }
         for (number, verb) in &lines {
+            if let OperationVerb::Configure(configure) = verb {
+                configure.check_references(client).await?;
+            }
             let operation = verb.verb().operation();
             batch = batch.add(operation.map_err(|problem| CliError::Usage(format!("line {number}: {problem}")))?);
         }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use clap::builder::NonEmptyStringValueParser;
 use clap::{Args, Subcommand};
 use futures::{Stream, TryStreamExt};
-use millstream_client::{Client, Defaults, Error, OffloadLimits, Policy, SettingChange};
+use millstream_client::{Client, Defaults, Error, OffloadLimits, Policy, Retention, SettingChange};
 use millstream_text::escape::{self, bytes_as_json, bytes_as_text};
 use millstream_text::{duration, size};
 use serde_json::{Value, json};
@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 use super::capacity::{CapacityArgs, capacity_as_json, capacity_as_text};
 use super::policy::{describe_policy, line};
 use super::policy_options::Settings;
-use super::settings::{RetentionArgs, retention_as_json, retention_as_text};
+use super::settings::{RetentionArgs, confirm_references, retention_as_json, retention_as_text};
 use crate::confirm;
 use crate::error::CliError;
 use crate::output::Output;
@@ -118,11 +118,25 @@ impl Set {
             return Err(CliError::Usage("at least one setting is needed, such as --max-unfinished 10000".to_owned()));
         }
         defaults.policy.iter().for_each(super::policy::check_backoff);
+        if self.retention.omits_references()
+            && let Some(present) = present_retention(client, &self.pattern).await?
+        {
+            confirm_references(&self.pattern, &present)?;
+        }
         let (text, mut json) = describe(self.pattern.as_bytes(), &defaults);
         let done = client.set_defaults(self.pattern, defaults).await?;
         json["replaced"] = done.existed.into();
         json["log_index"] = done.receipt.log_index.into();
         Ok(out.result(format!("{} {text}", if done.existed { "replaced" } else { "set" }), json)?)
+    }
+}
+
+/// `None` if the pattern has no retention, or if the user may not list the defaults.
+async fn present_retention(client: &Client, pattern: &str) -> Result<Option<Retention>, CliError> {
+    match client.list_defaults().await {
+        Ok(all) => Ok(all.into_iter().find(|(name, _)| name == pattern).and_then(|(_, defaults)| defaults.retention)),
+        Err(Error::Refused { .. }) => Ok(None),
+        Err(error) => Err(error.into()),
     }
 }
 

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use clap::Args;
 use millstream_client::{Client, ConfigureStream, EntryId, Error, Operation, OperationResult, Retention, StreamConfig};
+use millstream_text::escape;
 use serde_json::{Value, json};
 
 use crate::confirm;
@@ -70,30 +71,41 @@ impl RetentionArgs {
             Retention { max_length, min_id, max_age, max_bytes, references: references.unwrap_or_default().into() };
         (no_retention || retention != Retention::default()).then_some(retention)
     }
+
+    /// Whether the flags give limits, but do not say what happens to unfinished entries.
+    pub(crate) fn omits_references(&self) -> bool {
+        self.retention().is_some() && !self.no_retention && self.references.is_none()
+    }
+}
+
+/// Asks before a retention loses `acked` only because the flag is missing. Without a terminal it warns, so that scripts continue.
+///
+/// `owner` is the stream or the pattern that has the `present` retention.
+pub(crate) fn confirm_references(owner: &str, present: &Retention) -> Result<(), CliError> {
+    if present.references != millstream_client::References::Acked {
+        return Ok(());
+    }
+    warn(format_args!(
+        "the new retention of {} drops `--references acked`, so it also deletes unread and pending entries. Repeat that flag to keep them",
+        escape::line(owner)
+    ));
+    match confirm::ask("Replace the retention?")? {
+        Some(false) => Err(CliError::Usage("nothing was changed".to_owned())),
+        Some(true) | None => Ok(()),
+    }
 }
 
 impl Configure {
-    /// Asks before a retention loses `acked` only because the flag is missing. Without a terminal it warns, so that scripts continue.
+    /// See [`confirm_references`].
     pub(crate) async fn check_references(&self, client: &Client) -> Result<(), CliError> {
-        let has_limits = self.retention.retention().is_some() && !self.retention.no_retention;
-        if !has_limits || self.retention.references.is_some() {
+        if !self.retention.omits_references() {
             return Ok(());
         }
-        let present = match client.get_stream_settings(&self.stream).await {
-            Ok(settings) => settings.retention.references,
+        match client.get_stream_settings(&self.stream).await {
+            Ok(settings) => confirm_references(&self.stream, &settings.retention),
             // The stream may not exist, or the user may lack the permission.
-            Err(Error::Refused { .. }) => return Ok(()),
-            Err(error) => return Err(error.into()),
-        };
-        if present != millstream_client::References::Acked {
-            return Ok(());
-        }
-        warn(format_args!(
-            "the new retention drops `--references acked`, so it also deletes unread and pending entries. Repeat that flag to keep them"
-        ));
-        match confirm::ask("Replace the retention?")? {
-            Some(false) => Err(CliError::Usage("nothing was changed".to_owned())),
-            Some(true) | None => Ok(()),
+            Err(Error::Refused { .. }) => Ok(()),
+            Err(error) => Err(error.into()),
         }
     }
 }
