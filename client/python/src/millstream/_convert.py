@@ -253,7 +253,7 @@ def to_schedule(
         raise invalid("name", "must not be empty")
     if (delay is None) == (at is None):
         raise invalid("due", "exactly one of delay and at is needed")
-    if at is not None and not isinstance(at, datetime):
+    if at is not None and not hasattr(at, "timestamp"):
         raise invalid("at", "must be a datetime")
     return delivery.ScheduleRequest(
         stream=stream,
