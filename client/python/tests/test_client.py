@@ -107,7 +107,8 @@ class Calls(Case):
         later = [self.client.schedule(self.stream, {"n": "1"}, delay=hours * 3600) for hours in (1, 2)]
         self.assertEqual(self.client.list_scheduled(self.stream), [m.Entry(ticket, ((b"n", b"1"),)) for ticket in later])
         self.assertEqual(self.client.cancel_scheduled(self.stream, later), 2)
-        self.assertRaisesRegex(m.InvalidArgumentError, "must be a datetime", self.client.schedule, self.stream, {"n": "2"}, at=1.5)
+        with self.assertRaisesRegex(m.InvalidArgumentError, "must be a datetime"):
+            self.client.schedule(self.stream, {"n": "2"}, at=1.5)
         self.client.schedule(self.stream, {"n": "2"}, at=datetime.now(timezone.utc))
         self.assertEqual(until(self.numbers), [2])
 
