@@ -122,7 +122,14 @@ measure_queue() {
 }
 
 for backlog in "${backlog_list[@]}"; do
-  for system in "${systems[@]}"; do measure_queue "$system" "$backlog"; done
+  for system in "${systems[@]}"; do
+    # BullMQ's jobs are hashes, which stay in memory.
+    if [[ $system == BullMQ-on-nodes ]] && ((backlog > 800000)); then
+      servers_say "BullMQ on three nodes is left out behind $backlog jobs, which exceed the default maxmemory"
+      continue
+    fi
+    measure_queue "$system" "$backlog"
+  done
 done
 if ((${#rows[@]} > 0)); then
   printf '| system | backlog | jobs per second | µs of CPU per job: leader (all servers) | to the first backlog | latency, ms: median |'
