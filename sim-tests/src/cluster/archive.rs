@@ -72,7 +72,11 @@ impl Cluster {
     }
 
     /// Fails if the archive has or has had a gap.
-    pub fn check_archive_has_no_gap(&self) -> Result<(), Failure> {
+    pub fn check_archive_has_no_gap(&mut self) -> Result<(), Failure> {
+        // A base may be stored a moment before the log that leads to it, which is no gap.
+        self.run_until(CHECK, CATCH_UP, |cluster| {
+            cluster.archive_windows().last().map(|window| window.first.log_index) <= cluster.archived_index()
+        })?;
         let windows = self.archive_windows();
         if windows.len() == 1 && !self.witness().marks().contains_key("archive_gap") {
             return Ok(());
