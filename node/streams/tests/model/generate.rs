@@ -183,6 +183,10 @@ impl Generator {
         Generator { random, profile, at_ms, names }
     }
 
+    pub(crate) fn has_large_entries(&self) -> bool {
+        self.profile.large_entries
+    }
+
     pub(crate) fn event(&mut self, model: &Model) -> Event {
         if self.profile.restarts && self.random.once_in(12) {
             return if self.random.once_in(3) { Event::Restart } else { Event::Checkpoint };

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use millstream_streams::*;
 
 use super::coverage::Coverage;
+use super::generate::Generator;
 use super::run::{Event, random};
 use crate::support::Store;
 
@@ -117,10 +118,12 @@ impl Offloading {
 #[test]
 fn segments_change_no_reply() {
     let (mut loads, mut segments) = (0, 0);
-    let runs = super::setting("MILLSTREAM_OFFLOAD_RUNS").unwrap_or(90);
-    for seed in 1..=runs.max(400) {
+    let runs = super::setting("MILLSTREAM_OFFLOAD_RUNS").unwrap_or(20);
+    // Small entries fill no block in one run, so there would be nothing to offload.
+    let seeds = (1..).filter(|&seed| Generator::new(seed).has_large_entries());
+    for (run, seed) in (1..=runs.max(60)).zip(seeds) {
         // Few seeds have most of the loads, and each change of the generator chooses others.
-        if runs < seed && 100 < loads {
+        if runs < run && 100 < loads {
             break;
         }
         let (mut plain, mut other) = (State::new(), Offloading::default());
