@@ -69,11 +69,14 @@ impl SledStore {
     }
 
     pub(super) fn open_with(directory: &Path, segment_bytes: usize) -> Result<Self, StoreError> {
+        let segments = Segments::default();
+        // sled reports an error of this file, unless the store is new.
+        segments.note_file_bytes(std::fs::metadata(directory.join(LOG)).map_or(0, |metadata| metadata.len()));
         let store = Self {
             database: Database::open(directory, segment_bytes)?,
             directory: directory.to_owned(),
             leaves: Mutex::default(),
-            segments: Segments::default(),
+            segments,
             log: File::open(directory.join(LOG))?,
             synced: Mutex::default(),
             log_syncs: AtomicU64::new(0),
@@ -207,6 +210,7 @@ impl RawStore for SledStore {
         self.check_blobs()?;
         self.log.sync_data()?;
         self.log_syncs.fetch_add(1, Ordering::Relaxed);
+        self.segments.note_file_bytes(self.log.metadata()?.len());
         Ok(self.sync_other_files()?)
     }
 
@@ -344,6 +348,40 @@ mod tests {
         drop(rows);
         let expected = (0..6_800).filter(|number| 8 <= number % 80 || 6_400 <= *number).map(row);
         assert!(open().scan(&key(0), &[0xff]).map(Result::ok).eq(expected.map(Some)));
+    }
+
+    /// With the free segments at its start, sled queues nearly all others for moving.
+    #[test]
+    fn reclaiming_after_a_restart_does_not_make_the_file_grow() {
+        const SEGMENT: u64 = 1 << 20;
+        let directory = tempfile::tempdir().expect("a temporary directory");
+        let open = || {
+            let store = SledStore::open_with(directory.path(), SEGMENT as usize).expect("opens");
+            RowStore::open(Box::new(store)).expect("opens")
+        };
+        let key = |number: u32| number.to_be_bytes().to_vec();
+        let row = |number: u32| (key(number), Bytes::from(vec![number as u8; 12_000]));
+        let used = |rows: &RowStore| rows.disk_bytes().expect("is known") - rows.reusable(None).expect("is known").now;
+        let rows = open();
+        rows.add((0..9_600).map(row).collect()).and_then(|()| rows.commit(Vec::new())).expect("commits");
+        rows.remove(vec![(key(0), key(900))]).expect("removes");
+        while rows.reclaim().expect("reclaims") {}
+        // The sparse segments are at the end of the queue.
+        rows.remove((4_800..9_600).step_by(80).map(|first| (key(first), key(first + 16))).collect()).expect("removes");
+        rows.commit(Vec::new()).expect("commits");
+        drop(rows);
+
+        let rows = open();
+        let disk_bytes = || rows.disk_bytes().expect("is known");
+        let (used_before, disk_before, mut steps) = (used(&rows), disk_bytes(), 0);
+        while rows.reclaim().expect("reclaims") {
+            assert!(disk_bytes() <= disk_before + 4 * SEGMENT, "from {disk_before} to {} bytes", disk_bytes());
+            steps += 1;
+            assert!(steps < 2_000, "reclaiming does not end");
+        }
+        assert!(used(&rows) + 960 * 12_000 / 2 < used_before, "from {used_before} to {} bytes in use", used(&rows));
+        let expected = (900..9_600).filter(|number| *number < 4_800 || 16 <= number % 80).map(row);
+        assert!(rows.scan(&key(0), &[0xff]).map(Result::ok).eq(expected.map(Some)));
     }
 
     #[test]

@@ -4,11 +4,15 @@
 //! time it replaces any page, it also moves one page out of such a segment. The segment is free two or three segments of writing
 //! later. So the deletion of one among ten interleaved streams frees nothing.
 //!
+//! Those segments wait in a queue, in the order of their offsets. If sled starts with seven or more free segments, it queues nearly all
+//! others, however full they are, and also each new one until the free segments are used up.
+//!
 //! sled reveals which segments are free, but not what the others hold. This module learns that from sled's log, and has leaves
 //! rewritten until sled empties their segment. It changes no row, so a wrong conclusion only costs time.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use parking_lot::Mutex;
 use sled::{DiskPtr, IVec, Log, LogKind, LogOffset, Lsn, PageId, Serialize, Tree};
@@ -26,6 +30,10 @@ const CHANGES_PER_LEAF: u64 = 13;
 const GAIN_SHARE: u64 = 20;
 /// Segments that one step reads.
 const READS_PER_STEP: usize = 4;
+/// Pages that sled is asked to move from its queue before their size is checked.
+const MOVES_PER_CHECK: u64 = 32;
+/// With this few free segments, sled queues no further full ones. It also counts those that it is about to free.
+const FEW_FREE_SEGMENTS: u64 = 2;
 /// Attempts to empty a segment. sled may move the pages of other segments first.
 const ATTEMPTS_MAX: u8 = 3;
 /// A segment without pages that is not free after this many further segments no longer counts as reusable.
@@ -44,6 +52,10 @@ pub(super) struct Segments {
     known: Mutex<BTreeMap<Lsn, Segment>>,
     /// The segments that sled empties by itself, as of the last step.
     draining: Mutex<BTreeMap<Lsn, Draining>>,
+    /// The greatest length of the file. sled counts the segments that it has cut off as free.
+    file_bytes_max: AtomicU64,
+    /// The bytes that steps may move from sled's queue before they empty another segment.
+    queue_allowance: AtomicU64,
 }
 
 #[derive(Clone, Copy)]
@@ -88,6 +100,11 @@ impl Segment {
 }
 
 impl Segments {
+    /// Notes the length of sled's file. Call it before sled opens the file, and after each sync.
+    pub(super) fn note_file_bytes(&self, bytes: u64) {
+        self.file_bytes_max.fetch_max(bytes, Ordering::Relaxed);
+    }
+
     /// The reusable part of sled's file, whose length is `file_bytes`. Does not wait for a commit or a step.
     pub(super) fn reusable(&self, database: &Database, file_bytes: u64) -> Reusable {
         let (log, segment_bytes) = (database.log(), database.segment_bytes());
@@ -134,8 +151,20 @@ impl Segments {
             .min_by_key(|(_, segment)| segment.moved_bytes())
             .filter(|(_, segment)| segment.moved_bytes() <= segment_bytes - segment_bytes / GAIN_SHARE);
         let Some((start, segment)) = sparsest else { return Ok(false) };
+        let allowance = self.queue_allowance.load(Ordering::Relaxed);
+        let moved_bytes = if allowance == 0 { 0 } else { move_queued_pages(database)? };
+        if moved_bytes != 0 {
+            self.queue_allowance.store(allowance.saturating_sub(moved_bytes), Ordering::Relaxed);
+            return Ok(true);
+        }
         segment.attempts += 1;
         empty(database, segment, in_use[start])?;
+        // Behind a long queue, the segment stays half empty, which takes space instead of freeing it. That may use up the free
+        // segments, because the queue has no end before that. It must not make the file grow, so the queue comes first from then on.
+        let used_bytes = in_use.len() as u64 * segment_bytes;
+        if self.file_bytes_max.load(Ordering::Relaxed) <= used_bytes + FEW_FREE_SEGMENTS * segment_bytes {
+            self.queue_allowance.store(used_bytes, Ordering::Relaxed);
+        }
         Ok(true)
     }
 
@@ -202,6 +231,24 @@ fn forget_replaced_pages(known: &mut BTreeMap<Lsn, Segment>) {
             true
         });
     }
+}
+
+/// Lets sled move about half a segment of the pages in its queue. Returns their bytes, or 0 if it had next to nothing to move.
+fn move_queued_pages(database: &Database) -> sled::Result<u64> {
+    let flush = || database.tree.flush().map(|_| database.log().stable_offset() as u64);
+    let start = flush()?;
+    let mut end = start;
+    while end - start < database.segment_bytes() / 2 {
+        for _ in 0..MOVES_PER_CHECK {
+            rewrite_leaf(database.empty_tree(), &[])?;
+        }
+        let new_end = flush()?;
+        if new_end - end <= 2 * MOVES_PER_CHECK * REWRITE_BYTES {
+            break;
+        }
+        end = new_end;
+    }
+    Ok(end - start)
 }
 
 /// Moves the pages out of the segment at this offset of the file.
