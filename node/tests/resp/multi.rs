@@ -4,6 +4,20 @@ use super::support::{Redis, with_resp};
 use crate::support::{Cluster, run};
 
 #[test]
+fn hello_changes_only_the_replies_after_it() {
+    let cluster = Cluster::start(1, with_resp);
+    run(async {
+        let mut client = Redis::connect(&cluster, 1);
+        let (get, script) = ("GET none", "EVAL return 0");
+        let lines = ["MULTI", get, script, "HELLO 3", get, script, "HELLO 2", get, script, "EXEC"];
+        let exec = client.ask_all(&lines).await.pop().unwrap();
+        assert!(exec.starts_with("[nil nil {"), "{exec}");
+        assert!(exec.contains("} _ _ ["), "{exec}");
+        assert!(exec.ends_with("] nil nil]"), "{exec}");
+    });
+}
+
+#[test]
 fn a_transaction_is_one_log_entry() {
     let cluster = Cluster::start(1, with_resp);
     run(async {

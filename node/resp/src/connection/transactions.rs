@@ -11,7 +11,7 @@
 
 use std::time::Duration;
 
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 use millstream_node_access::RefusedIn;
 use millstream_node_service::{self as service};
 use millstream_streams::commands::values::KeyWrite;
@@ -23,12 +23,13 @@ use millstream_streams::redis::call::{self, Access, Call, Executed, Operation};
 use millstream_streams::redis::encode;
 use millstream_streams::redis::keys;
 use millstream_streams::redis::local::Local;
-use millstream_streams::redis::{Flag, dispatch, scripts};
+use millstream_streams::redis::{Flag, Version, dispatch, scripts};
 use millstream_streams::{
-    ClusterLimit, Command, Guard, Key, Query, Refusal, Reply, Rules, SubscriptionKind, WriteValues,
+    ClusterLimit, Command, DEFAULT_DB, Guard, Key, Query, Refusal, Reply, Rules, SubscriptionKind, WriteValues,
 };
 
 use super::{Connection, Multi};
+use crate::local::Hello;
 
 /// What a queued command counts beside its arguments, in bytes. It covers the parsed command and its outcome, so that a transaction of
 /// short commands needs no more memory than one of long values.
@@ -88,7 +89,36 @@ fn refused_transaction(refusal: Refusal) -> Resp {
     }
 }
 
+/// Encodes replies that precede a change of the protocol version.
+fn encode_in_place(replies: &mut [Resp], version: Version) {
+    for reply in replies {
+        let mut bytes = BytesMut::new();
+        reply.encode(version, &mut bytes);
+        *reply = Resp::Encoded(bytes.freeze());
+    }
+}
+
 impl Transaction {
+    /// The leader encodes the replies of scripts, so those after a HELLO must know its version. `version` is the one before EXEC.
+    fn set_versions_of_scripts(&mut self, mut version: Version) {
+        for slot in &mut self.slots {
+            match slot {
+                Slot::Local(Local::Hello, found, request) => {
+                    let hello = Hello::parse(&mut dispatch::arguments(found, request, DEFAULT_DB));
+                    version = hello.ok().and_then(|hello| hello.version).unwrap_or(version);
+                }
+                Slot::Execute(operation, _) => {
+                    for command in &mut operation.commands {
+                        if let Command::RunScript(run) = command {
+                            run.is_resp3 = version == Version::Three;
+                        }
+                    }
+                }
+                Slot::Ready(_) | Slot::Local(..) => {}
+            }
+        }
+    }
+
     fn operations(&self) -> impl Iterator<Item = &Operation> {
         self.slots.iter().filter_map(|slot| match slot {
             Slot::Execute(operation, _) => Some(operation),
@@ -227,7 +257,9 @@ impl Connection {
         let specs = multi.queued.iter().map(|(found, _)| *found).collect();
         let slots = multi.queued.into_iter().map(|(found, request)| self.slot(found, request, &mut db));
         let slots = slots.collect::<Parsed<_>>().map_err(|limit| Resp::Error(discarded(&limit.text)))?;
-        Ok(Transaction { slots, specs, guards, bytes: multi.bytes })
+        let mut transaction = Transaction { slots, specs, guards, bytes: multi.bytes };
+        transaction.set_versions_of_scripts(self.version);
+        Ok(transaction)
     }
 
     /// Executes a transaction if its guards hold, and returns the reply to EXEC.
@@ -292,6 +324,7 @@ impl Connection {
                 *slot = Slot::Execute(call, None);
             }
         }
+        transaction.set_versions_of_scripts(self.version);
     }
 
     /// Executes the commands that the node answers by itself, and returns all replies in order.
@@ -301,8 +334,10 @@ impl Connection {
         // The replies of the state machine have a limit of their own.
         let mut bytes_left = ENTRY_REPLY_BYTES_MAX;
         let mut replies = Vec::with_capacity(slots.len());
+        let mut encoded = 0;
         for slot in slots {
-            replies.push(match slot {
+            let version = self.version;
+            let reply = match slot {
                 Slot::Ready(reply) => reply,
                 Slot::Execute(operation, _) => {
                     let executed = results.by_ref().take(operation.commands.len()).collect();
@@ -318,7 +353,12 @@ impl Connection {
                     self.report_memory();
                     reply
                 }
-            });
+            };
+            if self.version != version {
+                encode_in_place(&mut replies[encoded..], version);
+                encoded = replies.len();
+            }
+            replies.push(reply);
         }
         for (found, reply) in specs.into_iter().zip(&replies) {
             // The statistics count the time of the whole transaction for EXEC.
