@@ -153,7 +153,8 @@ impl Health<'_> {
                 facts.node_problems.push(problem.to_owned());
             }
             // A script that waits for a healthy cluster may use those features next.
-            if self.replica.members().is_upgrade_due() {
+            let members = self.replica.members();
+            if members.is_upgrade_due() || (members.is_being_created() && facts.unreachable_members.is_empty()) {
                 facts.node_problems.push("it is still turning on the features of this version".to_owned());
             }
             facts.quota_problems = self.replica.with_state(quota_problems);

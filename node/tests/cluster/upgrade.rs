@@ -6,7 +6,7 @@ use millstream_node::config::Config;
 use millstream_streams::levels::{FEATURE_LEVEL, VERSION_0_6};
 
 use super::problems::wait_for_problems;
-use crate::support::{Cluster, run};
+use crate::support::{Cluster, run, with_stable_leader};
 
 /// A cluster as after an upgrade: the processes that have created it are gone, and node 3 has never run this version.
 fn unfinished() -> Cluster {
@@ -94,4 +94,22 @@ fn a_new_cluster_has_all_features_once_its_members_have_registered() {
         replica.with_state(|state| (1..=3).all(|id| state.node(id).is_some()).then(|| state.feature_level()))
     });
     assert_eq!(level, FEATURE_LEVEL);
+}
+
+#[test]
+fn a_new_cluster_is_not_healthy_before_it_has_the_features() {
+    let mut cluster = Cluster::prepare(3, with_stable_leader);
+    for id in [1, 2] {
+        cluster.boot(id).expect("it starts");
+    }
+    let leader = cluster.leader();
+    // Node 3 does not count as unreachable at once.
+    cluster.eventually("a report of node 3", || {
+        let problems = cluster.server(leader).replica().health().problems();
+        assert!(!problems.is_empty());
+        problems.iter().any(|problem| problem.to_string().contains("node 3")).then_some(())
+    });
+    cluster.boot(3).expect("it starts");
+    cluster.eventually("health", || cluster.server(leader).replica().health().problems().is_empty().then_some(()));
+    assert_eq!(cluster.server(leader).replica().members().feature_level(), FEATURE_LEVEL);
 }

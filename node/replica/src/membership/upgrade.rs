@@ -47,6 +47,14 @@ impl Members<'_> {
         self.has_upgrade_to_finish() && self.check_upgraded().is_ok() && !self.is_upgrade_manual()
     }
 
+    /// Whether this cluster is being created, and does not have the features of this version yet.
+    pub(crate) fn is_being_created(self) -> bool {
+        let shared = &self.replica.inner.shared;
+        let is_new =
+            shared.feature_levels.is_new_cluster.load(Ordering::Relaxed) || shared.identities().cluster_id.is_empty();
+        is_new && self.replica.hold().is_none() && !self.is_upgrade_finished()
+    }
+
     /// Why the upgrade is not finished, for the operator. `None` if it is, or if it is about to finish by itself.
     pub fn unfinished_upgrade(self) -> Option<String> {
         if !self.has_upgrade_to_finish() {
