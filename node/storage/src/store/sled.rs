@@ -69,14 +69,11 @@ impl SledStore {
     }
 
     pub(super) fn open_with(directory: &Path, segment_bytes: usize) -> Result<Self, StoreError> {
-        let segments = Segments::default();
-        // sled reports an error of this file, unless the store is new.
-        segments.note_file_bytes(std::fs::metadata(directory.join(LOG)).map_or(0, |metadata| metadata.len()));
         let store = Self {
             database: Database::open(directory, segment_bytes)?,
             directory: directory.to_owned(),
             leaves: Mutex::default(),
-            segments,
+            segments: Segments::default(),
             log: File::open(directory.join(LOG))?,
             synced: Mutex::default(),
             log_syncs: AtomicU64::new(0),
@@ -210,7 +207,6 @@ impl RawStore for SledStore {
         self.check_blobs()?;
         self.log.sync_data()?;
         self.log_syncs.fetch_add(1, Ordering::Relaxed);
-        self.segments.note_file_bytes(self.log.metadata()?.len());
         Ok(self.sync_other_files()?)
     }
 
@@ -223,11 +219,13 @@ impl RawStore for SledStore {
     }
 
     fn reclaim(&self) -> Result<bool, StoreError> {
-        if self.log.metadata()?.len() <= self.database.segment_bytes() {
+        let file_bytes = self.log.metadata()?.len();
+        if file_bytes <= self.database.segment_bytes() {
             return Ok(false);
         }
-        let has_worked =
-            guarded(|| Ok(self.leaves.lock().free_all(&self.database.tree)? || self.segments.step(&self.database)?))?;
+        let has_worked = guarded(|| {
+            Ok(self.leaves.lock().free_all(&self.database.tree)? || self.segments.step(&self.database, file_bytes)?)
+        })?;
         if has_worked {
             self.sync()?;
         }
@@ -350,9 +348,48 @@ mod tests {
         assert!(open().scan(&key(0), &[0xff]).map(Result::ok).eq(expected.map(Some)));
     }
 
+    /// Reclaims until nothing is left to do, and checks that the file grows only by the segments that sled frees late.
+    fn reclaim_in_place(rows: &RowStore, segment_bytes: u64) {
+        let disk_bytes = || rows.disk_bytes().expect("is known");
+        let (before, mut steps) = (disk_bytes(), 0);
+        while rows.reclaim().expect("reclaims") {
+            assert!(disk_bytes() <= before + 9 * segment_bytes, "from {before} to {} bytes", disk_bytes());
+            steps += 1;
+            assert!(steps < 2_000, "reclaiming does not end");
+        }
+    }
+
+    /// sled counts the segments that it has cut off as free, so its queue has no end.
+    #[test]
+    fn reclaiming_after_a_restart_does_not_take_back_the_end_of_the_file() {
+        const SEGMENT: u64 = 1 << 20;
+        let directory = tempfile::tempdir().expect("a temporary directory");
+        let open = || {
+            let store = SledStore::open_with(directory.path(), SEGMENT as usize).expect("opens");
+            RowStore::open(Box::new(store)).expect("opens")
+        };
+        let key = |number: u32| number.to_be_bytes().to_vec();
+        let row = |number: u32| (key(number), Bytes::from(vec![number as u8; 12_000]));
+        let rows = open();
+        rows.add((0..4_800).map(row).collect()).and_then(|()| rows.commit(Vec::new())).expect("commits");
+        rows.remove((2_400..4_800).step_by(80).map(|first| (key(first), key(first + 16))).collect()).expect("removes");
+        rows.commit(Vec::new()).expect("commits");
+        drop(rows);
+        let file = File::options().write(true).open(directory.path().join(LOG)).expect("opens");
+        let segments = file.metadata().expect("is known").len().div_ceil(SEGMENT);
+        file.set_len((segments + 30) * SEGMENT).expect("adds free segments");
+
+        let rows = open();
+        // sled overwrites free segments while it cuts them off, so some may be left.
+        file.set_len(segments * SEGMENT).expect("cuts them off");
+        reclaim_in_place(&rows, SEGMENT);
+        let expected = (0..4_800).filter(|number| *number < 2_400 || 16 <= number % 80).map(row);
+        assert!(rows.scan(&key(0), &[0xff]).map(Result::ok).eq(expected.map(Some)));
+    }
+
     /// With the free segments at its start, sled queues nearly all others for moving.
     #[test]
-    fn reclaiming_after_a_restart_does_not_make_the_file_grow() {
+    fn reclaiming_after_a_restart_gains_space() {
         const SEGMENT: u64 = 1 << 20;
         let directory = tempfile::tempdir().expect("a temporary directory");
         let open = || {
@@ -372,13 +409,8 @@ mod tests {
         drop(rows);
 
         let rows = open();
-        let disk_bytes = || rows.disk_bytes().expect("is known");
-        let (used_before, disk_before, mut steps) = (used(&rows), disk_bytes(), 0);
-        while rows.reclaim().expect("reclaims") {
-            assert!(disk_bytes() <= disk_before + 4 * SEGMENT, "from {disk_before} to {} bytes", disk_bytes());
-            steps += 1;
-            assert!(steps < 2_000, "reclaiming does not end");
-        }
+        let used_before = used(&rows);
+        reclaim_in_place(&rows, SEGMENT);
         assert!(used(&rows) + 960 * 12_000 / 2 < used_before, "from {used_before} to {} bytes in use", used(&rows));
         let expected = (900..9_600).filter(|number| *number < 4_800 || 16 <= number % 80).map(row);
         assert!(rows.scan(&key(0), &[0xff]).map(Result::ok).eq(expected.map(Some)));

@@ -11,8 +11,8 @@
 //! rewritten until sled empties their segment. It changes no row, so a wrong conclusion only costs time.
 
 use std::collections::BTreeMap;
+use std::ops::ControlFlow;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 
 use parking_lot::Mutex;
 use sled::{DiskPtr, IVec, Log, LogKind, LogOffset, Lsn, PageId, Serialize, Tree};
@@ -52,10 +52,18 @@ pub(super) struct Segments {
     known: Mutex<BTreeMap<Lsn, Segment>>,
     /// The segments that sled empties by itself, as of the last step.
     draining: Mutex<BTreeMap<Lsn, Draining>>,
-    /// The greatest length of the file. sled counts the segments that it has cut off as free.
-    file_bytes_max: AtomicU64,
-    /// The bytes that steps may move from sled's queue before they empty another segment.
-    queue_allowance: AtomicU64,
+    /// Held during a step.
+    queue: Mutex<Queue>,
+}
+
+/// The progress with sled's queue.
+#[derive(Default)]
+struct Queue {
+    /// The bytes that steps may still move from it.
+    allowance: u64,
+    /// The length of the file when an allowance was used up. The queue has no end then, because sled counts the segments that it has
+    /// cut off the file as free.
+    endless_at: Option<u64>,
 }
 
 #[derive(Clone, Copy)]
@@ -100,11 +108,6 @@ impl Segment {
 }
 
 impl Segments {
-    /// Notes the length of sled's file. Call it before sled opens the file, and after each sync.
-    pub(super) fn note_file_bytes(&self, bytes: u64) {
-        self.file_bytes_max.fetch_max(bytes, Ordering::Relaxed);
-    }
-
     /// The reusable part of sled's file, whose length is `file_bytes`. Does not wait for a commit or a step.
     pub(super) fn reusable(&self, database: &Database, file_bytes: u64) -> Reusable {
         let (log, segment_bytes) = (database.log(), database.segment_bytes());
@@ -122,7 +125,7 @@ impl Segments {
     }
 
     /// Reads some segments, or empties one. Returns false if nothing is left to do. No commit may run meanwhile.
-    pub(super) fn step(&self, database: &Database) -> sled::Result<bool> {
+    pub(super) fn step(&self, database: &Database, file_bytes: u64) -> sled::Result<bool> {
         if !finish_deferred_work() {
             return Ok(true);
         }
@@ -145,26 +148,23 @@ impl Segments {
         if !unread.is_empty() {
             return Ok(true);
         }
+        let is_sparse = |segment: &Segment| {
+            !segment.pages.is_empty() && segment.moved_bytes() <= segment_bytes - segment_bytes / GAIN_SHARE
+        };
+        if !known.range(complete).any(|(_, segment)| is_sparse(segment)) {
+            return Ok(false);
+        }
+        let used_bytes = in_use.len() as u64 * segment_bytes;
+        if let ControlFlow::Break(has_more) = self.queue.lock().step(database, file_bytes, used_bytes)? {
+            return Ok(has_more);
+        }
         let sparsest = known
             .range_mut(complete)
-            .filter(|(_, segment)| !segment.pages.is_empty() && segment.attempts < ATTEMPTS_MAX)
-            .min_by_key(|(_, segment)| segment.moved_bytes())
-            .filter(|(_, segment)| segment.moved_bytes() <= segment_bytes - segment_bytes / GAIN_SHARE);
+            .filter(|(_, segment)| is_sparse(segment) && segment.attempts < ATTEMPTS_MAX)
+            .min_by_key(|(_, segment)| segment.moved_bytes());
         let Some((start, segment)) = sparsest else { return Ok(false) };
-        let allowance = self.queue_allowance.load(Ordering::Relaxed);
-        let moved_bytes = if allowance == 0 { 0 } else { move_queued_pages(database)? };
-        if moved_bytes != 0 {
-            self.queue_allowance.store(allowance.saturating_sub(moved_bytes), Ordering::Relaxed);
-            return Ok(true);
-        }
         segment.attempts += 1;
         empty(database, segment, in_use[start])?;
-        // Behind a long queue, the segment stays half empty, which takes space instead of freeing it. That may use up the free
-        // segments, because the queue has no end before that. It must not make the file grow, so the queue comes first from then on.
-        let used_bytes = in_use.len() as u64 * segment_bytes;
-        if self.file_bytes_max.load(Ordering::Relaxed) <= used_bytes + FEW_FREE_SEGMENTS * segment_bytes {
-            self.queue_allowance.store(used_bytes, Ordering::Relaxed);
-        }
         Ok(true)
     }
 
@@ -176,6 +176,37 @@ impl Segments {
                 before.get(start).and_then(|it| it.empty_since).or(segment.pages.is_empty().then_some(end));
             draining.insert(*start, Draining { unused_bytes: segment_bytes - segment.used_bytes(), empty_since });
         }
+    }
+}
+
+impl Queue {
+    /// Moves pages from the queue if that must precede the emptying of a segment. `Break` says whether another step is useful.
+    ///
+    /// Behind a long queue, a segment stays half empty, which takes space instead of freeing it. That may use up the free segments,
+    /// because the queue has no end before that. It must not make the file grow, so the queue comes first from then on.
+    fn step(&mut self, database: &Database, file_bytes: u64, used_bytes: u64) -> sled::Result<ControlFlow<bool>> {
+        let few_bytes = FEW_FREE_SEGMENTS * database.segment_bytes();
+        let has_free_segments = used_bytes + few_bytes < file_bytes;
+        if self.allowance == 0 {
+            if has_free_segments {
+                self.endless_at = None;
+                return Ok(ControlFlow::Continue(()));
+            }
+            if self.endless_at.is_none_or(|bytes| bytes + few_bytes < file_bytes) {
+                // A queue with an end has each segment at most once.
+                self.allowance = used_bytes + used_bytes / 4;
+            }
+        }
+        let moved_bytes = move_queued_pages(database)?;
+        if moved_bytes == 0 {
+            return Ok(ControlFlow::Continue(()));
+        }
+        let was_allowed = self.allowance != 0;
+        self.allowance = self.allowance.saturating_sub(moved_bytes);
+        if was_allowed && self.allowance == 0 {
+            self.endless_at = Some(file_bytes);
+        }
+        Ok(ControlFlow::Break(was_allowed))
     }
 }
 
