@@ -14,6 +14,9 @@ fn hello_changes_only_the_replies_after_it() {
         assert!(exec.starts_with("[nil nil {"), "{exec}");
         assert!(exec.contains("} _ _ ["), "{exec}");
         assert!(exec.ends_with("] nil nil]"), "{exec}");
+
+        let exec = client.ask_all(&["MULTI", "HELLO 3 AUTH ada wrong", script, "EXEC"]).await.pop().unwrap();
+        assert!(exec.starts_with("[-WRONGPASS") && exec.ends_with(" nil]"), "{exec}");
     });
 }
 

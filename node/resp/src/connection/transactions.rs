@@ -105,7 +105,12 @@ impl Transaction {
             match slot {
                 Slot::Local(Local::Hello, found, request) => {
                     let hello = Hello::parse(&mut dispatch::arguments(found, request, DEFAULT_DB));
-                    version = hello.ok().and_then(|hello| hello.version).unwrap_or(version);
+                    match hello {
+                        // The login may fail, and only a client of RESP3 can read both versions.
+                        Ok(Hello { version: Some(Version::Three), login: Some(_), .. }) => {}
+                        Ok(Hello { version: Some(new), .. }) => version = new,
+                        _ => {}
+                    }
                 }
                 Slot::Execute(operation, _) => {
                     for command in &mut operation.commands {
