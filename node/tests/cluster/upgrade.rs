@@ -5,7 +5,7 @@ use std::time::Duration;
 use millstream_node::config::Config;
 use millstream_streams::levels::{FEATURE_LEVEL, VERSION_0_6};
 
-use super::problems::wait_for_problems;
+use super::problems::{problems, wait_for_problems};
 use crate::support::{Cluster, run, with_stable_leader};
 
 /// A cluster as after an upgrade: the processes that have created it are gone, and node 3 has never run this version.
@@ -105,11 +105,11 @@ fn a_new_cluster_is_not_healthy_before_it_has_the_features() {
     let leader = cluster.leader();
     // Node 3 does not count as unreachable at once.
     cluster.eventually("a report of node 3", || {
-        let problems = cluster.server(leader).replica().health().problems();
+        let problems = problems(&cluster, leader);
         assert!(!problems.is_empty());
-        problems.iter().any(|problem| problem.to_string().contains("node 3")).then_some(())
+        problems.iter().any(|problem| problem.contains("node 3")).then_some(())
     });
     cluster.boot(3).expect("it starts");
-    cluster.eventually("health", || cluster.server(leader).replica().health().problems().is_empty().then_some(()));
+    wait_for_problems(&cluster, &[leader], &[]);
     assert_eq!(cluster.server(leader).replica().members().feature_level(), FEATURE_LEVEL);
 }
