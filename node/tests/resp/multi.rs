@@ -10,12 +10,12 @@ fn hello_changes_only_the_replies_after_it() {
         let mut client = Redis::connect(&cluster, 1);
         let (get, script) = ("GET none", "EVAL return 0");
         let lines = ["MULTI", get, script, "HELLO 3", get, script, "HELLO 2", get, script, "EXEC"];
-        let exec = client.ask_all(&lines).await.pop().unwrap();
+        let exec = client.ask_all(&lines).await.pop().expect("a reply");
         assert!(exec.starts_with("[nil nil {"), "{exec}");
         assert!(exec.contains("} _ _ ["), "{exec}");
         assert!(exec.ends_with("] nil nil]"), "{exec}");
 
-        let exec = client.ask_all(&["MULTI", "HELLO 3 AUTH ada wrong", script, "EXEC"]).await.pop().unwrap();
+        let exec = client.ask_all(&["MULTI", "HELLO 3 AUTH ada wrong", script, "EXEC"]).await.pop().expect("a reply");
         assert!(exec.starts_with("[-WRONGPASS") && exec.ends_with(" nil]"), "{exec}");
     });
 }
