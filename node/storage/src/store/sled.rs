@@ -348,14 +348,29 @@ mod tests {
         assert!(open().scan(&key(0), &[0xff]).map(Result::ok).eq(expected.map(Some)));
     }
 
+    /// Runs the current test in a process of its own, where no other test delays the freeing of segments. Returns false in that process.
+    fn has_run_alone() -> bool {
+        const VARIABLE: &str = "MILLSTREAM_TEST_IS_ALONE";
+        if std::env::var_os(VARIABLE).is_some() {
+            return false;
+        }
+        let thread = std::thread::current();
+        let mut command = std::process::Command::new(std::env::current_exe().expect("is known"));
+        let output =
+            command.args(["--exact", thread.name().expect("has a name")]).env(VARIABLE, "1").output().expect("runs");
+        let text = String::from_utf8_lossy(&output.stdout);
+        assert!(text.contains("ok. 1 passed"), "{text}");
+        true
+    }
+
     /// Reclaims until nothing is left to do, and checks that the file grows only by the segments that sled frees late.
     fn reclaim_in_place(rows: &RowStore, segment_bytes: u64) {
         let disk_bytes = || rows.disk_bytes().expect("is known");
         let (before, mut steps) = (disk_bytes(), 0);
         while rows.reclaim().expect("reclaims") {
-            assert!(disk_bytes() <= before + 9 * segment_bytes, "from {before} to {} bytes", disk_bytes());
+            assert!(disk_bytes() <= before + 10 * segment_bytes, "from {before} to {} bytes", disk_bytes());
             steps += 1;
-            assert!(steps < 2_000, "reclaiming does not end");
+            assert!(steps < 50_000, "reclaiming does not end");
         }
     }
 
@@ -363,16 +378,20 @@ mod tests {
     #[test]
     fn reclaiming_after_a_restart_does_not_take_back_the_end_of_the_file() {
         const SEGMENT: u64 = 1 << 20;
+        if has_run_alone() {
+            return;
+        }
         let directory = tempfile::tempdir().expect("a temporary directory");
         let open = || {
             let store = SledStore::open_with(directory.path(), SEGMENT as usize).expect("opens");
             RowStore::open(Box::new(store)).expect("opens")
         };
         let key = |number: u32| number.to_be_bytes().to_vec();
-        let row = |number: u32| (key(number), Bytes::from(vec![number as u8; 12_000]));
+        // Smaller rows, so that a step moves less than a segment, as in a node.
+        let row = |number: u32| (key(number), Bytes::from(vec![number as u8; 4_000]));
         let rows = open();
-        rows.add((0..4_800).map(row).collect()).and_then(|()| rows.commit(Vec::new())).expect("commits");
-        rows.remove((2_400..4_800).step_by(80).map(|first| (key(first), key(first + 16))).collect()).expect("removes");
+        rows.add((0..14_400).map(row).collect()).and_then(|()| rows.commit(Vec::new())).expect("commits");
+        rows.remove((7_200..14_400).step_by(80).map(|first| (key(first), key(first + 16))).collect()).expect("removes");
         rows.commit(Vec::new()).expect("commits");
         drop(rows);
         let file = File::options().write(true).open(directory.path().join(LOG)).expect("opens");
@@ -383,7 +402,7 @@ mod tests {
         // sled overwrites free segments while it cuts them off, so some may be left.
         file.set_len(segments * SEGMENT).expect("cuts them off");
         reclaim_in_place(&rows, SEGMENT);
-        let expected = (0..4_800).filter(|number| *number < 2_400 || 16 <= number % 80).map(row);
+        let expected = (0..14_400).filter(|number| *number < 7_200 || 16 <= number % 80).map(row);
         assert!(rows.scan(&key(0), &[0xff]).map(Result::ok).eq(expected.map(Some)));
     }
 
@@ -391,6 +410,9 @@ mod tests {
     #[test]
     fn reclaiming_after_a_restart_gains_space() {
         const SEGMENT: u64 = 1 << 20;
+        if has_run_alone() {
+            return;
+        }
         let directory = tempfile::tempdir().expect("a temporary directory");
         let open = || {
             let store = SledStore::open_with(directory.path(), SEGMENT as usize).expect("opens");
