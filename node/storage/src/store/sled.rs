@@ -254,6 +254,17 @@ mod tests {
     use super::super::rows::RowStore;
     use super::*;
 
+    const SEGMENT: u64 = 1 << 20;
+
+    fn open_with_small_segments(directory: &Path) -> RowStore {
+        let store = SledStore::open_with(directory, SEGMENT as usize).expect("opens");
+        RowStore::open(Box::new(store)).expect("opens")
+    }
+
+    fn key(number: u32) -> Vec<u8> {
+        number.to_be_bytes().to_vec()
+    }
+
     #[test]
     fn every_commit_syncs_the_log() {
         let directory = tempfile::tempdir().expect("a temporary directory");
@@ -311,13 +322,8 @@ mod tests {
 
     #[test]
     fn the_space_of_a_tenth_of_each_segment_is_used_again() {
-        const SEGMENT: u64 = 1 << 20;
         let directory = tempfile::tempdir().expect("a temporary directory");
-        let open = || {
-            let store = SledStore::open_with(directory.path(), SEGMENT as usize).expect("opens");
-            RowStore::open(Box::new(store)).expect("opens")
-        };
-        let key = |number: u32| number.to_be_bytes().to_vec();
+        let open = || open_with_small_segments(directory.path());
         let row = |number: u32| (key(number), Bytes::from(vec![number as u8; 12_000]));
         let reusable = |rows: &RowStore| {
             while rows.reclaim().expect("reclaims") {}
@@ -364,11 +370,11 @@ mod tests {
     }
 
     /// Reclaims until nothing is left to do, and checks that the file grows only by the segments that sled frees late.
-    fn reclaim_in_place(rows: &RowStore, segment_bytes: u64) {
+    fn reclaim_in_place(rows: &RowStore) {
         let disk_bytes = || rows.disk_bytes().expect("is known");
         let (before, mut steps) = (disk_bytes(), 0);
         while rows.reclaim().expect("reclaims") {
-            assert!(disk_bytes() <= before + 10 * segment_bytes, "from {before} to {} bytes", disk_bytes());
+            assert!(disk_bytes() <= before + 10 * SEGMENT, "from {before} to {} bytes", disk_bytes());
             steps += 1;
             assert!(steps < 50_000, "reclaiming does not end");
         }
@@ -377,16 +383,11 @@ mod tests {
     /// sled counts the segments that it has cut off as free, so its queue has no end.
     #[test]
     fn reclaiming_after_a_restart_does_not_take_back_the_end_of_the_file() {
-        const SEGMENT: u64 = 1 << 20;
         if has_run_alone() {
             return;
         }
         let directory = tempfile::tempdir().expect("a temporary directory");
-        let open = || {
-            let store = SledStore::open_with(directory.path(), SEGMENT as usize).expect("opens");
-            RowStore::open(Box::new(store)).expect("opens")
-        };
-        let key = |number: u32| number.to_be_bytes().to_vec();
+        let open = || open_with_small_segments(directory.path());
         // Smaller rows, so that a step moves less than a segment, as in a node.
         let row = |number: u32| (key(number), Bytes::from(vec![number as u8; 4_000]));
         let rows = open();
@@ -401,7 +402,7 @@ mod tests {
         let rows = open();
         // sled overwrites free segments while it cuts them off, so some may be left.
         file.set_len(segments * SEGMENT).expect("cuts them off");
-        reclaim_in_place(&rows, SEGMENT);
+        reclaim_in_place(&rows);
         let expected = (0..14_400).filter(|number| *number < 7_200 || 16 <= number % 80).map(row);
         assert!(rows.scan(&key(0), &[0xff]).map(Result::ok).eq(expected.map(Some)));
     }
@@ -409,16 +410,11 @@ mod tests {
     /// With the free segments at its start, sled queues nearly all others for moving.
     #[test]
     fn reclaiming_after_a_restart_gains_space() {
-        const SEGMENT: u64 = 1 << 20;
         if has_run_alone() {
             return;
         }
         let directory = tempfile::tempdir().expect("a temporary directory");
-        let open = || {
-            let store = SledStore::open_with(directory.path(), SEGMENT as usize).expect("opens");
-            RowStore::open(Box::new(store)).expect("opens")
-        };
-        let key = |number: u32| number.to_be_bytes().to_vec();
+        let open = || open_with_small_segments(directory.path());
         let row = |number: u32| (key(number), Bytes::from(vec![number as u8; 12_000]));
         let used = |rows: &RowStore| rows.disk_bytes().expect("is known") - rows.reusable(None).expect("is known").now;
         let rows = open();
@@ -432,7 +428,7 @@ mod tests {
 
         let rows = open();
         let used_before = used(&rows);
-        reclaim_in_place(&rows, SEGMENT);
+        reclaim_in_place(&rows);
         assert!(used(&rows) + 960 * 12_000 / 2 < used_before, "from {used_before} to {} bytes in use", used(&rows));
         let expected = (900..9_600).filter(|number| *number < 4_800 || 16 <= number % 80).map(row);
         assert!(rows.scan(&key(0), &[0xff]).map(Result::ok).eq(expected.map(Some)));
