@@ -5,10 +5,14 @@ import unittest
 from unittest import mock
 
 import launcher
-from servers import Nodes, temporary_folder
+from servers import Nodes, eventually, temporary_folder
 
 
 class BugReportTest(unittest.TestCase):
+    def knows_both_members(self, nodes: Nodes) -> bool:
+        """Whether node 1 has the client addresses of the two other nodes."""
+        return str(nodes.call("INFO", "replication")).count(f",address={launcher.HOST}:") == 2
+
     def test_a_report_has_all_running_nodes_and_no_secret_or_entry(self) -> None:
         stack = self.enterContext(contextlib.ExitStack())
         folder = temporary_folder(stack)
@@ -17,6 +21,9 @@ class BugReportTest(unittest.TestCase):
         self.enterContext(mock.patch.dict(launcher.ENVIRONMENT, keys))
         archive = ["--archive=s3://bucket", f"--archive-endpoint=http://{launcher.HOST}:{launcher.free_port()}"]
         nodes = Nodes(stack, 3, f"--cluster-secret-file={folder}/secret", *archive).start_all("degraded")
+        # A new cluster is also degraded before its members have registered. Until then, a report cannot tell that an endpoint
+        # without an answer is a member, and lists both.
+        eventually("the addresses of all members", lambda: self.knows_both_members(nodes))
         nodes.call("XADD", "orders", "*", "CONFIDENTIAL-field", "CONFIDENTIAL-value")
         nodes.call("ACL", "SETUSER", "worker", "on", ">CONFIDENTIAL-password")
         nodes.call("EVAL", "redis.log(redis.LOG_WARNING, 'CONFIDENTIAL-message')", 0)
