@@ -91,6 +91,8 @@ impl Call {
             match self.next().await {
                 Ok(Some(Received::Entries(delivered))) => entries.extend(delivered.entries),
                 Ok(Some(Received::Settled(done))) => accepted.extend(done.results.iter().map(|it| it.accepted)),
+                // After a deletion, the node's periodic search for cancelled entries can report at any time.
+                Ok(Some(Received::Cancelled(_))) => {}
                 other => panic!("{other:?}"),
             }
         }
