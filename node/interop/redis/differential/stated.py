@@ -360,17 +360,33 @@ def bytes_in_errors(asked: Asked) -> str | None:
     expected, got = asked.difference.expected, asked.difference.got
     if not expected.startswith(b"-"):
         return None
-    # Redis ends an argument at a zero byte.
-    texts = (got, re.sub(rb"\0[^' \r]*", b"", got))
+    # Redis ends an argument at a zero byte. The rest of it can have spaces, which also replace line breaks.
+    texts = (got, re.sub(rb"\0[^' \r]*", b"", got), re.sub(rb"\0[^'\r]*", b"", got))
     return asked.settled() if expected.decode(errors="replace").encode() in texts else None
 
 
 def option_as_increment(asked: Asked) -> str | None:
     """Redis parses ZINCRBY like ZADD, so it takes such an increment for an option, and then lacks an argument."""
     options = (b"NX", b"XX", b"GT", b"LT", b"CH", b"INCR")
-    if not asked.is_named(b"ZINCRBY") or len(asked.command) != 4 or asked.command[2].upper() not in options:
+    words = [word.upper() for word in unwrapped(asked.command)]
+    if len(words) != 4 or words[0] != b"ZINCRBY" or words[2] not in options:
         return None
-    return asked.settled() if asked.said(b"-ERR syntax error\r\n", b"-ERR value is not a valid float\r\n") else None
+    # The error of a script continues with the place of the call.
+    in_our_words = asked.difference.expected.replace(b"ERR syntax error", b"ERR value is not a valid float")
+    return asked.settled() if in_our_words == asked.difference.got else None
+
+
+def stars_and_empty_name(asked: Asked) -> str | None:
+    """In Redis, `*` matches the empty name, but `**` does not."""
+    words = unwrapped(asked.command)
+    if words[0].upper() not in (b"KEYS", b"SCAN") or not any(re.fullmatch(rb"\*\*+", word) for word in words[1:]):
+        return None
+    for node in nodes(asked.got):
+        for item in node.items:
+            if isinstance(item, Leaf) and item.reply.raw == b"$0\r\n\r\n":
+                node.items.remove(item)
+                return EXPLAINED
+    return None
 
 
 def missing_field_count(asked: Asked) -> str | None:
@@ -489,6 +505,7 @@ RULES = [
     Rule("FIELDS without a number", "HGETEX, HSETEX", NEVER, missing_field_count),
     Rule("the producer of a refused append", "XINFO STREAM", NEVER, refused_producer),
     Rule("an option as the increment", "scores", NEVER, option_as_increment),
+    Rule("`**` and the empty name", "patterns", NEVER, stars_and_empty_name),
     Rule("the score -0", "scores", NEVER, negative_zero),
     Rule("what ~ removes after deletions", "XADD MAXLEN `~`", NEVER, blocks),
     Rule("CLAIM after a history id", "XREADGROUP CLAIM", NEVER, claim_after_history),

@@ -104,6 +104,15 @@ class Stated(unittest.TestCase):
         self.assertIsNone(self.outcome("ZINCRBY z XX 1", syntax, bulk("1")))
         self.assertEqual(self.outcome("HGETEX h a\0b", b"-ERR unknown: a\r\n", b"-ERR unknown: a\0b\r\n"), "same")
         self.assertIsNone(self.outcome("HGETEX h ab", b"-ERR unknown: a\r\n", b"-ERR unknown: ab\r\n"))
+        self.assertEqual(self.outcome("HGETEX h a\0\r\n", b"-ERR unknown: a\r\n", b"-ERR unknown: a\0  \r\n"), "same")
+        in_script = (error.replace(b"\r\n", b" script: 1\r\n") for error in (syntax, no_float))
+        self.assertEqual(self.outcome("ZINCRBY z NX 1", *in_script), "same")
+
+    def test_stars_and_the_empty_name(self) -> None:
+        self.assertEqual(self.outcome("KEYS **", array("s1"), array("", "s1")), "same")
+        self.assertIsNone(self.outcome("KEYS *", array("s1"), array("", "s1")))
+        self.assertIsNone(self.outcome("KEYS **", array("s1"), array("s1", "s2")))
+        self.assertIsNone(self.outcome("KEYS **", array("", "s1"), array("s1")))
 
     def test_refused_producer(self) -> None:
         for last, outcome in ((f"{2**64 - 1}-{2**64 - 1}", "same"), ("9-0", None)):

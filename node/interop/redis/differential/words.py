@@ -155,9 +155,11 @@ def bounded(arguments: list[bytes]) -> list[bytes]:
                 # Redis counts the idle time of a released entry from 1970, and a node as infinite.
                 if value.isdigit() and int(value) > 10**12:
                     safe[at + 1] = b"%d" % 10**12
+    # Redis does not answer a failed login while it has unsent replies, as in a pipeline.
     if name == b"AUTH" and len(safe) == 3:
-        # Redis does not answer a failed login while it has unsent replies, as in a pipeline.
         safe[1] = b"default"
+    if name == b"HELLO" and b"AUTH" in (options := [word.upper() for word in safe[:-2]]):
+        safe[options.index(b"AUTH") + 1] = b"default"
     if name == b"XCFGSET":
         safe = [b"100" if was.upper() == b"IDMP-DURATION" and word == b"1" else word for was, word in zip([b"", *safe], safe)]
     if name in (b"XCLAIM", b"XAUTOCLAIM"):
