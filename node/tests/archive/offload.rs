@@ -1,6 +1,7 @@
 //! Old entries in segments.
 
 use std::io;
+use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -152,24 +153,35 @@ fn entries_return_and_segments_without_a_record_leave_the_store_of_an_idle_clust
     assert!(!run(async { cluster.client([1]).backup().await }).expect("a backup").needs_segments);
 }
 
-/// A disk that reports this many free bytes, whatever is written or deleted.
-struct FixedFreeSpace(AtomicU64);
+/// A disk of this size for the store. The log is on a large one, so that purging it frees nothing for the store.
+struct DiskOfStore(AtomicU64);
 
-impl Fs for FixedFreeSpace {
+/// The disk space of a file or a directory. What the node removes meanwhile counts as nothing.
+fn disk_bytes(path: &Path) -> u64 {
+    match std::fs::read_dir(path) {
+        Ok(entries) => entries.flatten().map(|entry| disk_bytes(&entry.path())).sum(),
+        Err(_) => path.metadata().map_or(0, |metadata| metadata.blocks() * 512),
+    }
+}
+
+impl Fs for DiskOfStore {
     delegate_to_real_fs!(create_dir_all, list, exists, rename, remove_file, remove_dir_all, sync_dir, lock);
 
     fn open(&self, path: &Path, mode: OpenMode) -> io::Result<Arc<dyn File>> {
         RealFs.open(path, mode)
     }
 
-    fn free_bytes(&self, _: &Path) -> io::Result<u64> {
-        Ok(self.0.load(Ordering::SeqCst))
+    fn free_bytes(&self, path: &Path) -> io::Result<u64> {
+        if !path.ends_with("state") {
+            return Ok(1 << 30);
+        }
+        Ok(self.0.load(Ordering::SeqCst).saturating_sub(disk_bytes(path)))
     }
 }
 
 #[test]
 fn appends_and_returning_entries_use_the_space_of_offloaded_ones() {
-    let (store, disk) = (Arc::default(), Arc::new(FixedFreeSpace(AtomicU64::new(1 << 30))));
+    let (store, disk) = (Arc::default(), Arc::new(DiskOfStore(AtomicU64::new(1 << 30))));
     let adjust = |config: &mut Config| {
         with_segments(&store)(config);
         config.engine = Engine::Redb;
@@ -188,10 +200,12 @@ fn appends_and_returning_entries_use_the_space_of_offloaded_ones() {
         wait_for(&cluster, stream, |info| info.local_entries <= 2);
     }
     let is_short = || !cluster.status(1).nodes_without_room.is_empty();
-    disk.0.store(1 << 20, Ordering::SeqCst);
+    let store_bytes = disk_bytes(&cluster.data_dir(1).join("state"));
+    assert!(20 << 20 < store_bytes, "the store has shrunk already, to {store_bytes} bytes");
+    disk.0.store(0, Ordering::SeqCst);
     cluster.eventually("a full disk", || is_short().then_some(()));
-    // Less than the reserve.
-    disk.0.store(7 << 20, Ordering::SeqCst);
+    // Less than the reserve is free, apart from the space of the offloaded entries.
+    disk.0.store(store_bytes + (7 << 20), Ordering::SeqCst);
     cluster.eventually("room in the store", || (!is_short()).then_some(()));
     write(&cluster, &["XADD small * f v"]);
     configure(&cluster, "small", Some(pb::LocalLimits::default())).expect("switched off");
