@@ -27,6 +27,7 @@ from redis.retry import Retry
 MIB = 1 << 20
 STREAMS = [f"stream-{number}" for number in range(10)]
 QUEUES = STREAMS[::2]
+DEFAULT_RESERVE_MIB = 256
 CLONE_NEWNS = 0x20000
 # The disks count as full when appends are refused for this long. A node also refuses them while it frees space.
 REFUSED_SECONDS = 3
@@ -186,12 +187,27 @@ def drain_two_queues(nodes):
         del nodes.ids[stream][:count]
 
 
+def make_up_for_a_late_log_segment(nodes):
+    """If the log takes a segment just when the disk fills up, the manual demands up to 64 MiB more than a tenth of little data."""
+    data_bytes = nodes.count() * nodes.options.entry_bytes
+    free_bytes = min(shutil.disk_usage(disk).free for disk in nodes.disks)
+    missing_bytes = (nodes.options.reserve or DEFAULT_RESERVE_MIB) * MIB - free_bytes
+    # Free segments of the store explain up to 32 MiB.
+    if data_bytes >= 1024 * MIB or missing_bytes <= 32 * MIB:
+        return
+    print(f"  the log has taken a part of the reserve: {nodes.describe()}")
+    for stream, ids in nodes.ids.items():
+        nodes.trim(stream, len(ids) // 10 + len(ids) * 64 * MIB // data_bytes)
+    nodes.fill(nodes.count() + 1)
+
+
 def deletions(nodes):
     nodes.start()
     nodes.until("the first append", nodes.append)
     for stream in QUEUES:
         nodes.client.xgroup_create(stream, "workers", id=0, mkstream=True)
     nodes.fill(1)
+    make_up_for_a_late_log_segment(nodes)
     capacity = nodes.count()
     print(f"  full: {nodes.describe()}")
     for delete in [trim_all_streams, delete_one_stream, drain_two_queues] * nodes.options.cycles:
