@@ -2,10 +2,26 @@
 
 use std::io::Write;
 use std::path::Path;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Once};
 
 use millstream_node::world::{Abort, World};
+use parking_lot::Mutex;
+
+/// The place and the message of the last panic in this process, which may be the cause of an abort.
+static LAST_PANIC: Mutex<Option<String>> = Mutex::new(None);
+
+/// Keeps [`LAST_PANIC`] up to date from now on.
+pub(super) fn record_panics() {
+    static HOOK: Once = Once::new();
+    HOOK.call_once(|| {
+        let print = std::panic::take_hook();
+        std::panic::set_hook(Box::new(move |panic| {
+            *LAST_PANIC.lock() = Some(panic.to_string());
+            print(panic);
+        }));
+    });
+}
 
 /// Ends the tests if a node aborts, unless the node is being killed: that cancels its tasks.
 pub(super) struct UnlessKilled(pub(super) Arc<AtomicBool>);
@@ -14,7 +30,8 @@ impl Abort for UnlessKilled {
     fn abort(&self, reason: &str) {
         if !self.0.load(Ordering::SeqCst) {
             // The test harness would capture `eprintln!`, and lose it with the process.
-            let _ = writeln!(std::io::stderr(), "a node of a test has aborted: {reason}");
+            let panic = LAST_PANIC.lock().clone().unwrap_or_else(|| "none".to_owned());
+            let _ = writeln!(std::io::stderr(), "a node of a test has aborted: {reason}\nthe last panic: {panic}");
             std::process::abort();
         }
     }

@@ -192,6 +192,7 @@ impl Cluster {
         // `MILLSTREAM_LOG=debug cargo test … -- --nocapture` shows the nodes' logs.
         let filter = tracing_subscriber::EnvFilter::from_env("MILLSTREAM_LOG");
         let _ = tracing_subscriber::fmt().with_env_filter(filter).with_test_writer().try_init();
+        abort::record_panics();
         let directory = tempfile::tempdir().expect("a directory");
         let members: BTreeMap<u64, String> = (1..=nodes).map(|id| (id, peer(id))).collect();
         let mut cluster = Self {
