@@ -15,9 +15,10 @@ impl Stream {
             Some(false)
         } else if group.has_passed(id) {
             if group.has_deferred() || group.is_rewound() { None } else { Some(false) }
-        } else if counters.max_deleted_id < id {
+        } else if self.entries.last_live() == Some(id) {
             Some(true)
         } else {
+            // The greatest deleted id does not show that the entry exists, because XSETID can lower it.
             None
         }
     }
