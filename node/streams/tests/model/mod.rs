@@ -109,7 +109,7 @@ fn explain(seed: u64, events: Vec<Event>, failure: &Failure) -> String {
         }
     }));
     IS_SHRINKING.set(true);
-    let events = shrink::shrink(events);
+    let events = shrink::shrink(events, &failure.problem);
     IS_SHRINKING.set(false);
     let mut text = format!("seed {seed} fails at command {}: {}\n", failure.at + 1, failure.problem);
     match replay(&events) {

@@ -4,9 +4,10 @@ use millstream_streams::*;
 
 use super::run::{Event, replay};
 
-/// Returns fewer and simpler steps that also fail, even if in a different way.
-pub(crate) fn shrink(mut events: Vec<Event>) -> Vec<Event> {
-    cut(&mut events);
+/// Returns fewer and simpler steps that fail the same comparison. Another failure is often one of steps that no leader would propose.
+pub(crate) fn shrink(mut events: Vec<Event>, problem: &str) -> Vec<Event> {
+    let comparison = comparison_of(problem);
+    cut(&mut events, comparison);
     loop {
         let mut progress = false;
         let mut at = 0;
@@ -14,12 +15,12 @@ pub(crate) fn shrink(mut events: Vec<Event>) -> Vec<Event> {
             let simpler = simpler(&events[at]).into_iter().find(|steps| {
                 let mut tried = events.clone();
                 tried.splice(at..=at, steps.iter().cloned());
-                fails(&mut tried)
+                fails(&mut tried, comparison)
             });
             match simpler {
                 Some(steps) => {
                     events.splice(at..=at, steps);
-                    fails(&mut events);
+                    fails(&mut events, comparison);
                     progress = true;
                 }
                 None => at += 1,
@@ -28,24 +29,29 @@ pub(crate) fn shrink(mut events: Vec<Event>) -> Vec<Event> {
         if !progress {
             return events;
         }
-        cut(&mut events);
+        cut(&mut events, comparison);
     }
 }
 
-/// Whether the run fails. If so, removes the steps after the failure.
-fn fails(events: &mut Vec<Event>) -> bool {
+/// The words before the colon, such as "changes".
+fn comparison_of(problem: &str) -> &str {
+    problem.split(':').next().unwrap_or_default()
+}
+
+/// Whether the run fails this comparison. If so, removes the steps after the failure.
+fn fails(events: &mut Vec<Event>, comparison: &str) -> bool {
     match replay(events) {
-        Ok(()) => false,
-        Err(failure) => {
+        Err(failure) if comparison_of(&failure.problem) == comparison => {
             events.truncate(failure.at + 1);
             true
         }
+        _ => false,
     }
 }
 
 /// Removes sequences of steps: long ones first, then single ones.
-fn cut(events: &mut Vec<Event>) {
-    fails(events);
+fn cut(events: &mut Vec<Event>, comparison: &str) {
+    fails(events, comparison);
     let mut length = events.len().div_ceil(2).max(1);
     loop {
         let mut at = 0;
@@ -53,7 +59,7 @@ fn cut(events: &mut Vec<Event>) {
         while at < events.len() {
             let mut tried = events.clone();
             tried.drain(at..(at + length).min(events.len()));
-            if fails(&mut tried) {
+            if fails(&mut tried, comparison) {
                 *events = tried;
                 progress = true;
             } else {
