@@ -41,7 +41,7 @@ impl Model {
             return Err(Refusal::GroupExists { stream: name.clone(), group: group.clone() }.into());
         }
         let is_acked = stream.config.retention.references == References::Acked;
-        if *position == GroupPosition::End && stream.waits_for_group && is_acked && stream.groups.is_empty() {
+        if *position == GroupPosition::End && stream.has_lost_group && is_acked && stream.groups.is_empty() {
             let mut skipped = Stream { waits_for_group: false, ..stream.clone() };
             if 0 < retain(&mut skipped, unix_ms, &mut Corners::default()) {
                 return Err(invalid().into());
@@ -104,7 +104,9 @@ impl Model {
         let existed = stream.groups.remove(&command.group).is_some();
         if existed {
             let is_acked = stream.config.retention.references == References::Acked;
-            stream.waits_for_group |= Rules::V0_6 <= rules && is_acked && stream.groups.is_empty();
+            if Rules::V0_6 <= rules && is_acked && stream.groups.is_empty() {
+                (stream.waits_for_group, stream.has_lost_group) = (true, true);
+            }
             stream.last_change_index = index;
             self.changes.push(Change::GroupDeleted { stream: command.stream.clone(), group: command.group.clone() });
         }

@@ -14,7 +14,8 @@ impl Stream {
 
     fn is_unfinished(&self, group: &GroupName, id: EntryId) -> bool {
         let Some(group) = self.groups.get(group) else { return false };
-        let is_unread = |entry: &Entry| (group.last_id < id && !group.was_read(entry)) || group.is_unread(entry);
+        let is_new = |entry: &Entry| if group.last_id < id { !group.was_read(entry) } else { group.will_read(entry) };
+        let is_unread = |entry: &Entry| is_new(entry) || group.is_unread(entry);
         group.find(id).is_some() || self.entry(id).is_some_and(is_unread)
     }
 }

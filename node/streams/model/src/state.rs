@@ -76,6 +76,8 @@ pub struct Stream {
     pub capacity: Capacity,
     /// The stream has had no group under a retention that keeps what groups have not finished.
     pub waits_for_group: bool,
+    /// That was so because its last group was deleted.
+    pub has_lost_group: bool,
     /// A client has set a retention with a limit, under the rules of 0.7.0.
     pub has_own_retention: bool,
     pub producers: Producers,
@@ -255,11 +257,14 @@ impl Stream {
 
     /// Whether a group has yet to deliver or acknowledge the entry.
     pub fn is_referenced(&self, id: EntryId) -> bool {
-        let Some(min) = self.groups.values().map(Group::unread_after).min() else { return false };
-        id > min
-            || self.groups.values().any(|group| {
-                group.find(id).is_some() || group.has_unread() && self.entry(id).is_some_and(|it| group.is_unread(it))
-            })
+        self.groups.values().any(|group| {
+            // A group that has started again skips what it had read.
+            let is_skipped = group.rewinds.iter().any(|it| it.after < id && id <= it.last)
+                && self.entry(id).is_none_or(|it| group.was_read(it));
+            group.unread_after() < id && !is_skipped
+                || group.find(id).is_some()
+                || group.has_unread() && self.entry(id).is_some_and(|it| group.is_unread(it))
+        })
     }
 
     /// Deletes the entry at a position, as a trim does. Groups with a policy keep its fields if it is pending.
