@@ -57,6 +57,7 @@ const REGRESSIONS: &[(&str, &str)] = &[
     ("deleted_tick_is_finished", include_str!("regressions/deleted_tick_is_finished")),
     ("entries_read_stops", include_str!("regressions/entries_read_stops")),
     ("ids_come_again", include_str!("regressions/ids_come_again")),
+    ("replayed_entry_is_trimmed", include_str!("regressions/replayed_entry_is_trimmed")),
 ];
 
 #[test]

@@ -84,6 +84,11 @@ impl Group {
         }
     }
 
+    /// Returns true if the group [replays](Group::replays) any entry.
+    pub(crate) fn has_replays(&self) -> bool {
+        self.queue().is_some_and(|queue| !queue.index.replays.is_empty())
+    }
+
     /// The entries that the group [replays](Group::replays).
     pub(crate) fn replayed_ids(&self) -> Vec<EntryId> {
         self.queue.iter().flat_map(|queue| queue.index.replays.iter().copied()).collect()
