@@ -188,7 +188,7 @@ def drain_two_queues(nodes):
 
 
 def make_up_for_a_late_log_segment(nodes):
-    """If the log takes a segment just when the disk fills up, the manual demands up to 64 MiB more than a tenth of little data."""
+    """If the log takes a segment just when a small disk fills up, the manual demands up to 64 MiB more than a tenth."""
     data_bytes = nodes.count() * nodes.options.entry_bytes
     free_bytes = min(shutil.disk_usage(disk).free for disk in nodes.disks)
     missing_bytes = (nodes.options.reserve or DEFAULT_RESERVE_MIB) * MIB - free_bytes
