@@ -313,6 +313,7 @@ impl Stream {
         let entry = self.entries.remove(at);
         for group in self.groups.values_mut() {
             group.forget(&entry);
+            group.find_mut(id).into_iter().for_each(|pending| pending.replay = None);
             if Rules::V0_7 <= group.rules
                 && let Some(pending @ Pending { wait: Some(Wait::Backoff(_)), copy: None, .. }) = group.find_mut(id)
             {

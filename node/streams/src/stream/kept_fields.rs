@@ -44,14 +44,14 @@ impl Stream {
         let mut cursor = before.cursor(blocks);
         for name in names.iter().filter(|_| counters.length < before.counters().length) {
             let Some((_, group)) = self.with_group(name) else { continue };
+            // These cannot be read again, so a failure must lead to a retry.
+            while let Some(id) = group.first_replayed().filter(is_trimmed) {
+                group.set_replay(id, None);
+            }
             let mut from = Some(before.counters().first_id);
             while let Some(id) =
                 from.and_then(|from| Some(group.pending().iter_from(from).next()?.id)).filter(is_trimmed)
             {
-                // It cannot be read again, so a failure must lead to a retry.
-                if group.replays(id) {
-                    group.set_replay(id, None);
-                }
                 if group.copy_of(id).is_none()
                     && let Some(entry) = cursor.get(id)?
                     && !group.keep_fields(id, entry)

@@ -58,8 +58,15 @@ impl Stream {
             let _ = group.forget_waiting(id) || group.uncount_deferred(entry);
             group.uncount_rewound(id, 1);
         }
-        let deleted = self.entries.delete(id, blocks)?;
-        Ok(if deleted { Removal::Deleted } else { Removal::NotFound })
+        if !self.entries.delete(id, blocks)? {
+            return Ok(Removal::NotFound);
+        }
+        // The entry cannot be read again, so the end of its delivery must not make it unread.
+        let replaying = self.groups.iter().filter(|(_, group)| group.replays(id));
+        for name in replaying.map(|(name, _)| name.clone()).collect::<Vec<_>>() {
+            self.with_group(&name).into_iter().for_each(|(_, group)| group.set_replay(id, None));
+        }
+        Ok(Removal::Deleted)
     }
 
     /// Returns true if a group has its own copy of a trimmed or redriven entry.

@@ -26,7 +26,9 @@ impl Stream {
     ) -> Result<u64, BlockError> {
         let first = self.entries.counters().first_id;
         // A replayed entry becomes unread when DELREF ends its delivery.
-        let behind = || self.groups.iter().filter(|(_, group)| group.unread_after() < last || group.has_replays());
+        let may_lose =
+            |group: &Group| group.unread_after() < last || group.first_replayed().is_some_and(|id| id <= last);
+        let behind = || self.groups.iter().filter(|(_, group)| may_lose(group));
         let names: Vec<_> = behind().map(|(name, _)| name.clone()).collect();
         // The blocks of the clone stay in the store until the next checkpoint.
         let needs_entries = !names.is_empty() && behind().any(|(_, it)| first <= it.last_id() || depends_on_fields(it));

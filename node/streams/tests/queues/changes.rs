@@ -242,3 +242,31 @@ fn the_deletion_of_an_entry_in_backoff_frees_its_key() {
         assert_eq!(jobs.dead_letters(), [(1, 0, "entry deleted".to_owned())]);
     }
 }
+
+/// The entry 1 is in flight during the move. After a read, the group has reached it again.
+#[test]
+fn a_replayed_entry_that_is_deleted_leaves_the_lag() {
+    for deletion in ["XDEL s 1", "XDELEX s DELREF IDS 1 1", "XTRIM s MAXLEN 1", "XTRIM s MAXLEN 1 DELREF"] {
+        let mut jobs = Jobs::checked_by(Some(Default::default()), "ORDERBY key");
+        jobs.add(2, "key a");
+        assert_eq!(jobs.read("ada", 1), [1]);
+        jobs.run("XGROUP SETID s g 0");
+        assert!(jobs.read("bob", 1).is_empty());
+        jobs.run(deletion);
+        jobs.run("XACK s g 1");
+        assert_eq!(jobs.lag(), Some(1), "{deletion}");
+        assert_eq!(jobs.drain(9), [2], "{deletion}");
+    }
+}
+
+#[test]
+fn a_deleted_entry_leaves_the_lag_once_although_the_greatest_deleted_id_is_lowered() {
+    let mut jobs = Jobs::checked_by(Some(Default::default()), "FAIRBY tenant LOOKAHEAD 2");
+    jobs.add(10, "tenant a");
+    assert_eq!(finish(&mut jobs, 1), [1]);
+    jobs.run("XDEL s 5");
+    jobs.run("XSETID s 10 MAXDELETEDID 1");
+    for (id, lag) in [2, 3, 4, 6, 7, 8, 9, 10].into_iter().zip((0..8).rev()) {
+        assert_eq!((finish(&mut jobs, 1), jobs.lag()), (vec![id], Some(lag)));
+    }
+}

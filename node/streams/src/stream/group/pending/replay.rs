@@ -84,9 +84,9 @@ impl Group {
         }
     }
 
-    /// Returns true if the group [replays](Group::replays) any entry.
-    pub(crate) fn has_replays(&self) -> bool {
-        self.queue().is_some_and(|queue| !queue.index.replays.is_empty())
+    /// The smallest id that the group [replays](Group::replays).
+    pub(crate) fn first_replayed(&self) -> Option<EntryId> {
+        self.queue()?.index.replays.first().copied()
     }
 
     /// The entries that the group [replays](Group::replays).
