@@ -7,7 +7,7 @@
 
 use std::collections::VecDeque;
 use std::pin::Pin;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::task::{Context, Poll, Waker, ready};
 use std::time::Duration;
 
@@ -95,8 +95,13 @@ where
         let link = peers.link(&target, Lane::Append)?;
         let deadline = peers.options.answer_timeout + NetworkOptions::time_for(payload_bytes(&first));
         let shared = Guard::new(first, input);
-        let requests =
-            Requests { shared: shared.0.clone(), peers: peers.clone(), to: target.id, link: link.clone(), held: None };
+        let requests = Requests {
+            shared: shared.0.clone(),
+            peers: Arc::downgrade(&peers),
+            to: target.id,
+            link: Arc::downgrade(&link),
+            held: None,
+        };
         let mut client = link.client();
         let answers = match tokio::time::timeout(deadline, client.stream_append(requests)).await {
             Ok(Ok(response)) => response.into_inner(),
@@ -289,9 +294,10 @@ impl<S> Drop for Guard<S> {
 /// The side that gRPC polls for requests.
 struct Requests<S> {
     shared: Arc<Mutex<Shared<S>>>,
-    peers: Arc<Peers>,
+    /// The [`Session`] owns this and the link. A request that owned its channel would never be freed if the runtime ended while it is queued.
+    peers: Weak<Peers>,
     to: NodeId,
-    link: Arc<Link>,
+    link: Weak<Link>,
     /// For fault injection: a request that is delayed, or lost if there is no time. The later ones wait behind it.
     held: Option<(pb::StreamAppendRequest, Option<Pin<Box<Sleep>>>)>,
 }
@@ -301,6 +307,7 @@ impl<S: Stream<Item = Append> + Send + Unpin + 'static> Stream for Requests<S> {
 
     fn poll_next(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
         let Self { shared, peers, to, link, held } = self.get_mut();
+        let (Some(peers), Some(link)) = (peers.upgrade(), link.upgrade()) else { return Poll::Ready(None) };
         // The lock is held while openraft reads its log. The other side needs it only for a moment, to drop the input
         // or to record an answer.
         let mut shared = shared.lock();

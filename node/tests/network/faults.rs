@@ -161,3 +161,26 @@ async fn an_item_of_a_stream_is_replayed_by_a_call_of_its_own() {
     assert_eq!(node.fake.appends.load(Ordering::SeqCst), 0);
     eventually("it arrives again", || node.fake.appends.load(Ordering::SeqCst) == 1).await;
 }
+
+/// tokio keeps a message that is sent while the receiver is dropped, until all senders are gone. So a request must not own its channel.
+#[test]
+fn a_runtime_that_ends_while_streams_are_opened_frees_the_node() {
+    for _ in 0..1_000 {
+        let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(3).enable_all().build().unwrap();
+        let node = Arc::new(Me::new(1));
+        let peers = Peers::new(World::real(), node.clone(), NetworkOptions::default());
+        for id in 2..10 {
+            let mut factory = NetworkFactory(peers.clone());
+            runtime.spawn(async move {
+                let mut client = factory.new_client(id, &PeerNode { peer_address: "127.0.0.1:0".to_owned() }).await;
+                loop {
+                    stream_three(&mut client).await;
+                    tokio::task::yield_now().await;
+                }
+            });
+        }
+        std::thread::sleep(Duration::from_millis(2));
+        drop((peers, runtime));
+        assert_eq!(Arc::strong_count(&node), 1);
+    }
+}
