@@ -24,17 +24,24 @@ use crate::subsystems::Subsystems;
 
 /// Decides whether the bytes of an offered snapshot are needed.
 pub(crate) fn receive(shared: &Subsystems, offer: &SnapshotOffer) -> Result<Reception, String> {
+    // The answers below do not pass through openraft, and a sender takes its own vote as a confirmation that it still leads.
+    if let Some(later) = shared.log.vote().filter(|own| offer.vote < *own) {
+        return Ok(Reception::InHand(std::future::ready(Ok(later)).boxed()));
+    }
     let index = offer.meta.last_log_id.map_or(0, |id| id.index);
     if index <= shared.machine().applied_index() {
-        // The sender did not get the answer that it was installed. Its vote is returned unchecked: if this node has
-        // seen a later one, it rejects the sender's next append.
+        // The sender did not get the answer that it was installed.
         return Ok(Reception::InHand(std::future::ready(Ok(offer.vote)).boxed()));
     }
     match &*shared.incoming.current() {
-        Some(Current { id, phase: Phase::Installing(done) }) if *id == offer.id => {
+        // If the sender was elected again, openraft refuses the earlier offer by answering with the sender's new vote. The sender
+        // would take that for a success.
+        Some(Current { id, phase: Phase::Installing { vote, done } }) if *id == offer.id && *vote == offer.vote => {
             return Ok(Reception::InHand(installed(done.clone())));
         }
-        Some(Current { phase: Phase::Installing(_), .. }) => return Err("another snapshot is being installed".into()),
+        Some(Current { phase: Phase::Installing { .. }, .. }) => {
+            return Err("another snapshot is being installed".into());
+        }
         _ => {}
     }
     let sink = shared.incoming.sink(&Place::of(shared), offer.id, offer.length).map_err(|error| error.to_string())?;
@@ -69,7 +76,7 @@ pub(crate) fn install(
                 if *id == offer.id && Arc::ptr_eq(partial, &sink.partial) => {}
             _ => return std::future::ready(Err("another attempt has taken over".into())).boxed(),
         }
-        *current = Some(Current { id: offer.id, phase: Phase::Installing(done.clone()) });
+        *current = Some(Current { id: offer.id, phase: Phase::Installing { vote: offer.vote, done: done.clone() } });
     }
     let raft = replica.inner.raft.clone();
     spawn(async move {
@@ -132,4 +139,49 @@ pub(crate) async fn install_built(
     let snapshot = Snapshot { meta, snapshot: Box::new(ready) as SnapshotData };
     let response = raft.install_full_snapshot(vote, snapshot).await.map_err(|error| error.to_string())?;
     Ok(response.vote)
+}
+
+#[cfg(test)]
+#[allow(clippy::unwrap_used, reason = "in a test a panic is a failure")]
+mod tests {
+    use super::*;
+    use crate::testing::SingleNode;
+
+    /// The vote of a leader that every running node has outlived.
+    fn deposed() -> Vote {
+        Vote::new_committed(0, 2)
+    }
+
+    #[tokio::test]
+    async fn a_deposed_leader_is_not_confirmed_by_a_node_that_needs_no_snapshot() {
+        let node = SingleNode::start().await;
+        let offer = SnapshotOffer { id: 7, length: 1, meta: SnapshotMeta::default(), vote: deposed() };
+        let Ok(Reception::InHand(answer)) = receive(node.shared(), &offer) else { panic!("it needs no bytes") };
+        assert_eq!(answer.await.ok(), node.shared().log.vote());
+        node.stop().await;
+    }
+
+    #[tokio::test]
+    async fn a_leader_does_not_take_the_refusal_of_its_earlier_term_for_a_success() {
+        let (sender, node) = (SingleNode::start().await, SingleNode::start().await);
+        sender.append("orders", 100).await;
+        let copy = sender.shared().outgoing.copy_applied(sender.shared()).await.unwrap();
+        let bytes = copy.bytes();
+        let offer = |vote| SnapshotOffer { id: bytes.id(), length: bytes.len(), meta: copy.meta.clone(), vote };
+        let mut sink = node.shared().incoming.sink(&Place::of(node.shared()), bytes.id(), bytes.len()).unwrap();
+        let mut content = vec![0; bytes.len() as usize];
+        bytes.read_at(0, &mut content).unwrap();
+        sink.write(&content).unwrap();
+        let first = install(&node.replica, offer(deposed()), sink);
+
+        // The sender was elected again, and offers the same bytes while the node builds its store.
+        let elected = node.shared().log.vote().unwrap();
+        let second = receive(node.shared(), &offer(elected));
+        assert_eq!(first.await, Ok(elected), "the first offer is refused");
+        assert!(node.shared().machine().applied_index() < copy.index());
+        assert_eq!(second.err().as_deref(), Some("another snapshot is being installed"));
+        assert!(matches!(receive(node.shared(), &offer(elected)), Ok(Reception::Wanted(_))));
+        sender.stop().await;
+        node.stop().await;
+    }
 }

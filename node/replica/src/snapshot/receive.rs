@@ -64,8 +64,12 @@ pub(super) struct Current {
 
 pub(super) enum Phase {
     Receiving(Arc<Partial>),
-    /// Resolves with the result.
-    Installing(watch::Receiver<Option<Result<Vote, String>>>),
+    Installing {
+        /// The vote with which it was offered.
+        vote: Vote,
+        /// Resolves with the result.
+        done: watch::Receiver<Option<Result<Vote, String>>>,
+    },
 }
 
 impl Incoming {
