@@ -164,7 +164,8 @@ table! {
     ChangedPageNotStored: NodesStart, ["leaders_fail_under_values"];
 
     // The archive.
-    UncommittedLogArchived: ArchiveRestores, ["archive_under_faults"];
+    // The restore succeeds, but with a state that no replica has had.
+    UncommittedLogArchived: ReplicasAreTheSame, ["archive_under_faults"];
     FailedUploadCounted: ArchiveRestores, ["archive_under_faults"];
     NewLeaderSkipsLog: ArchiveRestores, ["archive_under_faults"];
     LogNotKeptForArchive: ArchiveRestores, ["archive_under_faults"];
