@@ -98,11 +98,13 @@ fn a_script_that_changes_nothing_needs_no_log_entry() {
 fn writes_wait_for_a_long_script_instead_of_failing() {
     let cluster = Cluster::start(3, |config| {
         with_resp(config);
-        config.resp.wait = std::time::Duration::from_millis(1_500);
+        with_stable_leader(config);
+        // A leader checks once a second whether it is busy, so a follower can miss one check.
+        config.resp.wait = std::time::Duration::from_secs(3);
     });
     let leader = cluster.leader();
-    assert_eq!(ask(&cluster, leader, "CONFIG SET script-max-time-ms 2500 lua-time-limit 1"), "OK");
-    assert_eq!(ask(&cluster, leader, "CONFIG GET lua-time-limit"), r#"["lua-time-limit" "2500"]"#);
+    assert_eq!(ask(&cluster, leader, "CONFIG SET script-max-time-ms 4500 lua-time-limit 1"), "OK");
+    assert_eq!(ask(&cluster, leader, "CONFIG GET lua-time-limit"), r#"["lua-time-limit" "4500"]"#);
     run(async {
         let mut clients = [leader % 3 + 1, leader, (leader + 1) % 3 + 1].map(|node| Redis::connect(&cluster, node));
         clients[0].send(&request(&["EVAL", "while true do end", "0"])).await;
@@ -110,7 +112,8 @@ fn writes_wait_for_a_long_script_instead_of_failing() {
         for client in &mut clients[1..] {
             client.send_lines(&["SET k v"]).await;
         }
-        assert!(clients[0].reply().await.contains("exceeds the limit of 2500 ms"));
+        let reply = clients[0].reply().await;
+        assert!(reply.contains("exceeds the limit of 4500 ms"), "{reply}");
         assert_eq!([clients[1].reply().await, clients[2].reply().await], ["OK", "OK"]);
     });
 }

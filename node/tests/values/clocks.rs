@@ -5,7 +5,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use super::{ask, three_nodes};
 use crate::resp::support::{Redis, request, with_resp};
-use crate::support::{Cluster, run};
+use crate::support::{Cluster, run, with_stable_leader};
 
 const HOUR_MS: i64 = 3_600_000;
 const DAY_MS: i64 = 24 * HOUR_MS;
@@ -88,7 +88,12 @@ fn one_wrong_clock_moves_nothing_and_is_reported() {
 
 #[test]
 fn a_step_of_a_majority_is_followed_and_ends_no_lock() {
-    let (mut cluster, leader, followers) = three_nodes();
+    let mut cluster = Cluster::start(3, |config| {
+        with_resp(config);
+        with_stable_leader(config);
+    });
+    let leader = cluster.leader();
+    let followers = [leader % 3 + 1, (leader + 1) % 3 + 1];
     take_lock_and_lease(&cluster, leader);
     let mut last_id = ask(&cluster, leader, "XADD orders * f v");
     for step in [5, -5, 0] {
