@@ -61,8 +61,11 @@ fn a_script_over_a_limit_has_no_effect_and_readers_never_see_its_writes() {
             assert_eq!(reader.ask("GET k").await, "nil");
         }
         assert!(client.reply().await.contains("exceeds the limit of 1500 ms"));
+        // Far beyond the limit, because a script can also use the memory of the previous script's garbage.
+        assert_eq!(client.ask("CONFIG SET script-max-memory 1048576").await, "OK");
         let greedy = "redis.call('SET', 'k', 'v') return #string.rep('x', 2^30)";
-        assert!(eval(&mut client, greedy).await.starts_with("-ERR"));
+        let reply = eval(&mut client, greedy).await;
+        assert!(reply.starts_with("-ERR") && reply.contains("script-max-memory"), "{reply}");
         assert_eq!(reader.ask("EXISTS k").await, ":0");
         // As in Redis, an error of the script itself keeps the earlier writes.
         assert!(eval(&mut client, "redis.call('SET', 'k', 'v') error('no')").await.starts_with("-ERR"));
