@@ -6,6 +6,7 @@ use millstream_node::config::Config;
 use millstream_streams::levels::{FEATURE_LEVEL, VERSION_0_6};
 
 use super::problems::{problems, wait_for_problems};
+use crate::resp::support::{Redis, with_resp};
 use crate::support::{Cluster, run, with_stable_leader};
 
 /// A cluster as after an upgrade: the processes that have created it are gone, and node 3 has never run this version.
@@ -112,4 +113,17 @@ fn a_new_cluster_is_not_healthy_before_it_has_the_features() {
     cluster.boot(3).expect("it starts");
     wait_for_problems(&cluster, &[leader], &[]);
     assert_eq!(cluster.server(leader).replica().members().feature_level(), FEATURE_LEVEL);
+}
+
+#[test]
+fn the_first_command_to_a_new_node_can_use_all_features() {
+    for manual_upgrade in [false, true] {
+        let mut cluster = Cluster::prepare(1, |config| {
+            with_resp(config);
+            config.manual_upgrade = manual_upgrade;
+        });
+        cluster.boot(1).expect("it starts");
+        let reply = run(async { Redis::connect(&cluster, 1).ask("XQUOTA SET shop: MAXKEYS 9").await });
+        assert_eq!(reply, "OK");
+    }
 }

@@ -73,7 +73,7 @@ pub(crate) fn register(replica: &Replica) {
 }
 
 /// Whether the replicated state has the current incarnation and addresses of this node.
-fn is_registered(replica: &Replica) -> bool {
+pub(super) fn is_registered(replica: &Replica) -> bool {
     let shared = &replica.inner.shared;
     replica.with_state(|state| {
         state.cluster_id().is_some()

@@ -7,13 +7,18 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use millstream_node_types::NodeId;
-use millstream_streams::FinishUpgrade;
-use millstream_streams::levels::{FEATURE_LEVEL, Version};
+use millstream_streams::levels::{FEATURE_LEVEL, VERSION_0_7, Version};
+use millstream_streams::{Command, FinishUpgrade};
+use tokio::time::Instant;
 
+use super::bootstrap::is_registered;
 use crate::handle::{Members, Replica};
 
 /// Time between two attempts.
 const INTERVAL: Duration = Duration::from_millis(100);
+/// The longest time for which a command waits for an upgrade that is about to finish, and the time between two checks.
+const WAIT_MAX: Duration = Duration::from_secs(5);
+const WAIT_INTERVAL: Duration = Duration::from_millis(10);
 
 /// Runs until the upgrade is finished.
 pub(crate) fn finish_upgrade_when_possible(replica: &Replica) {
@@ -45,6 +50,32 @@ impl Members<'_> {
     pub(crate) fn is_upgrade_due(self) -> bool {
         // The flags are checked last, because they arrive together with the versions.
         self.has_upgrade_to_finish() && self.check_upgraded().is_ok() && !self.is_upgrade_manual()
+    }
+
+    /// Returns true if the command may need the newest features, and this leader is about to turn them on. A new cluster takes
+    /// calls a moment before that. The caller should [wait](Self::wait_for_upgrade), because the command might be refused.
+    pub fn is_about_to_support(self, command: &Command) -> bool {
+        !self.is_upgrade_finished()
+            && (VERSION_0_7 <= command.feature_level() || command.has_scripts())
+            && !matches!(command, Command::FinishUpgrade(_))
+            && self.is_finishing_upgrade()
+    }
+
+    /// Waits while this leader is about to finish the upgrade, but not forever: a full disk can prevent that.
+    pub async fn wait_for_upgrade(self) {
+        let deadline = Instant::now() + WAIT_MAX;
+        while self.is_finishing_upgrade() && Instant::now() < deadline {
+            tokio::time::sleep(WAIT_INTERVAL).await;
+        }
+    }
+
+    fn is_finishing_upgrade(self) -> bool {
+        // The first leader creates the cluster and finishes the upgrade before it registers.
+        let is_creating = || !is_registered(self.replica) && self.check_upgraded().is_ok();
+        !self.is_upgrade_finished()
+            && self.replica.leader().leads_for().is_some()
+            && self.replica.hold().is_none()
+            && (self.is_upgrade_due() || is_creating())
     }
 
     /// Whether this cluster is being created, and does not have the features of this version yet.
