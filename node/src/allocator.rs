@@ -2,7 +2,7 @@
 
 use std::ffi::c_long;
 
-use libmimalloc_sys::{mi_option_purge_delay, mi_option_set_default};
+use libmimalloc_sys::{mi_option_arena_purge_mult, mi_option_purge_delay, mi_option_set_default};
 
 /// Much of a node's CPU time goes into memory that one thread allocates and another one frees. With the allocator of
 /// the C library the benchmark `bounds` took 1.6 times the CPU per entry, and freed memory stayed resident. This is set
@@ -15,8 +15,12 @@ const PURGE_DELAY_MS: c_long = 10_000;
 /// Keeps freed memory for longer than a busy node takes between two checkpoints. The node would otherwise return it to the system
 /// after each, and fault it in again. `MIMALLOC_PURGE_DELAY` overrides this. Call it before any thread starts.
 pub(crate) fn keep_freed_memory() {
-    // SAFETY: No other thread reads the options yet.
-    unsafe { mi_option_set_default(mi_option_purge_delay, PURGE_DELAY_MS) };
+    // SAFETY: Both are valid options.
+    unsafe {
+        mi_option_set_default(mi_option_purge_delay, PURGE_DELAY_MS);
+        // The allocator multiplies the delay by this factor, whose default depends on its version.
+        mi_option_set_default(mi_option_arena_purge_mult, 1);
+    }
 }
 
 /// Switches off transparent huge pages for this process, as Redis does. With them, Linux gradually fills up each range of 2 MiB of
@@ -28,5 +32,21 @@ pub(crate) fn refuse_huge_pages() {
     unsafe {
         let (on, unused): (libc::c_ulong, libc::c_ulong) = (1, 0);
         libc::prctl(libc::PR_SET_THP_DISABLE, on, unused, unused, unused);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use libmimalloc_sys::mi_option_get;
+
+    use super::*;
+
+    #[test]
+    fn freed_memory_is_kept_for_ten_seconds() {
+        keep_freed_memory();
+        // SAFETY: Both are valid options.
+        let (delay_ms, factor) =
+            unsafe { (mi_option_get(mi_option_purge_delay), mi_option_get(mi_option_arena_purge_mult)) };
+        assert_eq!(delay_ms * factor, 10_000);
     }
 }
