@@ -78,6 +78,8 @@ pub(crate) struct Checkpoints {
     pub(super) is_collecting: AtomicBool,
     /// The time that applying has taken since the last checkpoint began, in microseconds.
     applying_us: AtomicU64,
+    /// The bytes of changes that checkpoints have stored since the start of the node, before compression.
+    pub(crate) written_bytes: AtomicU64,
 }
 
 impl Checkpoints {
@@ -101,6 +103,7 @@ impl Checkpoints {
             has_second_store: AtomicBool::new(false),
             is_collecting: AtomicBool::new(false),
             applying_us: AtomicU64::new(0),
+            written_bytes: AtomicU64::new(0),
         })
     }
 
@@ -238,6 +241,7 @@ impl Checkpoints {
             return Ok(false);
         }
         self.store(&unwritten.meta, unwritten.frozen).await?;
+        self.written_bytes.fetch_add(unwritten.bytes, Ordering::Relaxed);
         Ok(true)
     }
 

@@ -38,6 +38,9 @@ const RETRY_PAUSE_MAX: Duration = Duration::from_secs(3600);
 const STEP_PAUSE: Duration = Duration::from_millis(20);
 /// The store is compacted only if that frees this many bytes. Under load, sled soon takes some 150 MB again.
 const GAIN_BYTES_MIN: u64 = 256 << 20;
+/// Nor is it compacted for less space than the checkpoints write in this time. The store needs that space again soon, and the copy
+/// would gain nothing: it gets all that is written meanwhile, and keeps it even if it is deleted again.
+const REUSE_TIME: Duration = Duration::from_secs(60);
 /// While the node is short of disk space, 1/16 of the reserve is enough.
 const SHORT_GAIN_SHARE: u64 = 16;
 
@@ -52,6 +55,7 @@ pub(crate) fn compact_when_unused(shared: &Arc<Subsystems>, mut ready: watch::Re
     spawn(async move {
         let mut compactor = Compactor { shared: shared.clone(), ready: ready.clone(), excess_bytes: 0 };
         let mut last = Instant::now();
+        let mut written_before = 0;
         let (mut pause, mut retry_pause) = (Duration::ZERO, RETRY_PAUSE);
         loop {
             tokio::select! {
@@ -63,8 +67,9 @@ pub(crate) fn compact_when_unused(shared: &Arc<Subsystems>, mut ready: watch::Re
             if last.elapsed() < if is_urgent { pause.min(RETRY_PAUSE) } else { pause.max(INTERVAL) } {
                 continue;
             }
-            let outcome = compactor.compact_if_due().await;
-            (last, pause) = (Instant::now(), Duration::ZERO);
+            let written = || shared.checkpoints.written_bytes.load(Ordering::Relaxed);
+            let outcome = compactor.compact_if_due(reused_bytes(written() - written_before, last.elapsed())).await;
+            (last, written_before, pause) = (Instant::now(), written(), Duration::ZERO);
             match outcome {
                 Ok(Outcome::NotDue) => {}
                 Ok(Outcome::Compacted) => retry_pause = RETRY_PAUSE,
@@ -91,6 +96,11 @@ pub(crate) fn compact_when_unused(shared: &Arc<Subsystems>, mut ready: watch::Re
             }
         }
     });
+}
+
+/// The bytes that checkpoints write in [`REUSE_TIME`], if they have written `bytes` in `time`.
+fn reused_bytes(bytes: u64, time: Duration) -> u64 {
+    (u128::from(bytes) * REUSE_TIME.as_millis() / time.as_millis().max(1)).try_into().unwrap_or(u64::MAX)
 }
 
 struct Compactor {
@@ -141,19 +151,26 @@ impl Sizes {
     }
 
     /// Whether most of the store is unused, and the copy has room. A fifth is enough if a copy would soon not fit any more, because
-    /// a snapshot would then not fit either.
-    fn is_due(self, engine: Engine, reserve_bytes: u64, is_short: bool) -> bool {
+    /// a snapshot would then not fit either. Otherwise the gain must also reach the [`reused_bytes`].
+    fn is_due(self, engine: Engine, reserve_bytes: u64, is_short: bool, reused_bytes: u64) -> bool {
         // Reclaiming lets a new file of sled grow by this much, which must not cause the next compaction.
         let growth = if engine == Engine::Sled { self.copy.min(SLED_DELAY_BYTES) } else { 0 };
-        let gain_min = if is_short { growth.max(reserve_bytes / SHORT_GAIN_SHARE) } else { GAIN_BYTES_MIN };
         let room = self.room(reserve_bytes);
-        let copy_max = if room < self.copy + self.copy / 2 { self.store / 5 * 4 } else { self.store / 2 };
+        let barely_fits = room < self.copy + self.copy / 2;
+        let gain_min = if is_short {
+            growth.max(reserve_bytes / SHORT_GAIN_SHARE)
+        } else if barely_fits {
+            GAIN_BYTES_MIN
+        } else {
+            GAIN_BYTES_MIN.max(reused_bytes)
+        };
+        let copy_max = if barely_fits { self.store / 5 * 4 } else { self.store / 2 };
         self.copy <= copy_max && gain_min <= self.store - self.copy && self.copy <= room
     }
 }
 
 impl Compactor {
-    async fn compact_if_due(&mut self) -> Result<Outcome, StoreError> {
+    async fn compact_if_due(&mut self, reused_bytes: u64) -> Result<Outcome, StoreError> {
         let shared = self.shared.clone();
         let (engine, reserve_bytes) = (shared.config.engine, shared.config.log.reserve_bytes);
         let is_needed = shared.finalization.needs_compaction();
@@ -167,7 +184,8 @@ impl Compactor {
             let space = || format!("free disk space for a copy of its store, which takes {} MiB", expected.copy >> 20);
             shared.finalization.wait_for(if has_room { "the compaction of its store".to_owned() } else { space() });
         }
-        if !(is_needed && has_room || expected.is_due(engine, reserve_bytes, shared.free_space.is_short_of_disk()))
+        let is_short = shared.free_space.is_short_of_disk();
+        if !(is_needed && has_room || expected.is_due(engine, reserve_bytes, is_short, reused_bytes))
             || self.blocking(|shared| Ok(Successor::has_too_much_garbage(&*shared.blocks.store()))).await?
         {
             return Ok(Outcome::NotDue);
@@ -354,7 +372,24 @@ mod tests {
             (3_600, 2_800, 5_000, false),
         ] {
             let sizes = Sizes { store: store * MIB, copy: copy * MIB, free: free * MIB };
-            assert_eq!(sizes.is_due(Engine::Sled, 256 * MIB, free < 512), is_due, "{sizes:?}");
+            assert_eq!(sizes.is_due(Engine::Sled, 256 * MIB, free < 512, 0), is_due, "{sizes:?}");
+        }
+    }
+
+    #[test]
+    fn a_busy_store_keeps_the_space_that_it_needs_again_unless_the_disk_fills_up() {
+        // In MiB, with a reserve of 256. `written` is what the checkpoints have stored in 5 s.
+        for (store, copy, free, written, is_due) in [
+            (770, 350, 50_000, 300, false),
+            (770, 350, 50_000, 36, false),
+            (770, 350, 50_000, 35, true),
+            (3_950, 350, 50_000, 300, true),
+            (770, 350, 1_000, 300, true),
+            (200, 10, 400, 300, true),
+        ] {
+            let sizes = Sizes { store: store * MIB, copy: copy * MIB, free: free * MIB };
+            let reused = reused_bytes(written * MIB, Duration::from_secs(5));
+            assert_eq!(sizes.is_due(Engine::Sled, 256 * MIB, free < 512, reused), is_due, "{sizes:?}, {written}");
         }
     }
 
@@ -420,6 +455,7 @@ mod tests {
         assert_stored(&node).await;
         let store_bytes = || shared.blocks.store().disk_bytes().unwrap();
         let before = store_bytes();
+        assert!(6 * MIB <= shared.checkpoints.written_bytes.load(Ordering::Relaxed));
 
         let held = shared.checkpoints.pins.hold_bodies();
         let delete = DeleteStream { stream: stream("backlog") };
@@ -431,7 +467,7 @@ mod tests {
         node.until(|_| shared.free_space.is_short_of_disk()).await;
         let mut compactor =
             Compactor { shared: shared.clone(), ready: node.replica.inner.ready.subscribe(), excess_bytes: 0 };
-        assert_eq!(compactor.compact_if_due().await.unwrap(), Outcome::NotDue);
+        assert_eq!(compactor.compact_if_due(0).await.unwrap(), Outcome::NotDue);
         drop(held);
         node.until(|_| store_bytes() < before / 3).await;
         assert!(shared.state_dir.is_from_log().unwrap(), "a start must still notice a log that has lost its end");
