@@ -2,10 +2,10 @@
 //! and at all of them, and how long a new node takes to join it.
 
 use std::path::Path;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
-use millstream_client::Client;
 use millstream_client::proto::admin::{ConfigureOffloadRequest, LocalLimits};
+use millstream_client::{Client, Trim};
 use millstream_process_tests::disk::bytes_on_disk;
 use millstream_process_tests::node::{NodeSpec, agreed, client, leader};
 use millstream_process_tests::{Outcome, loopback, wait_for};
@@ -21,6 +21,12 @@ const KEPT_BYTES: u64 = 256 << 20;
 const SLACK_BYTES: u64 = 8 << 20;
 /// Each tenth of the entries is appended in this many steps. Its figures are the greatest after any of them.
 const STEPS: u64 = 20;
+/// A new node needs about 40 s of load until its caches and the memory that its allocator keeps have reached their sizes. A fast
+/// machine appends a tenth in less time, so the node first gets this much load, whose entries are deleted again.
+const WARM_UP: Duration = Duration::from_secs(60);
+/// The ratios cannot show what grows during the warm-up, so each tenth also has these limits. Most of the disk space is the log.
+const MEMORY_BYTES_MAX: f64 = (1_u64 << 30) as f64;
+const DISK_BYTES_MAX: f64 = (2_u64 << 30) as f64;
 
 pub(crate) async fn measure(cli: &Cli, program: &Path, directory: &Path, table: &mut Table) -> Outcome<()> {
     let archive = directory.join("archive");
@@ -40,17 +46,29 @@ pub(crate) async fn measure(cli: &Cli, program: &Path, directory: &Path, table: 
     fill(&client, &filling(1)).await?;
     local_bytes(&client, Some(LocalLimits { max_bytes: Some(KEPT_BYTES), max_age_ms: None })).await?;
 
+    let step = filling(cli.entries / 10 / STEPS);
+    let began = Instant::now();
+    while began.elapsed() < WARM_UP {
+        fill(&client, &step).await?;
+    }
+    client.trim(STREAM, Trim::max_length(0)).await?;
+
     let began = Instant::now();
     let mut peaks = [(0, 0); 10];
     for (tenth, (memory, disk)) in (1..).zip(&mut peaks) {
         for _ in 0..STEPS {
-            fill(&client, &filling(cli.entries / 10 / STEPS)).await?;
+            fill(&client, &step).await?;
             *memory = node.memory()?.now.max(*memory);
             *disk = bytes_on_disk(&spec.data_dir)?.max(*disk);
         }
         let entries = tenth * cli.entries / 10;
-        table.add(&format!("resident at {entries} entries"), *memory as f64, Unit::Bytes, Bound::None);
-        table.add(&format!("on disk at {entries} entries"), *disk as f64, Unit::Bytes, Bound::None);
+        table.add(
+            &format!("resident at {entries} entries"),
+            *memory as f64,
+            Unit::Bytes,
+            Bound::AtMost(MEMORY_BYTES_MAX),
+        );
+        table.add(&format!("on disk at {entries} entries"), *disk as f64, Unit::Bytes, Bound::AtMost(DISK_BYTES_MAX));
     }
     table.add("filling: rate", cli.entries as f64 / began.elapsed().as_secs_f64(), Unit::PerSecond, Bound::None);
     let [first, .., last] = peaks;
