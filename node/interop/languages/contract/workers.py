@@ -126,6 +126,7 @@ def time_limit(trial):
     trial.add(f"hung wait={trial.file('never')}", "next")
     worker = trial.work(prefetch=1, limit=3)
     worker.wait_for("the last settlement", trial.is_settled)
+    worker.wait_for_ends("next")
     equal(worker.deliveries, [("hung", 1), ("hung", 2), ("next", 1)], "the deliveries")
     [(name, reason)] = trial.dead_letters()
     check(name == "hung" and re.search("(?i)time", reason), f"the dead letter is {name}, because of {reason!r}")
@@ -249,6 +250,7 @@ def certificates(trial):
     renewed.write_text(node.ca("new"))
     renewed.replace(ca)
     trial.expect_success(worker)
+    worker.wait_for_starts(2)
     equal(worker.deliveries, [("after", 1), ("before", 1)], "the deliveries")
 
 
