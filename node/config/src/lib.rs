@@ -40,6 +40,9 @@ pub struct Config {
     pub rejoins: bool,
     /// While any member has this, only an operator finishes an upgrade.
     pub manual_upgrade: bool,
+    /// A new cluster takes an absent member for one of the first release. There is no flag for this: tests use it to get a
+    /// cluster with the rules of earlier versions.
+    pub expects_earlier_members: bool,
     /// A leader without this hands over to a voter that has it.
     pub preferred_leader: bool,
     /// Where the node keeps its log and state.
@@ -410,6 +413,7 @@ impl Config {
             chose_id: false,
             rejoins: false,
             manual_upgrade: false,
+            expects_earlier_members: false,
             preferred_leader: false,
             data_dir: PathBuf::from("./millstream-data"),
             listen: "127.0.0.1:7420".into(),

@@ -135,7 +135,10 @@ fn the_engine_of_a_cluster_is_changed_under_writes() {
 /// A member that has not answered yet may run an older version, to which the others may have to return.
 #[test]
 fn stores_keep_their_format_until_all_members_support_the_new_one() {
-    let mut cluster = Cluster::prepare(3, |config| config.checkpoint.entries = 10);
+    let mut cluster = Cluster::prepare(3, |config| {
+        config.checkpoint.entries = 10;
+        config.expects_earlier_members = true;
+    });
     cluster.boot(2).expect("it starts");
     cluster.boot(1).expect("it starts");
     let writer = Writer::start(cluster.client([1, 2]));

@@ -96,7 +96,7 @@ fn a_task_that_has_seen_a_short_loss_of_the_majority_learns_of_its_end() {
 /// A member that has never answered may be of the first release.
 #[test]
 fn a_new_command_is_refused_until_all_members_support_it() {
-    let mut cluster = Cluster::prepare(3, |_| ());
+    let mut cluster = Cluster::prepare(3, |config| config.expects_earlier_members = true);
     cluster.boot(1).expect("started");
     cluster.boot(2).expect("started");
     let command = FireTimers::new(vec![Timer::Sessions]);

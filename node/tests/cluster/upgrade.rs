@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use millstream_node::config::Config;
+use millstream_streams::Rules;
 use millstream_streams::levels::{FEATURE_LEVEL, VERSION_0_6};
 
 use super::problems::{problems, wait_for_problems};
@@ -18,6 +19,7 @@ pub(crate) fn unfinished_with(configure: impl Fn(&mut Config)) -> Cluster {
     let mut cluster = Cluster::prepare(3, |config| {
         configure(config);
         config.manual_upgrade = config.node_id == 3;
+        config.expects_earlier_members = true;
     });
     for id in [1, 2] {
         cluster.boot(id).expect("it starts");
@@ -99,7 +101,10 @@ fn a_new_cluster_has_all_features_once_its_members_have_registered() {
 
 #[test]
 fn a_new_cluster_is_not_healthy_before_it_has_the_features() {
-    let mut cluster = Cluster::prepare(3, with_stable_leader);
+    let mut cluster = Cluster::prepare(3, |config| {
+        with_stable_leader(config);
+        config.expects_earlier_members = true;
+    });
     for id in [1, 2] {
         cluster.boot(id).expect("it starts");
     }
@@ -126,4 +131,26 @@ fn the_first_command_to_a_new_node_can_use_all_features() {
         let reply = run(async { Redis::connect(&cluster, 1).ask("XQUOTA SET shop: MAXKEYS 9").await });
         assert_eq!(reply, "OK");
     }
+}
+
+#[test]
+fn a_new_cluster_without_one_member_has_the_features_and_rules_of_this_version() {
+    let mut cluster = Cluster::prepare(3, |config| {
+        with_resp(config);
+        with_stable_leader(config);
+        config.manual_upgrade = true;
+    });
+    for id in [1, 2] {
+        cluster.boot(id).expect("it starts");
+    }
+    let leader = cluster.leader();
+    run(async {
+        let mut redis = Redis::connect(&cluster, leader);
+        assert_eq!(redis.ask("SET a b").await, "OK");
+        assert_eq!(redis.ask("XQUOTA SET shop: MAXKEYS 9").await, "OK");
+    });
+    assert_eq!(cluster.server(leader).replica().with_state(|state| state.rules()), Rules::NEWEST);
+
+    cluster.boot(3).expect("it starts");
+    wait_until_finished(&cluster);
 }

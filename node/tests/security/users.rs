@@ -127,7 +127,7 @@ fn an_administrator_makes_authentication_required() {
     cluster.boot(3).expect("it starts");
     run(async {
         let mut admin = Redis::connect(&cluster, 3);
-        // The administrator is created when all members have answered.
+        // The first leader creates the administrator.
         for _ in 0..200 {
             admin.send(&crate::resp::support::request(&["AUTH", "root", "root password"])).await;
             match admin.reply().await.as_str() {

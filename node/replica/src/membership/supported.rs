@@ -1,6 +1,7 @@
 //! Decides which commands the members of the cluster support, from their [feature levels](super::feature_levels).
 
 use std::collections::BTreeSet;
+use std::sync::atomic::Ordering;
 
 use millstream_node_types::NodeId;
 use millstream_streams::levels::{FEATURE_LEVEL, FIRST_RELEASE, VERSION_0_4, VERSION_0_6};
@@ -22,10 +23,19 @@ impl Members<'_> {
 
     /// Succeeds if all members run this version now. A member that has stopped may be on its way back to the previous one.
     pub(super) fn check_upgraded(self) -> Result<(), String> {
+        self.check_versions(self.replica.inner.shared.feature_levels.is_new_cluster.load(Ordering::Relaxed))
+    }
+
+    /// The same for a cluster that `is_new` or not. A new one has no previous version, so it does not wait for an absent member.
+    /// Otherwise it would serve with the rules of the first release, under which a retention can delete unread entries.
+    pub(super) fn check_versions(self, is_new: bool) -> Result<(), String> {
         let shared = &self.replica.inner.shared;
         let mut earlier = BTreeSet::new();
         let mut silent = BTreeSet::new();
         for id in self.others() {
+            if is_new && !shared.config.expects_earlier_members && self.is_absent(id) {
+                continue;
+            }
             if !shared.contact.hears(id, shared.config.raft.lease()) {
                 silent.insert(id);
             } else if shared.feature_levels.of(id).is_none_or(|support| support.level < FEATURE_LEVEL) {
@@ -42,6 +52,13 @@ impl Members<'_> {
             ));
         }
         Ok(())
+    }
+
+    /// Whether a member has never answered, or runs this version and has had the time to answer this leader.
+    fn is_absent(self, id: NodeId) -> bool {
+        let shared = &self.replica.inner.shared;
+        let had_time = || self.replica.leader().leads_for().is_some_and(|time| shared.config.raft.lease() <= time);
+        shared.feature_levels.of(id).is_none_or(|support| FEATURE_LEVEL <= support.level && had_time())
     }
 
     /// The other voters and learners.

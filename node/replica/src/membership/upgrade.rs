@@ -53,10 +53,11 @@ impl Members<'_> {
     }
 
     /// Returns true if the command may need the newest features, and this leader is about to turn them on. A new cluster takes
-    /// calls a moment before that. The caller should [wait](Self::wait_for_upgrade), because the command might be refused.
+    /// calls a moment before that. The caller should [wait](Self::wait_for_upgrade), because the command might be refused, or
+    /// follow the rules of an earlier version.
     pub fn is_about_to_support(self, command: &Command) -> bool {
         !self.is_upgrade_finished()
-            && (VERSION_0_7 <= command.feature_level() || command.has_scripts())
+            && (VERSION_0_7 <= command.feature_level() || command.has_scripts() || self.is_being_created())
             && !matches!(command, Command::FinishUpgrade(_))
             && self.is_finishing_upgrade()
     }
@@ -71,7 +72,7 @@ impl Members<'_> {
 
     fn is_finishing_upgrade(self) -> bool {
         // The first leader creates the cluster and finishes the upgrade before it registers.
-        let is_creating = || !is_registered(self.replica) && self.check_upgraded().is_ok();
+        let is_creating = || !is_registered(self.replica) && self.check_versions(true).is_ok();
         !self.is_upgrade_finished()
             && self.replica.leader().leads_for().is_some()
             && self.replica.hold().is_none()
