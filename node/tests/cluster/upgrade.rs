@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use millstream_node::config::Config;
-use millstream_streams::Rules;
 use millstream_streams::levels::{FEATURE_LEVEL, VERSION_0_6};
+use millstream_streams::{CreateCluster, Rules};
 
 use super::problems::{problems, wait_for_problems};
 use crate::resp::support::{Redis, with_resp};
@@ -24,7 +24,7 @@ pub(crate) fn unfinished_with(configure: impl Fn(&mut Config)) -> Cluster {
     for id in [1, 2] {
         cluster.boot(id).expect("it starts");
     }
-    cluster.eventually("a cluster", || (!cluster.status(2).cluster_id.is_empty()).then_some(()));
+    cluster.eventually("a registration", || cluster.server(2).replica().with_state(|state| state.node(2).map(|_| ())));
     for id in [1, 2] {
         cluster.stop(id);
         cluster.boot(id).expect("it starts");
@@ -152,5 +152,16 @@ fn a_new_cluster_without_one_member_has_the_features_and_rules_of_this_version()
     assert_eq!(cluster.server(leader).replica().with_state(|state| state.rules()), Rules::NEWEST);
 
     cluster.boot(3).expect("it starts");
+    wait_until_finished(&cluster);
+}
+
+#[test]
+fn a_leader_continues_the_creation_of_a_cluster_that_another_one_has_begun() {
+    let mut cluster = Cluster::prepare(1, |config| config.manual_upgrade = true);
+    cluster.boot(1).expect("it starts");
+    // The node proposes its own id only at its next attempt to register.
+    let writes = cluster.server(1).replica().writes();
+    let create = CreateCluster { cluster_id: "0123456789abcdef0123456789abcdef".to_owned() };
+    cluster.eventually("an id", || run(writes.propose(None, create.clone().into())).ok());
     wait_until_finished(&cluster);
 }

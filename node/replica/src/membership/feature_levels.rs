@@ -48,7 +48,7 @@ pub(crate) struct FeatureLevels {
     known: Mutex<BTreeMap<NodeId, Support>>,
     /// The highest level of the whole cluster that this node has heard of.
     cluster: AtomicU32,
-    /// This process has created the cluster, and has met no earlier version since. So there is no version to go back to.
+    /// This process has created the cluster or continued that, and has met no earlier version since. So there is no version to go back to.
     pub(super) is_new_cluster: AtomicBool,
 }
 

@@ -13,6 +13,7 @@ use tokio::time::Instant;
 
 use super::bootstrap::is_registered;
 use crate::handle::{Members, Replica};
+use crate::outcome::Freshness;
 
 /// Time between two attempts.
 const INTERVAL: Duration = Duration::from_millis(100);
@@ -41,8 +42,25 @@ impl Members<'_> {
     ///
     /// Each registration of a node calls this first. So a new cluster has all features once it knows the addresses of its members.
     pub(crate) async fn finish_upgrade_if_automatic(self) {
+        self.continue_creation().await;
         if self.replica.leader().leads_for().is_some() && self.is_upgrade_due() {
             let _ = self.replica.writes().propose(None, FinishUpgrade { version: Version::NEWEST }.into()).await;
+        }
+    }
+
+    /// Notes that the cluster is new, if the node that created it has lost the leadership or the answer before any registration.
+    async fn continue_creation(self) {
+        let is_new_cluster = &self.replica.inner.shared.feature_levels.is_new_cluster;
+        let is_unused = || self.replica.with_state(|state| state.nodes().next().is_none() && !state.is_restored());
+        // Without the barrier, an old cluster could look like this while it replays the start of its log.
+        if !is_new_cluster.load(Ordering::Relaxed)
+            && self.replica.leader().leads_for().is_some()
+            && self.has_upgrade_to_finish()
+            && is_unused()
+            && self.replica.reads().barrier(Freshness::Linearizable).await.is_ok()
+            && is_unused()
+        {
+            is_new_cluster.store(true, Ordering::Relaxed);
         }
     }
 
@@ -56,8 +74,11 @@ impl Members<'_> {
     /// calls a moment before that. The caller should [wait](Self::wait_for_upgrade), because the command might be refused, or
     /// follow the rules of an earlier version.
     pub fn is_about_to_support(self, command: &Command) -> bool {
+        // If the upgrade of a new cluster keeps failing, the other commands must not all be delayed.
+        let is_first_moment =
+            || self.replica.leader().leads_for().is_some_and(|time| time < WAIT_MAX) && self.is_being_created();
         !self.is_upgrade_finished()
-            && (VERSION_0_7 <= command.feature_level() || command.has_scripts() || self.is_being_created())
+            && (VERSION_0_7 <= command.feature_level() || command.has_scripts() || is_first_moment())
             && !matches!(command, Command::FinishUpgrade(_))
             && self.is_finishing_upgrade()
     }
@@ -83,7 +104,7 @@ impl Members<'_> {
     pub(crate) fn is_being_created(self) -> bool {
         let shared = &self.replica.inner.shared;
         let is_new =
-            shared.feature_levels.is_new_cluster.load(Ordering::Relaxed) || shared.identities().cluster_id.is_empty();
+            shared.feature_levels.is_new_cluster.load(Ordering::Relaxed) || shared.identities().nodes.is_empty();
         is_new && self.replica.hold().is_none() && !self.is_upgrade_finished()
     }
 
