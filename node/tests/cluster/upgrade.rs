@@ -156,12 +156,38 @@ fn a_new_cluster_without_one_member_has_the_features_and_rules_of_this_version()
 }
 
 #[test]
-fn a_leader_continues_the_creation_of_a_cluster_that_another_one_has_begun() {
-    let mut cluster = Cluster::prepare(1, |config| config.manual_upgrade = true);
+fn a_new_cluster_does_not_wait_for_a_member_that_has_answered_and_then_stopped() {
+    let mut cluster = Cluster::prepare(3, |config| {
+        with_resp(config);
+        with_stable_leader(config);
+        // Node 3 counts as silent after 4 s, while node 1 still waits for it.
+        (config.raft.election_ms_min, config.raft.election_ms_max) = (3000, 4000);
+    });
     cluster.boot(1).expect("it starts");
-    // The node proposes its own id only at its next attempt to register.
-    let writes = cluster.server(1).replica().writes();
-    let create = CreateCluster { cluster_id: "0123456789abcdef0123456789abcdef".to_owned() };
-    cluster.eventually("an id", || run(writes.propose(None, create.clone().into())).ok());
-    wait_until_finished(&cluster);
+    cluster.boot(3).expect("it starts");
+    // Node 1 asks the others ten times per second.
+    std::thread::sleep(Duration::from_millis(500));
+    cluster.stop(3);
+    std::thread::sleep(Duration::from_millis(500));
+    cluster.boot(2).expect("it starts");
+
+    let leader = cluster.leader();
+    assert_eq!(run(async { Redis::connect(&cluster, leader).ask("XADD s 1-1 f v").await }), r#""1-1""#);
+    assert_eq!(cluster.server(leader).replica().with_state(|state| state.rules()), Rules::NEWEST);
+}
+
+#[test]
+fn a_leader_continues_a_creation_that_it_has_not_begun() {
+    let id = "0123456789abcdef0123456789abcdef";
+    // The node proposes its own id only at its next attempt to register. If that comes first, the test starts again.
+    let has_taken_the_id = |_| {
+        let mut cluster = Cluster::prepare(1, |config| config.manual_upgrade = true);
+        cluster.boot(1).expect("it starts");
+        let replica = cluster.server(1).replica();
+        let create = CreateCluster { cluster_id: id.to_owned() };
+        cluster.eventually("an id", || run(replica.writes().propose(None, create.clone().into())).ok());
+        wait_until_finished(&cluster);
+        replica.with_state(|state| state.cluster_id() == Some(id))
+    };
+    assert!((0..50).any(has_taken_the_id));
 }

@@ -600,6 +600,18 @@ fn a_backup_of_0_6_is_restored() {
 }
 
 #[test]
+fn a_restored_cluster_is_no_new_one_and_keeps_its_way_back() {
+    let mut cluster = Cluster::prepare(1, |config| config.manual_upgrade = true);
+    run(restore(&World::real(), &VERSION_0_6.fixture("redb.backup"), &restore_into(&cluster))).expect("restored");
+    cluster.boot(1).expect("it starts");
+    let replica = cluster.server(1).replica();
+    // An automatic finish would come before the registration.
+    cluster.eventually("a registration", || replica.with_state(|state| state.node(1).map(|_| ())));
+    let reminder = replica.members().unfinished_upgrade().expect("the upgrade waits");
+    assert!(reminder.contains("run `millstream cluster finish-upgrade`"), "{reminder}");
+}
+
+#[test]
 fn a_backup_of_0_6_with_segments_is_restored() {
     check_backup_with_segments(&VERSION_0_6);
 }

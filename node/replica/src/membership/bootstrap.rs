@@ -104,6 +104,9 @@ async fn register_as_leader(replica: &Replica) {
         }
     }
     replica.members().finish_upgrade_if_automatic().await;
+    if replica.members().must_finish_creation() {
+        return;
+    }
     let register = RegisterNode {
         node_id: shared.node_id(),
         incarnation: shared.data_dir.identity().incarnation,

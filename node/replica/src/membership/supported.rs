@@ -22,20 +22,17 @@ impl Members<'_> {
     }
 
     /// Succeeds if all members run this version now. A member that has stopped may be on its way back to the previous one.
+    ///
+    /// A new cluster has no previous version, so it does not wait for an absent member. Otherwise it would serve with the rules of
+    /// the first release, under which a retention can delete unread entries.
     pub(super) fn check_upgraded(self) -> Result<(), String> {
-        self.check_versions(self.replica.inner.shared.feature_levels.is_new_cluster.load(Ordering::Relaxed))
-    }
-
-    /// The same for a cluster that `is_new` or not. A new one has no previous version, so it does not wait for an absent member.
-    /// Otherwise it would serve with the rules of the first release, under which a retention can delete unread entries.
-    pub(super) fn check_versions(self, is_new: bool) -> Result<(), String> {
         let shared = &self.replica.inner.shared;
+        if shared.feature_levels.is_new_cluster.load(Ordering::Relaxed) && !self.has_earlier_member() {
+            return Ok(());
+        }
         let mut earlier = BTreeSet::new();
         let mut silent = BTreeSet::new();
         for id in self.others() {
-            if is_new && !shared.config.expects_earlier_members && self.is_absent(id) {
-                continue;
-            }
             if !shared.contact.hears(id, shared.config.raft.lease()) {
                 silent.insert(id);
             } else if shared.feature_levels.of(id).is_none_or(|support| support.level < FEATURE_LEVEL) {
@@ -54,11 +51,11 @@ impl Members<'_> {
         Ok(())
     }
 
-    /// Whether a member has never answered, or runs this version and has had the time to answer this leader.
-    fn is_absent(self, id: NodeId) -> bool {
+    /// Whether the last message of any member came from an earlier version.
+    pub(super) fn has_earlier_member(self) -> bool {
         let shared = &self.replica.inner.shared;
-        let had_time = || self.replica.leader().leads_for().is_some_and(|time| shared.config.raft.lease() <= time);
-        shared.feature_levels.of(id).is_none_or(|support| FEATURE_LEVEL <= support.level && had_time())
+        let is_earlier = |id| shared.feature_levels.of(id).is_some_and(|support| support.level < FEATURE_LEVEL);
+        shared.config.expects_earlier_members || self.others().into_iter().any(is_earlier)
     }
 
     /// The other voters and learners.

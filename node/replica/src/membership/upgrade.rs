@@ -13,7 +13,7 @@ use tokio::time::Instant;
 
 use super::bootstrap::is_registered;
 use crate::handle::{Members, Replica};
-use crate::outcome::Freshness;
+use crate::outcome::{Freshness, Leadership, Unavailable};
 
 /// Time between two attempts.
 const INTERVAL: Duration = Duration::from_millis(100);
@@ -39,8 +39,6 @@ impl Members<'_> {
     }
 
     /// Finishes the upgrade if this node leads, and needs no operator for that. The next call repeats what fails.
-    ///
-    /// Each registration of a node calls this first. So a new cluster has all features once it knows the addresses of its members.
     pub(crate) async fn finish_upgrade_if_automatic(self) {
         self.continue_creation().await;
         if self.replica.leader().leads_for().is_some() && self.is_upgrade_due() {
@@ -51,17 +49,46 @@ impl Members<'_> {
     /// Notes that the cluster is new, if the node that created it has lost the leadership or the answer before any registration.
     async fn continue_creation(self) {
         let is_new_cluster = &self.replica.inner.shared.feature_levels.is_new_cluster;
-        let is_unused = || self.replica.with_state(|state| state.nodes().next().is_none() && !state.is_restored());
         // Without the barrier, an old cluster could look like this while it replays the start of its log.
         if !is_new_cluster.load(Ordering::Relaxed)
             && self.replica.leader().leads_for().is_some()
             && self.has_upgrade_to_finish()
-            && is_unused()
+            && self.is_unused()
             && self.replica.reads().barrier(Freshness::Linearizable).await.is_ok()
-            && is_unused()
+            && self.is_unused()
         {
             is_new_cluster.store(true, Ordering::Relaxed);
         }
+    }
+
+    /// Whether no node has registered in this cluster, which does not come from a backup either.
+    fn is_unused(self) -> bool {
+        // The copy can lag behind the state. It saves each command the state's lock during an unfinished upgrade.
+        let may_be_unused = self.replica.inner.shared.identities().nodes.is_empty();
+        may_be_unused && self.replica.with_state(|state| state.nodes().next().is_none() && !state.is_restored())
+    }
+
+    /// Whether a new cluster must still turn on the features, before it takes a registration or a command of a client. After a
+    /// registration, the next leader could not tell that the cluster is new. A command would follow the rules of the first release.
+    pub fn must_finish_creation(self) -> bool {
+        !self.is_upgrade_finished() && self.is_unused() && self.replica.hold().is_none() && !self.has_earlier_member()
+    }
+
+    /// Waits until a new cluster has the features of this version. Returns at once in any other cluster.
+    ///
+    /// # Errors
+    ///
+    /// [`Unavailable::NotLeader`] or [`Unavailable::NoLeader`], if this node does not lead or takes too long. The caller may retry.
+    pub async fn wait_for_creation(self) -> Result<(), Unavailable> {
+        let deadline = Instant::now() + WAIT_MAX;
+        while self.must_finish_creation() {
+            match self.replica.leader().current() {
+                Leadership::Leader { .. } if Instant::now() < deadline => tokio::time::sleep(WAIT_INTERVAL).await,
+                Leadership::Leader { .. } | Leadership::NoLeader => return Err(Unavailable::NoLeader),
+                Leadership::Follower { leader } => return Err(Unavailable::NotLeader(leader)),
+            }
+        }
+        Ok(())
     }
 
     /// Whether the upgrade is about to finish by itself.
@@ -70,15 +97,11 @@ impl Members<'_> {
         self.has_upgrade_to_finish() && self.check_upgraded().is_ok() && !self.is_upgrade_manual()
     }
 
-    /// Returns true if the command may need the newest features, and this leader is about to turn them on. A new cluster takes
-    /// calls a moment before that. The caller should [wait](Self::wait_for_upgrade), because the command might be refused, or
-    /// follow the rules of an earlier version.
+    /// Returns true if the command may need the newest features, and this leader is about to turn them on. The caller should
+    /// [wait](Self::wait_for_upgrade), because the command might be refused.
     pub fn is_about_to_support(self, command: &Command) -> bool {
-        // If the upgrade of a new cluster keeps failing, the other commands must not all be delayed.
-        let is_first_moment =
-            || self.replica.leader().leads_for().is_some_and(|time| time < WAIT_MAX) && self.is_being_created();
         !self.is_upgrade_finished()
-            && (VERSION_0_7 <= command.feature_level() || command.has_scripts() || is_first_moment())
+            && (VERSION_0_7 <= command.feature_level() || command.has_scripts())
             && !matches!(command, Command::FinishUpgrade(_))
             && self.is_finishing_upgrade()
     }
@@ -92,12 +115,12 @@ impl Members<'_> {
     }
 
     fn is_finishing_upgrade(self) -> bool {
-        // The first leader creates the cluster and finishes the upgrade before it registers.
-        let is_creating = || !is_registered(self.replica) && self.check_versions(true).is_ok();
+        // The first leader of a restored cluster finishes the upgrade before it registers.
+        let is_starting = || !is_registered(self.replica) && self.check_upgraded().is_ok();
         !self.is_upgrade_finished()
             && self.replica.leader().leads_for().is_some()
             && self.replica.hold().is_none()
-            && (self.is_upgrade_due() || is_creating())
+            && (self.is_upgrade_due() || self.must_finish_creation() || is_starting())
     }
 
     /// Whether this cluster is being created, and does not have the features of this version yet.

@@ -73,6 +73,9 @@ impl Service {
         on_blocked: &(dyn Fn() + Sync),
     ) -> Executed {
         let Execute { request, command, users_at, wait, .. } = call;
+        if self.replica.members().must_finish_creation() {
+            Box::pin(self.replica.members().wait_for_creation()).await?;
+        }
         if self.replica.members().is_about_to_support(command) {
             Box::pin(self.replica.members().wait_for_upgrade()).await;
         }
