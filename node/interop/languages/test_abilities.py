@@ -174,6 +174,7 @@ class Abilities(ClusterCase):
         self.redis.xadd(f"{stream}:dead", {"note": "not a dead letter"})
         self.redis.xreadgroup("g", "c", {stream: ">"})
         self.command("XFAIL", stream, "g", "c", "declined", "1-0", "2-0")
+        wait_for("the dead letters", lambda: self.redis.xlen(f"{stream}:dead") == 3)
         self.assertEqual(self.output(stream), [f"{stream} 1-0 g c 1 declined 1", f"{stream} 2-0 g c 1 declined 1", "1", "1"])
         self.assertEqual(self.redis.xreadgroup("g", "c", {stream: ">"}), [[stream, [("2-0", {"n": "2"})]]])
         self.assertEqual(self.redis.xlen(f"{stream}:dead"), 1)
