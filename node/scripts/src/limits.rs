@@ -1,6 +1,6 @@
 //! The fixed limits of scripts, and the version that they see.
 
-/// The largest script or library, in bytes. The compiler cannot be interrupted, so this bounds its time.
+/// The largest script or library, in bytes. It bounds the time and the memory of the compiler.
 pub const SOURCE_BYTES_MAX: usize = 1 << 20;
 /// The deepest nesting of tables in replies, JSON and unpacked MessagePack. Their conversions are recursive.
 pub const DEPTH_MAX: usize = 200;

@@ -1,8 +1,6 @@
 //! Compiles source text. Lua loads only the bytecode that is made here.
 
-use std::sync::mpsc::{self, RecvTimeoutError};
 use std::thread;
-use std::time::Duration;
 
 use mlua::chunk::{ChunkMode, Compiler};
 use mlua::{Function, Lua, Table};
@@ -11,9 +9,11 @@ use super::control::message;
 use super::source::for_luau;
 use crate::limits::SOURCE_BYTES_MAX;
 
-/// The compiler recurses for up to 1,000 levels of nesting, which can exceed the stack of the caller's thread.
+/// For the parser, which recurses for up to 1,000 levels of nesting.
 const STACK_BYTES: usize = 16 << 20;
-const POLL_INTERVAL: Duration = Duration::from_micros(100);
+/// That limit does not bound the depth of the syntax tree, through which the compiler recurses: a chain such as `.a.a.a` can follow each
+/// closing parenthesis. But each level takes at least two bytes of source text. Only the used part of a stack takes memory.
+const STACK_BYTES_PER_SOURCE_BYTE: usize = 1024;
 
 pub(super) struct Bytecode(Vec<u8>);
 
@@ -22,32 +22,20 @@ pub(super) fn length_error(name: &str, source: &[u8]) -> Option<String> {
     (source.len() > SOURCE_BYTES_MAX).then(|| format!("{name}: the code is longer than {SOURCE_BYTES_MAX} bytes"))
 }
 
-/// Compiles `source` on another thread, and calls `poll` meanwhile. The inner error is the message for invalid source
-/// text.
-pub(super) fn compile<E>(
-    name: &str,
-    source: &[u8],
-    mut poll: impl FnMut() -> Result<(), E>,
-) -> Result<Result<Bytecode, String>, E> {
+/// Compiles `source` on a thread whose stack is large enough for it. The error is the message for invalid source text.
+pub(super) fn compile(name: &str, source: &[u8]) -> Result<Bytecode, String> {
     if let Some(error) = length_error(name, source) {
-        return Ok(Err(error));
+        return Err(error);
     }
-    let (sender, receiver) = mpsc::channel();
-    thread::scope(|scope| {
-        // From level 1 on, Luau joins constant strings. A short script can then take gigabytes, outside of its limits.
-        let work = move || sender.send(Compiler::new().set_optimization_level(0).compile(for_luau(source))).is_ok();
-        let builder = thread::Builder::new().name("lua-compiler".into()).stack_size(STACK_BYTES);
-        if let Err(error) = builder.spawn_scoped(scope, work) {
-            return Ok(Err(format!("{name}: the compiler did not start: {error}")));
-        }
-        loop {
-            match receiver.recv_timeout(POLL_INTERVAL) {
-                Ok(result) => return Ok(result.map(Bytecode).map_err(|error| format!("{name}:{}", message(&error)))),
-                Err(RecvTimeoutError::Timeout) => poll()?,
-                Err(RecvTimeoutError::Disconnected) => return Ok(Err(format!("{name}: the compiler failed"))),
-            }
-        }
-    })
+    let stack_bytes = STACK_BYTES + source.len() * STACK_BYTES_PER_SOURCE_BYTE;
+    let source = for_luau(source);
+    // From level 1 on, Luau joins constant strings. A short script can then take gigabytes, outside of its limits.
+    let work = move || Compiler::new().set_optimization_level(0).compile(source);
+    let started = thread::Builder::new().name("lua-compiler".into()).stack_size(stack_bytes).spawn(work);
+    match started.map_err(|error| format!("{name}: the compiler did not start: {error}"))?.join() {
+        Ok(compiled) => compiled.map(Bytecode).map_err(|error| format!("{name}:{}", message(&error))),
+        Err(_) => Err(format!("{name}: the compiler failed")),
+    }
 }
 
 impl Bytecode {
@@ -70,7 +58,7 @@ mod tests {
     fn the_bytecode_grows_only_with_the_source() {
         let items: String = (0..1_000).map(|n| format!("a..'{n}',")).collect();
         let source = format!("local a = '{}' return {{{items}}}", "w".repeat(4_000));
-        let compiled = compile("test", source.as_bytes(), || Ok::<_, ()>(())).expect("not aborted").expect("valid");
+        let compiled = compile("test", source.as_bytes()).expect("valid");
         assert!(compiled.0.len() < 4 * source.len(), "{} bytes", compiled.0.len());
     }
 }

@@ -101,7 +101,7 @@ impl Engine {
         if let Some(error) = compiler::length_error(name, source) {
             host.limit_reached(&error)?;
         }
-        let bytecode = compiler::compile(name, source, || host.poll())?
+        let bytecode = compiler::compile(name, source)
             .map_err(|message| Failure::err(format!("Error compiling {subject}: {message}")))?;
         let function = bytecode.load(&self.lua, name, globals.clone());
         self.collect_garbage(host.memory_bytes_max());

@@ -132,6 +132,32 @@ fn nest_deeply() {
     }
 }
 
+/// Returns an expression of about `bytes` bytes, in which a long chain of `link` follows each closing bracket.
+fn chains(open: &str, close: &str, link: &str, bytes: usize) -> String {
+    // The parser refuses more than 1,000 levels of brackets and links together.
+    let mut expression = "a".to_owned();
+    for _ in 0..bytes / (700 * link.len() + open.len() + close.len()) {
+        expression = format!("{open}{expression}{close}{}", link.repeat(700));
+    }
+    expression
+}
+
+#[test]
+fn the_deepest_syntax_trees_give_errors() {
+    let mut server = Server::new();
+    for link in [".b", "()", "''", "{}", "[1]", ":b()", "+1", "<a", " or a"] {
+        let script = format!("return {}", chains("(", ")", link, 280 * 700 * link.len()));
+        let reply = server.eval(&script);
+        assert!(reply.starts_with("-ERR "), "{link}: {reply}");
+        assert!(!reply.contains("recursion depth") && !reply.contains("longer than"), "{link}: {reply}");
+    }
+    let deep = chains("(", ")", ".b", 390_000);
+    let library = format!("#!lua name=deep\nredis.register_function('f', function() return {deep} end)");
+    assert_eq!(server.send(&["FUNCTION", "LOAD", &library]), "$4 deep");
+    let built = "return type(loadstring('return ' .. ('('):rep(250) .. 'a' .. (('.b'):rep(700) .. ')'):rep(250)))";
+    assert_eq!(server.eval(built), "$8 function");
+}
+
 #[test]
 fn flags_decide_whether_a_script_starts_without_free_memory() {
     let mut server = Server::new();

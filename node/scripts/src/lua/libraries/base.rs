@@ -20,7 +20,7 @@ fn compile(call: &Call) -> Result<Exit> {
     if let Some(error) = compiler::length_error("string", &source) {
         call.context.control.note_limit(&error);
     }
-    match compiler::compile("string", &source, || call.step(0))? {
+    match compiler::compile("string", &source) {
         Ok(bytecode) => {
             let globals = call.value(2).table().ok_or_else(|| call.wrong_type(2, "table"))?;
             call.stack.push_chunk(&bytecode, c"@string", globals).map(|()| Exit::Return)
