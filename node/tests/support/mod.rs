@@ -98,6 +98,10 @@ impl Spawn for LogThreads {
     fn blocking(&self, job: Job) -> Pin<Box<dyn Future<Output = ()> + Send>> {
         ThreadSpawn.blocking(job)
     }
+
+    fn worker(&self, name: &str) -> Option<io::Result<millstream_node_world::Worker>> {
+        ThreadSpawn.worker(name)
+    }
 }
 
 impl Net for Port {

@@ -45,11 +45,15 @@ impl Clock for SystemClock {
     }
 
     fn thread_cpu(&self) -> Duration {
-        let mut time = libc::timespec { tv_sec: 0, tv_nsec: 0 };
-        // SAFETY: `time` is valid for the write.
-        match unsafe { libc::clock_gettime(libc::CLOCK_THREAD_CPUTIME_ID, &raw mut time) } {
-            0 => Duration::new(time.tv_sec as u64, time.tv_nsec as u32),
-            _ => self.monotonic(),
-        }
+        read_clock(libc::CLOCK_THREAD_CPUTIME_ID).unwrap_or_else(|| self.monotonic())
+    }
+}
+
+pub(crate) fn read_clock(clock: libc::clockid_t) -> Option<Duration> {
+    let mut time = libc::timespec { tv_sec: 0, tv_nsec: 0 };
+    // SAFETY: `time` is valid for the write.
+    match unsafe { libc::clock_gettime(clock, &raw mut time) } {
+        0 => Some(Duration::new(time.tv_sec as u64, time.tv_nsec as u32)),
+        _ => None,
     }
 }

@@ -17,6 +17,7 @@ mod probe;
 mod random;
 mod rpc;
 mod spawn;
+mod worker;
 
 use std::io;
 use std::sync::Arc;
@@ -32,6 +33,7 @@ pub use probe::{MARKS, NoProbe, Probe};
 pub use random::{OsRandom, Random};
 pub use rpc::{NoTap, OnAnswer, OnRequest, RpcKind, RpcTap};
 pub use spawn::{FlushTask, Job, Spawn, ThreadSpawn, spawn};
+pub use worker::Worker;
 
 /// The environment of a node. Cheap to clone.
 #[derive(Clone)]

@@ -6,6 +6,8 @@ use std::pin::Pin;
 use futures::FutureExt;
 use tokio::task::JoinHandle;
 
+use crate::worker::Worker;
+
 /// [`tokio::spawn`] for a boxed future, so that the code of a task is not compiled again for each type of future.
 pub fn spawn<T: Send + 'static>(future: impl Future<Output = T> + Send + 'static) -> JoinHandle<T> {
     tokio::spawn(future.boxed())
@@ -31,6 +33,10 @@ pub trait Spawn: Send + Sync + 'static {
     fn has_threads(&self) -> bool {
         false
     }
+    /// Starts a thread for jobs that may never return. `None`: this world has no such threads.
+    fn worker(&self, _name: &str) -> Option<std::io::Result<Worker>> {
+        None
+    }
 }
 
 /// Uses one thread for the flusher and tokio's pool for jobs.
@@ -39,6 +45,10 @@ pub struct ThreadSpawn;
 impl Spawn for ThreadSpawn {
     fn has_threads(&self) -> bool {
         true
+    }
+
+    fn worker(&self, name: &str) -> Option<std::io::Result<Worker>> {
+        Some(Worker::start(name))
     }
 
     fn spawn_flusher(&self, task: Box<dyn FlushTask>) -> std::io::Result<()> {

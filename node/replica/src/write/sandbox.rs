@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use millstream_node_access::Users;
 use millstream_node_watch::Watch;
-use millstream_node_world::Clock;
+use millstream_node_world::{Clock, Worker};
 use millstream_streams::{BlockError, Blocks, Command, CommitScripts, RequestId, State, TimeOffset, Trial, Tried};
 
 use crate::handle::Writes;
@@ -56,9 +56,10 @@ impl Sandbox<'_> {
 }
 
 impl Writes<'_> {
-    /// Runs `work` with a clone of `state` or of the current state, on a thread that may wait.
+    /// Runs `work` with a clone of `state` or of the current state, on the thread of `worker`, or else on any thread that may wait.
     pub async fn in_sandbox<R: Send + 'static>(
         self,
+        worker: Option<&Worker>,
         state: Option<State>,
         work: impl FnOnce(&Sandbox<'_>, Trial) -> Result<R, BlockError> + Send + 'static,
     ) -> Result<R, Interrupted> {
@@ -75,15 +76,20 @@ impl Writes<'_> {
             let offset = machine.state.time_offset();
             let sandbox = Sandbox { shared: &shared, users: shared.users(), now_ms, offset };
             drop(machine);
-            Ok(work(&sandbox, trial).map_err(|error| {
+            work(&sandbox, trial).map_err(|error| {
                 let has_changed = versions != (shared.machine().applied_index(), shared.checkpoint_index());
                 match error {
                     BlockError::Missing { .. } if has_changed => Interrupted::Outdated,
                     error => Interrupted::Storage(error),
                 }
-            }))
+            })
         };
-        let running = self.replica.inner.shared.world.blocking(job);
+        let running = async {
+            match worker {
+                Some(worker) => worker.run(job).await,
+                None => self.replica.inner.shared.world.blocking(move || Ok(job())).await.ok(),
+            }
+        };
         self.replica.inner.shared.busy.during(running).await.unwrap_or(Err(Interrupted::Panicked))
     }
 

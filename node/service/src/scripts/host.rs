@@ -15,6 +15,7 @@ use millstream_streams::{
     Blob, BlockError, Calls, ClusterLimit, Command, Query, Refusal, Reply, Rules, RunScript, SCRIPTS_DB, StreamSettings,
 };
 
+use super::deadline::{Deadline, TimeLimit};
 use super::stopwatch::Stopwatch;
 use crate::Service;
 use crate::audit::log::Action;
@@ -25,21 +26,20 @@ const LOGGED_REPLY_BYTES_MAX: u64 = 8 << 20;
 /// The memory of a write besides its arguments, in bytes.
 const WRITE_BYTES: usize = 192;
 
-/// The error of a script that has reached the limit of its user contains this text.
-pub const USER_SCRIPT_LIMIT: &str = "the script takes too long: it exceeds its user's max-script-ms=";
-
 /// What scripts need of the node that runs them.
 #[derive(Clone, Copy)]
 pub(super) struct Node<'a> {
     pub(super) service: &'a Service,
     /// What the scripts of the round have done that the audit log records, with their users.
     pub(super) actions: &'a RefCell<Vec<(String, Action)>>,
+    pub(super) deadline: &'a Deadline,
 }
 
 pub(super) struct ScriptHost<'h, 'r, 'a, 'c> {
     calls: &'h mut Calls<'a, 'c>,
     sandbox: &'r Sandbox<'r>,
     stopwatch: &'h mut Stopwatch<'r>,
+    limit: TimeLimit,
     account: &'h Account,
     node: Node<'h>,
     /// SELECT changes it until the script ends.
@@ -78,6 +78,7 @@ impl<'h, 'r, 'a, 'c> ScriptHost<'h, 'r, 'a, 'c> {
         calls: &'h mut Calls<'a, 'c>,
         sandbox: &'r Sandbox<'r>,
         stopwatch: &'h mut Stopwatch<'r>,
+        limit: TimeLimit,
         account: &'h Account,
         node: Node<'h>,
         script: &RunScript,
@@ -87,6 +88,7 @@ impl<'h, 'r, 'a, 'c> ScriptHost<'h, 'r, 'a, 'c> {
             calls,
             sandbox,
             stopwatch,
+            limit,
             account,
             node,
             db: script.db,
@@ -303,14 +305,10 @@ impl Host for ScriptHost<'_, '_, '_, '_> {
     }
 
     fn poll(&mut self) -> Result<(), Abort> {
-        if !self.stopwatch.has_reached_limit() {
-            return Ok(());
+        if self.stopwatch.has_reached_limit() || self.node.deadline.is_given_up() {
+            return Err(Abort(self.limit.error()));
         }
-        let value = self.stopwatch.limit.as_millis() as u64;
-        if self.account.limits().max_script_ms == Some(value) {
-            return Err(Abort(format!("ERR {USER_SCRIPT_LIMIT}{value}, and had no effect")));
-        }
-        Err(aborted(&Refusal::LimitReached { limit: ClusterLimit::ScriptTime, value }))
+        Ok(())
     }
 
     fn log(&mut self, level: u8, message: &str) {

@@ -7,13 +7,18 @@
 //!
 //! If only scripts write, the next round runs *ahead*: on the clone of the previous round, while that is being committed. It is proposed
 //! in its own turn if the state is then the one that it has assumed. Otherwise its requests run again.
+//!
+//! A script stops at its time limit. If it does not, the leader gives up the round at its [`deadline`], and continues with a new
+//! thread and a new interpreter.
 
+mod deadline;
+mod given_up;
 mod host;
 pub(crate) mod queue;
 mod round;
+mod run;
 mod stopwatch;
 
-use std::cell::RefCell;
 use std::iter::repeat;
 use std::pin::pin;
 use std::sync::Arc;
@@ -22,14 +27,12 @@ use std::time::Duration;
 use futures::future::join;
 use millstream_node_access::Origin;
 use millstream_node_network::Execute;
-use millstream_node_replica::{Committed, Interrupted, Leadership, Turn, Unavailable, clone_in_steps};
+use millstream_node_replica::{Committed, Turn, Unavailable, clone_in_steps};
 use millstream_node_world::spawn;
 use millstream_streams::{CommitScripts, Refusal, State, Tried};
 use tokio::sync::oneshot;
 
-use self::host::Node;
-pub use self::host::USER_SCRIPT_LIMIT;
-use self::round::Round;
+pub use self::deadline::USER_SCRIPT_LIMIT;
 pub use self::round::SCRIPTS_DISABLED;
 use super::{Error, Result, Service};
 use crate::audit::log::{Action, Effect};
@@ -37,6 +40,8 @@ use crate::scripts::queue::{ScriptRequest, Waiting};
 
 /// Rounds that run ahead continue one clone, which keeps all their changes in memory. After this many, a new clone is made.
 const ROUNDS_AHEAD_MAX: u32 = 32;
+/// A request that takes this long lets those of other users go first.
+const LONG_REQUEST: Duration = Duration::from_millis(10);
 
 type Callers = Vec<Waiting<Result<Committed>>>;
 
@@ -46,7 +51,7 @@ struct Ran {
     /// One for each caller, with the time that its request took.
     results: Vec<(Tried, Duration)>,
     commit: CommitScripts,
-    /// See [`Node::actions`].
+    /// See [`Node::actions`](host::Node::actions).
     actions: Vec<(String, Action)>,
     /// The state after the commit, if the next round should run ahead.
     next_state: Option<State>,
@@ -62,19 +67,23 @@ impl Service {
         let command = clone_in_steps(command).await;
         // Without scripts, a retry may go into the log, where it must look like the same command.
         let command = if command.has_scripts() { command } else { self.replica.writes().for_all_members(command) };
-        let request = Arc::new(ScriptRequest { id, command, users_at, is_first_attempt });
+        if self.limits.proposals_max <= self.scripts.queue.lock().waiting.len() {
+            return Err(Unavailable::Overloaded { limit: self.limits.proposals_max as u64 }.into());
+        }
+        let request = Arc::new(ScriptRequest::new(id, command, users_at, is_first_attempt));
+        self.enqueue(Waiting { request, result });
+        done.await.unwrap_or(Err(Unavailable::Stopped.into()))
+    }
+
+    fn enqueue(&self, waiting: Waiting<Result<Committed>>) {
         {
             let mut queue = self.scripts.queue.lock();
-            if self.limits.proposals_max <= queue.waiting.len() {
-                return Err(Unavailable::Overloaded { limit: self.limits.proposals_max as u64 }.into());
-            }
-            queue.waiting.push_back(Waiting { request, result });
+            queue.waiting.push_back(waiting);
             if !std::mem::replace(&mut queue.is_served, true) {
                 spawn(self.clone().run_rounds());
             }
         }
         self.scripts.arrival.notify_one();
-        done.await.unwrap_or(Err(Unavailable::Stopped.into()))
     }
 
     async fn run_rounds(self) {
@@ -88,7 +97,7 @@ impl Service {
             let is_valid =
                 |ran: &Ran| turn.is_ok() && follows && self.replica.with_state(|state| ran.commit.may_follow(state));
             if let Some(outdated) = ahead.take_if(|ran| !is_valid(ran)) {
-                self.scripts.put_back(outdated.callers);
+                self.run_again(outdated);
                 consecutive = 0;
             }
             let turn = match turn {
@@ -117,48 +126,20 @@ impl Service {
         }
     }
 
+    /// Returns the requests of a round to the queue. A long one goes to its end, so that no request waits for it twice.
+    fn run_again(&self, Ran { mut callers, results, .. }: Ran) {
+        // Such a request has ended its round.
+        if results.last().is_some_and(|(_, time)| LONG_REQUEST <= *time) {
+            self.scripts.queue.lock().waiting.extend(callers.pop());
+        }
+        self.scripts.put_back(callers);
+    }
+
     async fn take_turn(&self) -> Result<Turn> {
         let turn = self.replica.writes().take_turn().await?;
         self.require_leader()?;
         self.replica.time().synchronize().await?;
         Ok(turn)
-    }
-
-    /// Runs the first waiting requests on `state`, or on a clone of the current one. `None`: they have failed, or wait again.
-    async fn run_round(&self, state: Option<State>, keeps_state: bool) -> Option<Ran> {
-        let mut callers = self.scripts.take_all();
-        let requests: Vec<_> = callers.iter().map(|waiting| waiting.request.clone()).collect();
-        let service = self.clone();
-        let leadership = self.replica.leader().current();
-        let is_ahead = state.is_some();
-        let ran = self.replica.writes().in_sandbox(state, move |sandbox, mut trial| {
-            let interpreter = &mut *service.scripts.interpreter.lock();
-            if let Leadership::Leader { term } = leadership {
-                interpreter.set_term(term);
-            }
-            let actions = RefCell::default();
-            let node = Node { service: &service, actions: &actions };
-            let results = Round::new(sandbox, interpreter, node).execute(&mut trial, &requests)?;
-            let next_state = keeps_state.then(|| trial.next_state()).flatten();
-            Ok(Ran { callers: Vec::new(), results, commit: trial.finish(), actions: actions.into_inner(), next_state })
-        });
-        match ran.await {
-            Ok(ran) => {
-                self.scripts.put_back(callers.split_off(ran.results.len().min(callers.len())));
-                // The limit on a user's scripts would not help others who wait behind a hundred of them.
-                if let Some((caller, _)) = callers.iter().zip(&ran.results).max_by_key(|(_, (_, time))| *time)
-                    && let Some(user) = caller.request.user()
-                    && self.replica.reads().users().get(user).is_some_and(|it| it.limits().max_script_ms.is_some())
-                {
-                    self.scripts.move_to_back(user);
-                }
-                return Some(Ran { callers, ..ran });
-            }
-            Err(Interrupted::Storage(error)) if !is_ahead => answer(callers, repeat(Err(error.into()))),
-            Err(Interrupted::Panicked) => answer(callers, repeat(Err(Error::Internal("a script panicked")))),
-            Err(Interrupted::Outdated | Interrupted::Storage(_)) => self.scripts.put_back(callers),
-        }
-        None
     }
 
     /// Makes the effects of a round permanent, and answers its callers. Returns the log index if an entry has applied them.

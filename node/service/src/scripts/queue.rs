@@ -2,17 +2,25 @@
 
 use std::collections::VecDeque;
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+use std::time::Duration;
 
+use millstream_node_world::Worker;
 use millstream_scripts::Interpreter;
 use millstream_streams::{Command, RequestId};
 use parking_lot::Mutex;
 use tokio::sync::{Notify, oneshot};
 
+use super::given_up::GivenUpScripts;
+
 /// `R` is the result of a request.
 pub(crate) struct Scripts<R> {
     pub(crate) queue: Mutex<Queue<R>>,
     pub(crate) arrival: Notify,
-    pub(crate) interpreter: Mutex<Interpreter>,
+    /// A round takes the interpreter and its thread, and returns them unless it is given up.
+    pub(super) interpreter: Mutex<Option<Interpreter>>,
+    pub(super) worker: Mutex<Option<Worker>>,
+    pub(super) given_up: Mutex<GivenUpScripts>,
 }
 
 pub(crate) struct Queue<R> {
@@ -34,9 +42,34 @@ pub(crate) struct ScriptRequest {
     pub(crate) users_at: u64,
     /// See [`Execute::is_first_attempt`](millstream_node_network::Execute::is_first_attempt).
     pub(crate) is_first_attempt: bool,
+    stopped: Mutex<Option<StoppedScript>>,
+    /// It was given up although it had hardly run, and has had its second attempt.
+    pub(super) was_given_up: AtomicBool,
+}
+
+/// A script that fails without running, if its request takes part in another round.
+#[derive(Clone)]
+pub(super) struct StoppedScript {
+    /// Its position among the scripts of its request.
+    pub(super) position: usize,
+    pub(super) error: String,
+    /// How long it has run.
+    pub(super) time: Duration,
 }
 
 impl ScriptRequest {
+    pub(super) fn new(id: Option<RequestId>, command: Command, users_at: u64, is_first_attempt: bool) -> Self {
+        Self { id, command, users_at, is_first_attempt, stopped: Mutex::default(), was_given_up: false.into() }
+    }
+
+    pub(super) fn stopped(&self) -> Option<StoppedScript> {
+        self.stopped.lock().clone()
+    }
+
+    pub(super) fn stop(&self, script: StoppedScript) {
+        *self.stopped.lock() = Some(script);
+    }
+
     /// The user of its scripts, if it has any.
     pub(crate) fn user(&self) -> Option<&str> {
         self.command.operations().find_map(|it| if let Command::RunScript(run) = it { Some(&*run.user) } else { None })
@@ -46,7 +79,7 @@ impl ScriptRequest {
 impl<R> Scripts<R> {
     pub(crate) fn new() -> Self {
         let queue = Mutex::new(Queue { waiting: VecDeque::new(), is_served: false });
-        Self { queue, arrival: Notify::new(), interpreter: Mutex::default() }
+        Self { queue, arrival: Notify::new(), interpreter: Mutex::default(), worker: Mutex::default(), given_up: Mutex::default() }
     }
 
     /// Takes the requests whose callers still wait.

@@ -5,16 +5,18 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
+use millstream_node_access::Account;
 use millstream_node_replica::Sandbox;
 use millstream_scripts::{Abort, CallFlags, Host, Interpreter};
 use millstream_streams::redis::Version;
 use millstream_streams::{
-    Blob, BlockError, Calls, Change, ClusterLimit, Effects, Refusal, RunScript, Scripts, Stopped, Trial, Tried,
+    Blob, BlockError, Calls, Change, ClusterLimit, Effects, Refusal, RunScript, Scripts, State, Stopped, Trial, Tried,
 };
 
+use super::deadline::{RunningScript, TimeLimit};
 use super::host::{Node, ScriptHost};
 use super::stopwatch::{RoundTimer, Stopwatch};
-use crate::scripts::queue::ScriptRequest;
+use crate::scripts::queue::{ScriptRequest, StoppedScript};
 
 /// A round starts no further request with this many effects or bytes, or when its [time](RoundTimer) is over. Other commands wait for it.
 const ROUND_EFFECTS: usize = 4_096;
@@ -30,6 +32,14 @@ pub(super) struct Round<'a> {
     timer: RoundTimer<'a>,
     /// Measures the current script, or all scripts of the current transaction.
     stopwatch: Stopwatch<'a>,
+    /// Describes the same scripts.
+    running: RunningScript,
+    /// The number of scripts and transactions with scripts that the current request has begun.
+    scripts_begun: usize,
+    /// What an earlier round has found for the current request.
+    stopped_before: Option<StoppedScript>,
+    /// The script that has ended this round.
+    stopped: Option<StoppedScript>,
     /// See [`ScriptHost::write_overhead_bytes`].
     write_overhead_bytes: usize,
     /// The bytes of the results so far.
@@ -41,13 +51,20 @@ pub(super) struct Round<'a> {
 impl<'a> Round<'a> {
     pub(super) fn new(sandbox: &'a Sandbox<'a>, interpreter: &'a mut Interpreter, node: Node<'a>) -> Self {
         let timer = RoundTimer::start(sandbox.clock());
-        let stopwatch = Stopwatch::start(sandbox.clock(), node.service.limits.script_time_max);
+        let limit = TimeLimit::OfCluster(node.service.limits.script_time_max);
+        let stopwatch = timer.stopwatch(limit.time());
+        let running =
+            RunningScript { request: 0, position: 0, began: stopwatch.began, limit, round_cpu_start: timer.cpu_start };
         Round {
             sandbox,
             interpreter,
             node,
             timer,
             stopwatch,
+            running,
+            scripts_begun: 0,
+            stopped_before: None,
+            stopped: None,
             write_overhead_bytes: 0,
             result_bytes: 0,
             changes_checked: 0,
@@ -70,12 +87,25 @@ impl<'a> Round<'a> {
             if !results.is_empty() && (is_repeated || is_held || self.is_full(trial.effects(), trial.changes())) {
                 break;
             }
-            let tried = self.request(trial, request)?;
+            self.running.request = results.len();
+            self.scripts_begun = 0;
+            self.stopped_before = request.stopped();
+            let tried = self.request(trial, request);
+            self.node.deadline.set(None);
+            if self.node.deadline.is_given_up() {
+                // The request is back in the queue, and belongs to another round.
+                break;
+            }
+            let tried = tried?;
             self.result_bytes += tried.entries.iter().flatten().map(|entry| entry.fields.packed_len()).sum::<usize>();
             let began = std::mem::replace(&mut now, self.sandbox.clock().monotonic());
-            let time = now.saturating_sub(began);
+            let mut time = now.saturating_sub(began);
             if let Some(account) = request.user().and_then(|user| self.sandbox.users.get(user)) {
                 account.usage.script_us.fetch_add(time.as_micros() as u64, Ordering::Relaxed);
+            }
+            if let Some(stopped) = self.stopped.clone() {
+                time = time.max(stopped.time);
+                request.stop(stopped);
             }
             results.push((tried, time));
         }
@@ -113,6 +143,28 @@ impl<'a> Round<'a> {
         }
         Ok(tried)
     }
+
+    /// Starts the time of a script, or of the first script of a transaction. Fails if that script must not run again.
+    fn begin_script(&mut self, state: &State, account: &Account) -> Result<(), Stopped> {
+        let position = self.scripts_begun;
+        self.scripts_begun += 1;
+        if let Some(stopped) = self.stopped_before.take_if(|stopped| stopped.position == position) {
+            return Err(Stopped::Aborted(self.stopped.insert(stopped).error.clone()));
+        }
+        let of_cluster = match state.limits().get(ClusterLimit::ScriptTime) {
+            0 => self.node.service.limits.script_time_max,
+            ms => Duration::from_millis(ms),
+        };
+        let limit = match account.limits().max_script_ms.map(Duration::from_millis) {
+            Some(of_user) if of_user <= of_cluster => TimeLimit::OfUser(of_user),
+            _ => TimeLimit::OfCluster(of_cluster),
+        };
+        self.stopwatch = self.timer.stopwatch(limit.time());
+        self.running = RunningScript { position, began: self.stopwatch.began, limit, ..self.running };
+        self.node.deadline.set(Some(self.running));
+        self.write_overhead_bytes = 0;
+        Ok(())
+    }
 }
 
 impl Scripts for Round<'_> {
@@ -123,17 +175,11 @@ impl Scripts for Round<'_> {
             return Err(aborted(SCRIPTS_DISABLED));
         }
         if !calls.follows_script() {
-            let time_max = match calls.state().limits().get(ClusterLimit::ScriptTime) {
-                0 => self.node.service.limits.script_time_max,
-                ms => Duration::from_millis(ms),
-            };
-            let time_max =
-                account.limits().max_script_ms.map_or(time_max, |ms| time_max.min(Duration::from_millis(ms)));
-            self.stopwatch = Stopwatch::start(self.sandbox.clock(), time_max);
-            self.write_overhead_bytes = 0;
+            self.begin_script(calls.state(), account)?;
         }
         let actions = self.node.actions.borrow().len();
-        let mut host = ScriptHost::new(calls, self.sandbox, &mut self.stopwatch, account, self.node, script);
+        let RunningScript { position, limit, .. } = self.running;
+        let mut host = ScriptHost::new(calls, self.sandbox, &mut self.stopwatch, limit, account, self.node, script);
         host.write_overhead_bytes = self.write_overhead_bytes;
         let executed = match script.is_call() {
             true => host
@@ -145,6 +191,9 @@ impl Scripts for Round<'_> {
         host.finish().map_err(Stopped::Failed)?;
         if executed.is_err() {
             self.node.actions.borrow_mut().truncate(actions);
+            if self.stopwatch.has_reached_limit() {
+                self.stopped = Some(StoppedScript { position, error: limit.error(), time: limit.time() });
+            }
         }
         let reply = executed.map_err(|Abort(text)| Stopped::Aborted(text))?;
         let mut encoded = BytesMut::with_capacity(reply.bytes());
@@ -156,6 +205,11 @@ impl Scripts for Round<'_> {
 
     /// A round also ends with a new element for a waiting client, which must get it before the next request.
     fn is_full(&mut self, effects: &Effects, changes: &[Change]) -> bool {
+        self.node.deadline.set(None);
+        // A request remembers only one stopped script.
+        if self.stopped.is_some() || self.node.deadline.is_given_up() {
+            return true;
+        }
         let is_awaited =
             |change: &Change| matches!(change, Change::Filled { key, .. } if self.sandbox.watch().awaits_elements(key));
         if changes.iter().skip(self.changes_checked).any(is_awaited) {

@@ -1,11 +1,11 @@
-//! Measures the CPU time of scripts and rounds. By the monotonic clock, a busy or throttled machine would stop scripts that finish on
-//! an idle one, and would need a commit for each few scripts.
+//! Measures the CPU time of scripts and rounds. By the monotonic clock, a short pause of a busy or throttled machine would stop a
+//! script, and that machine would need a commit for each few scripts.
 
 use std::time::Duration;
 
 use millstream_node_world::Clock;
 
-/// The CPU time takes a system call to read, so the first part of a script is not measured.
+/// The CPU time takes a system call to read, so a short script never reads it.
 const UNMEASURED: Duration = Duration::from_millis(1);
 /// The CPU time after which a round starts no further request.
 const ROUND_CPU_TIME: Duration = Duration::from_millis(10);
@@ -15,16 +15,21 @@ const ROUND_ELAPSED_TIME: Duration = Duration::from_millis(100);
 /// It must be used on one thread.
 pub(super) struct Stopwatch<'a> {
     clock: &'a dyn Clock,
-    pub(super) limit: Duration,
+    limit: Duration,
+    /// By the monotonic clock.
+    pub(super) began: Duration,
     /// The limit cannot be reached before this time of the monotonic clock.
     pub(super) next_check: Duration,
-    /// The CPU time of the thread at the first check.
+    /// The CPU time of the thread at some time before the start.
+    cpu_before: Duration,
+    /// The CPU time of the thread at the start, as the first check has estimated it.
     cpu_start: Option<Duration>,
 }
 
 impl<'a> Stopwatch<'a> {
-    pub(super) fn start(clock: &'a dyn Clock, limit: Duration) -> Self {
-        Self { clock, limit, next_check: clock.monotonic() + UNMEASURED, cpu_start: None }
+    fn start(clock: &'a dyn Clock, limit: Duration, cpu_before: Duration) -> Self {
+        let began = clock.monotonic();
+        Self { clock, limit, began, next_check: began + UNMEASURED, cpu_before, cpu_start: None }
     }
 
     pub(super) fn has_reached_limit(&mut self) -> bool {
@@ -36,7 +41,9 @@ impl<'a> Stopwatch<'a> {
             return false;
         }
         let cpu = self.clock.thread_cpu();
-        let left = self.limit.saturating_sub(cpu.saturating_sub(*self.cpu_start.get_or_insert(cpu)));
+        // Until its first check, a script may have computed all the time.
+        let cpu_start = *self.cpu_start.get_or_insert(cpu.saturating_sub(now - self.began).max(self.cpu_before));
+        let left = self.limit.saturating_sub(cpu.saturating_sub(cpu_start));
         self.next_check = now.saturating_add(left);
         left.is_zero()
     }
@@ -47,13 +54,20 @@ pub(super) struct RoundTimer<'a> {
     stopwatch: Stopwatch<'a>,
     /// By the monotonic clock.
     deadline: Duration,
+    /// The CPU time of the thread at the start.
+    pub(super) cpu_start: Duration,
 }
 
 impl<'a> RoundTimer<'a> {
     pub(super) fn start(clock: &'a dyn Clock) -> Self {
-        // The first check follows the first request, which may be long.
-        let stopwatch = Stopwatch { cpu_start: Some(clock.thread_cpu()), ..Stopwatch::start(clock, ROUND_CPU_TIME) };
-        Self { stopwatch, deadline: clock.monotonic() + ROUND_ELAPSED_TIME }
+        let cpu_start = clock.thread_cpu();
+        let stopwatch = Stopwatch::start(clock, ROUND_CPU_TIME, cpu_start);
+        Self { deadline: stopwatch.began + ROUND_ELAPSED_TIME, stopwatch, cpu_start }
+    }
+
+    /// Starts to measure a script of this round.
+    pub(super) fn stopwatch(&self, limit: Duration) -> Stopwatch<'a> {
+        Stopwatch::start(self.stopwatch.clock, limit, self.cpu_start)
     }
 
     pub(super) fn is_over(&mut self) -> bool {
@@ -112,8 +126,20 @@ mod tests {
     #[test]
     fn time_without_a_processor_does_not_count() {
         let clock = Throttled::new(10);
-        let mut stopwatch = Stopwatch::start(&clock, Duration::from_millis(50));
-        assert_eq!(clock.ms_until(|| stopwatch.has_reached_limit()), 501);
+        let mut stopwatch = RoundTimer::start(&clock).stopwatch(Duration::from_millis(50));
+        assert_eq!(clock.ms_until(|| stopwatch.has_reached_limit()), 500);
+    }
+
+    #[test]
+    fn the_time_before_the_first_check_counts_but_not_that_of_earlier_scripts() {
+        for (script_ms, is_reached) in [(49, false), (50, true)] {
+            let clock = Throttled::new(1);
+            let timer = RoundTimer::start(&clock);
+            clock.elapsed_ms.store(9, Ordering::Relaxed);
+            let mut stopwatch = timer.stopwatch(Duration::from_millis(50));
+            clock.elapsed_ms.store(9 + script_ms, Ordering::Relaxed);
+            assert_eq!(stopwatch.has_reached_limit(), is_reached, "{script_ms} ms");
+        }
     }
 
     #[test]
