@@ -4,9 +4,8 @@
 //! function libraries are stored through the host too, so every leader has them, unless the request must not write. The
 //! interpreter keeps only compiled code, by the hash of its source, and nothing that a script does in Lua outlasts its request.
 //!
-//! The language is Luau, a descendant of Lua 5.1 that is maintained for untrusted code. It has read-only tables, and it
-//! can be interrupted in pattern matching. The original Lua 5.1 has neither, and no longer gets fixes for memory
-//! faults.
+//! The language is Luau, a descendant of Lua 5.1 that is maintained for untrusted code. It has read-only tables. The
+//! original Lua 5.1 has none, and no longer gets fixes for memory faults.
 //!
 //! - `commands`: the arguments and replies of the commands.
 //! - `store`, `dump`: the stored scripts and libraries, and the payload of FUNCTION DUMP.

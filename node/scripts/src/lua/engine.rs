@@ -98,10 +98,10 @@ impl Engine {
             Kind::Script => ("user_script", "script (new function)", &self.sandbox.globals),
             Kind::Library => ("user_function", "function", &self.sandbox.library_globals),
         };
-        if let Some(error) = compiler::length_error(name, source) {
+        if let Some(error) = compiler::length_error(name, source, host.memory_bytes_max()) {
             host.limit_reached(&error)?;
         }
-        let bytecode = compiler::compile(name, source)
+        let bytecode = compiler::compile(name, source, host.memory_bytes_max())
             .map_err(|message| Failure::err(format!("Error compiling {subject}: {message}")))?;
         let function = bytecode.load(&self.lua, name, globals.clone());
         self.collect_garbage(host.memory_bytes_max());

@@ -145,11 +145,20 @@ fn chains(open: &str, close: &str, link: &str, bytes: usize) -> String {
 #[test]
 fn the_deepest_syntax_trees_give_errors() {
     let mut server = Server::new();
+    let reply = server.eval(&format!("return {}", chains("(", ")", ".b", 100_000)));
+    assert!(reply.contains("code of this size needs a script-max-memory of"), "{reply}");
+
+    server.host.memory_bytes_max = Some(1 << 30);
+    let condition =
+        server.eval(&format!("local a if {} then return 1 end return 2", chains("(", ")", " and a", 420_000)));
+    assert_eq!(condition, ":2");
     for link in [".b", "()", "''", "{}", "[1]", ":b()", "+1", "<a", " or a"] {
         let script = format!("return {}", chains("(", ")", link, 280 * 700 * link.len()));
         let reply = server.eval(&script);
-        assert!(reply.starts_with("-ERR "), "{link}: {reply}");
-        assert!(!reply.contains("recursion depth") && !reply.contains("longer than"), "{link}: {reply}");
+        assert!(
+            reply.contains("nonexistent global variable 'a'") || reply.contains("Out of registers"),
+            "{link}: {reply}"
+        );
     }
     let deep = chains("(", ")", ".b", 390_000);
     let library = format!("#!lua name=deep\nredis.register_function('f', function() return {deep} end)");

@@ -17,10 +17,11 @@ pub(super) const FUNCTIONS: Functions = &[
 /// `loadstring`, with the globals as the second argument.
 fn compile(call: &Call) -> Result<Exit> {
     let source = call.string(1)?;
-    if let Some(error) = compiler::length_error("string", &source) {
+    let memory_bytes_max = call.context.control.memory_bytes_max;
+    if let Some(error) = compiler::length_error("string", &source, memory_bytes_max) {
         call.context.control.note_limit(&error);
     }
-    match compiler::compile("string", &source) {
+    match compiler::compile("string", &source, memory_bytes_max) {
         Ok(bytecode) => {
             let globals = call.value(2).table().ok_or_else(|| call.wrong_type(2, "table"))?;
             call.stack.push_chunk(&bytecode, c"@string", globals).map(|()| Exit::Return)
