@@ -264,7 +264,7 @@ pub(crate) struct Arguments {
     /// Refuses EVAL, FCALL and the other commands on scripts and functions
     #[arg(long, help_heading = CLIENTS, env = "MILLSTREAM_NO_SCRIPTS")]
     no_scripts: bool,
-    /// Milliseconds of CPU time after which a script is stopped without effect. Other writes wait while it runs
+    /// Milliseconds after which a script is stopped without effect. Other writes wait while it runs
     #[arg(
         long,
         help_heading = CLIENTS,

@@ -7,5 +7,6 @@ mod late_disk;
 mod object_stores;
 mod offline;
 mod running;
+mod scripts;
 mod start_errors;
 mod systemd;

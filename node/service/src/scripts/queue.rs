@@ -79,7 +79,13 @@ impl ScriptRequest {
 impl<R> Scripts<R> {
     pub(crate) fn new() -> Self {
         let queue = Mutex::new(Queue { waiting: VecDeque::new(), is_served: false });
-        Self { queue, arrival: Notify::new(), interpreter: Mutex::default(), worker: Mutex::default(), given_up: Mutex::default() }
+        Self {
+            queue,
+            arrival: Notify::new(),
+            interpreter: Mutex::default(),
+            worker: Mutex::default(),
+            given_up: Mutex::default(),
+        }
     }
 
     /// Takes the requests whose callers still wait.
