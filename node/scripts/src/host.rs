@@ -16,6 +16,15 @@ pub struct CallFlags {
     pub allow_oom: bool,
 }
 
+/// The room for code that a quota gives to the users of its keys.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct CodeQuota {
+    /// Names the quota.
+    pub prefix: Bytes,
+    /// It applies separately to the scripts of SCRIPT LOAD, those of EVAL, and the libraries.
+    pub bytes_max: usize,
+}
+
 /// The server, as one request sees it.
 pub trait Host {
     /// Serves `redis.call`: finds the command, checks its arity, whether scripts may call it, the permissions and
@@ -33,6 +42,11 @@ pub trait Host {
     /// Returns false if the server would refuse a request with effects.
     fn accepts_writes(&self) -> bool {
         true
+    }
+
+    /// Returns the quota of the request's user. It is asked only when code is stored.
+    fn code_quota(&self) -> Option<CodeQuota> {
+        None
     }
 
     /// Returns whether the memory limit for values is exceeded.

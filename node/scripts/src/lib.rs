@@ -8,7 +8,7 @@
 //! original Lua 5.1 has none, and no longer gets fixes for memory faults.
 //!
 //! - `commands`: the arguments and replies of the commands.
-//! - `store`, `dump`: the stored scripts and libraries, and the payload of FUNCTION DUMP.
+//! - `store`, `dump`: the stored scripts and libraries with their quotas, and the payload of FUNCTION DUMP.
 //! - `cache`: the compiled code.
 //! - `shebang`: the first line of a script or library.
 //! - `lua`: the Lua state, its limits and its libraries.
@@ -31,7 +31,7 @@ use millstream_streams::redis::Resp;
 
 use cache::Cache;
 use failure::Failure;
-pub use host::{Abort, CallFlags, Host};
+pub use host::{Abort, CallFlags, CodeQuota, Host};
 pub use limits::{DEPTH_MAX, EVALUATED_SCRIPTS_MAX, REDIS_VERSION, SOURCE_BYTES_MAX};
 
 /// Executes the commands for scripts and functions. The Lua state is created at its first use.

@@ -6,5 +6,7 @@ pub const SOURCE_BYTES_MAX: usize = 1 << 20;
 pub const DEPTH_MAX: usize = 200;
 /// The number of stored scripts that came from EVAL and not from SCRIPT LOAD.
 pub const EVALUATED_SCRIPTS_MAX: usize = 500;
+/// What a stored script or library counts in a quota besides its length.
+pub(crate) const CODE_OVERHEAD_BYTES: usize = 1024;
 /// The value of `redis.REDIS_VERSION`.
 pub const REDIS_VERSION: &str = "8.10.0";

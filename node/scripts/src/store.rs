@@ -5,14 +5,20 @@ use bytes::Bytes;
 use millstream_streams::redis::Resp;
 
 use crate::digest::Sha;
-use crate::host::{Abort, Host};
-use crate::limits::EVALUATED_SCRIPTS_MAX;
+use crate::host::{Abort, CodeQuota, Host};
+use crate::limits::{CODE_OVERHEAD_BYTES, EVALUATED_SCRIPTS_MAX};
 
 /// A hash from the SHA-1 of a script to its body.
 const SCRIPTS: Bytes = Bytes::from_static(b"scripts");
 /// A list of the scripts that only EVAL has stored, oldest first. A call does not reorder it, because that would be a
 /// write.
 const EVALUATED: Bytes = Bytes::from_static(b"evaluated");
+/// A hash from the name of each list of a quota to the weight of its scripts. A quota has the lists `loaded:PREFIX` and
+/// `evaluated:PREFIX`, which begin with the oldest script.
+const QUOTA_LISTS: Bytes = Bytes::from_static(b"quota-lists");
+/// A hash from the SHA-1 of a script to the number of such lists that contain it. Teams often load the same scripts. It lacks the scripts
+/// that a user without a quota has loaded, because they stay.
+const REFERENCES: Bytes = Bytes::from_static(b"references");
 /// A hash from the name of a library to its code.
 const LIBRARIES: Bytes = Bytes::from_static(b"libraries");
 /// A hash from the lowercase name of a function to the SHA-1 of its library's code, followed by the library's name.
@@ -43,13 +49,66 @@ impl Store<'_> {
         self.call(&[word("HGET"), SCRIPTS, copy(sha)]).map(bulk)
     }
 
-    /// Stores a script until SCRIPT FLUSH.
-    pub(crate) fn add_loaded_script(&mut self, sha: &Sha, body: &Bytes) -> Result<(), Abort> {
-        if self.has_script(sha)? {
-            self.call(&[word("LREM"), EVALUATED, word("1"), copy(sha)]).map(drop)
-        } else {
-            self.call(&[word("HSET"), SCRIPTS, copy(sha), body.clone()]).map(drop)
+    /// Stores a script until SCRIPT FLUSH, or until the quota of its user needs the room. See [`Self::add_evaluated_script`] for
+    /// `take_use`.
+    pub(crate) fn add_loaded_script(
+        &mut self,
+        sha: &Sha,
+        body: &Bytes,
+        take_use: impl Fn(&[u8]) -> bool,
+    ) -> Result<(), Abort> {
+        let is_stored = self.has_script(sha)?;
+        let was_evaluated = is_stored && self.integer(&[word("LREM"), EVALUATED, word("1"), copy(sha)])? == 1;
+        let is_referenced = is_stored && self.integer(&[word("HEXISTS"), REFERENCES, copy(sha)])? == 1;
+        let Some(quota) = self.0.code_quota() else {
+            if is_referenced {
+                self.call(&[word("HDEL"), REFERENCES, copy(sha)])?;
+            }
+            if !is_stored {
+                self.call(&[word("HSET"), SCRIPTS, copy(sha), body.clone()])?;
+            }
+            return Ok(());
+        };
+        let list = quota_list("loaded", &quota);
+        let is_permanent = is_stored && !was_evaluated && !is_referenced;
+        if is_permanent || matches!(self.call(&[word("LPOS"), list.clone(), copy(sha)])?, Resp::Integer(_)) {
+            return Ok(());
         }
+        self.add_to_list(list, quota.bytes_max, sha, body, take_use)
+    }
+
+    /// Stores a script for a quota, and removes the oldest unused ones of that list until it fits. A refusal would stop the team's
+    /// workers until an administrator flushes all scripts, whereas clients load a missing script again.
+    fn add_to_list(
+        &mut self,
+        list: Bytes,
+        bytes_max: usize,
+        sha: &Sha,
+        body: &Bytes,
+        take_use: impl Fn(&[u8]) -> bool,
+    ) -> Result<(), Abort> {
+        let mut bytes = self.add(QUOTA_LISTS, &list, (CODE_OVERHEAD_BYTES + body.len()) as i64)?;
+        while (bytes_max as i64) < bytes
+            && let Some(oldest) = bulk(self.call(&[word("LPOP"), list.clone()])?)
+        {
+            if take_use(&oldest) {
+                self.call(&[word("RPUSH"), list.clone(), oldest])?;
+                continue;
+            }
+            let weight = CODE_OVERHEAD_BYTES as i64 + self.integer(&[word("HSTRLEN"), SCRIPTS, oldest.clone()])?;
+            bytes = self.add(QUOTA_LISTS, &list, -weight)?;
+            // A script without references is permanent, and gets the count -1 here.
+            let references = self.add(REFERENCES, &oldest, -1)?;
+            if references <= 0 {
+                self.call(&[word("HDEL"), REFERENCES, oldest.clone()])?;
+            }
+            if references == 0 {
+                self.call(&[word("HDEL"), SCRIPTS, oldest])?;
+            }
+        }
+        self.call(&[word("HSETNX"), SCRIPTS, copy(sha), body.clone()])?;
+        self.add(REFERENCES, &copy(sha), 1)?;
+        self.call(&[word("RPUSH"), list, copy(sha)]).map(drop)
     }
 
     /// Stores a new script of EVAL. At the limit, this removes the oldest one that is not in use: `take_use` tells that once for
@@ -63,6 +122,9 @@ impl Store<'_> {
         // A script that frees memory must run although it cannot be stored.
         if self.0.is_out_of_memory() {
             return Ok(());
+        }
+        if let Some(quota) = self.0.code_quota() {
+            return self.add_to_list(quota_list("evaluated", &quota), quota.bytes_max, sha, body, take_use);
         }
         if let Resp::Integer(count) = self.call(&[word("LLEN"), EVALUATED])?
             && EVALUATED_SCRIPTS_MAX as i64 <= count
@@ -80,7 +142,10 @@ impl Store<'_> {
     }
 
     pub(crate) fn remove_scripts(&mut self) -> Result<(), Abort> {
-        self.call(&[word("DEL"), SCRIPTS, EVALUATED]).map(drop)
+        for (list, _) in self.fields(QUOTA_LISTS)? {
+            self.call(&[word("DEL"), list])?;
+        }
+        self.call(&[word("DEL"), SCRIPTS, EVALUATED, QUOTA_LISTS, REFERENCES]).map(drop)
     }
 
     pub(crate) fn owner(&mut self, function: &[u8]) -> Result<Option<Owner>, Abort> {
@@ -139,8 +204,20 @@ impl Store<'_> {
     fn fields(&mut self, key: Bytes) -> Result<Vec<(Bytes, Bytes)>, Abort> {
         match self.call(&[word("HGETALL"), key])? {
             Resp::Map(pairs) => Ok(pairs.into_iter().filter_map(|(name, value)| bulk(name).zip(bulk(value))).collect()),
-            _ => Err(Abort("ERR The stored functions could not be read".into())),
+            _ => Err(Abort("ERR The stored code could not be read".into())),
         }
+    }
+
+    fn integer(&mut self, request: &[Bytes]) -> Result<i64, Abort> {
+        match self.call(request)? {
+            Resp::Integer(number) => Ok(number),
+            _ => Err(Abort("ERR The stored code could not be read".into())),
+        }
+    }
+
+    /// Adds to a field of a hash, and returns the sum.
+    fn add(&mut self, key: Bytes, field: &Bytes, number: i64) -> Result<i64, Abort> {
+        self.integer(&[word("HINCRBY"), key, field.clone(), number.to_string().into()])
     }
 
     fn call(&mut self, request: &[Bytes]) -> Result<Resp, Abort> {
@@ -149,6 +226,10 @@ impl Store<'_> {
             reply => Ok(reply),
         }
     }
+}
+
+fn quota_list(kind: &str, quota: &CodeQuota) -> Bytes {
+    [kind.as_bytes(), b":", &quota.prefix].concat().into()
 }
 
 fn word(text: &'static str) -> Bytes {

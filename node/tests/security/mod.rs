@@ -1,5 +1,6 @@
 //! TLS, the cluster secret, and users.
 
+mod code_quota;
 mod rotation;
 mod teams;
 pub(crate) mod tls;

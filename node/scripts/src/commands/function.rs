@@ -12,6 +12,7 @@ use crate::digest::sha1;
 use crate::dump;
 use crate::failure::{Failure, Outcome, excerpt};
 use crate::host::Host;
+use crate::limits::CODE_OVERHEAD_BYTES;
 use crate::lua::Registration;
 use crate::shebang;
 use crate::store::Store;
@@ -129,6 +130,19 @@ fn add(cache: &mut Cache, codes: &[Bytes], policy: Policy, host: &mut dyn Host) 
             return Err(Failure::err(format!("Function {name} already exists")));
         }
     }
+    if let Some(quota) = store.0.code_quota() {
+        // Libraries have no owner, so all of them count.
+        let stored = store.libraries()?;
+        let kept = stored.iter().filter(|(name, _)| policy != Policy::Flush && !names.contains(name));
+        let bytes_before = weight(stored.iter().map(|(_, code)| code));
+        let bytes_after = weight(kept.map(|(_, code)| code).chain(codes));
+        if quota.bytes_max.max(bytes_before) < bytes_after {
+            let (bytes_max, prefix) = (quota.bytes_max, excerpt(&quota.prefix));
+            return Err(Failure::Reply(format!(
+                "OOM the libraries would exceed the {bytes_max} bytes that the quota of {prefix:?} allows for code"
+            )));
+        }
+    }
     if policy == Policy::Flush {
         store.remove_libraries()?;
     }
@@ -141,6 +155,10 @@ fn add(cache: &mut Cache, codes: &[Bytes], policy: Policy, host: &mut dyn Host) 
         }
     }
     Ok(())
+}
+
+fn weight<'a>(codes: impl Iterator<Item = &'a Bytes>) -> usize {
+    codes.map(|code| CODE_OVERHEAD_BYTES + code.len()).sum()
 }
 
 fn list(cache: &mut Cache, arguments: &[Blob], host: &mut dyn Host) -> Outcome<Resp> {

@@ -32,7 +32,7 @@ pub(super) fn execute(cache: &mut Cache, subcommand: &[u8], arguments: &[Blob], 
             let sha = sha1(body, || host.poll())?;
             let script = cache.script(&sha, body, host)?;
             match host.accepts_writes() {
-                true => Store(host).add_loaded_script(&sha, &body.into())?,
+                true => Store(host).add_loaded_script(&sha, &body.into(), |other| cache.scripts.take_use(other))?,
                 false => script.is_local.store(true, Ordering::Relaxed),
             }
             Ok(Resp::Bulk(Bytes::copy_from_slice(&sha)))

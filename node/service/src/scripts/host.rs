@@ -5,7 +5,7 @@ use std::cell::RefCell;
 use bytes::Bytes;
 use millstream_node_access::{Account, Denied, RefusedIn};
 use millstream_node_replica::Sandbox;
-use millstream_scripts::{Abort, CallFlags, Host};
+use millstream_scripts::{Abort, CallFlags, CodeQuota, Host};
 use millstream_streams::redis::arguments::{ErrorReply, Parsed};
 use millstream_streams::redis::call::{Call, Executed, Operation};
 use millstream_streams::redis::complete::{Progress, Recipient};
@@ -15,6 +15,7 @@ use millstream_streams::{
     Blob, BlockError, Calls, ClusterLimit, Command, Query, Refusal, Reply, Rules, RunScript, SCRIPTS_DB, StreamSettings,
 };
 
+use super::code_quota::code_quota;
 use super::deadline::{Deadline, TimeLimit};
 use super::stopwatch::Stopwatch;
 use crate::Service;
@@ -271,6 +272,10 @@ impl Host for ScriptHost<'_, '_, '_, '_> {
 
     fn accepts_writes(&self) -> bool {
         self.node.service.replica.hold().is_none()
+    }
+
+    fn code_quota(&self) -> Option<CodeQuota> {
+        code_quota(self.calls.state(), &self.account.user)
     }
 
     fn is_out_of_memory(&mut self) -> bool {

@@ -11,6 +11,7 @@
 //! A script stops at its time limit. If it does not, the leader gives up the round at its [`deadline`], and continues with a new
 //! thread and a new interpreter.
 
+mod code_quota;
 mod deadline;
 mod given_up;
 mod host;

@@ -2,8 +2,9 @@
 
 use crate::quotas::{Position, matched_part};
 use crate::state::State;
+use crate::types::blob::Blob;
 use crate::types::names::StreamName;
-use crate::types::quota::{QuotaInfo, QuotaLimit, QuotaReached, QuotaUsage};
+use crate::types::quota::{Quota, QuotaInfo, QuotaLimit, QuotaReached, QuotaUsage};
 
 impl State {
     /// In byte order of their prefixes.
@@ -14,6 +15,11 @@ impl State {
     /// Returns true if a quota applies to this name. The stream need not exist.
     pub fn has_quota(&self, stream: &StreamName) -> bool {
         self.keyspace.quotas().find(stream.as_bytes()).is_some()
+    }
+
+    /// The quota of the keys whose names begin with these bytes, with its prefix.
+    pub fn quota_of_name(&self, name: &[u8]) -> Option<(&Blob, Quota)> {
+        self.keyspace.quotas().find(name).map(|(prefix, state)| (prefix, state.row.quota))
     }
 
     /// The quota of a stream, if it refuses new values and scheduled entries for lack of memory.
