@@ -13,6 +13,9 @@ use parking_lot::Mutex;
 /// How long after its limit a script is given up. Most scripts stop by themselves meanwhile, which saves the interpreter.
 const GRACE: Duration = Duration::from_millis(100);
 const CHECK_INTERVAL: Duration = Duration::from_millis(20);
+/// What a cluster commits in a millisecond. A limit below the minimum does not lower the size of writes further.
+const COMMITTED_BYTES_PER_MS: u64 = 256 << 10;
+const COMMIT_MS_MIN: u64 = 50;
 
 /// A script, or the scripts of a transaction.
 #[derive(Clone, Copy)]
@@ -38,6 +41,16 @@ impl TimeLimit {
     pub(super) fn time(self) -> Duration {
         let (Self::OfCluster(time) | Self::OfUser(time)) = self;
         time
+    }
+
+    /// Refuses writes whose commit would take longer than the limit, because other writes wait for that too. A script can produce
+    /// megabytes much faster than a cluster stores them.
+    pub(super) fn check_writes(self, bytes: usize) -> Result<(), String> {
+        let bytes_max = (self.time().as_millis() as u64).max(COMMIT_MS_MIN).saturating_mul(COMMITTED_BYTES_PER_MS);
+        if bytes as u64 <= bytes_max {
+            return Ok(());
+        }
+        Err(format!("{}. In that time, it may write {bytes_max} bytes more than its request has", self.error()))
     }
 
     /// The reply to a script that has reached the limit.
@@ -82,6 +95,22 @@ impl Deadline {
                 self.is_given_up.store(true, Ordering::Relaxed);
                 return script;
             }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_writes_of_a_script_are_bounded_by_its_time() {
+        for (ms, bytes_max) in [(1, 13_107_200), (50, 13_107_200), (1_000, 262_144_000)] {
+            let limit = TimeLimit::OfUser(Duration::from_millis(ms));
+            assert_eq!(limit.check_writes(bytes_max), Ok(()));
+            assert!(
+                limit.check_writes(bytes_max + 1).is_err_and(|error| error.contains(&format!("{bytes_max} bytes")))
+            );
         }
     }
 }

@@ -55,8 +55,17 @@ pub(super) struct ScriptHost<'h, 'r, 'a, 'c> {
     failure: Option<BlockError>,
     /// For the audit log.
     actions: Vec<Action>,
-    /// See [`Self::count_write`]. The scripts of a transaction share it.
-    pub(super) write_overhead_bytes: usize,
+    pub(super) written: Written,
+}
+
+/// The size of the writes of a script. The scripts of a transaction share it.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Written {
+    /// The memory that they take beyond their bytes in the log.
+    overhead_bytes: usize,
+    logged_bytes: usize,
+    /// The size of the scripts' requests.
+    pub(super) request_bytes: usize,
 }
 
 fn aborted(refusal: &Refusal) -> Abort {
@@ -99,7 +108,7 @@ impl<'h, 'r, 'a, 'c> ScriptHost<'h, 'r, 'a, 'c> {
             time_us: None,
             failure: None,
             actions: Vec::new(),
-            write_overhead_bytes: 0,
+            written: Written::default(),
         }
     }
 
@@ -185,8 +194,10 @@ impl<'h, 'r, 'a, 'c> ScriptHost<'h, 'r, 'a, 'c> {
     /// short argument then takes ten times its size.
     fn count_write(&mut self, request: &[Bytes], logged_bytes: usize) -> Result<(), Abort> {
         let memory_bytes = WRITE_BYTES + request.iter().map(|word| size_of::<Blob>() + word.len()).sum::<usize>();
-        self.write_overhead_bytes += memory_bytes.saturating_sub(logged_bytes);
-        self.check_request(self.write_overhead_bytes)
+        self.written.overhead_bytes += memory_bytes.saturating_sub(logged_bytes);
+        self.written.logged_bytes += logged_bytes;
+        self.check_request(self.written.overhead_bytes)?;
+        self.limit.check_writes(self.written.logged_bytes.saturating_sub(self.written.request_bytes)).map_err(Abort)
     }
 
     /// Adds the size of the returned entries and rows to `entry_bytes`, and stops a script that has reached a limit.

@@ -14,7 +14,7 @@ use millstream_streams::{
 };
 
 use super::deadline::{RunningScript, TimeLimit};
-use super::host::{Node, ScriptHost};
+use super::host::{Node, ScriptHost, Written};
 use super::stopwatch::{RoundTimer, Stopwatch};
 use crate::scripts::queue::{ScriptRequest, StoppedScript};
 
@@ -40,8 +40,7 @@ pub(super) struct Round<'a> {
     stopped_before: Option<StoppedScript>,
     /// The script that has ended this round.
     stopped: Option<StoppedScript>,
-    /// See [`ScriptHost::write_overhead_bytes`].
-    write_overhead_bytes: usize,
+    written: Written,
     /// The bytes of the results so far.
     result_bytes: usize,
     /// The number of changes that are known to concern no waiting client.
@@ -65,7 +64,7 @@ impl<'a> Round<'a> {
             scripts_begun: 0,
             stopped_before: None,
             stopped: None,
-            write_overhead_bytes: 0,
+            written: Written::default(),
             result_bytes: 0,
             changes_checked: 0,
         }
@@ -162,7 +161,7 @@ impl<'a> Round<'a> {
         self.stopwatch = self.timer.stopwatch(limit.time());
         self.running = RunningScript { position, began: self.stopwatch.began, limit, ..self.running };
         self.node.deadline.set(Some(self.running));
-        self.write_overhead_bytes = 0;
+        self.written = Written::default();
         Ok(())
     }
 }
@@ -180,14 +179,15 @@ impl Scripts for Round<'_> {
         let actions = self.node.actions.borrow().len();
         let RunningScript { position, limit, .. } = self.running;
         let mut host = ScriptHost::new(calls, self.sandbox, &mut self.stopwatch, limit, account, self.node, script);
-        host.write_overhead_bytes = self.write_overhead_bytes;
+        host.written = self.written;
+        host.written.request_bytes += script.request.iter().map(|word| word.len()).sum::<usize>();
         let executed = match script.is_call() {
             true => host
                 .call(&script.request.iter().map(Bytes::from).collect::<Vec<_>>(), CallFlags::default())
                 .and_then(|reply| host.check_reply(reply.bytes()).map(|()| reply)),
             false => self.interpreter.execute(&script.request, &mut host),
         };
-        self.write_overhead_bytes = host.write_overhead_bytes;
+        self.written = host.written;
         host.finish().map_err(Stopped::Failed)?;
         if executed.is_err() {
             self.node.actions.borrow_mut().truncate(actions);
