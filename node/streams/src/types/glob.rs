@@ -1,15 +1,24 @@
 //! Patterns of KEYS and of the streams that a user may access: `*`, `?`, `[a-z]`, `[^a]` and `\`.
 
+/// Preparing [`matches_in_one_pass`] takes about as long as comparing this many bytes of a pattern.
+const PREPARATION_STEPS: usize = 2_000;
+
 /// Whether all of `text` matches `pattern`.
 pub fn matches(pattern: &[u8], text: &[u8]) -> bool {
+    let steps_max = PREPARATION_STEPS + 4 * (pattern.len() + text.len());
+    matches_by_trying(pattern, text, steps_max).unwrap_or_else(|| matches_in_one_pass(pattern, text))
+}
+
+/// The fastest way for usual patterns. Its worst case compares each byte of the pattern with each byte of the text, so it returns
+/// `None` after `steps_left` comparisons.
+#[inline]
+fn matches_by_trying(mut pattern: &[u8], mut text: &[u8], mut steps_left: usize) -> Option<bool> {
     // If the text after the last star does not match, the star takes one byte more. Going back to the last star is enough: an
     // earlier one could match nothing that the last one cannot.
     let mut star: Option<(&[u8], &[u8])> = None;
-    let mut pattern = pattern;
-    let mut text = text;
     loop {
         match pattern {
-            [b'*'] => return true,
+            [b'*'] => return Some(true),
             [b'*', rest @ ..] => {
                 star = Some((rest, text));
                 pattern = rest;
@@ -18,46 +27,87 @@ pub fn matches(pattern: &[u8], text: &[u8]) -> bool {
             _ => {}
         }
         // Everything but a star needs one byte.
-        let [byte, others @ ..] = text else { return pattern.is_empty() };
-        (pattern, text) = match (after(pattern, *byte), star) {
-            (Some(rest), _) => (rest, others),
-            (None, Some((rest, [_, others @ ..]))) => {
-                star = Some((rest, others));
-                (rest, others)
+        let [byte, others @ ..] = text else { return Some(pattern.is_empty()) };
+        let mut is_in = false;
+        let (is_negated, rest) = first_item(pattern, |low, high| is_in |= (low..=high).contains(byte));
+        (pattern, text) = match star {
+            _ if is_in != is_negated => (rest, others),
+            Some((after_star, [_, others @ ..])) => {
+                steps_left = steps_left.checked_sub(after_star.len() - rest.len())?;
+                star = Some((after_star, others));
+                (after_star, others)
             }
-            (None, _) => return false,
+            _ => return Some(false),
         };
     }
 }
 
-/// The rest of the pattern if its beginning matches the byte.
-fn after(pattern: &[u8], byte: u8) -> Option<&[u8]> {
-    let (is_it, rest) = match pattern {
-        [] => return None,
-        [b'?', rest @ ..] => (true, rest),
-        [b'\\', wanted, rest @ ..] => (byte == *wanted, rest),
-        [b'[', b'^', class @ ..] => {
-            let (is_in, rest) = in_class(class, byte);
-            (!is_in, rest)
+/// Follows all ways to match at once, with 64 of them in a word (the shift-and algorithm). Bit n is set while the first n items of
+/// the pattern, without its stars, can match the text so far.
+#[cold]
+fn matches_in_one_pass(mut pattern: &[u8], text: &[u8]) -> bool {
+    let words = pattern.len() / 64 + 1;
+    // For each byte, the items that name it.
+    let mut named = vec![0_u64; 256 * words];
+    let (mut negated, mut before_star) = (vec![0_u64; words], vec![0_u64; words]);
+    let mut items = 0;
+    while let [first, others @ ..] = pattern {
+        if *first == b'*' {
+            before_star[items / 64] |= 1 << (items % 64);
+            pattern = others;
+            continue;
         }
-        [b'[', class @ ..] => in_class(class, byte),
-        [wanted, rest @ ..] => (byte == *wanted, rest),
-    };
-    is_it.then_some(rest)
+        items += 1;
+        let (word, bit) = (items / 64, 1 << (items % 64));
+        let (is_negated, rest) = first_item(pattern, |low, high| {
+            (low..=high).for_each(|byte| named[usize::from(byte) * words + word] |= bit);
+        });
+        if is_negated {
+            negated[word] |= bit;
+        }
+        pattern = rest;
+    }
+    let mut matched = vec![0_u64; words];
+    matched[0] = 1;
+    for byte in text {
+        let named = &named[usize::from(*byte) * words..][..words];
+        let mut carry = 0;
+        for (((word, named), negated), before_star) in matched.iter_mut().zip(named).zip(&negated).zip(&before_star) {
+            let advanced = (*word << 1) | carry;
+            carry = *word >> 63;
+            *word = (advanced & (named ^ negated)) | (*word & before_star);
+        }
+    }
+    (matched[items / 64] >> (items % 64)) & 1 == 1
 }
 
-/// Whether the byte is in a class, and the pattern after it. A class without `]` extends to the end of the pattern.
-fn in_class(mut class: &[u8], byte: u8) -> (bool, &[u8]) {
-    let mut is_in = false;
+/// Passes the ranges of bytes that the first item of a pattern names to `range`. Returns whether the item matches the other bytes
+/// instead, and the pattern after it.
+#[inline]
+fn first_item(pattern: &[u8], mut range: impl FnMut(u8, u8)) -> (bool, &[u8]) {
+    match pattern {
+        [] => (false, pattern),
+        [b'?', rest @ ..] => (true, rest),
+        [b'[', b'^', class @ ..] => (true, after_class(class, range)),
+        [b'[', class @ ..] => (false, after_class(class, range)),
+        [b'\\', wanted, rest @ ..] | [wanted, rest @ ..] => {
+            range(*wanted, *wanted);
+            (false, rest)
+        }
+    }
+}
+
+/// Passes the ranges of a class to `range`, and returns the pattern after it. A class without `]` extends to the end of the pattern.
+fn after_class(mut class: &[u8], mut range: impl FnMut(u8, u8)) -> &[u8] {
     loop {
         let (low, high, rest) = match class {
-            [] => return (is_in, &[]),
-            [b']', rest @ ..] => return (is_in, rest),
+            [] => return class,
+            [b']', rest @ ..] => return rest,
             [b'\\', one, rest @ ..] => (one, one, rest),
             [one, b'-', other, rest @ ..] => (one.min(other), one.max(other), rest),
             [one, rest @ ..] => (one, one, rest),
         };
-        is_in |= (*low..=*high).contains(&byte);
+        range(*low, *high);
         class = rest;
     }
 }
@@ -92,5 +142,36 @@ mod tests {
         // Trying every length for every star would take forever.
         let stars = format!("{}b", "*a".repeat(50));
         assert!(!matches(stars.as_bytes(), "a".repeat(10_000).as_bytes()));
+    }
+
+    /// All texts of these bytes up to a length.
+    fn texts(bytes: &[u8], length: usize) -> Vec<Vec<u8>> {
+        let Some(shorter) = length.checked_sub(1) else { return vec![Vec::new()] };
+        let longer =
+            texts(bytes, shorter).into_iter().flat_map(|it| bytes.iter().map(move |b| [&it[..], &[*b]].concat()));
+        longer.chain([Vec::new()]).collect()
+    }
+
+    #[test]
+    fn both_algorithms_agree() {
+        let candidates = texts(b"ab-", 3);
+        for pattern in texts(br"ab*?[]^-\", 4) {
+            for text in &candidates {
+                let expected = matches_by_trying(&pattern, text, usize::MAX);
+                assert_eq!(Some(matches_in_one_pass(&pattern, text)), expected, "{}", pattern.escape_ascii());
+            }
+        }
+    }
+
+    #[test]
+    fn a_pattern_that_almost_matches_everywhere_is_not_tried_everywhere() {
+        for item in ["a", "?", "[^b]", "[a-c]"] {
+            let pattern = format!("*{}b*c", item.repeat(200));
+            for (end, expected) in [("", false), ("b", false), ("bc", true), ("bxxc", true), ("bcx", false)] {
+                let text = "a".repeat(800) + end;
+                assert_eq!(matches_by_trying(pattern.as_bytes(), text.as_bytes(), 20_000), None);
+                assert_eq!(matches(pattern.as_bytes(), text.as_bytes()), expected, "{item} {end}");
+            }
+        }
     }
 }
