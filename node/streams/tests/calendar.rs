@@ -1,6 +1,7 @@
 //! The times of cron expressions.
 #![allow(clippy::unwrap_used, reason = "in a test a panic is a failure")]
 
+use croner::parser::{CronParser, FixedTimeRule};
 use jiff::Timestamp;
 use jiff::tz::TimeZoneDatabase;
 use millstream_streams::{Cron, Recurrence};
@@ -108,6 +109,41 @@ fn a_search_from_each_tick_finds_that_tick_and_the_same_next_one() {
 }
 
 #[test]
+fn a_fixed_time_fires_after_a_gap_that_ends_on_the_next_day() {
+    assert_eq!(times("30 23 27 3 *", "America/Nuuk", "2027-03-01T00:00Z", 1), ["2027-03-28 00:00:00-01:00"]);
+}
+
+#[test]
+fn the_search_finds_the_times_that_the_search_of_croner_finds() {
+    let parser = CronParser::builder().fixed_time_rule(FixedTimeRule::NoWildcard).build();
+    let expressions = [
+        "15 2 * * *",
+        "0,30 0-3 * * *",
+        "*/20 1-3 * * SUN",
+        "*/30 2 25 10 *",
+        "30 2 25 10 *",
+        "20,40 59 1,2 * 3,4,10,11 0",
+        "*/30 2 24-31 3 +SUN",
+        "0 0 29 2 +MON",
+        "0 12 LW * *",
+        "0 0 13 * 5#2",
+    ];
+    let starts = ["2026-03-08T06:59:59Z", "2026-03-29T01:00:00Z", "2026-10-25T00:45:00Z", "2026-10-25T01:15:00Z"];
+    for name in ["UTC", "Europe/Berlin", "America/New_York", "Australia/Lord_Howe", "Africa/Casablanca"] {
+        let zone = TimeZoneDatabase::bundled().get(name).unwrap();
+        for (expression, start) in expressions.iter().flat_map(|it| starts.map(|start| (it, start))) {
+            let (pattern, start) = (parser.parse(expression).unwrap(), start.parse::<Timestamp>().unwrap());
+            let first = start.to_zoned_datetime(zone.clone());
+            let expected = std::iter::successors(Some(first), |it| pattern.find_next_occurrence(it, false).ok());
+            let expected: Vec<_> = expected.skip(1).take(8).map(|it| it.timestamp().as_millisecond() as u64).collect();
+            let recurrence = Recurrence::Cron(Cron::new(expression, Some(name)).unwrap());
+            let found = recurrence.times_from(start.as_millisecond() as u64 + 1, 8);
+            assert_eq!(found, expected, "{expression} in {name} after {start}");
+        }
+    }
+}
+
+#[test]
 fn wildcards_follow_the_real_time() {
     let repeated = ["2026-10-25 02:30:00+02:00", "2026-10-25 02:30:00+01:00", "2026-10-25 03:30:00+01:00"];
     assert_eq!(times("30 * * * *", "Europe/Berlin", "2026-10-25T00:00Z", 3), repeated);
@@ -126,6 +162,7 @@ fn a_refusal_has_its_reason() {
         ("0 0 1,0/36 * * *", "UTC", "the step 36 is more than the 24"),
         ("0 0 30 2 *", "UTC", "never fires"),
         ("*/30 2 * 3 0#2", "America/New_York", "never fires"),
+        ("* * 2 * 3 0L", "Europe/Berlin", "never fires"),
         ("@daily", "Europe/Atlantis", "Europe/Berlin"),
         ("@daily", "Etc/Unknown", "Europe/Berlin"),
         (&"1,".repeat(200), "UTC", "256"),

@@ -2,12 +2,13 @@
 //!
 //! An idle cluster without deadlines writes nothing to the log. A new leader continues from the timers of its own state.
 
+use std::io;
 use std::time::Duration;
 
 use millstream_node_world::spawn;
 use millstream_streams::levels::WITH_TIMERS;
 use millstream_streams::limits::TIMERS_MAX;
-use millstream_streams::{Command, EnforceRetention, Timer};
+use millstream_streams::{Command, EnforceRetention, FireTimers, State, Timer};
 use tokio::time::Instant;
 
 use crate::handle::Replica;
@@ -51,11 +52,12 @@ async fn fire_due(replica: &Replica, appends_wait_until: &mut Instant) -> Option
     if now_ms < first_ms {
         return Some(Duration::from_millis(first_ms - now_ms).min(SLEEP_MAX));
     }
-    let fire = replica.with_state(|state| {
+    let due = replica.with_state(|state| {
         let due =
             state.timers().take_while(|(deadline_ms, _)| *deadline_ms <= now_ms).filter(may_fire).take(TIMERS_MAX);
-        state.plan_timers(due.map(|(_, timer)| timer.clone()).collect(), now_ms)
+        due.map(|(_, timer)| timer.clone()).collect()
     });
+    let Ok(fire) = plan(replica, due, now_ms).await else { return Some(SLEEP_MAX) };
     let appends = fire.timers.iter().any(Timer::appends);
     let command =
         if WITH_TIMERS <= replica.members().feature_level() { fire.into() } else { retention_only(&fire.timers) };
@@ -75,6 +77,19 @@ async fn fire_due(replica: &Replica, appends_wait_until: &mut Instant) -> Option
             Some(SLEEP_MAX)
         }
     }
+}
+
+/// The command for timers that are due. Another thread computes the ticks of cron expressions, of which there can be thousands.
+async fn plan(replica: &Replica, due: Vec<Timer>, now_ms: u64) -> io::Result<FireTimers> {
+    let has_names = |state: &State, timer: &Timer| match timer {
+        Timer::Schedule(stream) => 0 < state.named_schedule_count(stream),
+        _ => false,
+    };
+    if !replica.with_state(|state| due.iter().any(|timer| has_names(state, timer))) {
+        return Ok(FireTimers::new(due));
+    }
+    let state = replica.with_state(State::clone_keys);
+    replica.world().blocking(move || Ok(state.plan_timers(due, now_ms))).await
 }
 
 /// The command that every version can apply. Sessions then expire when the next one is opened.

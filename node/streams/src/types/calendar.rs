@@ -2,20 +2,30 @@
 //!
 //! **No command may use this module while it is applied**, because another version of the libraries or of the zones gives other times.
 //! Parsers check expressions with it, replies show the next times, and the leader puts the ticks into the log.
+//!
+//! croner parses an expression, and says which days and times it names. The search is our own, because that of croner passes through
+//! the months that do not match day by day, and through the hours that the clocks skip second by second.
 
 use std::iter::successors;
 
 use croner::parser::{CronParser, FixedTimeRule, Year};
-use jiff::Timestamp;
+use croner::{JobType, Weekday};
+use jiff::civil::{Date, DateTime, Time};
 use jiff::tz::{TimeZone, TimeZoneDatabase};
+use jiff::{SignedDuration, Timestamp};
 
 use crate::limits::CRON_BYTES_MAX;
 use crate::types::recurrence::{Cron, Recurrence, Ticks};
 use crate::types::refusal::Refusal;
 
-/// The start of the year 4970. The library searches up to the year 5000, and dates have the same weekdays after 28 years. So a
-/// search from here quickly finds out whether an expression ever fires.
-const LAST_YEARS_MS: u64 = 94_670_899_200_000;
+/// The start of the year 2200. By then each time zone follows only its last rule, so a search from here finds out whether an
+/// expression fires forever.
+const FAR_FUTURE_MS: u64 = 7_258_118_400_000;
+/// A search ends after this many years. 29 February has the same weekday again after at most 40.
+const SEARCHED_YEARS: i16 = 41;
+const SECOND: SignedDuration = SignedDuration::from_secs(1);
+/// No change of the clocks is as large.
+const TWO_DAYS: SignedDuration = SignedDuration::from_hours(48);
 
 struct Parsed {
     pattern: croner::Cron,
@@ -36,12 +46,79 @@ impl Parsed {
 
     /// The times from `start_ms` on.
     fn times_from(self, start_ms: u64) -> impl Iterator<Item = u64> {
-        // A search that begins at the end of a gap would miss the times that the clocks have skipped.
-        let before = i64::try_from(start_ms.div_ceil(1_000)).ok().and_then(|it| Timestamp::from_second(it - 1).ok());
-        let first =
-            before.and_then(|it| self.pattern.find_next_occurrence(&it.to_zoned_datetime(self.zone), false).ok());
-        let times = successors(first, move |time| self.pattern.find_next_occurrence(time, false).ok());
-        times.map_while(|time| u64::try_from(time.timestamp().as_millisecond()).ok())
+        let start_s = i64::try_from(start_ms.div_ceil(1_000)).ok();
+        let mut next_start = start_s.and_then(|it| Timestamp::from_second(it).ok());
+        std::iter::from_fn(move || {
+            let time = self.first_time(next_start.take()?)?;
+            next_start = time.checked_add(SECOND).ok();
+            u64::try_from(time.as_millisecond()).ok()
+        })
+    }
+
+    /// The first time from `start` on. Each step assumes that the clocks do not change, and the next one begins where they do.
+    fn first_time(&self, mut start: Timestamp) -> Option<Timestamp> {
+        let is_fixed = self.pattern.determine_job_type() == JobType::FixedTime;
+        let last_year = self.zone.to_datetime(start).year().saturating_add(SEARCHED_YEARS);
+        loop {
+            let offset = self.zone.to_offset(start);
+            let local_start = if is_fixed { self.first_unfired(start)? } else { offset.to_datetime(start) };
+            // A skipped time is before the start, and fires at the end of the gap.
+            let time = offset.to_timestamp(self.first_local(local_start, last_year)?).ok()?.max(start);
+            let change = self.zone.following(start).next().map(|change| change.timestamp());
+            start = match change.filter(|change| *change <= time) {
+                None => return Some(time),
+                // The clocks may go back to a time before the start.
+                Some(change) if change.duration_since(start) < TWO_DAYS => change,
+                Some(change) => change.max(time.checked_sub(TWO_DAYS).ok()?),
+            };
+        }
+    }
+
+    /// The first local time that has not had its turn before `start`. A fixed time fires once, even if the clocks skip or repeat it.
+    fn first_unfired(&self, start: Timestamp) -> Option<DateTime> {
+        let local = self.zone.to_datetime(start);
+        let Some(change) = self.zone.preceding(start.checked_add(SECOND).ok()?).next() else { return Some(local) };
+        let change = change.timestamp();
+        let reached = self.zone.to_offset(change.checked_sub(SECOND).ok()?).to_datetime(change);
+        Some(if change == start { reached } else { reached.max(local) })
+    }
+
+    /// The first date and time from `start` on that the expression names.
+    fn first_local(&self, start: DateTime, last_year: i16) -> Option<DateTime> {
+        let (mut date, mut earliest) = (start.date(), start.time());
+        while date.year() <= last_year {
+            if !self.pattern.pattern.month_match(date.month().unsigned_abs().into()).ok()? {
+                date = date.last_of_month();
+            } else if self.names_day(date)?
+                && let Some(time) = self.first_time_of_day(earliest)
+            {
+                return Some(date.to_datetime(time));
+            }
+            (date, earliest) = (date.tomorrow().ok()?, Time::midnight());
+        }
+        None
+    }
+
+    fn names_day(&self, date: Date) -> Option<bool> {
+        let weekday = Weekday::from_days_from_sunday(date.weekday().to_sunday_zero_offset().unsigned_abs().into());
+        let (month, day) = (date.month().unsigned_abs().into(), date.day().unsigned_abs().into());
+        self.pattern.pattern.day_match(date.year().into(), month, day, weekday).ok()
+    }
+
+    fn first_time_of_day(&self, earliest: Time) -> Option<Time> {
+        let fields = &self.pattern.pattern;
+        let number = |value: &i8| u32::from(value.unsigned_abs());
+        for hour in (earliest.hour()..24).filter(|hour| fields.hour_match(number(hour)).unwrap_or(false)) {
+            let first_minute = if hour == earliest.hour() { earliest.minute() } else { 0 };
+            for minute in (first_minute..60).filter(|minute| fields.minute_match(number(minute)).unwrap_or(false)) {
+                let is_earliest = (hour, minute) == (earliest.hour(), earliest.minute());
+                let mut seconds = if is_earliest { earliest.second()..60 } else { 0..60 };
+                if let Some(second) = seconds.find(|second| fields.second_match(number(second)).unwrap_or(false)) {
+                    return Time::new(hour, minute, second, 0).ok();
+                }
+            }
+        }
+        None
     }
 }
 
@@ -69,7 +146,7 @@ impl Cron {
         let parsed = Parsed::new(&expression, time_zone)?;
         check_steps(&expression)?;
         let time_zone = parsed.zone.iana_name().unwrap_or(time_zone).to_owned();
-        if parsed.times_from(LAST_YEARS_MS).next().is_none() {
+        if parsed.times_from(FAR_FUTURE_MS).next().is_none() {
             return Err(Refusal::invalid("cron", "never fires, because no day has such a date and time"));
         }
         Ok(Cron { expression, time_zone })
