@@ -306,3 +306,52 @@ fn the_rows_of_a_snapshot_lack_deleted_entries() {
     let has = |text: &str| rows.iter().any(|(_, row)| row.windows(text.len()).any(|it| it == text.as_bytes()));
     assert_eq!(["trimmed", "kept", "deleted", "last"].map(has), [false, true, false, true]);
 }
+
+/// Counts the blocks that are read.
+struct Counted<'a>(&'a Store, std::cell::Cell<u64>);
+
+impl Blocks for Counted<'_> {
+    fn get(&self, key: BlockKey, entries: u32) -> Result<Arc<Block>, BlockError> {
+        self.1.set(self.1.get() + 1);
+        self.0.get(key, entries)
+    }
+}
+
+#[test]
+fn only_the_first_lookup_passes_over_deleted_entries() {
+    let mut node = Node::new();
+    node.run("XKEYFIELD s k MKSTREAM");
+    // Ids that differ much fill many pages.
+    let id = |n: u64| EntryId::new(n << 40, u64::MAX / 2);
+    (1..=8_000).for_each(|n| drop(node.run(&format!("XADD s {} k 0", id(n)))));
+    settle(&mut node);
+    restart(&mut node);
+    let before = node.state.clone();
+    // It fires no timer, so no sweep removes the records.
+    let delete = |node: &mut Node, numbers: std::ops::RangeInclusive<u64>| {
+        let (ids, references) = (numbers.map(id).collect(), References::Keep);
+        node.apply(DeleteEntries { stream: name("s"), ids, references }.into()).outcome.unwrap();
+    };
+    let look_up = |state: &State, store: &Store, start: EntryId, reverse: bool| {
+        let (blocks, key) = (Counted(store, 0.into()), Some(KeyHash::of(b"0")));
+        let query = RangeQuery { stream: name("s"), start, end: EntryId::MAX, reverse, count: 1, key };
+        (state.range(&query).run(&blocks, usize::MAX).unwrap().entries[0].id, blocks.1.get())
+    };
+    delete(&mut node, 2..=3_000);
+    for (deleted, last) in [(6_001..=8_000, 6_000), (4_001..=6_000, 4_000)] {
+        delete(&mut node, deleted);
+        for (start, reverse, expected) in [(EntryId::MIN, true, id(last)), (id(2), false, id(3_001))] {
+            assert_eq!(look_up(&node.state, &node.store, start, reverse).0, expected);
+            let (found, blocks) = look_up(&node.state, &node.store, start, reverse);
+            assert_eq!(found, expected);
+            assert!(blocks <= 4, "{blocks}");
+        }
+    }
+    // A clone from before the deletions still has the entries.
+    assert_eq!(look_up(&before, &node.store, EntryId::MIN, true).0, id(8_000));
+    assert_eq!(look_up(&before, &node.store, id(2), false).0, id(2));
+    assert_indexed(&node.state, &node.store, "s", 1);
+    restart(&mut node);
+    let (_, blocks) = look_up(&node.state, &node.store, EntryId::MIN, true);
+    assert!(10 < blocks, "without the cache, the lookup reads only {blocks} blocks");
+}

@@ -7,13 +7,14 @@ use std::ops::RangeBounds;
 
 use minicbor::{Decode, Encode};
 
+use super::gaps::Gaps;
 use super::record::{Position, Record, Update};
 use crate::encoding::codec::DecodeError;
 use crate::encoding::freeze::Piece;
 use crate::encoding::row::row_kind;
 use crate::encoding::tracked::{RowValue, TrackedMap};
 use crate::types::blob::Blob;
-use crate::types::cow_map::CowMap;
+use crate::types::cow_map::CowSet;
 use crate::types::entry_id::EntryId;
 use crate::types::key_hash::KeyHash;
 use crate::types::varint;
@@ -54,7 +55,10 @@ pub(super) struct BufferHead {
 
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Buffer {
-    updates: CowMap<Record, Update>,
+    /// They are apart, so that a lookup of the added records does not pass over the removed ones.
+    added: CowSet<Record>,
+    removed: CowSet<Record>,
+    pub(super) gaps: Gaps,
     position: Position,
     /// The full pages by their numbers.
     journal: TrackedMap<u64, JournalPage>,
@@ -72,18 +76,33 @@ impl Buffer {
     /// Returns true if it has more than `limit` updates. The journal is usually twice as long, but it also has the updates that
     /// cancel each other.
     pub(super) fn exceeds(&self, limit: u64) -> bool {
-        limit < self.updates.len() as u64 || 4 * limit < PAGE_UPDATES * self.journal.items().len() as u64
+        let updates = self.added.len() + self.removed.len();
+        limit < updates as u64 || 4 * limit < PAGE_UPDATES * self.journal.items().len() as u64
     }
 
-    pub(super) fn range(&self, range: impl RangeBounds<Record>) -> impl DoubleEndedIterator<Item = (Record, Update)> {
-        self.updates.range(range).map(|(record, update)| (*record, *update))
+    /// The first `count` updates in a range, in the order of their records.
+    pub(super) fn first_updates(&self, range: impl RangeBounds<Record> + Copy, count: usize) -> Vec<(Record, Update)> {
+        let added = self.added.range(range).take(count).map(|record| (*record, Update::Added));
+        let removed = self.removed.range(range).take(count).map(|record| (*record, Update::Removed));
+        let mut updates: Vec<_> = added.chain(removed).collect();
+        updates.sort_by_key(|(record, _)| *record);
+        updates.truncate(count);
+        updates
+    }
+
+    /// The ids of the added records from `first` to `last`.
+    pub(super) fn added(&self, first: Record, last: Record) -> impl DoubleEndedIterator<Item = EntryId> {
+        self.added.range(first..=last).map(|record| record.id)
     }
 
     pub(super) fn is_removed(&self, record: Record) -> bool {
-        self.updates.get(&record) == Some(&Update::Removed)
+        self.removed.ceiling(&record) == Some(&record)
     }
 
     pub(super) fn push(&mut self, record: Record, update: Update) {
+        if update == Update::Removed {
+            self.gaps.stop_sharing();
+        }
         self.insert(record, update);
         self.open_page.push(u8::from(update == Update::Added));
         record.key.put(&mut self.open_page);
@@ -95,8 +114,10 @@ impl Buffer {
 
     /// A stream never adds an id twice, so a second update of a record is its removal.
     fn insert(&mut self, record: Record, update: Update) {
-        if self.updates.insert(record, update).is_some() {
-            self.updates.remove(&record);
+        if update == Update::Added {
+            self.added.insert(record);
+        } else if !self.added.remove(&record) {
+            self.removed.insert(record);
         }
     }
 
@@ -115,7 +136,15 @@ impl Buffer {
     /// Removes the updates that the sweep has merged, which are all before `next`. `None` ends the pass.
     pub(super) fn advance(&mut self, merged: &[(Record, Update)], next: Option<Record>) {
         self.close_page();
-        merged.iter().for_each(|(record, _)| _ = self.updates.remove(record));
+        for (record, update) in merged {
+            match update {
+                Update::Added => self.added.remove(record),
+                Update::Removed => self.removed.remove(record),
+            };
+        }
+        if next.is_none() {
+            self.gaps = Gaps::default();
+        }
         self.position =
             Position { pass: self.position.pass + u64::from(next.is_none()), next: next.unwrap_or_default() };
         while let Some((&number, page)) = self.journal.items().first_key_value()

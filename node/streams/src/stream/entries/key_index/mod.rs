@@ -8,6 +8,7 @@
 //! before the stream's first one. That requires that no id is used twice, so XSETID cannot lower the last id of such a stream.
 
 pub(super) mod buffer;
+mod gaps;
 pub(super) mod record;
 mod rows;
 mod run;
@@ -64,14 +65,45 @@ impl KeyIndex {
     fn sweep(&mut self, first_id: Option<EntryId>, blocks: &dyn Blocks) -> Result<u64, BlockError> {
         let start = self.buffer.next_to_merge();
         let mut end = self.run.after_pages(start, SWEPT_PAGES_MAX);
-        let updates = self.buffer.range((Included(start), end.map_or(Unbounded, Excluded)));
-        let mut updates: Vec<_> = updates.take(SWEPT_UPDATES_MAX + 1).collect();
+        let range = (Included(start), end.map_or(Unbounded, Excluded));
+        let mut updates = self.buffer.first_updates(range, SWEPT_UPDATES_MAX + 1);
         if SWEPT_UPDATES_MAX < updates.len() {
             end = updates.pop().map(|(record, _)| record);
         }
         let pages = self.run.merge((start, end), &updates, first_id, blocks)?;
         self.buffer.advance(&updates, end);
         Ok(SWEPT_PAGE_WORK * pages as u64 + updates.len() as u64)
+    }
+
+    /// Like [`Run::visit`], but without the records of deleted entries.
+    fn visit_run(
+        &self,
+        (mut first, mut last): (Record, Record),
+        reverse: bool,
+        blocks: &dyn Blocks,
+        mut visit: impl FnMut(EntryId) -> ControlFlow<()>,
+    ) -> Result<ControlFlow<()>, BlockError> {
+        let key = first.key;
+        let mut passage = self.buffer.gaps.passage(key);
+        while first <= last {
+            let mut gap = None;
+            let flow = self.run.visit((first, last), reverse, blocks, |id| {
+                if !self.buffer.is_removed(Record { key, id }) {
+                    passage.end();
+                    return visit(id);
+                }
+                gap = passage.add(id);
+                if gap.is_some() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+            })?;
+            match gap {
+                None if flow.is_break() => return Ok(flow),
+                Some((start, _)) if reverse && let Some(id) = start.prev() => last.id = id,
+                Some((_, end)) if !reverse && let Some(id) = end.next() => first.id = id,
+                _ => break,
+            }
+        }
+        passage.end();
+        Ok(ControlFlow::Continue(()))
     }
 }
 
@@ -169,16 +201,11 @@ impl Entries {
             return Ok(());
         }
         // The sweep merges the records of a key in their order, so those in the buffer follow those in the run.
-        let newest = || {
-            let added = index.buffer.range(first..=last).filter(|(_, update)| *update == Update::Added);
-            added.map(|(record, _)| record.id)
-        };
+        let newest = || index.buffer.added(first, last);
         if reverse && newest().rev().try_for_each(&mut visit).is_break() {
             return Ok(());
         }
-        let in_run = index.run.visit((first, last), reverse, blocks, |id| {
-            if index.buffer.is_removed(Record { key, id }) { ControlFlow::Continue(()) } else { visit(id) }
-        })?;
+        let in_run = index.visit_run((first, last), reverse, blocks, &mut visit)?;
         if !reverse && in_run.is_continue() {
             let _ = newest().try_for_each(visit);
         }
@@ -198,9 +225,9 @@ impl Entries {
     /// The stored block that [`Entries::last_id_of`] probably reads.
     pub(crate) fn block_for_last_id(&self, key: KeyHash) -> Option<(BlockKey, u32)> {
         let (index, last) = (self.key_index()?, Record { key, id: EntryId::MAX });
-        match index.buffer.range(Record { key, id: EntryId::MIN }..=last).next_back() {
-            Some((_, Update::Added)) => None,
-            _ => index.run.blocks_from(last, 1).next(),
+        match index.buffer.added(Record { key, id: EntryId::MIN }, last).next_back() {
+            Some(_) => None,
+            None => index.run.blocks_from(last, 1).next(),
         }
     }
 
