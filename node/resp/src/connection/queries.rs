@@ -109,7 +109,7 @@ impl Connection {
     async fn answer_all(&mut self, operation: Operation) -> Resp {
         // The most frequent queries need no clone of the state.
         let query = match &operation.commands[..] {
-            [command @ Command::Query(query)] if has_one_page(command) && !query.examines_all_keys() => query,
+            [command @ Command::Query(query)] if has_one_page(command) && !query.has_long_plan() => query,
             _ => return Box::pin(self.answer_completely(&operation, false)).await,
         };
         let must_wait = |answered: &Answered| self.server.clients.is_crowded() && is_large(answered);

@@ -76,7 +76,7 @@ impl Service {
         let plan =
             move |state: &State, query: &Query| state.plan_query(query, now_ms, bytes_max as u64).map_err(Error::from);
         let run_cached = || self.run_cached(query, plan(state, query), bytes_max);
-        let mut cached = if query.examines_all_keys() { None } else { run_cached() };
+        let mut cached = if query.has_long_plan() { None } else { run_cached() };
         let is_replay = cached.is_none() && Box::pin(self.join_replay(query)).await;
         if is_replay {
             cached = run_cached();

@@ -11,7 +11,8 @@ use super::values::{KeyRead, ReadValues, ValuePlan, ValueRead, encoded_len};
 use crate::encoding::block::{BlockError, Blocks, EntryRef};
 use crate::levels;
 use crate::limits::{
-    COUNT_MAX, ENTRY_REPLY_BYTES_MAX, HISTORY_WORK, PIPELINE_LARGE_WORK, READ_STREAMS_MAX, REPLY_ELEMENT_BYTES,
+    COUNT_MAX, ENTRY_REPLY_BYTES_MAX, HISTORY_WORK, PIPELINE_ELEMENTS_MAX, PIPELINE_LARGE_WORK, READ_STREAMS_MAX,
+    REPLY_ELEMENT_BYTES,
 };
 use crate::queries::{
     CapacityInfo, ConsumerInfo, DefaultsPage, EntryPlan, GroupInfo, KeyFieldInfo, PendingPage, PendingQuery,
@@ -278,9 +279,15 @@ impl Query {
         }
     }
 
-    /// Returns true for KEYS, whose plan takes too long for the lock of the state.
-    pub fn examines_all_keys(&self) -> bool {
-        matches!(self, Query::Values(ReadValues { operation: ValueRead::Key(KeyRead::Scan { scan, .. }), .. }) if COUNT_MAX < scan.count)
+    /// Returns true for KEYS, a long step of SCAN, and the like, whose plans take too long for the lock of the state.
+    pub fn has_long_plan(&self) -> bool {
+        let Query::Values(read) = self else { return false };
+        let elements = match &read.operation {
+            ValueRead::Key(KeyRead::Scan { scan, .. }) => scan.of_keys(u64::MAX),
+            ValueRead::Key(KeyRead::FieldExpiries { fields, .. }) => fields.len() as u64,
+            _ => read.keys.len() as u64,
+        };
+        PIPELINE_ELEMENTS_MAX < elements
     }
 
     /// The requested maximum of rows or entries.

@@ -141,6 +141,11 @@ impl Counts {
         self.0.iter().filter_map(Value::collection).map(|hash| of_node(&hash)).sum()
     }
 
+    /// The number of names. One that has subscribers at several nodes counts for each of them.
+    pub(super) fn len(&self) -> u64 {
+        self.0.iter().map(|hash| hash.len() as u64).sum()
+    }
+
     /// The number of subscriptions to exactly this name.
     pub(super) fn of_name(&self, name: &[u8]) -> u64 {
         self.sum(|hash| hash.get(name).map_or(0, number))
