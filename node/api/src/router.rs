@@ -14,12 +14,13 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures::TryFutureExt;
 use futures::future::ready;
+use futures::{FutureExt, TryFutureExt};
 use http::{HeaderMap, HeaderName, Request, Response};
 use millstream_node_access::{Caller, Meter, Origin};
 use millstream_node_service::{Leadership, Unavailable};
 use millstream_node_transport::grpc::{self, Connection, Handler, ResponseFuture};
+use millstream_node_world::leave_runtime;
 use millstream_proto::internal::v1::raft_service_server;
 use tokio::time::{Instant, timeout_at};
 use tonic::Status;
@@ -40,6 +41,8 @@ const HEALTH_CHECK: &str = "/grpc.health.v1.Health/Check";
 const TIMEOUT: HeaderName = HeaderName::from_static("grpc-timeout");
 /// How much earlier than its deadline a call ends: more than the resolution of the timers.
 const AHEAD: Duration = Duration::from_millis(2);
+/// A request with more bytes is decoded and checked off the runtime.
+const LARGE_REQUEST_BYTES: usize = 2 << 20;
 
 pub(super) struct Router {
     api: Arc<Api>,
@@ -157,10 +160,14 @@ impl Router {
         request: Request<Body>,
     ) -> ResponseFuture {
         let mut grpc = codec::server().max_decoding_message_size(bytes_max);
-        Box::pin(async move {
+        let compute_pool = api.service.compute_pool.clone();
+        let response = Box::pin(async move {
             let (api, caller, call) = (&*api, &caller, &call);
             let handler = tower::service_fn(move |request: tonic::Request<Bytes>| async move {
                 call.meter.count_received(request.get_ref().len());
+                if LARGE_REQUEST_BYTES < request.get_ref().len() {
+                    leave_runtime().await;
+                }
                 let result = rpc(api, caller, request.into_inner()).await;
                 match &result {
                     Ok(response) => call.meter.count_sent(response.get_ref().len()),
@@ -168,8 +175,10 @@ impl Router {
                 }
                 result.map_err(|status| advice::complete(status, &api.service))
             });
-            Ok(grpc.unary(handler, request).await)
-        })
+            grpc.unary(handler, request).await
+        });
+        let failed = |_| Status::internal("the call has failed because of a fault of the program").into_http();
+        Box::pin(compute_pool.run(response).map(move |response| Ok(response.unwrap_or_else(failed))))
     }
 
     /// Passes a call to `handle` if it may begin.

@@ -54,7 +54,14 @@ type Show = for<'a> fn(&'a Visit) -> BoxFuture<'a, Result<Response>>;
 
 /// Returns the handler of a page. All handlers have one type, so that the code around them is compiled once.
 pub(super) fn page(show: Show) -> impl Fn(State<Arc<Console>>, Request) -> BoxFuture<'static, Response> + Clone {
-    move |State(console), request| Box::pin(async move { console.visit(show, request).await })
+    move |State(console): State<Arc<Console>>, request| {
+        let service = console.admin.service.clone();
+        // A page takes milliseconds, and a node may have hundreds of browsers.
+        Box::pin(async move {
+            let shown = service.run_off_runtime(Box::pin(async move { console.visit(show, request).await }));
+            shown.await.unwrap_or_else(|_| StatusCode::INTERNAL_SERVER_ERROR.into_response())
+        })
+    }
 }
 
 impl Console {

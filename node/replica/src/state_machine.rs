@@ -292,7 +292,10 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
                 let started = Instant::now();
                 let applied = Box::pin(applying).await?;
                 self.shared.checkpoints.note_applying(started.elapsed());
-                self.apply_here(vec![((entry, responder), applied)]).await?;
+                // It may have many changes and messages for the clients of this node.
+                let machine = Self::new(self.shared.clone());
+                let mut entries = vec![((entry, responder), applied)].into_iter();
+                Box::pin(self.shared.world.blocking(move || machine.apply_and_answer(&mut entries))).await?;
             }
             self.apply_here(light).await?;
         }

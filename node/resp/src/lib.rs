@@ -19,6 +19,7 @@ mod server;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::FutureExt;
 use futures::StreamExt;
 use millstream_node_config::RespOptions;
 use millstream_node_service::Service;
@@ -77,8 +78,12 @@ pub fn serve(
 
 /// Serves the connections of the Redis port until `stop` is set, and waits for their end.
 async fn serve_clients(server: &Arc<Server>, incoming: Incoming, stop: watch::Receiver<bool>) {
-    let mut connections =
-        accept(incoming, stop.clone(), |io| connection::serve(server.clone(), io, stop.clone())).await;
+    let serve = |io| {
+        let connection = Box::pin(connection::serve(server.clone(), io, stop.clone()));
+        // A panic is logged, and ends only this connection.
+        server.service.compute_pool.clone().run(connection).map(drop)
+    };
+    let mut connections = accept(incoming, stop.clone(), serve).await;
     // Each connection ends by itself after the reply to its current request.
     server.clients.stop();
     while connections.join_next().await.is_some() {}

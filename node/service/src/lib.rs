@@ -23,6 +23,7 @@ pub mod audit;
 mod leader;
 mod local_node;
 mod local_state;
+mod long_replies;
 mod measure;
 mod obstacle;
 mod pipeline;
@@ -41,6 +42,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 pub use self::users::usage::written_bytes;
+use futures::FutureExt;
+use futures::future::BoxFuture;
 pub use leader::LeaderCalls;
 use leader::questions::Followers;
 pub use local_node::LocalNode;
@@ -61,7 +64,7 @@ pub use millstream_node_replica::{
 };
 use millstream_node_transport::Tls;
 use millstream_node_watch::Full;
-use millstream_node_world::spawn;
+use millstream_node_world::{ComputePool, leave_runtime, spawn};
 use millstream_streams::{BlockError, Refusal};
 pub use obstacle::{CONNECTION_AGE_MIN, Obstacle};
 use pipeline::coalesce_queue::CoalesceQueue;
@@ -168,6 +171,8 @@ pub struct Service {
     pub access: Arc<Access>,
     /// `None` without `--http-listen`.
     pub metrics: Option<Arc<Metrics>>,
+    /// For the connections and calls that compute for long.
+    pub compute_pool: ComputePool,
     timeouts: Timeouts,
     obstacle: watch::Receiver<Option<Obstacle>>,
     /// For commands without a request id. `None`: such a command is sent only once, so its outcome may remain unknown.
@@ -211,6 +216,7 @@ impl Service {
             audit_log: Arc::new(AuditLog::new(replica.config().archive.store.is_some())),
             obstacle: obstacle::follow(replica.clone(), blocked),
             loading: Arc::default(),
+            compute_pool: ComputePool::new(replica.world()),
             replica,
             archiver,
             limits,
@@ -254,6 +260,11 @@ impl Service {
         let service = self.clone();
         spawn_until(stopping.clone(), async move { service.accounts().close_revoked_connections().await });
         spawn(self.clone().run_audit_log(stopping.clone()))
+    }
+
+    /// Runs a whole call in the [pool](ComputePool). Fails if it panics.
+    pub async fn run_off_runtime<T: Send + 'static>(&self, call: BoxFuture<'static, T>) -> std::io::Result<T> {
+        self.compute_pool.clone().run(Box::pin(leave_runtime().then(|()| call))).await
     }
 
     /// Waits until the state of this node is as fresh as asked.

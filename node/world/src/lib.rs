@@ -9,6 +9,7 @@
 
 mod abort;
 mod clock;
+mod compute_pool;
 mod fs;
 mod logging;
 mod net;
@@ -25,6 +26,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 pub use abort::{Abort, ProcessAbort};
 pub use clock::{Clock, SystemClock};
+pub use compute_pool::{ComputePool, TURN_TIME, leave_runtime, leave_runtime_if_slow, return_to_runtime};
 pub use fs::{File, Fs, OpenMode, RealFs, is_disk_full};
 pub use logging::{AUDIT_TARGET, FixedLogging, LOG_FILTER, Logging};
 pub use net::{BoxedIo, Connect, Incoming, Listen, Net, TcpNet};

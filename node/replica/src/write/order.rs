@@ -15,7 +15,7 @@ use std::time::Duration;
 use futures::future::BoxFuture;
 use futures::stream::{FuturesUnordered, StreamExt};
 use millstream_node_network::Execute;
-use millstream_node_world::spawn;
+use millstream_node_world::{ComputePool, spawn};
 use millstream_streams::limits::SHARED_READS_MAX;
 use millstream_streams::{Command, Key, RequestId, Takes};
 use tokio::sync::{mpsc, oneshot};
@@ -78,7 +78,9 @@ impl Writes<'_> {
 /// Starts the task. When the replica stops, it answers the commands that it has, and ends.
 pub(crate) fn order_proposals(replica: &Replica, Receivers { mut requests, pops }: Receivers) {
     let replica = replica.clone();
-    spawn(async move {
+    // Its own pool, so that no proposal waits for the requests of connections.
+    let compute_pool = ComputePool::new(replica.world());
+    spawn(compute_pool.run(Box::pin(async move {
         let mut ready = replica.inner.ready.subscribe();
         let mut stopping = pin!(async { drop(ready.wait_for(|ready| !ready).await) });
         let mut order = Order { replica: &replica, pops, reads: Vec::new(), in_progress: FuturesUnordered::new() };
@@ -110,7 +112,7 @@ pub(crate) fn order_proposals(replica: &Replica, Receivers { mut requests, pops 
         order.start_reads();
         order.start_pops(Pops::Pass);
         order.drain().await;
-    });
+    })));
 }
 
 /// What happens to blocking pops during a wait.

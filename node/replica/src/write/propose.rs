@@ -4,7 +4,8 @@ use std::pin::pin;
 use std::time::Duration;
 
 use millstream_node_types::Proposal;
-use millstream_streams::limits::COMMAND_BYTES_MAX;
+use millstream_node_world::{leave_runtime, return_to_runtime};
+use millstream_streams::limits::{BATCH_OPERATIONS_MAX, COMMAND_BYTES_MAX};
 use millstream_streams::{Applied, Command, Decoded, Part, Refusal, RequestId, State};
 use openraft::errors::RaftError;
 use tokio::sync::oneshot;
@@ -33,10 +34,18 @@ impl<'a> Writes<'a> {
     /// [Proposes](Self::propose_now) a command and sends its caller the result, unless the caller stops waiting.
     pub(super) async fn propose_job(self, (submitted, mut caller): Job, on_queued: Option<oneshot::Sender<()>>) {
         if !caller.is_closed() {
+            // Several checks visit each operation.
+            let is_long = submitted.command.operations_and_effects().nth(BATCH_OPERATIONS_MAX).is_some();
+            if is_long {
+                leave_runtime().await;
+            }
             tokio::select! {
                 biased;
                 result = self.propose_now(submitted, on_queued) => drop(caller.send(result)),
                 () = caller.closed() => {}
+            }
+            if is_long {
+                return_to_runtime();
             }
         }
     }

@@ -44,7 +44,7 @@ use millstream_node_access::{Caller, Denied, Protocol};
 use millstream_node_config::{RespMode, RespOptions};
 use millstream_node_service as service;
 use millstream_node_service::Unavailable;
-use millstream_node_world::BoxedIo;
+use millstream_node_world::{BoxedIo, return_to_runtime};
 use millstream_streams::redis::CommandSpec;
 use millstream_streams::redis::{Resp, Version};
 use millstream_streams::{ClusterLimit, DEFAULT_DB, Guard, Refusal};
@@ -254,6 +254,7 @@ impl Connection {
             self.deliver_messages().await;
             self.wire.send_some().await?;
             self.report_memory();
+            return_to_runtime();
             let is_idle = self.is_idle();
             if is_idle {
                 self.client.connection.end_work(self.last_used);

@@ -10,6 +10,7 @@ use std::io;
 
 use bytes::Bytes;
 use millstream_node_service::{Error, Unavailable};
+use millstream_node_world::leave_runtime_if_slow;
 use millstream_streams::Command;
 use millstream_streams::redis::CommandSpec;
 use millstream_streams::redis::Resp;
@@ -191,6 +192,9 @@ impl Connection {
                     self.send(Resp::Error(EARLIER_CHANGE_FAILED.into())).await?;
                 }
                 Some(Queued::Request(request)) => {
+                    if !pipeline.is_empty() {
+                        leave_runtime_if_slow().await;
+                    }
                     count_max = count_max.saturating_add(usize::from(request.access() == Access::Write));
                     self.execute_alone(request).await?;
                 }

@@ -4,6 +4,7 @@ use std::io;
 
 use bytes::Bytes;
 use millstream_node_service::SCRIPTS_DISABLED;
+use millstream_node_world::{leave_runtime, leave_runtime_if_slow};
 use millstream_streams::redis::CommandSpec;
 use millstream_streams::redis::arguments::{ErrorReply, is_word};
 use millstream_streams::redis::call::Call;
@@ -22,6 +23,11 @@ use crate::protocol::request::{Bounds, ProtocolError};
 /// The bytes that a request may have beside the largest value: its name, its key and its options.
 const OTHER_ARGUMENTS_BYTES: usize = 64 << 10;
 
+/// A request with more bytes is executed off the runtime.
+const LARGE_BYTES: usize = 2 << 20;
+/// An argument takes about as long as this many bytes.
+const ARGUMENT_WORK_BYTES: usize = 512;
+
 /// What remains to be done for a request.
 enum Next {
     Reply(Resp),
@@ -35,6 +41,7 @@ impl Connection {
     pub(super) async fn execute_buffered(&mut self) -> io::Result<()> {
         let mut pipeline = Pipeline::default();
         let mut again = None;
+        let mut has_begun = false;
         while !self.closing {
             let next = match again.take() {
                 None => self.wire.next(self.bounds()).inspect(|request| {
@@ -44,6 +51,13 @@ impl Connection {
                 }),
                 request => Ok(request),
             };
+            if let Ok(Some(request)) = &next {
+                if self.is_large(request) {
+                    leave_runtime().await;
+                } else if std::mem::replace(&mut has_begun, true) {
+                    leave_runtime_if_slow().await;
+                }
+            }
             match next {
                 Ok(Some(request)) => match self.begin(request, &pipeline) {
                     Next::CheckAgain(request) => {
@@ -78,6 +92,12 @@ impl Connection {
             }
         }
         self.finish(&mut pipeline).await
+    }
+
+    /// Returns true if it may take long to check, parse or answer a request, or the transaction that it may end.
+    fn is_large(&self, request: &[Bytes]) -> bool {
+        let queued = self.multi.as_ref().map_or(0, |multi| multi.bytes);
+        LARGE_BYTES < queued + request.iter().map(|argument| argument.len() + ARGUMENT_WORK_BYTES).sum::<usize>()
     }
 
     fn count_request(&self) {

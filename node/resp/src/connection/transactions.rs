@@ -14,6 +14,7 @@ use std::time::Duration;
 use bytes::{Bytes, BytesMut};
 use millstream_node_access::RefusedIn;
 use millstream_node_service::{self as service};
+use millstream_node_world::leave_runtime_if_slow;
 use millstream_streams::commands::values::KeyWrite;
 use millstream_streams::limits::{BATCH_GUARDS_MAX, ENTRY_REPLY_BYTES_MAX};
 use millstream_streams::redis::CommandSpec;
@@ -341,6 +342,9 @@ impl Connection {
         let mut replies = Vec::with_capacity(slots.len());
         let mut encoded = 0;
         for slot in slots {
+            if !replies.is_empty() {
+                leave_runtime_if_slow().await;
+            }
             let version = self.version;
             let reply = match slot {
                 Slot::Ready(reply) => reply,

@@ -7,6 +7,7 @@ use millstream_node_access::Caller;
 use millstream_node_replica::{Committed, Unavailable};
 use millstream_streams::{Batch, BatchMode, Batched, Command, Pipeline, Pipelined, References, Refusal, Reply};
 
+use crate::long_replies::prepare_for_results;
 use crate::{Error, Result, Service};
 
 impl Service {
@@ -24,6 +25,9 @@ impl Service {
         let measured = self.records().measure_pipeline(&commands);
         let audited = self.begin_audit(caller, &commands);
         let result = self.execute_together(caller, &mut commands, mode).await;
+        if let Ok(results) = &result {
+            prepare_for_results(results).await;
+        }
         audited.end_all(result.as_deref());
         measured.end(&result);
         result

@@ -7,14 +7,19 @@ use std::sync::Arc;
 
 use millstream_node_archive::ArchiveError;
 use millstream_node_replica::PageSource;
+use millstream_node_world::leave_runtime;
 use millstream_streams::redis::Resp;
 use millstream_streams::redis::call::Operation;
 use millstream_streams::redis::complete::{Progress, Recipient};
 use millstream_streams::{BlockError, Blocks, ClusterLimit, Command, Query, State};
 
 use super::replay::with_blocks_for;
-use super::{Answered, run};
+use super::{Answered, leave_runtime_for_values, run};
+use crate::long_replies::prepare_for_answer;
 use crate::{Error, LocalNode, Result, Service};
+
+/// A reply with more bytes is completed off the runtime.
+const LONG_REPLY_BYTES: usize = 8 << 20;
 
 impl LocalNode<'_> {
     /// Returns the reply to a request that only reads. The caller has passed a read barrier. `may_grow` gets the bytes of the reply
@@ -60,6 +65,9 @@ impl Service {
                 tokio::task::yield_now().await;
             }
             let answered = self.page(&state, query, now_ms).await;
+            if LONG_REPLY_BYTES < progress.bytes() {
+                leave_runtime().await;
+            }
             progress.add(Answered::to_executed(answered)?);
             if progress.is_too_large() {
                 return Err(state.limits().refusal(ClusterLimit::Reply).into());
@@ -84,6 +92,7 @@ impl Service {
         let mut answered = match cached {
             Some(answered) => answered?,
             None => {
+                leave_runtime_for_values(query).await;
                 let (state, owned) = (state.clone(), query.clone());
                 let reading = self.archiver.with_segments(move |replica, blocks, segments| {
                     let read = |blocks: &dyn Blocks| run(plan(&state, &owned)?, &segments.with(blocks), bytes_max);
@@ -93,6 +102,7 @@ impl Service {
             }
         };
         self.update_idle_times(query, &mut answered.answer).await;
+        prepare_for_answer(&answered.answer).await;
         Ok(answered)
     }
 }

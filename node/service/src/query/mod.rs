@@ -6,11 +6,13 @@ mod replay;
 
 use millstream_node_archive::ArchiveError;
 use millstream_node_replica::{Freshness, PageSource, Replica};
+use millstream_node_world::leave_runtime;
 use millstream_streams::commands::values::ValueRead;
 use millstream_streams::redis::call::Executed;
 use millstream_streams::{Answer, BlockError, Blocks, Entry, Query, QueryPlan};
 
 use self::replay::with_blocks_for;
+use crate::long_replies::prepare_for_answer;
 use crate::{Error, LocalNode, Result, Service};
 
 /// How often a query is planned again because its blocks were rewritten meanwhile.
@@ -76,6 +78,7 @@ impl Service {
 
     /// Answers from the state as it is, on another thread. Downloads the segments that the query needs.
     async fn look_up_slowly(&self, query: &Query, bytes_max: usize) -> Result<Answered> {
+        leave_runtime_for_values(query).await;
         let is_replay = self.join_replay(query).await;
         if is_replay && let Some(answered) = self.node().look_up_quickly(query, bytes_max) {
             return answered;
@@ -94,12 +97,20 @@ impl LocalNode<'_> {
     pub async fn answer(self, query: &Query, bytes_max: usize) -> Result<Answered> {
         let mut answered = self.0.look_up(query, bytes_max).await?;
         self.0.update_idle_times(query, &mut answered.answer).await;
+        prepare_for_answer(&answered.answer).await;
         Ok(answered)
     }
 
     /// Answers from the state as it is, unless that needs another thread.
     pub fn look_up_quickly(self, query: &Query, bytes_max: usize) -> Option<Result<Answered>> {
         self.0.run_cached(query, plan(&self.0.replica, query, bytes_max), bytes_max)
+    }
+}
+
+/// Values are in memory, so a query on them needs another thread only if it is heavy. Its reply is then probably long too.
+async fn leave_runtime_for_values(query: &Query) {
+    if matches!(query, Query::Values(_)) {
+        leave_runtime().await;
     }
 }
 

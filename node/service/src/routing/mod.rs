@@ -26,6 +26,7 @@ use retries::Routed;
 use tokio::time::Instant;
 use waiting::Wait;
 
+use super::long_replies::prepare_for_results;
 use super::{Error, Result, Service};
 
 impl Service {
@@ -45,6 +46,9 @@ impl Service {
             // Boxed, so that the future of a command that shares an entry stays small.
             Box::pin(self.internal().execute_permitted(request, caller, command)).await
         };
+        if let Ok(committed) = &result {
+            prepare_for_results(std::slice::from_ref(committed)).await;
+        }
         audited.end(&result);
         // A Redis connection notes such errors itself, also those within transactions and scripts.
         if !self.coalesces
