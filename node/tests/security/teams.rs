@@ -232,3 +232,25 @@ fn only_an_administrator_changes_a_quota_and_a_library_waits_for_it() {
         appended.expect("it has waited");
     });
 }
+
+#[test]
+fn a_transaction_may_take_only_as_long_as_a_script_of_its_user() {
+    let cluster = Cluster::start(1, with_resp);
+    run(async {
+        let admin = &mut Redis::connect(&cluster, 1);
+        create_team(admin, "shop", "max-script-ms=50").await;
+        for start in (0..6_000).step_by(2_000) {
+            let members: Vec<_> = (start..start + 2_000).map(|n: u32| n.to_string()).collect();
+            admin.ask(&format!("SADD shop:set {}", members.join(" "))).await;
+        }
+        let transaction = |count| {
+            let unions = std::iter::repeat_n("SINTERCARD 1 shop:set", count);
+            ["MULTI", "INCR shop:n"].into_iter().chain(unions).chain(["EXEC"]).collect::<Vec<_>>()
+        };
+        let mut shop = log_in(&cluster, 1, "shop").await.expect("room");
+        let refusal = shop.ask_all(&transaction(20)).await.pop().expect("a reply");
+        assert!(refusal.contains("EXECABORT") && refusal.contains("max-script-ms=50"), "{refusal}");
+        assert!(shop.ask_all(&transaction(10)).await.pop().expect("a reply").starts_with("[:1 :6000"));
+        assert!(admin.ask_all(&transaction(20)).await.pop().expect("a reply").starts_with("[:2 :6000"));
+    });
+}

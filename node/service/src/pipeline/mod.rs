@@ -22,6 +22,7 @@ impl Service {
         mut commands: Vec<Command>,
         mode: BatchMode,
     ) -> Result<Vec<Committed>> {
+        commands.iter().try_for_each(|command| self.accounts().check_transaction(caller, command))?;
         let measured = self.records().measure_pipeline(&commands);
         let audited = self.begin_audit(caller, &commands);
         let result = self.execute_together(caller, &mut commands, mode).await;

@@ -33,6 +33,7 @@ impl Service {
     /// Executes a command on the leader, for a caller that may do this as far as this node knows. The outcome is a
     /// reply; a refusal is an error.
     pub async fn execute(&self, request: Option<RequestId>, caller: &Caller, command: &Command) -> Result<Committed> {
+        self.accounts().check_transaction(caller, command)?;
         let throttle = &caller.account.usage.throttle;
         // A Redis connection waits by itself, so that it notices when its client leaves.
         if throttle.has_rate() && self.clients_fail_over() {

@@ -1,5 +1,6 @@
 //! Authentication, and changes of the users.
 
+mod transactions;
 pub(crate) mod usage;
 
 use std::net::IpAddr;
