@@ -234,6 +234,32 @@ fn only_an_administrator_changes_a_quota_and_a_library_waits_for_it() {
 }
 
 #[test]
+fn a_small_write_passes_the_import_of_its_user() {
+    let cluster = Cluster::start(1, with_resp);
+    run(async {
+        let admin = &mut Redis::connect(&cluster, 1);
+        create_team(admin, "shop", "max-write-rate=4KiB").await;
+        let client = grpc(&cluster, 1);
+        let import = || client.append(Append::to("shop:import").field("a", "x".repeat(1_000_000)));
+        // The next one must wait for four minutes.
+        import().await.expect("the first write passes");
+        let mut importer = log_in(&cluster, 1, "shop").await.expect("room");
+        let long = format!("SET shop:long {}", "x".repeat(50_000));
+        importer.send_lines(&["SET shop:first 1", &long]).await;
+        assert_eq!(importer.reply().await, "OK");
+        let (imported, ()) = tokio::join!(biased; import(), async {
+            let mut worker = log_in(&cluster, 1, "shop").await.expect("room");
+            assert_eq!(worker.ask("EVAL return(redis.call('PEXPIRE','shop:first',600000)) 0").await, ":1");
+            client.append(Append::to("shop:done").field("a", "b")).await.expect("it shares the channel");
+            assert_eq!(admin.ask_all(&["XLEN shop:import", "EXISTS shop:long"]).await, [":1", ":0"]);
+            admin.ask("ACL SETUSER shop max-write-rate=none").await;
+        });
+        imported.expect("only delayed");
+        assert_eq!(importer.reply().await, "OK");
+    });
+}
+
+#[test]
 fn a_transaction_may_take_only_as_long_as_a_script_of_its_user() {
     let cluster = Cluster::start(1, with_resp);
     run(async {

@@ -18,13 +18,19 @@ impl Connection {
         self.caller.as_ref().is_ok_and(|caller| caller.account.usage.throttle.has_rate())
     }
 
-    /// Waits until the rate allows these commands, and returns the bytes of each one. Sends earlier replies meanwhile.
+    /// Waits until the rate allows the first of these commands, at least one, and returns the bytes of each of those. Sends earlier
+    /// replies meanwhile.
     pub(super) async fn wait_for_rate(&mut self, commands: &[Command]) -> Vec<u64> {
-        let sizes: Vec<_> = commands.iter().map(written_bytes).collect();
-        let (Ok(caller), bytes @ 1..) = (&self.caller, sizes.iter().sum()) else { return sizes };
+        let mut sizes: Vec<_> = commands.iter().map(written_bytes).collect();
+        let Ok(caller) = &self.caller else { return sizes };
         let usage = caller.account.usage.clone();
-        let (mut allowed, mut patience) =
-            (pin!(usage.throttle.acquire(bytes)), pin!(tokio::time::sleep(ABANDONED_AFTER)));
+        // The sink of Debezium needs its batch in one log entry.
+        if self.debezium.is_none() {
+            sizes.truncate(usage.throttle.count_together(&sizes));
+        }
+        let bytes @ 1.. = sizes.iter().sum() else { return sizes };
+        let mut allowed = pin!(usage.throttle.acquire(caller.origin.address, bytes));
+        let mut patience = pin!(tokio::time::sleep(ABANDONED_AFTER));
         let mut has_ended = false;
         loop {
             // A client that has sent more is not read, so that TCP slows it down.

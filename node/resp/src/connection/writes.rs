@@ -107,8 +107,12 @@ impl Connection {
     }
 
     /// Executes the commands of several requests. See [`Service::execute_pipeline`](service::Service::execute_pipeline).
-    pub(super) async fn write_pipeline(&mut self, commands: Vec<Command>) -> service::Result<Vec<Committed>> {
-        let sizes = if self.has_write_rate() { Box::pin(self.wait_for_rate(&commands)).await } else { Vec::new() };
+    pub(super) async fn write_pipeline(&mut self, mut commands: Vec<Command>) -> service::Result<Vec<Committed>> {
+        let mut sizes = Vec::new();
+        if self.has_write_rate() {
+            sizes = Box::pin(self.wait_for_rate(&commands)).await;
+            commands.truncate(sizes.len());
+        }
         let began = self.begin_write().await?;
         let arrivals = self.wire.arrivals();
         let caller = self.caller.as_ref().map_err(|why| Error::Denied(why.clone()))?;

@@ -34,10 +34,9 @@ impl Service {
     /// reply; a refusal is an error.
     pub async fn execute(&self, request: Option<RequestId>, caller: &Caller, command: &Command) -> Result<Committed> {
         self.accounts().check_transaction(caller, command)?;
-        let throttle = &caller.account.usage.throttle;
         // A Redis connection waits by itself, so that it notices when its client leaves.
-        if throttle.has_rate() && self.clients_fail_over() {
-            Box::pin(self.accounts().wait_for_rate(throttle, command)).await?;
+        if caller.account.usage.throttle.has_rate() && self.clients_fail_over() {
+            Box::pin(self.accounts().wait_for_rate(caller, command)).await?;
         }
         let measured = self.records().measure(command.name());
         let audited = self.begin_audit(caller, std::slice::from_ref(command));

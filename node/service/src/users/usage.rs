@@ -2,7 +2,7 @@
 
 use std::sync::atomic::Ordering::Relaxed;
 
-use millstream_node_access::{Account, Throttle, WAITING_BYTES_MAX};
+use millstream_node_access::{Account, Caller, WAITING_BYTES_MAX};
 use millstream_node_replica::Unavailable;
 use millstream_proto::admin::v1::UserUsage;
 use millstream_streams::{Command, Growth};
@@ -24,15 +24,16 @@ pub fn written_bytes(command: &Command) -> u64 {
 
 impl Accounts<'_> {
     /// Waits until the write rate of its user allows a command.
-    pub(crate) async fn wait_for_rate(self, throttle: &Throttle, command: &Command) -> Result<()> {
+    pub(crate) async fn wait_for_rate(self, caller: &Caller, command: &Command) -> Result<()> {
+        let throttle = &caller.account.usage.throttle;
         let bytes = written_bytes(command);
         if bytes == 0 {
             return Ok(());
         }
-        if throttle.is_crowded() {
+        if throttle.is_crowded(bytes) {
             return Err(Unavailable::Overloaded { limit: WAITING_BYTES_MAX }.into());
         }
-        throttle.acquire(bytes).await;
+        throttle.acquire(caller.origin.address, bytes).await;
         Ok(())
     }
 
