@@ -8,6 +8,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use millstream_streams::redis::arguments::is_word;
 use millstream_streams::redis::describe;
+use millstream_streams::redis::listings::Visible;
 use millstream_streams::redis::local::Local;
 use millstream_streams::redis::{CommandSpec, Execution, Flag, KeyAccess, glob, permissions, table, topology};
 use millstream_streams::{
@@ -51,6 +52,10 @@ impl Account {
 
     pub fn limits(&self) -> UserLimits {
         self.user.limits.unwrap_or_default()
+    }
+
+    pub fn may_read_all(&self) -> bool {
+        self.user.patterns.iter().any(|pattern| pattern.read && pattern.pattern == "*")
     }
 
     fn may_access(&self, stream: &[u8], access: KeyAccess) -> bool {
@@ -163,6 +168,16 @@ impl Account {
     /// Whether clients are this user without a password.
     fn is_open(&self) -> bool {
         self.user.enabled && self.user.no_password
+    }
+}
+
+impl Visible for Account {
+    fn may_read(&self, key: &[u8]) -> bool {
+        self.is_unrestricted || self.may_access(key, KeyAccess::READ)
+    }
+
+    fn may_use_channel(&self, channel: &[u8]) -> bool {
+        self.channels.iter().any(|pattern| glob::matches(pattern.as_bytes(), channel))
     }
 }
 
@@ -379,7 +394,7 @@ impl Caller {
     }
 
     pub fn may_read(&self, stream: &[u8]) -> bool {
-        self.is_unrestricted() || self.account.may_access(stream, KeyAccess::READ)
+        self.account.may_read(stream)
     }
 
     /// Checks an action on streams.

@@ -280,3 +280,58 @@ fn a_transaction_may_take_only_as_long_as_a_script_of_its_user() {
         assert!(admin.ask_all(&transaction(20)).await.pop().expect("a reply").starts_with("[:2 :6000"));
     });
 }
+
+#[test]
+fn listings_name_only_the_keys_that_the_user_may_read() {
+    let cluster = Cluster::start(3, with_resp);
+    let follower = cluster.leader() % 3 + 1;
+    run(async {
+        let admin = &mut Redis::connect(&cluster, follower);
+        create_team(admin, "shop", "+keys %W~bank:*").await;
+        let foreign: Vec<_> = (0..2_500).map(|n| format!("bank:{n} x")).collect();
+        admin.ask_all(&[&format!("MSET {}", foreign.join(" ")), "XADD bank:stream * a b"]).await;
+        let mut shop = log_in(&cluster, follower, "shop").await.expect("room");
+        assert_eq!(shop.ask_all(&["RANDOMKEY", "KEYS *"]).await, ["nil", "[]"]);
+        for create in ["SET shop:a b", "XADD shop:a * a b"] {
+            shop.ask_all(&["DEL shop:a", create]).await;
+            for (request, script, expected) in [
+                ("KEYS *", "'KEYS','*'", r#"["shop:a"]"#),
+                ("SCAN 0 COUNT 3000", "'SCAN',0,'COUNT',3000", r#"["0" ["shop:a"]]"#),
+                ("RANDOMKEY", "'RANDOMKEY'", r#""shop:a""#),
+            ] {
+                for _ in 0..4 {
+                    assert_eq!(shop.ask(request).await, expected);
+                }
+                assert_eq!(shop.ask(&format!("EVAL return(redis.call({script})) 0")).await, expected);
+                assert_eq!(shop.ask_all(&["DEL shop:b", request, "DEL shop:b"]).await[1], expected);
+                assert_eq!(shop.ask_all(&["MULTI", request, "EXEC"]).await[2], format!("[{expected}]"));
+            }
+        }
+    });
+}
+
+#[test]
+fn channels_notifications_and_the_slow_log_name_nothing_of_other_teams() {
+    let cluster = Cluster::start(1, with_resp);
+    run(async {
+        let admin = &mut Redis::connect(&cluster, 1);
+        create_team(admin, "shop", "resetchannels &shop:* &__keyevent@0__:set +slowlog").await;
+        admin.ask("CONFIG SET notify-keyspace-events E$ slowlog-log-slower-than 0").await;
+        let (mut shop, mut bank) = (log_in(&cluster, 1, "shop").await.expect("room"), Redis::connect(&cluster, 1));
+        bank.ask("SUBSCRIBE bank:news").await;
+        let mut subscriber = log_in(&cluster, 1, "shop").await.expect("room");
+        subscriber.ask("SUBSCRIBE __keyevent@0__:set").await;
+        until(async || admin.ask("PUBSUB CHANNELS").await == r#"["__keyevent@0__:set" "bank:news"]"#).await;
+        assert_eq!(shop.ask("PUBSUB CHANNELS").await, r#"["__keyevent@0__:set"]"#);
+
+        admin.ask("SET bank:a 1").await;
+        shop.ask("SET shop:a 1").await;
+        assert_eq!(subscriber.reply().await, r#"["message" "__keyevent@0__:set" "shop:a"]"#);
+        let log = shop.ask("SLOWLOG GET -1").await;
+        assert!(
+            log.contains(r#"["SET" "shop:a" "1"]"#) && log.contains(r#"["SET"]"#) && !log.contains("bank"),
+            "{log}"
+        );
+        assert!(admin.ask("SLOWLOG GET -1").await.contains(r#"["SET" "shop:a" "1"]"#));
+    });
+}

@@ -256,7 +256,13 @@ mod tests {
     use crate::mailbox::UNREAD_BYTES_MAX;
 
     fn published(index: u64, payload: &[u8]) -> Change {
-        Change::Published(Arc::new(Message { index, channel: "a".into(), is_sharded: false, payload: payload.into() }))
+        Change::Published(Arc::new(Message {
+            index,
+            channel: "a".into(),
+            is_sharded: false,
+            payload: payload.into(),
+            key: None,
+        }))
     }
 
     fn indexes(subscriber: &Subscriber, end: u64) -> Result<Vec<u64>, Closed> {

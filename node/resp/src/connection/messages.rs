@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use millstream_node_watch::{Closed, Delivery, Mailbox, UNREAD_BYTES_MAX};
+use millstream_streams::redis::listings::Visible;
 use millstream_streams::redis::{Resp, encode};
 use millstream_streams::{Blob, SubscriptionKind};
 
@@ -70,8 +71,13 @@ impl Connection {
             self.closing = true;
             return;
         }
+        let mut account = None;
         for delivery in deliveries {
-            if !self.is_subscribed_to(&delivery) {
+            let is_hidden = delivery.message.key.as_ref().is_some_and(|key| {
+                let account = account.get_or_insert_with(|| self.current_account());
+                account.as_ref().is_none_or(|account| !account.may_read(key.as_bytes()))
+            });
+            if is_hidden || !self.is_subscribed_to(&delivery) {
                 continue;
             }
             self.wire.push(&to_push(&delivery), self.version);

@@ -10,6 +10,7 @@
 //! - [`parts`]: group reads of very many streams.
 //! - [`subscriptions`] and [`messages`]: pub/sub, with the data in [`subscription_state`].
 //! - [`own_subscribers`]: the numbers of subscribers in cluster mode.
+//! - [`listings`]: which names SCAN and the like return.
 //! - [`large_replies`]: how a connection waits for memory and for its client.
 //! - [`deliveries`]: which consumer has sent an XNACK.
 //! - [`deadline`]: how long the requests of a pipeline wait for the cluster.
@@ -20,6 +21,7 @@ mod debezium;
 mod deliveries;
 mod execute;
 mod large_replies;
+mod listings;
 mod messages;
 mod own_subscribers;
 mod parts;

@@ -7,6 +7,7 @@ use millstream_node_config::RespMode;
 use millstream_streams::ClusterLimit;
 use millstream_streams::commands::values::{ChannelRead, ValueRead};
 use millstream_streams::redis::call::Call;
+use millstream_streams::redis::listings::Visible;
 use millstream_streams::redis::{Resp, encode, glob};
 use millstream_streams::{Command, Query, ReadValues};
 
@@ -44,6 +45,8 @@ impl Connection {
             ChannelRead::Names(kind, pattern) => {
                 let mut names = channels.list(*kind);
                 names.retain(|name| pattern.as_ref().is_none_or(|pattern| glob::matches(pattern, name)));
+                let account = self.current_account();
+                names.retain(|name| account.as_ref().is_some_and(|account| account.may_use_channel(name)));
                 if self.limit(ClusterLimit::Reply) < names.iter().map(|name| name.len()).sum() {
                     return Resp::Error(self.limit_error(ClusterLimit::Reply));
                 }

@@ -5,6 +5,7 @@
 
 use millstream_node_service::{self as service, Answered, Freshness};
 use millstream_streams::redis::call::{self, Operation};
+use millstream_streams::redis::listings::{is_random_key, lists_names};
 use millstream_streams::redis::streams::reads;
 use millstream_streams::redis::{Resp, encode};
 use millstream_streams::{Answer, Command, Query, ReadFrom, ReadStreams, Reply};
@@ -108,15 +109,18 @@ impl Connection {
 
     async fn answer_all(&mut self, operation: Operation) -> Resp {
         // The most frequent queries need no clone of the state.
-        let query = match &operation.commands[..] {
-            [command @ Command::Query(query)] if has_one_page(command) && !query.has_long_plan() => query,
+        let (command, query) = match &operation.commands[..] {
+            [command @ Command::Query(query)] if has_one_page(command) && !query.has_long_plan() => (command, query),
             _ => return Box::pin(self.answer_completely(&operation, false)).await,
         };
         let must_wait = |answered: &Answered| self.server.clients.is_crowded() && is_large(answered);
         match self.server.service.node().look_up_quickly(query, 0) {
             Some(answered) if !answered.as_ref().is_ok_and(must_wait) => {
                 return match Answered::to_executed(answered) {
-                    Ok(executed) => operation.reply_to_command(executed),
+                    Ok(mut executed) => {
+                        self.hide_names(command, &mut executed.0);
+                        operation.reply_to_command(executed)
+                    }
                     Err(error) => self.failed(&error),
                 };
             }
@@ -130,6 +134,7 @@ impl Connection {
     async fn answer_completely(&mut self, operation: &Operation, mut is_large: bool) -> Resp {
         // Consumers must not wait for other clients that read slowly. The limit for all clients still applies to them.
         let may_wait = !matches!(operation.commands.first(), Some(Command::Query(Query::Read(_))));
+        let user = if operation.commands.iter().any(lists_names) { self.current_account() } else { None };
         loop {
             let _turn = if is_large { Some(Box::pin(self.wait_for_memory()).await) } else { None };
             let (clients, client, held) = (&self.server.clients, &self.client, self.held());
@@ -140,7 +145,7 @@ impl Connection {
                 }
                 may_grow
             };
-            match self.server.service.node().answer_completely(operation, &may_grow).await {
+            match self.server.service.node().answer_completely(operation, user.as_deref(), &may_grow).await {
                 Ok(Some(reply)) => return reply,
                 Ok(None) => is_large = true,
                 Err(error) => return self.failed(&error),
@@ -150,7 +155,7 @@ impl Connection {
 }
 
 fn has_one_page(command: &Command) -> bool {
-    matches!(command, Command::Query(Query::Values(_) | Query::Length(_)))
+    matches!(command, Command::Query(Query::Values(_) | Query::Length(_))) && !is_random_key(command)
 }
 
 fn is_large(answered: &Answered) -> bool {

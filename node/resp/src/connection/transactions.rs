@@ -309,8 +309,9 @@ impl Connection {
             }
         }
         match executed {
-            (Ok(Reply::Batched(batched)), entries) => {
-                for (command, outcome) in transaction.commands().zip(&batched.results) {
+            (Ok(Reply::Batched(mut batched)), entries) => {
+                for (command, outcome) in transaction.commands().zip(&mut batched.results) {
+                    self.hide_names(command, outcome);
                     self.deliveries.note(command, outcome);
                 }
                 let results = call::split_batch(transaction.commands(), batched.results, entries);
@@ -388,7 +389,12 @@ impl Connection {
                  no longer allowed for the following reason: {why}"
             ))));
         }
-        Ok(match self.parse(found, &request, *db).map(|call| dispatch::without_waiting(found, call)) {
+        // Only the call of a script can continue until it finds a key that the user may read.
+        let must_search =
+            found.name == "randomkey" && self.caller.as_ref().is_ok_and(|caller| !caller.account.may_read_all());
+        let call =
+            if must_search { self.complete(scripts::as_call(&request, *db)) } else { self.parse(found, &request, *db) };
+        Ok(match call.map(|call| dispatch::without_waiting(found, call)) {
             Ok(Call::Reply(reply)) => Slot::Ready(reply),
             Ok(Call::Execute(operation)) => match operation.deferred_error() {
                 Some(error) if error.is_limit => return Err(error),

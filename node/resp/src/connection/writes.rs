@@ -62,8 +62,9 @@ impl Connection {
     }
 
     /// The reply to a request that was applied as one command.
-    pub(super) fn reply_to_write(&mut self, operation: Operation, executed: Executed) -> Resp {
+    pub(super) fn reply_to_write(&mut self, operation: Operation, mut executed: Executed) -> Resp {
         if let [command] = &operation.commands[..] {
+            self.hide_names(command, &mut executed.0);
             self.deliveries.note(command, &executed.0);
         }
         operation.reply_to_command(executed)

@@ -106,7 +106,9 @@ impl Connection {
             }
             Local::SlowLog(subcommand) => {
                 self.server.slow_log.follow_finalization(self.server.service.node().finalization_index());
-                self.server.slow_log.answer(subcommand, &mut left)
+                let account = self.current_account();
+                let may_see = |user: &str| account.as_ref().is_some_and(|it| it.may_read_all() || it.user.name == user);
+                self.server.slow_log.answer(subcommand, &mut left, may_see)
             }
             Local::Latency(subcommand) => Ok(self.server.latency_monitor.answer(subcommand, arguments)),
             Local::LatencyHistogram => Ok(self.server.statistics.histograms(arguments)),

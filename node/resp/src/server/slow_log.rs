@@ -101,8 +101,13 @@ impl SlowLog {
         }
     }
 
-    /// Executes a subcommand of SLOWLOG.
-    pub(crate) fn answer(&self, subcommand: SlowLogCommand, left: &mut Arguments<'_>) -> Parsed<Resp> {
+    /// Executes a subcommand of SLOWLOG. `may_see` says whether the client may see the arguments of a user's commands.
+    pub(crate) fn answer(
+        &self,
+        subcommand: SlowLogCommand,
+        left: &mut Arguments<'_>,
+        may_see: impl Fn(&str) -> bool,
+    ) -> Parsed<Resp> {
         match subcommand {
             SlowLogCommand::Get => {
                 let count = match left.peek() {
@@ -115,7 +120,8 @@ impl SlowLog {
                     Err(_) if count == -1 => usize::MAX,
                     Err(_) => return Err(ErrorReply::err(COUNT_ERROR)),
                 };
-                Ok(Resp::Array(self.entries().entries.iter().take(count).map(|it| it.reply(with_wait)).collect()))
+                let reply = |command: &SlowCommand| command.reply(with_wait, may_see(&command.user));
+                Ok(Resp::Array(self.entries().entries.iter().take(count).map(reply).collect()))
             }
             SlowLogCommand::Len => Ok(encode::integer(self.entries().entries.len() as u64)),
             SlowLogCommand::Reset => {
@@ -132,13 +138,14 @@ impl SlowLog {
 
 impl SlowCommand {
     /// The further fields need an option, because some clients cannot read more than Redis has.
-    fn reply(&self, with_wait: bool) -> Resp {
+    fn reply(&self, with_wait: bool, with_arguments: bool) -> Resp {
+        let words = if with_arguments { self.request.len() } else { 1 };
         let micros = |time: Duration| encode::integer(u64::try_from(time.as_micros()).unwrap_or(u64::MAX));
         let mut fields = vec![
             encode::integer(self.number),
             encode::integer(self.at),
             micros(self.times.work),
-            Resp::Array(self.request.iter().cloned().map(Resp::Bulk).collect()),
+            Resp::Array(self.request.iter().take(words).cloned().map(Resp::Bulk).collect()),
             Resp::text(&*self.address),
             Resp::text(&*self.name),
         ];

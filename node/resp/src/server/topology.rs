@@ -274,7 +274,7 @@ impl Discovery {
     fn message(&self, channel: &str, payload: &str) -> Message {
         // Later than every subscription so far.
         let index = self.service.node().applied_index() + 1;
-        Message { index, channel: channel.into(), is_sharded: false, payload: payload.into() }
+        Message { index, channel: channel.into(), is_sharded: false, payload: payload.into(), key: None }
     }
 
     /// Publishes an event at both ports.

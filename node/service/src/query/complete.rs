@@ -5,12 +5,14 @@
 
 use std::sync::Arc;
 
+use millstream_node_access::Account;
 use millstream_node_archive::ArchiveError;
 use millstream_node_replica::PageSource;
 use millstream_node_world::leave_runtime;
 use millstream_streams::redis::Resp;
 use millstream_streams::redis::call::Operation;
 use millstream_streams::redis::complete::{Progress, Recipient};
+use millstream_streams::redis::listings::hide_names;
 use millstream_streams::{BlockError, Blocks, ClusterLimit, Command, Query, State};
 
 use super::replay::with_blocks_for;
@@ -23,24 +25,25 @@ const LONG_REPLY_BYTES: usize = 8 << 20;
 
 impl LocalNode<'_> {
     /// Returns the reply to a request that only reads. The caller has passed a read barrier. `may_grow` gets the bytes of the reply
-    /// after each page; if it returns false, the result is `None`.
+    /// after each page; if it returns false, the result is `None`. With a `user`, a listing has only the names that it may learn.
     pub async fn answer_completely(
         self,
         operation: &Operation,
+        user: Option<&Account>,
         may_grow: &(dyn Fn(usize) -> bool + Sync),
     ) -> Result<Option<Resp>> {
-        match self.0.answer_from_clone(operation, may_grow).await {
+        match self.0.answer_from_clone(operation, user, may_grow).await {
             // The entries of a damaged segment may have returned to this node, or may be deleted, since the clone was made.
             Err(Error::Storage(BlockError::Missing { .. }) | Error::Archive(ArchiveError::Damaged(_))) => {}
             reply => return reply,
         }
         // Checkpoints must not delete a block of the next clone. If every read held its blocks, overlapping reads would never let them go.
         let _held = self.0.replica.reads().hold_blocks();
-        match self.0.answer_from_clone(operation, may_grow).await {
+        match self.0.answer_from_clone(operation, user, may_grow).await {
             // The store was replaced by a snapshot, or is damaged.
             Err(Error::Storage(BlockError::Missing { key })) => {
                 self.0.archiver.with_segments(move |replica, _, _| replica.reads().lost_block(key)).await?;
-                self.0.answer_from_clone(operation, may_grow).await
+                self.0.answer_from_clone(operation, user, may_grow).await
             }
             reply => reply,
         }
@@ -51,6 +54,7 @@ impl Service {
     async fn answer_from_clone(
         &self,
         operation: &Operation,
+        user: Option<&Account>,
         may_grow: &(dyn Fn(usize) -> bool + Sync),
     ) -> Result<Option<Resp>> {
         let state = Arc::new(self.replica.with_state(State::clone_keys));
@@ -68,7 +72,11 @@ impl Service {
             if LONG_REPLY_BYTES < progress.bytes() {
                 leave_runtime().await;
             }
-            progress.add(Answered::to_executed(answered)?);
+            let mut executed = Answered::to_executed(answered)?;
+            if let Some(user) = user {
+                hide_names(&command, &mut executed.0, user);
+            }
+            progress.add(executed);
             if progress.is_too_large() {
                 return Err(state.limits().refusal(ClusterLimit::Reply).into());
             }

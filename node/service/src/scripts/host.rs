@@ -10,7 +10,7 @@ use millstream_streams::redis::arguments::{ErrorReply, Parsed};
 use millstream_streams::redis::call::{Call, Executed, Operation};
 use millstream_streams::redis::complete::{Progress, Recipient};
 use millstream_streams::redis::local::{self, Local};
-use millstream_streams::redis::{CommandSpec, Flag, Resp, describe, dispatch, encode, pages};
+use millstream_streams::redis::{CommandSpec, Flag, Resp, describe, dispatch, encode, listings, pages};
 use millstream_streams::{
     Blob, BlockError, Calls, ClusterLimit, Command, Query, Refusal, Reply, Rules, RunScript, SCRIPTS_DB, StreamSettings,
 };
@@ -177,8 +177,10 @@ impl<'h, 'r, 'a, 'c> ScriptHost<'h, 'r, 'a, 'c> {
             command.complete(self.settings, || self.seed);
         }
         let mut entry_bytes = 0;
-        if let [command @ (Command::WriteValues(_) | Command::Query(Query::Values(_)))] = &operation.commands[..] {
-            // A command on values is never continued.
+        if let [command @ (Command::WriteValues(_) | Command::Query(Query::Values(_)))] = &operation.commands[..]
+            && !listings::is_random_key(command)
+        {
+            // Another command on values is never continued.
             let executed = self.execute_command(command, &mut entry_bytes)?;
             return Ok(operation.reply_to_command(executed));
         }
@@ -210,6 +212,7 @@ impl<'h, 'r, 'a, 'c> ScriptHost<'h, 'r, 'a, 'c> {
             Abort("ERR the store cannot be read".to_owned())
         })?;
         self.node.service.update_outcome(command, &mut outcome);
+        listings::hide_names(command, &mut outcome, self.account);
         if let Ok(reply) = &outcome {
             self.actions.extend(action.into_iter().chain(overwritten).filter_map(|action| action.with_reply(reply)));
         }

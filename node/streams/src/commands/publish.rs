@@ -70,7 +70,7 @@ impl Publish {
             receivers += of_kind(SubscriptionKind::Pattern).of_patterns_matching(&channel);
         }
         // Also without receivers: a node may have subscribers that it has not reported yet.
-        let message = Message { index: context.index, channel, is_sharded, payload };
+        let message = Message { index: context.index, channel, is_sharded, payload, key: None };
         context.changes.push(Change::Published(Arc::new(message)));
         context.state.require_level(levels::WITH_VALUES);
         Published { receivers }

@@ -52,7 +52,7 @@ pub struct ScriptRun {
 }
 
 impl RunScript {
-    /// Returns true if the request is no script but a command on streams, which the leader executes like the call of one.
+    /// Returns true if the request is no script but another command, which the leader executes like the call of one.
     pub fn is_call(&self) -> bool {
         let is_on_scripts = |name: &Blob| COMMANDS.iter().any(|command| name.eq_ignore_ascii_case(command.as_bytes()));
         self.request.first().is_some_and(|name| !is_on_scripts(name))

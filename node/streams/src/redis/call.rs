@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use super::arguments::{Arguments, ErrorReply, Parsed};
 use super::encode::{self, Payloads};
+use super::listings::is_random_key;
 use super::local::Local;
 use super::pages;
 use super::resp::Resp;
@@ -180,6 +181,8 @@ impl Call {
 
     pub fn access(&self) -> Access {
         match self {
+            // It may need further queries.
+            Self::Execute(operation) if operation.commands.first().is_some_and(is_random_key) => Access::Exclusive,
             Self::Execute(operation) if operation.is_read_only() => Access::Read,
             Self::Execute(operation) if !operation.is_split => Access::Write,
             Self::Range { .. } | Self::Read { wait: None, .. } => Access::Read,

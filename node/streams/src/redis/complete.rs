@@ -7,10 +7,11 @@
 use std::borrow::Cow;
 
 use super::call::{Executed, Operation, first_page};
+use super::listings::{self, Search};
 use super::ranges::Ranges;
 use super::resp::Resp;
 use super::{encode, pages};
-use crate::commands::{Claim, Claimed, Command, GroupRead, GroupReadFrom, Query, ReadGroup, Reply};
+use crate::commands::{Answer, Claim, Claimed, Command, GroupRead, GroupReadFrom, Query, ReadGroup, Reply};
 use crate::limits::{COUNT_MAX, ENTRY_REPLY_BYTES_MAX};
 
 /// Who gets the reply.
@@ -108,6 +109,11 @@ impl Progress {
         let position = self.results.len();
         self.results.push(executed);
         match (self.operation.commands.get(position)?, self.results.last()?.0.as_ref().ok()?) {
+            (random, Reply::Answer(Answer::Values(result))) => {
+                if let Search::Step(step) = listings::search(random, random, result)? {
+                    return Some(step);
+                }
+            }
             (Command::Query(query), Reply::Answer(answer)) => return pages::rest(query, answer).map(Command::from),
             // All steps of a script would be in one log entry.
             (erase, Reply::KeyErased(done)) if done.more && self.recipient != Recipient::Script => {
@@ -138,6 +144,13 @@ impl Progress {
     fn add_rest(&mut self, command: &Command, (outcome, entries): Executed) -> Option<Command> {
         let (all, all_entries) = self.results.last_mut()?;
         match (command, all.as_mut().ok()?, outcome.ok()?) {
+            (step, Reply::Answer(Answer::Values(key)), Reply::Answer(Answer::Values(page))) => {
+                match listings::search(self.operation.commands.first()?, step, &page)? {
+                    Search::Step(next) => return Some(next),
+                    Search::Done(found) => *key = found,
+                }
+                None
+            }
             (Command::Query(query), Reply::Answer(all), Reply::Answer(page)) => {
                 let rest = pages::rest(query, &page);
                 self.counted_bytes += pages::extend(all, page) as u64;

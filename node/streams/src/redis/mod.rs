@@ -8,6 +8,7 @@
 //! - [`streams`], [`keys`], `values`, `scripts`, [`pubsub`]: the parsers and encoders. They share [`arguments`], [`encode`] and [`pages`].
 //! - [`local`]: the commands that a node executes itself. [`topology`] has the rows of those with which clients find the nodes.
 //! - [`permissions`]: which Redis commands a user must be allowed for a typed command.
+//! - [`listings`]: which names of keys and channels a user gets.
 //! - [`describe`]: COMMAND, which describes the table.
 
 pub mod arguments;
@@ -17,6 +18,7 @@ pub mod describe;
 pub mod dispatch;
 pub mod encode;
 pub mod keys;
+pub mod listings;
 pub mod local;
 pub mod pages;
 pub mod permissions;

@@ -70,7 +70,7 @@ pub(super) const ROWS: &[CommandSpec] = &[
         .docs("scripting", "2.6.0", "Stores a script.", "script"),
 ];
 
-/// A request on streams as the only call of a script, so that the leader executes it [completely](super::complete). The node adds
+/// A request as the only call of a script, so that the leader executes it [completely](super::complete). The node adds
 /// the user and the version of the protocol.
 pub fn as_call(request: &[Bytes], db: u8) -> Call {
     let request = request.iter().map(Into::into).collect();

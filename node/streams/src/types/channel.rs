@@ -5,6 +5,7 @@ use std::ops::{Index, IndexMut};
 use minicbor::{Decode, Encode};
 
 use super::blob::Blob;
+use super::names::Key;
 
 /// What a client subscribes to. Each kind has its own names.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
@@ -54,4 +55,6 @@ pub struct Message {
     pub channel: Blob,
     pub is_sharded: bool,
     pub payload: Blob,
+    /// The key of a keyspace notification. Only the users that may read it get the message.
+    pub key: Option<Key>,
 }

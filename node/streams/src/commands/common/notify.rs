@@ -75,6 +75,7 @@ impl Context<'_> {
                     channel: channel[..].into(),
                     is_sharded: false,
                     payload: payload.concat()[..].into(),
+                    key: Some(key.clone()),
                 };
                 self.changes.push(Change::Published(Arc::new(message)));
             }
