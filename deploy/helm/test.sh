@@ -59,7 +59,7 @@ case_way_back() {
   uninstall
   build_previous_image localhost/millstream
   podman save --quiet localhost/millstream:previous | ctr --namespace k8s.io images import - >/dev/null
-  chart=$here/fixtures/millstream-0.6.0.tgz upgrade --set image.tag=previous
+  chart=$here/fixtures/millstream-0.7.0.tgz upgrade --set image.tag=previous
   serve
   helm upgrade streams "$chart" --reuse-values --set image.tag=latest,manualUpgrade=true >/dev/null
   rolls_out latest
