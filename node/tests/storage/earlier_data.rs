@@ -37,6 +37,7 @@ const VERSION_0_3: Release = Release { commit: "e84e9cd", replies: 30, connect: 
 const VERSION_0_4: Release = Release { commit: "a1b26087", replies: 39, connect: log_in, use_data: use_data_of_0_4 };
 const VERSION_0_5: Release = Release { commit: "d0dfd138", replies: 45, connect: log_in, use_data: use_data_of_0_5 };
 const VERSION_0_6: Release = Release { commit: "256ba467", replies: 50, connect: log_in, use_data: use_data_of_0_6 };
+const VERSION_0_7: Release = Release { commit: "88f81133", replies: 62, connect: log_in, use_data: use_data_of_0_7 };
 
 impl Release {
     fn fixture(&self, name: &str) -> PathBuf {
@@ -340,6 +341,48 @@ fn use_data_of_0_6(cluster: &mut Cluster, recorded: &Recorded) {
     expect_replies(&mut client, &[("XLEN tenants:before", ":1"), ("XLEN tenants:after", ":1")]);
 }
 
+fn use_data_of_0_7(cluster: &mut Cluster, recorded: &Recorded) {
+    // A finalization concerns the files of one cluster.
+    cluster.server(1).replica().with_state(|state| assert_eq!(state.finalization().is_some(), !state.is_restored()));
+    // The names of two teams, and the hashes of the scripts that they have loaded.
+    let teams =
+        [("before", "7274cf97786d69e0a161c0e51c63e5a7dc68c3c9"), ("after", "7567f90350d082e11420ad13079f32d4ec7e0698")];
+    for (name, script) in teams {
+        let mut client = log_in(cluster);
+        let quoted = format!(r#""{name}""#);
+        let requests: [(&str, &str); _] = [
+            (&format!("XADD events:{name} IFKEYLAST 0 302 customer new"), "-CONFLICT"),
+            (&format!("XADD events:{name} IFKEYLAST 296 302 customer 2"), r#""302-0""#),
+            // That key was erased.
+            (&format!("XADD events:{name} IFKEYLAST 0 303 customer 3"), r#""303-0""#),
+            (&format!("XERASE events:{name} 4"), ":43"),
+            (&format!("AUTH {name} team-password"), "OK"),
+            (&format!("EVALSHA {script} 0"), &quoted),
+            (&format!("FCALL {name} 0"), &quoted),
+            // The team has as many keys as its quota allows, and can work off its backlog.
+            (&format!("SET {name}:new 1"), "-OOM"),
+            (&format!("XACK {name}:jobs g 1"), ":1"),
+            (&format!("XREADGROUP GROUP g ada STREAMS {name}:jobs >"), &format!(r#"[["{name}:jobs" [["2-0" "#)),
+            (&format!("DEL {name}:list {name}:hash"), ":2"),
+            (&format!("SET {name}:new 1"), "OK"),
+        ];
+        expect_replies(&mut client, &requests);
+    }
+
+    // Two hours pass, in which the debounced entry and one tick are due, and an entry expires.
+    use_data_of_0_6(cluster, recorded);
+    let mut client = log_in(cluster);
+    for (name, _) in teams {
+        let ticks = cluster.eventually("the scheduled entries", || {
+            let ticks = run(client.ask(&format!("XRANGE ticks:{name} - +")));
+            (ticks.contains(r#""version" "2""#) && ticks.contains(r#""kind" "daily""#)).then_some(ticks)
+        });
+        assert!(!ticks.contains("paused") && !ticks.contains(r#""version" "1""#), "{ticks}");
+        expect_replies(&mut client, &[(&format!("XREADGROUP GROUP g ada STREAMS expiring:{name} >"), "nil")]);
+        cluster.eventually("a dead letter", || (run(client.ask(&format!("XLEN late:{name}"))) == ":1").then_some(()));
+    }
+}
+
 fn check_directory(release: &Release, name: &str, engine: Engine) {
     let cluster = Cluster::prepare(1, |config| {
         with_resp(config);
@@ -624,4 +667,34 @@ fn an_archive_of_0_6_with_segments_is_restored() {
 #[test]
 fn a_node_of_0_6_continues_its_archive() {
     check_continued_archive(&VERSION_0_6);
+}
+
+#[test]
+fn a_directory_of_0_7_with_redb_opens() {
+    check_directory(&VERSION_0_7, "redb", Engine::Redb);
+}
+
+#[test]
+fn a_directory_of_0_7_with_sled_opens() {
+    check_directory(&VERSION_0_7, "sled", Engine::Sled);
+}
+
+#[test]
+fn a_backup_of_0_7_is_restored() {
+    check_backup(&VERSION_0_7);
+}
+
+#[test]
+fn a_backup_of_0_7_with_segments_is_restored() {
+    check_backup_with_segments(&VERSION_0_7);
+}
+
+#[test]
+fn an_archive_of_0_7_with_segments_is_restored() {
+    check_archive(&VERSION_0_7);
+}
+
+#[test]
+fn a_node_of_0_7_continues_its_archive() {
+    check_continued_archive(&VERSION_0_7);
 }
