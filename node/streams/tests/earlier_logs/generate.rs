@@ -46,10 +46,16 @@ pub(super) fn random_log(last: Rules, seed: u64) -> Log {
         log.set_policy(group as u64, order);
     }
     for rules in Rules::ALL.into_iter().filter(|rules| *rules <= last) {
-        log.apply(WriteValues::switch_to(rules).into());
+        log.switch_to(rules);
         (0..if rules == last { 500 } else { 60 }).for_each(|_| log.step());
         (0..10).for_each(|_| log.append());
         (0..ORDERS.len()).for_each(|group| log.run(&format!("XREADGROUP GROUP {group} 0 COUNT 1 STREAMS s >")));
+    }
+    if Rules::V0_7 <= last {
+        for _ in 0..300 {
+            log.step_with_quota();
+            log.step();
+        }
     }
     if Rules::V0_5 <= last {
         let mistake = log.random.pick(&["DEL s", "XGROUP SETID s 1 $", "XGROUP DESTROY s 2", "XTRIM s MAXLEN 3"]);
@@ -62,11 +68,14 @@ pub(super) fn random_log(last: Rules, seed: u64) -> Log {
 /// Reaches the limits that differ between the rules.
 pub(super) fn log_at_limits(rules: Rules) -> Log {
     let mut log = Log::new(rules, 0);
-    log.apply(WriteValues::switch_to(rules).into());
+    log.switch_to(rules);
     log.large_values();
     log.request_keys();
     log.large_backlog();
     log.segments();
+    if Rules::V0_7 <= rules {
+        log.full_quotas();
+    }
     log
 }
 
@@ -108,13 +117,23 @@ impl Log {
         }
     }
 
+    fn switch_to(&mut self, rules: Rules) {
+        if rules == Rules::V0_7 {
+            self.apply(FinishUpgrade { version: levels::Version::V0_7 }.into());
+        } else {
+            self.apply(WriteValues::switch_to(rules).into());
+        }
+    }
+
     /// Semicolons separate the requests.
     fn run(&mut self, requests: &str) {
         requests.split("; ").for_each(|request| self.repeat(1, request));
     }
 
     fn repeat(&mut self, times: u64, request: &str) {
-        let command = redis_command(0, &request.split_whitespace().collect::<Vec<_>>().join(" "));
+        // Tabs separate the fields of a cron expression.
+        let words: Vec<_> = request.split(' ').filter(|word| !word.is_empty()).collect();
+        let command = redis_command(0, &words.join(" "));
         (0..times).for_each(|_| self.apply(command.clone()));
     }
 
@@ -229,6 +248,64 @@ impl Log {
             _ => format!("XINFO GROUPS s; XINFO POLICY s {group}"),
         };
         self.run(&request);
+    }
+
+    /// Uses what 0.7.0 has added, mostly on keys with the prefix `s`, whose quota is often reached.
+    fn step_with_quota(&mut self) {
+        let random = &mut self.random;
+        let (name, other, group) = (random.below(3), random.below(3), random.below(ORDERS.len() as u64));
+        let request = match random.below(26) {
+            0 => format!("XQUOTA SET s MAXBYTES {}", random.between(1_000, 8_000)),
+            1 => format!("XQUOTA SET s MAXMEMORY {} MAXKEYS {}", random.between(100, 3_000), random.between(2, 9)),
+            2 => random.pick(&["XQUOTA DEL s", "XQUOTA SET s MAXBYTES 1000000"]).to_owned(),
+            3 => "XQUOTA LIST".to_owned(),
+            4 => format!("XGROUP CREATE s more{name} 0; XGROUP CREATECONSUMER s more{name} {other}"),
+            5 => format!("XREADGROUP GROUP more{name} new{other} COUNT 3 STREAMS s >"),
+            6 => format!("XGROUP DESTROY s more{name}"),
+            7 | 8 => format!("RPUSH s:list{name} a b c"),
+            9 | 10 => format!("LMOVE s:list{name} s:list{other} LEFT RIGHT"),
+            11 => format!("HSET s:hash{name} {other} value"),
+            12 | 13 => format!("HPEXPIRE s:hash{name} {} FIELDS 1 {other}", random.pick(&[50, 100_000])),
+            14 => format!("DEL s:list{name} s:hash{other}"),
+            15 => format!("XSCHEDULE REPEAT s often{name} EVERY 1000 t {other} k 1"),
+            16 => format!("XSCHEDULE REPEAT s cron{name} NOOVERLAP {group} CRON *\t*\t*\t*\t*\t* t 0"),
+            17 => format!("XSCHEDULE {} s often{name}", random.pick(&["PAUSE", "RESUME", "TRIGGER", "DEL"])),
+            18 => format!("XSCHEDULE ADD s NAME once{name} {} DELAY 70 t 1", random.pick(&["", "KEEPDUE"])),
+            19 => return self.node.wait(10 * random.between(50, 250)),
+            20 => format!("XKEYFIELD s k; XHISTORY s {name} COUNT 3; XSCHEDULE NAMES s"),
+            21 => format!("XERASE s {name}; XADD s IFKEYLAST 0 * k {name}"),
+            22 => format!("XGROUP POLICY s {group} UPDATE DEADLETTER dead MAXWAIT 2000"),
+            23 => format!("XADD s IDMP producer {name}{other} * t 0"),
+            _ => {
+                let first = format!("{} s:list{name}", random.pick(&["LPOP", "LLEN"]));
+                let second = format!("HSET s:hash{other} result 1");
+                return self.apply(batch(BatchMode::Transaction { wants_more: Vec::new() }, &[&first, &second]));
+            }
+        };
+        self.run(&request);
+    }
+
+    /// What a team can still create at each limit of its quota.
+    fn full_quotas(&mut self) {
+        for limit in ["MAXBYTES", "MAXMEMORY", "MAXKEYS"] {
+            self.run("XQUOTA SET a: MAXKEYS 1000; XGROUP CREATE a:s g 0 MKSTREAM; HSET a:hash a 1 b 2");
+            self.run("XGROUP POLICY a:s g DEADLETTER a:dead; XSCHEDULE ADD a:s DELAY 1500 f v");
+            self.run("XSCHEDULE REPEAT a:s often EVERY 1000 f v");
+            self.repeat(20, "XADD a:s * f v");
+            self.repeat(40, "RPUSH a:list x");
+            self.node.wait(1_000);
+            self.run(&format!("XQUOTA SET a: {limit} 1; XQUOTA LIST"));
+            for n in 0..20 {
+                self.run(&format!("XGROUP CREATE a:s {n} 0; XGROUP CREATECONSUMER a:s g {n}"));
+                self.run(&format!("XREADGROUP GROUP {n} new COUNT 2 STREAMS a:s >; XAUTOCLAIM a:s {n} other 0 0"));
+                self.run(&format!("LMOVE a:list a:list{n} LEFT LEFT; XSCHEDULE REPEAT a:s more{n} EVERY 1000 f v"));
+            }
+            self.run("HEXPIRE a:hash 100 FIELDS 2 a b; EXPIRE a:list 100; XGROUP POLICY a:s 1 LEASE 50 ORDERBY f");
+            self.run("XADD a:s * f v; SET a:new v; XSCHEDULE TRIGGER a:s often; XKEYFIELD a:s f");
+            self.node.wait(1_000);
+            self.node.wait(5_000);
+            self.run("XSCHEDULE NAMES a:s; XQUOTA LIST; FLUSHALL");
+        }
     }
 
     fn large_values(&mut self) {

@@ -15,8 +15,13 @@ use millstream_streams::Rules;
 
 use crate::support::setting;
 
-const RELEASES: [(&str, Rules); 4] =
-    [("0.3.0", Rules::V0_3), ("0.4.0", Rules::V0_4), ("0.5.0", Rules::V0_5), ("0.6.0", Rules::V0_6)];
+const RELEASES: [(&str, Rules); 5] = [
+    ("0.3.0", Rules::V0_3),
+    ("0.4.0", Rules::V0_4),
+    ("0.5.0", Rules::V0_5),
+    ("0.6.0", Rules::V0_6),
+    ("0.7.0", Rules::V0_7),
+];
 
 fn given_folder() -> Option<PathBuf> {
     std::env::var_os("MILLSTREAM_EARLIER_LOGS").map(PathBuf::from)

@@ -31,7 +31,7 @@ RUST
 }
 
 cargo test --package millstream-streams --test integration earlier_logs::generated
-for release in 0.3.0:e84e9cd 0.4.0:a1b26087 0.5.0:d0dfd138 0.6.0:256ba467; do
+for release in 0.3.0:e84e9cd 0.4.0:a1b26087 0.5.0:d0dfd138 0.6.0:256ba467 0.7.0:88f81133; do
   program=${XDG_CACHE_HOME:-$HOME/.cache}/millstream/replay-${release#*:}-$(cksum <"$here/replay.rs" | cut -d ' ' -f 1)
   [[ -x $program ]] || build "${release#*:}" "$program"
   for log in "$logs/${release%:*}"/*; do
