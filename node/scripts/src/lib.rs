@@ -32,7 +32,7 @@ use millstream_streams::redis::Resp;
 use cache::Cache;
 use failure::Failure;
 pub use host::{Abort, CallFlags, CodeQuota, Host};
-pub use limits::{DEPTH_MAX, EVALUATED_SCRIPTS_MAX, REDIS_VERSION, SOURCE_BYTES_MAX};
+pub use limits::{CALL_VALUES_MAX, DEPTH_MAX, EVALUATED_SCRIPTS_MAX, REDIS_VERSION, SOURCE_BYTES_MAX};
 
 /// Executes the commands for scripts and functions. The Lua state is created at its first use.
 #[derive(Default)]

@@ -4,6 +4,8 @@
 pub const SOURCE_BYTES_MAX: usize = 1 << 20;
 /// The deepest nesting of tables in replies, JSON and unpacked MessagePack. Their conversions are recursive.
 pub const DEPTH_MAX: usize = 200;
+/// The arguments and results of one call of a library function together. Luau's stack has no more room for a call.
+pub const CALL_VALUES_MAX: usize = 1_000_000;
 /// The number of stored scripts that came from EVAL and not from SCRIPT LOAD.
 pub const EVALUATED_SCRIPTS_MAX: usize = 500;
 /// What a stored script or library counts in a quota besides its length.

@@ -29,6 +29,7 @@ use mlua::{Error, Function, IntoLuaMulti, Lua, Result};
 
 use super::compiler::Bytecode;
 use super::context::Context;
+use crate::limits::CALL_VALUES_MAX;
 
 unsafe extern "C-unwind" {
     /// Calls `work` in a `try` block, and returns the status. Unlike `lua_pcall`, it needs no closure and no frame. It is internal
@@ -118,7 +119,8 @@ unsafe extern "C-unwind" fn trampoline<N: Native>(state: *mut lua_State) -> c_in
 
 /// The frame of one call: its arguments, and above them the values that it has pushed.
 ///
-/// A method fails with a memory error if the stack or the heap cannot grow. It panics if values that it needs were not pushed.
+/// A method fails with a memory error if the stack or the heap cannot grow, and with an ordinary error at [`CALL_VALUES_MAX`]. It panics
+/// if values that it needs were not pushed.
 pub(super) struct Stack {
     state: *mut lua_State,
     /// The number of arguments. This and the next fields are also indexes of slots, which start at 1.
@@ -266,6 +268,11 @@ impl Stack {
         unsafe { ffi::lua_insert(self.state, self.lent.get() + 1) }
     }
 
+    /// Pops all pushed values.
+    pub(super) fn discard_pushed(&self) {
+        self.truncate(self.lent.get());
+    }
+
     /// Calls the first pushed value with the others, and replaces them all with `N` results.
     pub(super) fn call<const N: usize>(&self) -> Result<()> {
         let arguments = to_int(self.pushed())? - 1;
@@ -335,7 +342,7 @@ impl Stack {
         if self.room.get() < self.top.get() + count {
             // SAFETY: it reports a failure by its result.
             if unsafe { ffi::lua_checkstack(self.state, count) } == 0 {
-                return Err(Error::StackError);
+                return Err(no_room(self.top.get() + count));
             }
             self.room.set(self.top.get() + count);
         }
@@ -398,6 +405,15 @@ impl Stack {
     fn pop_error(&self) -> Error {
         self.pop(|[error]| Error::runtime(String::from_utf8_lossy(error.bytes().unwrap_or(b"unknown error"))))
     }
+}
+
+/// Returns the reason why a frame cannot grow to `slots`.
+#[cold]
+fn no_room(slots: c_int) -> Error {
+    if slots as usize <= CALL_VALUES_MAX {
+        return Error::StackError;
+    }
+    Error::runtime(format!("too many results: a call can have at most {CALL_VALUES_MAX} arguments and results"))
 }
 
 fn to_int(size: usize) -> Result<c_int> {

@@ -2,6 +2,7 @@
 
 mod conversions;
 mod isolation;
+mod large_inputs;
 mod limits;
 mod replies;
 mod server;

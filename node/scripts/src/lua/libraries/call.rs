@@ -47,6 +47,8 @@ impl Native for Definition {
 
 #[cold]
 fn push_message(stack: &Stack, error: &Error) -> Result<()> {
+    // The results so far may have filled the stack.
+    stack.discard_pushed();
     stack.push_caller_position()?;
     let text = stack.pop(|[position]| [position.bytes().unwrap_or_default(), message(error).as_bytes()].concat());
     stack.push_string(&text)
