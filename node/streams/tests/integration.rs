@@ -8,6 +8,7 @@ mod formats;
 mod goldenscripts;
 mod jobs;
 mod key_field;
+mod large_inputs;
 mod laws;
 mod merges;
 mod model;

@@ -3,6 +3,8 @@
 
 use std::time::Duration;
 
+use millstream_streams::redis::{CommandSpec, Execution, table};
+
 use super::support::{Redis, request, with_resp};
 use crate::support::{Cluster, run};
 
@@ -282,6 +284,38 @@ fn random_bytes_at_most_close_the_connection() {
                     break;
                 }
                 last = reply;
+            }
+        }
+        assert_eq!(Redis::connect(&cluster, 1).ask("PING").await, "PONG");
+    });
+}
+
+/// The fuzzer in `node/fuzz` runs no node, so it does not reach the arguments of these commands.
+#[test]
+fn the_commands_of_a_node_answer_extreme_arguments() {
+    let cluster = Cluster::start(1, with_resp);
+    let (long, nested) = ("9".repeat(100_000), "[(*".repeat(3_000));
+    let values = ["", "0", "-1", "9223372036854775807", "-9223372036854775808", "\u{e9}\r\n\0", &long, &nested];
+    // These may rightly give no reply.
+    let silent = ["wait", "waitaof", "client|reply"];
+    let is_local = |spec: &&CommandSpec| matches!(spec.execution, Execution::Node(_)) && !silent.contains(&spec.name);
+    run(async {
+        for spec in table::permissions().filter(is_local) {
+            let name: Vec<_> = spec.name.split('|').collect();
+            let words = spec.arguments.split([' ', '(', ')', '[', ']', '|']);
+            let options = words.filter(|word| word.starts_with(char::is_uppercase)).map(|option| vec![option]);
+            for option in options.chain([Vec::new()]) {
+                for (value, count) in values.iter().flat_map(|value| [1, 2, 3].map(|count| (*value, count))) {
+                    let words = [&name[..], &option, &vec![value; count]].concat();
+                    if !spec.takes(words.len()) {
+                        continue;
+                    }
+                    let mut client = Redis::connect(&cluster, 1);
+                    client.send(&request(&words)).await;
+                    let reply = client.reply().await;
+                    let is_answered = !reply.contains("fault of the program") && reply != "closed";
+                    assert!(is_answered, "{name:?} {option:?} with {count} times {value:.30}: {reply:.200}");
+                }
             }
         }
         assert_eq!(Redis::connect(&cluster, 1).ask("PING").await, "PONG");
