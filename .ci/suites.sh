@@ -53,6 +53,7 @@ suite reference default --needs=test-build .ci/reference --check
 suite checks default --needs=test-build python3 -B -m unittest discover --start-directory .ci/checks
 suite doc full env RUSTDOCFLAGS=-Dwarnings cargo doc --workspace --no-deps
 suite client-crates full .ci/client-crates
+suite fuzz-targets full node/fuzz/run.sh --check
 suite macos-types full .ci/platforms macos
 
 # The files of a release, and their programs in the layout of a profile. Some suites expect the examples beside the programs.
@@ -153,6 +154,7 @@ suite upgrade-from-0.5 release "${nodes[@]}" .ci/hosts --upgrade=d0dfd138 --minu
 suite tests-threads release --needs=test-build env MILLSTREAM_THREADS=3 cargo test --workspace --test integration
 suite long-model release --needs=test-build env MILLSTREAM_MODEL_COMMANDS=5000000 cargo test --workspace --test integration model::
 suite earlier-logs release node/streams/tests/earlier_logs/record.sh "$seed" 200
+suite fuzz release node/fuzz/run.sh 600
 suite long-queues release --needs=test-build env MILLSTREAM_BACKLOG=1000000 MILLSTREAM_PAIR_ROUNDS=5 \
   cargo test --workspace --test integration queues::
 suite lab-planted-bugs release --needs=programs node/interop/lab/run.sh --planted-bugs

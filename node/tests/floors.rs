@@ -424,7 +424,9 @@ fn module_of(src: &Path, path: &Path) -> Module {
 fn crates() -> Vec<String> {
     let entries = fs::read_dir(root()).expect("readable");
     let names = entries.map(|entry| entry.expect("readable").file_name().to_string_lossy().into_owned());
-    let is_crate = |name: &String| name != "process-tests" && root().join(name).join("Cargo.toml").exists();
+    let is_crate = |name: &String| {
+        !["process-tests", "fuzz"].contains(&name.as_str()) && root().join(name).join("Cargo.toml").exists()
+    };
     names.chain([".".to_owned()]).filter(is_crate).collect()
 }
 
