@@ -37,6 +37,8 @@ pub const VERSION_0_5: u32 = 11;
 pub const VERSION_0_6: u32 = 12;
 /// All formats that version 0.7.0 adds.
 pub const VERSION_0_7: u32 = 13;
+/// All formats that version 0.8.0 adds.
+pub const VERSION_0_8: u32 = 14;
 /// The level of this version.
 pub const FEATURE_LEVEL: u32 = Version::NEWEST.feature_level();
 
@@ -46,16 +48,19 @@ pub const FEATURE_LEVEL: u32 = Version::NEWEST.feature_level();
 pub enum Version {
     #[n(0)]
     V0_7,
+    #[n(1)]
+    V0_8,
 }
 
 impl Version {
     /// The version of this program.
-    pub const NEWEST: Version = Version::V0_7;
+    pub const NEWEST: Version = Version::V0_8;
 
     /// The level of its formats.
     pub const fn feature_level(self) -> u32 {
         match self {
             Version::V0_7 => VERSION_0_7,
+            Version::V0_8 => VERSION_0_8,
         }
     }
 }

@@ -419,7 +419,7 @@ fn rules_of_version_11_stay_readable() {
     let state = fixture.store().restore();
     assert_eq!((state.rules(), state.feature_level()), (Rules::V0_5, levels::VERSION_0_5));
     assert_eq!(state.limits().get(ClusterLimit::Reply), 1 << 20);
-    assert_eq!([9, 10, 11, 12, 13].map(Rules::supported_at), Rules::ALL);
+    assert_eq!([9, 10, 11, 12, 13, 14].map(Rules::supported_at), Rules::ALL);
     for rules in [Rules::V0_4, Rules::V0_5, Rules::V0_6] {
         assert_eq!(Command::from(WriteValues::switch_to(rules)).feature_level(), rules.feature_level());
     }

@@ -7,7 +7,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use millstream_node_types::NodeId;
-use millstream_streams::levels::{FEATURE_LEVEL, VERSION_0_7, Version};
+use millstream_streams::levels::{FEATURE_LEVEL, VERSION_0_6, Version};
 use millstream_streams::{Command, FinishUpgrade};
 use tokio::time::Instant;
 
@@ -100,8 +100,10 @@ impl Members<'_> {
     /// Returns true if the command may need the newest features, and this leader is about to turn them on. The caller should
     /// [wait](Self::wait_for_upgrade), because the command might be refused.
     pub fn is_about_to_support(self, command: &Command) -> bool {
+        // The levels up to that of 0.6.0 need no finished upgrade.
+        let usable_level = self.replica.inner.shared.feature_level().max(VERSION_0_6);
         !self.is_upgrade_finished()
-            && (VERSION_0_7 <= command.feature_level() || command.has_scripts())
+            && (usable_level < command.feature_level() || command.has_scripts())
             && !matches!(command, Command::FinishUpgrade(_))
             && self.is_finishing_upgrade()
     }

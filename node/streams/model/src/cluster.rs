@@ -170,8 +170,8 @@ impl Cluster {
             }
             Command::CreateCluster(CreateCluster { cluster_id }) => self.create(cluster_id).map(Reply::from),
             Command::RegisterNode(command) => self.register(command).map(Reply::from),
-            Command::FinishUpgrade(_) => {
-                self.model.raise_rules(Rules::V0_7);
+            Command::FinishUpgrade(finish) => {
+                self.model.raise_rules(Rules::supported_at(finish.version.feature_level()));
                 Ok(UpgradeFinished {}.into())
             }
             Command::Pipeline(Pipeline { requests, request_ids: Some(ids) }) => {

@@ -31,7 +31,8 @@ impl State {
     #[inline]
     pub(crate) fn rule_set(&self) -> &'static RuleSet {
         match self.rules() {
-            Rules::V0_7 => &RuleSet::CURRENT,
+            Rules::V0_8 => &RuleSet::CURRENT,
+            Rules::V0_7 => &V0_7,
             Rules::V0_6 => &V0_6,
             Rules::V0_5 => &V0_5,
             Rules::V0_4 => &V0_4,
@@ -39,6 +40,8 @@ impl State {
         }
     }
 }
+
+const V0_7: RuleSet = RuleSet::CURRENT;
 
 const V0_6: RuleSet = RuleSet {
     apply: commands::apply,
@@ -52,7 +55,7 @@ const V0_6: RuleSet = RuleSet {
     redrive: Group::enqueue_dead_letter,
     end_backoffs: |_, _| {},
     is_kept: |_, _| false,
-    ..RuleSet::CURRENT
+    ..V0_7
 };
 
 const V0_5: RuleSet = RuleSet {

@@ -35,13 +35,16 @@ pub enum Rules {
     /// A read with CLAIM takes idle entries at a limit of entries in flight.
     #[n(4)]
     V0_7,
+    /// A quota counts and bounds everything that belongs to its keys.
+    #[n(5)]
+    V0_8,
 }
 
 impl Rules {
     /// In ascending order.
-    pub const ALL: [Rules; 5] = [Rules::V0_3, Rules::V0_4, Rules::V0_5, Rules::V0_6, Rules::V0_7];
+    pub const ALL: [Rules; 6] = [Rules::V0_3, Rules::V0_4, Rules::V0_5, Rules::V0_6, Rules::V0_7, Rules::V0_8];
     /// The rules of this version.
-    pub const NEWEST: Rules = Rules::V0_7;
+    pub const NEWEST: Rules = Rules::V0_8;
 
     /// The feature level that all members need for these rules.
     pub fn feature_level(self) -> u32 {
@@ -51,6 +54,7 @@ impl Rules {
             Rules::V0_5 => levels::VERSION_0_5,
             Rules::V0_6 => levels::VERSION_0_6,
             Rules::V0_7 => levels::VERSION_0_7,
+            Rules::V0_8 => levels::VERSION_0_8,
         }
     }
 

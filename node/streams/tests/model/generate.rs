@@ -210,7 +210,7 @@ impl Generator {
         {
             crate::support::upgrade()
         } else if (Rules::V0_4..Rules::NEWEST).contains(&model.rules) && self.random.once_in(50) {
-            WriteValues::switch_to(self.random.pick(&[Rules::V0_5, Rules::V0_6, Rules::NEWEST, Rules::NEWEST])).into()
+            WriteValues::switch_to(self.random.pick(&[Rules::V0_5, Rules::V0_6, Rules::V0_7, Rules::NEWEST])).into()
         } else {
             self.command(model)
         };
@@ -505,7 +505,7 @@ impl Generator {
             ..policy
         };
         // A finished upgrade switches to these rules before it allows the options.
-        if rules == Rules::NEWEST {
+        if Rules::V0_7 <= rules {
             policy.max_wait_ms = random.seldom(3, |random| random.pick(&[0, 1, 20, 20, 500, 500, 3_000, 3_000]));
             policy.deadline_field = random.seldom(4, name);
         }
