@@ -120,7 +120,7 @@ impl Call for pb::SetRecurringScheduleRequest {
         };
         let no_overlap = no_overlap_group.as_deref().map(group).transpose()?;
         let fields = fields(&self.fields, limits.entry_bytes_max)?;
-        Ok(SetRecurring { stream, name, recurrence, fields, no_overlap }.into())
+        Ok(SetRecurring { stream, name, recurrence, fields, no_overlap, declarer: None }.into())
     }
 
     fn response(command: &Command, reply: Reply, _: &mut Payloads) -> Result<pb::SetRecurringScheduleResponse> {

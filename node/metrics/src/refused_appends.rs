@@ -25,7 +25,7 @@ impl RefusedAppends {
             Ok(Reply::Batched(done)) => done.results.iter().for_each(|result| self.count(result.as_ref())),
             Ok(Reply::Pipelined(done)) => done.results.iter().for_each(|result| self.count(result.as_ref())),
             Err(Refusal::StreamFull { stream, .. }) => self.add(stream),
-            Err(Refusal::QuotaReached(reached)) => {
+            Err(Refusal::QuotaReached(reached)) if reached.part.is_none() => {
                 if let Some(stream) = &reached.stream {
                     self.add(stream);
                 }

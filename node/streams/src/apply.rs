@@ -82,6 +82,7 @@ impl State {
                     context.budget.omit_large_results();
                 }
                 let outcome = command.run_request(&mut context)?;
+                self.keyspace.settle_quotas();
                 let offset = self.time_offset();
                 self.keyspace.update_timers(&mut self.timers, now_ms, offset, &mut changes);
                 if outcome.is_err() {

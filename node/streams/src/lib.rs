@@ -88,7 +88,7 @@ pub use types::names::{
     ConsumerName, DEFAULT_DB, GroupName, Key, NameError, SCRIPTS_DB, SUBSCRIBERS_DB, ScheduleName, StreamName,
 };
 pub use types::number::{Score, format_float, parse_float, parse_integer};
-pub use types::quota::{Quota, QuotaInfo, QuotaLimit, QuotaReached, QuotaUsage};
+pub use types::quota::{Quota, QuotaInfo, QuotaLimit, QuotaPart, QuotaReached, QuotaUsage};
 pub use types::recurrence::{Cron, CronTicks, Recurrence, Ticks};
 pub use types::refusal::{LastIdBound, Refusal, ValueError};
 pub use types::rules::Rules;

@@ -148,6 +148,27 @@ pub const QUOTA_PREFIX_BYTES_MAX: usize = 256;
 pub const QUOTA_COUNTED_KEYS_MAX: usize = 2_000;
 /// The approximate memory of a stream besides its entries, in bytes. Quotas count it, so logs depend on it.
 pub const STREAM_MEMORY_BYTES: u64 = 960;
+/// What quotas count for a group besides its name, in bytes. Logs depend on this and on the next sizes too.
+pub const GROUP_MEMORY_BYTES: u64 = 640;
+/// The same for a policy besides its texts, and for each value of its filter.
+pub const POLICY_MEMORY_BYTES: u64 = 1_024;
+pub const FILTER_VALUE_MEMORY_BYTES: u64 = 32;
+/// The same for a consumer besides its name.
+pub const CONSUMER_MEMORY_BYTES: u64 = 192;
+/// The same for a pending or waiting entry. Both count alike, so that the delivery of a waiting entry needs no room.
+pub const DELIVERY_MEMORY_BYTES: u64 = 160;
+/// The same for a partition with deferred entries, and for a value that has used a rate limit.
+pub const PARTITION_MEMORY_BYTES: u64 = 256;
+/// The same for an idempotency key besides its bytes and those of its producer.
+pub const IDEMPOTENCY_KEY_MEMORY_BYTES: u64 = 256;
+/// What quotas count in the store for the id of a deferred entry, in bytes.
+pub const DEFERRED_ID_BYTES: u64 = 4;
+/// The same for an entry in the index of a key field.
+pub const INDEXED_ENTRY_BYTES: u64 = 24;
+/// The same for the record of an offloaded segment.
+pub const SEGMENT_RECORD_BYTES: u64 = 128;
+/// What a tick counts for the write rate of its user besides its fields and its name, in bytes.
+pub const TICK_OVERHEAD_BYTES: u64 = 100;
 /// Under the rules of 0.4.0: ordering keys or values of one group with deferred entries. Each check for available entries examines all of them.
 pub const DEFERRED_PARTITIONS_MAX: usize = 100;
 /// The cost of making an entry pending before its turn, in work units.

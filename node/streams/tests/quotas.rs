@@ -1,6 +1,9 @@
 //! Quotas: what they refuse, what continues, and that their usage equals a recount.
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "in a test a panic is a failure")]
 
+mod reserves;
+mod ticks;
+
 use millstream_streams::limits::QUOTA_COUNTED_KEYS_MAX;
 use millstream_streams::*;
 
@@ -19,6 +22,10 @@ fn full(requests: &str) -> Node {
     node.run(&format!("XQUOTA SET a: MAXKEYS 1000; {requests}"));
     node.run(&format!("XQUOTA SET a: MAXBYTES {}", info(&node).usage.bytes));
     node
+}
+
+fn finish_upgrade(node: &mut Node) {
+    node.apply(FinishUpgrade { version: levels::Version::NEWEST }.into()).outcome.unwrap();
 }
 
 /// A request, or a transaction of several.
@@ -55,6 +62,8 @@ fn each_way_to_add_data_is_refused() {
         "XADD {a:new} * f v",
         "XGROUP CREATE a:new g 0 MKSTREAM",
         "XSCHEDULE ADD a:s DELAY 5 f v",
+        "XIDMPRECORD a:s producer key 1",
+        "XKEYFIELD a:s f",
         "XSCHEDULE REPEAT a:s often EVERY 1000 f v",
         "XADD b:s * f v; XADD a:s * f v",
     ] {
@@ -64,6 +73,9 @@ fn each_way_to_add_data_is_refused() {
         "SET a:k v",
         "MSET b:other v a:k v",
         "HSET a:h g v",
+        "HEXPIRE a:h 100 FIELDS 1 f",
+        "HGETEX a:h EX 100 FIELDS 1 f",
+        "COPY a:s a:copy",
         "RENAME b:k a:k",
         "RENAME b:s a:moved",
         "SMOVE b:set a:set x",
@@ -81,7 +93,8 @@ fn each_way_to_add_data_is_refused() {
 #[test]
 fn a_team_at_its_quota_can_finish_its_work_and_get_out() {
     let mut node = full(
-        "XGROUP CREATE a:s g 0 MKSTREAM; XGROUP POLICY a:s g DEADLETTER a:dead; XADD a:s 1 f v; XADD a:s 2 f v; SET a:n 1; \
+        "XGROUP CREATE a:s g 0 MKSTREAM; XGROUP POLICY a:s g DEADLETTER a:dead; XGROUP CREATECONSUMER a:s g ada; \
+         XADD a:s 1 f v; XADD a:s 2 f v; SET a:n 1; \
          XSCHEDULE ADD a:s DELAY 1000 f v; XSCHEDULE REPEAT a:s often EVERY 1000 f v",
     );
     node.run("INCR a:n; EXPIRE a:n 100; XREADGROUP GROUP g ada STREAMS a:s >; XACK a:s g 1");
@@ -122,7 +135,8 @@ fn each_limit_refuses_only_what_it_counts() {
     let mut node = Node::new();
     node.run("XQUOTA SET a: MAXKEYS 2; XADD a:s * f v; SET a:k v; XADD a:s * f v; APPEND a:k more; RENAME a:k a:j");
     assert_eq!([refusal(&mut node, "SET a:k v"), refusal(&mut node, "XADD a:t * f v")], ["OOM", "FULL"]);
-    node.run("XQUOTA SET a: MAXMEMORY 1; XADD a:t * f v");
+    node.run("XQUOTA SET a: MAXMEMORY 1; XADD a:s * f v");
+    assert_eq!([refusal(&mut node, "XADD a:t * f v"), refusal(&mut node, "XADD a:s IDMP p k * f v")], ["FULL"; 2]);
     assert_eq!([refusal(&mut node, "SET a:k v"), refusal(&mut node, "XSCHEDULE ADD a:s DELAY 9 f v")], ["OOM", "FULL"]);
     node.run("XQUOTA DEL a:; SET a:k v");
 }
@@ -147,18 +161,17 @@ fn a_prefix_that_would_mislead_is_refused() {
     assert_eq!(node.state.quotas().count(), 1);
 }
 
-fn with_many_keys(count: usize) -> Node {
-    let mut node = Node::new();
+fn add_keys(node: &mut Node, count: usize) {
     for first in (0..count).step_by(100) {
         let pairs: Vec<_> = (first..first + 100).map(|n| format!("a:many{n} v")).collect();
         node.run(&format!("MSET {}", pairs.join(" ")));
     }
-    node
 }
 
 #[test]
 fn a_new_quota_counts_in_steps_and_continues_after_a_restart() {
-    let mut node = with_many_keys(QUOTA_COUNTED_KEYS_MAX * 5 / 2);
+    let mut node = Node::new();
+    add_keys(&mut node, QUOTA_COUNTED_KEYS_MAX * 5 / 2);
     node.run("XQUOTA SET a: MAXKEYS 1");
     for expected in [(2_000, true), (4_000, true), (5_000, false)] {
         assert_eq!((info(&node).usage.keys, info(&node).is_counting), expected);
@@ -169,7 +182,7 @@ fn a_new_quota_counts_in_steps_and_continues_after_a_restart() {
 }
 
 /// `$` is a key, and `#` a value.
-const REQUESTS: [&str; 28] = [
+const REQUESTS: [&str; 40] = [
     "XADD $ * f #",
     "XADD $ * f #",
     "XADD $ MAXLEN 2 * f #",
@@ -177,6 +190,18 @@ const REQUESTS: [&str; 28] = [
     "XGROUP CREATE $ g 0 MKSTREAM",
     "XGROUP POLICY $ g DEADLETTER $ MAXWAIT 20",
     "XREADGROUP GROUP g ada STREAMS $ >",
+    "XREADGROUP GROUP g # COUNT 1 STREAMS $ >",
+    "XGROUP CREATE $ # 0",
+    "XGROUP DESTROY $ g",
+    "XGROUP DELCONSUMER $ g ada",
+    "XGROUP SETID $ g 0",
+    "XGROUP POLICY $ g LEASE 100 FAIRBY f LOOKAHEAD 1",
+    "XAUTOCLAIM $ g # 0 0",
+    "XADD $ IDMP p # * f v",
+    "XKEYFIELD $ f",
+    "COPY $ a:copy REPLACE",
+    "SMOVE $ $ #",
+    "RPOPLPUSH $ $",
     "XSCHEDULE ADD $ DELAY 30 f #",
     "XSCHEDULE ADD $ NAME n DELAY 90 f #",
     "XSCHEDULE REPEAT $ often EVERY 1000 f #",
@@ -214,12 +239,16 @@ fn the_usage_equals_a_recount_after_any_requests_restarts_and_undos() {
     let (mut refused, mut undone, mut while_counting) = (0, 0, 0);
     for seed in 0..24 {
         let random = &mut Random::new(seed);
-        let mut node = with_many_keys(if seed % 8 == 0 { QUOTA_COUNTED_KEYS_MAX * 3 / 2 } else { 0 });
+        let mut node = Node::following(if seed % 3 == 1 { Rules::V0_7 } else { Rules::NEWEST });
+        add_keys(&mut node, if seed % 8 == 0 { QUOTA_COUNTED_KEYS_MAX * 3 / 2 } else { 0 });
         for step in 0..500 {
+            if step == 250 {
+                finish_upgrade(&mut node);
+            }
             let (db, prefix) = (u8::from(random.once_in(5)), random.pick(&["a:", "b:"]));
             match random.below(200) {
                 0..8 => {
-                    let limit = random.pick(&["MAXBYTES 4000", "MAXMEMORY 900", "MAXKEYS 3", "MAXKEYS 9000"]);
+                    let limit = random.pick(&["MAXBYTES 5000", "MAXMEMORY 2500", "MAXKEYS 3", "MAXKEYS 9000"]);
                     node.run(&format!("XQUOTA DEL {prefix}; XQUOTA SET {prefix} {limit}"));
                 }
                 8 if 300 < step => drop(node.apply(command(db, random.pick(&["FLUSHDB", "FLUSHALL"])))),

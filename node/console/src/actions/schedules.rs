@@ -26,5 +26,5 @@ pub(super) fn parse(stream: StreamName, form: &Parameters, fields: Fields) -> Re
     };
     let no_overlap = form.get("no-overlap").map(GroupName::new).transpose();
     let no_overlap = no_overlap.map_err(|error| Failure::invalid(sentence(error)))?;
-    Ok(SetRecurring { stream, name: form.schedule("schedule-name")?, recurrence, fields, no_overlap })
+    Ok(SetRecurring { stream, name: form.schedule("schedule-name")?, recurrence, fields, no_overlap, declarer: None })
 }

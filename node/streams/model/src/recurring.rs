@@ -41,7 +41,7 @@ impl Model {
 
     /// XSCHEDULE REPEAT.
     pub(crate) fn set_recurring(&mut self, index: u64, command: &SetRecurring) -> Step<RecurringSet> {
-        let SetRecurring { stream, name, recurrence, fields, no_overlap } = command.clone();
+        let SetRecurring { stream, name, recurrence, fields, no_overlap, declarer } = command.clone();
         if let Some(group) = &no_overlap {
             self.group(&stream, group)?;
         }
@@ -61,6 +61,7 @@ impl Model {
             last: None,
             counters,
             before_triggers: None,
+            user: None,
         };
         if let Some((_, old)) = &old {
             new = Recurring { recurrence: new.recurrence, no_overlap: new.no_overlap, ..old.clone() };
@@ -71,7 +72,9 @@ impl Model {
         let due_ms = (!new.is_paused).then_some(new.due_ms);
         let changed = old != Some((fields.clone(), new.clone()));
         self.corners.reach_if(!changed, "recurring: declared again");
-        if changed {
+        // The model has no sizes, so a log must reach no write rate.
+        if changed || new.user.is_none() && declarer.is_some() {
+            new.user = declarer.map(|declarer| declarer.user).or(new.user);
             stream.recurring.insert(name, (fields, new));
             stream.last_change_index = index;
         }

@@ -89,6 +89,7 @@ pub use defaults::{Setting, SettingChange};
 pub use fire_timers::DeliveriesFired;
 pub use import::ImportStep;
 pub use nack::NackMode;
+pub use named_schedules::Declarer;
 pub use query::{Found, QueryPlan, ReadFrom, ReadStreams, StreamRead};
 pub use read_group::payloads::{DeliveredEntry, DeliveryLost};
 pub use read_group::{Delivery, GroupRead, GroupReadFrom, Redelivery};

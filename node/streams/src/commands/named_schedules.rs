@@ -6,6 +6,7 @@ use super::append::NewId;
 use super::common::apply::{Apply, Context, Stop};
 use super::schedule::{RunScheduled, check_name};
 use crate::encoding::digest::Summary;
+use crate::state::State;
 use crate::stream::append::FieldsFrom;
 use crate::stream::recurring::{Recurring, TICK_FIELDS, tick_fields};
 use crate::stream::schedule::{Named, Schedule};
@@ -58,6 +59,38 @@ pub struct SetRecurring {
     /// See [`Recurring::no_overlap`]. The group must exist, or a misspelt name would have no effect.
     #[n(4)]
     pub no_overlap: Option<GroupName>,
+    /// The node sets it from [`VERSION_0_8`](crate::levels::VERSION_0_8) on, with [`Command::declared_by`](crate::Command::declared_by).
+    #[n(5)]
+    pub declarer: Option<Declarer>,
+}
+
+/// The user who declares a recurring schedule. Ticks need no request, so the write rate must bound them in advance.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub struct Declarer {
+    #[n(0)]
+    pub user: String,
+    /// The bytes per second that all recurring schedules of the user may append. `None`: no limit.
+    #[n(1)]
+    pub max_write_rate: Option<u64>,
+}
+
+impl SetRecurring {
+    /// Refuses a declaration that raises the rate of its user's schedules, if that is too high afterwards.
+    fn check_rate(&self, new: &Named, context: &Context<'_>) -> Result<(), Refusal> {
+        let Some(Declarer { user, max_write_rate: Some(max) }) = &self.declarer else { return Ok(()) };
+        let own_rate = |named: &Named| named.rate(&self.name).filter(|(of, _)| of == user).map_or(0, |(_, rate)| rate);
+        let old = schedule_of(&self.stream, context).and_then(|schedule| schedule.named().get(&self.name));
+        let before = context.state.keyspace.tick_rate(user);
+        let after = (before + own_rate(new)).saturating_sub(old.map_or(0, own_rate));
+        if after <= before.max(*max) {
+            return Ok(());
+        }
+        let problem = format!(
+            "the recurring schedules of the user {user:?} would append {after} bytes per second, but its max-write-rate is {max}; \
+             use longer intervals or smaller entries, or delete schedules"
+        );
+        Err(Refusal::invalid("schedule", problem))
+    }
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
@@ -100,7 +133,7 @@ impl Apply for SetRecurring {
         }
         let (now_ms, schedule) = (context.unix_ms(), schedule_of(&self.stream, context));
         let (recurrence, no_overlap) = (self.recurrence.clone(), self.no_overlap.clone());
-        let (recurring, changed) = match schedule.and_then(|schedule| schedule.named().get(&self.name)) {
+        let (mut recurring, changed) = match schedule.and_then(|schedule| schedule.named().get(&self.name)) {
             None => (Recurring::new(recurrence, no_overlap, now_ms), true),
             Some(Named::Once(_)) => {
                 return Err(Refusal::invalid("name", "belongs to an entry that waits; delete that first").into());
@@ -115,10 +148,17 @@ impl Apply for SetRecurring {
             }
         };
         let reply = RecurringSet { changed, due_ms: if recurring.is_paused { None } else { Some(recurring.due_ms) } };
-        if !changed {
+        // A schedule from an earlier version gets its user when a program declares it again.
+        if !changed && (recurring.user.is_some() || self.declarer.is_none()) {
             return Ok(reply);
         }
+        if let Some(declarer) = &self.declarer {
+            recurring.user = Some(declarer.user.clone());
+        }
         let named = Named::Recurring(self.fields.clone(), Box::new(recurring));
+        if changed {
+            self.check_rate(&named, context)?;
+        }
         let (added, removed) = (named.size(&self.name), schedule.map_or(0, |it| it.size_of_named(&self.name)));
         schedule.map_or(Ok(()), |schedule| schedule.check_space(added, removed))?;
         let total_bytes = context.state.keyspace.scheduled_bytes() + added - removed;
@@ -191,6 +231,14 @@ pub struct ScheduleTriggered {
     /// The id of the appended entry.
     #[n(0)]
     pub id: EntryId,
+}
+
+impl TriggerSchedule {
+    /// The size of the name, and of the fields of a recurring schedule with that name.
+    pub fn entry_bytes(&self, state: &State) -> usize {
+        let found = state.keyspace.stream(&self.stream).and_then(|it| it.schedule.as_ref()?.recurring(&self.name));
+        self.byte_len() + found.map_or(0, |(fields, _)| fields.byte_len())
+    }
 }
 
 impl Apply for TriggerSchedule {

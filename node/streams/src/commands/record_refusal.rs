@@ -95,7 +95,8 @@ impl State {
         if self.rules() < Rules::V0_6 {
             return false;
         }
-        if command.operations().any(|operation| operation.reached_quota(&self.keyspace).is_some()) {
+        let is_at_quota = |operation| (self.rule_set().reached_quota)(operation, &self.keyspace).is_some();
+        if !self.keyspace.quotas().is_empty() && command.operations().any(is_at_quota) {
             return true;
         }
         let mut previous = None;

@@ -12,6 +12,7 @@ mod groups;
 mod history;
 mod look_ahead_0_4;
 mod look_ahead_0_5;
+mod quotas;
 mod read_group;
 mod request_keys;
 mod rows;
@@ -41,7 +42,13 @@ impl State {
     }
 }
 
-const V0_7: RuleSet = RuleSet::CURRENT;
+const V0_7: RuleSet = RuleSet {
+    checked_by_quota: quotas::checked,
+    takes_work: quotas::takes_work,
+    reached_quota: quotas::reached,
+    exceeded_part: quotas::exceeded_part,
+    ..RuleSet::CURRENT
+};
 
 const V0_6: RuleSet = RuleSet {
     apply: commands::apply,

@@ -5,6 +5,7 @@ use std::num::NonZeroU64;
 use super::object::Object;
 use crate::encoding::freeze::{Frozen, Piece};
 use crate::quotas::Quotas;
+use crate::stream::tick_rates::TickRates;
 use crate::types::cow_map::CowSet;
 
 /// What a changed object adds to the dirty bytes, besides its name and the rows of its parts: its head, and the memory that
@@ -38,6 +39,10 @@ pub(super) struct Changes {
     pub(super) may_have_capacities: bool,
     /// Objects whose timers must be updated at the end of the current log entry.
     pub(super) unscheduled: Vec<u64>,
+    /// Objects with a quota that the current log entry may have changed.
+    pub(super) opened_with_quota: Vec<u64>,
+    /// What the recurring schedules of all streams append.
+    pub(super) tick_rates: TickRates,
 }
 
 /// The pieces that a freeze has taken. Only the original state writes checkpoints, so a clone has only the number of the earlier ones.
@@ -87,6 +92,9 @@ impl Changes {
             self.dirty.insert(object.info.incarnation);
             self.earlier_bytes += object.freeable_bytes();
         }
+        if object.counted_usage.is_some() && self.opened_with_quota.last() != Some(&object.info.incarnation) {
+            self.opened_with_quota.push(object.info.incarnation);
+        }
     }
 
     /// Must be called after the command at log index `index` has changed an object.
@@ -116,7 +124,8 @@ impl Changes {
     }
 
     pub(super) fn count_scheduled(&mut self, object: &mut Object) {
-        if let Some(schedule) = &object.stream.schedule {
+        if let Some(schedule) = &mut object.stream.schedule {
+            schedule.count_rates(&mut self.tick_rates);
             let before = std::mem::replace(&mut object.scheduled_bytes, schedule.bytes() as u32);
             self.scheduled_bytes = self.scheduled_bytes + u64::from(object.scheduled_bytes) - u64::from(before);
         }
@@ -133,6 +142,9 @@ impl Changes {
             self.earlier_bytes += object.freeable_bytes();
         }
         self.scheduled_bytes -= u64::from(object.scheduled_bytes);
+        if let Some(schedule) = &object.stream.schedule {
+            schedule.uncount_rates(&mut self.tick_rates);
+        }
     }
 
     /// The number of the next freeze. It is not 0, which saves a word in each object.

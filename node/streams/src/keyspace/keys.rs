@@ -75,7 +75,7 @@ impl Keyspace {
         self.changes.open(object);
         object.renamed.get_or_insert_default().note(from);
         object.leave_quota(&mut self.values.quotas);
-        object.quota_bytes = 0;
+        object.counted_usage = None;
         object.info.key = to.clone();
         self.changes.touch(object, index, &mut self.values.quotas);
         self.unlink(from);

@@ -99,6 +99,11 @@ impl Keyspace {
         self.changes.scheduled_bytes
     }
 
+    /// The bytes per second that the recurring schedules of a user append.
+    pub(crate) fn tick_rate(&self, user: &str) -> u64 {
+        self.changes.tick_rates.of(user)
+    }
+
     #[inline]
     fn incarnation(&self, key: &Key) -> Option<u64> {
         self.names.get(key).copied()

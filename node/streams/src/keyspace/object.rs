@@ -8,6 +8,7 @@ use crate::stream::Stream;
 use crate::stream::rows::StreamKey;
 use crate::types::key_info::{KeyInfo, Properties};
 use crate::types::names::Key;
+use crate::types::quota::Usage;
 use crate::types::value_type::ValueType;
 
 #[derive(Debug, Clone)]
@@ -20,8 +21,8 @@ pub(crate) struct Object {
     pub(super) counted_bytes: u64,
     /// What it adds to the size of all scheduled entries; at most [`SCHEDULED_BYTES_MAX`](crate::limits::SCHEDULED_BYTES_MAX).
     pub(super) scheduled_bytes: u32,
-    /// The bytes that its quota has counted for it; 0 for a new stream. It is outdated while no quota has counted the stream.
-    pub(super) quota_bytes: u64,
+    /// What its quota has counted for it; `None` for a new stream. It means nothing while no quota has counted the stream.
+    pub(super) counted_usage: Option<Box<Usage>>,
     /// The deadline of its timer; `None`: it has none.
     pub(super) timer_ms: Option<u64>,
     /// How often its timer has fired without effect since the last change.
@@ -53,7 +54,7 @@ impl Object {
             dirty_for: None,
             counted_bytes: 0,
             scheduled_bytes: 0,
-            quota_bytes: 0,
+            counted_usage: None,
             timer_ms: None,
             idle_firings: 0,
             renamed: None,

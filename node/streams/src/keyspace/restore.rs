@@ -270,7 +270,6 @@ impl KeyspaceBuilder {
             let Some(object) = object_mut(&mut self.keyspace.objects, incarnation) else { continue };
             object.stream.entries.finish_restore().map_err(|error| in_stream(object, &error))?;
             self.keyspace.changes.count_scheduled(object);
-            object.quota_bytes = object.quota_usage().bytes;
             object.schedule(timers, now_ms, offset, &mut Vec::new());
         }
         self.keyspace.values = self.values.finish().map_err(|error| error.to_string())?;

@@ -173,7 +173,9 @@ impl State {
             };
             tasks.extend(planner.tasks_for_records());
             let mut uploads = planner.uploads();
-            for (name, group) in object.stream.groups.iter().filter(|_| Rules::V0_6 <= self.rules()) {
+            let may_look_ahead =
+                Rules::V0_6 <= self.rules() && !self.keyspace.lacks_room_for_deliveries(&object.info.key);
+            for (name, group) in object.stream.groups.iter().filter(|_| may_look_ahead) {
                 let count = uploads.len();
                 uploads.retain(|plan| !planner.must_look_ahead(group, plan.range));
                 tasks.extend(

@@ -1,10 +1,10 @@
 //! The quotas and their usage.
 
-use crate::quotas::{Position, matched_part};
+use crate::quotas::Position;
 use crate::state::State;
 use crate::types::blob::Blob;
 use crate::types::names::StreamName;
-use crate::types::quota::{Quota, QuotaInfo, QuotaLimit, QuotaReached, QuotaUsage};
+use crate::types::quota::{Quota, QuotaInfo, QuotaLimit, QuotaReached, Usage};
 
 impl State {
     /// In byte order of their prefixes.
@@ -25,8 +25,8 @@ impl State {
     /// The quota of a stream, if it refuses new values and scheduled entries for lack of memory.
     pub fn full_memory_quota(&self, stream: &StreamName) -> Option<QuotaReached> {
         let (prefix, state) = self.keyspace.quotas().find(stream.as_bytes())?;
-        let value = state.row.quota.max_memory_bytes.filter(|max| *max <= state.usage.memory_bytes)?;
-        Some(QuotaReached { prefix: prefix.clone(), limit: QuotaLimit::Memory, value, stream: None })
+        let value = state.row.quota.max_memory_bytes.filter(|max| *max <= state.usage.total.memory_bytes)?;
+        Some(QuotaReached::new(prefix, QuotaLimit::Memory, value))
     }
 
     /// The quota that refuses appends to an existing stream.
@@ -36,14 +36,15 @@ impl State {
             return None;
         }
         let (prefix, state) = self.keyspace.quotas().find(stream.as_bytes())?;
-        let value = state.row.quota.max_bytes.filter(|max| *max <= state.usage.bytes)?;
-        Some(QuotaReached { prefix: prefix.clone(), limit: QuotaLimit::Bytes, value, stream: Some(stream.clone()) })
+        let value = state.row.quota.max_bytes.filter(|max| *max <= state.usage.total.bytes)?;
+        Some(QuotaReached { stream: Some(stream.clone()), ..QuotaReached::new(prefix, QuotaLimit::Bytes, value) })
     }
 
     /// Compares the usage that each quota reports with a recount, and describes the first difference. It visits all keys, so it is
     /// only for tests.
     pub fn verify_quotas(&self) -> Result<(), String> {
-        for QuotaInfo { prefix, usage, .. } in self.quotas().filter(|info| !info.is_counting) {
+        for QuotaInfo { prefix, .. } in self.quotas().filter(|info| !info.is_counting) {
+            let usage = self.keyspace.quotas().get(&prefix).map(|state| state.usage).unwrap_or_default();
             let counted = self.recount(&prefix);
             if counted != usage {
                 return Err(format!("the quota for {prefix:?} reports {usage:?}, but its keys have {counted:?}"));
@@ -52,9 +53,8 @@ impl State {
         Ok(())
     }
 
-    fn recount(&self, prefix: &[u8]) -> QuotaUsage {
-        let all = self.keyspace.usages_from(Position::FIRST);
-        let matching = all.filter(|(_, name, _)| matched_part(name).starts_with(prefix));
-        matching.fold(QuotaUsage::default(), |sum, (_, _, usage)| sum + usage)
+    fn recount(&self, prefix: &[u8]) -> Usage {
+        let matching = self.keyspace.usages_from(Position::FIRST, prefix).filter_map(|(_, usage)| usage);
+        matching.fold(Usage::default(), |sum, usage| sum + usage)
     }
 }

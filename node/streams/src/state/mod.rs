@@ -141,6 +141,9 @@ impl State {
         if self.rules() < rules {
             self.keyspace.values.set_limits(&[]);
             self.stored_rules = (Rules::V0_4 < rules).then_some(rules);
+            if Rules::V0_8 <= rules {
+                self.keyspace.count_everything();
+            }
         }
     }
 

@@ -10,6 +10,7 @@ use crate::cluster::users::Users;
 use crate::encoding::codec::DecodeError;
 use crate::encoding::row::{RowError, RowKey, RowKind};
 use crate::keyspace::restore::KeyspaceBuilder;
+use crate::types::rules::Rules;
 
 /// Why a state cannot be built from rows.
 #[derive(Debug, thiserror::Error)]
@@ -69,7 +70,8 @@ impl Builder {
     }
 
     fn finish(self) -> Result<State, String> {
-        let Builder { mut state, keyspace } = self;
+        let Builder { mut state, mut keyspace } = self;
+        keyspace.quotas.counts_everything = Some(Rules::V0_8) <= state.stored_rules;
         let offset = state.time_offset();
         state.keyspace = keyspace.finish(&mut state.timers, state.meta.clock_ms, offset)?;
         state.keyspace.values.configured_bytes_max = state.meta.value_memory_bytes_max;

@@ -11,6 +11,7 @@ use crate::types::names::GroupName;
 impl Stream {
     /// Removes a group without its rows, of which only the head depends on the stream. The same command must delete this stream.
     pub(crate) fn take_group(&mut self, name: &GroupName) -> Option<Group> {
+        self.open_for_quota(name);
         let mut group = Arc::unwrap_or_clone(self.groups.remove(name)?);
         self.group_changes.get_or_insert_default().bytes -= std::mem::take(&mut group.counted_bytes);
         group.mark_head();

@@ -25,9 +25,11 @@ mod retention;
 pub(crate) mod rows;
 pub(crate) mod schedule;
 pub(crate) mod settings;
+pub(crate) mod tick_rates;
 pub(crate) mod trim;
 mod trimmed_unread;
 mod unfinished_index;
+mod usage;
 
 use std::sync::Arc;
 
@@ -38,6 +40,7 @@ use self::group::Group;
 use self::producers::{NO_PRODUCERS, Producers};
 use self::schedule::Schedule;
 use self::unfinished_index::UnfinishedIndex;
+use self::usage::GroupsUsage;
 use crate::types::blob::Blob;
 use crate::types::capacity::Capacity;
 use crate::types::cow_map::{CowMap, CowSet};
@@ -85,6 +88,7 @@ struct GroupChanges {
 struct Tracking {
     finished: Option<Finished>,
     unfinished: Option<UnfinishedIndex>,
+    usage: Option<GroupsUsage>,
     /// The groups that may have a filter.
     filtering: CowSet<GroupName>,
     /// Groups that were deleted since the last freeze.
@@ -211,6 +215,7 @@ impl Stream {
             self.group_changes.get_or_insert_default().open = Some(name.clone());
             self.dirty_groups.insert(name.clone());
         }
+        self.open_for_quota(name);
         let group = Arc::make_mut(self.groups.get_mut(name)?);
         if group.policy().is_some() {
             self.timers.get_or_insert_default().note_change(name);
@@ -290,12 +295,14 @@ impl Stream {
         self.dirty_groups.insert(name.clone());
         count_group(&mut self.group_changes.get_or_insert_default().bytes, &name, &mut group);
         self.note_new_group(&group);
+        self.open_for_quota(&name);
         self.groups.insert(name.clone(), Arc::new(group));
         self.index_group(&name);
     }
 
     /// Deletes a group; false if it does not exist.
     pub(crate) fn delete_group(&mut self, name: &GroupName) -> bool {
+        self.open_for_quota(name);
         let Some(group) = self.groups.remove(name) else { return false };
         self.group_changes.get_or_insert_default().bytes -= group.counted_bytes;
         self.note_deleted_group(&group);

@@ -9,7 +9,7 @@ use super::idempotency::{IdempotencyKey, ProducerId};
 use crate::encoding::codec::DecodeError;
 use crate::encoding::freeze::Piece;
 use crate::encoding::row::{RowKind, row_kind};
-use crate::limits::IDEMPOTENCY_PAGE_KEYS;
+use crate::limits::{IDEMPOTENCY_KEY_MEMORY_BYTES, IDEMPOTENCY_PAGE_KEYS};
 use crate::types::cow_map::{CowMap, CowSet};
 use crate::types::entry_id::EntryId;
 
@@ -42,6 +42,8 @@ pub(crate) struct Producers {
     by_producer: CowMap<ProducerId, Keys>,
     /// Entry and number of each key: the order in which they expire.
     by_id: CowSet<(EntryId, u64)>,
+    /// What a quota counts for the keys.
+    memory_bytes: u64,
     /// Pages that changed since the last freeze, including deleted ones.
     dirty: CowSet<u64>,
     /// The approximate size of those pages.
@@ -74,6 +76,10 @@ pub(crate) struct Record {
 const OVERHEAD_BYTES: u64 = 20;
 
 impl Record {
+    fn memory_bytes(&self) -> u64 {
+        IDEMPOTENCY_KEY_MEMORY_BYTES + (self.producer.as_bytes().len() + self.key.as_bytes().len()) as u64
+    }
+
     fn stored_bytes(&self) -> u64 {
         OVERHEAD_BYTES + (self.producer.as_bytes().len() + self.key.as_bytes().len()) as u64
     }
@@ -94,6 +100,7 @@ impl Producers {
             records: CowMap::new(),
             by_producer: CowMap::new(),
             by_id: CowSet::new(),
+            memory_bytes: 0,
             dirty: CowSet::new(),
             dirty_bytes: 0,
         }
@@ -107,6 +114,11 @@ impl Producers {
     /// Number of keys.
     pub(crate) fn keys(&self) -> usize {
         self.records.len()
+    }
+
+    /// What a quota counts for the keys.
+    pub(crate) fn memory_bytes(&self) -> u64 {
+        self.memory_bytes
     }
 
     pub(crate) fn counters(&self) -> ProducerCounters {
@@ -184,6 +196,7 @@ impl Producers {
         self.by_id.insert((record.id, number));
         self.mark_dirty(page_of(number));
         self.dirty_bytes += record.stored_bytes();
+        self.memory_bytes += record.memory_bytes();
         self.records.insert(number, record);
         is_new
     }
@@ -198,6 +211,7 @@ impl Producers {
             }
         }
         self.by_id.remove(&(record.id, number));
+        self.memory_bytes -= record.memory_bytes();
         if !self.mark_dirty(page_of(number)) {
             self.dirty_bytes -= record.stored_bytes();
         }

@@ -32,6 +32,9 @@ pub struct Recurring {
     /// With `no_overlap`: the entry that was the last one before the triggers since the last tick. It may still be unfinished.
     #[n(7)]
     pub before_triggers: Option<EntryId>,
+    /// The user for whose write rate the ticks count. `None`: it was last declared before feature level 14.
+    #[n(8)]
+    pub user: Option<String>,
 }
 
 /// The last entry that a schedule has appended.
@@ -73,6 +76,7 @@ impl Recurring {
             last: None,
             counters,
             before_triggers: None,
+            user: None,
         }
     }
 

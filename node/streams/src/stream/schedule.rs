@@ -9,11 +9,12 @@ use minicbor::{Decode, Encode};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::recurring::Recurring;
+use super::tick_rates::TickRates;
 use crate::encoding::codec;
 use crate::encoding::freeze::Piece;
 use crate::encoding::row::row_kind;
 use crate::encoding::tracked::{RowValue, TrackedMap};
-use crate::limits::{KEPT_ENTRY_BYTES, SCHEDULED_BYTES_MAX};
+use crate::limits::{KEPT_ENTRY_BYTES, SCHEDULED_BYTES_MAX, TICK_OVERHEAD_BYTES};
 use crate::types::cow_map::{CowMap, CowSet};
 use crate::types::entry::Fields;
 use crate::types::entry_id::EntryId;
@@ -55,6 +56,10 @@ pub(crate) struct Schedule {
     added: u64,
     /// The exclusive or of the [hashes](Named::declaration_hash) of the names.
     declarations_hash: u64,
+    /// The sums of the [rates](Named::rate) of the names.
+    rates: TickRates,
+    /// If those have changed since [`Schedule::count_rates`]: what the key space has counted.
+    counted_rates: Option<TickRates>,
 }
 
 impl RowValue for Fields {
@@ -75,6 +80,15 @@ impl Named {
     /// What it adds to the size of a schedule, besides the entry of a ticket.
     pub(crate) fn size(&self, name: &ScheduleName) -> u64 {
         KEPT_ENTRY_BYTES + name.as_bytes().len() as u64 + self.stored_bytes()
+    }
+
+    /// The user of a recurring schedule, and the bytes per second that it appends at most. A pause does not lower that, because a
+    /// user could otherwise resume each of many schedules just for its tick.
+    pub(crate) fn rate(&self, name: &ScheduleName) -> Option<(&str, u64)> {
+        let Named::Recurring(fields, recurring) = self else { return None };
+        let user = recurring.user.as_deref()?;
+        let bytes = TICK_OVERHEAD_BYTES + (fields.byte_len() + name.as_bytes().len()) as u64;
+        Some((user, (bytes * 1_000).div_ceil(recurring.recurrence.shortest_interval_ms().max(1))))
     }
 
     /// A hash of what clients have set for a recurring schedule; 0 for a ticket. The log contains it, so its inputs must not change.
@@ -216,6 +230,7 @@ impl Schedule {
     /// Sets or removes what a name stands for, and returns the previous value. The entry of a ticket stays.
     pub(crate) fn set_named(&mut self, name: &ScheduleName, named: Option<Named>) -> Option<Named> {
         let old = self.named.set(name.clone(), named.clone());
+        self.replace_rate(old.as_ref().and_then(|it| it.rate(name)), named.as_ref().and_then(|it| it.rate(name)));
         if let Some(old) = &old {
             self.bytes -= old.size(name);
             self.declarations_hash ^= old.declaration_hash(name);
@@ -232,6 +247,33 @@ impl Schedule {
             self.index_named(name, named);
         }
         old
+    }
+
+    fn replace_rate(&mut self, old: Option<(&str, u64)>, new: Option<(&str, u64)>) {
+        if old == new {
+            return;
+        }
+        self.counted_rates.get_or_insert_with(|| self.rates.clone());
+        if let Some((user, rate)) = old {
+            self.rates.subtract(user, rate);
+        }
+        if let Some((user, rate)) = new {
+            self.rates.add(user, rate);
+        }
+    }
+
+    /// Updates the sums of all streams after a change.
+    pub(crate) fn count_rates(&mut self, sums: &mut TickRates) {
+        if let Some(counted) = self.counted_rates.take() {
+            counted.iter().for_each(|(user, rate)| sums.subtract(user, rate));
+            self.rates.iter().for_each(|(user, rate)| sums.add(user, rate));
+        }
+    }
+
+    /// Updates those sums when the stream is deleted.
+    pub(crate) fn uncount_rates(&self, sums: &mut TickRates) {
+        let counted = self.counted_rates.as_ref().unwrap_or(&self.rates);
+        counted.iter().for_each(|(user, rate)| sums.subtract(user, rate));
     }
 
     fn index_named(&mut self, name: &ScheduleName, named: &Named) {
@@ -276,6 +318,7 @@ impl Schedule {
 
     /// Adds a name from its row.
     pub(crate) fn restore_named(&mut self, name: ScheduleName, named: Named) {
+        self.replace_rate(None, named.rate(&name));
         self.index_named(&name, &named);
         self.named.restore(name, named);
     }

@@ -24,14 +24,52 @@ pub struct Quota {
 /// What some keys use.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode)]
 pub struct QuotaUsage {
-    /// The size of the values, the scheduled entries, and the streams without their offloaded entries.
+    /// The size of the values, and of the streams with all that belongs to them except their offloaded entries.
     #[n(0)]
     pub bytes: u64,
-    /// The part that stays in memory: the values and the scheduled entries.
+    /// The part that stays in memory: all but the entries of streams and their indexes.
     #[n(1)]
     pub memory_bytes: u64,
     #[n(2)]
     pub keys: u64,
+}
+
+/// A usage, and how much of its bytes and of its memory belongs to the parts that have their own reserves.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) struct Usage {
+    pub(crate) total: QuotaUsage,
+    /// See [`QuotaPart::Groups`].
+    pub(crate) group_bytes: u64,
+    /// See [`QuotaPart::Deliveries`].
+    pub(crate) delivery_bytes: u64,
+    /// The reasons of failures, and what groups remember about their partitions. It needs no reserve, because only deliveries add to it.
+    pub(crate) notes: QuotaUsage,
+}
+
+/// Each part of the usage has its own reserve above a limit, so that results cannot take the room that workers need to read.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
+#[cbor(index_only)]
+pub enum QuotaPart {
+    /// Values, entries, schedules and idempotency keys.
+    #[n(0)]
+    Data,
+    /// Groups with their policies and consumers.
+    #[n(1)]
+    Groups,
+    /// Pending and waiting entries.
+    #[n(2)]
+    Deliveries,
+}
+
+/// What each part adds to the number to which one limit applies.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
+pub(crate) struct Parts {
+    #[n(0)]
+    data: u64,
+    #[n(1)]
+    groups: u64,
+    #[n(2)]
+    deliveries: u64,
 }
 
 /// A field of [`Quota`].
@@ -73,6 +111,9 @@ pub struct QuotaReached {
     /// Clients get the error of a full stream for this stream. `None`: they get the error for a lack of memory.
     #[n(3)]
     pub stream: Option<StreamName>,
+    /// The part that has used up its reserve. `None`: the data.
+    #[n(4)]
+    pub part: Option<QuotaPart>,
 }
 
 impl Quota {
@@ -130,6 +171,76 @@ impl Sub for QuotaUsage {
     }
 }
 
+impl Usage {
+    /// Bytes that stay in memory.
+    pub(crate) fn in_memory(bytes: u64) -> Usage {
+        QuotaUsage { bytes, memory_bytes: bytes, keys: 0 }.into()
+    }
+
+    /// Bytes that are only in the store.
+    pub(crate) fn stored(bytes: u64) -> Usage {
+        QuotaUsage { bytes, memory_bytes: 0, keys: 0 }.into()
+    }
+
+    pub(crate) fn parts(self, limit: QuotaLimit) -> Parts {
+        let (groups, deliveries) = match limit {
+            QuotaLimit::Bytes | QuotaLimit::Memory => (self.group_bytes, self.delivery_bytes),
+            QuotaLimit::Keys => (0, 0),
+        };
+        Parts {
+            data: self.total.of(limit).saturating_sub(groups + deliveries + self.notes.of(limit)),
+            groups,
+            deliveries,
+        }
+    }
+}
+
+impl From<QuotaUsage> for Usage {
+    fn from(total: QuotaUsage) -> Usage {
+        Usage { total, ..Usage::default() }
+    }
+}
+
+impl Add for Usage {
+    type Output = Self;
+
+    fn add(self, other: Self) -> Self {
+        Self {
+            total: self.total + other.total,
+            group_bytes: self.group_bytes + other.group_bytes,
+            delivery_bytes: self.delivery_bytes + other.delivery_bytes,
+            notes: self.notes + other.notes,
+        }
+    }
+}
+
+impl Sub for Usage {
+    type Output = Self;
+
+    fn sub(self, other: Self) -> Self {
+        Self {
+            total: self.total - other.total,
+            group_bytes: self.group_bytes.saturating_sub(other.group_bytes),
+            delivery_bytes: self.delivery_bytes.saturating_sub(other.delivery_bytes),
+            notes: self.notes - other.notes,
+        }
+    }
+}
+
+impl Parts {
+    pub(crate) fn of(self, part: QuotaPart) -> u64 {
+        match part {
+            QuotaPart::Data => self.data,
+            QuotaPart::Groups => self.groups,
+            QuotaPart::Deliveries => self.deliveries,
+        }
+    }
+
+    pub(crate) fn sum(self) -> u64 {
+        self.data + self.groups + self.deliveries
+    }
+}
+
 impl QuotaLimit {
     /// The name of the field.
     pub fn name(self) -> &'static str {
@@ -151,6 +262,10 @@ impl QuotaLimit {
 }
 
 impl QuotaReached {
+    pub(crate) fn new(prefix: &Blob, limit: QuotaLimit, value: u64) -> QuotaReached {
+        QuotaReached { prefix: prefix.clone(), limit, value, stream: None, part: None }
+    }
+
     /// The error for a Redis client.
     pub fn redis_error(&self) -> String {
         format!("{} {self}", if self.stream.is_some() { "FULL" } else { "OOM" })
@@ -159,10 +274,12 @@ impl QuotaReached {
 
 impl fmt::Display for QuotaReached {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let remedy = match self.limit {
-            QuotaLimit::Bytes => "data is trimmed or deleted",
-            QuotaLimit::Memory => "values or scheduled entries are deleted",
-            QuotaLimit::Keys => "keys are deleted",
+        let remedy = match (self.part, self.limit) {
+            (Some(QuotaPart::Groups), _) => "unused groups or consumers are deleted",
+            (Some(QuotaPart::Deliveries), _) => "pending entries are acknowledged",
+            (_, QuotaLimit::Bytes) => "data is trimmed or deleted",
+            (_, QuotaLimit::Memory) => "values or scheduled entries are deleted",
+            (_, QuotaLimit::Keys) => "keys are deleted",
         };
         let (prefix, unit) = (String::from_utf8_lossy(&self.prefix), self.limit.unit());
         write!(f, "the prefix {prefix:?} has reached its quota of {} {unit}; retry when {remedy}", self.value)

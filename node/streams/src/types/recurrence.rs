@@ -81,6 +81,18 @@ impl Recurrence {
         }
     }
 
+    /// The ticks are at least this many milliseconds apart on average. For a cron expression it follows from the text alone: only one
+    /// with several seconds fires more than once in a minute.
+    pub(crate) fn shortest_interval_ms(&self) -> u64 {
+        match self {
+            Recurrence::EveryMs(interval_ms) => *interval_ms,
+            Recurrence::Cron(cron) => match cron.expression.rsplit(' ').nth(5) {
+                Some(seconds) if !seconds.bytes().all(|byte| byte.is_ascii_digit()) => SECOND_MS,
+                _ => 60 * SECOND_MS,
+            },
+        }
+    }
+
     /// The first time after `after_ms` that can be a tick.
     pub(crate) fn due_after(&self, after_ms: u64) -> u64 {
         let step_ms = if let Recurrence::EveryMs(interval_ms) = self { *interval_ms } else { SECOND_MS };

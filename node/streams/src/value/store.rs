@@ -302,7 +302,7 @@ impl Values {
     fn count_for_quota(&mut self, db: u8, name: &Name, bytes_before: u64, bytes_after: u64) {
         if bytes_before != bytes_after {
             let (before, after) = (Self::quota_usage(db, bytes_before), Self::quota_usage(db, bytes_after));
-            self.quotas.count(&name.bytes, Position::Value(db, name.cursor), before, after);
+            self.quotas.count(&name.bytes, Position::Value(db, name.cursor), before.into(), after.into());
         }
     }
 

@@ -537,7 +537,7 @@ impl Generator {
                     }
                 };
                 let no_overlap = self.random.once_in(2).then_some(group);
-                SetRecurring { stream, name, recurrence, fields: self.fields(), no_overlap }.into()
+                SetRecurring { stream, name, recurrence, fields: self.fields(), no_overlap, declarer: None }.into()
             }
         }
     }

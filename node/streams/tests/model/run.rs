@@ -25,6 +25,8 @@ pub(crate) enum Event {
 
 /// The number of commands after which all streams are compared, not only those in the command.
 const COMPARE_ALL_EVERY: u64 = 16;
+/// The log index from which the state machine has a quota. The model has no sizes, and does not know it.
+const QUOTA_FROM_INDEX: u64 = 40;
 
 #[derive(Default)]
 pub(crate) struct Pair {
@@ -45,10 +47,17 @@ impl Pair {
             }
             Event::Restart => {
                 self.store.checkpoint(&mut self.core);
+                let quotas: Vec<_> = self.core.quotas().collect();
                 self.core = self.store.restore();
+                if !self.core.quotas().eq(quotas.iter().cloned()) {
+                    return Err(format!("a restart has changed the usage {quotas:?}"));
+                }
                 return compare::all(&self.model, &self.core, &self.store);
             }
         };
+        if QUOTA_FROM_INDEX <= self.index && self.core.quotas().next().is_none() {
+            self.set_quota()?;
+        }
         // Log indexes can have gaps.
         self.index += 1 + self.index % 2;
         let command = &proposal.command;
@@ -64,6 +73,7 @@ impl Pair {
         if may_be_undone && applied.outcome.is_err() && before != self.rows() {
             return Err("a batch that was refused left a trace in the rows".to_owned());
         }
+        self.core.verify_quotas()?;
         compare::applied(&self.model, &applied)?;
         compare::readers_are_woken(&could_read, &self.model, &applied)?;
         if let Command::Query(query) = command {
@@ -90,6 +100,16 @@ impl Pair {
 }
 
 impl Pair {
+    /// Gives one of the streams a quota that it never reaches, so that its usage can be compared with a recount.
+    fn set_quota(&mut self) -> Result<(), String> {
+        let quota = Some(Quota { max_bytes: Some(1 << 40), ..Quota::default() });
+        let command = SetQuota { prefix: "orders".into(), quota }.into();
+        let proposal = Proposal { at_ms: 0, request: None, command, bytes_max: 0, users_at: 0 };
+        self.index += 1;
+        let applied = self.core.apply(self.index, &proposal.encode(), &self.store, true);
+        applied.map(drop).map_err(|error| format!("the core failed: {error}"))
+    }
+
     /// All rows except the clock and the digest.
     fn rows(&self) -> Vec<(RowKey, Bytes)> {
         let mut rows = self.core.all_rows(&self.store).unwrap();

@@ -140,7 +140,7 @@ impl<'a> Context<'a> {
         let result = run(self);
         let full = self.full_streams.take().unwrap_or_default();
         if result.is_ok()
-            && let Some(refusal) = full.refusal(&self.state.keyspace, self.blocks)?
+            && let Some(refusal) = full.refusal(self.state, self.blocks)?
         {
             return Err(refusal.into());
         }
@@ -152,7 +152,7 @@ impl<'a> Context<'a> {
     pub(crate) fn note_full_streams(&mut self, operation: &Command) -> Result<(), BlockError> {
         let keyspace = &self.state.keyspace;
         if let Some(FullStreams { quotas: Some(quotas), .. }) = &mut self.full_streams {
-            quotas.note(operation, keyspace);
+            quotas.note(operation, self.state);
         }
         match &mut self.full_streams {
             // Streams become full by these without having been so at the start. An operator sends them, and not a worker.

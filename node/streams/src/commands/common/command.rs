@@ -422,6 +422,7 @@ impl Command {
             Command::SetDefaults(set) if set.defaults.as_ref().is_some_and(|it| it.is_of_0_7()) => levels::VERSION_0_7,
             Command::SetPolicy(set) if set.has_expiry() => levels::VERSION_0_7,
             Command::ScheduleEntry(schedule) if schedule.debounce.is_some() => levels::VERSION_0_7,
+            Command::SetRecurring(set) if set.declarer.is_some() => levels::VERSION_0_8,
             Command::FireTimers(fire) => fire.timers.iter().map(Timer::feature_level).max().unwrap_or_default(),
             Command::ChangeUsers(change) if change.set.iter().any(|it| it.limits.is_some()) => levels::VERSION_0_7,
             Command::ChangeUsers(change) if change.set.iter().any(|it| it.channels.is_some()) => levels::WITH_VALUES,

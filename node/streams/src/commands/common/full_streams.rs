@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 use super::quota_check::QuotaCheck;
 use crate::encoding::block::{BlockError, Blocks};
 use crate::keyspace::Keyspace;
+use crate::state::State;
 use crate::stream::Stream;
 use crate::types::capacity::CapacityLimit;
 use crate::types::names::StreamName;
@@ -75,7 +76,8 @@ impl FullStreams {
     }
 
     /// The refusal at the end of the transaction, if it has added to a full stream without making room, or to a full quota.
-    pub(super) fn refusal(self, keyspace: &Keyspace, blocks: &dyn Blocks) -> Result<Option<Refusal>, BlockError> {
+    pub(super) fn refusal(self, state: &State, blocks: &dyn Blocks) -> Result<Option<Refusal>, BlockError> {
+        let keyspace = &state.keyspace;
         for (name, before) in self.used {
             let Some((mut before, stream)) = before.and_then(|before| Some((before, keyspace.stream(&name)?))) else {
                 continue;
@@ -87,6 +89,6 @@ impl FullStreams {
                 return Ok(Some(Refusal::StreamFull { stream: name, limit, value }));
             }
         }
-        Ok(self.quotas.and_then(|quotas| quotas.refusal(keyspace)))
+        Ok(self.quotas.and_then(|quotas| quotas.refusal(state)))
     }
 }

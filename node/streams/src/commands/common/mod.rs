@@ -5,13 +5,15 @@
 //! - [`applied`]: the results of a log entry. [`read_ahead`] finds the blocks that an entry will need.
 //! - [`requests`] applies each request once. [`rule_set`] lists the steps and limits that earlier releases replace.
 //! - [`effects`]: the writes of scripts.
-//! - [`full_streams`], [`quota_check`] and [`quota_rules`] refuse requests for which there is no room.
+//! - [`full_streams`], [`quota_check`] and [`quota_rules`] refuse requests for which there is no room. [`declarers`] lets the write
+//!   rate of a user bound its recurring schedules.
 //! - [`expiry`] deletes what has expired. [`notify`] and [`stream_events`] publish keyspace notifications.
 //! - [`transaction_limits`] and [`transaction_memory`]: the limits that the commands of a transaction share.
 
 pub(super) mod applied;
 pub(crate) mod apply;
 pub(super) mod command;
+mod declarers;
 mod earlier_versions;
 pub(super) mod effects;
 mod expiry;
@@ -23,7 +25,7 @@ mod notify;
 pub(super) mod parts;
 mod pause;
 pub(super) mod proposal;
-mod quota_check;
+pub(crate) mod quota_check;
 pub(super) mod quota_rules;
 pub(super) mod read_ahead;
 pub(super) mod removal;

@@ -3,15 +3,15 @@
 use std::collections::BTreeMap;
 
 use super::apply::{Context, Stop};
-use super::quota_check::{QuotaCheck, quota_of};
-use crate::commands::values::{KeyWrite, ListWrite, SetWrite, SortedSetWrite, ValueWrite};
-use crate::commands::{Append, Command, Growth, NewId, Outcome, Reply, Scope};
+use super::quota_check::{Checked, QuotaCheck, quota_of};
+use crate::commands::values::{FieldWrite, KeyWrite, ListWrite, SetWrite, SortedSetWrite, ValueWrite};
+use crate::commands::{Append, Command, NewId, Outcome, Reply, Scope};
 use crate::encoding::block::BlockError;
 use crate::keyspace::Keyspace;
-use crate::quotas::matched_part;
+use crate::quotas::{Reserve, matched_part};
 use crate::types::blob::Blob;
 use crate::types::names::StreamName;
-use crate::types::quota::{QuotaLimit, QuotaReached};
+use crate::types::quota::{QuotaLimit, QuotaPart, QuotaReached};
 use crate::types::refusal::Refusal;
 
 /// The streams for which a quota has refused an append, in a batch that continues after errors.
@@ -39,29 +39,68 @@ impl RefusedAppends {
     }
 }
 
+impl Keyspace {
+    /// Returns true if the quota of a stream has no room for further pending or waiting entries.
+    #[inline]
+    pub(crate) fn lacks_room_for_deliveries(&self, stream: &StreamName) -> bool {
+        !self.quotas().is_empty()
+            && self.quotas().counts_everything
+            && quota_of(stream, self)
+                .is_some_and(|(_, state)| state.exhausted(QuotaPart::Deliveries, Reserve::Single).next().is_some())
+    }
+
+    /// Returns true if dead letters must wait for room in the quota of their stream. A group can fail the same entries again and again.
+    pub(crate) fn lacks_room_for_dead_letters(&self, stream: &StreamName) -> bool {
+        let Some((_, state)) = quota_of(stream, self).filter(|_| self.quotas().counts_everything) else { return false };
+        let mut limits = state.exhausted(QuotaPart::Data, Reserve::Double);
+        limits.any(|(limit, _)| limit == QuotaLimit::Bytes || self.stream(stream).is_none())
+    }
+}
+
 impl Command {
-    /// Returns true for an operation of a client that can add data. Timers and undos are never refused.
-    pub(super) fn is_bound_by_quotas(&self) -> bool {
+    /// A command on keys is checked for everything unless it is listed here. Undos and the other commands of nodes are never refused.
+    fn checked_by_quotas(&self) -> Checked {
         match self {
             // RENAME and SMOVE add nothing to the cluster, but can move data to another prefix.
-            Command::WriteValues(write) => write.may_grow || 1 < write.keys.len(),
-            Command::Redrive(_) | Command::RunScheduled(_) => false,
-            _ => matches!(self.scope(), Scope::Keys(_)) && self.growth() == Growth::Unbounded,
+            Command::WriteValues(write) if write.may_grow || 1 < write.keys.len() => Checked::Everything,
+            Command::WriteValues(write) => match write.operation {
+                ValueWrite::Field(FieldWrite::Expire(..) | FieldWrite::GetAndExpire(..)) => Checked::Everything,
+                // The expiry of a key takes a few bytes once, and is a way out of a full quota.
+                _ => Checked::Nothing,
+            },
+            Command::ReadGroup(_) | Command::Claim(_) | Command::AutoClaim(_) => Checked::Groups,
+            Command::Settle(_) | Command::Nack(_) => Checked::Groups,
+            Command::CreateConsumer(_) | Command::SetPolicy(_) | Command::SetGroupPosition(_) => Checked::Groups,
+            Command::Ack(_) | Command::AckAndDelete(_) | Command::Trim(_) | Command::EraseKey(_) => Checked::Nothing,
+            Command::DeleteEntries(_) | Command::DeleteStream(_) => Checked::Nothing,
+            Command::DeleteGroup(_) | Command::DeleteConsumer(_) => Checked::Nothing,
+            // The entries are counted already.
+            Command::RunScheduled(_) => Checked::Nothing,
+            _ if matches!(self.scope(), Scope::Keys(_)) => Checked::Everything,
+            _ => Checked::Nothing,
         }
     }
 
+    /// The parts that the operation is checked for in the quota with this prefix. A move to an existing list of the prefix adds no data.
+    pub(crate) fn checked_by_quota(&self, prefix: &Blob, keyspace: &Keyspace) -> Checked {
+        if self.moves_within(prefix) && self.keys().into_iter().all(|key| keyspace.properties(key).is_some()) {
+            return Checked::Nothing;
+        }
+        self.checked_by_quotas()
+    }
+
     /// Returns true for an LMOVE between keys with this prefix, by which the worker of a list takes a job.
-    pub(super) fn moves_within(&self, prefix: &Blob) -> bool {
+    pub(crate) fn moves_within(&self, prefix: &Blob) -> bool {
         let Command::WriteValues(write) = self else { return false };
         matches!(write.operation, ValueWrite::List(ListWrite::Move { .. }))
             && write.keys.iter().all(|key| matched_part(key.as_bytes()).starts_with(prefix))
     }
 
     /// Returns true for the operations with which workers take or finish jobs. Trims are none, because producers send them.
-    pub(super) fn takes_work(&self) -> bool {
+    pub(crate) fn takes_work(&self) -> bool {
         match self {
             Command::Ack(_) | Command::AckAndDelete(_) | Command::Settle(_) | Command::Nack(_) => true,
-            Command::DeleteEntries(_) | Command::DeleteStream(_) => true,
+            Command::DeleteEntries(_) | Command::DeleteStream(_) | Command::Redrive(_) => true,
             Command::WriteValues(write) => match &write.operation {
                 ValueWrite::List(ListWrite::Pop(..) | ListWrite::PopFirst(..) | ListWrite::Move { .. })
                 | ValueWrite::Set(SetWrite::Pop(_) | SetWrite::Move(_))
@@ -75,26 +114,33 @@ impl Command {
 
     /// A limit that is reached, and that this operation could exceed further.
     pub(crate) fn reached_quota(&self, keyspace: &Keyspace) -> Option<QuotaReached> {
-        if keyspace.quotas().is_empty() || !self.is_bound_by_quotas() {
+        let checked = self.checked_by_quotas();
+        if checked == Checked::Nothing {
             return None;
         }
         self.keys().into_iter().find_map(|key| {
             let (prefix, state) = quota_of(key, keyspace)?;
-            let (limit, value) = state.row.quota.reached(state.usage).find(|(limit, _)| match limit {
-                QuotaLimit::Bytes => true,
-                QuotaLimit::Memory => !matches!(self, Command::Append(_)),
-                QuotaLimit::Keys => keyspace.properties(key).is_none(),
-            })?;
-            Some(QuotaReached { prefix: prefix.clone(), limit, value, stream: None })
+            let (limit, value) = if checked == Checked::Groups {
+                let parts = [QuotaPart::Groups, QuotaPart::Deliveries];
+                parts.into_iter().find_map(|part| state.exhausted(part, Reserve::Single).next())?
+            } else {
+                let is_plain_append = matches!(self, Command::Append(Append { idempotency: None, .. }));
+                state.reached().find(|(limit, _)| match limit {
+                    QuotaLimit::Bytes => true,
+                    QuotaLimit::Memory if !is_plain_append => true,
+                    QuotaLimit::Memory | QuotaLimit::Keys => keyspace.properties(key).is_none(),
+                })?
+            };
+            Some(QuotaReached::new(prefix, limit, value))
         })
     }
 
     /// Applies the command in a cluster that has quotas.
     #[inline(never)]
     pub(super) fn apply_within_quotas(&self, context: &mut Context<'_>) -> Result<Reply, Stop> {
-        let apply = context.state.rule_set().apply;
+        let (apply, reached_quota) = (context.state.rule_set().apply, context.state.rule_set().reached_quota);
         // A transaction or a script is checked at its end.
-        let reached = if context.full_streams.is_some() { None } else { self.reached_quota(&context.state.keyspace) };
+        let reached = if context.full_streams.is_some() { None } else { reached_quota(self, &context.state.keyspace) };
         let Some(reached) = reached else { return apply(self, context) };
         // The usual append certainly adds data, and producers repeat it, so it is refused without an attempt.
         if let Command::Append(append) = self
@@ -107,9 +153,9 @@ impl Command {
         }
         context.undone_if_refused(|context| {
             let mut check = QuotaCheck::default();
-            check.note(self, &context.state.keyspace);
+            check.note(self, context.state);
             let reply = apply(self, context)?;
-            check.refusal(&context.state.keyspace).map_or(Ok(reply), |refusal| Err(refusal.into()))
+            check.refusal(context.state).map_or(Ok(reply), |refusal| Err(refusal.into()))
         })
     }
 }

@@ -4,12 +4,15 @@
 //! [`RuleSet::CURRENT`] unless the log is that of an earlier release.
 
 use super::apply::{Context, Stop};
+use super::quota_check::{Checked, Used};
 use crate::cluster::sessions::{Admission, RequestId};
 use crate::commands::{Command, Delivered, Outcome, ReadGroup, Reply, RetentionEnforced, enforce_retention};
 use crate::encoding::block::BlockError;
+use crate::keyspace::Keyspace;
 use crate::limits::{
     FIRED_ENTRIES_MAX, PIPELINE_ELEMENTS_MAX, REPLY_ELEMENT_BYTES, SHORT_ITEM_BYTES_MAX, SKIPS_PER_WORK,
 };
+use crate::quotas::QuotaState;
 use crate::state::State;
 use crate::stream::Stream;
 use crate::stream::append::FieldsFrom;
@@ -20,13 +23,16 @@ use crate::stream::group::pending::retries::{Retry, RetryOfLost};
 use crate::stream::group::policy::{Class, Policy};
 use crate::stream::removal::Trimming;
 use crate::stream::trim::TrimPolicy;
+use crate::types::blob::Blob;
 use crate::types::cluster_limits::ClusterLimit;
 use crate::types::entry::Fields;
 use crate::types::entry_id::EntryId;
 use crate::types::names::{ConsumerName, StreamName};
+use crate::types::quota::{QuotaLimit, QuotaPart, QuotaReached};
 use crate::types::refusal::Refusal;
 
 type Trim = fn(&mut Stream, &TrimPolicy, bool, &mut u64, Trimming<'_>) -> Result<u64, BlockError>;
+type ExceededPart = fn(&Used, &QuotaState, (QuotaLimit, u64)) -> Option<QuotaPart>;
 
 /// The functions and constants in [`RuleSet::CURRENT`] document their items.
 #[derive(Debug, Clone, Copy)]
@@ -57,6 +63,11 @@ pub(crate) struct RuleSet {
     pub(crate) retry_of_lost: RetryOfLost,
     /// The deliveries that the deletion of a consumer fails at once.
     pub(crate) failed_at_once_max: u64,
+
+    pub(crate) checked_by_quota: fn(&Command, &Blob, &Keyspace) -> Checked,
+    pub(crate) takes_work: fn(&Command) -> bool,
+    pub(crate) reached_quota: fn(&Command, &Keyspace) -> Option<QuotaReached>,
+    pub(crate) exceeded_part: ExceededPart,
 
     /// The memory that one transaction may add.
     pub(crate) transaction_bytes_max: fn(&State) -> u64,
@@ -98,6 +109,11 @@ impl RuleSet {
         is_kept: Stream::is_kept,
         retry_of_lost: |_, _| Retry::Lost,
         failed_at_once_max: FIRED_ENTRIES_MAX,
+
+        checked_by_quota: Command::checked_by_quota,
+        takes_work: Command::takes_work,
+        reached_quota: Command::reached_quota,
+        exceeded_part: Used::exceeded_part,
 
         transaction_bytes_max: |state| state.limits().get(ClusterLimit::Transaction),
         counts_notifications: true,

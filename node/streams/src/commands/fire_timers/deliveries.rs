@@ -78,6 +78,10 @@ impl Firing {
             && let Some((id, note)) = found.first_dead_letter()
             && let Some(target) = found.policy().and_then(|policy| policy.dead_letter_stream.clone())
         {
+            if context.state.keyspace.lacks_room_for_dead_letters(&target) {
+                retry_later(stream, timer, context);
+                break;
+            }
             let fields = match &note.copy {
                 Some(copy) => Some(copy.clone()),
                 None => source.entries.cursor(context.blocks).get(id)?.map(|entry| entry.to_entry().fields),
@@ -150,7 +154,7 @@ impl Firing {
     }
 }
 
-/// Delays a timer that could not append, because the target has used its last id.
+/// Delays a timer that could not append, because the target has used its last id or its quota.
 pub(super) fn retry_later(stream: &StreamName, timer: &Timer, context: &mut Context<'_>) {
     let until_ms = context.now_ms.saturating_add(APPEND_RETRY_MS);
     context.state.keyspace.postpone(stream, timer, &mut context.state.timers, until_ms);

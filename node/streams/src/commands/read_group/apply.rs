@@ -50,6 +50,7 @@ impl Apply for ReadGroup {
             else {
                 continue;
             };
+            let lacks_room = keyspace.lacks_room_for_deliveries(stream);
             let (entries, group) = keyspace.group_to_read(stream, &self.group)?;
             // Even if nothing is delivered.
             let consumer = group.seen(&self.consumer, context.now_ms);
@@ -62,8 +63,9 @@ impl Apply for ReadGroup {
                 }
                 GroupReadFrom::New if is_paused || suspects.is_delivered => {}
                 GroupReadFrom::New if reader.group.policy().is_some() => {
+                    let is_alone = suspects.is_allowed;
                     *delivery =
-                        reader.deliver_by_policy(self, unix_ms, suspects.is_allowed, &mut budget, &mut obstacles)?;
+                        reader.deliver_by_policy(self, unix_ms, is_alone, lacks_room, &mut budget, &mut obstacles)?;
                 }
                 GroupReadFrom::New => *delivery = reader.deliver_without_policy(self, &mut budget, &mut obstacles)?,
             }

@@ -9,12 +9,14 @@ use crate::types::budget::Budget;
 use crate::types::entry_id::EntryId;
 
 impl Reader<'_> {
-    /// `unix_ms` is the time for deadlines. `is_alone`: the reply has no other entries, so it may consist of a suspect.
+    /// `unix_ms` is the time for deadlines. `is_alone`: the reply has no other entries, so it may consist of a suspect. `lacks_room`: the
+    /// quota refuses a read that adds pending or waiting entries.
     pub(super) fn deliver_by_policy(
         mut self,
         read: &ReadGroup,
         unix_ms: u64,
         is_alone: bool,
+        lacks_room: bool,
         budget: &mut Budget,
         obstacles: &mut Obstacles,
     ) -> Result<Delivery, BlockError> {
@@ -36,11 +38,15 @@ impl Reader<'_> {
         let mut scan = Scan::new(entries, blocks, budget);
         scan.follow_policy(group)?;
         scan.rebuild_pages(group)?;
-        scan.refill(group)?;
+        // Only the delivery of the entries that wait can make room again, so the quota must not refuse it.
+        let passes_entries = !(lacks_room && group.has_ready_entries());
+        if passes_entries {
+            scan.refill(group)?;
+        }
 
         // 3. If any new entry may have the next turn, they all wait or are deferred.
         let looks_ahead = group.must_look_ahead();
-        if looks_ahead {
+        if looks_ahead && passes_entries {
             scan.look_ahead(group, budget)?;
             if scan.is_unfinished() {
                 count = 1;
@@ -51,14 +57,15 @@ impl Reader<'_> {
         // those that have failed may be the cause.
         let mut selection = Selection::new(entries, blocks, count, is_alone, now_ms, unix_ms);
         let is_probe = group.is_circuit_open();
+        let takes_new = passes_entries && !looks_ahead;
         let mut new = Vec::new();
-        if is_probe && !looks_ahead {
+        if is_probe && takes_new {
             new = scan.take_new(group, count, unix_ms, budget)?;
         }
         if new.is_empty() {
             selection.fill(group, is_probe, read.claim_min_idle_ms, budget)?;
         }
-        if !is_probe && !looks_ahead {
+        if !is_probe && takes_new {
             new = scan.take_new(group, selection.room(), unix_ms, budget)?;
         }
         let missing = selection.missing.or(scan.missing);

@@ -43,7 +43,7 @@ pub(crate) fn repeat(arguments: &mut Arguments<'_>, encode: Encoder) -> Parsed<C
         return Err(ErrorReply::err("syntax error, TZ and NOOVERLAP must precede EVERY or CRON"));
     }
     let fields = fields(arguments, "xschedule|repeat")?;
-    Ok(Call::command(SetRecurring { stream, name, recurrence, fields, no_overlap }, encode))
+    Ok(Call::command(SetRecurring { stream, name, recurrence, fields, no_overlap, declarer: None }, encode))
 }
 
 pub(crate) fn pause(arguments: &mut Arguments<'_>, encode: Encoder) -> Parsed<Call> {

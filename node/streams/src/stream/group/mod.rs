@@ -38,6 +38,7 @@ mod rows;
 #[cfg(test)]
 mod tests;
 pub(crate) mod unread;
+mod usage;
 
 use std::ops::Bound::{Excluded, Unbounded};
 
@@ -72,6 +73,8 @@ pub(crate) struct Group {
     numbers: CowMap<ConsumerName, u64>,
     /// By number.
     consumers: CowMap<u64, Consumer>,
+    /// The length of all their names.
+    consumer_name_bytes: u64,
     pending: PendingList,
     /// Exists once the group has had a policy.
     queue: Option<Box<Queue>>,
@@ -155,6 +158,7 @@ impl Group {
             },
             numbers: CowMap::default(),
             consumers: CowMap::default(),
+            consumer_name_bytes: 0,
             pending: PendingList::default(),
             queue: None,
             deferred_ids: None,
@@ -301,6 +305,7 @@ impl Group {
         self.dirty_name_bytes += name.as_bytes().len() as u64;
         self.change_consumer(number);
         self.numbers.insert(name.clone(), number);
+        self.consumer_name_bytes += name.as_bytes().len() as u64;
         let row = ConsumerRow { name: name.clone(), seen_ms: now_ms, active_ms: None, lost_before: None };
         self.consumers.insert(number, Consumer::new(row));
         debug_assert_eq!(self.numbers.len(), self.consumers.len(), "each consumer has exactly one name");
@@ -330,6 +335,7 @@ impl Group {
         let number = self.number(name)?;
         self.change_consumer(number);
         self.numbers.remove(name);
+        self.consumer_name_bytes -= name.as_bytes().len() as u64;
         let consumer = self.consumers.remove(&number)?;
         for id in consumer.pending.iter() {
             self.note_finished(*id, *id);

@@ -169,6 +169,8 @@ pub(crate) struct Index {
     by_key: CowSet<(u64, EntryId)>,
     /// The size of the copies, as [`REDRIVEN_BYTES_MAX`](crate::limits::REDRIVEN_BYTES_MAX) counts it.
     pub(crate) copied_bytes: u64,
+    /// The size of the texts of the failures.
+    pub(super) failure_bytes: u64,
 }
 
 /// Adds a number to a total, or subtracts it.
@@ -222,6 +224,7 @@ impl Index {
         add(&mut self.undelivered, note.is_undelivered().into());
         add(&mut self.dependent, note.needs_policy().into());
         add(&mut self.copied_bytes, note.copied_bytes());
+        add(&mut self.failure_bytes, note.failure_bytes());
     }
 
     pub(super) fn waiting_in(&self, partition: u64) -> u64 {
@@ -251,6 +254,11 @@ impl Note {
         self.stage != Stage::Delivered || self.key.is_some() || self.copy.is_some()
     }
 
+    fn failure_bytes(&self) -> u64 {
+        let of_failure = |it: &Failure| it.reason.len() + it.consumer.as_ref().map_or(0, |name| name.as_bytes().len());
+        self.failure.as_deref().map_or(0, of_failure) as u64
+    }
+
     fn copied_bytes(&self) -> u64 {
         self.copy.as_ref().map_or(0, |fields| KEPT_ENTRY_BYTES + fields.packed_len() as u64)
     }
@@ -258,10 +266,9 @@ impl Note {
 
 impl RowValue for Note {
     fn stored_bytes(&self) -> u64 {
-        let of_failure = |it: &Failure| it.reason.len() + it.consumer.as_ref().map_or(0, |name| name.as_bytes().len());
         NOTE_BYTES
             + self.place.map_or(0, |_| PLACE_BYTES)
-            + self.failure.as_deref().map_or(0, of_failure) as u64
+            + self.failure_bytes()
             + self.copy.as_ref().map_or(0, Fields::stored_bytes)
     }
 }

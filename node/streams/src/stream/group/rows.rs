@@ -111,6 +111,7 @@ impl Group {
                 problem: "the consumer's name or number is a duplicate, or its number was never given".to_owned(),
             });
         }
+        self.consumer_name_bytes += row.name.as_bytes().len() as u64;
         self.consumers.insert(number, Consumer::new(row));
         Ok(())
     }

@@ -55,6 +55,11 @@ impl Turns {
         self.ready.len() as u64
     }
 
+    /// The number of values whose use of a rate limit is remembered.
+    pub(crate) fn bucket_count(&self) -> u64 {
+        self.buckets.items().len() as u64
+    }
+
     /// Estimates how many entries can be delivered now. It is 0 only if none can.
     pub(crate) fn available(&self) -> u64 {
         if self.blocked.is_empty() && self.in_flight_max.is_none() { self.len() } else { self.open.len() as u64 }

@@ -40,6 +40,10 @@ impl FieldCondition {
         })
     }
 
+    pub(crate) fn value_count(&self) -> usize {
+        if let FieldTest::OneOf(values) = &self.test { values.len() } else { 1 }
+    }
+
     /// The bytes of its name and values.
     pub(crate) fn byte_len(&self) -> usize {
         let values = match &self.test {

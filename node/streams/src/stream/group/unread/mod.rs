@@ -165,7 +165,7 @@ impl Unread {
         self.deferred.items()
     }
 
-    pub(super) fn deferred_entries(&self) -> u64 {
+    pub(crate) fn deferred_entries(&self) -> u64 {
         self.deferred_entries
     }
 
