@@ -6,6 +6,7 @@ use std::pin::Pin;
 use millstream_node_access::Caller;
 use millstream_node_network::Committed;
 use millstream_streams::commands::values::KeyWrite;
+use millstream_streams::levels::VERSION_0_8;
 use millstream_streams::{Command, Delivered, Delivery, Reply, RequestId, Rules, State, WriteValues};
 use tokio::time::Instant;
 
@@ -33,6 +34,9 @@ impl InternalCommands<'_> {
         caller: &Caller,
         command: &Command,
     ) -> Result<Committed> {
+        let declared = (command.declares_schedules() && VERSION_0_8 <= self.0.replica.members().feature_level())
+            .then(|| Box::new(command.clone().declared_by(&caller.account.user)));
+        let command = declared.as_deref().unwrap_or(command);
         let mut never = std::future::pending();
         let wait = match command {
             Command::ReadGroup(_) => Some(Wait::new(Instant::now(), Pin::new(&mut never), &|| {})),

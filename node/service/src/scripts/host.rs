@@ -204,6 +204,9 @@ impl<'h, 'r, 'a, 'c> ScriptHost<'h, 'r, 'a, 'c> {
 
     /// Adds the size of the returned entries and rows to `entry_bytes`, and stops a script that has reached a limit.
     fn execute_command(&mut self, command: &Command, entry_bytes: &mut u64) -> Result<Executed, Abort> {
+        let declared = (command.declares_schedules() && Rules::V0_8 <= self.calls.state().rules())
+            .then(|| command.clone().declared_by(&self.account.user));
+        let command = declared.as_ref().unwrap_or(command);
         let action = Action::of(command, &|key| self.calls.state().key_summary(key));
         let overwritten: Vec<_> =
             Overwrite::of(command).map(|it| it.actions(self.calls.state()).collect()).unwrap_or_default();
