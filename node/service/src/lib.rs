@@ -41,7 +41,6 @@ mod users;
 use std::sync::Arc;
 use std::time::Duration;
 
-pub use self::users::usage::written_bytes;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 pub use leader::LeaderCalls;

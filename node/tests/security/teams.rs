@@ -3,6 +3,8 @@
 use std::time::Duration;
 
 use millstream_client::proto::admin::{GetUsageRequest, UserUsage};
+use millstream_client::proto::recurrence::Times;
+use millstream_client::proto::{Field, Recurrence, SetRecurringScheduleRequest};
 use millstream_client::{Append, Client, EntryId, ErrorReason, Read};
 use millstream_node::config::Config;
 
@@ -189,6 +191,56 @@ fn writes_beyond_the_rate_wait_and_the_slow_log_says_so() {
         let last_number = |text: &str| text.rsplit_once(':').and_then(|it| it.1.parse::<u64>().ok()).expect("a number");
         let (work, wait) = (last_number(before), last_number(after.split_once(r#" "shop"]"#).expect("the user").0));
         assert!(work < wait && 400_000 < wait, "{log}");
+    });
+}
+
+#[test]
+fn the_write_rate_bounds_recurring_schedules_however_they_are_declared() {
+    let cluster = Cluster::start(3, with_resp);
+    let follower = cluster.leader() % 3 + 1;
+    run(async {
+        create_team(&mut Redis::connect(&cluster, follower), "shop", "max-write-rate=10000").await;
+        let mut shop = log_in(&cluster, follower, "shop").await.expect("room");
+        let body = "x".repeat(6_000);
+        let repeat = |name: &str| format!("XSCHEDULE REPEAT shop:ticks {name} EVERY 1000 f {body}");
+        assert_eq!(shop.ask(&repeat("a")).await, ":1");
+
+        let script = "EVAL return(redis.call('XSCHEDULE',unpack(ARGV))) 0";
+        let mut replies = shop.ask_all(&[&repeat("b"), &repeat("c")]).await;
+        replies.push(shop.ask(&repeat("d").replace("XSCHEDULE", script)).await);
+        replies.extend(shop.ask_all(&["MULTI", &repeat("e"), "EXEC"]).await.pop());
+        let request = SetRecurringScheduleRequest {
+            stream: "shop:ticks".into(),
+            name: "f".into(),
+            recurrence: Some(Recurrence { times: Some(Times::EveryMs(1_000)), ..Recurrence::default() }),
+            fields: vec![Field { name: "f".into(), value: body.clone().into() }],
+            request: None,
+        };
+        replies.push(grpc(&cluster, follower).call(request).await.expect_err("refused").to_string());
+        for reply in replies {
+            assert!(reply.contains("would append 12204 bytes per second, but its max-write-rate is 10000"), "{reply}");
+        }
+
+        // A schedule that a script declares counts too.
+        assert_eq!(shop.ask("XSCHEDULE DEL shop:ticks a").await, ":1");
+        assert_eq!(shop.ask(&repeat("d").replace("XSCHEDULE", script)).await, ":1");
+        assert!(shop.ask(&repeat("a")).await.contains("max-write-rate"));
+    });
+}
+
+#[test]
+fn a_trigger_counts_its_entry_for_the_write_rate() {
+    let cluster = Cluster::start(1, with_resp);
+    run(async {
+        let admin = &mut Redis::connect(&cluster, 1);
+        create_team(admin, "shop", "max-write-rate=10000").await;
+        admin.ask(&format!("XSCHEDULE REPEAT shop:ticks a EVERY 86400000 f {}", "x".repeat(12_500))).await;
+        let mut shop = log_in(&cluster, 1, "shop").await.expect("room");
+        let began = tokio::time::Instant::now();
+        for _ in 0..2 {
+            assert!(shop.ask("XSCHEDULE TRIGGER shop:ticks a").await.starts_with('"'));
+        }
+        assert!(Duration::from_secs(1) <= began.elapsed());
     });
 }
 

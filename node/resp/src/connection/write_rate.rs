@@ -3,7 +3,6 @@
 use std::pin::pin;
 use std::time::Duration;
 
-use millstream_node_service::written_bytes;
 use millstream_streams::Command;
 
 use super::Connection;
@@ -21,7 +20,7 @@ impl Connection {
     /// Waits until the rate allows the first of these commands, at least one, and returns the bytes of each of those. Sends earlier
     /// replies meanwhile.
     pub(super) async fn wait_for_rate(&mut self, commands: &[Command]) -> Vec<u64> {
-        let mut sizes: Vec<_> = commands.iter().map(written_bytes).collect();
+        let mut sizes: Vec<_> = commands.iter().map(|it| self.server.service.accounts().written_bytes(it)).collect();
         let Ok(caller) = &self.caller else { return sizes };
         let usage = caller.account.usage.clone();
         // The sink of Debezium needs its batch in one log entry.

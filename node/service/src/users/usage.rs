@@ -13,20 +13,11 @@ use crate::Result;
 /// What a write counts for the rate besides its data. Without it, a flood of tiny writes would pass.
 const WRITE_OVERHEAD_BYTES: u64 = 100;
 
-/// What a command counts for the write rate. Group reads, acknowledgements and deletions count nothing, so they do not wait.
-pub fn written_bytes(command: &Command) -> u64 {
-    let adds_data = |operation: &&Command| {
-        operation.growth() == Growth::Unbounded || matches!(operation, Command::RunScript(_) | Command::Publish(_))
-    };
-    let writes = command.operations().filter(adds_data);
-    writes.map(|write| WRITE_OVERHEAD_BYTES + write.byte_len() as u64).sum()
-}
-
 impl Accounts<'_> {
     /// Waits until the write rate of its user allows a command.
     pub(crate) async fn wait_for_rate(self, caller: &Caller, command: &Command) -> Result<()> {
         let throttle = &caller.account.usage.throttle;
-        let bytes = written_bytes(command);
+        let bytes = self.written_bytes(command);
         if bytes == 0 {
             return Ok(());
         }
@@ -35,6 +26,19 @@ impl Accounts<'_> {
         }
         throttle.acquire(caller.origin.address, bytes).await;
         Ok(())
+    }
+
+    /// What a command counts for the write rate. Group reads, acknowledgements and deletions count nothing, so they do not wait.
+    pub fn written_bytes(self, command: &Command) -> u64 {
+        let adds_data = |operation: &&Command| {
+            operation.growth() == Growth::Unbounded || matches!(operation, Command::RunScript(_) | Command::Publish(_))
+        };
+        let data_bytes = |write: &Command| match write {
+            // Its request is small, whatever it appends.
+            Command::TriggerSchedule(trigger) => self.0.replica.with_state(|state| trigger.entry_bytes(state)),
+            _ => write.byte_len(),
+        };
+        command.operations().filter(adds_data).map(|write| WRITE_OVERHEAD_BYTES + data_bytes(write) as u64).sum()
     }
 
     /// The users that have used this node since its start, by name.
