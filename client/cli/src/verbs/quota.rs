@@ -21,10 +21,10 @@ pub(crate) enum QuotaVerb {
     Set {
         /// The beginning of the keys, such as shop: (it also covers {shop:orders}, and applies in all databases)
         prefix: String,
-        /// The size of the streams, values and scheduled entries, such as 10GiB
+        /// The size of the values and of the streams with their groups and schedules, such as 10GiB
         #[arg(long, value_name = "SIZE", group = "limit", value_parser = |text: &str| limit(text, size::parse))]
         max_bytes: Option<Limit>,
-        /// The size of the values and scheduled entries, which stay in memory, such as 256MiB
+        /// The size of all that stays in memory, which the entries of streams do not, such as 256MiB
         #[arg(long, value_name = "SIZE", group = "limit", value_parser = |text: &str| limit(text, size::parse))]
         max_memory: Option<Limit>,
         /// The number of keys of all types
