@@ -81,7 +81,7 @@ fn a_full_memory_quota_is_named() {
     let cluster = Cluster::start(1, with_resp);
     run(async {
         let redis = &mut Redis::connect(&cluster, 1);
-        prepare(redis, &["XGROUP CREATE s g 0 MKSTREAM", "XQUOTA SET s MAXMEMORY 1", "SET s:k v"]).await;
+        prepare(redis, &["XGROUP CREATE s g 0 MKSTREAM", "XQUOTA SET s MAXMEMORY 1"]).await;
         check(&cluster, None, Finding::UpToDate, &["quota of 1 byte of memory"]).await;
     });
 }
