@@ -43,6 +43,7 @@ impl State {
 }
 
 const V0_7: RuleSet = RuleSet {
+    quotas_count_everything: false,
     checked_by_quota: quotas::checked,
     takes_work: quotas::takes_work,
     reached_quota: quotas::reached,

@@ -141,7 +141,7 @@ impl State {
         if self.rules() < rules {
             self.keyspace.values.set_limits(&[]);
             self.stored_rules = (Rules::V0_4 < rules).then_some(rules);
-            if Rules::V0_8 <= rules {
+            if self.rule_set().quotas_count_everything {
                 self.keyspace.count_everything();
             }
         }

@@ -10,7 +10,6 @@ use crate::cluster::users::Users;
 use crate::encoding::codec::DecodeError;
 use crate::encoding::row::{RowError, RowKey, RowKind};
 use crate::keyspace::restore::KeyspaceBuilder;
-use crate::types::rules::Rules;
 
 /// Why a state cannot be built from rows.
 #[derive(Debug, thiserror::Error)]
@@ -71,7 +70,7 @@ impl Builder {
 
     fn finish(self) -> Result<State, String> {
         let Builder { mut state, mut keyspace } = self;
-        keyspace.quotas.counts_everything = Some(Rules::V0_8) <= state.stored_rules;
+        keyspace.quotas.counts_everything = state.rule_set().quotas_count_everything;
         let offset = state.time_offset();
         state.keyspace = keyspace.finish(&mut state.timers, state.meta.clock_ms, offset)?;
         state.keyspace.values.configured_bytes_max = state.meta.value_memory_bytes_max;

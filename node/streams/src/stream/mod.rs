@@ -40,11 +40,11 @@ use self::group::Group;
 use self::producers::{NO_PRODUCERS, Producers};
 use self::schedule::Schedule;
 use self::unfinished_index::UnfinishedIndex;
-use self::usage::GroupsUsage;
 use crate::types::blob::Blob;
 use crate::types::capacity::Capacity;
 use crate::types::cow_map::{CowMap, CowSet};
 use crate::types::names::GroupName;
+use crate::types::quota::Usage;
 use crate::types::refusal::Refusal;
 
 /// What a changed group adds to the dirty bytes for its head and its policy, besides its name.
@@ -95,6 +95,15 @@ struct Tracking {
     gone_groups: CowMap<usize, (GroupName, Arc<Group>)>,
     /// The incarnations of the key indexes that were replaced since then.
     gone_indexes: CowSet<u64>,
+}
+
+/// The sum for the groups of a stream, so that a command need not visit them all. Only streams with a quota have it.
+#[derive(Debug, Clone)]
+struct GroupsUsage {
+    /// The group that was last handed out to be changed.
+    open: Option<GroupName>,
+    /// The sum for all other groups.
+    others: Usage,
 }
 
 /// The deadlines that the stream has in the index of timers.

@@ -1,18 +1,9 @@
 //! What the groups and indexes of a stream count in its quota.
 
-use super::Stream;
+use super::{GroupsUsage, Stream};
 use crate::limits::{INDEXED_ENTRY_BYTES, SEGMENT_RECORD_BYTES};
 use crate::types::names::GroupName;
 use crate::types::quota::Usage;
-
-/// The sum for the groups of a stream, so that a command need not visit them all. Only streams with a quota have it.
-#[derive(Debug, Clone)]
-pub(super) struct GroupsUsage {
-    /// The group that was last handed out to be changed.
-    open: Option<GroupName>,
-    /// The sum for all other groups.
-    others: Usage,
-}
 
 impl Stream {
     /// The usage of the idempotency keys, the index of the key field, and the records of offloaded segments.

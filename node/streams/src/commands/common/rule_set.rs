@@ -64,6 +64,8 @@ pub(crate) struct RuleSet {
     /// The deliveries that the deletion of a consumer fails at once.
     pub(crate) failed_at_once_max: u64,
 
+    /// Quotas also count the groups and the indexes of a stream.
+    pub(crate) quotas_count_everything: bool,
     pub(crate) checked_by_quota: fn(&Command, &Blob, &Keyspace) -> Checked,
     pub(crate) takes_work: fn(&Command) -> bool,
     pub(crate) reached_quota: fn(&Command, &Keyspace) -> Option<QuotaReached>,
@@ -110,6 +112,7 @@ impl RuleSet {
         retry_of_lost: |_, _| Retry::Lost,
         failed_at_once_max: FIRED_ENTRIES_MAX,
 
+        quotas_count_everything: true,
         checked_by_quota: Command::checked_by_quota,
         takes_work: Command::takes_work,
         reached_quota: Command::reached_quota,
