@@ -28,6 +28,9 @@ pub struct Account {
     pub user: User,
     pub usage: Arc<Usage>,
     created_at: u64,
+    /// The ways to log in, each with the log index since which it has worked without interruption, as far as this node has
+    /// seen. `None` stands for `nopass`. A disabled user has none.
+    credentials: Vec<(Option<PasswordHash>, u64)>,
     actions: ActionSet,
     /// Actions that are permitted to Redis clients with this first argument.
     first_arguments: Vec<(usize, String)>,
@@ -38,7 +41,7 @@ pub struct Account {
 }
 
 impl Account {
-    fn new(UserRecord { user, created_at }: UserRecord, previous: Option<&Users>) -> Self {
+    fn new(UserRecord { user, created_at }: UserRecord, previous: Option<&Users>, changed_at: u64) -> Self {
         let same = previous.and_then(|users| users.find(&user.name, created_at));
         let usage = same.map_or_else(Arc::<Usage>::default, |account| account.usage.clone());
         usage.throttle.set_rate(user.limits.and_then(|limits| limits.max_write_rate));
@@ -47,7 +50,18 @@ impl Account {
         let is_all = |pattern: &StreamPattern| pattern.pattern == "*" && pattern.read && pattern.write;
         let is_unrestricted = all_actions && user.patterns.iter().any(is_all);
         let (first_arguments, channels) = (rules::first_arguments(&user.commands), rules::channels(&user).into_owned());
-        Self { created_at, actions, first_arguments, channels, is_unrestricted, user, usage }
+        let mut credentials = Vec::new();
+        if user.enabled {
+            for credential in user.passwords.iter().copied().map(Some).chain(user.no_password.then_some(None)) {
+                let since = same.and_then(|account| account.valid_since(credential));
+                credentials.push((credential, since.unwrap_or(changed_at)));
+            }
+        }
+        Self { created_at, credentials, actions, first_arguments, channels, is_unrestricted, user, usage }
+    }
+
+    fn valid_since(&self, credential: Option<PasswordHash>) -> Option<u64> {
+        self.credentials.iter().find(|(known, _)| *known == credential).map(|(_, since)| *since)
     }
 
     pub fn limits(&self) -> UserLimits {
@@ -230,14 +244,21 @@ impl fmt::Display for Denied {
 pub struct Users {
     /// The log index of the last change; 0: there was none.
     pub changed_at: u64,
+    /// This node has seen each change after this log index. A snapshot skips changes.
+    seen_since: u64,
     accounts: BTreeMap<String, Arc<Account>>,
     default: Arc<Account>,
 }
 
 impl Users {
-    /// Those that are also among the `previous` users keep their usage.
+    /// The users after the change that follows `previous`. Those that are among both keep their usage and their logins.
     pub fn of(state: &State, previous: Option<&Users>) -> Self {
         Self::after(previous, state.users_changed_at(), state.users().cloned())
+    }
+
+    /// The users of a snapshot, which may be any number of changes after `previous`.
+    pub fn of_snapshot(state: &State, previous: &Users) -> Self {
+        Self { seen_since: state.users_changed_at(), ..Self::of(state, Some(previous)) }
     }
 
     pub fn new(changed_at: u64, users: impl Iterator<Item = UserRecord>) -> Self {
@@ -245,13 +266,21 @@ impl Users {
     }
 
     fn after(previous: Option<&Users>, changed_at: u64, users: impl Iterator<Item = UserRecord>) -> Self {
-        let account = |record: UserRecord| (record.user.name.clone(), Arc::new(Account::new(record, previous)));
+        let account = |record: UserRecord| {
+            // A replay can have many changes in a row, and the rules of all users take long to parse.
+            let same = previous.and_then(|users| users.get(&record.user.name));
+            match same.filter(|same| same.created_at == record.created_at && same.user == record.user) {
+                Some(same) => (record.user.name, same.clone()),
+                None => (record.user.name.clone(), Arc::new(Account::new(record, previous, changed_at))),
+            }
+        };
         let mut accounts: BTreeMap<_, _> = users.map(account).collect();
         let default = accounts.entry(DEFAULT_USER.to_owned()).or_insert_with(|| {
             let user = User { enabled: true, no_password: true, ..rules::unrestricted(DEFAULT_USER) };
-            Arc::new(Account::new(UserRecord { user, created_at: 0 }, previous))
+            Arc::new(Account::new(UserRecord { user, created_at: 0 }, previous, changed_at))
         });
-        Self { changed_at, default: default.clone(), accounts }
+        let seen_since = previous.map_or(changed_at, |users| users.seen_since);
+        Self { changed_at, seen_since, default: default.clone(), accounts }
     }
 
     /// By name, the default user included.
@@ -359,6 +388,7 @@ impl Caller {
                 user: user.clone(),
                 usage: usage.clone(),
                 created_at: *created_at,
+                credentials: Vec::new(),
                 actions: ActionSet::default(),
                 first_arguments: Vec::new(),
                 channels: Vec::new(),
@@ -378,6 +408,14 @@ impl Caller {
             return Err(Denied::WrongPassword);
         }
         Ok(Self { account: account.clone(), is_anonymous: false, users_at: users.changed_at, ..self.clone() })
+    }
+
+    /// Whether the login of this caller has been valid at all times from its beginning until `users`. A session that outlasts
+    /// its requests must not return when its user is enabled again, or gets the same password again.
+    pub fn has_stayed_valid(&self, users: &Users) -> bool {
+        let credential = if self.account.user.no_password { None } else { self.password };
+        let since = self.account_in(users).and_then(|account| account.valid_since(credential));
+        since.is_some_and(|since| since.max(users.seen_since) <= self.users_at)
     }
 
     /// Whether the user was disabled or deleted, even if a new one has its name. False if `users` are older than the caller.
@@ -428,5 +466,29 @@ impl Caller {
             caller.check_command(command)?;
         }
         Ok(caller)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The users after a change of `ada` at the next log index.
+    fn changed(users: &Users, rules: &[&str]) -> Users {
+        let user = users.changed("ada", rules).expect("valid rules");
+        Users::after(Some(users), users.changed_at + 1, [UserRecord { user, created_at: 1 }].into_iter())
+    }
+
+    #[test]
+    fn a_login_outlasts_only_changes_that_the_node_has_seen() {
+        let users = changed(&Users::new(0, std::iter::empty()), &["on", ">secret"]);
+        let caller = users.authenticate("ada", b"secret").expect("logged in");
+        let later = changed(&users, &["+get", ">other"]);
+        assert!(caller.has_stayed_valid(&later));
+
+        let after_snapshot = Users { seen_since: later.changed_at, ..later };
+        let renewed = after_snapshot.authenticate("ada", b"secret").expect("logged in");
+        let last = changed(&after_snapshot, &["+set"]);
+        assert_eq!([&caller, &renewed].map(|caller| caller.has_stayed_valid(&last)), [false, true]);
     }
 }

@@ -26,14 +26,14 @@ impl Admin {
         Ok(Login { caller })
     }
 
-    /// Returns the caller with its current permissions. A login ends when its user is deleted or disabled, or loses the password.
+    /// Returns the caller with its current permissions. A login ends for good when its user is deleted or disabled, or loses
+    /// the password.
     pub fn caller_of(&self, login: &Login) -> Result<Caller, Denied> {
-        let caller = login.caller.current(&self.replica.reads().users())?;
-        // The rule `nopass` removes all passwords.
-        if caller.account.user.no_password && !login.caller.account.user.no_password {
+        let users = self.replica.reads().users();
+        if !login.caller.has_stayed_valid(&users) {
             return Err(Denied::NotAuthenticated);
         }
-        Ok(caller)
+        login.caller.current(&users)
     }
 
     /// Adds a refusal in the console to ACL LOG and to the metrics.

@@ -272,8 +272,7 @@ impl Shared {
         self.streams_depend_on_rules.load(Ordering::Acquire)
     }
 
-    /// Copies the users, limits, rules and hold from the state. The caller holds its lock, so that no query sees a state
-    /// that is newer than the permissions.
+    /// Copies the limits, rules and hold from the state. The caller holds its lock.
     pub(crate) fn refresh_settings(&self, state: &State) {
         *self.limits.write() = limits_of(state);
         *self.rules.write() = state.rules();
@@ -286,8 +285,13 @@ impl Shared {
         if self.hold.refresh(state) {
             self.clock.set_stopped(self.hold.stops_clock());
         }
+    }
+
+    /// Replaces the users by the result of `next`, if they have changed. The caller holds the lock of the state, so that no
+    /// query sees a state that is newer than the permissions.
+    pub(crate) fn refresh_users(&self, state: &State, next: impl FnOnce(&Users) -> Users) {
         if state.users_changed_at() != self.users_changed_at() {
-            self.users.send_replace(Arc::new(Users::of(state, Some(&self.users()))));
+            self.users.send_replace(Arc::new(next(&self.users())));
             self.users_changed_at.store(state.users_changed_at(), Ordering::Release);
         }
     }

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::{Stream, StreamExt};
+use millstream_node_access::Users;
 use millstream_node_storage::LogStore;
 use millstream_node_types::{LogEntry, LogId, LogPayload, SnapshotMeta, StoredMembership, TypeConfig};
 use millstream_node_world::spawn;
@@ -181,6 +182,8 @@ impl StateMachine {
                     .apply_entry(&mut machine, entry, prepared, responder.is_some())
                     .inspect_err(|error| self.shared.failure.apply_failed(error))
                     .map_err(|error| io::Error::other(format!("an entry could not be applied: {error}")))?;
+                // After each entry, because a user that is disabled and enabled again has lost its logins.
+                self.shared.refresh_users(&machine.state, |previous| Users::of(&machine.state, Some(previous)));
                 let before = std::mem::replace(&mut now, Instant::now());
                 if let Some(applied) = &mut applied {
                     if responder.is_some() {

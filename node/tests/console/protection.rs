@@ -139,3 +139,34 @@ fn a_session_has_the_current_permissions_of_its_user() {
         assert_eq!(browser.get("/").await.status, 303);
     });
 }
+
+#[test]
+fn a_session_that_has_ended_does_not_return_at_any_node() {
+    let cluster = Cluster::start(3, with_console);
+    run(async {
+        let redis = &mut Redis::connect(&cluster, 1);
+        prepare(redis, &["ACL SETUSER admin on >secret ~* +@all", "AUTH admin secret", "ACL SETUSER default off"])
+            .await;
+        let create = "ACL SETUSER reader on >secret ~* +@read";
+        prepare(redis, &[create]).await;
+        for (change, expected) in [
+            ("ACL SETUSER reader +xadd >other", 200),
+            ("ACL SETUSER reader off", 303),
+            ("ACL DELUSER reader", 303),
+            ("ACL SETUSER reader <secret", 303),
+            ("ACL SETUSER reader nopass", 303),
+        ] {
+            let mut browsers = [1, 2, 3].map(|node| Browser::new(&cluster, node));
+            for browser in &mut browsers {
+                browser.log_in("reader", "secret").await;
+                assert_eq!(browser.get("/").await.status, 200, "before {change}");
+            }
+            prepare(redis, &[change, create]).await;
+            for (node, browser) in (1..).zip(&mut browsers) {
+                // After this read, the node knows both changes.
+                prepare(&mut Redis::connect(&cluster, node), &["AUTH admin secret", "XLEN orders"]).await;
+                assert_eq!(browser.get("/").await.status, expected, "{change} at node {node}");
+            }
+        }
+    });
+}

@@ -6,6 +6,7 @@
 use std::any::Any;
 use std::io;
 
+use millstream_node_access::Users;
 use millstream_node_network::{SnapshotBytes, SnapshotSource};
 use millstream_node_storage::{Batch, NextGeneration, SnapshotFile, StateStore, StoreError};
 use millstream_node_types::{CommittedLeaderId, Membership, SnapshotMeta};
@@ -94,6 +95,7 @@ pub(crate) async fn install(
         let mut current = shared.machine_mut();
         let before = std::mem::replace(&mut *current, machine);
         shared.refresh_settings(&current.state);
+        shared.refresh_users(&current.state, |previous| Users::of_snapshot(&current.state, previous));
         if let Some(probe) = &shared.probe {
             probe.restored(index, &current.state, &Uncached(&shared.blocks));
         }
