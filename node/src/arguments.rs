@@ -105,7 +105,7 @@ pub(crate) struct Arguments {
     /// for clients; none: no such port
     #[arg(long, env = "MILLSTREAM_SENTINEL_LISTEN", default_value = "none", value_parser = parse::address_or_none)]
     sentinel_listen: Listen,
-    /// Address for /livez, /readyz, /writez and /metrics over HTTP, without TLS and users; none: no server
+    /// Address for /livez, /readyz, /writez and /metrics over HTTP, without TLS; none: no server
     #[arg(long, env = "MILLSTREAM_HTTP_LISTEN", default_value = "none", value_parser = parse::address_or_none)]
     http_listen: Listen,
     /// Address of the console for browsers, such as 127.0.0.1:7424. It has the TLS and the users of the other ports for
@@ -214,7 +214,8 @@ pub(crate) struct Arguments {
     /// Private key of that certificate
     #[arg(long, help_heading = SECURITY, env = "MILLSTREAM_PEER_TLS_KEY", value_name = "FILE")]
     peer_tls_key: Option<PathBuf>,
-    /// Certificates of the CAs that sign the certificates of nodes [default: those of --tls-ca]
+    /// Certificates of the CAs that sign only the certificates of this cluster's nodes. Each such certificate makes a member
+    /// [default: those of --tls-ca, which also need --cluster-secret-file]
     #[arg(long, help_heading = SECURITY, env = "MILLSTREAM_PEER_TLS_CA", value_name = "FILE")]
     peer_tls_ca: Option<PathBuf>,
     /// File with a secret that all nodes of the cluster have, at least 16 bytes. Nodes without it cannot connect
@@ -229,6 +230,10 @@ pub(crate) struct Arguments {
     /// Clients must authenticate, even if the user `default` has no password
     #[arg(long, help_heading = SECURITY, env = "MILLSTREAM_REQUIRE_AUTH")]
     require_auth: bool,
+    /// File with the bearer token for /metrics, at least 16 bytes. Without it, /metrics is served only if clients need no
+    /// login, and only on loopback or with --insecure
+    #[arg(long, help_heading = SECURITY, env = "MILLSTREAM_METRICS_TOKEN_FILE", value_name = "FILE")]
+    metrics_token_file: Option<PathBuf>,
     /// Allow ports without authentication on addresses that other machines can reach
     #[arg(long, help_heading = SECURITY, env = "MILLSTREAM_INSECURE")]
     insecure: bool,

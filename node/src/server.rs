@@ -10,7 +10,7 @@ use hyper_util::rt::TokioExecutor;
 use millstream_node_access::Access;
 use millstream_node_admin::Admin;
 use millstream_node_archiver::{self as archiver, Archiver};
-use millstream_node_config::{self as config, ClientCertificates, Config, Security};
+use millstream_node_config::{self as config, Config, Security};
 use millstream_node_metrics::{Counted, Metrics, Traces};
 use millstream_node_network::{NetworkOptions, raft_service, server_builder};
 use millstream_node_replica::{self as replica, Replica, ReplicaParts, StateProbe};
@@ -23,7 +23,7 @@ use millstream_node_world::{Incoming, Net, World, spawn};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
-use crate::http::MetricsPage;
+use crate::http::{MetricsPage, Scrapers};
 use crate::rotation::Rotations;
 
 /// HTTP/2 keepalive: a connection without data is pinged after this time, and closed after the same time without an
@@ -113,7 +113,6 @@ impl Server {
             lines.sort();
             lines.dedup();
         }
-        checked.warnings.extend(config::only_encrypted(config));
         checked.warnings.extend(config::partly_protected(config, config.security.must_authenticate()));
         // A start decides this for a node with data, which may know users.
         let unprotected = config::unprotected(config, config.security.must_authenticate());
@@ -166,7 +165,6 @@ impl Server {
             None => world,
         };
         let data_dir = DataDir::open(&world, &config.data_dir, config.node_id)?;
-        let refuses_unprotected = data_dir.identity().refuses_unprotected;
         let access = Access::new(must_authenticate);
         let connections = ConnectionLimits::new(&config, access.connections.clone(), metrics.clone());
         if let Some(connections) = &connections {
@@ -222,14 +220,10 @@ impl Server {
 
         let replica = archiver.replica().clone();
         let is_closed = access.anonymous(&replica.reads().users()).is_err();
-        let certificates = config.security.client_certificates;
-        if !is_closed && client_tls.is_some() && certificates != ClientCertificates::Required {
-            tracing::warn!("connections of clients are encrypted, but no client needs a password");
-        }
         if let Some(problem) = config::partly_protected(&config, is_closed) {
             tracing::warn!(problem, "only some ports are protected");
         }
-        if let Err(problem) = check_protection(&config, is_closed, refuses_unprotected) {
+        if let Err(problem) = check_protection(&config, is_closed) {
             let _ = archiver.shutdown().await;
             wal.close().await;
             return Err(problem);
@@ -263,6 +257,7 @@ impl Server {
         });
         let metrics_page = MetricsPage { admin: admin.clone(), replica: replica.clone(), users: Arc::default() };
         let bug_report = crate::bug_report::collector(metrics_page.clone(), world.logging.clone());
+        let scrapers = Scrapers { service: service.clone(), replica: replica.clone(), fs: world.fs.clone() };
         let clients_stopping = until_removed(&replica, stopping.clone());
         let resp = resp.map(|incoming| {
             let service = service.clone().for_redis_clients(resp_options.wait);
@@ -277,7 +272,7 @@ impl Server {
             )
         });
         let (resp_listener, subscribers) = resp.unzip();
-        let http_listener = http.map(|incoming| crate::http::serve(metrics_page, incoming, stopping.clone()));
+        let http_listener = http.map(|incoming| crate::http::serve(metrics_page, scrapers, incoming, stopping.clone()));
         let console_listener = console.map(|incoming| {
             let answer = millstream_node_console::handler(admin.clone().for_streaming_calls(), console_options);
             http1::serve(answer, millstream_node_console::CONNECTIONS_MAX, incoming, clients_stopping.clone())
@@ -367,12 +362,8 @@ fn prepare(world: &World, config: &Config) -> Result<Ports, StartError> {
     // An interrupted restore may have left files, which the next one removes.
     let restores = config.archive.restore.is_some() && storage::Restoring::is_possible(world, &config.data_dir)?;
     let owner = if restores { None } else { DataDir::check(world, &config.data_dir, config.node_id)? };
-    match &owner {
-        None => check_protection(config, config.security.must_authenticate(), true)?,
-        // A node with data may know users. The port for other nodes does not depend on them.
-        Some(owner) if owner.refuses_unprotected => check_protection(config, true, true)?,
-        Some(_) => {}
-    }
+    // A node with data may know users. The port for other nodes does not depend on them.
+    check_protection(config, owner.is_some() || config.security.must_authenticate())?;
     if owner.is_none_or(|owner| owner.cluster_id.is_none()) {
         config::check_initial_members(config).map_err(replica::StartError::Config)?;
     }
@@ -432,19 +423,10 @@ impl Ports {
     }
 }
 
-/// Refuses ports without authentication, unless the operator allows them. A data directory of the first release, which had no
-/// protection, stays usable, but not with an open console.
-fn check_protection(config: &Config, must_authenticate: bool, refuses_unprotected: bool) -> Result<(), StartError> {
-    let refuses_unprotected = refuses_unprotected || config::is_console_unprotected(config, must_authenticate);
+/// Refuses ports without authentication, unless the operator allows them.
+fn check_protection(config: &Config, must_authenticate: bool) -> Result<(), StartError> {
     match config::unprotected(config, must_authenticate) {
-        Some(problem) if !config.security.insecure && refuses_unprotected => Err(StartError::Unprotected(problem)),
-        Some(problem) if !config.security.insecure => {
-            tracing::warn!(
-                problem,
-                "OTHER MACHINES CAN REACH THIS NODE, AND IT REQUIRES NO AUTHENTICATION: see docs/operations/security.md"
-            );
-            Ok(())
-        }
+        Some(problem) if !config.security.insecure => Err(StartError::Unprotected(problem)),
         _ => Ok(()),
     }
 }
@@ -463,19 +445,4 @@ fn client_builder() -> Builder<TokioExecutor> {
         .initial_connection_window_size(WINDOW_BYTES)
         .max_concurrent_streams(STREAMS_MAX);
     builder
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_data_directory_of_the_first_release_may_have_open_ports_but_no_open_console() {
-        let mut config = Config { listen: "0.0.0.0:7420".into(), ..Config::single_node() };
-        config.console.listen = Some("127.0.0.1:7424".into());
-        assert!(check_protection(&config, false, false).is_ok());
-        config.console.listen = Some("0.0.0.0:7424".into());
-        assert!(matches!(check_protection(&config, false, false), Err(StartError::Unprotected(_))));
-        assert!(check_protection(&config, true, false).is_ok());
-    }
 }

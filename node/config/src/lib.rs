@@ -24,7 +24,7 @@ pub use memory::BLOCK_CACHE_BYTES_MIN;
 use millstream_node_types::NodeId;
 pub use restore::{RestoreOptions, RestorePoint};
 pub use security::{Administrator, ClientCertificates, SECRET_BYTES_MIN, Secret, Security, TlsFiles};
-pub use unprotected::{is_console_unprotected, only_encrypted, partly_protected, unprotected};
+pub use unprotected::{SHARED_CA, may_open_metrics, partly_protected, unprotected};
 
 /// Whether this program was compiled without optimisation, as by `deploy/local/run.sh`. It is then several times slower.
 pub const IS_UNOPTIMISED: bool = cfg!(unoptimised);

@@ -11,6 +11,8 @@ pub struct Security {
     pub client_certificates: ClientCertificates,
     /// For the connections between nodes. It needs a CA: nodes check each other's certificates.
     pub peer_tls: Option<TlsFiles>,
+    /// The CA of `peer_tls` is only that of `--tls-ca`, which may also sign the certificates of other services.
+    pub shares_ca: bool,
     /// Known to all nodes of the cluster, and checked on each connection between them. At least [`SECRET_BYTES_MIN`].
     pub cluster_secret: Option<Secret>,
     /// The file of that secret, if it can be read again for a rotation.
@@ -19,6 +21,8 @@ pub struct Security {
     pub require_auth: bool,
     /// Created if the cluster has no users. Others must authenticate from the start.
     pub administrator: Option<Administrator>,
+    /// The file with the bearer token for `/metrics`. It is read for each request, so that it can be replaced.
+    pub metrics_token_file: Option<PathBuf>,
     /// Permits ports without authentication on addresses that other machines reach.
     pub insecure: bool,
 }
@@ -28,9 +32,18 @@ impl Security {
     pub fn must_authenticate(&self) -> bool {
         self.require_auth || self.administrator.is_some()
     }
+
+    pub fn requires_client_certificates(&self) -> bool {
+        self.client_tls.is_some() && self.client_certificates == ClientCertificates::Required
+    }
+
+    /// Whether the certificate of another service may pass for that of a node.
+    pub fn trusts_other_services(&self) -> bool {
+        self.shares_ca && self.cluster_secret.is_none()
+    }
 }
 
-/// Shorter cluster secrets are refused.
+/// Shorter cluster secrets and tokens are refused.
 pub const SECRET_BYTES_MIN: usize = 16;
 
 /// Files in PEM format. They are read again when they change.
@@ -111,6 +124,19 @@ impl Secret {
             return Err(format!("the secret must have {SECRET_BYTES_MIN} bytes"));
         }
         Ok(Self::new(secret))
+    }
+
+    /// The bearer token in a file with this content.
+    ///
+    /// # Errors
+    ///
+    /// Those of a cluster secret, or if an HTTP header cannot carry it.
+    pub fn of_token(content: &[u8]) -> Result<Self, String> {
+        let token = Self::of_cluster(content)?;
+        if !token.0.iter().all(u8::is_ascii_graphic) {
+            return Err("the token must be one line of ASCII without spaces".to_owned());
+        }
+        Ok(token)
     }
 
     pub fn as_bytes(&self) -> &[u8] {

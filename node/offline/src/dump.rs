@@ -77,7 +77,7 @@ impl Lines<'_> {
 }
 
 fn identity(identity: Identity, lines: &mut Lines<'_>) {
-    let Identity { node_id, incarnation, cluster_id, has_log, .. } = identity;
+    let Identity { node_id, incarnation, cluster_id, has_log } = identity;
     lines.show(
         || {
             let cluster = cluster_id.as_deref().unwrap_or("none yet");

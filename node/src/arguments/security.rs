@@ -47,15 +47,23 @@ impl Arguments {
             (None, Some(text)) => Some(text.parse().map_err(|problem| format!("MILLSTREAM_ADMIN: {problem}"))?),
             (None, None) => None,
         };
+        if let Some(path) = &self.metrics_token_file {
+            Secret::of_token(&read(path)?).map_err(|problem| in_file(path, &problem))?;
+            if !path.is_file() {
+                return Err(in_file(path, &"the token must be in a regular file, because it is read again"));
+            }
+        }
         Ok(Security {
             client_tls,
             client_certificates: self.tls_client_auth,
             peer_tls,
+            shares_ca: self.peer_tls_ca.is_none() && self.tls_ca.is_some(),
             cluster_secret: cluster_secret.transpose()?,
             // A pipe can be read only once.
             cluster_secret_file: self.cluster_secret_file.clone().filter(|path| path.is_file()),
             require_auth: self.require_auth,
             administrator,
+            metrics_token_file: self.metrics_token_file.clone(),
             insecure: self.insecure,
         })
     }

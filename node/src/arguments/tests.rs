@@ -41,7 +41,9 @@ fn flags_take_precedence_over_the_configuration_file() {
     let members = [(1, "10.0.0.1:7421".to_owned()), (2, "10.0.0.2:7421".to_owned())];
     assert_eq!(config.initial_members, members.into());
     let tls = read("tls-cert = \"a\"\ntls-key = \"b\"\ntls-ca = \"c\"", &[]).unwrap().security;
-    assert!(tls.client_tls.is_some() && tls.peer_tls == tls.client_tls);
+    assert!(tls.client_tls.is_some() && tls.peer_tls == tls.client_tls && tls.trusts_other_services());
+    let own_ca = read("tls-cert = \"a\"\ntls-key = \"b\"\ntls-ca = \"c\"\npeer-tls-ca = \"c\"", &[]).unwrap().security;
+    assert!(own_ca.peer_tls == tls.peer_tls && !own_ca.trusts_other_services());
     for hosts in [r#"["a.example", "b.example"]"#, r#""a.example, b.example""#] {
         assert_eq!(read(&format!("console-host = {hosts}"), &[]).unwrap().console.hosts, ["a.example", "b.example"]);
     }
@@ -121,6 +123,7 @@ fn an_error_names_the_key() {
         ("config = \"other.toml\"", "unknown key config"),
         ("listen = ", "line 1"),
         ("tls-cert = \"node.pem\"", "tls-cert and tls-key must be set together"),
+        ("metrics-token-file = \"/dev/null\"", "the secret must have 16 bytes"),
         ("tls-client-auth = \"required\"", "tls-client-auth needs tls-cert"),
         ("peer-tls-ca = \"ca.pem\"", "need tls-cert or peer-tls-cert"),
         ("join = true\n[initial-members]\n1 = \"a:1\"", "exclude each other"),

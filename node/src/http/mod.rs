@@ -2,11 +2,13 @@
 //!
 //! - [`page`]: the metrics, read from the node for each request.
 //! - [`rollout`]: what `/readyz?rollout` also waits for.
+//! - [`scrapers`]: who may read the metrics.
 //! - [`text`]: their two text formats.
 //! - [`traces`]: what the node sends to a collector by itself.
 
 mod page;
 mod rollout;
+mod scrapers;
 mod teams;
 mod text;
 mod traces;
@@ -14,13 +16,14 @@ mod traces;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use http::header::{ACCEPT, ALLOW, CONTENT_TYPE};
+use http::header::{ACCEPT, ALLOW, CONTENT_TYPE, WWW_AUTHENTICATE};
 use http::{HeaderValue, Method, Request, Response, StatusCode};
 use http_body_util::Full;
 use millstream_node_transport::http1;
 use millstream_node_world::Incoming;
 pub(crate) use page::MetricsPage;
 use rollout::Rollout;
+pub(crate) use scrapers::Scrapers;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 pub(crate) use traces::send_traces;
@@ -29,16 +32,26 @@ pub(crate) use traces::send_traces;
 const CONNECTIONS_MAX: usize = 100;
 
 /// Serves until `stop` is set.
-pub(crate) fn serve(metrics: MetricsPage, incoming: Incoming, stop: watch::Receiver<bool>) -> JoinHandle<()> {
+pub(crate) fn serve(
+    metrics: MetricsPage,
+    scrapers: Scrapers,
+    incoming: Incoming,
+    stop: watch::Receiver<bool>,
+) -> JoinHandle<()> {
     let rollout = Arc::new(Rollout::default());
     let answer = move |request| {
-        let (metrics, rollout) = (metrics.clone(), rollout.clone());
-        async move { answer(&metrics, &rollout, &request).await }
+        let (metrics, scrapers, rollout) = (metrics.clone(), scrapers.clone(), rollout.clone());
+        async move { answer(&metrics, &scrapers, &rollout, &request).await }
     };
     http1::serve(answer, CONNECTIONS_MAX, incoming, stop)
 }
 
-async fn answer<B>(metrics: &MetricsPage, rollout: &Rollout, request: &Request<B>) -> Response<Full<Bytes>> {
+async fn answer<B>(
+    metrics: &MetricsPage,
+    scrapers: &Scrapers,
+    rollout: &Rollout,
+    request: &Request<B>,
+) -> Response<Full<Bytes>> {
     if request.method() != Method::GET && request.method() != Method::HEAD {
         let mut response = respond(StatusCode::METHOD_NOT_ALLOWED, "only GET is possible\n");
         response.headers_mut().insert(ALLOW, HeaderValue::from_static("GET, HEAD"));
@@ -65,6 +78,12 @@ async fn answer<B>(metrics: &MetricsPage, rollout: &Rollout, request: &Request<B
             Err(reason) => respond(StatusCode::SERVICE_UNAVAILABLE, format!("{reason}\n")),
         },
         "/metrics" => {
+            // A page without the names would silence the alerts on groups. A failed scrape is noticed.
+            if let Err(refusal) = scrapers.check(request.headers()) {
+                let mut response = respond(StatusCode::UNAUTHORIZED, refusal);
+                response.headers_mut().insert(WWW_AUTHENTICATE, HeaderValue::from_static("Bearer"));
+                return response;
+            }
             let accepted = request.headers().get(ACCEPT).and_then(|accepted| accepted.to_str().ok());
             let (content_type, body) = text::encode(metrics.read().await, accepted.unwrap_or_default());
             let mut response = respond(StatusCode::OK, body);

@@ -34,8 +34,6 @@ pub struct Identity {
     pub cluster_id: Option<String>,
     /// Whether the node has created its log. If so, a missing log is an error.
     pub has_log: bool,
-    /// Whether the directory was created by a version that refuses unprotected ports.
-    pub refuses_unprotected: bool,
 }
 
 /// Why a data directory cannot be used. Each message says what to do.
@@ -211,8 +209,7 @@ impl DataDir {
 
         let identity = if is_new {
             let incarnation = world.random.next_u64();
-            let identity =
-                Identity { node_id, incarnation, cluster_id: None, has_log: false, refuses_unprotected: true };
+            let identity = Identity { node_id, incarnation, cluster_id: None, has_log: false };
             write(world, &identity_path, &identity)?;
             identity
         } else {
@@ -434,8 +431,9 @@ struct IdentityFile {
     /// Absent in files that were written before the node had a log, or by versions that did not record it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     has_log: bool,
-    /// Absent in files of the first release. Not part of the check, which that release would not understand.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    /// Always written, because versions up to 0.7.0 serve unprotected ports without it. Not part of the check, which the first
+    /// release would not understand.
+    #[serde(default)]
     refuses_unprotected: bool,
     /// crc32c of the other fields, so that a changed digit is noticed.
     check: u32,
@@ -450,9 +448,9 @@ impl IdentityFile {
 }
 
 fn write(world: &World, path: &Path, identity: &Identity) -> Result<(), DataDirError> {
-    let Identity { node_id, incarnation, cluster_id, has_log, refuses_unprotected } = identity.clone();
+    let Identity { node_id, incarnation, cluster_id, has_log } = identity.clone();
     let mut file =
-        IdentityFile { format: FORMAT, node_id, incarnation, cluster_id, has_log, refuses_unprotected, check: 0 };
+        IdentityFile { format: FORMAT, node_id, incarnation, cluster_id, has_log, refuses_unprotected: true, check: 0 };
     file.check = file.expected_check();
     let mut content = serde_json::to_vec_pretty(&file).map_err(|error| io_error(path)(error.into()))?;
     content.push(b'\n');
@@ -467,6 +465,6 @@ fn parse(content: &[u8]) -> Result<Identity, String> {
     if file.check != file.expected_check() {
         return Err("its checksum does not match".to_owned());
     }
-    let IdentityFile { node_id, incarnation, cluster_id, has_log, refuses_unprotected, .. } = file;
-    Ok(Identity { node_id, incarnation, cluster_id, has_log, refuses_unprotected })
+    let IdentityFile { node_id, incarnation, cluster_id, has_log, .. } = file;
+    Ok(Identity { node_id, incarnation, cluster_id, has_log })
 }

@@ -256,7 +256,7 @@ fn config_check_refuses_what_a_start_refuses() {
 }
 
 #[test]
-fn config_check_reports_expiry_and_warns_of_tls_without_authentication() {
+fn config_check_reports_expiry_and_refuses_tls_without_authentication() {
     let (directory, ca) = (tempfile::tempdir().expect("a directory"), Ca::new("ours"));
     let check = |days: u32, more: &str| {
         let content = format!("listen = '0.0.0.0:7420'\n{}{more}", tls_until(&ca, SystemTime::now() + days * DAY));
@@ -268,11 +268,18 @@ fn config_check_reports_expiry_and_warns_of_tls_without_authentication() {
     for protection in ["require-auth = true", "tls-client-auth = 'required'"] {
         // Other warnings depend on this machine.
         let said = check(31, protection);
-        assert!(!said.contains("warning: TLS") && !said.contains("warning: the"), "{said}");
+        assert!(!said.contains("warning: the"), "{said}");
     }
-    assert!(check(31, "").contains("warning: TLS alone does not authenticate clients at 0.0.0.0:7420"));
+    let tls = tls_until(&ca, SystemTime::now() + 31 * DAY);
+    for (port, expected) in [
+        ("listen = '0.0.0.0:7420'", "clients at 0.0.0.0:7420: set --admin-file"),
+        ("peer-listen = '0.0.0.0:7421'", "may be that of another service"),
+    ] {
+        let (is_valid, said) = check_file(directory.path(), &format!("{tls}{port}"));
+        assert!(!is_valid && said.contains(expected), "{said}");
+    }
     assert!(check(29, "require-auth = true").contains("n1.pem expires within 30 days"));
-    assert!(!check(31, "join = true\npeer-advertise = 'n1:7421'").contains("is not for"));
+    assert!(!check(31, "require-auth = true\njoin = true\npeer-advertise = 'n1:7421'").contains("is not for"));
 }
 
 #[test]

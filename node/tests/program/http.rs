@@ -10,6 +10,7 @@ use millstream_node::world::{BoxedIo, Net};
 use serde_json::Value;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
+use crate::diagnostics::prepare;
 use crate::resp::support::{Redis, with_resp};
 use crate::security::tls::Ca;
 use crate::support::{Cluster, Port, client_address, run};
@@ -20,8 +21,13 @@ const CLOCK_TOLERANCE_MS: i64 = 100;
 
 /// The status line and the body of the response.
 async fn ask(cluster: &Cluster, request: &str) -> (String, String) {
+    ask_with(cluster, request, "").await
+}
+
+/// The same with further `headers`, each with its line end.
+async fn ask_with(cluster: &Cluster, request: &str, headers: &str) -> (String, String) {
     let mut io = cluster.client_options([1]).connector.connect(ADDRESS).await.expect("somebody listens");
-    let request = format!("{request} HTTP/1.1\r\nHost: metrics\r\nConnection: close\r\n\r\n");
+    let request = format!("{request} HTTP/1.1\r\nHost: metrics\r\n{headers}Connection: close\r\n\r\n");
     io.write_all(request.as_bytes()).await.expect("sent");
     let mut response = String::new();
     io.read_to_string(&mut response).await.expect("received");
@@ -88,6 +94,52 @@ async fn assert_metrics(cluster: &Cluster, lines: &[&str]) {
     for line in lines {
         assert!(text.lines().any(|found| found == *line), "{line} is missing:\n{text}");
     }
+}
+
+#[test]
+fn metrics_close_when_clients_are_restricted() {
+    for rule in ["off", ">secret", "resetkeys"] {
+        let cluster = Cluster::start(1, |config| {
+            with_resp(config);
+            config.http_listen = Some(ADDRESS.into());
+        });
+        run(async {
+            let mut redis = Redis::connect(&cluster, 1);
+            prepare(&mut redis, &["XADD orders 1 a b", "ACL SETUSER admin on >pw ~* +@all", "AUTH admin pw"]).await;
+            assert!(ask(&cluster, "GET /metrics").await.1.contains("orders"));
+            prepare(&mut redis, &[&format!("ACL SETUSER default {rule}")]).await;
+            let (status, text) = ask(&cluster, "GET /metrics").await;
+            assert_eq!(status, "HTTP/1.1 401 Unauthorized", "{rule}");
+            assert!(text.contains("--metrics-token-file") && !text.contains("orders"), "{text}");
+            assert_eq!(ask(&cluster, "GET /livez").await.0, "HTTP/1.1 200 OK");
+        });
+    }
+}
+
+#[test]
+fn metrics_need_the_token_that_is_in_the_file_now() {
+    let file = tempfile::NamedTempFile::new().expect("a file");
+    let cluster = Cluster::start(1, |config| {
+        config.http_listen = Some(ADDRESS.into());
+        config.security.metrics_token_file = Some(file.path().to_owned());
+    });
+    run(async {
+        cluster.client([1]).append(Append::to("orders").field("a", "b")).await.expect("appended");
+        for (content, headers, is_served) in [
+            ("the-first-token-1\n", "Authorization: Bearer the-first-token-1\r\n", true),
+            ("the-first-token-1\n", "", false),
+            ("the-first-token-1\n", "Authorization: Basic the-first-token-1\r\n", false),
+            ("the-second-token-2", "Authorization: Bearer the-first-token-1\r\n", false),
+            ("the-second-token-2", "authorization: bearer the-second-token-2\r\n", true),
+            ("", "Authorization: Bearer \r\n", false),
+            ("short", "Authorization: Bearer short\r\n", false),
+        ] {
+            std::fs::write(file.path(), content).expect("written");
+            let (status, text) = ask_with(&cluster, "GET /metrics", headers).await;
+            let expected = if is_served { "HTTP/1.1 200 OK" } else { "HTTP/1.1 401 Unauthorized" };
+            assert_eq!((&*status, text.contains("orders")), (expected, is_served), "{content:?} {headers:?}");
+        }
+    });
 }
 
 #[test]

@@ -7,9 +7,11 @@ use std::time::{Duration, SystemTime};
 use std::{fs, io};
 
 use millstream_client::{Append, Client, ClientOptions, Connector, TlsConnector};
-use millstream_node::config::{ClientCertificates, Config, Secret, TlsFiles};
+use millstream_node::config::{ClientCertificates, Config, Secret, Security, TlsFiles};
 use millstream_node::server::StartError;
 use millstream_node::world::{File, Fs, Net, OpenMode, RealFs, World};
+use millstream_node_network::{JoinRequest, ask_to_join};
+use millstream_node_transport::{Protocol, Role, SecureNet, Tls};
 use rcgen::{BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair};
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
@@ -18,7 +20,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream};
 use crate::api::support::{Node, eventually};
 use crate::resp::support::with_resp;
 use crate::support::fs::delegate_to_real_fs;
-use crate::support::{Cluster, TIMEOUT, client_address, peer, run};
+use crate::support::{Cluster, Port, TIMEOUT, client_address, peer, run};
 
 pub(crate) const DAY: Duration = Duration::from_secs(86_400);
 
@@ -52,7 +54,7 @@ impl Ca {
 
     fn sign_for(&self, name: &str, purposes: Vec<ExtendedKeyUsagePurpose>, not_after: SystemTime) -> TlsFiles {
         let key = KeyPair::generate().expect("a key");
-        let mut params = CertificateParams::new(["n1", "n2", "n3"].map(str::to_owned)).expect("names");
+        let mut params = CertificateParams::new(["n1", "n2", "n3", "localhost"].map(str::to_owned)).expect("names");
         params.extended_key_usages = purposes;
         (params.not_before, params.not_after) = ((SystemTime::now() - 30 * DAY).into(), not_after.into());
         let certificate = params.signed_by(&key, &self.issuer).expect("signed");
@@ -204,6 +206,31 @@ fn a_node_needs_the_certificate_of_a_node() {
     assert!(!dial(&ca.sign("expired", true, SystemTime::now() - DAY)));
     assert!(!dial(&Ca::new("theirs").node("n2")));
     assert!(!dial(&ca.server("web")), "without a secret");
+}
+
+#[test]
+fn a_certificate_from_the_ca_of_the_clients_makes_no_member() {
+    let ca = Ca::new("company");
+    let files = ca.node("any");
+    let mut cluster = Cluster::start(1, |config| {
+        // Only a node that listens on loopback starts with these settings.
+        (config.listen, config.peer_listen) = ("127.0.0.1:7420".into(), "localhost:7421".into());
+        config.security = Security { peer_tls: Some(files.clone()), shares_ca: true, ..Security::default() };
+    });
+    let refused = cluster.join(2, |config| {
+        config.security =
+            Security { peer_tls: Some(files.clone()), shares_ca: true, require_auth: true, ..Security::default() };
+    });
+    assert!(matches!(&refused, Err(StartError::Unprotected(why)) if why.contains("another service")), "{refused:?}");
+
+    let world = World { net: Arc::new(Port(cluster.network.clone())), ..World::real() };
+    let wiki = Tls::load(&world, &ca.node("wiki"), Role::Peers { has_secret: false }, None).expect("valid");
+    let (net, random) = (world.net.clone(), world.random.clone());
+    let net = Arc::new(SecureNet { net, random, tls: Some(wiki), secret: None, protocol: Protocol::Grpc });
+    let request = JoinRequest { node_id: 9, incarnation: 9, peer_address: peer(3), only_ask: false };
+    let answer = run(ask_to_join(&World { net, ..world }, "localhost:7421", request, TIMEOUT)).expect("answered");
+    assert!(answer.problem.starts_with("the members admit no node by itself"), "{}", answer.problem);
+    assert_eq!(cluster.status(1).members.len(), 1);
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! Snapshot files and the data directory.
 
-use millstream_node::storage::{DataDir, DataDirError, Identity, Restoring, SnapshotFile, SnapshotWriter};
+use millstream_node::storage::{DataDir, DataDirError, Restoring, SnapshotFile, SnapshotWriter};
 use millstream_node::world::World;
 
 use super::support::{pattern, temporary};
@@ -90,9 +90,8 @@ fn every_changed_byte_of_an_identity_is_noticed() {
         damaged[at] ^= 1;
         std::fs::write(&file, damaged).expect("writes");
         match DataDir::open(&world, &path, 7) {
-            // A change of white space has no effect. Without `refuses_unprotected`, which the check of 0.1.0 does not
-            // know, the node warns about unprotected ports.
-            Ok(opened) => assert_eq!(Identity { refuses_unprotected: true, ..opened.identity() }, identity),
+            // A change of white space, or of the name `refuses_unprotected`, has no effect.
+            Ok(opened) => assert_eq!(opened.identity(), identity),
             Err(error) => assert!(matches!(error, DataDirError::Damaged { .. }), "{error}"),
         }
     }

@@ -49,13 +49,14 @@ const OUTAGE_LEAD: Duration = Duration::from_secs(2);
 /// After the repair, the run's own clients work for at least this long before the program is blamed.
 const CALM_MS_MIN: u64 = 10_000;
 /// Variables with these beginnings after `MILLSTREAM_` belong to a real cluster, or would lock the lab's clients out.
-const REMOVED_VARIABLES: [&str; 12] = [
+const REMOVED_VARIABLES: [&str; 13] = [
     "TLS_",
     "PEER_TLS_",
     "ADMIN",
     "USER",
     "PASSWORD",
     "REQUIRE_AUTH",
+    "METRICS_TOKEN",
     "CONFIG",
     "JOIN",
     "STANDBY_OF",

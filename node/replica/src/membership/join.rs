@@ -13,7 +13,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use futures::future::join_all;
-use millstream_node_config::Config;
+use millstream_node_config::{Config, SHARED_CA};
 use millstream_node_network::{JoinOutcome, JoinRequest, ask_to_join};
 use millstream_node_storage::{DataDir, DataDirError, Identity};
 use millstream_node_types::NodeId;
@@ -214,6 +214,11 @@ impl Members<'_> {
         if only_ask {
             let problem = objection(self.replica).filter(|_| answer.cluster_id.is_empty()).unwrap_or_default();
             return JoinOutcome { problem, ..answer };
+        }
+        // Such a node listens only on loopback, where other services may run too. No administrator has asked for this member.
+        let security = &self.replica.inner.shared.config.security;
+        if security.trusts_other_services() && !security.insecure {
+            return JoinOutcome { problem: format!("the members admit no node by itself: {SHARED_CA}"), ..answer };
         }
         match self.replica.leader().current() {
             Leadership::Leader { .. } => match self.take_in(node_id, &address).await {
