@@ -18,7 +18,10 @@ x-node: &node
   environment: &environment
     MILLSTREAM_INITIAL_MEMBERS: 1=node-1:7421,2=node-2:7421,3=node-3:7421
     MILLSTREAM_TLS_CA: /etc/millstream/ca.pem
+    # This CA has signed only the three nodes, and its key is deleted.
+    MILLSTREAM_PEER_TLS_CA: /etc/millstream/ca.pem
     MILLSTREAM_ADMIN_FILE: /etc/millstream/admin
+    MILLSTREAM_METRICS_TOKEN_FILE: /etc/millstream/metrics-token
     # Making and verifying a backup needs room for a copy of the data.
     TMPDIR: /backups
     # How Redis clients find a node; see docs/guide/failover.md. Variables of the same names change these values.
@@ -41,7 +44,7 @@ x-node: &node
   stop_grace_period: 90s
 
 services:
-  # Creates the certificates and a random password for `admin`, before the first start of the nodes.
+  # Creates the certificates, a random password for `admin` and the token for the metrics, before the first start of the nodes.
   setup:
     <<: *service
     image: millstream-setup
@@ -62,6 +65,11 @@ services:
           read -r password </proc/sys/kernel/random/uuid
           echo "$$password" >password
           echo "admin:$$password" >admin
+        fi
+        if [ ! -s metrics-token ]; then
+          umask 077
+          read -r token </proc/sys/kernel/random/uuid
+          echo "$$token" >metrics-token
         fi
         # The image has no cp.
         certificate=$$(while read -r line; do echo "$$line"; done <ca.pem)
@@ -109,7 +117,7 @@ volumes:
   node-2:
   node-3:
   backups:
-  # The keys and the password, for the nodes only.
+  # The keys, the password and the token, for the nodes only.
   security:
   # Only ca.pem, for clients in other containers.
   ca:

@@ -63,14 +63,14 @@ case_way_back() {
   serve
   helm upgrade streams "$chart" --reuse-values --set image.tag=latest,manualUpgrade=true >/dev/null
   rolls_out latest
-  wait_for has_metric "$name-0.$name-nodes.shop.svc" upgrade_unfinished 1.0
+  wait_for has_metric "$name-0.$name-nodes.shop.svc" "$(metrics_token)" upgrade_unfinished 1.0
   helm rollback streams >/dev/null
   rolls_out previous
   set_value manualUpgrade true
   upgrade
   rolls_out latest
   wait_for manual operations/kubernetes.md "Keep a way back"
-  wait_for has_metric "$name-0.$name-nodes.shop.svc" upgrade_unfinished 0.0
+  wait_for has_metric "$name-0.$name-nodes.shop.svc" "$(metrics_token)" upgrade_unfinished 0.0
 }
 
 case_addresses() {

@@ -104,6 +104,8 @@ finish_application() {
 }
 
 millstream() { timeout "$patience" kubectl exec "$name-0" -- millstream "$@"; }
+metrics_token() { kubectl get secret "$name-metrics" -o 'jsonpath={.data.token}' | base64 --decode; }
+
 secret() { kubectl get secret "$name" -o "jsonpath={.data.$1}" | base64 --decode; }
 entries() { millstream range orders-grpc && millstream range orders-redis; }
 has_logged() { [[ $(kubectl logs "$name-$1") == *"$2"* ]]; }

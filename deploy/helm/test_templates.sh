@@ -41,6 +41,13 @@ case_templates() {
   # Without TLS, the command line sends a password only to these addresses: in the pods and in the job.
   (($(render | grep -c 'value: http://') == 2)) || cluster_fail "without TLS, the command line would refuse to log in"
 
+  # The nodes and the PodMonitor must have the same token.
+  objects=$(render --set podMonitor.enabled=true)
+  (($(grep -ci 'name: streams-millstream-metrics$' <<<"$objects") == 3)) || cluster_fail "the chart should create and use a token"
+  objects=$(render --set podMonitor.enabled=true,metrics.existingSecret=own-token)
+  [[ $objects != *streams-millstream-metrics* && $(grep -ci 'name: own-token$' <<<"$objects") == 2 ]] ||
+    cluster_fail "the chart should use the existing token"
+
   objects=$(render)
   [[ $objects != *serviceAccountName* && $objects != *'kind: ServiceAccount'* ]] || cluster_fail "pods should keep the default account"
   [[ $objects == *preferredDuring* && $objects != *requiredDuring* ]] || cluster_fail "nodes should only prefer separate machines"

@@ -71,10 +71,20 @@ require_old_node() {
   export MILLSTREAM_OLD_NODE=$old_node
 }
 
-# Whether the node at the host $1 has the value $3 in the metric $2.
+# Prints the metrics of the node at the host $1, with the token $2.
+metrics_of() {
+  "$python" - "$@" <<'PYTHON'
+import sys
+from urllib.request import Request, urlopen
+
+request = Request(f"http://{sys.argv[1]}:7480/metrics", headers={"Authorization": f"Bearer {sys.argv[2]}"})
+print(urlopen(request, timeout=10).read().decode())
+PYTHON
+}
+
+# Whether the node at the host $1 has the value $4 in the metric $3, and shows that only with the token $2.
 has_metric() {
-  "$python" -c 'import sys, urllib.request; print(urllib.request.urlopen(sys.argv[1], timeout=10).read().decode())' "http://$1:7480/metrics" |
-    grep --line-regexp --fixed-strings "millstream_$2 $3"
+  ! metrics_of "$1" wrong &>/dev/null && metrics_of "$1" "$2" | grep --line-regexp --fixed-strings "millstream_$3 $4"
 }
 
 leave_sandbox() {

@@ -90,7 +90,10 @@ roll_out() {
 }
 
 upgrade_unfinished_is() {
-  has_metric "$(docker inspect --format '{{.NetworkSettings.Networks.millstream_default.IPAddress}}' millstream-node-1-1)" upgrade_unfinished "$1"
+  local host
+  host=$(docker inspect --format '{{.NetworkSettings.Networks.millstream_default.IPAddress}}' millstream-node-1-1)
+  compose cp node-1:/etc/millstream/metrics-token "$work/metrics-token"
+  has_metric "$host" "$(<"$work/metrics-token")" upgrade_unfinished "$1"
 }
 
 test_rollout() {

@@ -87,7 +87,7 @@ install_node() {
   local host=stream-$1.example.net
   on "$1" apt-get install --yes /share/millstream.deb >"$work/apt.log" 2>&1
   on "$1" install -D -m 644 -t /etc/millstream /share/certs/ca.pem "/share/certs/$host.pem"
-  on "$1" install -o millstream-node -m 400 -t /etc/millstream /share/certs/admin "/share/certs/$host-key.pem"
+  on "$1" install -o millstream-node -m 400 -t /etc/millstream /share/certs/{admin,cluster-secret,metrics-token} "/share/certs/$host-key.pem"
   on "$1" tee "$config" >/dev/null <<TOML
 node-id = $1
 initial-members = "1=stream-1.example.net:7421,2=stream-2.example.net:7421,3=stream-3.example.net:7421"
@@ -99,6 +99,8 @@ tls-cert = "/etc/millstream/$host.pem"
 tls-key = "/etc/millstream/$host-key.pem"
 tls-ca = "/etc/millstream/ca.pem"
 admin-file = "/etc/millstream/admin"
+cluster-secret-file = "/etc/millstream/cluster-secret"
+metrics-token-file = "/etc/millstream/metrics-token"
 TOML
   on "$1" millstream-node config check "$config" >"$work/check.log" 2>&1
   if grep -i warning "$work/check.log"; then cluster_fail "the settings of the manual should get no warning"; fi
@@ -114,11 +116,14 @@ install_cluster() {
   millstream certs "$certs" --hosts "$(cluster_join "${hosts[@]}")" >/dev/null
   MILLSTREAM_PASSWORD=$(openssl rand -hex 32)
   echo "admin:$MILLSTREAM_PASSWORD" >"$certs/admin"
+  openssl rand -hex 32 >"$certs/cluster-secret"
+  openssl rand -hex 32 >"$certs/metrics-token"
   for n in 1 2 3; do install_node "$n"; done
 
   MILLSTREAM_ENDPOINTS=$(cluster_join "${hosts[@]}")
   export MILLSTREAM_ENDPOINTS MILLSTREAM_PASSWORD MILLSTREAM_USER=admin MILLSTREAM_TLS_CA=$certs/ca.pem
   wait_for is_healthy
+  wait_for has_metric "${hosts[0]}" "$(<"$certs/metrics-token")" has_leader 1.0
   # The final check of the manual, by an operator who is not root.
   wait_for on 1 runuser -u nobody -- env MILLSTREAM_TLS_CA=/etc/millstream/ca.pem MILLSTREAM_USER=admin \
     "MILLSTREAM_PASSWORD=$MILLSTREAM_PASSWORD" millstream cluster health

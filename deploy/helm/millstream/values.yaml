@@ -91,7 +91,12 @@ console:
   # the names of that Service and of the pods that end in .svc.
   hosts: []
 
-# Needs the Prometheus operator.
+metrics:
+  # Secret with the key token, at least 16 bytes: the bearer token for /metrics. The chart creates RELEASE-millstream-metrics if
+  # this is empty. Set it if you need auth.existingSecret.
+  existingSecret: ""
+
+# Needs the Prometheus operator, which then sends that token.
 podMonitor:
   enabled: false
   labels: {}

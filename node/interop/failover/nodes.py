@@ -144,7 +144,13 @@ class Nodes:
         certs = self._folder / "certs"
         subprocess.run([PROGRAM.with_name("millstream"), "certs", certs, "--hosts", HOST], check=True, stdout=subprocess.DEVNULL)
         (certs / "admin").write_text(administrator)
-        files = {"tls-ca": "ca.pem", "tls-cert": f"{HOST}.pem", "tls-key": f"{HOST}-key.pem", "admin-file": "admin"}
+        files = {
+            "tls-ca": "ca.pem",
+            "peer-tls-ca": "ca.pem",
+            "tls-cert": f"{HOST}.pem",
+            "tls-key": f"{HOST}-key.pem",
+            "admin-file": "admin",
+        }
         return [f"--{flag}={certs / name}" for flag, name in files.items()]
 
     def _start(self, node: int) -> subprocess.Popen[bytes]:

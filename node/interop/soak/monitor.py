@@ -11,7 +11,7 @@ from typing import Any
 
 import launcher
 from servers import HTTP, eventually
-from sites import NODES, Sites
+from sites import METRICS_TOKEN, NODES, Sites
 
 INTERVAL_SECONDS = 5
 MIB = 1 << 20
@@ -41,7 +41,9 @@ class Monitor:
         settings = {
             "global": {"scrape_interval": f"{INTERVAL_SECONDS}s", "evaluation_interval": f"{INTERVAL_SECONDS}s"},
             "rule_files": ["alerts.yaml"],
-            "scrape_configs": [{"job_name": "millstream", "static_configs": targets}],
+            "scrape_configs": [
+                {"job_name": "millstream", "authorization": {"credentials": METRICS_TOKEN}, "static_configs": targets}
+            ],
         }
         (folder / "prometheus.yaml").write_text(json.dumps(settings))
         flags = ["--config.file=prometheus.yaml", "--storage.tsdb.path=prometheus", f"--web.listen-address={self._address}"]

@@ -14,6 +14,7 @@ from collections.abc import Sequence
 from contextlib import ExitStack
 from pathlib import Path
 from typing import Any
+from urllib.request import Request
 
 import launcher
 from dev import Dev
@@ -31,6 +32,7 @@ LIMITS = [
     "--archive-cache-bytes=16MiB",
     "--archive-window=5m",
 ]
+METRICS_TOKEN = secrets.token_hex(32)
 
 
 class Site(ABC):
@@ -55,7 +57,8 @@ class Site(ABC):
         return [json.loads(line) for line in output.splitlines()]
 
     def metric(self, node: int, name: str) -> float:
-        with HTTP.open(f"http://{self.metrics[node]}/metrics", timeout=30) as response:
+        request = Request(f"http://{self.metrics[node]}/metrics", headers={"Authorization": f"Bearer {METRICS_TOKEN}"})
+        with HTTP.open(request, timeout=30) as response:
             lines = response.read().decode().splitlines()
         return sum(float(line.split()[-1]) for line in lines if line.startswith(f"millstream_{name} "))
 
@@ -174,5 +177,14 @@ def secure(certs: Path) -> list[str]:
     password = secrets.token_hex(32)
     (certs / "admin").write_text(f"admin:{password}")
     launcher.ENVIRONMENT.update(MILLSTREAM_TLS_CA=str(certs / "ca.pem"), MILLSTREAM_USER="admin", MILLSTREAM_PASSWORD=password)
-    files = {"tls-ca": "ca.pem", "tls-cert": f"{HOST}.pem", "tls-key": f"{HOST}-key.pem", "admin-file": "admin"}
+    (certs / "metrics-token").write_text(METRICS_TOKEN)
+    # A variable, because the previous release refuses the flag.
+    launcher.ENVIRONMENT.update(MILLSTREAM_METRICS_TOKEN_FILE=str(certs / "metrics-token"))
+    files = {
+        "tls-ca": "ca.pem",
+        "peer-tls-ca": "ca.pem",
+        "tls-cert": f"{HOST}.pem",
+        "tls-key": f"{HOST}-key.pem",
+        "admin-file": "admin",
+    }
     return [f"--{flag}={certs / name}" for flag, name in files.items()]

@@ -50,6 +50,10 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" }}
 {{ .Values.auth.existingSecret | default (include "millstream.fullname" .) }}
 {{- end }}
 
+{{- define "millstream.metricsSecretName" -}}
+{{ (.Values.metrics).existingSecret | default (printf "%s-metrics" (include "millstream.fullname" .)) }}
+{{- end }}
+
 {{- /*
 `helm upgrade --reuse-values` ignores values.yaml, so the templates must work without the keys that an earlier chart lacked. These
 are the values that it had in its templates.

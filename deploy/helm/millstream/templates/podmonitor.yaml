@@ -16,6 +16,10 @@ spec:
       {{- include "millstream.selectorLabels" . | nindent 6 }}
   podMetricsEndpoints:
     - port: http
+      authorization:
+        credentials:
+          name: {{ include "millstream.metricsSecretName" . }}
+          key: token
       relabelings:
         # The job that alerts.yaml expects.
         - { action: replace, targetLabel: job, replacement: millstream }

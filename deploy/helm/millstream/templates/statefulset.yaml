@@ -74,6 +74,10 @@ spec:
       serviceAccountName: {{ quote . }}
       {{- end }}
       {{- include "millstream.podSpec" . | nindent 6 }}
+        - name: metrics-token
+          secret:
+            secretName: {{ include "millstream.metricsSecretName" . }}
+            defaultMode: 0440
         {{- with .Values.extraVolumes }}
         {{- toYaml . | nindent 8 }}
         {{- end }}
@@ -120,6 +124,8 @@ spec:
             # After scaling down and up, the pod has the volume of a removed member. An earlier image would refuse a flag.
             - name: MILLSTREAM_REJOIN
               value: "true"
+            - name: MILLSTREAM_METRICS_TOKEN_FILE
+              value: /etc/millstream-metrics/token
             {{- if .Values.manualUpgrade }}
             - name: MILLSTREAM_MANUAL_UPGRADE
               value: "true"
@@ -184,6 +190,9 @@ spec:
               mountPath: /var/lib/millstream
             - name: secrets
               mountPath: /etc/millstream
+              readOnly: true
+            - name: metrics-token
+              mountPath: /etc/millstream-metrics
               readOnly: true
             {{- if not $hasTmp }}
             - name: tmp
