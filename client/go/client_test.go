@@ -3,6 +3,7 @@ package millstream_test
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"io/fs"
 	"log/slog"
@@ -194,5 +195,25 @@ func TestTheReadmeShowsTheExamples(t *testing.T) {
 		if !strings.Contains(strings.Join(strings.Fields(examples), " "), strings.Join(strings.Fields(code), " ")) {
 			t.Errorf("no example has this code:\n%s", code)
 		}
+	}
+}
+
+func TestAPasswordLeavesThisMachineInClearTextOnlyOnPurpose(t *testing.T) {
+	for endpoints, isRefused := range map[string]bool{
+		"a": true, "localhost,localhost.example": true, "http://a,localhost": true, "192.0.2.1:1": true,
+		"http://a, http://b:1": false, "localhost,127.0.0.2,[::1]": false,
+	} {
+		options := millstream.Options{Endpoints: strings.Split(endpoints, ",")}
+		check(must(millstream.New(options)).Close())
+		options.User, options.Password = "ada", "secret"
+		client, err := millstream.New(options)
+		if errors.Is(err, millstream.ErrInvalidArgument) != isRefused {
+			t.Errorf("%s: %v", endpoints, err)
+		}
+		if err == nil {
+			check(client.Close())
+		}
+		options.TLS = &tls.Config{}
+		check(must(millstream.New(options)).Close())
 	}
 }

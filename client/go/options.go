@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net"
 	"os"
 	"regexp"
 	"slices"
@@ -22,6 +23,7 @@ type Options struct {
 	Endpoints []string
 
 	// User needs Password or PasswordFile. The file is read again after a refusal, so the password can be replaced.
+	// Without TLS, the password is sent only to this machine, unless all endpoints are written as http://host[:port].
 	User, Password, PasswordFile string
 
 	// TLS encrypts the connections. So do the files below, which replace its roots and its certificate.
@@ -54,7 +56,7 @@ func OptionsFromEnv() Options {
 	return options
 }
 
-var endpointPattern = regexp.MustCompile(`^([\w.-]{1,253}|\[[\da-fA-F:.]{2,45}\])(?::(\d{1,5}))?$`)
+var endpointPattern = regexp.MustCompile(`^(?:http://)?([\w.-]{1,253}|\[[\da-fA-F:.]{2,45}\])(?::(\d{1,5}))?$`)
 
 // addresses returns the endpoints as host:port.
 func (o *Options) addresses() ([]string, error) {
@@ -77,6 +79,19 @@ func (o *Options) addresses() ([]string, error) {
 		}
 	}
 	return addresses, nil
+}
+
+// checkClearText fails if a password without TLS would leave this machine, and the endpoints do not allow that.
+func (o *Options) checkClearText(addresses []string) error {
+	isRemote := func(address string) bool {
+		host, _, _ := net.SplitHostPort(address)
+		return host != "localhost" && !net.ParseIP(host).IsLoopback()
+	}
+	lacksScheme := func(endpoint string) bool { return !strings.HasPrefix(strings.TrimSpace(endpoint), "http://") }
+	if slices.ContainsFunc(addresses, isRemote) && slices.ContainsFunc(o.Endpoints, lacksScheme) {
+		return invalid("Endpoints", "the password would be sent without encryption: use TLS, or name all endpoints as http://HOST")
+	}
+	return nil
 }
 
 // authorization returns the value of that header, or "" without a user.

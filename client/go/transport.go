@@ -52,6 +52,11 @@ func newTransport(options Options) (_ *transport, err error) {
 	if t.tls, err = options.tlsConfig(); err != nil {
 		return nil, err
 	}
+	if t.authorization != "" && t.tls == nil {
+		if err = options.checkClearText(t.addresses); err != nil {
+			return nil, err
+		}
+	}
 	t.current = t.addresses[0]
 	return t, nil
 }

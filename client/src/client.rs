@@ -15,6 +15,7 @@ use crate::call::message::Request;
 use crate::call::retry;
 use crate::call::session::Lane;
 use crate::login;
+use crate::transport::clear_text;
 use crate::transport::endpoints::Endpoints;
 use crate::transport::pool::Pool;
 use crate::types::Response;
@@ -119,8 +120,10 @@ impl Client {
     /// Checks the options. Connections and sessions are opened by the calls that need them.
     pub fn connect(options: ClientOptions) -> Result<Self, Error> {
         let ClientOptions { endpoints, deadline, connect_timeout, sessions, connector, random } = options;
+        let parsed = Endpoints::new(&endpoints, connector.is_encrypted())?;
+        let connector = clear_text::guard(&endpoints, &parsed, connector)?;
         let shared = Shared {
-            endpoints: Endpoints::new(&endpoints, connector.is_encrypted())?,
+            endpoints: parsed,
             pool: Pool::new(connector, connect_timeout),
             sessions,
             quick: Lane::default(),

@@ -70,16 +70,17 @@ impl Client {
 }
 
 impl ClientOptions {
-    /// Sets the user name and the password. The password is sent with each call, so use it on trusted networks or with TLS.
+    /// Sets the user name and the password. Without TLS, the client sends the password only to this machine, unless all
+    /// endpoints begin with `http://`. [`Client::connect`] otherwise fails with [`Error::InvalidEndpoint`].
     ///
-    /// An endpoint can also name the user itself: `http://alice:secret@node-1:7420`.
+    /// An endpoint can also name the user itself: `https://alice:secret@node-1:7420`.
     #[must_use]
     pub fn with_user(mut self, user: &str, password: &str) -> Self {
         let encode = |text| utf8_percent_encode(text, ENCODED);
         if let Some(first) = self.endpoints.first_mut() {
-            let (scheme, rest) = first.split_once("://").unwrap_or(("http", first));
+            let (scheme, rest) = first.split_at(first.find("://").map_or(0, |at| at + "://".len()));
             let address = rest.rsplit_once('@').map_or(rest, |(_, address)| address);
-            *first = format!("{scheme}://{}:{}@{address}", encode(user), encode(password));
+            *first = format!("{scheme}{}:{}@{address}", encode(user), encode(password));
         }
         self
     }
@@ -119,9 +120,10 @@ mod tests {
     #[test]
     fn users_are_part_of_the_first_endpoint() {
         let options = ClientOptions::new(["a:1", "b:1"]).with_user("ada", "p@ss:w/rd");
-        assert_eq!(options.endpoints, ["http://ada:p%40ss%3Aw%2Frd@a:1", "b:1"]);
+        assert_eq!(options.endpoints, ["ada:p%40ss%3Aw%2Frd@a:1", "b:1"]);
         let again = options.with_user("bob", "x");
-        assert_eq!(again.endpoints, ["http://bob:x@a:1", "b:1"]);
+        assert_eq!(again.endpoints, ["bob:x@a:1", "b:1"]);
+        assert_eq!(ClientOptions::new(["http://a:1"]).with_user("bob", "x").endpoints, ["http://bob:x@a:1"]);
         assert!(!format!("{again:?}").contains("bob:x"), "{again:?}");
     }
 

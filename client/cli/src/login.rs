@@ -2,13 +2,12 @@
 
 use std::fmt::Display;
 use std::fs;
-use std::io;
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use clap::Args;
-use millstream_client::{Client, ClientOptions, Connect, Connector, TcpConnector, TlsConnector};
+use millstream_client::{Client, ClientOptions, Connector, TcpConnector, TlsConnector};
 use percent_encoding::percent_decode_str;
 
 use crate::error::CliError;
@@ -40,13 +39,13 @@ impl Login {
                 return Err(CliError::Usage("https needs --tls-ca".to_owned()));
             }
             let has_password = self.user.is_some() || endpoints.iter().any(|endpoint| endpoint.contains('@'));
-            if !has_password || endpoints.iter().all(|endpoint| endpoint.starts_with("http://")) {
-                return Ok(Arc::new(TcpConnector));
+            let is_allowed = endpoints.iter().all(|endpoint| endpoint.starts_with("http://"))
+                || endpoints.iter().all(|endpoint| is_local(endpoint));
+            // The library would refuse this too, but cannot name the flag.
+            if has_password && !is_allowed {
+                return Err(CliError::Usage(CLEAR_TEXT.to_owned()));
             }
-            return match endpoints.iter().all(|endpoint| is_local(endpoint)) {
-                true => Ok(Arc::new(LocalConnector)),
-                false => Err(CliError::Usage(CLEAR_TEXT.to_owned())),
-            };
+            return Ok(Arc::new(TcpConnector));
         };
         // For better errors, as for a file in UTF-16. A pipe can be read only once.
         for path in [ca].into_iter().chain(&self.tls_cert).chain(&self.tls_key).filter(|path| path.is_file()) {
@@ -144,18 +143,6 @@ pub(crate) fn password_variable(name: &str) -> Option<String> {
 
 const CLEAR_TEXT: &str =
     "the password would be sent without encryption: set --tls-ca, or name all endpoints as http://HOST";
-
-/// Refuses to leave this machine: a node may name another one as the leader.
-struct LocalConnector;
-
-impl Connector for LocalConnector {
-    fn connect(&self, address: &str) -> Connect {
-        match is_local(address) {
-            true => TcpConnector.connect(address),
-            false => Box::pin(async { Err(io::Error::new(io::ErrorKind::PermissionDenied, CLEAR_TEXT)) }),
-        }
-    }
-}
 
 fn is_local(endpoint: &str) -> bool {
     let host =

@@ -1,8 +1,9 @@
 // Opens a channel of grpc-js to one address.
 
-import { BlockList, isIP, isIPv6, type Socket } from 'node:net';
+import { isIP, type Socket } from 'node:net';
 import { checkServerIdentity } from 'node:tls';
 import * as grpc from '@grpc/grpc-js';
+import { hostOf, isLoopback } from './address.js';
 import type { Certificates } from './tls.js';
 
 /** grpc-js has no time limit for a handshake. */
@@ -28,16 +29,12 @@ const OPTIONS: grpc.ChannelOptions = {
   'grpc-node.flow_control_window': 4 << 20,
 };
 
-const LOOPBACK = new BlockList();
-LOOPBACK.addSubnet('127.0.0.0', 8);
-LOOPBACK.addAddress('::1', 'ipv6');
-
 /** `connected` gets the socket of each connection that the channel makes. */
 export function openChannel(address: string, tls: Certificates | undefined, connected?: (socket: Socket) => void): grpc.Client {
-  const host = address.replace(/^\[|\]?:\d+$/g, '');
+  const host = hostOf(address);
   const options = { ...OPTIONS };
   // For a proxy, such an address means its own machine.
-  if (/(^|\.)localhost\.?$/i.test(host) || LOOPBACK.check(host, isIPv6(host) ? 'ipv6' : 'ipv4')) options['grpc.enable_http_proxy'] = 0;
+  if (/(^|\.)localhost\.?$/i.test(host) || isLoopback(host)) options['grpc.enable_http_proxy'] = 0;
   // grpc-js always sends a server name, which TLS does not permit to be an IP address. The certificate must still name `host`.
   if (tls && isIP(host)) options['grpc.ssl_target_name_override'] = 'millstream.invalid';
   const verify: grpc.VerifyOptions = { checkServerIdentity: (_, certificate) => checkServerIdentity(host, certificate) };

@@ -1,5 +1,6 @@
 // How a client connects to a cluster.
 
+import { hostOf, isLoopback } from './address.js';
 import * as check from './check.js';
 import { invalid } from './errors.js';
 import { Login, passwordFromFile } from './login.js';
@@ -23,6 +24,7 @@ export interface ClientOptions {
   /** All nodes as `host[:port]`, in an array or separated by commas. Default: 127.0.0.1:7420. */
   endpoints?: string | readonly string[];
   user?: string;
+  /** Without `tls`, it is sent only to this machine, unless all endpoints are written as `http://host[:port]`. */
   password?: string;
   /** Default: no encryption. */
   tls?: TlsOptions;
@@ -47,7 +49,7 @@ export interface Settings {
 }
 
 const DEFAULT_PORT = 7420;
-const ADDRESS = /^([\w.-]{1,253}|\[[\da-f:.]{2,45}\])(?::(\d{1,5}))?$/i;
+const ADDRESS = /^(?:http:\/\/)?([\w.-]{1,253}|\[[\da-f:.]{2,45}\])(?::(\d{1,5}))?$/i;
 
 /** Reads MILLSTREAM_ENDPOINTS, _USER, _PASSWORD, _PASSWORD_FILE and _TLS_*. Throws InvalidArgumentError for an unreadable file. */
 export function optionsFromEnv(): ClientOptions {
@@ -68,9 +70,15 @@ export function toSettings(options: ClientOptions): Settings {
   const { endpoints = '127.0.0.1', tls, timeoutMs } = options;
   const listed = typeof endpoints === 'string' ? endpoints.split(',') : check.list('endpoints', endpoints);
   if (listed.length === 0) throw invalid('endpoints', 'at least one is needed');
+  const addresses = [...new Set(listed.map(toAddress))];
+  const login = toLogin(options);
+  const allowsClearText = addresses.every(isLocal) || listed.every((endpoint) => endpoint.trim().startsWith('http://'));
+  if (login && tls === undefined && !allowsClearText) {
+    throw invalid('endpoints', 'the password would be sent without encryption: use TLS, or name all endpoints as http://HOST');
+  }
   return {
-    addresses: [...new Set(listed.map(toAddress))],
-    login: toLogin(options),
+    addresses,
+    login,
     tls: tls === undefined ? undefined : new Certificates(tls),
     timeoutMs: timeoutMs === undefined ? undefined : check.integer('timeoutMs', timeoutMs, 1, check.TIMER_MS_MAX),
   };
@@ -82,6 +90,11 @@ function toAddress(endpoint: string, index: number): string {
   // The text is not repeated, because a URL can contain a password.
   if (!match || port < 1 || port > 65_535) throw invalid('endpoints', `number ${index + 1} is not host or host:port`);
   return `${match[1]}:${port}`;
+}
+
+function isLocal(address: string): boolean {
+  const host = hostOf(address);
+  return host === 'localhost' || isLoopback(host);
 }
 
 function toLogin({ user, password }: ClientOptions): Login | undefined {

@@ -13,8 +13,21 @@ async function refused(call, ...values) {
   }
 }
 
+test('a password leaves this machine in clear text only on purpose', async () => {
+  const login = { user: 'ada', password: 'secret' };
+  for (const endpoints of ['a', 'localhost,localhost.example', 'http://a,localhost', '192.0.2.1:1']) {
+    await new Client({ endpoints }).close();
+    await new Client({ endpoints, ...login, tls: {} }).close();
+    assert.throws(
+      () => new Client({ endpoints, ...login }),
+      (error) => error instanceof InvalidArgumentError && error.message.includes('would be sent without encryption'),
+    );
+  }
+  for (const endpoints of ['http://a, http://b:1', 'localhost,127.0.0.2,[::1]']) await new Client({ endpoints, ...login }).close();
+});
+
 test('invalid settings are refused without showing a password', async () => {
-  await refused((endpoints) => new Client({ endpoints }), '', [], [1], 7420, 'a:0', 'a:65536', 'a,,b', 'http://a');
+  await refused((endpoints) => new Client({ endpoints }), '', [], [1], 7420, 'a:0', 'a:65536', 'a,,b', 'http://u:p@a');
   await refused((options) => new Client(options), null, 'a:1', { endpoint: 'a' }, { user: 'a' }, { user: 'a:b', password: '' });
   await refused((timeoutMs) => new Client({ timeoutMs }), 0, NaN, Infinity, '5', 2 ** 31);
   const pem = '-----BEGIN X';

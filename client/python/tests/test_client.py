@@ -10,6 +10,7 @@ from unittest import mock
 
 import millstream as m
 from cluster import ENDPOINTS, PROGRAMS, ROOT, Case, until, unused_address
+from millstream._transport import Transport
 from millstream.v1 import consumer_group_service_pb2 as groups
 from millstream.v1 import errors_pb2
 from millstream.v1 import session_service_pb2 as sessions
@@ -23,6 +24,20 @@ class Package(Case):
 
     def test_the_reasons_are_those_of_errors_proto(self):
         self.assertEqual({f"ERROR_REASON_{r.name}": r.value for r in m.Reason}, dict(errors_pb2.ErrorReason.items()))
+
+    def test_a_password_leaves_this_machine_in_clear_text_only_on_purpose(self) -> None:
+        for endpoints in ["a", "localhost,localhost.example", "http://a,localhost", "192.0.2.1:1"]:
+            m.Options(endpoints=endpoints)
+            m.Options(endpoints=endpoints, user="ada", password="secret", tls=m.Tls())
+            with self.assertRaisesRegex(m.InvalidArgumentError, "would be sent without encryption"):
+                m.Options(endpoints=endpoints, user="ada", password="secret")
+        allowed = m.Options(endpoints="http://a, http://b:1", user="ada", password="secret")
+        self.assertEqual(allowed.addresses(), ["a:7420", "b:1"])
+        local = m.Options(endpoints="localhost,127.0.0.2,[::1]", user="ada", password="secret")
+        for options, expected in [(allowed, "leader:1"), (local, "127.0.0.2:7420")]:
+            transport = Transport(options)
+            transport.move_on(transport.address, "leader:1")
+            self.assertEqual(transport.address, expected)
 
     def test_a_password_file_has_one_line(self) -> None:
         with (

@@ -62,7 +62,8 @@ pub trait Connector: Send + Sync + 'static {
     /// since a node may get another address.
     fn connect(&self, address: &str) -> Connect;
 
-    /// Whether the connections are encrypted. Endpoints that begin with `https://` need this.
+    /// Whether the connections are encrypted. Endpoints that begin with `https://` need this, and so does a password
+    /// for another machine, unless all endpoints begin with `http://`.
     fn is_encrypted(&self) -> bool {
         false
     }

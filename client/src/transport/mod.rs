@@ -1,5 +1,6 @@
 //! Connections to nodes, the choice of a node, and single gRPC calls.
 
+pub(crate) mod clear_text;
 pub(crate) mod connect;
 mod connection;
 pub(crate) mod endpoints;

@@ -414,7 +414,8 @@ impl Cluster {
             let connected = network.connect(&address);
             async move { connected }
         };
-        let mut options = ClientOptions::new(nodes.into_iter().map(client_address));
+        // With this scheme, a client may send a password without TLS.
+        let mut options = ClientOptions::new(nodes.into_iter().map(|node| format!("http://{}", client_address(node))));
         options.connector = Arc::new(connector);
         options.deadline = TIMEOUT;
         options

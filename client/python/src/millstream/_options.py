@@ -1,5 +1,6 @@
 """How a client connects to a cluster."""
 
+import ipaddress
 import os
 import re
 from collections.abc import Sequence
@@ -12,7 +13,7 @@ from ._errors import InvalidArgumentError, invalid
 
 DEFAULT_PORT = 7420
 DEFAULT_TIMEOUT = 10.0
-_ADDRESS = re.compile(r"([A-Za-z0-9._-]{1,253}|\[[0-9A-Fa-f:.]{2,45}\])(?::([0-9]{1,5}))?")
+_ADDRESS = re.compile(r"(?:http://)?([A-Za-z0-9._-]{1,253}|\[[0-9A-Fa-f:.]{2,45}\])(?::([0-9]{1,5}))?")
 
 
 class PasswordFromFile(str):
@@ -58,6 +59,7 @@ class Options:
     """Nodes as `host[:port]`, in a list or separated by commas. Name all of them: the client discovers no others."""
     user: str | None = None
     password: str | None = field(default=None, repr=False)
+    """Without `tls`, it is sent only to this machine, unless all endpoints are written as `http://host[:port]`."""
     tls: Tls | None = None
     timeout: float = DEFAULT_TIMEOUT
     """The time limit of a call with all its retries, in seconds. It should exceed the duration of a failover.
@@ -68,12 +70,15 @@ class Options:
     """Makes spans with OpenTelemetry's global tracer provider, and continues the trace of each entry in its handler."""
 
     def __post_init__(self) -> None:
-        self.addresses()
+        addresses = self.addresses()
         check_seconds("timeout", self.timeout)
         if (self.user is None) != (self.password is None):
             raise invalid("user", "user and password must be given together")
         if self.user is not None and ":" in self.user:
             raise invalid("user", "must not contain a colon")
+        if not all(self._may_send_to(address) for address in addresses):
+            problem = "the password would be sent without encryption: use TLS, or name all endpoints as http://HOST"
+            raise invalid("endpoints", problem)
 
     @staticmethod
     def from_env(*, tracing: bool = False) -> "Options":
@@ -96,7 +101,7 @@ class Options:
 
     def addresses(self) -> list[str]:
         """Returns the endpoints as `host:port`."""
-        endpoints = self.endpoints.split(",") if isinstance(self.endpoints, str) else self.endpoints
+        endpoints = self._listed()
         if not isinstance(endpoints, Sequence) or not endpoints:
             raise invalid("endpoints", "at least one is needed, in a string or a list")
         addresses = []
@@ -107,6 +112,22 @@ class Options:
                 raise invalid("endpoints", f"number {number} is not host or host:port")
             addresses.append(f"{match[1]}:{match[2] or DEFAULT_PORT}")
         return list(dict.fromkeys(addresses))
+
+    def _listed(self) -> Sequence[str]:
+        return self.endpoints.split(",") if isinstance(self.endpoints, str) else self.endpoints
+
+    def _may_send_to(self, address: str) -> bool:
+        """False if the password would leave this machine in clear text for `host:port`, and the endpoints do not allow that."""
+        if self.password is None or self.tls is not None or _is_local(address):
+            return True
+        return all(endpoint.strip().startswith("http://") for endpoint in self._listed())
+
+
+def _is_local(address: str) -> bool:
+    host = address.rpartition(":")[0]
+    with suppress(ValueError):
+        return ipaddress.ip_address(host.strip("[]")).is_loopback
+    return host == "localhost"
 
 
 def read_file(setting: str, path: str | os.PathLike[str]) -> bytes:

@@ -140,6 +140,7 @@ class Transport:
 
     def __init__(self, options: Options) -> None:
         self._addresses = options.addresses()
+        self._may_send_to = options._may_send_to
         self._tls = options.tls
         self._credentials = None if options.tls is None else _credentials(options.tls)
         self._tls_problem: str | None = None
@@ -157,7 +158,10 @@ class Transport:
         """Selects the leader or the next node, unless another call has already left the node that failed."""
         if self.address == failed:
             position = self._addresses.index(failed) if failed in self._addresses else -1
-            self.address = leader if leader and leader != failed else self._addresses[(position + 1) % len(self._addresses)]
+            if leader and leader != failed and self._may_send_to(leader):
+                self.address = leader
+            else:
+                self.address = self._addresses[(position + 1) % len(self._addresses)]
 
     def check_open(self) -> None:
         if self._closed:
