@@ -44,6 +44,8 @@ def placeholders(items: int) -> dict[str, list[str | bytes]]:
         # It almost matches a name of many a's at each position.
         "$pattern": ["*" + "a" * 500 + "b"],
         "$patterns": [f"*{'a' * 100}b{n}" for n in range(500)],
+        "$classes": [f"*{n}[^" + "!-~" * 330 + "]" for n in range(60)],
+        "$ranges": [f"*{'[ -~]' * 200}{n}" for n in range(60)],
         "$key-patterns": [f"~*{'a' * 100}b{n}" for n in range(999)],
         "$filter": ["FILTER", "k", "IN", "1000", *map(str, range(1_000))],
         "$skipped-hour": [SKIPPED_HOUR],
@@ -264,6 +266,8 @@ XQUOTA SET key: MAXKEYS 1000000 ; XQUOTA LIST ; XQUOTA DEL key:
 PUBLISH channel $value ; SPUBLISH channel $value
 PSUBSCRIBE $patterns ; PUBLISH $long a ; PUBLISH $long a ; PUBLISH $long a ; PUBLISH $long a ; PUBSUB NUMPAT
 PSUBSCRIBE $patterns ; PUNSUBSCRIBE
+PSUBSCRIBE $classes ; PUBLISH 0123456789 a ; PUBLISH 0123456789 a ; PUBLISH 0123456789 a ; PUNSUBSCRIBE
+PSUBSCRIBE $ranges ; PUBLISH $long a ; PUBLISH $long a ; PUBLISH $long a ; PUNSUBSCRIBE
 SUBSCRIBE $keys ; PUBSUB CHANNELS $pattern ; UNSUBSCRIBE
 SSUBSCRIBE $keys ; PUBSUB SHARDCHANNELS $pattern ; SUNSUBSCRIBE
 PUBSUB NUMSUB $names ; PUBSUB SHARDNUMSUB $names
@@ -293,6 +297,7 @@ CLIENT LIST ; CLIENT INFO ; INFO everything
 COMMAND ; COMMAND DOCS ; COMMAND LIST FILTERBY PATTERN $pattern
 COMMAND INFO $names ; COMMAND GETKEYS MGET $names
 CONFIG GET $keys
+CONFIG GET $classes $ranges
 LATENCY HISTOGRAM $names ; LATENCY RESET $names
 ! CLUSTER KEYSLOT $value
 SLOWLOG GET -1

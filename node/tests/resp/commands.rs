@@ -545,3 +545,16 @@ fn slow_commands_are_listed() {
         assert!(client.ask("SLOWLOG GET 0").await == "[]");
     });
 }
+
+#[test]
+fn every_pattern_has_a_limited_length() {
+    let cluster = Cluster::start(1, with_resp);
+    run(async {
+        let mut client = Redis::connect(&cluster, 1);
+        for command in ["KEYS", "CONFIG GET", "COMMAND LIST FILTERBY PATTERN", "FUNCTION LIST LIBRARYNAME"] {
+            assert_eq!(client.ask(&format!("{command} {}", "a".repeat(1024))).await, "[]", "{command}");
+            let reply = client.ask(&format!("{command} {}", "a".repeat(1025))).await;
+            assert_eq!(reply, "-ERR a pattern may have 1024 bytes at most in Millstream", "{command}");
+        }
+    });
+}

@@ -16,7 +16,7 @@ use bytes::Bytes;
 use millstream_node_service::audit::{Action, Effect};
 use millstream_streams::commands::values::KeyWrite;
 use millstream_streams::redis::CommandSpec;
-use millstream_streams::redis::arguments::{Arguments, ErrorReply, Parsed};
+use millstream_streams::redis::arguments::{Arguments, ErrorReply, Parsed, check_pattern};
 use millstream_streams::redis::describe;
 use millstream_streams::redis::dispatch;
 use millstream_streams::redis::encode;
@@ -98,7 +98,7 @@ impl Connection {
             Local::WaitAof => self.wait_aof(&mut left, may_wait).await,
             Local::Info if self.debezium.is_some() => Ok(Resp::Verbatim(info::for_debezium(&self.server, arguments))),
             Local::Info => Ok(Resp::Verbatim(info::info(&self.server, arguments))),
-            Local::Config(ConfigCommand::Get) => Ok(self.config_get(arguments)),
+            Local::Config(ConfigCommand::Get) => self.config_get(arguments),
             Local::Config(ConfigCommand::Set) => self.config_set(found, arguments).await,
             Local::Config(ConfigCommand::ResetStat) => {
                 self.server.reset_statistics();
@@ -229,7 +229,8 @@ impl Connection {
         found
     }
 
-    fn config_get(&self, patterns: &[Bytes]) -> Resp {
+    fn config_get(&self, patterns: &[Bytes]) -> Parsed<Resp> {
+        patterns.iter().try_for_each(|pattern| check_pattern(pattern))?;
         let mut found = self.server.settings.get(patterns.iter().map(|pattern| &**pattern));
         for (name, value) in limits::values(&self.server.service) {
             if patterns.iter().any(|pattern| glob::matches(&pattern.to_ascii_lowercase(), name.as_bytes())) {
@@ -237,7 +238,7 @@ impl Connection {
             }
         }
         found.sort_unstable();
-        Resp::Map(found.into_iter().map(|(name, value)| (Resp::text(name), Resp::text(value))).collect())
+        Ok(Resp::Map(found.into_iter().map(|(name, value)| (Resp::text(name), Resp::text(value))).collect()))
     }
 
     async fn config_set(&mut self, found: &'static CommandSpec, arguments: &[Bytes]) -> Parsed<Resp> {

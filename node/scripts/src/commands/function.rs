@@ -4,6 +4,7 @@ use std::collections::HashSet;
 
 use bytes::Bytes;
 use millstream_streams::Blob;
+use millstream_streams::redis::arguments::check_pattern;
 use millstream_streams::redis::{Resp, glob};
 
 use super::syntax::{help, is_flush_mode, not_busy, unknown_subcommand, wrong_arity};
@@ -170,6 +171,7 @@ fn list(cache: &mut Cache, arguments: &[Blob], host: &mut dyn Host) -> Outcome<R
             with_code = true;
         } else if pattern.is_none() && argument.eq_ignore_ascii_case(b"libraryname") {
             let value = arguments.next().ok_or_else(|| Failure::err("library name argument was not given"))?;
+            check_pattern(value).map_err(|error| Failure::Reply(error.text))?;
             pattern = Some(value.to_ascii_lowercase());
         } else {
             return Err(Failure::err(format!("Unknown argument {}", excerpt(argument))));

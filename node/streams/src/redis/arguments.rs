@@ -199,12 +199,11 @@ impl<'r> Arguments<'r> {
         Key::from_bytes(self.db, name).map_err(ErrorReply::from)
     }
 
-    /// Takes the pattern of KEYS or of a scan. Its length is limited, because the time of each match grows with it.
+    /// Takes the pattern of KEYS or of a scan.
     pub(super) fn pattern(&mut self) -> Parsed<Blob> {
-        match self.next()? {
-            pattern if pattern.len() <= NAME_BYTES_MAX => Ok(pattern.into()),
-            _ => Err(ErrorReply::limit(format!("a pattern may have {NAME_BYTES_MAX} bytes at most in Millstream"))),
-        }
+        let pattern = self.next()?;
+        check_pattern(pattern)?;
+        Ok(pattern.into())
     }
 
     pub fn group(&mut self) -> Parsed<GroupName> {
@@ -233,6 +232,14 @@ impl<'r> Arguments<'r> {
         self.left = &[];
         ids
     }
+}
+
+/// The length of a pattern is limited, because the time of each match grows with it.
+pub fn check_pattern(pattern: &[u8]) -> Parsed<()> {
+    if NAME_BYTES_MAX < pattern.len() {
+        return Err(ErrorReply::limit(format!("a pattern may have {NAME_BYTES_MAX} bytes at most in Millstream")));
+    }
+    Ok(())
 }
 
 /// Compares an argument with a word, in any case.

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-use super::arguments::{ErrorReply, Parsed, is_word, number};
+use super::arguments::{ErrorReply, Parsed, check_pattern, is_word, number};
 use super::call::Call;
 use super::local::Introspection;
 use super::resp::Resp;
@@ -141,6 +141,7 @@ fn list(arguments: &[Bytes]) -> Parsed<Resp> {
             } else if is_word(kind, "ACLCAT") {
                 Ok(names(&|row| row.categories().any(|category| is_word(value, category))))
             } else if is_word(kind, "PATTERN") {
+                check_pattern(value)?;
                 let pattern = value.to_ascii_lowercase();
                 Ok(names(&|row| glob::matches(&pattern, row.name.as_bytes())))
             } else {

@@ -50,6 +50,7 @@ fn matches_in_one_pass(mut pattern: &[u8], text: &[u8]) -> bool {
     // For each byte, the items that name it.
     let mut named = vec![0_u64; 256 * words];
     let (mut negated, mut before_star) = (vec![0_u64; words], vec![0_u64; words]);
+    let in_text = text.iter().fold(ByteSet::default(), |set, byte| set.with_range(*byte, *byte));
     let mut items = 0;
     while let [first, others @ ..] = pattern {
         if *first == b'*' {
@@ -59,9 +60,10 @@ fn matches_in_one_pass(mut pattern: &[u8], text: &[u8]) -> bool {
         }
         items += 1;
         let (word, bit) = (items / 64, 1 << (items % 64));
-        let (is_negated, rest) = first_item(pattern, |low, high| {
-            (low..=high).for_each(|byte| named[usize::from(byte) * words + word] |= bit);
-        });
+        let mut in_item = ByteSet::default();
+        let (is_negated, rest) = first_item(pattern, |low, high| in_item = in_item.with_range(low, high));
+        // Three bytes of a class can name all bytes, which would take longer than the match of a short text.
+        in_item.for_each_shared(in_text, |byte| named[byte * words + word] |= bit);
         if is_negated {
             negated[word] |= bit;
         }
@@ -79,6 +81,28 @@ fn matches_in_one_pass(mut pattern: &[u8], text: &[u8]) -> bool {
         }
     }
     (matched[items / 64] >> (items % 64)) & 1 == 1
+}
+
+/// Has a bit for each value of a byte.
+#[derive(Clone, Copy, Default)]
+struct ByteSet([u128; 2]);
+
+impl ByteSet {
+    fn with_range(self, low: u8, high: u8) -> Self {
+        let below = |end: u32| [end, end.saturating_sub(128)].map(|bits| !u128::MAX.unbounded_shl(bits));
+        let (before, through) = (below(low.into()), below(u32::from(high) + 1));
+        Self([0, 1].map(|half| self.0[half] | (through[half] & !before[half])))
+    }
+
+    fn for_each_shared(self, other: Self, mut visit: impl FnMut(usize)) {
+        for half in [0, 1] {
+            let mut bits = self.0[half] & other.0[half];
+            while bits != 0 {
+                visit(128 * half + bits.trailing_zeros() as usize);
+                bits &= bits - 1;
+            }
+        }
+    }
 }
 
 /// Passes the ranges of bytes that the first item of a pattern names to `range`. Returns whether the item matches the other bytes
@@ -159,6 +183,16 @@ mod tests {
             for text in &candidates {
                 let expected = matches_by_trying(&pattern, text, usize::MAX);
                 assert_eq!(Some(matches_in_one_pass(&pattern, text)), expected, "{}", pattern.escape_ascii());
+            }
+        }
+    }
+
+    #[test]
+    fn ranges_cover_all_values_of_a_byte() {
+        for (low, high) in [(0, 0), (0, 255), (1, 127), (127, 128), (128, 254), (255, 255)] {
+            for byte in 0..=255 {
+                let matches = matches_in_one_pass(&[b'[', low, b'-', high, b']'], &[byte]);
+                assert_eq!(matches, (low..=high).contains(&byte), "{byte} in {low}-{high}");
             }
         }
     }
