@@ -133,7 +133,20 @@ impl Throttle {
             });
         let Some(&first) = sizes.first().filter(|_| is_contended) else { return sizes.len() };
         // Writes of the same size stay together, or a pipeline of them would take a log entry for each few.
-        1 + sizes.iter().skip(1).take_while(|bytes| class_of(**bytes) <= class_of(first)).count()
+        let alike = sizes.iter().take_while(|bytes| class_of(**bytes) <= class_of(first));
+        // But their sum must still be able to overtake, if the first one is.
+        let (largest_bytes, parts) = CLASSES[CLASSES.len() - 1];
+        let share = self.rate.load(Relaxed) as f64 / parts * OVERTAKING_BURST.as_secs_f64();
+        let sum_max = largest_bytes.min(share as u64);
+        if sum_max < first {
+            return alike.count();
+        }
+        let mut sum = 0;
+        let fits = |bytes: &&u64| {
+            sum += **bytes;
+            sum <= sum_max
+        };
+        alike.take_while(fits).count()
     }
 
     /// Waits until the user may write these bytes on the connection with this address.
@@ -298,6 +311,15 @@ mod tests {
         assert_eq!(throttle.count_together(&sizes), 5);
         throttle.acquire(None, RATE).await;
         assert_eq!([throttle.count_together(&sizes), throttle.count_together(&sizes[3..])], [3, 2]);
+
+        // Many renewals in one pipeline pass in parts, long before the import has drained.
+        throttle.acquire(None, 60 * RATE).await;
+        let (began, mut renewals) = (Instant::now(), vec![300; (RATE / 16 / 300 + 10) as usize]);
+        while !renewals.is_empty() {
+            let bytes = renewals.drain(..throttle.count_together(&renewals)).sum();
+            throttle.acquire(None, bytes).await;
+        }
+        assert_eq!(began.elapsed().as_secs(), 0);
     }
 
     #[tokio::test(start_paused = true)]
