@@ -69,6 +69,9 @@ pub trait Host {
         Ok(())
     }
 
+    /// Reports that the request compiles code, which takes the CPU time of another thread.
+    fn note_compiling(&mut self) {}
+
     /// Enforces the time limit. The interpreter calls it at short intervals while Lua works.
     fn poll(&mut self) -> Result<(), Abort>;
 

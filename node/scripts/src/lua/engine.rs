@@ -101,6 +101,7 @@ impl Engine {
         if let Some(error) = compiler::length_error(name, source, host.memory_bytes_max()) {
             host.limit_reached(&error)?;
         }
+        host.note_compiling();
         let bytecode = compiler::compile(name, source, host.memory_bytes_max())
             .map_err(|message| Failure::err(format!("Error compiling {subject}: {message}")))?;
         let function = bytecode.load(&self.lua, name, globals.clone());

@@ -11,7 +11,7 @@ use millstream_streams::{ClusterLimit, Refusal};
 use parking_lot::Mutex;
 
 /// How long after its limit a script is given up. Most scripts stop by themselves meanwhile, which saves the interpreter.
-const GRACE: Duration = Duration::from_millis(100);
+pub(super) const GRACE: Duration = Duration::from_millis(100);
 const CHECK_INTERVAL: Duration = Duration::from_millis(20);
 /// What a cluster commits in a millisecond. A limit below the minimum does not lower the size of writes further.
 const COMMITTED_BYTES_PER_MS: u64 = 256 << 10;
@@ -29,6 +29,8 @@ pub(super) struct RunningScript {
     pub(super) limit: TimeLimit,
     /// The CPU time of the thread when the round began.
     pub(super) round_cpu_start: Duration,
+    /// If so, the CPU time of that thread is not all that it has used.
+    pub(super) has_compiled: bool,
 }
 
 #[derive(Clone, Copy)]
@@ -77,6 +79,12 @@ pub(super) struct Deadline {
 impl Deadline {
     pub(super) fn set(&self, script: Option<RunningScript>) {
         *self.script.lock() = script;
+    }
+
+    pub(super) fn note_compiling(&self) {
+        if let Some(script) = &mut *self.script.lock() {
+            script.has_compiled = true;
+        }
     }
 
     #[inline]

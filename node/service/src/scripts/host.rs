@@ -210,7 +210,11 @@ impl<'h, 'r, 'a, 'c> ScriptHost<'h, 'r, 'a, 'c> {
         let action = Action::of(command, &|key| self.calls.state().key_summary(key));
         let overwritten: Vec<_> =
             Overwrite::of(command).map(|it| it.actions(self.calls.state()).collect()).unwrap_or_default();
-        let (mut outcome, entries) = self.calls.execute(command).map_err(|error| {
+        let executed = match command {
+            Command::Query(_) => self.calls.execute(command),
+            _ => self.stopwatch.time_write(|| self.calls.execute(command)),
+        };
+        let (mut outcome, entries) = executed.map_err(|error| {
             self.failure = Some(error);
             Abort("ERR the store cannot be read".to_owned())
         })?;
@@ -324,6 +328,10 @@ impl Host for ScriptHost<'_, '_, '_, '_> {
     fn limit_reached(&mut self, error: &str) -> Result<(), Abort> {
         // In a transaction, a script cannot handle the error for a limit that Redis does not have.
         if self.calls.is_in_transaction() { Err(Abort(error.to_owned())) } else { Ok(()) }
+    }
+
+    fn note_compiling(&mut self) {
+        self.node.deadline.note_compiling();
     }
 
     fn poll(&mut self) -> Result<(), Abort> {

@@ -52,8 +52,14 @@ impl<'a> Round<'a> {
         let timer = RoundTimer::start(sandbox.clock());
         let limit = TimeLimit::OfCluster(node.service.limits.script_time_max);
         let stopwatch = timer.stopwatch(limit.time());
-        let running =
-            RunningScript { request: 0, position: 0, began: stopwatch.began, limit, round_cpu_start: timer.cpu_start };
+        let running = RunningScript {
+            request: 0,
+            position: 0,
+            began: stopwatch.began,
+            limit,
+            round_cpu_start: timer.cpu_start,
+            has_compiled: false,
+        };
         Round {
             sandbox,
             interpreter,

@@ -112,7 +112,7 @@ impl Service {
         let time = self.replica.world().clock.monotonic().saturating_sub(script.began);
         // A node that was frozen, or had to wait for its disk, must not fail a short script.
         let has_hardly_run = worker.cpu_time().is_some_and(|cpu| cpu < script.round_cpu_start + 2 * LONG_REQUEST);
-        let runs_again = has_hardly_run && !request.was_given_up.swap(true, Ordering::Relaxed);
+        let runs_again = has_hardly_run && !script.has_compiled && !request.was_given_up.swap(true, Ordering::Relaxed);
         worker.abandon();
         tracing::warn!(user, ?time, runs_again, "a script has not stopped at its time limit, and was given up");
         if !runs_again {

@@ -5,6 +5,8 @@ use std::time::Duration;
 
 use millstream_node_world::Clock;
 
+use super::deadline::GRACE;
+
 /// The CPU time takes a system call to read, so a short script never reads it.
 const UNMEASURED: Duration = Duration::from_millis(1);
 /// The CPU time after which a round starts no further request.
@@ -24,12 +26,34 @@ pub(super) struct Stopwatch<'a> {
     cpu_before: Duration,
     /// The CPU time of the thread at the start, as the first check has estimated it.
     cpu_start: Option<Duration>,
+    /// The time of the writes since the first check, by the monotonic clock.
+    write_time: Duration,
 }
 
 impl<'a> Stopwatch<'a> {
     fn start(clock: &'a dyn Clock, limit: Duration, cpu_before: Duration) -> Self {
         let began = clock.monotonic();
-        Self { clock, limit, began, next_check: began + UNMEASURED, cpu_before, cpu_start: None }
+        Self {
+            clock,
+            limit,
+            began,
+            next_check: began + UNMEASURED,
+            cpu_before,
+            cpu_start: None,
+            write_time: Duration::ZERO,
+        }
+    }
+
+    /// Executes a write of the script. Its commit will take about as long again, and other writes wait for that too.
+    #[inline]
+    pub(super) fn time_write<R>(&mut self, write: impl FnOnce() -> R) -> R {
+        if self.cpu_start.is_none() {
+            return write();
+        }
+        let began = self.clock.monotonic();
+        let result = write();
+        self.write_time += self.clock.monotonic().saturating_sub(began);
+        result
     }
 
     pub(super) fn has_reached_limit(&mut self) -> bool {
@@ -43,7 +67,10 @@ impl<'a> Stopwatch<'a> {
         let cpu = self.clock.thread_cpu();
         // Until its first check, a script may have computed all the time.
         let cpu_start = *self.cpu_start.get_or_insert(cpu.saturating_sub(now - self.began).max(self.cpu_before));
-        let left = self.limit.saturating_sub(cpu.saturating_sub(cpu_start));
+        let used = cpu.saturating_sub(cpu_start);
+        let left_with_commit = (self.limit + GRACE).saturating_sub(used + self.write_time.min(used));
+        // Writes use that time up twice as fast.
+        let left = self.limit.saturating_sub(used).min(left_with_commit / 2);
         self.next_check = now.saturating_add(left);
         left.is_zero()
     }
@@ -139,6 +166,18 @@ mod tests {
             let mut stopwatch = timer.stopwatch(Duration::from_millis(50));
             clock.elapsed_ms.store(9 + script_ms, Ordering::Relaxed);
             assert_eq!(stopwatch.has_reached_limit(), is_reached, "{script_ms} ms");
+        }
+    }
+
+    #[test]
+    fn a_script_that_only_writes_leaves_time_for_its_commit() {
+        for (limit_ms, stopped_at_ms) in [(50, 50), (10_000, 5_051)] {
+            let clock = Throttled::new(1);
+            let mut stopwatch = RoundTimer::start(&clock).stopwatch(Duration::from_millis(limit_ms));
+            while !stopwatch.has_reached_limit() {
+                stopwatch.time_write(|| clock.elapsed_ms.fetch_add(1, Ordering::Relaxed));
+            }
+            assert_eq!(clock.elapsed_ms.load(Ordering::Relaxed), stopped_at_ms);
         }
     }
 

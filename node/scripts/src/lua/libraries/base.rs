@@ -21,6 +21,7 @@ fn compile(call: &Call) -> Result<Exit> {
     if let Some(error) = compiler::length_error("string", &source, memory_bytes_max) {
         call.context.control.note_limit(&error);
     }
+    call.context.control.host().note_compiling();
     match compiler::compile("string", &source, memory_bytes_max) {
         Ok(bytecode) => {
             let globals = call.value(2).table().ok_or_else(|| call.wrong_type(2, "table"))?;
