@@ -1,7 +1,8 @@
 //! Finds the quota that bounds the scripts of a user. Quotas apply to keys, and a script has none.
 
 use millstream_scripts::{CodeQuota, SOURCE_BYTES_MAX};
-use millstream_streams::{QuotaLimit, Rules, State, User};
+use millstream_streams::levels::VERSION_0_8;
+use millstream_streams::{QuotaLimit, State, User};
 
 /// Each kind of code may take this part of the quota's smaller limit on bytes.
 const CODE_DIVISOR: u64 = 16;
@@ -10,7 +11,7 @@ const CODE_DIVISOR: u64 = 16;
 /// read the keys of another.
 pub(super) fn code_quota(state: &State, user: &User) -> Option<CodeQuota> {
     // A leader of 0.7.0 would not update the lists of a quota.
-    if state.rules() < Rules::V0_8 {
+    if state.feature_level() < VERSION_0_8 {
         return None;
     }
     let (writable, readable): (Vec<_>, Vec<_>) = user.patterns.iter().partition(|it| it.write);

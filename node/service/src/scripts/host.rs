@@ -6,6 +6,7 @@ use bytes::Bytes;
 use millstream_node_access::{Account, Denied, RefusedIn};
 use millstream_node_replica::Sandbox;
 use millstream_scripts::{Abort, CallFlags, CodeQuota, Host};
+use millstream_streams::levels::VERSION_0_8;
 use millstream_streams::redis::arguments::{ErrorReply, Parsed};
 use millstream_streams::redis::call::{Call, Executed, Operation};
 use millstream_streams::redis::complete::{Progress, Recipient};
@@ -204,7 +205,7 @@ impl<'h, 'r, 'a, 'c> ScriptHost<'h, 'r, 'a, 'c> {
 
     /// Adds the size of the returned entries and rows to `entry_bytes`, and stops a script that has reached a limit.
     fn execute_command(&mut self, command: &Command, entry_bytes: &mut u64) -> Result<Executed, Abort> {
-        let declared = (command.declares_schedules() && Rules::V0_8 <= self.calls.state().rules())
+        let declared = (command.declares_schedules() && VERSION_0_8 <= self.calls.state().feature_level())
             .then(|| command.clone().declared_by(&self.account.user));
         let command = declared.as_ref().unwrap_or(command);
         let action = Action::of(command, &|key| self.calls.state().key_summary(key));
