@@ -112,6 +112,7 @@ suite migrate full "${interop[@]}" node/interop/migrate/run.sh --quick
 suite no-mutants default --needs=test-build --needs=programs .ci/no-mutants "$built/sim"
 # These measure pauses, or need much CPU time.
 suite bounds default "${nodes[@]}" "$built/bounds" "${node[@]}" --entries 200000
+suite stalls full "${nodes[@]}" node/interop/stalls/run.sh
 suite small-streams full "${nodes[@]}" "$built/bounds" "${node[@]}" --small-streams 100000
 # At this size the node catches up from the log, without a snapshot.
 suite catch-up full "${nodes[@]}" "$built/bounds" "${node[@]}" --catch-up --entries 200000
