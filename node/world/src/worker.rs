@@ -8,8 +8,6 @@ use std::time::Duration;
 use tokio::runtime::Handle;
 use tokio::sync::oneshot;
 
-use crate::spawn::Job;
-
 /// A script with the deepest nesting needs half of this.
 const STACK_BYTES: usize = 8 << 20;
 
@@ -17,14 +15,14 @@ const STACK_BYTES: usize = 8 << 20;
 ///
 /// A thread of tokio's pool would not do: its priority could not be raised again, and the runtime would wait for it at the exit.
 pub struct Worker {
-    jobs: mpsc::Sender<Job>,
+    jobs: mpsc::Sender<Box<dyn FnOnce() + Send>>,
     thread: os::Thread,
 }
 
 impl Worker {
     /// Must be called in a task.
     pub fn start(name: &str) -> io::Result<Self> {
-        let (jobs, queue) = mpsc::channel::<Job>();
+        let (jobs, queue) = mpsc::channel::<Box<dyn FnOnce() + Send>>();
         let (started, thread) = mpsc::channel();
         let runtime = Handle::current();
         std::thread::Builder::new().name(name.into()).stack_size(STACK_BYTES).spawn(move || {
