@@ -19,7 +19,7 @@ python3 -B seeds.py "$CARGO_TARGET_DIR/seeds"
 if [[ ${1:?the seconds for each target} == --check ]]; then
   cargo fmt --check
   # The setting replaces the script that compiles Luau.
-  exec cargo clippy --config "target.$host.lua.rustc-link-lib=[]" -- -D warnings
+  exec cargo clippy --target "$host" --config "target.$host.lua.rustc-link-lib=[]" -- -D warnings
 fi
 
 find_libfuzzer() { compgen -G "$(clang++ -print-resource-dir)/lib/linux/libclang_rt.fuzzer-${host%%-*}.a"; }
@@ -38,9 +38,9 @@ flags+=(-Cllvm-args=-sanitizer-coverage-{level=4,inline-8bit-counters,pc-table,t
 RUSTFLAGS=${flags[*]} CXX=clang++ CXXFLAGS=-fsanitize=fuzzer-no-link cargo build --target "$host"
 program=$CARGO_TARGET_DIR/$host/debug/fuzz
 
+cd "$CARGO_TARGET_DIR"
 if [[ $1 == --replay ]]; then MILLSTREAM_FUZZ_TARGET=$2 exec "$program" "$input"; fi
 
-cd "$CARGO_TARGET_DIR"
 targets=("${@:2}")
 if ((${#targets[@]} == 0)); then mapfile -t targets < <(basename --multiple seeds/*/); fi
 failed=()
@@ -52,6 +52,7 @@ for target in "${targets[@]}"; do
     echo "$target: $(grep -aE '^#[0-9]+\s+DONE|^Done' "$target.log" | xargs)"
   else
     tail -n 40 "$target.log" | cut -c -400
+    cp --verbose last-input "$PWD/findings/$target-last"
     failed+=("$target")
   fi
 done

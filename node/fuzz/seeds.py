@@ -12,14 +12,16 @@ from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
 SEPARATOR = b"~~~~"
-NUMBERS = ["0", "-1", "2147483647", "4294967296", "9223372036854775807", "-9223372036854775808", "18446744073709551615", "1e308", "nan", "inf"]
+NUMBERS = ["0", "-1", "2147483647", "4294967296", "1e308", "nan", "inf"]
+NUMBERS += ["9223372036854775807", "-9223372036854775808", "18446744073709551615"]
 # The keys of src/commands.rs, by the ACL category of their commands.
 KEYS = {"@stream": "s", "@hash": "h", "@list": "l", "@set": "t", "@sortedset": "z"}
 VALUES = {"group": "p", "consumer": "c", "field": "f", "member": "a", "name": "a", "end": "+", "ms": "1000", "encoding": "u8"}
 VALUES |= {"expression": "*/5\t1-3\tL\t*\tFRI#2", "time-zone": "Europe/Berlin", "condition": "f IN 2 a b", "pattern": "[a-z]*"}
 
 RESP = [b"0*2\r\n$4\r\nECHO\r\n$1\r\na\r\n", b"1*2\r\n$3\r\nSET\r\n$17\r\n<<17*a>>\r\nPING\r\n", b"0SET \"a\\x41\\n\" 'b\\''\n"]
-RESP += [b"0*100000\r\n<<100000*$1\r\na\r\n>>", b"0<<70000*a>>", b"0<<99999**1\r\n>>", b"0*1\r\n$3000\r\n<<3000*a>>\r\n", b"0GET / HTTP/1.1\r\n"]
+RESP += [b"0*100000\r\n<<100000*$1\r\na\r\n>>", b"0<<70000*a>>", b"0<<99999**1\r\n>>"]
+RESP += [b"0*1\r\n$3000\r\n<<3000*a>>\r\n", b"0GET / HTTP/1.1\r\n"]
 LUA = [
     b"local t = {1, a = 0x1F, ['\\x41\\z\\0'] = [==[\r\n]==]} --[[ c ]] return #t.__len .. \"\\65\" -- d",
     b"for k, v in pairs(KEYS) do if k then break elseif not v then repeat until 1 else while 2 ^ -3 do end end end",
@@ -35,13 +37,21 @@ LUA = [
     b"<<900*do >><<900*end >>",
     b"--[<<99999*=>>[ <<99999*[=>>",
     b"__len = <<99999*#>>a",
+    # The compiler also accepts what Luau has added to the language.
+    b"type T<A> = {[A]: (number, ...any) -> typeof(a)?} | 'a' local a: T<b> = if a then `x{a}'` else a :: any a ..= 1 // 0b1",
+    b"@native local function f<A...>(...: A...) repeat continue until a end",
+    b"return if a then a <<20000*elseif a then a >>else a",
+    b"local a: a<<99999*?>> = <<900*`{>>a<<900*}`>>",
+    b"local a: <<20000*() -> >>a",
 ]
-JSON = [b'0{"a": [1, -2.5e3, true, false, null, "\\u00e9\\ud83d\\ude00\\n"], "b": {}}', b"0[0x1f, nan, -inf]", b"1\x82\x01\x01\x64\x02"]
+JSON = [b'0{"a": [1, -2.5e3, true, false, null, "\\u00e9\\ud83d\\ude00\\n"], "b": {}}']
+JSON += [b"0[0x1f, nan, -inf]", b"1\x82\x01\x01\x64\x02"]
 JSON += [b"0<<200*[>><<200*]>>", b'0<<99999*{"a":>>', b"0[<<99999*1,>>1]", b"0<<99999*9>>", b'0"<<99999*\\u0041>>"']
-MSGPACK = [b"\2\1\x82\xa1a\x93\x01\xc3\xc0\xcb\x40\x09\x21\xfb\x54\x44\x2d\x18\xd1\x80\x00", b"\1\1\xdd\xff\xff\xff\xff", b"\1\1\xdb\0\0\0\1a"]
+MSGPACK = [b"\2\1\x82\xa1a\x93\x01\xc3\xc0\xcb\x40\x09\x21\xfb\x54\x44\x2d\x18\xd1\x80\x00"]
+MSGPACK += [b"\1\1\xdd\xff\xff\xff\xff", b"\1\1\xdb\0\0\0\1a"]
 MSGPACK += [b"\1\1<<200*\x91>>\1", b"\1\1<<99999*\x81>>", b"\1\1<<1000001*\1>>"]
-STRUCT = [b">!4bHi3I16lfdxc2s\n1\n<<80*a>>\0", b"Bc0 <T\n2\n\0\2ab<<8*c>>", b"<<1000001*b>>\n1\n<<1000001*a>>", b"c<<99999*9>>\n1\n"]
-STRUCT += [b"!1073741824bi32\n1\n"]
+STRUCT = [b">!4bHi3I16lfdxc2s\n1\n<<80*a>>\0", b"Bc0 <T\n2\n\0\2ab<<8*c>>", b"<<1000001*b>>\n1\n<<1000001*a>>"]
+STRUCT += [b"c<<99999*9>>\n1\n", b"!1073741824bi32\n1\n"]
 PACKS = [b"\1\0\1\0ab\1\0\xff\xffc" + SEPARATOR + b"\x86\x01\x0b\x02\xf5\x41a\x41c"]
 # A version, and CBOR that is nested or endless.
 NESTED = [b"\1<<99999*\x81>>", b"\1<<99999*\x9f>>", b"\1\x9b<<8*\xff>>", b"\1<<99999*\xc1>>"]
@@ -67,12 +77,16 @@ def commands() -> Iterator[bytes]:
         key = next((key for category, key in KEYS.items() if f"{category} " in rest), "k")
         for _ in range(4):
             yield f"{example(syntax, key, chance)}\n6000".encode()
+        for number in NUMBERS:
+            words = example(syntax, key, chance).split(" ")
+            words = [chance.choice([word, number]) if word.isdigit() else word for word in words]
+            yield f"{' '.join(words)}\n6000".encode()
     for path in sorted((ROOT / "node/streams/tests/values").glob("*.txt")):
         requests = re.findall(rb"^(\w.*?) => ", path.read_bytes(), re.MULTILINE)
         yield from (b"\n".join(requests[start : start + 8]) for start in range(0, len(requests), 8))
     yield b"XQUOTA SET s MAXBYTES 9\nMULTI\nXACK s g 1\nXADD s * f a\nLPOP l\nEXEC"
     yield b"ACL SETUSER u on >a ~k* %R~s &c +@all -xgroup|create (+get) max-connections=5 max-write-rate=1MiB"
-    yield from (b"XADD s *<<9999* f a>>", b"XACK s g<<9999* 1>>", b"SET <<99999*k>> 1", b"KEYS <<9999*[*>>", b"XREADGROUP GROUP p c STREAMS s >")
+    yield from (b"XADD s *<<9999* f a>>", b"XACK s g<<9999* 1>>", b"SET <<99999*k>> 1", b"KEYS <<9999*[*>>")
 
 
 def fixtures() -> Iterator[list[list[bytes]]]:

@@ -28,17 +28,21 @@ const BYTES_MAX: u64 = 1 << 20;
 /// A key of each type. seeds.py knows their names.
 const SETUP: &str = "XADD s 1 f a\nXADD s 2 f b\nXADD s 3 f a\nXKEYFIELD s f\nXGROUP CREATE s g 0\nXGROUP CREATE s p 0\n\
     XGROUP POLICY s p LEASE 900 DEADLETTER d\nXREADGROUP GROUP g c COUNT 2 STREAMS s >\nXREADGROUP GROUP p c COUNT 2 STREAMS s >\n\
-    XSCHEDULE REPEAT s a EVERY 5000 f a\nSET k 10\nHSET h f 1 a b\nRPUSH l a b 1\nSADD t a b 1\nZADD z 1 a 2 b";
+    XSCHEDULE REPEAT s a EVERY 5000 f a\nSET k 10\nHSET h f 1 a b\nRPUSH l a b 1\nSADD t a b 1\nZADD z 1 a 2 b\n10";
 
 /// Each line is a request whose words are separated by spaces. A tab stands for a space within a word. A line that is a number lets
 /// that many milliseconds pass. Afterwards, a restart must give the same state.
 pub(crate) fn requests(input: &[u8]) {
     static PREPARED: LazyLock<Store> = LazyLock::new(prepare);
     let mut machine = Machine::start(PREPARED.clone());
+    let first_index = machine.state.applied_index();
     machine.run(input);
-    machine.store.checkpoint(&mut machine.state);
-    machine.store.check(&machine.state);
-    machine.state.verify_quotas().expect("the usage equals a recount");
+    let Machine { mut state, mut store, .. } = machine;
+    if first_index < state.applied_index() {
+        store.checkpoint(&mut state);
+        assert_eq!(store.restore().all_rows(&store), state.all_rows(&store));
+        state.verify_quotas().expect("the usage equals a recount");
+    }
 }
 
 fn prepare() -> Store {
@@ -92,7 +96,8 @@ impl Machine {
             // The others run code, which may never end.
             "script|load" | "script|exists" | "script|flush" | "function|list" | "function|restore" | "evalsha"
             | "fcall" => {
-                return scripts::execute(&words.iter().map(|word| Blob::from(&word[..])).collect::<Vec<_>>()).ok();
+                let request: Vec<_> = words.iter().map(|word| Blob::from(&word[..])).collect();
+                return scripts::execute(&request, BYTES_MAX as usize).ok();
             }
             _ => {}
         }

@@ -10,6 +10,8 @@ mod stored;
 #[path = "../../streams/tests/support/mod.rs"]
 mod support;
 
+use std::fs::File;
+use std::os::unix::fs::FileExt;
 use std::sync::LazyLock;
 
 static TARGET: LazyLock<fn(&[u8])> = LazyLock::new(|| match std::env::var("MILLSTREAM_FUZZ_TARGET").as_deref() {
@@ -25,4 +27,10 @@ static TARGET: LazyLock<fn(&[u8])> = LazyLock::new(|| match std::env::var("MILLS
     other => panic!("unknown target: {other:?}"),
 });
 
-libfuzzer_sys::fuzz_target!(|input: &[u8]| TARGET(&repetition::expand(input)));
+/// A stack overflow ends the process before libFuzzer can save its input.
+static LAST_INPUT: LazyLock<File> = LazyLock::new(|| File::create("last-input").expect("a writable folder"));
+
+libfuzzer_sys::fuzz_target!(|input: &[u8]| {
+    LAST_INPUT.write_all_at(input, 0).and_then(|()| LAST_INPUT.set_len(input.len() as u64)).expect("written");
+    TARGET(&repetition::expand(input));
+});

@@ -8,7 +8,9 @@ use millstream_streams::Blob;
 use millstream_streams::redis::Resp;
 
 pub(crate) fn source(input: &[u8]) {
-    evaluate("loadstring(ARGV[1])", &[input]);
+    // The default limit, because a lower one can refuse long source text before the compiler sees it.
+    let request = [&b"EVAL_RO"[..], b"loadstring(ARGV[1])", b"0", input].map(Blob::from);
+    assert_eq!(execute(&request, 1 << 30), Ok(Resp::Null));
 }
 
 /// What was encoded can be decoded. The first byte selects the settings.
@@ -58,21 +60,23 @@ pub(crate) fn structs(input: &[u8]) {
 /// The script must return, or be aborted for its memory.
 fn evaluate(script: &str, arguments: &[&[u8]]) {
     let request = [&[b"EVAL_RO", script.as_bytes(), b"0"], arguments].concat();
-    match execute(&request.into_iter().map(Blob::from).collect::<Vec<_>>()) {
+    match execute(&request.into_iter().map(Blob::from).collect::<Vec<_>>(), 64 << 20) {
         Ok(reply) => assert!(!reply.is_error(), "{reply:?}"),
         Err(Abort(error)) => assert!(error.contains("too much memory"), "{error}"),
     }
 }
 
-pub(crate) fn execute(request: &[Blob]) -> Result<Resp, Abort> {
+pub(crate) fn execute(request: &[Blob], memory_bytes_max: usize) -> Result<Resp, Abort> {
     thread_local! {
         static INTERPRETER: RefCell<Interpreter> = RefCell::default();
     }
-    INTERPRETER.with_borrow_mut(|interpreter| interpreter.execute(request, &mut EmptyHost))
+    INTERPRETER.with_borrow_mut(|interpreter| interpreter.execute(request, &mut EmptyHost { memory_bytes_max }))
 }
 
 /// A server without data and without a time limit.
-struct EmptyHost;
+struct EmptyHost {
+    memory_bytes_max: usize,
+}
 
 impl Host for EmptyHost {
     fn call(&mut self, _: &[Bytes], _: CallFlags) -> Result<Resp, Abort> {
@@ -92,7 +96,7 @@ impl Host for EmptyHost {
     }
 
     fn memory_bytes_max(&self) -> usize {
-        64 << 20
+        self.memory_bytes_max
     }
 
     fn check_reply(&self, _: usize) -> Result<(), Abort> {
