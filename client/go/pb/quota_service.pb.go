@@ -26,9 +26,9 @@ const (
 // The limits for one prefix. Each is at least 1. Absent: no limit.
 type Quota struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The size of the streams, values and scheduled entries, in bytes. Offloaded entries do not count.
+	// The size of the values and of the streams with their groups and schedules, in bytes. Offloaded entries do not count.
 	MaxBytes *uint64 `protobuf:"varint,1,opt,name=max_bytes,json=maxBytes,proto3,oneof" json:"max_bytes,omitempty"`
-	// The size of the values and scheduled entries, which stay in memory, in bytes.
+	// The size of all that stays in memory, which the entries of streams do not, in bytes.
 	MaxMemoryBytes *uint64 `protobuf:"varint,2,opt,name=max_memory_bytes,json=maxMemoryBytes,proto3,oneof" json:"max_memory_bytes,omitempty"`
 	// The number of keys of all types.
 	MaxKeys       *uint64 `protobuf:"varint,3,opt,name=max_keys,json=maxKeys,proto3,oneof" json:"max_keys,omitempty"`

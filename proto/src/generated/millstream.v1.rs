@@ -11426,10 +11426,10 @@ pub mod diagnostics_service_server {
 /// The limits for one prefix. Each is at least 1. Absent: no limit.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Quota {
-    /// The size of the streams, values and scheduled entries, in bytes. Offloaded entries do not count.
+    /// The size of the values and of the streams with their groups and schedules, in bytes. Offloaded entries do not count.
     #[prost(uint64, optional, tag = "1")]
     pub max_bytes: ::core::option::Option<u64>,
-    /// The size of the values and scheduled entries, which stay in memory, in bytes.
+    /// The size of all that stays in memory, which the entries of streams do not, in bytes.
     #[prost(uint64, optional, tag = "2")]
     pub max_memory_bytes: ::core::option::Option<u64>,
     /// The number of keys of all types.
