@@ -52,6 +52,11 @@ impl State {
     ) -> Result<Applied, ApplyError> {
         let Decoded { bytes, proposal, mut fingerprint } = decoded;
         let command = &proposal.command;
+        if proposal.request.is_some()
+            && let Some(sent) = command.without_declarers()
+        {
+            fingerprint = sent.fingerprint();
+        }
         if let Some(request) = proposal.request.filter(|request| request.is_key()) {
             fingerprint = self.key_fingerprint(request, command, fingerprint);
         }

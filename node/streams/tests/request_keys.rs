@@ -188,3 +188,28 @@ fn only_the_rules_of_0_6_record_a_refusal_at_maxmemory() {
         assert_eq!(replica.send(1, "SET a b").outcome.is_err(), is_kept);
     }
 }
+
+#[test]
+fn a_declaration_is_the_same_request_with_any_write_rate() {
+    let plain = redis_command(0, "XSCHEDULE REPEAT s a EVERY 1000 f v");
+    let declared = |max_write_rate: u64| {
+        let Command::SetRecurring(mut set) = plain.clone() else { panic!() };
+        set.declarer = Some(Declarer { user: "shop".into(), max_write_rate: Some(max_write_rate) });
+        Command::SetRecurring(set)
+    };
+    for first in [plain.clone(), declared(5_000)] {
+        for has_key in [false, true] {
+            let mut replica = Replica::default();
+            replica.apply(None, WriteValues::switch_to(Rules::NEWEST).into());
+            replica.apply(None, OpenSession::default().into());
+            let in_session = RequestId { session: replica.state.applied_index(), sequence: 1, completed_below: 1 };
+            let request = Some(if has_key { RequestId::for_key(7) } else { in_session });
+            let reply = replica.apply(request, first.clone()).outcome.unwrap();
+            for retry in [plain.clone(), declared(1)] {
+                assert_eq!(replica.apply(request, retry).outcome, Ok(reply.clone()));
+            }
+            let other = redis_command(0, "XSCHEDULE REPEAT s a EVERY 2000 f v");
+            assert!(replica.apply(request, other).outcome.is_err());
+        }
+    }
+}

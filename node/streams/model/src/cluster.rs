@@ -134,6 +134,7 @@ impl Cluster {
         }
         let (asked, answer) = session.answered.get(&sequence)?;
         let is_same = asked == command
+            || command.declares_schedules() && asked.fingerprint() == command.fingerprint()
             || matches!(asked, Command::RecordRefusal(record) if record.fingerprint == command.fingerprint());
         Some(if is_same { Ok(answer.clone()) } else { Err(Refusal::SequenceReused { sequence }) })
     }

@@ -222,6 +222,10 @@ impl Command {
 
     /// A hash that distinguishes a retry from another command with the same request id.
     pub fn fingerprint(&self) -> u64 {
+        // The end of an upgrade, or a change of the write rate, must not make a retry look like another command.
+        if let Some(sent) = self.without_declarers() {
+            return sent.fingerprint();
+        }
         xxh3_64(&codec::encode_body(Vec::new(), self))
     }
 }

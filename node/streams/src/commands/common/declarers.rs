@@ -13,19 +13,28 @@ impl Command {
 
     /// The command with this user in each of those. It needs [`VERSION_0_8`](crate::levels::VERSION_0_8).
     pub fn declared_by(mut self, user: &User) -> Command {
-        self.set_declarer(user);
+        let max_write_rate = user.limits.and_then(|limits| limits.max_write_rate);
+        self.set_declarer(Some(&Declarer { user: user.name.clone(), max_write_rate }));
         self
     }
 
-    fn set_declarer(&mut self, user: &User) {
+    /// The command as its client has sent it; `None` if it names no user.
+    #[inline]
+    pub(crate) fn without_declarers(&self) -> Option<Command> {
+        if !self.operations().any(|it| matches!(it, Command::SetRecurring(set) if set.declarer.is_some())) {
+            return None;
+        }
+        let mut sent = self.clone();
+        sent.set_declarer(None);
+        Some(sent)
+    }
+
+    fn set_declarer(&mut self, declarer: Option<&Declarer>) {
         match self {
-            Command::SetRecurring(set) => {
-                let max_write_rate = user.limits.and_then(|limits| limits.max_write_rate);
-                set.declarer = Some(Declarer { user: user.name.clone(), max_write_rate });
-            }
+            Command::SetRecurring(set) => set.declarer = declarer.cloned(),
             Command::Batch(Batch { operations: commands, .. })
             | Command::Pipeline(Pipeline { requests: commands, .. }) => {
-                commands.iter_mut().for_each(|command| command.set_declarer(user));
+                commands.iter_mut().for_each(|command| command.set_declarer(declarer));
             }
             _ => {}
         }
