@@ -148,6 +148,11 @@ impl LocalNode<'_> {
         Ok(info.policy.and_then(|policy| policy.lease_ms))
     }
 
+    /// Returns true if a quota would refuse a group read of this consumer.
+    pub fn lacks_room_for_read(self, stream: &StreamName, group: &GroupName, consumer: &ConsumerName) -> bool {
+        self.with_state(|state| state.lacks_room_for_read(stream, group, consumer))
+    }
+
     /// Calls `read` under the lock. It gets the applied index, and a function that returns the token and the delivery count of an
     /// entry that the consumer has.
     pub fn with_deliveries(

@@ -193,6 +193,8 @@ pub const RUN_SCHEDULED_BYTES_MAX: u64 = 16 << 20;
 pub const HOLD_WORK: u64 = 20;
 /// Bytes of the reason for a failed delivery. The APIs shorten a longer one.
 pub const REASON_BYTES_MAX: usize = 1_024;
+/// Bytes of that reason which are stored while a quota has no room.
+pub const REASON_BYTES_AT_QUOTA: usize = 32;
 /// Bytes of the redriven and of the trimmed entries of one group that are not acknowledged yet: 64 MiB. They stay in memory.
 pub const REDRIVEN_BYTES_MAX: u64 = 64 << 20;
 /// Bytes of the scheduled entries of one stream: 128 MiB. They stay in memory.

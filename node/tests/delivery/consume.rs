@@ -137,6 +137,44 @@ fn the_window_limits_entries_and_bytes() {
 }
 
 #[test]
+fn a_call_waits_at_a_used_up_reserve_and_still_settles() {
+    let cluster = Cluster::start(1, with_resp);
+    run(async {
+        let mut redis = prepare(&cluster, 1, "LEASE 3600000", 0).await;
+        let appends: Vec<_> = (1..=420).map(|id| format!("XADD s {id} field value")).collect();
+        redis.ask_all(&appends.iter().map(String::as_str).collect::<Vec<_>>()).await;
+        redis.ask("XQUOTA SET s MAXBYTES 1").await;
+        while cluster.client([1]).call(pb::ListQuotasRequest::default()).await.expect("listed").quotas[0].counting {}
+        // The reserve of 64 KiB ends with 410 pending entries.
+        redis.ask("XREADGROUP GROUP g other COUNT 409 STREAMS s >").await;
+        let mut call = Call::start(&cluster, 1, 1, 0).await;
+        let (entries, _) = call.receive(1, 0).await;
+        assert_eq!(summary(&entries[0]), (410, 1));
+        call.send(Sent::MaxEntries(2));
+        let silence = tokio::time::timeout(Duration::from_millis(300), call.next()).await;
+        assert!(silence.is_err(), "{silence:?}");
+
+        let applied = async || {
+            let listed = cluster.client([1]).call(pb::ListQuotasRequest::default()).await.expect("listed");
+            listed.header.expect("a header").applied_index
+        };
+        let before = applied().await;
+        tokio::time::sleep(Duration::from_secs(1)).await;
+        assert!(applied().await <= before + 3, "the refused read is not repeated");
+
+        call.send(settle(&entries[0], Extend, ""));
+        assert_eq!(call.receive(0, 1).await.1, [true]);
+        call.send(settle(&entries[0], Ack, ""));
+        let (next, accepted) = call.receive(2, 1).await;
+        assert_eq!((summary(&next[0]), accepted), ((411, 1), vec![true]));
+        call.send(Sent::MaxEntries(3));
+        assert!(call.is_silent().await);
+        call.send(Sent::Drain(true));
+        assert!(matches!(call.next().await, Ok(Some(Received::Drained(_)))));
+    });
+}
+
+#[test]
 fn an_entry_that_leaves_the_consumer_by_any_route_frees_the_window() {
     let cluster = Cluster::start(3, with_resp);
     let follower = cluster.leader() % 3 + 1;

@@ -16,7 +16,7 @@ use futures::StreamExt;
 use futures::future::ready;
 use millstream_node_access::Caller;
 use millstream_node_admin::Admin;
-use millstream_node_service::{Blocking, Committed, Freshness, Obstacle, Unavailable};
+use millstream_node_service::{Blocking, Committed, Error, Freshness, Obstacle, Unavailable};
 use millstream_node_transport::grpc::Handler;
 use millstream_node_world::spawn;
 use millstream_proto::v1 as pb;
@@ -59,6 +59,8 @@ const SEARCH_PAUSE_PER_ENTRY: Duration = Duration::from_micros(10);
 /// The shortest and the longest pause between two searches for leases to extend. The group may get a shorter lease meanwhile.
 const EXTENSION_PAUSE_MIN: Duration = Duration::from_millis(10);
 const EXTENSION_PAUSE_MAX: Duration = Duration::from_millis(500);
+/// The pause between two checks whether a quota has room for the next read.
+const QUOTA_PAUSE: Duration = Duration::from_millis(100);
 /// Well below the idle timeouts of proxies and load balancers, which begin at about 10 s.
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(3);
 /// The rate of the slowest link on which a lease must not expire before its entry has arrived: 1 Mbit/s, less the headers.
@@ -334,15 +336,30 @@ impl<'a> Consumer<'a> {
                 }
             };
             let blocking = Blocking::until(deadline, cancel);
-            if let Some(committed) = self.api.service.execute_waiting(None, &caller, &read.into(), blocking).await? {
+            match self.api.service.execute_waiting(None, &caller, &read.into(), blocking).await {
+                // The call must continue, because only its acknowledgements may make room.
+                Err(Error::Refused(Refusal::QuotaReached(_)))
+                | Ok(Some(Committed { outcome: Err(Refusal::QuotaReached(_)), .. })) => self.wait_for_quota().await,
                 // The policy may have changed during the wait.
-                self.pass_on(committed, self.lease_ms().unwrap_or(lease_ms)).await?;
+                Ok(Some(committed)) => self.pass_on(committed, self.lease_ms().unwrap_or(lease_ms)).await?,
+                Ok(None) => {}
+                Err(error) => return Err(error.into()),
             }
         }
         if *self.phase.borrow() == Phase::Draining {
             self.send(Sent::Drained(true)).await;
         }
         Ok(())
+    }
+
+    /// Waits until the quota has room for a read, or the client wants no more entries. It looks at the state of this node, because each
+    /// refused read takes a log entry.
+    async fn wait_for_quota(&self) {
+        while tokio::time::timeout(QUOTA_PAUSE, self.left(Phase::Delivering)).await.is_err() {
+            if !self.api.service.node().lacks_room_for_read(&self.stream, &self.group, &self.name) {
+                break;
+            }
+        }
     }
 
     /// Waits until `check` has a result for the window. Many commands can take an entry from a consumer, at any node, so this looks at

@@ -106,7 +106,7 @@ impl Apply for Append {
     fn apply(&self, context: &mut Context<'_>) -> Result<Appended, Stop> {
         let index = context.index;
         let rules = context.state.rule_set();
-        let trimming = context.trimming();
+        let trimming = context.trimming(&self.stream);
         let now_ms = trimming.unix_ms;
         let is_at_quota = self.trim.is_some() && context.state.full_quota(&self.stream).is_some();
         let keyspace = &mut context.state.keyspace;

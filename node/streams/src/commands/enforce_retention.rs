@@ -72,7 +72,7 @@ pub(super) fn enforce(
 ) -> Result<(), BlockError> {
     let Context { index, now_ms, .. } = *context;
     let offset = context.state.time_offset();
-    let trimming @ Trimming { unix_ms, .. } = context.trimming();
+    let trimming @ Trimming { unix_ms, .. } = context.trimming(name);
     // The timer stays due, so that the first streams of a command cannot use up the work of the others each time.
     if context.budget.is_exhausted() {
         return Ok(());

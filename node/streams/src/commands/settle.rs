@@ -3,7 +3,7 @@ use minicbor::{Decode, Encode};
 use super::common::apply::{Apply, Context, Stop};
 use super::nack::NackMode;
 use crate::encoding::digest::Summary;
-use crate::limits::{IDS_MAX, POLICY_MS_MAX, REASON_BYTES_MAX};
+use crate::limits::{IDS_MAX, POLICY_MS_MAX, REASON_BYTES_AT_QUOTA, REASON_BYTES_MAX};
 use crate::stream::group::pending::retries::{RELEASED, Retry};
 use crate::types::change::Change;
 use crate::types::entry_id::EntryId;
@@ -70,7 +70,11 @@ pub struct Settled {
 
 /// Cuts the reason for a failure to [`REASON_BYTES_MAX`] bytes. The failure must be recorded even if its traceback is long.
 pub fn shortened_reason(reason: &str) -> String {
-    reason.get(..reason.floor_char_boundary(REASON_BYTES_MAX)).unwrap_or_default().to_owned()
+    beginning(reason, REASON_BYTES_MAX).to_owned()
+}
+
+fn beginning(text: &str, bytes_max: usize) -> &str {
+    text.get(..text.floor_char_boundary(bytes_max)).unwrap_or_default()
 }
 
 impl Settle {
@@ -123,6 +127,9 @@ impl Apply for Settle {
 
     fn apply(&self, context: &mut Context<'_>) -> Result<Settled, Stop> {
         let (now_ms, rules) = (context.now_ms, context.state.rule_set());
+        // A quota never refuses a failure, so the reasons must not grow far beyond it.
+        let is_at_quota = context.state.keyspace.room_in_quota(&self.stream) == Some(0);
+        let reason_bytes_max = if is_at_quota { REASON_BYTES_AT_QUOTA } else { REASON_BYTES_MAX };
         let (_, group) = context.state.keyspace.find_group_mut(&self.stream, &self.group)?;
         if group.policy().is_none() && self.has_delay() {
             return Err(Refusal::invalid("settlements.delay_ms", "needs a group with a policy").into());
@@ -148,7 +155,8 @@ impl Apply for Settle {
                 SettleAction::Reject(_) => NackMode::Fatal,
             };
             let retry = delay_ms.map_or(mode.retry(), Retry::After);
-            (rules.fail_by_report)(group, *id, mode.count(pending.delivery_count), action.reason(), retry, now_ms);
+            let reason = beginning(action.reason(), reason_bytes_max);
+            (rules.fail_by_report)(group, *id, mode.count(pending.delivery_count), reason, retry, now_ms);
             released += 1;
             true
         };

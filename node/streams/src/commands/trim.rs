@@ -42,7 +42,7 @@ impl Apply for Trim {
     }
 
     fn apply(&self, context: &mut Context<'_>) -> Result<Trimmed, Stop> {
-        let (rules, trimming) = (context.state.rule_set(), context.trimming());
+        let (rules, trimming) = (context.state.rule_set(), context.trimming(&self.stream));
         let Some(mut stream) = context.state.keyspace.stream_mut(&self.stream) else {
             return Ok(Trimmed { trimmed: 0 });
         };

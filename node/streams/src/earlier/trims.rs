@@ -67,7 +67,7 @@ fn trim_by(
             let trimmed = stream.entries.trim_blocks(bound, policy.limit());
             return stream.entries.check_trimmed(bound).map(|()| trimmed);
         }
-        (true, None, References::Keep) => return stream.trim_by(policy, passes, blocks),
+        (true, None, References::Keep) => return stream.trim_by(policy, passes, &mut None, blocks),
         _ => policy.limit(),
     };
     trim_to(stream, bound, limit, policy.references, passes, rules, blocks)
@@ -89,7 +89,9 @@ fn trim_to(
         let trimmed = match references {
             References::Acked => stream.trim_acked(bound, left(stream), passes, rules, blocks),
             References::Keep if rules < Rules::V0_4 => stream.entries.trim(bound, left(stream), blocks),
-            References::Keep | References::Delete => return stream.trim_to(bound, limit, references, passes, blocks),
+            References::Keep | References::Delete => {
+                return stream.trim_to(bound, limit, references, passes, &mut None, blocks);
+            }
         };
         match trimmed {
             Err(BlockError::Offloaded(segment)) if stream.trim_segment(segment, bound, left(stream), references) => {}
@@ -105,7 +107,7 @@ pub(super) fn enforce_retention(
     total: &mut RetentionEnforced,
 ) -> Result<(), BlockError> {
     let (rules, skips_per_work) = (context.state.rules(), context.state.rule_set().skips_per_work);
-    let (offset, trimming) = (context.state.time_offset(), context.trimming());
+    let (offset, trimming) = (context.state.time_offset(), context.trimming(name));
     if Rules::V0_5 <= rules && context.budget.is_exhausted() {
         return Ok(());
     }

@@ -13,6 +13,7 @@ use crate::stream::group::Group;
 use crate::stream::references::References;
 use crate::types::entry_id::EntryId;
 use crate::types::names::{GroupName, StreamName};
+use crate::types::quota::QuotaPart;
 use crate::types::rules::Rules;
 use crate::types::segment::{LocalLimits, SegmentId, SegmentRef};
 
@@ -174,7 +175,7 @@ impl State {
             tasks.extend(planner.tasks_for_records());
             let mut uploads = planner.uploads();
             let may_look_ahead =
-                Rules::V0_6 <= self.rules() && !self.keyspace.lacks_room_for_deliveries(&object.info.key);
+                Rules::V0_6 <= self.rules() && !self.keyspace.lacks_room_for(QuotaPart::Deliveries, &object.info.key);
             for (name, group) in object.stream.groups.iter().filter(|_| may_look_ahead) {
                 let count = uploads.len();
                 uploads.retain(|plan| !planner.must_look_ahead(group, plan.range));

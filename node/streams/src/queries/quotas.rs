@@ -3,8 +3,8 @@
 use crate::quotas::Position;
 use crate::state::State;
 use crate::types::blob::Blob;
-use crate::types::names::StreamName;
-use crate::types::quota::{Quota, QuotaInfo, QuotaLimit, QuotaReached, Usage};
+use crate::types::names::{ConsumerName, GroupName, StreamName};
+use crate::types::quota::{Quota, QuotaInfo, QuotaLimit, QuotaPart, QuotaReached, Usage};
 
 impl State {
     /// In byte order of their prefixes.
@@ -20,6 +20,15 @@ impl State {
     /// The quota of the keys whose names begin with these bytes, with its prefix.
     pub fn quota_of_name(&self, name: &[u8]) -> Option<(&Blob, Quota)> {
         self.keyspace.quotas().find(name).map(|(prefix, state)| (prefix, state.row.quota))
+    }
+
+    /// Returns true if a reserve that a group read of this consumer needs is used up.
+    pub fn lacks_room_for_read(&self, stream: &StreamName, group: &GroupName, consumer: &ConsumerName) -> bool {
+        let Some(group) = self.keyspace.stream(stream).and_then(|stream| stream.groups.get(group)) else {
+            return false;
+        };
+        group.number(consumer).is_none() && self.keyspace.lacks_room_for(QuotaPart::Groups, stream)
+            || !group.has_ready_entries() && self.keyspace.lacks_room_for(QuotaPart::Deliveries, stream)
     }
 
     /// The quota of a stream, if it refuses new values and scheduled entries for lack of memory.

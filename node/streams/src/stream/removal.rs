@@ -18,6 +18,8 @@ pub(crate) struct Trimming<'a> {
     pub(crate) unix_ms: u64,
     /// A retention [trims by outlines](super::entries::Entries::trim_scattered) where groups reorder entries.
     pub(crate) trims_scattered: bool,
+    /// The bytes that the quota allows for [copies](super::kept_fields) of pending entries. `None`: no quota limits them.
+    pub(crate) room_for_copies: Option<u64>,
     pub(crate) blocks: &'a dyn Blocks,
 }
 
@@ -99,6 +101,7 @@ impl Stream {
         trimming: Trimming<'_>,
     ) -> Result<u64, BlockError> {
         let bound = policy.threshold.into();
+        let mut room = trimming.room_for_copies;
         self.trim_for_groups(
             (&[bound], policy.limit()),
             policy.references,
@@ -106,7 +109,7 @@ impl Stream {
             trimming,
             |stream, limit, passes| {
                 let policy = TrimPolicy { limit: limit.or(policy.limit), ..*policy };
-                let mut trim = |stream: &mut Stream| stream.trim_by(&policy, passes, trimming.blocks);
+                let mut trim = |stream: &mut Stream| stream.trim_by(&policy, passes, &mut room, trimming.blocks);
                 if is_local { stream.trim_locally(bound, policy.references, trim) } else { trim(stream) }
             },
         )
@@ -139,6 +142,7 @@ impl Stream {
         &mut self,
         policy: &TrimPolicy,
         passes: &mut u64,
+        room: &mut Option<u64>,
         blocks: &dyn Blocks,
     ) -> Result<u64, BlockError> {
         let bound = policy.threshold.into();
@@ -147,14 +151,16 @@ impl Stream {
             && let Some(size) = policy.node_size
         {
             let limit = self.limit_in_nodes(policy, size, blocks)?;
-            return self.trim_to(bound, Some(limit), policy.references, passes, blocks);
+            return self.trim_to(bound, Some(limit), policy.references, passes, room, blocks);
         }
         match policy.references {
-            References::Keep if policy.approximate => self.trim_and_keep((bound, limit), blocks, |entries| {
-                let trimmed = entries.trim_blocks(bound, limit);
-                entries.check_trimmed(bound).map(|()| trimmed)
-            }),
-            references => self.trim_to(bound, limit, references, passes, blocks),
+            References::Keep if policy.approximate => {
+                self.trim_and_keep((bound, limit), room, blocks, |entries, bound| {
+                    let trimmed = entries.trim_blocks(bound, limit);
+                    entries.check_trimmed(bound).map(|()| trimmed)
+                })
+            }
+            references => self.trim_to(bound, limit, references, passes, room, blocks),
         }
     }
 
@@ -207,13 +213,15 @@ impl Stream {
 
     /// Deletes entries, the oldest first, until the bound holds or `limit` are deleted; returns their number. With
     /// [`References::Acked`], entries that a group refers to are skipped, so the bound may not hold afterwards.
-    /// `passes` is the number of entries that can be skipped, and is reduced by those that were.
+    /// `passes` is the number of entries that can be skipped, and is reduced by those that were. `room` is what is left of
+    /// [`Trimming::room_for_copies`].
     pub(crate) fn trim_to(
         &mut self,
         bound: Bound,
         limit: Option<u64>,
         references: References,
         passes: &mut u64,
+        room: &mut Option<u64>,
         blocks: &dyn Blocks,
     ) -> Result<u64, BlockError> {
         let length = self.entries.counters().length;
@@ -222,9 +230,8 @@ impl Stream {
         loop {
             let limit = left(self);
             let trimmed = match references {
-                References::Keep => {
-                    self.trim_and_keep((bound, limit), blocks, |entries| entries.trim(bound, limit, blocks))
-                }
+                References::Keep => self
+                    .trim_and_keep((bound, limit), room, blocks, |entries, bound| entries.trim(bound, limit, blocks)),
                 References::Delete => self.trim_and_forget(bound, limit, blocks),
                 References::Acked => self.trim_finished((bound, limit), passes, Charge::Kept, blocks),
             };

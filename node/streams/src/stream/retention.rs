@@ -148,7 +148,7 @@ impl Stream {
         passes: &mut u64,
         trimming: Trimming<'_>,
     ) -> Result<(u64, u64), BlockError> {
-        let Trimming { unix_ms: now_ms, trims_scattered, blocks } = trimming;
+        let Trimming { unix_ms: now_ms, trims_scattered, room_for_copies: mut room, blocks } = trimming;
         let references = self.config.retention.references;
         let names = if trims_scattered && references == References::Acked { self.outlined_fields() } else { None };
         let bounds: Vec<_> = self.config.retention.bounds(now_ms).filter(|_| !self.waits_for_group()).collect();
@@ -159,7 +159,7 @@ impl Stream {
                     let left = limit.map(|limit| limit.saturating_sub(trimmed));
                     let trim = |stream: &mut Stream| match references == References::Acked {
                         true => stream.trim_finished((bound, left), passes, Charge::Read(names.as_ref()), blocks),
-                        false => stream.trim_to(bound, left, references, passes, blocks),
+                        false => stream.trim_to(bound, left, references, passes, &mut room, blocks),
                     };
                     trimmed += stream.trim_locally(bound, references, trim)?;
                 }

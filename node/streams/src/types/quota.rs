@@ -42,7 +42,8 @@ pub(crate) struct Usage {
     pub(crate) group_bytes: u64,
     /// See [`QuotaPart::Deliveries`].
     pub(crate) delivery_bytes: u64,
-    /// The reasons of failures, and what groups remember about their partitions. It needs no reserve, because only deliveries add to it.
+    /// The reasons of failures, and what groups remember about their partitions. It needs no reserve, because only deliveries add to it,
+    /// and reasons are shortened at a limit.
     pub(crate) notes: QuotaUsage,
 }
 

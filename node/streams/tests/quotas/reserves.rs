@@ -183,3 +183,80 @@ fn the_groups_of_0_7_count_from_the_end_of_the_upgrade() {
     assert_eq!(read(&mut node, "new", 10).len(), 10);
     assert_eq!(repeat_until_refused(&mut node, "XGROUP CREATE a:s more# 0").1.part, Some(QuotaPart::Groups));
 }
+
+/// Ten entries of 1,002 bytes, of which the last eight are pending in ten groups. `a:` has this room in its limit.
+fn pending_in_ten_groups(rules: Rules, limit: &str, room: u64) -> Node {
+    let mut node = Node::following(rules);
+    node.run("XQUOTA SET a: MAXKEYS 9");
+    for id in 1..=10 {
+        node.run(&format!("XADD a:s {id} f {}", "x".repeat(1_000)));
+    }
+    for n in 0..10 {
+        node.run(&format!("XGROUP CREATE a:s g{n} 2; XGROUP POLICY a:s g{n} LEASE 3600000"));
+        node.run(&format!("XREADGROUP GROUP g{n} ada STREAMS a:s >"));
+    }
+    let usage = info(&node).usage;
+    let used = if limit == "MAXBYTES" { usage.bytes } else { usage.memory_bytes };
+    node.run(&format!("XQUOTA SET a: {limit} {}", used + room));
+    node
+}
+
+#[test]
+fn a_trim_ends_before_an_entry_whose_copies_do_not_fit() {
+    // The copies of one entry have about 11,300 bytes.
+    for (limit, room, request, left) in [
+        ("MAXMEMORY", 0, "XTRIM a:s MAXLEN 0", 8),
+        ("MAXBYTES", 0, "XTRIM a:s MAXLEN 0", 8),
+        ("MAXBYTES", 0, "XTRIM a:s MAXLEN 9", 9),
+        ("MAXMEMORY", 25_000, "XTRIM a:s MAXLEN 0", 6),
+        ("MAXMEMORY", 25_000, "XTRIM a:s MINID 4", 7),
+        ("MAXMEMORY", 25_000, "XTRIM a:s MINID 99; XTRIM a:s MAXLEN 0", 6),
+        ("MAXMEMORY", 25_000, "XADD a:s MAXLEN 0 11 f v", 7),
+        ("MAXMEMORY", 100_000, "XTRIM a:s MAXLEN 0", 0),
+    ] {
+        let mut node = pending_in_ten_groups(Rules::NEWEST, limit, room);
+        let before = info(&node).usage.memory_bytes;
+        node.run(request);
+        assert_eq!(length(&mut node, "a:s"), left, "{request} with {room}");
+        assert!(info(&node).usage.memory_bytes <= before + room, "{request} with {room}");
+        node.restart();
+    }
+    let mut node = pending_in_ten_groups(Rules::V0_7, "MAXBYTES", 0);
+    node.run("XTRIM a:s MAXLEN 0");
+    assert_eq!(length(&mut node, "a:s"), 0);
+}
+
+#[test]
+fn a_retention_continues_when_the_entries_without_room_are_acknowledged() {
+    let mut node = pending_in_ten_groups(Rules::NEWEST, "MAXMEMORY", 25_000);
+    let retention = Retention { max_length: Some(0), min_id: Some(EntryId::new(9, 0)), ..Retention::default() };
+    let configure = ConfigureStream {
+        stream: StreamName::new("a:s").unwrap(),
+        create_stream: false,
+        idempotency_duration_s: None,
+        idempotency_keys_max: None,
+        retention: Some(retention),
+    };
+    node.apply(configure.into()).outcome.unwrap();
+    node.wait(5_000);
+    assert_eq!(length(&mut node, "a:s"), 6);
+    for n in 0..10 {
+        node.run(&format!("XACK a:s g{n} 3 4 5 6 7 8 9 10"));
+    }
+    node.wait(60_000);
+    assert_eq!(length(&mut node, "a:s"), 0);
+}
+
+#[test]
+fn a_full_quota_keeps_only_the_beginning_of_a_reason() {
+    let mut node =
+        full(&format!("{}; XGROUP POLICY a:s g LEASE 60000; XREADGROUP GROUP g ada STREAMS a:s >", backlog(2)));
+    let added_by_failure = |node: &mut Node, id: u64| {
+        let before = info(node).usage.bytes;
+        node.run(&format!("XFAIL a:s g ada x{} {id}", "é".repeat(500)));
+        info(node).usage.bytes - before
+    };
+    assert_eq!(added_by_failure(&mut node, 1), 3 + 31);
+    node.run("XQUOTA SET a: MAXBYTES 1000000 MAXKEYS 1");
+    assert_eq!(added_by_failure(&mut node, 2), 3 + 1_001);
+}

@@ -123,10 +123,11 @@ impl<'a> Context<'a> {
     }
 
     #[inline]
-    pub(crate) fn trimming(&self) -> Trimming<'a> {
+    pub(crate) fn trimming(&self, stream: &StreamName) -> Trimming<'a> {
         Trimming {
             unix_ms: self.unix_ms(),
             trims_scattered: self.state.rule_set().trims_scattered,
+            room_for_copies: self.state.keyspace.room_in_quota(stream),
             blocks: self.blocks,
         }
     }

@@ -40,13 +40,23 @@ impl RefusedAppends {
 }
 
 impl Keyspace {
-    /// Returns true if the quota of a stream has no room for further pending or waiting entries.
+    /// Returns true if the quota of a stream has used up its reserve for groups or for deliveries.
     #[inline]
-    pub(crate) fn lacks_room_for_deliveries(&self, stream: &StreamName) -> bool {
+    pub(crate) fn lacks_room_for(&self, part: QuotaPart, stream: &StreamName) -> bool {
         !self.quotas().is_empty()
             && self.quotas().counts_everything
-            && quota_of(stream, self)
-                .is_some_and(|(_, state)| state.exhausted(QuotaPart::Deliveries, Reserve::Single).next().is_some())
+            && quota_of(stream, self).is_some_and(|(_, state)| state.exhausted(part, Reserve::Single).next().is_some())
+    }
+
+    /// The bytes of memory that a stream may add before its quota reaches a limit. `None`: there is no such limit.
+    #[inline]
+    pub(crate) fn room_in_quota(&self, stream: &StreamName) -> Option<u64> {
+        if self.quotas().is_empty() || !self.quotas().counts_everything {
+            return None;
+        }
+        let (_, state) = quota_of(stream, self)?;
+        let sizes = state.row.quota.limits().filter(|(limit, _)| *limit != QuotaLimit::Keys);
+        sizes.map(|(limit, max)| max.saturating_sub(state.usage.total.of(limit))).min()
     }
 
     /// Returns true if dead letters must wait for room in the quota of their stream. A group can fail the same entries again and again.

@@ -35,8 +35,9 @@ const SCANNED_BYTES: usize = (WORK_MAX / 2 * SCAN_BYTES_PER_WORK) as usize;
 pub struct ReadAhead {
     /// Stored blocks with their numbers of entries: one list for each reader, in the order in which it needs them.
     lists: Vec<(Vec<(BlockKey, u32)>, Need)>,
-    /// Clones of the streams whose retention is due, with the Unix time in milliseconds. Enforcing it reads the same blocks.
-    retained: Vec<(Stream, u64)>,
+    /// Clones of the streams whose retention is due, with the Unix time in milliseconds and [`Trimming::room_for_copies`]. Enforcing it
+    /// reads the same blocks.
+    retained: Vec<(Stream, u64, Option<u64>)>,
     /// Erasures with clones of their entries. Only the index tells which blocks they need.
     erased: Vec<(EraseKey, Entries)>,
     /// See [`Trimming::trims_scattered`].
@@ -93,8 +94,8 @@ impl ReadAhead {
         }
         let mut left = RETENTION_ENTRIES_MAX;
         let mut passes = TRIM_SCAN_MAX * SKIPS_PER_WORK;
-        for (stream, unix_ms) in &self.retained {
-            let trimming = Trimming { unix_ms: *unix_ms, trims_scattered: self.trims_scattered, blocks };
+        for &(ref stream, unix_ms, room_for_copies) in &self.retained {
+            let trimming = Trimming { unix_ms, trims_scattered: self.trims_scattered, room_for_copies, blocks };
             let (trimmed, expired) = stream.clone().enforce_retention(left, &mut passes, trimming)?;
             left = left.saturating_sub(trimmed + expired);
         }
@@ -128,9 +129,9 @@ impl ReadAhead {
     }
 
     /// Adds what the retention of a stream reads at this Unix time in milliseconds.
-    fn add_retention(&mut self, stream: &Stream, unix_ms: u64) {
+    fn add_retention(&mut self, stream: &Stream, unix_ms: u64, room_for_copies: Option<u64>) {
         let Some(blocks) = stream.blocks_for_retention(unix_ms) else {
-            return self.retained.push((stream.clone(), unix_ms));
+            return self.retained.push((stream.clone(), unix_ms, room_for_copies));
         };
         let names = if self.trims_scattered { stream.outlined_fields() } else { None };
         let Some(names) = names else { return self.add(blocks.iter().filter_map(|block| block.stored), Need::Scan) };
@@ -139,7 +140,7 @@ impl ReadAhead {
         // Only a run shows which of the old blocks are rewritten.
         let is_mostly_deleted = stream.entries.is_mostly_deleted_after(2 * SCANNED_BYTES as u64);
         if old.iter().any(|block| is_mostly_deleted || block.is_mostly_dead) {
-            return self.retained.push((stream.clone(), unix_ms));
+            return self.retained.push((stream.clone(), unix_ms, room_for_copies));
         }
         self.add(recent.iter().filter_map(|block| block.stored), Need::Scan);
         self.add(old.iter().filter_map(|block| block.stored), Need::Outlines(names));
@@ -233,7 +234,7 @@ impl State {
                 let Some(stream) = self.keyspace.stream(key) else { return };
                 let unix_ms = self.time_offset().to_unix(now_ms);
                 if stream.deadline_ms().is_some_and(|deadline_ms| deadline_ms <= unix_ms) {
-                    ahead.add_retention(stream, unix_ms);
+                    ahead.add_retention(stream, unix_ms, self.keyspace.room_in_quota(key));
                 }
             }
             Timer::KeyIndex(stream) => {

@@ -7,6 +7,7 @@ use crate::encoding::digest::Summary;
 use crate::limits::{COUNT_MAX, GROUP_READ_STREAMS_MAX};
 use crate::types::entry_id::EntryId;
 use crate::types::names::StreamName;
+use crate::types::quota::QuotaPart;
 use crate::types::refusal::Refusal;
 
 impl Apply for ReadGroup {
@@ -50,7 +51,7 @@ impl Apply for ReadGroup {
             else {
                 continue;
             };
-            let lacks_room = keyspace.lacks_room_for_deliveries(stream);
+            let lacks_room = keyspace.lacks_room_for(QuotaPart::Deliveries, stream);
             let (entries, group) = keyspace.group_to_read(stream, &self.group)?;
             // Even if nothing is delivered.
             let consumer = group.seen(&self.consumer, context.now_ms);

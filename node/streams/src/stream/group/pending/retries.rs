@@ -101,14 +101,19 @@ impl Group {
             })
     }
 
+    /// The bytes that further copies of entries may have.
+    pub(crate) fn room_for_copies(&self) -> u64 {
+        self.queue().map_or(0, |queue| REDRIVEN_BYTES_MAX.saturating_sub(queue.index.copied_bytes))
+    }
+
     /// Copies the fields of a pending entry that is being trimmed. Returns false if the copies have reached their limit.
     pub(crate) fn keep_fields(&mut self, id: EntryId, entry: EntryRef<'_>) -> bool {
+        let fits = KEPT_ENTRY_BYTES + entry.packed_len() as u64 <= self.room_for_copies();
         let Some(queue) = self.queue_mut() else { return false };
         let note = queue.note(id).cloned().unwrap_or_default();
         if note.copy.is_some() {
             return true;
         }
-        let fits = queue.index.copied_bytes + KEPT_ENTRY_BYTES + entry.packed_len() as u64 <= REDRIVEN_BYTES_MAX;
         if fits {
             queue.set_note(id, Some(Note { copy: Some(entry.to_entry().fields), is_kept: Some(true), ..note }));
         }
