@@ -387,3 +387,23 @@ fn channels_notifications_and_the_slow_log_name_nothing_of_other_teams() {
         assert!(admin.ask("SLOWLOG GET -1").await.contains(r#"["SET" "shop:a" "1"]"#));
     });
 }
+
+#[test]
+fn a_team_that_leaks_subscriptions_leaves_room_for_the_others() {
+    let cluster = Cluster::start(1, with_resp);
+    run(async {
+        let mut admin = Redis::connect(&cluster, 1);
+        create_team(&mut admin, "shop", "&* max-connections=10").await;
+        let subscribe = async |redis: &mut Redis, number: u32| redis.ask(&format!("PSUBSCRIBE {number:01024}")).await;
+        let mut leaking = log_in(&cluster, 1, "shop").await.expect("logged in");
+        let mut second = log_in(&cluster, 1, "shop").await.expect("logged in");
+        for number in 0..16 {
+            assert!(subscribe(&mut leaking, number).await.contains("psubscribe"));
+        }
+        assert!(subscribe(&mut second, 0).await.contains("psubscribe"), "a pattern counts once");
+        assert!(subscribe(&mut second, 16).await.contains("of a user with limits may have 16384 bytes"));
+        assert!(subscribe(&mut admin, 17).await.contains("psubscribe"));
+        assert!(leaking.ask(&format!("PUNSUBSCRIBE {:01024}", 1)).await.contains("punsubscribe"));
+        assert!(subscribe(&mut second, 16).await.contains("psubscribe"));
+    });
+}

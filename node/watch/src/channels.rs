@@ -15,6 +15,8 @@ use super::mailbox::{Closed, Delivery, Mailbox};
 const SUBSCRIPTIONS_MAX: usize = 250_000;
 /// Bytes of the distinct patterns of a node. Every node compares them with each published channel while it applies the log.
 const PATTERN_BYTES_MAX: usize = 64 << 10;
+/// A user with limits may take one part in this many of both, so that its leak leaves room for the other teams.
+const USER_PARTS: usize = 4;
 
 /// Why a subscription is refused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -23,6 +25,51 @@ pub enum TooMany {
     Subscriptions,
     #[error("the subscribed patterns of a node may have {PATTERN_BYTES_MAX} bytes together")]
     Patterns,
+    #[error("a user with limits may have {} subscriptions at a node at most", SUBSCRIPTIONS_MAX / USER_PARTS)]
+    SubscriptionsOfUser,
+    #[error("the subscribed patterns of a user with limits may have {} bytes together", PATTERN_BYTES_MAX / USER_PARTS)]
+    PatternsOfUser,
+}
+
+/// What the clients of a user with limits have subscribed to.
+#[derive(Debug, Default)]
+struct Share {
+    subscriptions: usize,
+    /// With the number of subscriptions to each.
+    patterns: BTreeMap<Blob, usize>,
+    pattern_bytes: usize,
+}
+
+impl Share {
+    fn add(&mut self, kind: SubscriptionKind, name: &Blob) -> Result<(), TooMany> {
+        if SUBSCRIPTIONS_MAX / USER_PARTS <= self.subscriptions {
+            return Err(TooMany::SubscriptionsOfUser);
+        }
+        if kind == SubscriptionKind::Pattern {
+            if !self.patterns.contains_key(name) {
+                if PATTERN_BYTES_MAX / USER_PARTS < self.pattern_bytes + name.len() {
+                    return Err(TooMany::PatternsOfUser);
+                }
+                self.pattern_bytes += name.len();
+            }
+            *self.patterns.entry(name.clone()).or_default() += 1;
+        }
+        self.subscriptions += 1;
+        Ok(())
+    }
+
+    fn remove(&mut self, kind: SubscriptionKind, name: &Blob) {
+        self.subscriptions -= 1;
+        if kind == SubscriptionKind::Pattern
+            && let Some(count) = self.patterns.get_mut(name)
+        {
+            *count -= 1;
+            if *count == 0 {
+                self.patterns.remove(name);
+                self.pattern_bytes -= name.len();
+            }
+        }
+    }
 }
 
 #[derive(Debug, Default)]
@@ -42,6 +89,8 @@ struct Registry {
     subscriptions: ByKind<BTreeMap<Blob, BTreeMap<u64, Subscription>>>,
     mailboxes: BTreeMap<u64, Arc<Mailbox>>,
     pattern_bytes: usize,
+    /// By the name of the user.
+    shares: BTreeMap<String, Share>,
     /// The names whose numbers of subscribers have changed since [`Channels::take_changed_counts`].
     changed: BTreeSet<(SubscriptionKind, Blob)>,
     /// See [`Channels::shut_down`].
@@ -101,7 +150,7 @@ impl Channels {
             mailbox.close(Closed::MessagesMissed);
         }
         registry.mailboxes.insert(id, mailbox.clone());
-        Subscriber { channels: self.clone(), id, mailbox, names: ByKind::default() }
+        Subscriber { channels: self.clone(), id, mailbox, names: ByKind::default(), limited_user: None }
     }
 
     /// The number of all subscriptions.
@@ -189,9 +238,16 @@ pub struct Subscriber {
     id: u64,
     pub mailbox: Arc<Mailbox>,
     names: ByKind<BTreeSet<Blob>>,
+    limited_user: Option<String>,
 }
 
 impl Subscriber {
+    /// Counts the subscriptions in the share of a user with limits. It must have none yet.
+    pub fn of_limited_user(mut self, user: Option<&str>) -> Self {
+        self.limited_user = user.map(str::to_owned);
+        self
+    }
+
     pub fn names(&self, kind: SubscriptionKind) -> &BTreeSet<Blob> {
         &self.names[kind]
     }
@@ -205,10 +261,14 @@ impl Subscriber {
         if SUBSCRIPTIONS_MAX <= self.channels.subscriptions() {
             return Err(TooMany::Subscriptions);
         }
-        if kind == SubscriptionKind::Pattern && !registry.subscriptions[kind].contains_key(name) {
-            if PATTERN_BYTES_MAX < registry.pattern_bytes + name.len() {
-                return Err(TooMany::Patterns);
-            }
+        let is_new_pattern = kind == SubscriptionKind::Pattern && !registry.subscriptions[kind].contains_key(name);
+        if is_new_pattern && PATTERN_BYTES_MAX < registry.pattern_bytes + name.len() {
+            return Err(TooMany::Patterns);
+        }
+        if let Some(user) = &self.limited_user {
+            registry.shares.entry(user.clone()).or_default().add(kind, name)?;
+        }
+        if is_new_pattern {
             registry.pattern_bytes += name.len();
         }
         let subscription = Subscription { mailbox: self.mailbox.clone(), after };
@@ -225,6 +285,14 @@ impl Subscriber {
             return false;
         }
         let mut registry = self.channels.registry.lock();
+        if let Some(user) = &self.limited_user
+            && let Some(share) = registry.shares.get_mut(user)
+        {
+            share.remove(kind, name);
+            if share.subscriptions == 0 {
+                registry.shares.remove(user);
+            }
+        }
         if let Some(subscriptions) = registry.subscriptions[kind].get_mut(name) {
             subscriptions.remove(&self.id);
             if subscriptions.is_empty() {

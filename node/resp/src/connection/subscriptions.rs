@@ -98,8 +98,10 @@ impl Connection {
         let began = self.begin_wait().await.map_err(|error| self.subscription_failed(error))?;
         let node = self.server.service.node();
         let users_at = self.users_at;
+        let limited = self.caller.as_ref().ok().filter(|caller| caller.account.user.limits.is_some());
         let subscriptions = self.subscriptions.get_or_insert_with(|| {
-            let subscriber = node.watch().channels().subscriber(self.client.id);
+            let subscriber =
+                node.watch().channels().subscriber(self.client.id).of_limited_user(limited.map(|caller| caller.name()));
             let unconfirmed = ByKind::default();
             Box::new(Subscriptions { subscriber, unconfirmed, held_from: None, delivered_to: 0, users_at })
         });
