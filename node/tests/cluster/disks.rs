@@ -102,11 +102,12 @@ fn a_full_disk_names_the_largest_streams_that_the_user_may_read() {
     for (stream, bytes) in [("shop:small", 10), ("shop:large", 5_000), ("other", 9_000)] {
         ask(&format!("XADD {stream} * text {}", "x".repeat(bytes)));
     }
-    assert_eq!(ask("ACL SETUSER default resetkeys ~shop:*"), "OK");
     assert!(!is_set(&cluster, 1, "writes_refused"));
     disks[0].is_short.store(true, Ordering::SeqCst);
     cluster.eventually("refused writes", || is_set(&cluster, 1, "writes_refused").then_some(()));
     assert!(ask("XADD shop:small * a b").starts_with("-OOM"));
+    // From here on, the metrics need a token.
+    assert_eq!(ask("ACL SETUSER default resetkeys ~shop:*"), "OK");
 
     let facts = run(cluster.client([1]).status_report(&client_address(1))).expect("a status").health_facts;
     let names: Vec<_> = facts[0].largest_streams.iter().map(|size| &size.stream).collect();
