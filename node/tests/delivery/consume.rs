@@ -175,6 +175,24 @@ fn a_call_waits_at_a_used_up_reserve_and_still_settles() {
 }
 
 #[test]
+fn a_new_consumer_learns_that_its_quota_has_no_room_for_it() {
+    let cluster = Cluster::start(1, with_resp);
+    run(async {
+        let mut redis = prepare(&cluster, 1, "LEASE 3600000", 1).await;
+        redis.ask("XQUOTA SET s MAXBYTES 1").await;
+        while cluster.client([1]).call(pb::ListQuotasRequest::default()).await.expect("listed").quotas[0].counting {}
+        let leaks: Vec<_> = (0..100).map(|number| format!("XGROUP CREATECONSUMER s g {number:01000}")).collect();
+        redis.ask_all(&leaks.iter().map(String::as_str).collect::<Vec<_>>()).await;
+        let refusal = Call::open(&cluster, 1, None, start(1, 0)).await.next().await.expect_err("refused");
+        assert!(refusal.message().contains("unused groups or consumers are deleted"), "{refusal}");
+
+        assert_eq!(redis.ask(&format!("XGROUP DELCONSUMER s g {:01000}", 0)).await, ":0");
+        let (entries, _) = Call::start(&cluster, 1, 1, 0).await.receive(1, 0).await;
+        assert_eq!(summary(&entries[0]), (1, 1));
+    });
+}
+
+#[test]
 fn an_entry_that_leaves_the_consumer_by_any_route_frees_the_window() {
     let cluster = Cluster::start(3, with_resp);
     let follower = cluster.leader() % 3 + 1;

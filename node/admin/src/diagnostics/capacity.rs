@@ -44,7 +44,8 @@ impl Admin {
     pub(super) fn describe_full_memory_quota(&self, stream: &StreamName) -> Option<String> {
         let quota = self.replica.with_state(|state| state.full_memory_quota(stream))?;
         Some(format!(
-            "The prefix {} has reached its quota of {} of memory, so it refuses new values, streams and scheduled entries.",
+            "The prefix {} has reached its quota of {} of memory, so it refuses new values, streams and scheduled entries, and \
+             beyond a reserve also new consumers.",
             quoted(&quota.prefix),
             counted(quota.value, "byte", "bytes")
         ))

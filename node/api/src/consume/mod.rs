@@ -24,8 +24,8 @@ use millstream_proto::v1::consume_request::Message as Received;
 use millstream_proto::v1::consume_response::Message as Sent;
 use millstream_streams::limits::{IDS_MAX, POLICY_MS_MAX};
 use millstream_streams::{
-    Command, ConsumerName, DeleteConsumer, EntryId, GroupName, GroupRead, GroupReadFrom, ReadGroup, Refusal, Reply,
-    Rules, Settle, SettleAction, Settlement, StreamName,
+    Command, ConsumerName, CreateConsumer, DeleteConsumer, EntryId, GroupName, GroupRead, GroupReadFrom, QuotaPart,
+    ReadGroup, Refusal, Reply, Rules, Settle, SettleAction, Settlement, StreamName,
 };
 use parking_lot::Mutex;
 use prost::Message;
@@ -250,7 +250,13 @@ impl<'a> Consumer<'a> {
         if api.service.node().hold().is_some() {
             return Err(Refusal::Held.into());
         }
-        consumer.permit(&consumer.read(1, 0).into()).await?;
+        let reader = consumer.permit(&consumer.read(1, 0).into()).await?;
+        let (stream, group, name) = (&consumer.stream, &consumer.group, &consumer.name);
+        if api.service.node().lacks_room_for_read(stream, group, name) {
+            // A worker for which the quota has no room must learn that, because none of its acknowledgements can change it.
+            let create = CreateConsumer { stream: stream.clone(), group: group.clone(), consumer: name.clone() };
+            api.service.execute(None, &reader, &create.into()).await?.outcome?;
+        }
         if consumer.may_extend() {
             let extension = extension((0, EntryId::MIN));
             let mut settlements = Vec::new();
@@ -338,8 +344,12 @@ impl<'a> Consumer<'a> {
             let blocking = Blocking::until(deadline, cancel);
             match self.api.service.execute_waiting(None, &caller, &read.into(), blocking).await {
                 // The call must continue, because only its acknowledgements may make room.
-                Err(Error::Refused(Refusal::QuotaReached(_)))
-                | Ok(Some(Committed { outcome: Err(Refusal::QuotaReached(_)), .. })) => self.wait_for_quota().await,
+                Err(Error::Refused(Refusal::QuotaReached(reached)))
+                | Ok(Some(Committed { outcome: Err(Refusal::QuotaReached(reached)), .. }))
+                    if reached.part != Some(QuotaPart::Groups) =>
+                {
+                    self.wait_for_quota().await
+                }
                 // The policy may have changed during the wait.
                 Ok(Some(committed)) => self.pass_on(committed, self.lease_ms().unwrap_or(lease_ms)).await?,
                 Ok(None) => {}
