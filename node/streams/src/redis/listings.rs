@@ -62,6 +62,7 @@ pub fn hide_names(command: &Command, outcome: &mut Outcome, user: &dyn Visible) 
 }
 
 /// How RANDOMKEY continues.
+#[allow(clippy::large_enum_variant, reason = "it is returned, and never stored")]
 pub(super) enum Search {
     Step(Command),
     Done(Datum),
