@@ -131,7 +131,10 @@ impl Throttle {
             self.all.level.lock().is_some_and(|(level, at)| {
                 self.rate.load(Relaxed) as f64 * (at.elapsed() + BURST).as_secs_f64() < level
             });
-        let Some(&first) = sizes.first().filter(|_| is_contended) else { return sizes.len() };
+        if !is_contended {
+            return sizes.len();
+        }
+        let Some(&first) = sizes.first() else { return 0 };
         // Writes of the same size stay together, or a pipeline of them would take a log entry for each few.
         let alike = sizes.iter().take_while(|bytes| class_of(**bytes) <= class_of(first));
         // But their sum must still be able to overtake, if the first one is.

@@ -17,7 +17,7 @@ pub fn unprotected(config: &Config, must_authenticate: bool) -> Option<String> {
     let Config { peer_listen, security, .. } = config;
     let mut problems = Vec::new();
     let checks_clients = must_authenticate || security.requires_client_certificates();
-    if let Some(ports) = reachable_client_ports(config).filter(|_| !checks_clients) {
+    if !checks_clients && let Some(ports) = reachable_client_ports(config) {
         problems.push(format!("clients at {ports}: {REMEDY}"));
     }
     if is_reachable(&peer_listen.as_str()) {

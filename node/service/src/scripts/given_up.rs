@@ -1,7 +1,7 @@
 //! The scripts that the leader has given up, and that still run. Each keeps a thread, its memory in Lua, and a clone of the state.
 //!
-//! One such script delays nobody, because all clients of a cluster often share one user. Beside two, the users of these scripts cannot
-//! start another. So there is at most one for each user, and one more.
+//! The first one does not restrict its user, because all clients of a cluster often share one user. While there are two or more, their
+//! users cannot start another script. So there is at most one for each user, and one more.
 
 use std::sync::{Arc, Weak};
 use std::time::Duration;

@@ -61,7 +61,10 @@ impl Keyspace {
 
     /// Returns true if dead letters must wait for room in the quota of their stream. A group can fail the same entries again and again.
     pub(crate) fn lacks_room_for_dead_letters(&self, stream: &StreamName) -> bool {
-        let Some((_, state)) = quota_of(stream, self).filter(|_| self.quotas().counts_everything) else { return false };
+        if !self.quotas().counts_everything {
+            return false;
+        }
+        let Some((_, state)) = quota_of(stream, self) else { return false };
         let mut limits = state.exhausted(QuotaPart::Data, Reserve::Double);
         limits.any(|(limit, _)| limit == QuotaLimit::Bytes || self.stream(stream).is_none())
     }
