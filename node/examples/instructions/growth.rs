@@ -7,9 +7,8 @@ use std::fmt::Write as _;
 use std::process;
 
 use bytes::Bytes;
-use millstream_streams::commands::values::KeyWrite;
 use millstream_streams::redis::{Execution, table};
-use millstream_streams::{Command, NoBlocks, Proposal, Query, State, WriteValues};
+use millstream_streams::{Command, NoBlocks, Proposal, Query, State};
 
 use crate::support::redis_command;
 
@@ -54,7 +53,6 @@ fn checkpoint(state: &mut State) -> usize {
 /// The state that `growth.txt` describes.
 fn filled(size: u64) -> State {
     let mut state = State::new();
-    apply(&mut state, WriteValues::internal(Vec::new(), KeyWrite::SetLimits(Vec::new())).into());
     prepare(&mut state, 0, &format!("SETRANGE string {} x", 100 * size));
     for first in (1..=size).step_by(100) {
         for (db, start, item) in [

@@ -7,9 +7,7 @@ use std::cell::Cell;
 use std::sync::Arc;
 
 use millstream_streams::limits::{BLOCK_BYTES, RETENTION_INTERVAL_MS};
-use millstream_streams::{
-    Block, BlockError, BlockKey, Blocks, Command, FireTimers, Outcome, Proposal, Reply, Rules, State, WriteValues,
-};
+use millstream_streams::{Block, BlockError, BlockKey, Blocks, Command, FireTimers, Outcome, Proposal, Reply, State};
 
 use crate::growth::{measured_for_growth, profile};
 use crate::support::{Store, redis_command};
@@ -93,7 +91,6 @@ impl Queue {
     fn filled(backlog: u64) -> Store {
         let blocks = CountingStore { store: Store::default(), bytes_read: Cell::new(0) };
         let mut queue = Queue { state: State::new(), blocks, now_ms: 1_800_000_000_000 };
-        queue.apply(WriteValues::switch_to(Rules::NEWEST).into()).expect("the rules are known");
         queue.run("XGROUP CREATE s g 0 MKSTREAM");
         for number in 0..backlog {
             queue.apply(append(number)).expect("the stream has no capacity");

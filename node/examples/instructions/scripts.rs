@@ -21,10 +21,7 @@ const WORKER_OPTIONS: &[u8] = b"\x89\xa5token\xd9\x260b0e7a52-6f1c-4d0e-9a57-3c1
 
 /// Adds, takes and completes jobs in a trial, as the leader does before it commits the effects.
 pub(crate) fn job() {
-    let mut state = State::new();
-    let command = WriteValues::switch_to(Rules::NEWEST).into();
-    let switch = Proposal { at_ms: AT_MS, request: None, command, bytes_max: 0, users_at: 0 };
-    state.apply(1, &switch.encode(), &NoBlocks, true).expect("every block is in memory");
+    let state = State::new();
     let mut trial = state.trial(AT_MS, 1 << 20);
     let mut runner = Runner::default();
     let mut run = |command: &Command| match trial.run(command, &NoBlocks, &mut runner).map(|tried| tried.outcome) {

@@ -24,7 +24,6 @@ impl Bench {
             Proposal { at_ms: AT_MS, request: None, command: OpenSession::default().into(), bytes_max: 0, users_at: 0 };
         bench.apply(&open.encode());
         bench.session = bench.index;
-        bench.run(WriteValues::switch_to(Rules::NEWEST));
         bench
     }
 

@@ -36,7 +36,7 @@ struct Fixture {
 
 impl Fixture {
     fn of(story: &[Proposal]) -> Fixture {
-        let (mut state, mut store, mut fixture) = (State::new(), Store::default(), Fixture::default());
+        let (mut state, mut store, mut fixture) = (State::before_first_entry(), Store::default(), Fixture::default());
         for (proposal, index) in story.iter().zip(1..) {
             let bytes = proposal.encode();
             let applied = state.apply(index, &bytes, &store, true).unwrap();
@@ -50,7 +50,7 @@ impl Fixture {
 
     /// With the rows of a store after many checkpoints: bodies in parts, and garbage.
     fn stored(story: &[Proposal], checkpoint_every: u64) -> Fixture {
-        let (mut state, mut store) = (State::new(), Store::default());
+        let (mut state, mut store) = (State::before_first_entry(), Store::default());
         for (proposal, index) in story.iter().zip(1..) {
             state.apply(index, &proposal.encode(), &store, true).unwrap();
             if index % checkpoint_every == 0 {
@@ -607,7 +607,7 @@ fn story_of_segments() -> Vec<Proposal> {
     // Four blocks, which begin at the ids 1-0 to 4-0.
     let mut commands: Vec<_> = (100..=400).map(|n| redis_command(0, &format!("XADD long {}-* f v", n / 100))).collect();
     commands.push(Offload::Configure(stream("long"), LocalLimits { max_age_ms: Some(1), max_bytes: Some(2) }).into());
-    let mut state = State::new();
+    let mut state = State::before_first_entry();
     for (command, index) in commands.iter().zip(1..) {
         state.apply(index, &proposal(command.clone()).encode(), &NoBlocks, false).unwrap().outcome.unwrap();
     }
@@ -634,7 +634,7 @@ fn exported_state() -> State {
         "XSCHEDULE ADD exported DELAY 9000 f v",
         "HSET hash f v",
     ];
-    let mut state = State::new();
+    let mut state = State::before_first_entry();
     for (request, index) in requests.into_iter().zip(1..) {
         let proposal = encode_proposal(1_000, None, &redis_command(0, request), 0, 0);
         state.apply(index, &proposal, &NoBlocks, false).unwrap().outcome.unwrap();

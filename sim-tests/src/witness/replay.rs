@@ -70,7 +70,7 @@ pub(super) fn commands(log: &Committed) -> Commands {
     let mut commands: Commands = log.entries().filter_map(command).collect();
     let last_scripts = commands.iter().rfind(|(_, it)| matches!(it.command, Command::CommitScripts(_)));
     let Some((&last_scripts, _)) = last_scripts else { return commands };
-    let mut state = State::new();
+    let mut state = State::before_first_entry();
     for (index, replayed) in commands.range_mut(..=last_scripts) {
         replayed.effects = effects(&state, &replayed.command);
         // The replay reports an entry that cannot be applied.
@@ -93,7 +93,7 @@ fn effects(state: &State, command: &Command) -> Vec<Outcome> {
 
 pub(super) fn replay(log: &Committed, states: &States, mut audit: Option<&mut Audit>, ask: &mut Ask<'_>) -> Replay {
     let mut replay = Replay::default();
-    let (mut fresh, mut cluster) = (State::new(), Cluster::default());
+    let (mut fresh, mut cluster) = (State::before_first_entry(), Cluster::default());
     cluster.model.ignores_other_databases = true;
     let mut projection = Projection::default();
     let mut seen = states.indexes().peekable();

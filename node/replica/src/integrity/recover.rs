@@ -157,7 +157,7 @@ async fn rebuild(
 /// Restores the state machine and the coverage of its checkpoint.
 fn restore(store: &dyn StateStore) -> Result<(Machine, Option<SnapshotMeta>), StartError> {
     let Some(coverage) = store.get(rows::COVERAGE)? else {
-        let machine = Machine::new(State::new(), None, StoredMembership::default());
+        let machine = Machine::new(State::before_first_entry(), None, StoredMembership::default());
         return Ok((machine, None));
     };
     let (mut last_applied, membership) = rows::decode_coverage(&coverage).map_err(StartError::Undecodable)?;

@@ -59,7 +59,7 @@ pub async fn replay_to_file(
             let state = restore_state(&*store).map_err(|error| corrupt(why_not_restored(error)))?;
             (state, SnapshotMeta { last_log_id, last_membership })
         }
-        None => (State::new(), SnapshotMeta::default()),
+        None => (State::before_first_entry(), SnapshotMeta::default()),
     };
     let next = covered.last_log_id.map_or(0, |id| id.index + 1);
     if next < log.first_index() {

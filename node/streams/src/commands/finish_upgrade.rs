@@ -4,7 +4,6 @@ use super::common::apply::{Apply, Context, Stop};
 use crate::levels::Version;
 use crate::types::names::Key;
 use crate::types::refusal::Refusal;
-use crate::types::rules::Rules;
 
 /// Raises the [feature level](crate::levels) of the cluster to that of a version, and switches to its rules.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
@@ -32,10 +31,7 @@ impl Apply for FinishUpgrade {
     }
 
     fn apply(&self, context: &mut Context<'_>) -> Result<UpgradeFinished, Stop> {
-        let state = &mut *context.state;
-        state.version = state.version.max(Some(self.version));
-        state.require_level(self.version.feature_level());
-        state.raise_rules(Rules::supported_at(self.version.feature_level()));
+        context.state.finish_upgrade(self.version);
         Ok(UpgradeFinished {})
     }
 }

@@ -37,7 +37,6 @@ use crate::stream::schedule::{NamedKey, ScheduledKey};
 use crate::value::rows::{HeadKey, PartKey, ValueKey, ValuesKey};
 
 /// A state that is being restored, after its meta row.
-#[derive(Default)]
 pub(super) struct Builder {
     pub(super) state: State,
     pub(super) keyspace: KeyspaceBuilder,

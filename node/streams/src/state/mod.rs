@@ -36,7 +36,7 @@ use crate::types::time_offset::TimeOffset;
 /// The key space, the sessions, and the records of the cluster, its nodes and its users.
 ///
 /// A clone shares the key space, and copies the rest. It can write no checkpoint before it has [replaced](State::replace) its original.
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Clone)]
 pub struct State {
     pub(crate) meta: Meta,
     pub(crate) keyspace: Keyspace,
@@ -63,10 +63,42 @@ pub struct State {
     pub(crate) streams_depend_on_rules: bool,
 }
 
+impl Default for State {
+    fn default() -> State {
+        State::new()
+    }
+}
+
 impl State {
-    /// The state before the first command.
+    /// An empty state with the rules and the feature level of a new cluster. It has no cluster id, and has applied no log entry.
+    ///
+    /// Do not apply a cluster's log to it: see [`State::before_first_entry`].
     pub fn new() -> State {
-        State::default()
+        let mut state = State::before_first_entry();
+        state.finish_upgrade(levels::Version::NEWEST);
+        // The first checkpoint must store the rules, even if no command follows.
+        state.command_bytes = 1;
+        state
+    }
+
+    /// The state to which a log is applied. It follows the oldest rules, because only the log says which release has written it.
+    pub fn before_first_entry() -> State {
+        State {
+            meta: Meta::default(),
+            keyspace: Keyspace::default(),
+            timers: Timers::default(),
+            nodes: Nodes::default(),
+            sessions: Sessions::default(),
+            users: Users::default(),
+            origin: None,
+            expectations: None,
+            stored_rules: None,
+            version: None,
+            command_bytes: 0,
+            uncounted_bytes: 0,
+            peak_value_bytes: 0,
+            streams_depend_on_rules: false,
+        }
     }
 
     /// A clone without sessions, users, nodes and timers. It takes constant time.
@@ -77,7 +109,7 @@ impl State {
             origin: self.origin,
             stored_rules: self.stored_rules,
             streams_depend_on_rules: self.streams_depend_on_rules,
-            ..State::default()
+            ..State::before_first_entry()
         }
     }
 
@@ -145,6 +177,13 @@ impl State {
                 self.keyspace.count_everything();
             }
         }
+    }
+
+    /// Switches to the feature level and the rules of a version, unless the state has those of a later one.
+    pub(crate) fn finish_upgrade(&mut self, version: levels::Version) {
+        self.version = self.version.max(Some(version));
+        self.require_level(version.feature_level());
+        self.raise_rules(Rules::supported_at(version.feature_level()));
     }
 
     /// Returns true if a group may have a policy, or a stream a retention. Commands on streams then depend on the [rules](State::rules), too.

@@ -32,7 +32,7 @@ pub enum RestoreError<E> {
 
 impl State {
     /// Builds the state from its rows, which must be in the order of their keys. Bodies of blocks are ignored and can be
-    /// omitted. Without any rows, this is the state before the first command.
+    /// omitted. Without any rows, this is [`State::before_first_entry`].
     pub fn restore<E>(rows: impl IntoIterator<Item = Result<(RowKey, Bytes), E>>) -> Result<State, RestoreError<E>> {
         // The builder exists from the meta row on, and until rows contradict each other.
         let mut builder = None;
@@ -55,7 +55,11 @@ impl State {
                 None => return Err(undecodable(DecodeError::malformed("unknown kind of key"))),
             }
         }
-        let finished = inconsistency.map_or_else(|| builder.unwrap_or_default().finish(), Err);
+        let finished = match (inconsistency, builder) {
+            (Some(problem), _) => Err(problem),
+            (None, Some(builder)) => builder.finish(),
+            (None, None) => Ok(State::before_first_entry()),
+        };
         finished.map_err(|problem| RestoreError::Inconsistent { problem })
     }
 }
@@ -65,7 +69,7 @@ impl Builder {
         let meta = MetaKey::decode_value(meta_row)?;
         let keyspace = KeyspaceBuilder::new(meta.incarnations, meta.tokens.unwrap_or(0));
         let users = Users::restored(meta.users_changed_at.unwrap_or_default());
-        Ok(Builder { state: State { meta, users, ..State::default() }, keyspace })
+        Ok(Builder { state: State { meta, users, ..State::before_first_entry() }, keyspace })
     }
 
     fn finish(self) -> Result<State, String> {

@@ -10,7 +10,7 @@ const RECORDS_PER_LINE: u64 = 25;
 
 /// Each line has a log index, the digest of the state, a hash of its rows, and a hash of all replies with their entries.
 pub(crate) fn digests(mut log: Bytes) -> String {
-    let mut state = State::new();
+    let mut state = State::before_first_entry();
     let mut lines = String::new();
     let (mut index, mut records, mut replies) = (0, 0, 0);
     while !log.is_empty() {

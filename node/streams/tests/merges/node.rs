@@ -39,7 +39,7 @@ impl Node {
 
     pub(crate) fn empty() -> Node {
         let (log, store, problems) = Default::default();
-        Node { log, state: State::new(), now_ms: 1_000, store, is_freezing: false, problems }
+        Node { log, state: State::before_first_entry(), now_ms: 1_000, store, is_freezing: false, problems }
     }
 
     pub(crate) fn following(rules: Rules) -> Node {
@@ -106,7 +106,7 @@ impl Node {
 
     /// Restores the last checkpoint and replays the log after it. That must give the same state, and so must a new checkpoint.
     pub(crate) fn restart(&mut self) {
-        let mut state = if self.store.rows.is_empty() { State::new() } else { self.store.restore() };
+        let mut state = if self.store.rows.is_empty() { State::before_first_entry() } else { self.store.restore() };
         for proposal in &self.log[state.applied_index() as usize..] {
             state.apply(state.applied_index() + 1, &proposal.encode(), &self.store, false).unwrap();
         }
@@ -149,7 +149,7 @@ pub(crate) struct Undo {
 
 impl Undo {
     pub(crate) fn plan(node: &Node, selection: Selection, mistake: u64) -> Result<Undo, String> {
-        let (mut replayed, mut store) = (State::new(), Store::default());
+        let (mut replayed, mut store) = (State::before_first_entry(), Store::default());
         for (proposal, index) in node.log.iter().zip(1..mistake) {
             replayed.apply(index, &proposal.encode(), &store, false).unwrap();
         }

@@ -4,8 +4,8 @@
 use bytes::Bytes;
 use millstream_streams::{
     Ack, Append, AutoClaim, Batch, BatchMode, Command, ConsumerName, CreateGroup, DeleteEntries, EntryId, Fields,
-    GroupName, GroupPosition, GroupRead, GroupReadFrom, Nack, NackMode, NewId, NoBlocks, OpenSession, Proposal,
-    RangeQuery, ReadGroup, References, Removal, Reply, RequestId, State, StreamName,
+    FinishUpgrade, GroupName, GroupPosition, GroupRead, GroupReadFrom, Nack, NackMode, NewId, NoBlocks, OpenSession,
+    Proposal, RangeQuery, ReadGroup, References, Removal, Reply, RequestId, State, StreamName, levels,
 };
 
 use crate::checks::Evidence;
@@ -289,7 +289,7 @@ fn outcome_for(applied: &Applied, payloads: &[Option<millstream_streams::Entry>]
 /// Generates a history with this number of steps.
 pub(super) fn make(seed: u64, steps: u64) -> Generated {
     let history = Generated {
-        core: State::new(),
+        core: State::before_first_entry(),
         log: Committed::default(),
         states: States::default(),
         evidence: Evidence::default(),
@@ -297,6 +297,7 @@ pub(super) fn make(seed: u64, steps: u64) -> Generated {
     let rng = Rng::stream(seed, "history");
     let mut generator = Generator { rng, history, moment: 0, serial: 0, at_ms: 1_000, last: None };
     generator.apply_bytes(Bytes::new());
+    generator.apply(None, FinishUpgrade { version: levels::Version::NEWEST }.into());
     let mut callers: Vec<_> = (1..=CLIENTS)
         .map(|number| {
             let session = (number % 2 == 1).then(|| generator.apply(None, OpenSession::default().into()));
