@@ -82,7 +82,6 @@ impl Admin {
             Ok(outcome) => outcome,
             Err(PeerError::Unreachable(_)) => Err(Unavailable::CommitUnknown(Unavailable::LEADER_LOST.into()).into()),
             Err(PeerError::NotSent(_)) => Err(Unavailable::NoLeader.into()),
-            // A leader of an older version takes changes only from clients.
             Err(PeerError::Other(_) | PeerError::Identity(_)) => Err(Unavailable::NotLeader(leader).into()),
         }
     }

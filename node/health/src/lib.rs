@@ -1,7 +1,7 @@
 //! Derives the problems of a cluster from the facts of its members.
 //!
 //! The command line, the console and the metrics all use [`problems`], so they agree. The command line runs it itself, because
-//! it has its own limit on the lag, and also works with nodes of earlier versions.
+//! it has its own limit on the lag.
 
 #[cfg(test)]
 mod tests;

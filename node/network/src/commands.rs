@@ -52,9 +52,9 @@ pub struct Committed {
     pub outcome: Outcome,
     /// The entries that the reply names, in its order; `None`: no longer in the stream.
     pub entries: Vec<Option<Entry>>,
-    /// The outcome is the recorded one of an earlier attempt. A leader before 0.6.0 does not tell.
+    /// The outcome is the recorded one of an earlier attempt.
     pub repeated: bool,
-    /// How long the leader took to apply its log entry, or to run its scripts. A leader before 0.7.0 does not tell.
+    /// How long the leader took to apply its log entry, or to run its scripts.
     pub work_time: Duration,
 }
 

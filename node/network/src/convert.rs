@@ -4,7 +4,7 @@
 use millstream_node_types::wire::{
     WireError, entry_from_pb, entry_to_pb, log_id_to_pb, optional_log_id_from_pb, vote_from_pb, vote_to_pb,
 };
-use millstream_node_types::{LeaderId, LogId, TypeConfig, Vote};
+use millstream_node_types::{LeaderId, TypeConfig, Vote};
 use millstream_proto::internal::v1 as pb;
 use openraft::errors::{RPCError, Unreachable};
 use openraft::raft::{
@@ -43,18 +43,11 @@ pub(super) fn append_to_pb(request: AppendEntriesRequest<TypeConfig>) -> pb::App
 
 pub(super) fn append_from_pb(append: Option<pb::AppendEntries>) -> Result<AppendEntriesRequest<TypeConfig>, WireError> {
     let append = append.ok_or(WireError::Absent("append"))?;
-    let vote = present_vote(append.vote)?;
-    let leader_commit = optional_log_id_from_pb(append.leader_commit)?;
-    // A node of version 0.5.0 or earlier that leads again could send such a request from the replication of its earlier term.
-    // With that commit index, the receiver would apply entries of the earlier term that were never committed.
-    if leader_commit.is_some_and(|commit| vote.leader_id < commit.leader_id) {
-        return Err(WireError::LaterCommit);
-    }
     Ok(AppendEntriesRequest {
-        vote,
+        vote: present_vote(append.vote)?,
         prev_log_id: optional_log_id_from_pb(append.prev_log_id)?,
         entries: append.entries.into_iter().map(entry_from_pb).collect::<Result<_, _>>()?,
-        leader_commit,
+        leader_commit: optional_log_id_from_pb(append.leader_commit)?,
     })
 }
 
@@ -71,19 +64,13 @@ pub(super) fn result_to_pb(result: AppendResult<TypeConfig>) -> pb::AppendResult
     pb::AppendResult { result: Some(outcome) }
 }
 
-/// Outside of a stream, version 0.5.0 and earlier ones name no log id in the answer. `prev` and `last` are then used: the entry
-/// before those of the request, and the last one of them.
-pub(super) fn result_from_pb(
-    result: Option<pb::AppendResult>,
-    prev: Option<LogId>,
-    last: Option<LogId>,
-) -> Result<AppendResult<TypeConfig>, WireError> {
+pub(super) fn result_from_pb(result: Option<pb::AppendResult>) -> Result<AppendResult<TypeConfig>, WireError> {
     use pb::append_result::Result as Outcome;
     Ok(match result.and_then(|result| result.result).ok_or(WireError::Absent("result"))? {
-        Outcome::Success(success) => Ok(optional_log_id_from_pb(success.matched)?.or(last)),
+        Outcome::Success(success) => Ok(optional_log_id_from_pb(success.matched)?),
         Outcome::PartialSuccess(part) => Ok(optional_log_id_from_pb(part.matched)?),
         Outcome::Conflict(conflict) => {
-            let log_id = optional_log_id_from_pb(conflict.log_id)?.or(prev);
+            let log_id = optional_log_id_from_pb(conflict.log_id)?;
             Err(AppendError::Conflict { log_id: log_id.ok_or(WireError::Absent("Conflict.log_id"))?, hint: None })
         }
         Outcome::HigherVote(vote) => Err(AppendError::HigherVote(vote_from_pb(vote)?)),
@@ -145,21 +132,7 @@ pub(super) fn unreachable(error: impl ToString) -> RPCError<TypeConfig> {
 
 #[cfg(test)]
 mod tests {
-    use millstream_node_types::CommittedLeaderId;
-    use openraft::vote::RaftLeaderId;
-
     use super::*;
-
-    #[test]
-    fn an_answer_without_a_log_id_refers_to_its_request() {
-        use pb::append_result::Result as Outcome;
-        let [prev, last] = [7, 9].map(|index| LogId { leader_id: CommittedLeaderId::new(3, 2), index });
-        let read =
-            |outcome| result_from_pb(Some(pb::AppendResult { result: Some(outcome) }), Some(prev), Some(last)).ok();
-        assert_eq!(read(Outcome::Success(pb::Success { matched: None })), Some(Ok(Some(last))));
-        let conflict = AppendError::Conflict { log_id: prev, hint: None };
-        assert_eq!(read(Outcome::Conflict(pb::Conflict { log_id: None })), Some(Err(conflict)));
-    }
 
     #[test]
     fn only_the_election_of_a_transfer_overrides_the_lease() {
@@ -168,23 +141,6 @@ mod tests {
             let request = VoteRequest { vote: Vote::new(4, 1), last_log_id: None, leadership_transfer_from: from };
             let received = vote_request_from_pb(Some(vote_request_to_pb(&request)), Some(followed.leader_id));
             assert_eq!(received.ok(), Some(request));
-        }
-    }
-
-    #[test]
-    fn a_leader_cannot_announce_a_commit_of_a_later_one() {
-        let announce = |term, node| {
-            let commit = LogId { leader_id: CommittedLeaderId::new(term, node), index: 9 };
-            let vote = Vote::new_committed(3, 2);
-            let request =
-                AppendEntriesRequest { vote, prev_log_id: None, entries: Vec::new(), leader_commit: Some(commit) };
-            append_from_pb(Some(append_to_pb(request))).map(|request| request.leader_commit)
-        };
-        for (term, node) in [(2, 3), (3, 2)] {
-            assert!(announce(term, node).is_ok_and(|commit| commit.is_some()), "term {term} of node {node}");
-        }
-        for (term, node) in [(3, 3), (4, 1)] {
-            assert!(matches!(announce(term, node), Err(WireError::LaterCommit)), "term {term} of node {node}");
         }
     }
 }

@@ -43,7 +43,7 @@ impl NodeDescription {
 /// The result of [`Peers::probe`].
 #[derive(Debug)]
 pub enum Probed {
-    /// The facts of the node, and then any that it passes on. Nodes up to version 0.4.0 have none.
+    /// The facts of the node, and then any that it passes on.
     Answered(Vec<HealthFacts>),
     /// There was no answer in time, but the connection works: the node has answered other calls on it meanwhile.
     Late,
@@ -71,13 +71,13 @@ impl Peers {
         Ok(NodeDescription { version, applied_index, disk_free_bytes, memory_bytes, certificate_expiry_s })
     }
 
-    /// Asks node `to` for its named Redis connections, as lines of CLIENT LIST. Nodes up to version 0.6.0 send none.
+    /// Asks node `to` for its named Redis connections, as lines of CLIENT LIST.
     pub async fn named_clients(&self, to: NodeId, address: &str, deadline: Duration) -> Result<String, PeerError> {
         let target = Target { id: to, address: address.to_owned() };
         Ok(self.call_describe(&target, Subject::NamedClients, deadline).await?.named_clients)
     }
 
-    /// Asks node `to` what its clients have done. Nodes up to version 0.6.0 send nothing.
+    /// Asks node `to` what its clients have done.
     pub async fn usage(&self, to: NodeId, address: &str, deadline: Duration) -> Result<Vec<UserUsage>, PeerError> {
         let target = Target { id: to, address: address.to_owned() };
         Ok(self.call_describe(&target, Subject::Usage, deadline).await?.usage)

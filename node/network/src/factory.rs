@@ -74,7 +74,6 @@ impl RaftNetworkV2<TypeConfig> for PeerNetwork {
         request: AppendEntriesRequest<TypeConfig>,
         option: RPCOption,
     ) -> Rpc<AppendResult<TypeConfig>> {
-        let (prev, last) = (request.prev_log_id, request.last_log_id());
         let request = pb::AppendRequest { envelope: self.envelope(), append: Some(append_to_pb(request)) };
         let answer = self
             .peers
@@ -83,7 +82,7 @@ impl RaftNetworkV2<TypeConfig> for PeerNetwork {
             })
             .await
             .map_err(unreachable)?;
-        let result = result_from_pb(answer.result, prev, last).map_err(unreachable)?;
+        let result = result_from_pb(answer.result).map_err(unreachable)?;
         if self.heartbeat {
             // A heartbeat names the last entry that the follower has confirmed.
             self.peers.context.heartbeat_answered(self.target.id, matches!(result, Err(AppendError::Conflict { .. })));

@@ -61,7 +61,7 @@ impl IdentityError {
         Self { message: message.into(), misdirected: false }
     }
 
-    /// The message is for another node or group.
+    /// The message is for another node or group, or this node cannot work with its sender for now.
     pub fn misdirected(message: impl Into<String>) -> Self {
         Self { message: message.into(), misdirected: true }
     }

@@ -81,8 +81,7 @@ impl Enveloped for pb::ChangeMembersResponse {
 impl Peers {
     /// Sends a change to the leader. `users_at` is the last change of the users that was considered for the permission.
     ///
-    /// Errors: after `Unreachable` the outcome is unknown, after all others nothing was done. A leader of version 0.2.0 or
-    /// older lacks this call, which results in `Other`.
+    /// Errors: after `Unreachable` the outcome is unknown, after all others nothing was done.
     pub async fn change_members(
         &self,
         to: NodeId,

@@ -92,7 +92,7 @@ impl Peers {
     }
 
     /// Asks a node whether it belongs to a cluster, for a caller that belongs to none. This uses a pre-vote, which changes
-    /// nothing and which all versions answer.
+    /// nothing.
     pub async fn has_cluster(&self, to: NodeId, address: &str) -> Result<bool, PeerError> {
         let target = Target { id: to, address: address.to_owned() };
         let envelope = self.context.envelope(to);

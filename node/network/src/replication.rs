@@ -142,7 +142,7 @@ where
             }
         }
         self.peers.check_answer(&self.target, Lane::Append, &self.link, answer.envelope.as_ref())?;
-        let result = result_from_pb(answer.result, None, None)?;
+        let result = result_from_pb(answer.result)?;
         let may_lag = answer.envelope.is_some_and(|envelope| envelope.no_readers)
             && matches!(result, Ok(Some(matched)) if self.peers.context.is_committed(matched.index));
         let Some(waker) = self.shared.lock().answered(may_lag) else {

@@ -7,8 +7,7 @@
 //! ```
 //!
 //! During a rotation, a node has several secrets. The second half of the client's nonce consists of a short hint for each of them, and
-//! the server answers with the newest of its own for which it finds a hint. Up to version 0.6.0, a node has one secret, and its whole
-//! nonce is random. It gets an answer with the oldest secret.
+//! the server answers with the newest of its own for which it finds a hint.
 //!
 //! This rejects nodes without the secret. It does not encrypt the connection, and does not protect it from an attacker
 //! who can change its packets: that needs TLS.
@@ -76,8 +75,9 @@ pub(super) async fn accept(mut io: BoxedIo, secrets: &Secrets, random: &dyn Rand
         hints.chunks(HINT_BYTES).any(|offered| offered == expected)
     };
     let own = secrets.all();
+    // A client with another secret gets an answer too, so that it can name the cause.
     let secret =
-        own.iter().find(is_offered).or(own.last()).ok_or_else(|| refused("this node has no cluster secret"))?;
+        own.iter().find(is_offered).or(own.first()).ok_or_else(|| refused("this node has no cluster secret"))?;
     let key = key(secret);
     let server = nonce(random);
     let proof = hmac::sign(&key, &statement("server", &client, &server));

@@ -27,8 +27,6 @@ pub enum WireError {
     /// The membership is invalid: a voter without a node, or an empty set of voters.
     #[error("invalid membership: {0}")]
     Membership(String),
-    #[error("the last committed entry is of a later leader than the request")]
-    LaterCommit,
 }
 
 pub fn leader_id_to_pb(leader: &LeaderId) -> pb::LeaderId {

@@ -187,7 +187,7 @@ fn is_preferred(node: &HealthFacts) -> bool {
     node.preferred_leader && !node.slow_disk && node.last_log_index.saturating_sub(node.applied_index) <= LAG_MAX
 }
 
-/// The members that would serve clients if `leader` led. A member of an earlier version has no facts, and is assumed to reach all.
+/// The members that would serve clients if `leader` led. A member without facts is assumed to reach all.
 fn serving_under<'a>(
     leader: NodeId,
     status: &'a Status,
