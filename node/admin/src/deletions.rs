@@ -39,8 +39,6 @@ impl Admin {
         }
         let command = FinalizeDeletions {}.into();
         self.replica.reads().barrier(Freshness::Linearizable).await?;
-        self.replica.members().wait_for_upgrade().await;
-        self.replica.members().check_supported(&command)?;
         // An idle cluster never deletes its newest log object, so that one must not have earlier entries than this command.
         if self.replica.config().archive.store.is_some() && self.archiver.flush_archive(FLUSH_TIME).await.is_none() {
             return Err(ArchiveError::Unavailable(format!("{BEHIND}, so the finalization has not begun")).into());

@@ -40,9 +40,8 @@ pub struct Config {
     pub rejoins: bool,
     /// While any member has this, only an operator finishes an upgrade.
     pub manual_upgrade: bool,
-    /// A new cluster takes an absent member for one of the first release. There is no flag for this: tests use it to get a
-    /// cluster with the rules of earlier versions.
-    pub expects_earlier_members: bool,
+    /// A new cluster gets the formats of the previous version. There is no flag for this: tests use it to get an unfinished upgrade.
+    pub creates_previous_version: bool,
     /// A leader without this hands over to a voter that has it.
     pub preferred_leader: bool,
     /// Where the node keeps its log and state.
@@ -413,7 +412,7 @@ impl Config {
             chose_id: false,
             rejoins: false,
             manual_upgrade: false,
-            expects_earlier_members: false,
+            creates_previous_version: false,
             preferred_leader: false,
             data_dir: PathBuf::from("./millstream-data"),
             listen: "127.0.0.1:7420".into(),

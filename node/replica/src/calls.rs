@@ -220,10 +220,6 @@ impl RaftCalls for Calls {
         if !self.0.members().is_member(node_id) {
             return Ok(RegisterOutcome { leader_id, ..unrecorded });
         }
-        self.0.members().finish_upgrade_if_automatic().await;
-        if self.0.members().must_finish_creation() {
-            return Ok(RegisterOutcome { leader_id, ..unrecorded });
-        }
         let committed = self.0.writes().propose(None, Command::RegisterNode(command)).await;
         match committed.map_err(|unavailable| format!("{unavailable:?}"))?.outcome {
             Ok(_) => Ok(RegisterOutcome { recorded: true, leader_id, removed: false }),

@@ -38,6 +38,8 @@ pub(super) struct Inner {
     pub(super) archiver: Option<Arc<dyn ArchiverCalls>>,
     /// Held while this node starts the state's clock or proposes a step of the time.
     pub(super) time_change: tokio::sync::Mutex<()>,
+    /// Held while this node gives the state its first version.
+    pub(super) first_version: tokio::sync::Mutex<()>,
     pub(super) proposer: Proposer,
     pub(super) queues: Queues,
     pub(super) read_index: ReadIndex,

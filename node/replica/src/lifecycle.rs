@@ -107,6 +107,7 @@ impl Replica {
             peers,
             archiver,
             time_change,
+            first_version: tokio::sync::Mutex::default(),
             proposer,
             queues,
             read_index,

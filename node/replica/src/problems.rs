@@ -152,9 +152,9 @@ impl Health<'_> {
                                the former and the new voters";
                 facts.node_problems.push(problem.to_owned());
             }
+            facts.node_problems.extend(self.replica.members().unfinished_creation());
             // A script that waits for a healthy cluster may use those features next.
-            let members = self.replica.members();
-            if members.is_upgrade_due() || (members.is_being_created() && facts.unreachable_members.is_empty()) {
+            if self.replica.members().is_upgrade_due() {
                 facts.node_problems.push("it is still turning on the features of this version".to_owned());
             }
             facts.quota_problems = self.replica.with_state(quota_problems);

@@ -7,7 +7,6 @@ use millstream_node_network::{
 };
 use millstream_node_types::NodeId;
 use millstream_proto::admin::v1::UserUsage;
-use millstream_streams::levels::WITH_PIPELINES;
 use openraft::ServerState;
 use openraft::async_runtime::WatchReceiver;
 
@@ -60,11 +59,8 @@ impl Remote<'_> {
         }
     }
 
-    /// Returns true if another member answers a request within `timeout`, or has a version that lacks this request.
+    /// Returns true if another member answers a request within `timeout`.
     pub async fn answers(self, node_id: NodeId, timeout: Duration) -> bool {
-        if self.replica.inner.shared.feature_levels.lowest([node_id].into_iter()) < WITH_PIPELINES {
-            return true;
-        }
         let Some(address) = peer_address(&self.replica.inner.raft, node_id) else { return false };
         matches!(tokio::time::timeout(timeout, self.replica.inner.peers.vote_of(node_id, &address)).await, Ok(Ok(_)))
     }

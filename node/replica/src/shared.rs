@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use millstream_node_access::Users;
@@ -12,7 +12,8 @@ use millstream_node_storage::{DataDir, DataDirError, LogStore, StateDir, StateSt
 use millstream_node_types::{LogId, NodeId, SnapshotMeta, StoredMembership};
 use millstream_node_watch::Watch;
 use millstream_node_world::{World, is_disk_full};
-use millstream_streams::{Blocks, ClusterLimits, NodeRecord, Rules, State};
+use millstream_streams::levels::Version;
+use millstream_streams::{Blocks, ClusterLimits, NodeRecord, State};
 use parking_lot::{RwLock, RwLockReadGuard, RwLockWriteGuard};
 use tokio::sync::watch;
 
@@ -56,11 +57,9 @@ pub(crate) struct Shared {
     /// Copied from the state, like the identities.
     pub(super) users: watch::Sender<Arc<Users>>,
     users_changed_at: AtomicU64,
-    /// Copied from the state. `None` before its upgrade.
-    limits: RwLock<Option<ClusterLimits>>,
-    rules: RwLock<Rules>,
-    feature_level: AtomicU32,
-    streams_depend_on_rules: AtomicBool,
+    /// Copied from the state.
+    limits: RwLock<ClusterLimits>,
+    version: RwLock<Option<Version>>,
     may_have_capacities: AtomicBool,
     pub(crate) failure: Arc<NodeFailure>,
 }
@@ -128,10 +127,8 @@ impl Shared {
         let applied = watch::Sender::new(machine.applied_index());
         let finalization_index = watch::Sender::new(finalization_index(&machine.state));
         let users = Users::of(&machine.state, None);
-        let limits = RwLock::new(limits_of(&machine.state));
-        let rules = RwLock::new(machine.state.rules());
-        let feature_level = AtomicU32::new(machine.state.feature_level());
-        let streams_depend_on_rules = AtomicBool::new(machine.state.streams_depend_on_rules());
+        let limits = RwLock::new(*machine.state.limits());
+        let version = RwLock::new(machine.state.version());
         let may_have_capacities = AtomicBool::new(machine.state.may_have_capacities());
         let state_dir = Arc::new(state_dir);
         let failure = Arc::new(NodeFailure::new(world.clone(), state_dir.clone()));
@@ -159,9 +156,7 @@ impl Shared {
             users_changed_at: AtomicU64::new(users.changed_at),
             users: watch::Sender::new(Arc::new(users)),
             limits,
-            rules,
-            feature_level,
-            streams_depend_on_rules,
+            version,
             may_have_capacities,
             failure,
         });
@@ -247,19 +242,14 @@ impl Shared {
         self.users_changed_at.load(Ordering::Acquire)
     }
 
-    /// The limits of the cluster as of the last applied command; `None` before [`Rules::V0_4`].
-    pub(crate) fn limits(&self) -> Option<ClusterLimits> {
+    /// The limits of the cluster as of the last applied command.
+    pub(crate) fn limits(&self) -> ClusterLimits {
         *self.limits.read()
     }
 
-    /// The rules as of the last applied command.
-    pub(crate) fn rules(&self) -> Rules {
-        *self.rules.read()
-    }
-
-    /// See [`State::feature_level`].
-    pub(crate) fn feature_level(&self) -> u32 {
-        self.feature_level.load(Ordering::Acquire)
+    /// See [`State::version`].
+    pub(crate) fn version(&self) -> Option<Version> {
+        *self.version.read()
     }
 
     /// See [`State::may_have_capacities`].
@@ -267,17 +257,10 @@ impl Shared {
         self.may_have_capacities.load(Ordering::Acquire)
     }
 
-    /// See [`State::streams_depend_on_rules`].
-    pub(crate) fn streams_depend_on_rules(&self) -> bool {
-        self.streams_depend_on_rules.load(Ordering::Acquire)
-    }
-
-    /// Copies the limits, rules and hold from the state. The caller holds its lock.
+    /// Copies the limits, version and hold from the state. The caller holds its lock.
     pub(crate) fn refresh_settings(&self, state: &State) {
-        *self.limits.write() = limits_of(state);
-        *self.rules.write() = state.rules();
-        self.feature_level.store(state.feature_level(), Ordering::Release);
-        self.streams_depend_on_rules.store(state.streams_depend_on_rules(), Ordering::Release);
+        *self.limits.write() = *state.limits();
+        *self.version.write() = state.version();
         self.may_have_capacities.store(state.may_have_capacities(), Ordering::Release);
         if *self.finalization_index.borrow() != finalization_index(state) {
             self.finalization_index.send_replace(finalization_index(state));
@@ -344,10 +327,6 @@ impl Shared {
     pub(crate) fn is_corrupt(&self) -> bool {
         self.failure.is_corrupt()
     }
-}
-
-fn limits_of(state: &State) -> Option<ClusterLimits> {
-    (Rules::V0_4 <= state.rules()).then(|| *state.limits())
 }
 
 fn finalization_index(state: &State) -> u64 {

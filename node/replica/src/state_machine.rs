@@ -233,7 +233,10 @@ impl StateMachine {
 fn changes_identities(applied: &Applied) -> bool {
     matches!(
         applied.outcome,
-        Ok(Reply::ClusterCreated(_) | Reply::NodeRegistered(_) | Reply::RedisAddressRegistered(_))
+        Ok(Reply::ClusterCreated(_)
+            | Reply::ClusterIdSet(_)
+            | Reply::NodeRegistered(_)
+            | Reply::RedisAddressRegistered(_))
     )
 }
 

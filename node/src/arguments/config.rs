@@ -88,7 +88,7 @@ impl Arguments {
             chose_id: false,
             rejoins: self.rejoin,
             manual_upgrade: self.manual_upgrade,
-            expects_earlier_members: false,
+            creates_previous_version: false,
             preferred_leader: self.preferred_leader,
             data_dir: self.data_dir,
             advertise: clients,

@@ -55,6 +55,8 @@ pub enum Version {
 impl Version {
     /// The version of this program.
     pub const NEWEST: Version = Version::V0_8;
+    /// The oldest version whose formats this program proposes, and with whose nodes it works.
+    pub const PREVIOUS: Version = Version::V0_7;
 
     /// The level of its formats.
     pub const fn feature_level(self) -> u32 {

@@ -1095,7 +1095,7 @@ fn story() -> Vec<Proposal> {
     };
 
     // The cluster, its nodes, sessions.
-    say(None, CreateCluster { cluster_id: "mill".into() }.into());
+    say(None, SetClusterId { cluster_id: "mill".into() }.into());
     for incarnation in [7, 8] {
         let (peer_address, client_address) = ("a:1".into(), "a:2".into());
         say(None, RegisterNode { node_id: 1, incarnation, peer_address, client_address }.into());

@@ -384,7 +384,7 @@ fn command() -> impl Strategy<Value = Command> {
         1 => Just(OpenSession { owner: Some("ada".to_owned()) }.into()),
         1 => (1u64..20).prop_map(|session| CloseSession { session }.into()),
         1 => select(vec!["blue", "green"])
-            .prop_map(|id| CreateCluster { cluster_id: id.to_owned() }.into()),
+            .prop_map(|id| CreateCluster { cluster_id: id.to_owned(), version: levels::Version::NEWEST }.into()),
         1 => (1u64..3, 1u64..3).prop_map(|(node_id, incarnation)| {
             RegisterNode { node_id, incarnation, peer_address: "a:1".to_owned(), client_address: "a:2".to_owned() }.into()
         }),

@@ -10,7 +10,6 @@ use millstream_proto::v1 as pb;
 use millstream_proto::v1::batch_operation::Operation;
 use millstream_proto::v1::batch_service_client::BatchServiceClient;
 use millstream_proto::v1::stream_service_client::StreamServiceClient;
-use millstream_streams::levels::FEATURE_LEVEL;
 use tonic::codec::CompressionEncoding;
 use tonic_types::StatusExt;
 
@@ -25,8 +24,6 @@ fn order(customer: &'static str) -> Append {
 #[test]
 fn a_key_outlasts_a_failover_and_a_restart() {
     let mut cluster = Cluster::start(3, |_| {});
-    let level = || cluster.server(cluster.leader()).replica().members().feature_level();
-    cluster.eventually("known versions", || (level() == FEATURE_LEVEL).then_some(()));
     let append =
         |cluster: &Cluster, customer| run(cluster.client(1..=3).with_request_key("order-1").append(order(customer)));
     let first = append(&cluster, "Ada").unwrap().id;

@@ -109,8 +109,6 @@ fn start_with(nodes: u64, engine: Engine) -> (Cluster, Arc<MemoryStore>) {
         (config.engine, config.archive.window) = (engine, WINDOW);
         config.checkpoint.entries = 20;
     });
-    let is_finished = |node| cluster.server(node).replica().members().is_upgrade_finished();
-    cluster.eventually("the formats of this version", || cluster.running().into_iter().all(is_finished).then_some(()));
     wait_until_restorable(&cluster);
     (cluster, store)
 }

@@ -1,5 +1,6 @@
 //! Nodes come and go: learners, promotions, removals, transfers, and what is refused.
 
+use millstream_streams::limits::ADDRESS_BYTES_MAX;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::Arc;
@@ -130,33 +131,6 @@ fn the_engine_of_a_cluster_is_changed_under_writes() {
     cluster.converged();
     let entries: Vec<_> = run(async { client.range_all(Range::of("orders")).try_collect().await.expect("readable") });
     assert_eq!(entries.len() as u64, written, "nothing is lost and nothing twice");
-}
-
-/// A member that has not answered yet may run an older version, to which the others may have to return.
-#[test]
-fn stores_keep_their_format_until_all_members_support_the_new_one() {
-    let mut cluster = Cluster::prepare(3, |config| {
-        config.checkpoint.entries = 10;
-        config.expects_earlier_members = true;
-    });
-    cluster.boot(2).expect("it starts");
-    cluster.boot(1).expect("it starts");
-    let writer = Writer::start(cluster.client([1, 2]));
-    for _ in 0..3 {
-        let before = [1, 2].map(|id| cluster.status(id).checkpoint_index);
-        let has_more = |(id, before): (u64, u64)| before < cluster.status(id).checkpoint_index;
-        cluster.eventually("checkpoints", || (1..).zip(before).all(has_more).then_some(()));
-    }
-    assert_eq!([1, 2].map(|id| cluster.status(id).store_format), [1, 1]);
-
-    cluster.boot(3).expect("it starts");
-    cluster.eventually("migrated stores", || (1..=3).all(|id| cluster.status(id).store_format == 2).then_some(()));
-    let written = writer.stop();
-    (1..=3).for_each(|id| cluster.kill(id));
-    (1..=3).for_each(|id| cluster.boot(id).expect("it starts"));
-    let client = cluster.client([1, 2, 3]);
-    let entries: Vec<_> = run(async { client.range_all(Range::of("orders")).try_collect().await.expect("readable") });
-    assert_eq!(entries.len() as u64, written);
 }
 
 /// Whether a node votes, as another sees it. `None`: it is no member.
@@ -520,10 +494,14 @@ fn the_address_of_a_single_node_can_be_changed() {
 }
 
 #[test]
-fn a_member_that_never_started_can_be_removed_and_cannot_rejoin() {
+fn a_member_that_never_registered_can_be_removed_and_cannot_rejoin() {
     let mut cluster = Cluster::prepare(3, |_| ());
-    cluster.boot(1).expect("it starts");
-    cluster.boot(2).expect("it starts");
+    // The state refuses such an address, so node 3 stays like a node that has died right after the formation.
+    cluster.configs.get_mut(&3).expect("a member").advertise = format!("{}:1", "a".repeat(ADDRESS_BYTES_MAX));
+    (1..=3).for_each(|id| cluster.boot(id).expect("it starts"));
+    cluster.leader();
+    cluster.kill(3);
+    wipe(&cluster.data_dir(3));
     let leader = cluster.leader();
     let client = cluster.client([1, 2]);
     cluster.eventually("known nodes", || {

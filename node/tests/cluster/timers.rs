@@ -1,11 +1,9 @@
-//! The leader fires timers, also while a member may run an earlier version.
+//! The leader fires timers.
 
 use std::time::Duration;
 
 use millstream_node::replica::Leadership;
-use millstream_streams::{
-    Append, Command, ConfigureStream, Fields, FireTimers, NewId, Outcome, Refusal, Retention, StreamName, Timer, levels,
-};
+use millstream_streams::{Append, Command, ConfigureStream, Fields, NewId, Outcome, Retention, StreamName};
 
 use crate::support::{Cluster, TIMEOUT, run};
 
@@ -91,24 +89,4 @@ fn a_task_that_has_seen_a_short_loss_of_the_majority_learns_of_its_end() {
             }
         });
     }
-}
-
-/// A member that has never answered may be of the first release.
-#[test]
-fn a_new_command_is_refused_until_all_members_support_it() {
-    let mut cluster = Cluster::prepare(3, |config| config.expects_earlier_members = true);
-    cluster.boot(1).expect("started");
-    cluster.boot(2).expect("started");
-    let command = FireTimers::new(vec![Timer::Sessions]);
-    let refusal = propose(&cluster, command.clone()).expect_err("refused");
-    assert_eq!(refusal, Refusal::unsupported(levels::WITH_TIMERS));
-    let text = "command: a member did not answer yet, or runs a version without this command (feature level 6)";
-    assert_eq!(refusal.to_string(), text);
-
-    // Retention continues with the command of the first release.
-    append_with_retention(&cluster, 1);
-    wait_until_trimmed(&cluster);
-
-    cluster.boot(3).expect("started");
-    cluster.eventually("the command is accepted", || propose(&cluster, command.clone()).ok());
 }

@@ -167,8 +167,6 @@ fn all_entries_of_one_consumer_are_released() {
 #[test]
 fn a_recurring_schedule_is_added_and_controlled_and_its_job_cancelled() {
     let cluster = Cluster::start(1, with_console);
-    cluster
-        .eventually("a finished upgrade", || cluster.server(1).replica().members().is_upgrade_finished().then_some(()));
     run(async {
         let redis = &mut Redis::connect(&cluster, 1);
         let browser = Browser::new(&cluster, 1);

@@ -102,9 +102,6 @@ fn a_full_stream_a_wrong_filter_and_a_loss_are_shown() {
 #[test]
 fn a_key_field_is_set_searched_and_erased() {
     let cluster = Cluster::start(1, with_console);
-    cluster.eventually("the formats of this version", || {
-        cluster.server(1).replica().members().is_upgrade_finished().then_some(())
-    });
     run(async {
         let redis = &mut Redis::connect(&cluster, 1);
         let browser = Browser::new(&cluster, 1);

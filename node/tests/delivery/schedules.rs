@@ -7,13 +7,6 @@ use crate::resp::support::{Redis, with_resp};
 use crate::support::{Cluster, run};
 
 /// Named schedules need a finished upgrade.
-fn start(nodes: u64) -> Cluster {
-    let cluster = Cluster::start(nodes, with_resp);
-    let is_finished = |node| cluster.server(node).replica().members().is_upgrade_finished();
-    cluster.eventually("the formats of this version", || cluster.running().into_iter().all(is_finished).then_some(()));
-    cluster
-}
-
 fn declaration(times: Times, time_zone: &str) -> pb::SetRecurringScheduleRequest {
     pb::SetRecurringScheduleRequest {
         stream: "s".into(),
@@ -26,7 +19,7 @@ fn declaration(times: Times, time_zone: &str) -> pb::SetRecurringScheduleRequest
 
 #[test]
 fn a_schedule_is_declared_listed_and_controlled() {
-    let cluster = start(1);
+    let cluster = Cluster::start(1, with_resp);
     run(async {
         let (client, mut redis) = (cluster.client([1]), Redis::connect(&cluster, 1));
         let yearly = declaration(Times::Cron("0 0 1 1 *".into()), "Asia/Tokyo");
@@ -64,7 +57,7 @@ fn a_schedule_is_declared_listed_and_controlled() {
 
 #[test]
 fn an_invalid_schedule_is_refused_with_its_reason() {
-    let cluster = start(1);
+    let cluster = Cluster::start(1, with_resp);
     run(async {
         let (client, mut redis) = (cluster.client([1]), Redis::connect(&cluster, 1));
         for (times, zone, reason) in [
@@ -83,7 +76,7 @@ fn an_invalid_schedule_is_refused_with_its_reason() {
 
 #[test]
 fn a_blocked_reader_gets_the_tick_behind_expired_entries() {
-    let cluster = start(3);
+    let cluster = Cluster::start(3, with_resp);
     run(async {
         let follower = cluster.leader() % 3 + 1;
         let mut redis = Redis::connect(&cluster, follower);

@@ -33,9 +33,6 @@ fn only_a_position_in_the_future_skips_entries() {
 #[test]
 fn an_entry_after_its_deadline_is_said_to_expire() {
     let cluster = Cluster::start(1, with_resp);
-    cluster.eventually("the formats of this version", || {
-        cluster.server(1).replica().members().is_upgrade_finished().then_some(())
-    });
     run(async {
         let redis = &mut Redis::connect(&cluster, 1);
         let old = ms_ago(120);

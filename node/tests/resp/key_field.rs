@@ -6,13 +6,6 @@ use millstream_client::{Append, Batch, EntryId, Error, ErrorReason, Range};
 use super::support::{Redis, request, with_resp};
 use crate::support::{Cluster, run};
 
-fn start(nodes: u64) -> Cluster {
-    let cluster = Cluster::start(nodes, with_resp);
-    let is_finished = |node| cluster.server(node).replica().members().is_upgrade_finished();
-    cluster.eventually("the formats of this version", || cluster.running().into_iter().all(is_finished).then_some(()));
-    cluster
-}
-
 async fn eval(client: &mut Redis, source: &str) -> String {
     client.send(&request(&["EVAL", source, "1", "s"])).await;
     client.reply().await
@@ -20,7 +13,7 @@ async fn eval(client: &mut Redis, source: &str) -> String {
 
 #[test]
 fn commands_and_their_refusals() {
-    let cluster = start(1);
+    let cluster = Cluster::start(1, with_resp);
     run(async {
         let mut client = Redis::connect(&cluster, 1);
         for (request, expected) in [
@@ -51,7 +44,7 @@ fn commands_and_their_refusals() {
 
 #[test]
 fn a_failed_condition_refuses_its_transaction_and_a_script_can_catch_it() {
-    let cluster = start(1);
+    let cluster = Cluster::start(1, with_resp);
     run(async {
         let mut client = Redis::connect(&cluster, 1);
         client.ask_all(&["XKEYFIELD s k MKSTREAM", "XADD s 1 k a"]).await;
@@ -72,7 +65,7 @@ fn a_failed_condition_refuses_its_transaction_and_a_script_can_catch_it() {
 
 #[test]
 fn an_existing_stream_is_indexed_and_a_long_history_comes_in_pages() {
-    let cluster = start(3);
+    let cluster = Cluster::start(3, with_resp);
     let follower = cluster.leader() % 3 + 1;
     let connect = || Redis::connect(&cluster, follower);
     run(async {

@@ -60,8 +60,6 @@ fn a_transaction_is_one_log_entry() {
 fn watch_ignores_the_work_of_groups() {
     let cluster = Cluster::start(3, with_resp);
     let follower = cluster.leader() % 3 + 1;
-    let level = || cluster.server(follower).replica().members().feature_level();
-    cluster.eventually("known versions", || (level() == millstream_streams::levels::FEATURE_LEVEL).then_some(()));
     run(async {
         let (mut client, mut other) = (Redis::connect(&cluster, follower), Redis::connect(&cluster, 1));
         other.ask_all(&["XADD s 1 a b", "XADD s 2 a b", "XADD s 3 a b"]).await;

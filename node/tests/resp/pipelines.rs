@@ -79,18 +79,6 @@ fn a_request_with_a_large_reply_is_completed_before_the_next_one() {
 }
 
 #[test]
-fn pipelines_are_not_written_to_the_log_while_a_member_may_lack_them() {
-    // The third member has never run, so its version is unknown.
-    let mut cluster = Cluster::prepare(3, |config| {
-        with_resp(config);
-        config.expects_earlier_members = true;
-    });
-    (1..=2).for_each(|id| cluster.boot(id).expect("started"));
-    let leader = cluster.leader();
-    assert!(200 < run(entries_of_pipeline(&cluster, 3 - leader, leader)), "most writes have their own entries");
-}
-
-#[test]
 fn a_refused_request_does_not_affect_the_others() {
     let cluster = Cluster::start(1, with_resp);
     run(async {

@@ -106,20 +106,6 @@ fn users_are_described_and_changed_as_in_redis() {
 }
 
 #[test]
-fn a_new_cluster_gets_its_administrator_although_a_member_is_absent() {
-    let mut cluster = Cluster::prepare(3, |config| {
-        let password = Secret::new("root password");
-        config.security.administrator = Some(Administrator { name: "root".into(), password });
-    });
-    cluster.boot(1).expect("it starts");
-    cluster.boot(2).expect("it starts");
-    let replica = cluster.server(2).replica();
-    cluster.eventually("the user root", || {
-        replica.with_state(|state| state.users().any(|record| record.user.name == "root")).then_some(())
-    });
-}
-
-#[test]
 fn an_administrator_makes_authentication_required() {
     let mut cluster = Cluster::prepare(3, |config| {
         with_resp(config);

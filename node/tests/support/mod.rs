@@ -27,7 +27,6 @@ use millstream_node::world::{
     BoxedIo, Connect, FlushTask, Fs, Incoming, Job, Net, OnAnswer, OnRequest, RpcKind, RpcTap, Spawn, ThreadSpawn,
     World,
 };
-use millstream_streams::levels::FEATURE_LEVEL;
 use parking_lot::Mutex;
 use tokio::sync::mpsc;
 use tonic::transport::{Channel, Endpoint};
@@ -172,8 +171,7 @@ impl Cluster {
         cluster
     }
 
-    /// Waits until all members have registered and have applied that. Before then, the nodes write log entries of their own, and
-    /// the leader refuses commands that a member might not support.
+    /// Waits until all members have registered and have applied that. Before then, the nodes write log entries of their own.
     fn wait_until_formed(&self) {
         self.eventually("registration of all members", || {
             let status = self.status(self.leader());
@@ -182,7 +180,7 @@ impl Cluster {
             let expected = replica.with_state(|state| state.expectations().clone());
             let is_recorded = (status.members.len() < 3 || expected.voters != 0)
                 && (replica.config().archive.store.is_none() || expected.has_archive.is_some());
-            (all_registered && is_recorded && status.feature_level == Some(FEATURE_LEVEL)).then_some(())
+            (all_registered && is_recorded).then_some(())
         });
         self.converged();
     }
@@ -450,7 +448,10 @@ pub(crate) fn client_address(id: u64) -> String {
 
 /// A channel to the client port of a node, for calls without the client library. Needs a runtime.
 pub(crate) fn channel(network: Arc<Network>, id: u64) -> Channel {
-    let address = client_address(id);
+    channel_to(network, client_address(id))
+}
+
+pub(crate) fn channel_to(network: Arc<Network>, address: String) -> Channel {
     let endpoint = Endpoint::try_from(format!("http://{address}")).expect("an address");
     endpoint.connect_with_connector_lazy(tower::service_fn(move |_: http::Uri| {
         let connected = network.connect(&address);

@@ -89,7 +89,7 @@ pub(super) fn config(setup: &SetupPlan, node_id: u64, name: &str, names: &[Strin
         chose_id: false,
         rejoins: false,
         manual_upgrade: false,
-        expects_earlier_members: false,
+        creates_previous_version: false,
         preferred_leader: false,
         // sled resolves the path in the working directory, which all nodes share.
         data_dir: if setup.engine == EnginePlan::Sled {

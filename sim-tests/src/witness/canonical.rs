@@ -126,6 +126,7 @@ pub(super) fn of_command(command: &Command) -> Option<String> {
         Command::OpenSession(_)
         | Command::CloseSession(_)
         | Command::CreateCluster(_)
+        | Command::SetClusterId(_)
         | Command::RegisterNode(_)
         | Command::RegisterRedisAddress(_)
         | Command::CreateConsumer(_)

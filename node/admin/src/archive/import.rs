@@ -107,7 +107,6 @@ impl Importer<'_> {
 
     /// Returns the log index of the last step. `db` is the database of the target.
     pub(super) async fn import(&self, copy: &KeyCopy, db: u8) -> Result<u64> {
-        self.admin.replica.members().wait_for_upgrade().await;
         // The archive of another cluster can have rows that a member of an earlier version would misread.
         if self.admin.replica.with_state(|state| state.rules() < self.replay.state.rules()) {
             let problem = "its cluster had finished an upgrade that this one has not; run `millstream cluster finish-upgrade` first";

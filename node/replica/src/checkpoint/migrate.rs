@@ -25,7 +25,7 @@ pub(crate) fn migrate_store(replica: &Replica) {
         let shared = &replica.inner.shared;
         let mut steps = 0_u64;
         loop {
-            let is_supported = WITH_PACKS <= replica.members().update_cluster_level();
+            let is_supported = WITH_PACKS <= replica.members().feature_level();
             let pause = match step(&shared.checkpoints, is_supported).await {
                 Ok(None) => INTERVAL,
                 Ok(Some(Migration::Behind | Migration::Incomplete)) => {
@@ -51,7 +51,6 @@ pub(crate) fn migrate_store(replica: &Replica) {
         if 0 < steps {
             tracing::info!("migrated the state store to the format with packs");
         }
-        shared.feature_levels.note_cluster(WITH_PACKS);
         shared.checkpoints.use_full_limits();
         shared.world.probe.mark("store_migrated");
     });

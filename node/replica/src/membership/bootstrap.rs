@@ -2,13 +2,12 @@
 //! membership, and ends the node if Raft has ended.
 
 use std::collections::BTreeSet;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use millstream_node_access as access;
 use millstream_node_network::PeerError;
 use millstream_node_world::spawn;
-use millstream_streams::{ChangeUsers, Command, CreateCluster, DEFAULT_USER, RegisterNode, User, levels};
+use millstream_streams::{ChangeUsers, Command, DEFAULT_USER, RegisterNode, User};
 use openraft::async_runtime::WatchReceiver;
 
 use super::change;
@@ -43,8 +42,7 @@ pub(crate) fn abort_with_raft(replica: &Replica) {
     });
 }
 
-/// Registers the incarnation and the addresses of this node in the cluster. The first leader also creates the cluster's
-/// id.
+/// Registers the incarnation and the addresses of this node in the cluster.
 pub(crate) fn register(replica: &Replica) {
     let replica = replica.clone();
     spawn(async move {
@@ -73,7 +71,7 @@ pub(crate) fn register(replica: &Replica) {
 }
 
 /// Whether the replicated state has the current incarnation and addresses of this node.
-pub(super) fn is_registered(replica: &Replica) -> bool {
+fn is_registered(replica: &Replica) -> bool {
     let shared = &replica.inner.shared;
     replica.with_state(|state| {
         state.cluster_id().is_some()
@@ -87,26 +85,6 @@ pub(super) fn is_registered(replica: &Replica) -> bool {
 
 async fn register_as_leader(replica: &Replica) {
     let shared = &replica.inner.shared;
-    if replica.with_state(|state| state.cluster_id().is_none()) {
-        let random = &shared.world.random;
-        let cluster_id = format!("{:016x}{:016x}", random.next_u64(), random.next_u64());
-        // Two leaders may both propose an id; the state keeps the first.
-        if replica
-            .writes()
-            .propose(None, Command::CreateCluster(CreateCluster { cluster_id: cluster_id.clone() }))
-            .await
-            .is_err()
-        {
-            return;
-        }
-        if replica.with_state(|state| state.cluster_id() == Some(&cluster_id)) {
-            shared.feature_levels.is_new_cluster.store(true, Ordering::Relaxed);
-        }
-    }
-    replica.members().finish_upgrade_if_automatic().await;
-    if replica.members().must_finish_creation() {
-        return;
-    }
     let register = RegisterNode {
         node_id: shared.node_id(),
         incarnation: shared.data_dir.identity().incarnation,
@@ -151,14 +129,11 @@ pub(crate) fn create_administrator(replica: &Replica) {
         }
         let mut last_problem = String::new();
         while replica.is_ready() && replica.reads().users_changed_at() == 0 {
-            let mut set = set.clone();
-            // Members of earlier versions cannot store permissions for channels.
-            if (levels::WITH_USERS..levels::WITH_VALUES).contains(&replica.members().feature_level()) {
-                set.iter_mut().for_each(|user| user.channels = None);
-            }
             if let Leadership::Leader { .. } = replica.leader().current()
-                && let Ok(committed) =
-                    replica.writes().propose(None, Command::from(ChangeUsers { set, delete: Vec::new() })).await
+                && let Ok(committed) = replica
+                    .writes()
+                    .propose(None, Command::from(ChangeUsers { set: set.clone(), delete: Vec::new() }))
+                    .await
                 && let Err(refusal) = committed.outcome
             {
                 let problem = refusal.to_string();

@@ -92,8 +92,6 @@ impl<'a> Members<'a> {
                 problem: Refusal::Held.to_string(),
             });
         }
-        // A removal registers the node.
-        self.wait_for_creation().await?;
         // A new leader may not have applied the last change of the users yet.
         replica.reads().barrier(Freshness::Linearizable).await?;
         let changed_at = replica.reads().users_changed_at();

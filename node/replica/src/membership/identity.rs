@@ -1,12 +1,12 @@
 //! Checks the sender and the receiver of messages between nodes, so that a node of another cluster, a second node with
-//! the same id, or a node that has lost its data cannot vote.
+//! the same id, a node that has lost its data, or one of a version before the previous one cannot vote.
 
 use std::sync::Arc;
 
 use millstream_node_network::{IdentityError, PeerContext};
 use millstream_node_types::{LeaderId, NodeId};
 use millstream_proto::internal::v1 as pb;
-use millstream_streams::levels::{FEATURE_LEVEL, VERSION_0_4};
+use millstream_streams::levels::{FEATURE_LEVEL, Version};
 
 use super::feature_levels::Support;
 use crate::leader::contact::LOST_ENTRIES;
@@ -31,7 +31,7 @@ impl PeerContext for Identity {
             feature_level: FEATURE_LEVEL,
             manual_upgrade: self.0.config.manual_upgrade,
             no_readers: !self.0.has_readers(),
-            cluster_feature_level: self.0.feature_levels.cluster(),
+            cluster_feature_level: self.0.version().map_or(0, Version::feature_level),
             silent_members: self.0.contact.silent_members(),
             clocks: Some(self.0.clock.clocks_for(to)),
             busy: self.0.busy.is_busy(),
@@ -77,6 +77,14 @@ impl PeerContext for Identity {
             return Err(IdentityError::misdirected(format!(
                 "the message is for node {}, but this is node {me}: check --node-id and the peer addresses",
                 envelope.to
+            )));
+        }
+        // An unwelcome node may stop, but the older ones may be the majority that still serves.
+        if envelope.feature_level < Version::PREVIOUS.feature_level() {
+            return Err(IdentityError::misdirected(format!(
+                "node {} runs a version before 0.7.0, which cannot work beside the version of node {me}: stop all nodes, and \
+                 start them with the new program",
+                envelope.from
             )));
         }
         // The nodes of a site change their role one after another.
@@ -125,11 +133,8 @@ impl PeerContext for Identity {
                 }
                 let support = Support { level: envelope.feature_level, is_manual: envelope.manual_upgrade };
                 self.0.feature_levels.note(envelope.from, support);
-                self.0.feature_levels.note_cluster(envelope.cluster_feature_level);
                 if let Some(clocks) = &envelope.clocks {
                     self.0.clock.note(envelope.from, clocks, is_leader);
-                } else if envelope.feature_level < VERSION_0_4 {
-                    self.0.clock.note_earlier_version(envelope.from);
                 }
                 Ok(())
             }

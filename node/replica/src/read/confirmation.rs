@@ -11,7 +11,6 @@ use std::sync::atomic::Ordering;
 use futures::future::try_join_all;
 use millstream_node_network::Peers;
 use millstream_node_types::{LeaderId, LogId, NodeId};
-use millstream_streams::levels::WITH_PIPELINES;
 use openraft::ReadPolicy;
 use openraft::async_runtime::WatchReceiver;
 
@@ -42,13 +41,7 @@ pub(crate) async fn read_index(
     let is_for_leader = |vote: LeaderId| vote == leader || millstream_streams::mutant!(AnyVoteConfirms);
     let known = known.filter(|(_, vote)| is_for_leader(*vote)).map(|(member, _)| member);
     let confirmed = [leader.node_id].into_iter().chain(known).collect();
-    let can_answer = |voter| WITH_PIPELINES <= shared.feature_levels.lowest([voter].into_iter());
-    let asked = choose(
-        shared.contact.first_asked.load(Ordering::Relaxed),
-        membership.get_joint_config(),
-        confirmed,
-        can_answer,
-    )?;
+    let asked = choose(shared.contact.first_asked.load(Ordering::Relaxed), membership.get_joint_config(), confirmed)?;
     let ask = |voter: NodeId| async move {
         let address = &membership.get_node(&voter).ok_or(())?.peer_address;
         peers.vote_of(voter, address).await.ok().flatten().filter(|vote| is_for_leader(*vote)).ok_or(())
@@ -61,18 +54,12 @@ pub(crate) fn ask_others_next(shared: &Subsystems) {
     shared.contact.first_asked.fetch_add(1, Ordering::Relaxed);
 }
 
-/// The voters that complete a majority of each set, from the position `first` on; `None` if too few can answer.
-fn choose(
-    first: usize,
-    voter_sets: &[BTreeSet<NodeId>],
-    mut confirmed: Vec<NodeId>,
-    can_answer: impl Fn(NodeId) -> bool,
-) -> Option<Vec<NodeId>> {
+/// The voters that complete a majority of each set, from the position `first` on; `None` if a set is empty.
+fn choose(first: usize, voter_sets: &[BTreeSet<NodeId>], mut confirmed: Vec<NodeId>) -> Option<Vec<NodeId>> {
     let known = confirmed.len();
     for voters in voter_sets {
         let (counted, mut others): (Vec<NodeId>, Vec<NodeId>) = voters.iter().partition(|it| confirmed.contains(it));
         let missing = (voters.len() / 2 + 1).saturating_sub(counted.len());
-        others.retain(|voter| can_answer(*voter));
         let first = first % others.len().max(1);
         others.rotate_left(first);
         confirmed.extend(others.get(..missing)?);
@@ -88,7 +75,7 @@ mod tests {
     fn the_leader_asks_as_many_voters_as_each_majority_needs() {
         let choose = |sets: &[&[NodeId]], confirmed: &[NodeId]| {
             let sets: Vec<BTreeSet<NodeId>> = sets.iter().map(|set| set.iter().copied().collect()).collect();
-            choose(0, &sets, confirmed.to_vec(), |voter| voter != 9)
+            choose(0, &sets, confirmed.to_vec())
         };
         assert_eq!(choose(&[&[1]], &[1]), Some(vec![]));
         assert_eq!(choose(&[&[1, 2, 3]], &[1]), Some(vec![2]));
@@ -96,7 +83,6 @@ mod tests {
         assert_eq!(choose(&[&[1, 2, 3]], &[1, 4]), Some(vec![2]), "a learner does not");
         assert_eq!(choose(&[&[1, 2, 3, 4]], &[1]), Some(vec![2, 3]));
         assert_eq!(choose(&[&[1, 2, 3], &[3, 4, 5]], &[1]), Some(vec![2, 3, 4]));
-        assert_eq!(choose(&[&[1, 9]], &[1]), None, "a voter of an earlier version cannot answer");
-        assert_eq!(super::choose(1, &[[1, 2, 3].into()], vec![1], |_| true), Some(vec![3]), "the next one");
+        assert_eq!(super::choose(1, &[[1, 2, 3].into()], vec![1]), Some(vec![3]), "the next one");
     }
 }

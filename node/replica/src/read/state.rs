@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use millstream_node_config::Config;
-use millstream_streams::{BlockKey, Blocks, State};
+use millstream_streams::{BlockKey, Blocks, ClusterLimits, State};
 use tokio::sync::{Semaphore, watch};
 
 use super::barrier;
@@ -15,6 +15,16 @@ use crate::integrity::scrub;
 use crate::outcome::{Freshness, Leadership, Unavailable};
 
 impl Reads<'_> {
+    /// The limits of the cluster, as of the last applied command.
+    pub fn cluster_limits(self) -> ClusterLimits {
+        self.replica.inner.shared.limits()
+    }
+
+    /// The log index at which deletions were last finalized; 0 if never. It does not wait for the state.
+    pub fn finalization_index(self) -> u64 {
+        *self.replica.inner.shared.finalization_index.borrow()
+    }
+
     /// Waits until this node's state is as fresh as asked.
     pub async fn barrier(self, freshness: Freshness) -> Result<(), Unavailable> {
         if !self.replica.is_ready() {

@@ -29,8 +29,7 @@ pub(crate) struct ClusterClock {
 struct Known {
     /// The state's clock minus the monotonic clock. `None` until this node has learned it or has started the clock.
     lead_us: Option<i64>,
-    /// `None` for a node of a version that does not send its clocks.
-    peers: BTreeMap<NodeId, Option<Peer>>,
+    peers: BTreeMap<NodeId, Peer>,
     /// The last result of [`ClusterClock::unique_unix_us`], by the state's clock.
     unique_us: i64,
     /// The node is held, so the time is that of the last command.
@@ -93,7 +92,7 @@ impl ClusterClock {
     pub(crate) fn clocks_for(&self, peer: NodeId) -> pb::Clocks {
         let known = self.known.lock();
         let now_us = self.monotonic_us();
-        let last = known.peers.get(&peer).and_then(Option::as_ref);
+        let last = known.peers.get(&peer);
         let last = last.filter(|last| now_us - last.arrived_us <= self.age_us_max);
         pb::Clocks {
             wall_us: unsigned(duration_us(self.clock.wall())),
@@ -102,11 +101,6 @@ impl ClusterClock {
             echo_us: last.map(|last| last.sent_us),
             echo_age_us: last.map_or(0, |last| unsigned(now_us - last.arrived_us)),
         }
-    }
-
-    /// Notes that `peer` runs a version that does not send its clocks.
-    pub(crate) fn note_earlier_version(&self, peer: NodeId) {
-        self.known.lock().peers.insert(peer, None);
     }
 
     /// Notes the clocks in a message from `peer`. `is_leader`: this node has voted for it, or follows it.
@@ -121,7 +115,7 @@ impl ClusterClock {
             Some(Reading { min, max: min + round_trip_us? })
         };
         let wall = reading(clocks.wall_us);
-        known.peers.insert(peer, Some(Peer { sent_us: clocks.monotonic_us, arrived_us: now_us, wall }));
+        known.peers.insert(peer, Peer { sent_us: clocks.monotonic_us, arrived_us: now_us, wall });
 
         let Some(state_clock) = clocks.state_clock_us.and_then(reading) else { return };
         known.lead_us = Some(match known.lead_us {
@@ -138,21 +132,17 @@ impl ClusterClock {
         let known = self.known.lock();
         let now_us = self.monotonic_us();
         let mut readings = Vec::with_capacity(voters.len());
-        let mut earlier = 0;
         for voter in voters {
             match known.peers.get(voter) {
                 _ if *voter == own_id => readings.push(own),
-                Some(Some(peer)) if now_us - peer.arrived_us <= self.age_us_max => readings.extend(peer.wall),
-                Some(None) => earlier += 1,
-                Some(Some(_)) | None => {}
+                Some(peer) if now_us - peer.arrived_us <= self.age_us_max => readings.extend(peer.wall),
+                Some(_) | None => {}
             }
         }
-        if readings.len() + earlier <= voters.len() / 2 {
+        if readings.len() <= voters.len() / 2 {
             return None;
         }
-        // Voters of earlier versions do not count. A cluster that needs them for its majority must still serve, so the known
-        // clocks are then enough.
-        Majority::of(own, &readings, (voters.len() - earlier).min((2 * readings.len()).saturating_sub(1)))
+        Majority::of(own, &readings, voters.len())
     }
 
     /// Returns true if this node can continue the state's clock.

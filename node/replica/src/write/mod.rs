@@ -1,10 +1,11 @@
 //! The way of a command into the log: it waits in one of the [`queues`] until [`order`] starts it. [`propose`] takes it
 //! through [`admission`] to the [`proposer`], which passes it to openraft.
 //! [`sandbox`] tries commands before they are proposed, [`timers`] proposes the timers that are due,
-//! and [`upgrade`] the switch to the rules of this version.
+//! and [`first_version`] the command that precedes all others.
 
 pub(super) mod admission;
 pub(super) mod clone;
+mod first_version;
 mod full_streams;
 pub(super) mod order;
 mod propose;
@@ -15,4 +16,3 @@ pub(super) mod sandbox;
 mod shared_reads;
 mod stored_entries;
 pub(super) mod timers;
-mod upgrade;

@@ -15,7 +15,6 @@ use super::queues::{Job, Submitted};
 use crate::disk::pressure;
 use crate::handle::Writes;
 use crate::leader::leadership::{is_alone, not_written};
-use crate::membership::feature_levels::without_newer_fields;
 use crate::outcome::{Committed, Freshness, Leadership, Unavailable};
 
 /// How long a command waits to be proposed if its caller sets no timeout: 2 s. Clients usually wait longer for an
@@ -83,6 +82,11 @@ impl<'a> Writes<'a> {
         {
             return Ok(Committed::refused(refusal));
         }
+        if self.lacks_version()
+            && !matches!(command, Command::CreateCluster(_) | Command::FinishUpgrade(_) | Command::SetTimeOffset(_))
+        {
+            Box::pin(self.set_first_version()).await?;
+        }
         let arrived = inner.shared.config.traces.as_ref().map(|_| inner.shared.world.clock.monotonic());
         let probe = &*inner.shared.world.probe;
         let growth = command.growth();
@@ -92,7 +96,7 @@ impl<'a> Writes<'a> {
             self.replica.time().synchronize().await?;
         }
         let bytes = command.byte_len();
-        let is_large = inner.shared.config.log.part_bytes < bytes && self.may_have_parts(&command);
+        let is_large = inner.shared.config.log.part_bytes < bytes && command.may_have_parts();
         let admitted = self.wait_for_admission(bytes, is_large, queue_timeout.unwrap_or(ADMISSION_TIME)).await;
         let admitted = admitted.inspect_err(|_| probe.mark("overloaded"))?;
         if !self.replica.is_ready() {
@@ -110,7 +114,6 @@ impl<'a> Writes<'a> {
             return Ok(Committed::refused(refusal));
         }
         let name = command.name();
-        let command = self.for_all_members(command);
         let proposal = millstream_streams::Proposal { at_ms, request, command, bytes_max, users_at };
         let mut entries = if is_large {
             Box::pin(self.encode_in_parts(proposal)).await?
@@ -169,15 +172,6 @@ impl<'a> Writes<'a> {
         // Another leader may have ended the hold, and applied an earlier attempt of this request.
         self.replica.reads().barrier(Freshness::Linearizable).await?;
         Ok(self.replica.with_state(refusal))
-    }
-
-    /// The command as the log gets it: without the fields that a member would ignore.
-    pub fn for_all_members(self, command: Command) -> Command {
-        without_newer_fields(&command, || self.replica.members().feature_level()).unwrap_or(command)
-    }
-
-    fn may_have_parts(self, command: &Command) -> bool {
-        self.replica.inner.shared.limits().is_some() && command.may_have_parts()
     }
 
     /// Encodes a large command as the log entries of its [parts](Part), on another thread.

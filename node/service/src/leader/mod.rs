@@ -73,14 +73,9 @@ impl Service {
         on_blocked: &(dyn Fn() + Sync),
     ) -> Executed {
         let Execute { request, command, users_at, wait, .. } = call;
-        if self.replica.members().must_finish_creation() {
-            Box::pin(self.replica.members().wait_for_creation()).await?;
-        }
-        if self.replica.members().is_about_to_support(command) {
-            Box::pin(self.replica.members().wait_for_upgrade()).await;
-        }
-        if self.replica.writes().needs_upgrade(request, command) {
-            Box::pin(self.replica.writes().upgrade()).await?;
+        // Scripts and group reads look at the state before they propose anything.
+        if self.replica.writes().lacks_version() {
+            Box::pin(self.replica.writes().set_first_version()).await?;
         }
         if matches!(command, Command::Claim(_)) && self.refusal_by_pause(call).is_some() {
             // Another leader may have ended the pause.

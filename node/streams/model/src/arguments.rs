@@ -211,6 +211,7 @@ fn may_be_in_batch(command: &Command) -> bool {
             | Command::OpenSession(_)
             | Command::CloseSession(_)
             | Command::CreateCluster(_)
+            | Command::SetClusterId(_)
             | Command::SetTimeOffset(_)
             | Command::SetHold(_)
             | Command::SetExpectations(_)

@@ -169,7 +169,14 @@ impl Cluster {
                 self.sessions.retain(|open| open.id != *session);
                 Ok(SessionClosed { existed: self.sessions.len() < before }.into())
             }
-            Command::CreateCluster(CreateCluster { cluster_id }) => self.create(cluster_id).map(Reply::from),
+            Command::CreateCluster(CreateCluster { cluster_id, version }) => {
+                let is_new = self.cluster_id.is_none();
+                let created = self.create(cluster_id);
+                if is_new && created.is_ok() {
+                    self.model.raise_rules(Rules::supported_at(version.feature_level()));
+                }
+                created.map(Reply::from)
+            }
             Command::RegisterNode(command) => self.register(command).map(Reply::from),
             Command::FinishUpgrade(finish) => {
                 self.model.raise_rules(Rules::supported_at(finish.version.feature_level()));
@@ -357,7 +364,7 @@ mod tests {
     #[test]
     fn sessions_are_as_in_the_core() {
         let mut pair = Pair::default();
-        pair.apply(1, None, CreateCluster { cluster_id: "c".into() });
+        pair.apply(1, None, CreateCluster { cluster_id: "c".into(), version: levels::Version::NEWEST });
         pair.apply(2, None, OpenSession::default());
         assert_eq!(pair.outcome, Some(Ok(SessionOpened { session: 2 }.into())));
         assert_eq!(pair.apply(3, Some((2, 1, 1)), append()), Done::Now);

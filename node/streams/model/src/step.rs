@@ -137,6 +137,7 @@ impl Model {
             Command::OpenSession(_)
             | Command::CloseSession(_)
             | Command::CreateCluster(_)
+            | Command::SetClusterId(_)
             | Command::RegisterNode(_)
             | Command::RegisterRedisAddress(_)
             | Command::SetHold(_)

@@ -220,8 +220,8 @@ macro_rules! command_table {
             /// Closes a session.
             14 "close_session" close_session::CloseSession => SessionClosed,
                 Node, None, Applied, NotAudited, FIRST_RELEASE []
-            /// Sets the cluster's id.
-            15 "create_cluster" create_cluster::CreateCluster => ClusterCreated,
+            /// Sets the cluster's id, in the log of an earlier release.
+            15 "set_cluster_id" create_cluster::SetClusterId => ClusterIdSet,
                 Node, None, Refused, NotAudited, FIRST_RELEASE []
             /// Records the addresses of a node.
             16 "register_node" register_node::RegisterNode => NodeRegistered,
@@ -499,6 +499,9 @@ macro_rules! command_table {
                     .rpcs(&["QuotaService/DeleteQuota"])
                     .docs("server", "0.7.0", "Millstream only: deletes the quota for a prefix.", "prefix"),
             ]
+            /// Sets the cluster's id and version.
+            60 "create_cluster" create_cluster::CreateCluster => ClusterCreated,
+                Node, None, Refused, NotAudited, VERSION_0_8 []
         }
         queries {
             /// The entries between two ids. Answered with [`Answer::Entries`].

@@ -50,7 +50,6 @@ pub struct State {
     pub(crate) expectations: Option<Arc<Expectations>>,
     /// `None` before [`Rules::V0_5`]. Version 0.4.0 has marked its rules only by storing the limits.
     pub(crate) stored_rules: Option<Rules>,
-    /// `None` until the first [`FinishUpgrade`](crate::FinishUpgrade).
     pub(crate) version: Option<levels::Version>,
     /// What the commands since the last freeze add to [`State::dirty_bytes`]. It is 0 only if there were none.
     pub(crate) command_bytes: u64,
@@ -150,6 +149,11 @@ impl State {
         } else {
             levels::WITH_USERS
         })
+    }
+
+    /// The version whose formats and rules the cluster uses. `None` before its creation, and for a release before 0.7.0.
+    pub fn version(&self) -> Option<levels::Version> {
+        self.version
     }
 
     /// Records that the log contains a command of this level.

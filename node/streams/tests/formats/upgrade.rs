@@ -32,3 +32,26 @@ fn a_finished_upgrade_of_version_14_stays_readable() {
     let state = fixture.store().restore();
     assert_eq!((state.feature_level(), state.rules()), (14, Rules::V0_8));
 }
+
+fn creation(cluster_id: &str, version: levels::Version) -> Proposal {
+    let command = CreateCluster { cluster_id: cluster_id.to_owned(), version }.into();
+    Proposal { at_ms: 1_000, request: None, command, bytes_max: 0, users_at: 0 }
+}
+
+#[test]
+fn a_creation_of_version_14_stays_readable() {
+    let story = [creation("mill", levels::Version::V0_8)];
+    let now = || Fixture::of(&story);
+    let fixture = fixture("version-14-creation", now);
+    check(&fixture, &story);
+    assert_eq!(fixture, now());
+    let state = fixture.store().restore();
+    assert_eq!((state.cluster_id(), state.feature_level(), state.rules()), (Some("mill"), 14, Rules::V0_8));
+}
+
+#[test]
+fn a_second_creation_changes_neither_the_id_nor_the_version() {
+    let story = [creation("mill", levels::Version::V0_7), creation("other", levels::Version::V0_8)];
+    let state = Fixture::of(&story).store().restore();
+    assert_eq!((state.cluster_id(), state.feature_level(), state.rules()), (Some("mill"), 13, Rules::V0_7));
+}

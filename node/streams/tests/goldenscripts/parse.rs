@@ -91,7 +91,9 @@ pub(crate) fn command(
         "cancel" => CancelScheduled { stream: stream(args)?, tickets: ids(args)? }.into(),
         "open_session" => OpenSession::default().into(),
         "close_session" => CloseSession { session: pos(args, "session")?.parse()? }.into(),
-        "create_cluster" => CreateCluster { cluster_id: pos(args, "cluster id")?.to_owned() }.into(),
+        "create_cluster" => {
+            CreateCluster { cluster_id: pos(args, "cluster id")?.to_owned(), version: levels::Version::NEWEST }.into()
+        }
         "set_time_offset" => SetTimeOffset { offset_ms: key(args, "ms")?.unwrap_or(0) }.into(),
         "register_node" => RegisterNode {
             node_id: pos(args, "node id")?.parse()?,

@@ -75,7 +75,9 @@ fn reply(reply: &Reply) -> String {
         }
         Reply::SessionOpened(SessionOpened { session }) => format!("session {session}"),
         Reply::SessionClosed(SessionClosed { existed }) => format!("session existed: {existed}"),
-        Reply::ClusterCreated(ClusterCreated { cluster_id }) => format!("cluster {cluster_id}"),
+        Reply::ClusterCreated(ClusterCreated { cluster_id }) | Reply::ClusterIdSet(ClusterIdSet { cluster_id }) => {
+            format!("cluster {cluster_id}")
+        }
         Reply::CapacitySet(_)
         | Reply::DefaultsSet(_)
         | Reply::DefaultsApplied(_)

@@ -130,20 +130,6 @@ fn slow_messages_and_old_readings_cause_no_step() {
 }
 
 #[test]
-fn voters_of_an_earlier_version_do_not_count() {
-    let nodes = Nodes::new(&[0, 0, 0]);
-    nodes.node(0).note_earlier_version(1);
-    nodes.start(&State::new());
-    assert_eq!(nodes.node(0).stamp_ms(0), START_MS, "the third voter has never answered");
-
-    let nodes = Nodes::new(&[HOUR_MS, HOUR_MS, 0]);
-    nodes.node(0).note_earlier_version(1);
-    nodes.heartbeat(2, 0);
-    nodes.start(&State::new());
-    assert_eq!(nodes.node(0).stamp_ms(0), START_MS);
-}
-
-#[test]
 fn a_start_counts_the_time_that_has_passed_but_no_correction_of_a_clock_that_was_behind() {
     let started = |state: &State| {
         let nodes = Nodes::new(&[0]);
