@@ -12,21 +12,21 @@ pub(super) const TWO_EMPTY_NODES_BESIDE_THE_SURVIVOR: Scenario =
 const EMPTY: [&str; 2] = ["n1", "n2"];
 const SURVIVOR: &str = "n3";
 
-/// Two nodes start with empty data directories and their old configuration. They form no cluster while they reach the
-/// third node, also if that takes some seconds. If they do not reach it, they form one, and all nodes report the two
-/// clusters when the third is back.
+/// Two nodes start with empty data directories and their old configuration. They form no cluster, however long
+/// they do not reach the third node.
 fn two_empty_nodes_beside_the_survivor(cluster: &mut Cluster) -> Result<(), Failure> {
     boot(cluster)?;
     cluster.suspend_clients(true);
     cluster.run_for(secs(4))?;
     let formed = marks(cluster, "cluster_formed");
 
-    for (directory, cut_off) in [("reachable", ms(0)), ("late", cluster.rng.duration(ms(500), secs(3)))] {
+    let late = cluster.rng.duration(ms(500), secs(3));
+    for (directory, cut_off) in [("reachable", ms(0)), ("late", late), ("unreachable", secs(20))] {
         cluster.phase("two empty nodes start beside the survivor");
         cut_from_nodes(cluster, SURVIVOR);
         restart_in(cluster, Some(directory))?;
         // They stop when the survivor tells them that their ids were used with other data.
-        let until = cluster.elapsed() + secs(10);
+        let until = cluster.elapsed() + cut_off + secs(10);
         EMPTY.iter().for_each(|node| cluster.expect_stop(node, until));
         cluster.run_for(cut_off)?;
         heal(cluster);
@@ -37,15 +37,6 @@ fn two_empty_nodes_beside_the_survivor(cluster: &mut Cluster) -> Result<(), Fail
         }
         ensure(Check::DamageIsDetected, "two nodes that stop", cluster.take_stopped().len() == EMPTY.len(), cluster)?;
     }
-
-    cluster.phase("two empty nodes do not reach the survivor, and form a second cluster");
-    cut_from_nodes(cluster, SURVIVOR);
-    restart_in(cluster, Some("unreachable"))?;
-    cluster.run_until(Check::ClusterForms, secs(15), |c| formed < marks(c, "cluster_formed"))?;
-    cluster.run_for(secs(4))?;
-    heal(cluster);
-    let all_report = |c: &Cluster| c.nodes().iter().all(|node| 0 < mark(c, node, "other_cluster_found"));
-    cluster.run_until(Check::HealthReportsEachDanger, secs(15), all_report)?;
 
     cluster.phase("the nodes get their data directories back");
     restart_in(cluster, None)?;

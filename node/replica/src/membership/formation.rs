@@ -1,14 +1,11 @@
 //! Forms a new cluster at the first start.
 //!
 //! The initial member with the lowest id does this, and the others wait for it. A node cannot tell its first start from
-//! a start after the loss of its disk, so it first asks the other initial members. It forms the cluster only if none of
-//! them belongs to one. If some do not answer, a majority must be empty for [`SILENT_MEMBERS_WAIT`], because a cluster
-//! must be able to start without a minority of its members. The remaining risk is that exactly those members have the
-//! data; [`super::other_clusters`] reports that when they return.
+//! a start after the loss of its disk, so it first asks the other initial members. It forms the cluster only if all of them
+//! answer, and none belongs to one: a silent member may be the one that has the data.
 //!
-//! Nodes that choose their ids do not take that risk, because an orchestrator gives them empty disks and starts them without
-//! an operator. They need the answers of all initial members. Members that have joined later are not in that list, but they
-//! probe the address of this node, so it also listens for [`LISTEN_TIME`].
+//! An orchestrator gives nodes that choose their ids empty disks, and starts them without an operator. Members that have joined later
+//! are not among the initial ones, but they probe the address of such a node, so it also listens for [`LISTEN_TIME`].
 //!
 //! A member that expects its data from an archive objects, because clients would take an empty cluster for the restored one.
 
@@ -25,8 +22,6 @@ use crate::handle::Replica;
 use crate::leader::leadership::initial_members;
 use crate::start_error::StartError;
 
-/// How long a majority of empty nodes waits for the other initial members.
-const SILENT_MEMBERS_WAIT: Duration = Duration::from_secs(5);
 /// How long a node that has chosen its id waits for a call from an existing cluster: several probes.
 const LISTEN_TIME: Duration = Duration::from_secs(3);
 /// Time between two rounds of questions.
@@ -103,7 +98,6 @@ async fn may_form(replica: &Replica, members: &BTreeMap<NodeId, PeerNode>) -> bo
     let request = JoinRequest { node_id, incarnation: 0, peer_address: String::new(), only_ask: true };
     tracing::info!("asking the other initial members whether they belong to a cluster");
     let started = Instant::now();
-    let mut majority_since = None;
     let mut logged = Vec::new();
     while replica.is_ready() && raft.is_initialized().await.is_ok_and(|initialized| !initialized) {
         let ask = async |(id, node): &(&NodeId, &PeerNode)| (**id, peers.has_cluster(**id, &node.peer_address).await);
@@ -143,24 +137,15 @@ async fn may_form(replica: &Replica, members: &BTreeMap<NodeId, PeerNode>) -> bo
         let silent: Vec<_> = both
             .filter_map(|((id, answer), objection)| (answer.is_err() || objection.is_err()).then_some(*id))
             .collect();
-        // Early releases answer without an id.
         let wrong_id = others.iter().zip(&objections).find_map(|((id, node), answer)| {
             let found = answer.as_ref().ok()?.node_id;
-            (found != 0 && found != **id).then_some((&node.peer_address, **id, found))
+            (found != **id).then_some((&node.peer_address, **id, found))
         });
-        if shared.config.chose_id {
-            if LISTEN_TIME <= started.elapsed() {
-                if silent.is_empty() {
-                    return true;
-                }
-                if silent != logged {
-                    tracing::warn!(?silent, "no cluster is formed until all initial members answer");
-                    logged = silent;
-                }
-            }
-        } else if let Some((address, expected, found)) = wrong_id {
+        let has_listened = LISTEN_TIME <= started.elapsed();
+        if let Some((address, expected, found)) = wrong_id
+            && !shared.config.chose_id
+        {
             // If two nodes had the lowest id, each would form a cluster with the same third one.
-            majority_since = None;
             if logged != [expected, found] {
                 tracing::error!(
                     address,
@@ -172,12 +157,12 @@ async fn may_form(replica: &Replica, members: &BTreeMap<NodeId, PeerNode>) -> bo
                 logged = vec![expected, found];
             }
         } else if silent.is_empty() {
-            return true;
-        } else if members.len() <= 2 * silent.len() {
-            majority_since = None;
-        } else if SILENT_MEMBERS_WAIT <= majority_since.get_or_insert_with(Instant::now).elapsed() {
-            tracing::warn!(?silent, "some initial members do not answer; assuming that they have no data");
-            return true;
+            if has_listened || !shared.config.chose_id {
+                return true;
+            }
+        } else if has_listened && silent != logged {
+            tracing::warn!(?silent, "no cluster is formed until all initial members answer");
+            logged = silent;
         }
         tokio::time::sleep(INTERVAL).await;
     }
