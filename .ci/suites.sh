@@ -147,11 +147,6 @@ suite hosts release "${nodes[@]}" .ci/hosts --minutes 5 "${node[@]}"
 suite hosts-threads release "${nodes[@]}" env MILLSTREAM_THREADS=3 .ci/hosts --minutes 5 "${node[@]}"
 suite hosts-assertions release --needs=programs env MILLSTREAM_THREADS=3 .ci/hosts --minutes 5
 suite power release "${nodes[@]}" .ci/hosts power --cuts 20 "${node[@]}"
-suite upgrade-from-0.1 release "${nodes[@]}" .ci/hosts --upgrade=49c8cc1 --minutes 2 "${node[@]}"
-suite upgrade-from-0.2 release "${nodes[@]}" .ci/hosts --upgrade=b2219df --minutes 2 "${node[@]}"
-suite upgrade-from-0.3 release "${nodes[@]}" .ci/hosts --upgrade=e84e9cd --minutes 2 "${node[@]}"
-suite upgrade-from-0.4 release "${nodes[@]}" .ci/hosts --upgrade=a1b26087 --minutes 2 "${node[@]}"
-suite upgrade-from-0.5 release "${nodes[@]}" .ci/hosts --upgrade=d0dfd138 --minutes 2 "${node[@]}"
 suite tests-threads release --needs=test-build env MILLSTREAM_THREADS=3 cargo test --workspace --test integration
 suite long-model release --needs=test-build env MILLSTREAM_MODEL_COMMANDS=5000000 cargo test --workspace --test integration model::
 suite earlier-logs release node/streams/tests/earlier_logs/record.sh "$seed" 200

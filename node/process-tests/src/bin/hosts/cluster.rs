@@ -66,7 +66,6 @@ impl Cluster {
             let volume = Volume::create(&directory.join(format!("disk-{number}")), DISK_BYTES)?;
             let clock = Clock::create(directory.join(format!("clock-{number}")))?;
             let mut launcher = launcher(number);
-            // An environment variable, since the first release does not know the flag.
             launcher.extend(["env", "MILLSTREAM_INSECURE=true"].map(str::to_owned));
             launcher.extend(faketime.map(|library| clock.environment(library)).unwrap_or_default());
             let spec = NodeSpec {
@@ -230,7 +229,7 @@ impl Cluster {
         Ok(())
     }
 
-    /// Gives all nodes `--manual-upgrade` from their next start on. Older programs ignore its variable.
+    /// Gives all nodes `--manual-upgrade` from their next start on.
     pub(crate) fn upgrade_manually(&mut self) {
         for host in self.hosts.values_mut() {
             host.spec.launcher.push("MILLSTREAM_MANUAL_UPGRADE=true".to_owned());

@@ -5,8 +5,8 @@
 //! [`nemesis`] causes one after the other: the cluster must serve again before the next one. Clients and checks are
 //! those of the simulation. At the end all hosts lose their power, and the nodes must have the same data afterwards.
 //!
-//! With `--upgrade-from`, all nodes start with an older program, and the new one replaces it node by node: in one run the
-//! leader first, in a second one the leader last. With `--go-back`, all nodes return to the older program in between.
+//! With `--upgrade-from`, all nodes start with the last release, and the new program replaces it node by node: in one run the
+//! leader first, in a second one the leader last. With `--go-back`, all nodes return to the last release in between.
 //!
 //! `hosts power` only cuts the power, with clients that write much more and a comparison after each cut: see [`power`].
 //!
@@ -48,7 +48,7 @@ struct Cli {
     /// Path of the server [default: millstream-node beside this program]
     #[arg(long, global = true, value_name = "PROGRAM")]
     node: Option<PathBuf>,
-    /// Path of an older server, which is upgraded in two runs: the leader first, and the leader last
+    /// Path of the server of the last release, which is upgraded in two runs: the leader first, and the leader last
     #[arg(long, value_name = "PROGRAM")]
     upgrade_from: Option<PathBuf>,
     /// Make only one of the two runs, in which the leader is upgraded first or last
