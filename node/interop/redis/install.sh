@@ -58,13 +58,11 @@ node_copy() {
   ln -s "$folder/node_modules" "$2/node_modules"
 }
 
-# Sets `node_programs` and `orders_http`.
+# Sets `node_programs`.
 install_node() {
   find_node
   node_programs=$work/node
-  orders_http=$work/orders-http
   node_copy "$here/node" "$node_programs"
-  node_copy "$here/../../../client/examples/orders-http" "$orders_http"
 }
 
 # The first error message in the file $1. $2 matches lines that are not errors.

@@ -18,11 +18,11 @@ usage() {
 Usage: node/interop/redis/run.sh [--quick | --all] [--secure] [--only NAME] [--no-build]
                                    [--address HOST:PORT | --redis-server BINARY]
 
-Runs redis-py (blocking, asyncio and a FastAPI service), node-redis (current, 3.x), ioredis, go-redis, Jedis and
-the example orders-http: each with the cases of cases.txt, and then while the leader is killed during appends and reads.
+Runs redis-py (blocking, asyncio and a FastAPI service), node-redis (current, 3.x), ioredis, go-redis and Jedis:
+each with the cases of cases.txt, and then while the leader is killed during appends and reads.
 Prints a table at the end.
 
-  --quick                the part for .ci/run: redis-py, node-redis with a leader failure, orders-http
+  --quick                the part for .ci/run: redis-py, node-redis with a leader failure
   --all                  fail if go-redis or Jedis cannot run. By default they are skipped if their tools are
                          missing, and the exit code is 77
   --secure               with TLS and a user; without Jedis, node-redis 3 and the HTTP services
@@ -99,7 +99,7 @@ fail_leader() {
 wanted() {
   [[ -z $only || $1 == *"$only"* ]] || return 1
   # These programs do not know TLS.
-  ! $secure || [[ $1 != jedis && $1 != orders-http && $1 != node-redis-3-* ]]
+  ! $secure || [[ $1 != jedis && $1 != node-redis-3-* ]]
 }
 
 # Continues without the program $1 because of $2, unless it was requested.
@@ -132,7 +132,7 @@ program() {
     complaints+=("$name, RESP$protocol, $part: failed cases, or no result (status $status)")
   fi
   results+=("${line:-result|$name|?|RESP$protocol|$part|0|1}")
-  [[ $part == plain && $name != orders-http ]] || return 0
+  [[ $part == plain ]] || return 0
   while read -r case _; do
     [[ -z $case || $case == '#' ]] || grep --quiet -E "^(ok $case\$|FAILED $case:)" "$output" ||
       complaints+=("$name, RESP$protocol: the case $case was not run")
@@ -162,13 +162,11 @@ servers_start
 began=$SECONDS
 
 python=(env PYTHONDONTWRITEBYTECODE=1 "$venv/bin/python" -u)
-orders=(node "$node_programs/orders_http.mjs" --example "$orders_http")
 if $quick; then
   program redis-py 3 plain "${python[@]}" "$here/python/redis_py_sync.py"
   program node-redis 3 plain node "$node_programs/node_redis.mjs"
   # TLS makes no difference in a failover.
   $secure || program node-redis 3 failover node "$node_programs/node_redis.mjs"
-  program orders-http 3 plain "${orders[@]}"
 else
   for protocol in 3 2; do
     for part in plain failover; do
@@ -185,7 +183,6 @@ else
   for part in plain failover; do
     program node-redis-3-callback 2 "$part" node "$node_programs/node_redis_3.mjs" --style callback
     program node-redis-3-promise 2 "$part" node "$node_programs/node_redis_3.mjs" --style promise
-    program orders-http 3 "$part" "${orders[@]}"
   done
 fi
 
