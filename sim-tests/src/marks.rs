@@ -79,7 +79,6 @@ pub const EXPECTED: &[&str] = &[
     "write_lost",
     "write_torn",
     "core_alone",
-    "store_migrated",
     "engine_memory",
     "engine_redb",
     "engine_sled",

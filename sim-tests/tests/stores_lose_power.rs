@@ -129,9 +129,6 @@ fn live(world: &World, engine: Engine, rng: &mut Rng, one_of: &[Model]) -> Resul
     let verified = verify_all(&*store, |_| {})?;
     assert_eq!((verified.damaged, verified.rows), (Vec::new(), model.len() as u64));
     loop {
-        if rng.one_in(4) && dir.allow_packs().and_then(|()| store.migrate()).is_err() {
-            return Ok(vec![model]);
-        }
         let (changes, after) = batch(rng, &model);
         if rng.one_in(6) {
             // Installs a new generation with other rows.
@@ -189,6 +186,64 @@ fn lose_power_again_and_again(engine: Engine, seeds: std::ops::Range<u64>) {
         assert!(one_of.contains(&rows.expect("verifies")), "{engine:?}, seed {seed}");
     }
     assert!(100 < cuts);
+}
+
+/// Writes the files of a fixture in `node/tests/fixtures/store-1` to `/data/state`, durably. `node/tests/state_store/fixture.rs`
+/// describes the text.
+fn write_fixture(fs: &dyn Fs, text: &str) -> io::Result<()> {
+    for part in text.split("file ").skip(1) {
+        let mut lines = part.lines().map(|line| line.split_once(' ').expect("two words"));
+        let (name, length) = lines.next().expect("a name");
+        let mut content = vec![0; length.parse().expect("a number")];
+        for (offset, digits) in lines {
+            let offset = usize::from_str_radix(offset, 16).expect("a number");
+            for at in 0..digits.len() / 2 {
+                content[offset + at] = u8::from_str_radix(&digits[2 * at..2 * at + 2], 16).expect("two digits");
+            }
+        }
+        let path = Path::new("/data/state").join(name);
+        fs.create_dir_all(path.parent().expect("a directory"))?;
+        fs.write_atomically(&path, &content)?;
+        path.ancestors().skip(1).try_for_each(|directory| fs.sync_dir(directory))?;
+    }
+    Ok(())
+}
+
+/// Opens and migrates the store. Returns its rows before and after that.
+fn migrate(fs: Arc<dyn Fs>, engine: Engine) -> Result<[Model; 2], StoreError> {
+    let (dir, store) = StateDir::open(&World { fs, ..World::real() }, Path::new("/data/state"), engine)?;
+    let rows =
+        || -> Result<Model, _> { store.scan(&[], &[0xff]).map(|row| row.map(|(k, v)| (k, v.to_vec()))).collect() };
+    let before = rows()?;
+    assert!(dir.migrate(0)? && !store.needs_migration());
+    Ok([before, rows()?])
+}
+
+#[test]
+fn a_migration_keeps_all_rows_whenever_the_power_fails() {
+    for (engine, text) in [
+        (Engine::Redb, include_str!("../../node/tests/fixtures/store-1/redb.txt")),
+        (Engine::Memory, include_str!("../../node/tests/fixtures/store-1/memory.txt")),
+    ] {
+        let new_disk = |seed| {
+            let disk = Disk::new("n1", Rng::stream(seed, "disk"), None);
+            write_fixture(&disk.mount(), text).expect("writes");
+            disk
+        };
+        let [expected, _] = migrate(Arc::new(new_disk(0).mount()), engine).expect("migrates");
+        assert_eq!(expected.len(), 15);
+        for steps in 1.. {
+            let disk = new_disk(steps);
+            let steps_left = Arc::new(AtomicU64::new(steps));
+            let fs = Doomed { fs: Arc::new(disk.mount()), disk: disk.clone(), steps_left, kill_only: false };
+            let has_ended = migrate(Arc::new(fs), engine).is_ok();
+            let found = migrate(Arc::new(disk.mount()), engine).unwrap_or_else(|error| panic!("{steps}: {error}"));
+            assert!(found.iter().all(|rows| *rows == expected), "{engine:?}, after {steps} steps");
+            if has_ended {
+                break;
+            }
+        }
+    }
 }
 
 #[test]

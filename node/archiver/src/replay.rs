@@ -110,7 +110,6 @@ impl Replayer {
         let path = scratch.path().join("state");
         // redb needs less memory than sled.
         let (directory, _) = StateDir::open(world, &path, Engine::Redb).map_err(ArchiveError::local)?;
-        directory.allow_packs().map_err(ArchiveError::local)?;
         Ok(Self {
             _scratch: Some(Arc::new(scratch)),
             ..Self::new(world, archive, Arc::new(directory), path, on_progress)

@@ -42,7 +42,6 @@ pub(crate) async fn restore_with_members(
     let build = async {
         let data_dir = DataDir::open(world, restoring.path(), restore.node_id)?;
         let directory = Arc::new(StateDir::open(world, &data_dir.state_path(), restore.engine)?.0);
-        directory.allow_packs()?;
         let replayer = Replayer::new(world, archive, directory.clone(), data_dir.state_path(), on_progress);
         let mut replay = replayer.replay(until).await?;
         replay.store_changes()?;

@@ -104,11 +104,10 @@ async fn install(archiver: &Archiver, archive: &Archive, base: &Base) -> Result<
     let replayer = Replayer::new(
         archiver.world(),
         archive.clone(),
-        directory.clone(),
+        directory,
         archiver.replica.storage().data_dir().state_path(),
         Arc::new(drop),
     );
-    replayer.blocking(move |_| directory.allow_packs().map_err(ArchiveError::local)).await?;
     let replay = replayer.load(base).await?;
     let (index, directory) = (base.id.point.log_index, archiver.replica.storage().state_dir());
     let prepare = move |_: &Replayer| {

@@ -11,7 +11,7 @@ use tokio::sync::{Semaphore, watch};
 
 use super::calls::Calls;
 use super::checkpoint::blocks::Uncached;
-use super::checkpoint::{gc, migrate, schedule};
+use super::checkpoint::{gc, schedule};
 use super::disk::{compact, finalize, pressure, watchdog};
 use super::expectations;
 use super::handle::{ArchiverCalls, Inner, Remote, Replica};
@@ -143,7 +143,6 @@ impl Replica {
         steps::follow_wall_clocks(self);
         timers::fire_timers(self);
         compare::compare_replicas(self);
-        migrate::migrate_store(self);
         expectations::record_expectations(self);
         upgrade::finish_upgrade_when_possible(self);
     }

@@ -106,7 +106,7 @@ pub struct Status {
     pub members_of_other_clusters: Vec<u64>,
     /// The feature level of the cluster. Only the leader knows it.
     pub feature_level: Option<u32>,
-    /// The format of this node's state store: 1 until its migration is complete, then 2.
+    /// The format of this node's state store: 2, or 1 if the disk was too full to migrate it at the start.
     pub store_format: u32,
     /// The free disk space that this node lacks to catch up from a snapshot, in bytes.
     pub snapshot_missing_bytes: u64,

@@ -100,8 +100,11 @@ fn raft(replica: &Replica, status: &Status) -> Vec<Family> {
             .value(f64::from(millstream_health::unfinished_upgrade(&facts).is_some())),
         Family::gauge("finalization_unfinished", "Whether the node has yet to finish `millstream deletions finalize`")
             .value(f64::from(is_finalizing)),
-        Family::gauge("store_format", "The format of the state store: 1 until its migration is complete, then 2")
-            .value(f64::from(status.store_format)),
+        Family::gauge(
+            "store_format",
+            "The format of the state store: 2, or 1 if the disk was too full to migrate it at the start",
+        )
+        .value(f64::from(status.store_format)),
         Family::gauge(
             "archive_lag_seconds",
             "Age of the oldest entry that the archive lacks; on a standby, time since it was current",

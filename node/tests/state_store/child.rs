@@ -15,7 +15,6 @@ use super::support::{Churn, NUMBER, Noise, all, engine_of, name_of, open};
 
 const ORDER: &str = "MILLSTREAM_TEST_WRITER";
 const COMPACTS: &str = "MILLSTREAM_TEST_WRITER_COMPACTS";
-const UNPACKED_BATCHES: u64 = 6;
 
 /// A writer process, and its output.
 pub struct Writer {
@@ -79,7 +78,6 @@ fn the_writer_that_gets_killed() {
     let compacts = std::env::var_os(COMPACTS).is_some();
     if compacts {
         dir.remove_other_generations().expect("removes");
-        dir.allow_packs().expect("allows");
     }
     let number = store.get(NUMBER).expect("reads");
     let mut number = number.map_or(0, |number| u64::from_be_bytes((*number).try_into().expect("eight bytes")));
@@ -89,10 +87,6 @@ fn the_writer_that_gets_killed() {
     let started = Instant::now();
     while started.elapsed() < Duration::from_secs(60) {
         number += 1;
-        // The first batches have the old format, so that a writer may be killed during the migration.
-        if UNPACKED_BATCHES < number {
-            store.migrate().expect("migrates");
-        }
         // Every other batch is only in the new store, so that a switch that is not durable loses it.
         let copy = (compacts && number.is_multiple_of(2)).then(|| dir.create_next().expect("creates"));
         if let Some(copy) = &copy {

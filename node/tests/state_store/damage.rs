@@ -5,8 +5,9 @@ use std::path::Path;
 
 use bytes::Bytes;
 use millstream_node::config::Engine;
-use millstream_node::storage::{Migration, StoreError, verify_all};
+use millstream_node::storage::{StoreError, verify_all};
 
+use super::fixture;
 use super::support::{ENGINES, all, copy_all, main_file, open, pattern, put, read_all, temporary};
 use crate::support::{image, sparse};
 
@@ -16,7 +17,7 @@ fn fast_temporary() -> tempfile::TempDir {
 }
 
 /// A store with rows of many sizes, some of them replaced or deleted, which was closed and opened several times.
-fn small_store(state: &Path, engine: Engine, is_packed: bool) -> BTreeMap<Vec<u8>, Bytes> {
+fn small_store(state: &Path, engine: Engine) {
     for life in 0..3_usize {
         let (_dir, store) = open(state, engine).expect("opens");
         for batch in 0..4_usize {
@@ -28,16 +29,12 @@ fn small_store(state: &Path, engine: Engine, is_packed: bool) -> BTreeMap<Vec<u8
             rows.push((vec![seed as u8; 5], None));
             store.commit(rows).expect("commits");
         }
-        if life == 1 && is_packed {
-            assert_eq!(store.migrate().expect("migrates"), Migration::Complete);
-        }
     }
-    all(&*open(state, engine).expect("opens").1)
 }
 
 /// Opens a store that may be damaged and reads all rows in every possible way.
 fn served(state: &Path, engine: Engine, expected: &BTreeMap<Vec<u8>, Bytes>) -> Result<(), StoreError> {
-    let (_dir, store) = open(state, engine)?;
+    let (dir, store) = open(state, engine)?;
     for (key, value) in expected {
         match store.get(key) {
             Ok(found) => assert_eq!(found.as_ref(), Some(value), "get {}", key.escape_ascii()),
@@ -53,7 +50,7 @@ fn served(state: &Path, engine: Engine, expected: &BTreeMap<Vec<u8>, Bytes>) -> 
     }
     // A migration fails, or keeps all rows.
     if store.needs_migration() {
-        store.migrate()?;
+        dir.migrate(0)?;
         assert!(read_all(&*store)? == *expected, "the migration has changed the rows");
     }
     scanned.and(verified.map(drop))
@@ -64,16 +61,18 @@ type Damage<'a> = &'a mut dyn FnMut(&Path, &[u8], &mut dyn FnMut(Option<&[u8]>, 
 
 /// Damages the files of a store in each format.
 fn damage_files(engine: Engine, mut damage: impl FnMut(&Path, &[u8], &mut dyn FnMut(Option<&[u8]>, &str))) {
-    damage_store(engine, false, &mut damage);
-    damage_store(engine, true, &mut damage);
+    let (earlier, current) = (fast_temporary(), fast_temporary());
+    fixture::unpack("1", engine, earlier.path());
+    damage_store(earlier.path(), engine, &mut damage);
+    small_store(current.path(), engine);
+    damage_store(current.path(), engine, &mut damage);
 }
 
-fn damage_store(engine: Engine, is_packed: bool, damage: Damage<'_>) {
-    let whole = fast_temporary();
-    let expected = small_store(whole.path(), engine, is_packed);
+fn damage_store(whole: &Path, engine: Engine, damage: Damage<'_>) {
+    let expected = all(&*open(whole, engine).expect("opens").1);
     let copy = fast_temporary();
     let (mut tried, mut noticed) = (0, 0);
-    let originals = image(whole.path());
+    let originals = image(whole);
     for (name, content) in &originals {
         damage(name, content, &mut |content, what| {
             let state = copy.path().join("state");
@@ -237,17 +236,18 @@ fn a_damaged_byte_is_never_served() {
 fn a_value_that_the_engine_accepts_is_still_verified() {
     let directory = temporary();
     let (dir, store) = open(directory.path(), Engine::Sled).expect("opens");
-    store.commit(vec![put(b"row", "value"), put(b"wide", pattern(100_000, 0))]).expect("commits");
+    let wide = pattern(100_000, 0);
+    store.commit(vec![put(b"row", "value"), put(b"wide", wide.clone())]).expect("commits");
     drop((dir, store));
     {
         // sled's threads may keep the file locked for a moment after it was closed.
         std::fs::File::open(main_file(directory.path(), Engine::Sled)).and_then(|file| file.lock()).expect("unlocked");
         let config = sled::Config::new().path(directory.path().join("1/sled")).segment_size(8 << 20);
         let tree = config.open().and_then(|db| db.open_tree("rows")).expect("sled opens");
-        for (nth, row) in tree.iter().enumerate() {
+        for row in tree.iter() {
             let (key, mut value) = row.expect("sled reads");
-            // The pieces after the batch number: the first value, and the second piece of the second value.
-            if nth == 1 || nth == 3 {
+            // The pack with the first value, and the last piece of the second value.
+            if value.ends_with(b"value") || value.ends_with(&wide[wide.len() - 100..]) {
                 let last = value.len() - 1;
                 value[last] ^= 1;
                 tree.insert(key, value).expect("sled writes");
@@ -260,9 +260,6 @@ fn a_value_that_the_engine_accepts_is_still_verified() {
         assert!(matches!(store.get(key), Err(StoreError::Corrupt { .. })), "get");
         let mut scan = store.scan(key, &[0xff]);
         assert!(matches!(scan.next(), Some(Err(StoreError::Corrupt { .. }))), "scan");
-        drop(scan);
-        store.commit(vec![put(key, "mended")]).expect("a damaged row can be replaced");
-        assert_eq!(store.get(key).expect("reads"), Some("mended".into()));
     }
 }
 

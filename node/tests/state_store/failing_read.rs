@@ -6,7 +6,7 @@ use std::process::Command;
 use millstream_node::config::Engine;
 use millstream_node::storage::StoreError;
 
-use super::support::{all, copy_all, open, open_packed, pattern, put, temporary};
+use super::support::{all, copy_all, open, pattern, put, temporary};
 
 const STATE: &str = "MILLSTREAM_TEST_STATE";
 const OPENED: &str = "the store has opened";
@@ -31,7 +31,7 @@ fn no_failed_read_during_the_recovery_of_sled_loses_a_commit() {
 
     // Three of sled's segments, and a snapshot in the first.
     for rows in [0..10_u32, 10..900] {
-        let (_dir, store) = open_packed(&original, Engine::Sled).expect("opens");
+        let (_dir, store) = open(&original, Engine::Sled).expect("opens");
         let batch = rows.map(|row| put(&[&[2], &row.to_be_bytes()[..]].concat(), value.clone()));
         store.commit(batch.collect()).expect("commits");
     }

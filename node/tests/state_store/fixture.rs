@@ -2,8 +2,8 @@
 //! compressed.
 //!
 //! A fixture is a whole state directory as text, without its zeros: `file <name> <length>`, then `<offset> <up to 32
-//! bytes>` in hexadecimal digits. `MILLSTREAM_WRITE_FIXTURES=1` writes missing fixtures; existing ones are never
-//! replaced.
+//! bytes>` in hexadecimal digits. `MILLSTREAM_WRITE_FIXTURES=1` writes missing fixtures in the current format; existing ones
+//! are never replaced.
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
@@ -14,7 +14,7 @@ use millstream_node::config::Engine;
 use millstream_node::storage::{VERSION_KEY, engine_of, verify_all};
 use millstream_node::world::World;
 
-use super::support::{ENGINES, all, files, name_of, open, open_packed, pattern, put, temporary};
+use super::support::{ENGINES, all, files, name_of, open, pattern, put, temporary};
 
 const CHUNK: usize = 32;
 const COMPRESSED: &str = "2-compressed";
@@ -41,16 +41,14 @@ fn rows(format: &str) -> BTreeMap<Vec<u8>, Bytes> {
 }
 
 fn write(state: &Path, format: &str, engine: Engine) {
-    let (_dir, store) = if format == "1" { open(state, engine) } else { open_packed(state, engine) }.expect("opens");
+    let (_dir, store) = open(state, engine).expect("opens");
     store.commit(vec![put(b"gone", "soon"), put(b"in two pieces", "not yet")]).expect("commits");
     let mut batch: Vec<_> = rows(format).into_iter().map(|(key, value)| (key, Some(value))).collect();
     batch.push((b"gone".to_vec(), None));
     store.commit(batch).expect("commits");
-    if format != "1" {
-        // Newer runs, one of them with a tombstone.
-        store.commit(vec![put(b"deleted", "soon"), put(b"in two pieces", pattern(25_000, 7))]).expect("commits");
-        store.commit(vec![(b"deleted".to_vec(), None)]).expect("commits");
-    }
+    // Newer runs, one of them with a tombstone.
+    store.commit(vec![put(b"deleted", "soon"), put(b"in two pieces", pattern(25_000, 7))]).expect("commits");
+    store.commit(vec![(b"deleted".to_vec(), None)]).expect("commits");
 }
 
 fn to_text(state: &Path) -> String {
@@ -96,6 +94,15 @@ fn from_text(text: &str, state: &Path) {
     write(file.expect("there is a file"));
 }
 
+/// Writes the files of a fixture to the directory `state`.
+pub fn unpack(format: &str, engine: Engine, state: &Path) {
+    from_text(&std::fs::read_to_string(fixture(format, engine)).expect("the fixture is there"), state);
+    if engine == Engine::Sled {
+        // sled needs this directory, and the text has no empty directories.
+        std::fs::create_dir_all(state.join("1/sled/blobs")).expect("creates");
+    }
+}
+
 #[test]
 fn stores_of_each_format_open_and_migrate() {
     for (format, engine) in ["1", "2", COMPRESSED].into_iter().flat_map(|format| ENGINES.map(|engine| (format, engine)))
@@ -108,17 +115,13 @@ fn stores_of_each_format_open_and_migrate() {
             std::fs::write(&path, to_text(directory.path())).expect("writes");
         }
         let directory = temporary();
-        from_text(&std::fs::read_to_string(&path).expect("the fixture is there"), directory.path());
-        if engine == Engine::Sled {
-            // sled needs this directory, and the text has no empty directories.
-            std::fs::create_dir_all(directory.path().join("1/sled/blobs")).expect("creates");
-        }
+        unpack(format, engine, directory.path());
         let (dir, store) = open(directory.path(), engine).expect("opens");
         assert_eq!((all(&*store), store.needs_migration()), (rows(format), format == "1"), "{engine:?}");
         let sizes = store.pack_sizes().expect("is known");
         assert_eq!(sizes.stored + 16_000 < sizes.uncompressed, format == COMPRESSED, "{engine:?}");
+        assert!(dir.migrate(0).expect("migrates"));
         drop((dir, store));
-        drop(open_packed(directory.path(), engine).expect("migrates"));
         let (_dir, store) = open(directory.path(), engine).expect("opens");
         assert_eq!((all(&*store), store.needs_migration()), (rows(format), false), "{engine:?}");
         assert_eq!(verify_all(&*store, |_| {}).expect("reads").damaged, Vec::<String>::new());
@@ -127,13 +130,24 @@ fn stores_of_each_format_open_and_migrate() {
     }
 }
 
-/// The file of the engine `memory` has the raw rows that every engine gets, so it shows whether their encoding has changed.
 #[test]
-fn a_store_that_is_not_migrated_is_written_as_in_the_first_version() {
-    let directory = temporary();
-    write(directory.path(), "1", Engine::Memory);
-    let expected = std::fs::read_to_string(fixture("1", Engine::Memory)).expect("the fixture is there");
-    assert_eq!(to_text(directory.path()), expected);
+fn a_store_without_space_for_its_migration_can_be_changed_and_is_migrated_later() {
+    for engine in ENGINES {
+        let directory = temporary();
+        unpack("1", engine, directory.path());
+        let (dir, store) = open(directory.path(), engine).expect("opens");
+        assert!(!dir.migrate(u64::MAX).expect("is no error"));
+        store.commit(vec![put(b"new", "row"), (b"in two pieces".to_vec(), None)]).expect("commits");
+        drop((dir, store));
+
+        let mut expected = rows("1");
+        expected.insert(b"new".to_vec(), "row".into());
+        expected.remove(&b"in two pieces"[..]);
+        let (dir, store) = open(directory.path(), engine).expect("opens");
+        assert!(store.needs_migration() && all(&*store) == expected, "{engine:?}");
+        assert!(dir.migrate(0).expect("migrates"));
+        assert!(!store.needs_migration() && all(&*store) == expected, "{engine:?}");
+    }
 }
 
 #[test]
@@ -143,7 +157,7 @@ fn a_data_directory_names_its_engine() {
         let found = || engine_of(&world, data_dir.path());
         assert_eq!(found(), None, "it is new");
         let state = data_dir.path().join("state");
-        from_text(&std::fs::read_to_string(fixture("1", engine)).expect("reads"), &state);
+        unpack("1", engine, &state);
         assert_eq!(found(), Some(engine));
         std::fs::write(state.join("CURRENT"), "damaged").expect("writes");
         assert_eq!(found(), Some(engine), "by its files");

@@ -19,11 +19,11 @@ use std::collections::BTreeMap;
 
 use millstream_node::storage::{Batch, Verified, verify_all};
 use proptest::prelude::*;
-use support::{all, pattern, put, stores, temporary};
+use support::{ENGINES, all, open, pattern, put, temporary};
 
 #[test]
 fn rows_are_put_found_scanned_and_deleted() {
-    for (engine, open) in stores() {
+    for engine in ENGINES {
         let directory = temporary();
         let (_dir, store) = open(directory.path(), engine).expect("opens");
         assert_eq!(store.get(b"a").expect("reads"), None);
@@ -43,7 +43,7 @@ fn rows_are_put_found_scanned_and_deleted() {
 
 #[test]
 fn large_values_are_split_joined_shrunk_and_deleted() {
-    for (engine, open) in stores() {
+    for engine in ENGINES {
         let directory = temporary();
         let (dir, store) = open(directory.path(), engine).expect("opens");
         let sizes = [0, 1, 24 * 1024 - 1, 24 * 1024, 24 * 1024 + 1, 1 << 20];
@@ -76,7 +76,7 @@ proptest! {
             1..8,
         )
     ) {
-        for (engine, open) in stores() {
+        for engine in ENGINES {
             let directory = temporary();
             let mut model = BTreeMap::new();
             for batch in &batches {
@@ -106,7 +106,7 @@ proptest! {
 
 #[test]
 fn the_last_value_of_a_repeated_key_is_stored() {
-    for (engine, open) in stores() {
+    for engine in ENGINES {
         let directory = temporary();
         let (_dir, store) = open(directory.path(), engine).expect("opens");
         store.commit(vec![put(b"row", pattern(100_000, 1)), put(b"row", "small")]).expect("commits");
@@ -123,7 +123,7 @@ fn the_last_value_of_a_repeated_key_is_stored() {
 
 #[test]
 fn everything_is_verified_in_steps() {
-    for (engine, open) in stores() {
+    for engine in ENGINES {
         let directory = temporary();
         let (_dir, store) = open(directory.path(), engine).expect("opens");
         assert_eq!(verify_all(&*store, |_| {}).expect("reads"), Verified::default(), "{engine:?}: an empty store");
@@ -155,7 +155,7 @@ fn everything_is_verified_in_steps() {
 #[test]
 fn a_verifying_scan_beside_commits_finds_nothing_wrong() {
     let (noise, churn) = (support::Noise::new(), support::Churn::SMALL);
-    for (engine, open) in stores() {
+    for engine in ENGINES {
         let directory = temporary();
         let (_dir, store) = open(directory.path(), engine).expect("opens");
         std::thread::scope(|scope| {
@@ -175,7 +175,7 @@ fn a_verifying_scan_beside_commits_finds_nothing_wrong() {
 #[test]
 fn space_that_deletes_have_freed_is_used_again() {
     let (noise, churn) = (support::Noise::new(), support::Churn { blocks: 600, live: 600, ..support::Churn::SMALL });
-    for (engine, open) in stores() {
+    for engine in ENGINES {
         let directory = temporary();
         let (_dir, store) = open(directory.path(), engine).expect("opens");
         let mut written = 0;

@@ -6,7 +6,7 @@ use std::path::Path;
 use millstream_node::config::Engine;
 use millstream_node::storage::StoreError;
 
-use super::support::{Churn, Noise, Random, all, open, open_packed, pattern, put, temporary};
+use super::support::{Churn, Noise, Random, all, open, pattern, put, temporary};
 
 /// sled never syncs the files in this directory.
 fn blobs(state: &Path) -> usize {
@@ -54,7 +54,7 @@ fn segments_that_are_used_again_lose_nothing() {
     let churn = Churn { blocks: 600, live: 600, block_bytes: 20 << 10, pages: 100 };
     let (mut number, mut written) = (0, 0);
     for _ in 0..4 {
-        let (_dir, store) = open_packed(directory.path(), Engine::Sled).expect("opens");
+        let (_dir, store) = open(directory.path(), Engine::Sled).expect("opens");
         assert_eq!(churn.check(&*store, &noise), Ok(number));
         for _ in 0..15 {
             number += 1;
@@ -81,7 +81,7 @@ fn an_open_that_panics_is_an_error() {
 #[test]
 fn large_rows_are_written_once() {
     let directory = temporary();
-    let (_dir, store) = open_packed(directory.path(), Engine::Sled).expect("opens");
+    let (_dir, store) = open(directory.path(), Engine::Sled).expect("opens");
     let (value, rows) = (pattern(12_000, 0), 2_000_u32);
     for batch in 0..2 {
         store

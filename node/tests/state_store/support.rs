@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use millstream_node::config::Engine;
-use millstream_node::storage::{Batch, Migration, StateDir, StateStore, StoreError};
+use millstream_node::storage::{Batch, StateDir, StateStore, StoreError};
 use millstream_node::world::World;
 
 pub const ENGINES: [Engine; 3] = [Engine::Sled, Engine::Redb, Engine::Memory];
@@ -29,21 +29,6 @@ pub fn temporary() -> tempfile::TempDir {
 
 pub fn open(path: &Path, engine: Engine) -> Result<(StateDir, Arc<dyn StateStore>), StoreError> {
     StateDir::open(&World::real(), path, engine)
-}
-
-/// Opens a store, and migrates it to the format with packs.
-pub fn open_packed(path: &Path, engine: Engine) -> Result<(StateDir, Arc<dyn StateStore>), StoreError> {
-    let (dir, store) = open(path, engine)?;
-    while store.migrate()? != Migration::Complete {}
-    Ok((dir, store))
-}
-
-/// [`open`] or [`open_packed`].
-pub type Open = fn(&Path, Engine) -> Result<(StateDir, Arc<dyn StateStore>), StoreError>;
-
-/// Each engine with each format.
-pub fn stores() -> impl Iterator<Item = (Engine, Open)> {
-    ENGINES.into_iter().flat_map(|engine| [(engine, open as Open), (engine, open_packed as Open)])
 }
 
 /// All rows, or the first error.

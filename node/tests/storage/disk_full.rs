@@ -13,7 +13,7 @@ use parking_lot::Mutex;
 use crate::api::support::eventually;
 use crate::resp::support::{Redis, with_resp};
 use crate::support::fs::delegate_to_real_fs;
-use crate::support::{Cluster, incompressible, run};
+use crate::support::{Cluster, incompressible, run, unpack};
 use crate::wal::support::{Disk, entries, log_id, segments, small, world};
 use millstream_client::{
     Append, Client, CreateGroup, EntryId, Error, ErrorReason, GroupPosition, Range, ReadGroup, Trim,
@@ -211,24 +211,30 @@ async fn prepare(client: &Client) -> Vec<EntryId> {
     ids
 }
 
+/// Release 0.1.0 wrote the directory, so its store has no packs.
 #[test]
-fn a_migration_waits_for_free_space() {
-    let disk = Quota::new(RESERVE * 7 / 4);
-    let adjust = |config: &mut Config| (config.log.reserve_bytes, config.checkpoint.entries) = (RESERVE, 5);
-    let mut cluster = start_on(1, adjust, |_| Arc::new(disk.clone()) as Arc<dyn Fs>);
-    let client = cluster.client([1]);
-    let ids = run(prepare(&client));
-    cluster.stop(1);
+fn a_node_without_space_for_a_migration_deletes_data_and_migrates_at_a_later_start() {
+    let disk = Quota::new(RESERVE * 3 / 4);
+    let adjust = |config: &mut Config| {
+        with_resp(config);
+        (config.engine, config.log.reserve_bytes) = (Engine::Redb, RESERVE);
+    };
+    let mut cluster = Cluster::prepare_on(1, adjust, |_| Arc::new(disk.clone()));
+    unpack("data-49c8cc1/redb.tar.gz", &cluster.data_dir(1));
     cluster.boot(1).expect("it starts");
-    std::thread::sleep(NOTICED);
     assert_eq!(cluster.status(1).store_format, 1);
+    until_reply(&cluster, 1, &["XLEN orders"], ":122");
+    until_reply(&cluster, 1, &["XADD new * a b"], "-OOM");
+    until_reply(&cluster, 1, &["XTRIM orders MAXLEN 10", "XLEN orders"], ":10");
+    let applied = cluster.status(1).applied_index;
+    cluster.stop(1);
 
     disk.set_free(PLENTY);
-    cluster.eventually("a migrated store", || (cluster.status(1).store_format == 2).then_some(()));
-    cluster.kill(1);
     cluster.boot(1).expect("it starts");
-    let found = run(cluster.client([1]).range(Range::of("s"))).expect("readable").entries;
-    assert_eq!(found.iter().map(|entry| entry.id).collect::<Vec<_>>(), ids);
+    let status = cluster.status(1);
+    assert!(status.store_format == 2 && applied <= status.checkpoint_index, "{status:?}");
+    until_reply(&cluster, 1, &["XRANGE orders - + COUNT 1"], r#"[["116-0" ["number" "116"]]]"#);
+    until_reply(&cluster, 1, &["XADD new 1 a b"], r#""1-0""#);
 }
 
 #[test]
@@ -493,11 +499,7 @@ fn start_with_resp(disks: &[Quota]) -> Cluster {
         config.log.reserve_bytes = RESERVE;
         (config.checkpoint.dirty_bytes, config.checkpoint.dirty_bytes_max) = (4 * MIB, 8 * MIB);
     };
-    let cluster = start_on(disks.len() as u64, adjust, |id| Arc::new(disks[id as usize - 1].clone()) as Arc<dyn Fs>);
-    for id in cluster.running() {
-        cluster.eventually("a migrated store", || (cluster.status(id).store_format == 2).then_some(()));
-    }
-    cluster
+    start_on(disks.len() as u64, adjust, |id| Arc::new(disks[id as usize - 1].clone()) as Arc<dyn Fs>)
 }
 
 /// Repeats requests until the reply to the last one starts with `expected`.
@@ -663,11 +665,7 @@ fn a_directory_that_an_earlier_version_left_stuck_starts() {
         with_resp(config);
         config.engine = Engine::Redb;
     });
-    let fixture = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures/stuck-e84e9cd.tar.gz");
-    std::fs::create_dir(cluster.data_dir(1)).expect("created");
-    let unpacked =
-        std::process::Command::new("tar").arg("-xzf").arg(fixture).arg("-C").arg(cluster.data_dir(1)).status();
-    assert!(unpacked.expect("tar runs").success());
+    unpack("stuck-e84e9cd.tar.gz", &cluster.data_dir(1));
     cluster.boot(1).expect("the node starts");
     until_reply(&cluster, 1, &["STRLEN a"], ":8000000");
     until_reply(&cluster, 1, &["SET small 1"], "OK");

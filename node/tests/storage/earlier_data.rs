@@ -1,7 +1,6 @@
 //! Data directories, backups and archives that the releases wrote (`fixtures/write_data.py`) open with all their content.
 
 use std::path::{Path, PathBuf};
-use std::process::Command;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -16,7 +15,7 @@ use millstream_node::world::World;
 use millstream_objects::{ObjectStore, S3Options};
 
 use crate::resp::support::{Redis, request, with_resp};
-use crate::support::{Cluster, peer, run};
+use crate::support::{Cluster, image, peer, run, unpack};
 
 const HOUR_MS: u64 = 3_600_000;
 
@@ -44,11 +43,9 @@ impl Release {
         Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("tests/fixtures/data-{}", self.commit)).join(name)
     }
 
-    /// Extracts `NAME.tar.gz` into a directory that exists.
+    /// Extracts `NAME.tar.gz` into a directory.
     fn unpack(&self, name: &str, to: &Path) {
-        let status =
-            Command::new("tar").arg("-xzf").arg(self.fixture(&format!("{name}.tar.gz"))).arg("-C").arg(to).status();
-        assert!(status.expect("tar runs").success());
+        unpack(&format!("data-{}/{name}.tar.gz", self.commit), to);
     }
 }
 
@@ -171,8 +168,8 @@ fn check_content(release: &Release, mut cluster: Cluster, replies: &str) -> Clus
     assert_eq!(recorded.replies.len(), release.replies);
     recorded.set_clock(&mut cluster, 60_000);
     recorded.compare(&mut boot(&mut cluster, release.connect));
-    // The same from a migrated store, with a checkpoint that this version has added.
-    cluster.eventually("a migrated store", || (cluster.status(1).store_format == 2).then_some(()));
+    assert_eq!(cluster.status(1).store_format, 2);
+    // The same with a checkpoint that this version has added.
     cluster.stop(1);
     let report = offline::verify(&World::real(), &cluster.data_dir(1), None, &mut |_, _| ()).expect("can be checked");
     assert!(report.fine, "{report:#?}");
@@ -389,11 +386,12 @@ fn check_directory(release: &Release, name: &str, engine: Engine) {
         config.engine = engine;
     });
     let path = cluster.data_dir(1);
-    std::fs::create_dir(&path).expect("created");
     release.unpack(name, &path);
 
+    let before = image(&path);
     let report = offline::verify(&World::real(), &path, None, &mut |_, _| ()).expect("can be checked");
     assert!(report.fine, "{report:#?}");
+    assert!(image(&path) == before, "the check has changed the directory");
     let checkpoint = report.parts.iter().find(|checked| checked.part == "checkpoint").expect("the part");
     let count = |what: &str| checkpoint.counts.iter().find(|(name, _)| *name == what).expect("the count").1;
     assert!(120 < count("log index") && 10 < count("proposals behind it"), "{checkpoint:?}");

@@ -47,7 +47,6 @@ fn start(dirty_bytes_max: u64, wait: Duration, disks: &[Stalled; 3]) -> (Cluster
         (config.checkpoint.dirty_bytes, config.checkpoint.dirty_bytes_max) = (dirty_bytes_max / 4, dirty_bytes_max);
     };
     let cluster = Cluster::start_on(3, adjust, |id| Arc::new(disks[id as usize - 1].clone()));
-    cluster.eventually("migrated stores", || (1..=3).all(|id| cluster.status(id).store_format == 2).then_some(()));
     let leader = cluster.leader();
     (cluster, leader)
 }

@@ -190,7 +190,7 @@ impl Cluster {
         Self::prepare_on(nodes, adjust, |_| World::real().fs)
     }
 
-    fn prepare_on(nodes: u64, adjust: impl Fn(&mut Config), disk: impl Fn(u64) -> Arc<dyn Fs>) -> Self {
+    pub(crate) fn prepare_on(nodes: u64, adjust: impl Fn(&mut Config), disk: impl Fn(u64) -> Arc<dyn Fs>) -> Self {
         // `MILLSTREAM_LOG=debug cargo test … -- --nocapture` shows the nodes' logs.
         let filter = tracing_subscriber::EnvFilter::from_env("MILLSTREAM_LOG");
         let _ = tracing_subscriber::fmt().with_env_filter(filter).with_test_writer().try_init();
@@ -490,6 +490,14 @@ pub(crate) fn run<T>(work: impl Future<Output = T>) -> T {
 /// Removes a directory with its content.
 pub(crate) fn wipe(path: &Path) {
     std::fs::remove_dir_all(path).expect("removable");
+}
+
+/// Extracts an archive of `tests/fixtures` into a directory, which is created if it is missing.
+pub(crate) fn unpack(fixture: &str, to: &Path) {
+    std::fs::create_dir_all(to).expect("created");
+    let archive = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures").join(fixture);
+    let status = std::process::Command::new("tar").arg("-xzf").arg(archive).arg("-C").arg(to).status();
+    assert!(status.expect("tar runs").success());
 }
 
 /// The files below a directory, with their contents.

@@ -28,7 +28,7 @@ const STEP: Duration = Duration::from_millis(5);
 
 pub(crate) struct Backpressure {
     /// The limit of `dirty` and `frozen` together.
-    bytes_max: AtomicU64,
+    bytes_max: u64,
     /// Bytes of changes in the state.
     dirty: AtomicU64,
     /// Bytes that a checkpoint has taken from the state and not stored yet.
@@ -66,7 +66,7 @@ impl Drop for Suspended<'_> {
 impl Backpressure {
     pub(crate) fn new(bytes_max: u64) -> Self {
         Self {
-            bytes_max: AtomicU64::new(bytes_max),
+            bytes_max,
             dirty: AtomicU64::new(0),
             frozen: AtomicU64::new(0),
             queues: Default::default(),
@@ -80,12 +80,7 @@ impl Backpressure {
 
     /// The limit of [`Self::unstored_bytes`].
     pub(crate) fn bytes_max(&self) -> u64 {
-        self.bytes_max.load(Ordering::Acquire)
-    }
-
-    pub(crate) fn set_bytes_max(&self, bytes_max: u64) {
-        self.bytes_max.store(bytes_max, Ordering::Release);
-        self.changed.notify_waiters();
+        self.bytes_max
     }
 
     /// Records the bytes of changes in the state. Call it while the state is locked.

@@ -6,7 +6,6 @@ pub(crate) mod blocks;
 mod cache;
 pub(crate) mod garbage;
 pub(crate) mod gc;
-pub(crate) mod migrate;
 pub(crate) mod pins;
 pub(crate) mod rows;
 pub(crate) mod schedule;

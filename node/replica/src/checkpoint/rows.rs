@@ -102,7 +102,6 @@ mod tests {
     #[test]
     fn the_store_compresses_blocks_once_the_upgrade_is_finished() {
         let mut fixture = StoredState::new();
-        fixture.store().migrate().unwrap();
         let saved_by_checkpoint = |fixture: &mut StoredState| {
             fixture.append("orders", 10_000);
             fixture.write(false);

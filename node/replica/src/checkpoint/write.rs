@@ -9,7 +9,7 @@
 
 use std::io;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -45,11 +45,9 @@ const FREEZE_CHUNK: usize = 128;
 /// Bodies that leave memory under one hold of the state's lock.
 const THAW_CHUNK: usize = 128;
 
-/// The limit of changed state, and of the bodies that a commit deletes, for a sled store without packs. sled keeps all pages of
-/// such a commit in memory.
+/// The limit of changed state, and of the bodies that a commit deletes, for a sled store that a full disk has kept
+/// from being migrated. sled keeps all pages of such a commit in memory.
 const UNPACKED_SLED_LIMITS: (u64, usize) = (24 << 20, 250);
-/// Free disk space that a step of a migration may need: its packs, and two segments of sled.
-const MIGRATION_BYTES: u64 = 32 << 20;
 /// Time between two checks whether the holder of the lock waits for disk space.
 const FULL_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -60,7 +58,7 @@ pub(crate) struct Checkpoints {
     pub(crate) backpressure: Backpressure,
     /// Wakes the schedule when a checkpoint is due by the bytes of changed state.
     pub(super) due: Notify,
-    deletions_max: AtomicUsize,
+    deletions_max: usize,
     /// The log index of the last command that was written in parts.
     large_index: AtomicU64,
     pub(crate) pins: Arc<Pins>,
@@ -84,7 +82,9 @@ pub(crate) struct Checkpoints {
 
 impl Checkpoints {
     pub(crate) fn new(shared: Arc<Shared>, free_space: Arc<FreeSpace>) -> Arc<Self> {
-        let (mut bytes_max, mut deletions_max) = configured_limits(&shared);
+        let options = &shared.config.checkpoint;
+        let mut bytes_max = options.dirty_bytes_max.max(options.dirty_bytes).max(1);
+        let mut deletions_max = options.deletions_max;
         if shared.config.engine == Engine::Sled && shared.blocks.store().needs_migration() {
             bytes_max = bytes_max.min(UNPACKED_SLED_LIMITS.0);
             deletions_max = deletions_max.min(UNPACKED_SLED_LIMITS.1);
@@ -94,7 +94,7 @@ impl Checkpoints {
             free_space,
             backpressure: Backpressure::new(bytes_max),
             due: Notify::new(),
-            deletions_max: AtomicUsize::new(deletions_max),
+            deletions_max,
             large_index: AtomicU64::new(0),
             pins: Arc::default(),
             writer: Arc::default(),
@@ -139,17 +139,10 @@ impl Checkpoints {
         Duration::from_micros(self.applying_us.load(Ordering::Relaxed))
     }
 
-    /// Lifts the lower limits of a store without packs.
-    pub(super) fn use_full_limits(&self) {
-        let (bytes_max, deletions_max) = configured_limits(&self.shared);
-        self.backpressure.set_bytes_max(bytes_max);
-        self.deletions_max.store(deletions_max, Ordering::Release);
-    }
-
     /// The number of bodies that one commit may delete.
     pub(super) fn deletions_max(&self) -> usize {
         let fitting = (self.room_bytes() / BYTES_PER_DELETION).max(DELETIONS_MIN);
-        self.deletions_max.load(Ordering::Acquire).min(fitting.try_into().unwrap_or(usize::MAX))
+        self.deletions_max.min(fitting.try_into().unwrap_or(usize::MAX))
     }
 
     /// The bytes that the store can certainly write.
@@ -300,13 +293,6 @@ impl Checkpoints {
         self.shared.world.fs.free_bytes(&self.shared.data_dir.state_path()).unwrap_or(u64::MAX)
     }
 
-    /// Whether the disk has space for a step of a migration, beside the reserve.
-    pub(super) fn has_space_to_migrate(&self) -> bool {
-        let reserve_bytes = self.shared.config.log.reserve_bytes;
-        let free = self.free_bytes();
-        !self.free_space.is_short() && reserve_bytes.saturating_add(MIGRATION_BYTES.min(reserve_bytes)) <= free
-    }
-
     /// Begins to take the changes after `taken` from the state. `None`: there are none.
     fn begin(&self, machine: &mut Machine, taken: Option<LogId>) -> Option<SnapshotMeta> {
         let shared = &self.shared;
@@ -405,12 +391,6 @@ impl Checkpoints {
         tracing::debug!(index, "checkpoint written");
         Ok(())
     }
-}
-
-/// The limit of changed state, and of the bodies that a commit deletes.
-fn configured_limits(shared: &Shared) -> (u64, usize) {
-    let options = &shared.config.checkpoint;
-    (options.dirty_bytes_max.max(options.dirty_bytes).max(1), options.deletions_max)
 }
 
 /// See [`Checkpoints::dirty_bytes_due`].

@@ -406,7 +406,7 @@ mod tests {
     async fn a_copy_is_compressed_and_a_snapshot_is_not() {
         let node = SingleNode::start().await;
         let shared = node.shared();
-        node.until(|_| !shared.blocks.store().needs_migration() && node.replica.members().is_upgrade_finished()).await;
+        node.until(|_| node.replica.members().is_upgrade_finished()).await;
         node.append_fields("orders", 64, Fields::from_pairs([("n", [0; 16 << 10])]).unwrap()).await;
         assert_stored(&node).await;
         let store = shared.blocks.store();
@@ -449,7 +449,6 @@ mod tests {
         })
         .await;
         let shared = node.shared();
-        node.until(|_| !shared.blocks.store().needs_migration()).await;
         node.append("orders", 10).await;
         node.append_large("backlog", 6).await;
         assert_stored(&node).await;

@@ -67,10 +67,7 @@ async fn recover_state(
 ) -> Result<Recovered, StartError> {
     let path = data_dir.state_path();
     let reason = match open(world, &path, config, log) {
-        Ok(recovered) if recovered.state_dir.must_rebuild().is_none() => {
-            recovered.state_dir.remove_other_generations()?;
-            return Ok(recovered);
-        }
+        Ok(recovered) if recovered.state_dir.must_rebuild().is_none() => return Ok(recovered),
         Ok(incomplete) => return rebuild(world, config, data_dir, log, incomplete.state_dir, incomplete.store).await,
         Err(StartError::Store(StoreError::Corrupt { what })) => what,
         Err(error) => return Err(error),
@@ -82,7 +79,7 @@ async fn recover_state(
     rebuild(world, config, data_dir, log, state_dir, store).await
 }
 
-/// Opens and restores the existing state.
+/// Opens and restores the existing state. Changes its files only after it has found that state complete.
 fn open(world: &World, path: &Path, config: &Config, log: &LogStore) -> Result<Recovered, StartError> {
     let (state_dir, store) = StateDir::open(world, path, config.engine)?;
     let (machine, checkpoint) = restore(&*store)?;
@@ -93,7 +90,24 @@ fn open(world: &World, path: &Path, config: &Config, log: &LogStore) -> Result<R
         return Err(StoreError::Corrupt { what }.into());
     }
     check_log_end(&state_dir, log, covered)?;
+    if state_dir.must_rebuild().is_none() {
+        state_dir.remove_other_generations()?;
+        if store.needs_migration() {
+            migrate(world, config, &state_dir)?;
+        }
+    }
     Ok(Recovered { state_dir, store, machine, checkpoint })
+}
+
+/// Migrates a store of format 1. A node with a full disk starts without that, because only a running node can delete data.
+fn migrate(world: &World, config: &Config, state_dir: &StateDir) -> Result<(), StoreError> {
+    tracing::info!("migrating the state store to the format with packs");
+    if state_dir.migrate(config.log.reserve_bytes)? {
+        world.probe.mark("store_migrated");
+    } else {
+        tracing::warn!("the disk is too full to migrate the state store: free some space, and restart the node");
+    }
+    Ok(())
 }
 
 /// Checks that the log has not lost entries. No checkpoint is ahead of the durable log, so if the log ends before the

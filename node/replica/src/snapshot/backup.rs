@@ -213,10 +213,7 @@ pub async fn restore(world: &World, file: &Path, restore: &Restore) -> Result<Re
     let restoring = Restoring::begin(world, target)?.ok_or_else(not_empty)?;
     let restored = {
         let data_dir = DataDir::open(world, restoring.path(), restore.node_id)?;
-        let (state_dir, store) = StateDir::open(world, &data_dir.state_path(), restore.engine)?;
-        // This node is the only member of a new cluster. An empty store needs one step.
-        state_dir.allow_packs()?;
-        store.migrate()?;
+        let (_state_dir, store) = StateDir::open(world, &data_dir.state_path(), restore.engine)?;
         let meta = SnapshotMeta { last_log_id: Some(backup_log_id), last_membership };
         SnapshotFile::open(world, file).and_then(|rows| fill(&*store, &meta, rows)).map_err(StoreError::Io)?;
         begin_cluster(world, &data_dir, &*store, restore, None, backup_log_id.index).await?

@@ -74,7 +74,6 @@ mod tests {
     async fn a_node_warns_while_it_would_refuse_a_snapshot_of_its_data() {
         let node = SingleNode::start_with(|config| config.log.reserve_bytes = 1 << 20).await;
         let shared = node.shared();
-        node.until(|_| !shared.blocks.store().needs_migration()).await;
         node.append_large("orders", 2).await;
         assert!(shared.checkpoints.write().await.unwrap());
         for (free_mib, has_room) in [(6, true), (4, false), (6, true)] {

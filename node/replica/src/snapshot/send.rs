@@ -520,7 +520,6 @@ mod tests {
     async fn a_copy_needs_the_space_of_the_data_and_not_of_the_store() {
         let node = SingleNode::start_with(|config| config.log.reserve_bytes = 1 << 20).await;
         let shared = node.shared();
-        node.until(|_| !shared.blocks.store().needs_migration()).await;
         node.append("orders", 10).await;
         node.append_large("backlog", 3).await;
         assert!(shared.checkpoints.write().await.unwrap());

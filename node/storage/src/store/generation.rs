@@ -9,7 +9,6 @@
 //! state/broken-<generation>/      a corrupt store, kept for the operator
 //! state/broken-<n>/REPLACED       empty; present since the node has had a complete state again
 //! state/FINAL                     "<log index> <crc32c>\n"; no file has data that was deleted up to that index
-//! state/PACKED                    empty; present since all members can read a store with packs
 //! state/REBUILD                   why the current store is incomplete or corrupt (`rebuild.rs`)
 //! ```
 //! Each checksum has eight hexadecimal digits and covers the line before it, without the space.
@@ -37,7 +36,7 @@ use super::redb::RedbStore;
 use super::rows::{RawStore, RowStore};
 use super::sled::SledStore;
 use super::space_wait::{SpaceWait, Waiting};
-use super::state_store::{Batch, Migration, PackSizes, Reusable, Rows, StateStore, Verified};
+use super::state_store::{Batch, PackSizes, Reusable, Rows, StateStore, Verified};
 
 const CURRENT: &str = "CURRENT";
 /// The next pointer, until it is renamed to [`CURRENT`].
@@ -45,9 +44,10 @@ const CURRENT_NEW: &str = "CURRENT.new";
 const BATCHES: &str = "BATCHES";
 const FROM_LOG: &str = "FROM_LOG";
 const FINAL: &str = "FINAL";
-const PACKED: &str = "PACKED";
 const BROKEN: &str = "broken-";
 const REPLACED: &str = "REPLACED";
+/// Free disk space that a step of a migration may need: its packs, and two segments of sled.
+const MIGRATION_BYTES: u64 = 32 << 20;
 
 /// The directory of the state, with one current generation.
 pub struct StateDir {
@@ -241,15 +241,23 @@ impl StateDir {
         Mark::Corrupt { reason: reason.to_owned() }.write(&self.world, &self.path)
     }
 
-    /// Whether [`StateDir::allow_packs`] was called for this directory. Blocks on files.
-    pub fn allows_packs(&self) -> Result<bool, StoreError> {
-        Ok(self.world.fs.exists(&self.path.join(PACKED))?)
-    }
-
-    /// Records that this node need not return to a version without packs. From now on, each new generation begins in the current
-    /// format; existing ones need [`StateStore::migrate`]. Blocks on files.
-    pub fn allow_packs(&self) -> Result<(), StoreError> {
-        if self.allows_packs()? { Ok(()) } else { Ok(self.world.fs.write_atomically(&self.path.join(PACKED), &[])?) }
+    /// Packs the rows of a store of format 1, in durable steps of a few megabytes. The store must not be in use. Blocks on files.
+    ///
+    /// Returns false if it has stopped early, to leave `reserve_bytes` of the disk free: a node needs them to delete data. The store
+    /// is usable then too. After that or a crash, the next call continues.
+    pub fn migrate(&self, reserve_bytes: u64) -> Result<bool, StoreError> {
+        let current = Arc::clone(&self.state().current);
+        while current.needs_migration() {
+            // That engine writes a new file of the whole state beside the old one.
+            let rewritten_bytes = if self.engine == Engine::Memory { current.disk_bytes()? } else { 0 };
+            // If the free space is unknown, the write itself shows it.
+            let free_bytes = self.world.fs.free_bytes(&self.path).unwrap_or(u64::MAX);
+            if free_bytes.saturating_sub(reserve_bytes) < MIGRATION_BYTES + rewritten_bytes {
+                return Ok(false);
+            }
+            current.write(PackedStore::migrate_step)?;
+        }
+        Ok(true)
     }
 
     /// The log index of the last [`StateDir::set_final_index`]; 0 if there was none, or if its file is damaged. Blocks on files.
@@ -305,10 +313,6 @@ impl StateDir {
         }
         let generation = Arc::new(Generation::create(&self.world, directory, number, self.engine)?);
         generation.obsolete.store(true, Ordering::Release);
-        if self.allows_packs()? {
-            // An empty store needs one step.
-            generation.migrate()?;
-        }
         Ok(NextGeneration { store: Arc::clone(&generation) as _, generation })
     }
 
@@ -511,10 +515,6 @@ impl StateStore for Generation {
 
     fn needs_migration(&self) -> bool {
         self.store().is_ok_and(PackedStore::needs_migration)
-    }
-
-    fn migrate(&self) -> Result<Migration, StoreError> {
-        self.write(PackedStore::migrate)
     }
 }
 

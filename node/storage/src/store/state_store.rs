@@ -24,12 +24,8 @@ pub trait StateStore: Send + Sync + 'static {
     /// further commits fail.
     fn commit(&self, batch: Batch) -> Result<(), StoreError>;
 
-    /// Whether some rows are stored in format 1.
+    /// Whether some rows are stored in format 1. See [`StateDir::migrate`](super::StateDir::migrate).
     fn needs_migration(&self) -> bool;
-
-    /// Converts the next few megabytes of a store of format 1 to the current format, durably. The rows do not change, but
-    /// versions before feature level 5 can no longer open the store.
-    fn migrate(&self) -> Result<Migration, StoreError>;
 
     /// Bytes that the files of the store take on disk.
     fn disk_bytes(&self) -> Result<u64, StoreError>;
@@ -97,17 +93,6 @@ impl Verified {
             self.damaged.push(what);
         }
     }
-}
-
-/// The result of [`StateStore::migrate`].
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Migration {
-    /// The steps have not made up for the rows that commits have added. The next step should precede the next commit, or steady
-    /// writes would never let the migration end.
-    Behind,
-    /// Another step is needed.
-    Incomplete,
-    Complete,
 }
 
 /// Limit of [`Verified::damaged`].

@@ -28,11 +28,14 @@ pub(super) struct Manifest {
 }
 
 impl Manifest {
-    /// Reads the manifest and the index. A store without a manifest has no packed keys.
+    /// Reads the manifest and the index. A store without a manifest is new, or has format 1.
     pub(super) fn read(rows: &RowStore) -> Result<(Self, Index), StoreError> {
         let manifest = match rows.get(keys::MANIFEST)? {
             Some(row) => decode(&row)?,
-            None => Self { packed_end: keys::FIRST_PACKED.to_vec(), next_number: 0, runs: 0, obsolete: Vec::new() },
+            None => {
+                let packed_end = if rows.batches() == 0 { keys::END } else { keys::FIRST_PACKED };
+                Self { packed_end: packed_end.to_vec(), next_number: 0, runs: 0, obsolete: Vec::new() }
+            }
         };
         let runs = rows.scan(&keys::run(0), &keys::run(u64::MAX)).map(|row| decode::<Run>(&row?.1));
         let runs = runs.collect::<Result<Vec<_>, _>>()?;

@@ -12,8 +12,9 @@
 //!   obsolete ones are removed after it. The first commit after a start removes what a crash has left.
 //! - New packs with the bodies of blocks are [compressed](compression), once the store has the row [`VERSION_KEY`].
 //!
-//! A store of an earlier version has no packs. [`PackedStore::migrate`] packs its rows in steps, in the order of their keys,
-//! while it is in use. Before the first step, the store writes nothing that an earlier version could not read.
+//! A new store is packed from its first commit on. In a store of format 1, the rows are rows of the engine.
+//! [`PackedStore::migrate_step`] packs them in the order of their keys, before a node uses the store. If the disk is too full for
+//! that, commits replace the remaining rows where they are, so that the node can still delete data.
 
 mod compression;
 mod index;
@@ -28,7 +29,6 @@ mod write;
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
 
 use bytes::Bytes;
 use parking_lot::{Mutex, RwLock};
@@ -41,10 +41,7 @@ use self::read::{MergedRows, Packs, Unreadable, Value};
 use self::write::{Writer, Written};
 use super::error::StoreError;
 use super::rows::{RowStore, ScanError, last_values};
-use super::state_store::{Batch, Migration, PackSizes, Reusable, Rows, StateStore, Verified};
-
-/// A migration makes up for commits with this many steps in a row at most.
-const LAG_STEPS_MAX: usize = 32;
+use super::state_store::{Batch, PackSizes, Reusable, Rows, StateStore, Verified};
 
 pub(super) struct PackedStore {
     packs: Packs,
@@ -55,8 +52,6 @@ pub(super) struct PackedStore {
     commits: Mutex<Commits>,
     /// Set by the first commit that writes or finds the row [`VERSION_KEY`]. Locked only during a commit.
     compressor: Mutex<Option<Compressor>>,
-    /// The steps of the migration that the rows of commits have made necessary since it began. Changed only during a commit.
-    lag_steps: AtomicUsize,
 }
 
 /// The content of the store after one commit.
@@ -97,9 +92,9 @@ impl PackedStore {
     pub(super) fn open(rows: RowStore) -> Result<Self, StoreError> {
         let (manifest, index) = Manifest::read(&rows)?;
         let version = RwLock::new(Arc::new(Version { manifest, index }));
-        let (commits, lag_steps) = (Mutex::new(Commits::None), AtomicUsize::new(0));
+        let commits = Mutex::new(Commits::None);
         let compressor = Mutex::new(None);
-        Ok(Self { packs: Packs::new(rows), sizes: Sizes::DEFAULT, version, commits, compressor, lag_steps })
+        Ok(Self { packs: Packs::new(rows), sizes: Sizes::DEFAULT, version, commits, compressor })
     }
 
     /// The number of the last commit.
@@ -117,9 +112,8 @@ impl PackedStore {
         loop {
             let result = read(&version);
             let current = self.version();
-            // A removed pack causes an error, but a row that was migrated meanwhile just seems not to exist.
-            let has_migrated = current.manifest.packed_end != version.manifest.packed_end;
-            if Arc::ptr_eq(&current, &version) || !(has_migrated || has_failed(&result)) {
+            // A commit may have removed a pack of that version, which causes an error.
+            if Arc::ptr_eq(&current, &version) || !has_failed(&result) {
                 return result;
             }
             version = current;
@@ -184,15 +178,22 @@ impl PackedStore {
         step
     }
 
-    /// Notes the rows of a commit that the migration has not reached yet.
-    fn note_lag(&self, unpacked: &Batch) {
-        let values =
-            || unpacked.iter().filter(|(key, _)| *keys::FIRST_PACKED <= **key).filter_map(|(_, it)| it.as_ref());
-        let bytes: usize = values().map(Bytes::len).sum();
-        let steps = bytes.div_ceil(self.sizes.write_bytes) + values().count() / self.sizes.step_rows;
-        // Twice, so that the migration gains as much as the commit has added.
-        let lag = self.lag_steps.load(Ordering::Relaxed) + 2 * steps;
-        self.lag_steps.store(lag.min(LAG_STEPS_MAX), Ordering::Relaxed);
+    /// Packs the next few megabytes of a store of format 1, durably. Nothing may read the store meanwhile: a reader would miss the
+    /// rows that move.
+    pub(super) fn migrate_step(&self) -> Result<(), StoreError> {
+        self.exclusively(|old, commits| {
+            let mut rows = Batch::new();
+            let mut bytes = 0;
+            let mut end = old.manifest.packed_end.clone();
+            while *end < *keys::END && bytes < self.sizes.write_bytes && rows.len() < self.sizes.step_rows {
+                let step = self.step(&end, keys::END, self.sizes.scan_bytes);
+                step.error.map_or(Ok(()), Err)?;
+                rows.extend(step.rows.into_iter().map(|(key, value)| (key, Some(value))));
+                bytes += step.bytes;
+                end = step.next;
+            }
+            self.write((old, commits), |writer| writer.write(rows), Batch::new(), end)
+        })
     }
 
     /// Runs one commit at a time, and none after one has failed.
@@ -279,50 +280,17 @@ impl StateStore for PackedStore {
             }
         }
         self.exclusively(|old, commits| {
-            if old.manifest.packed_end == keys::FIRST_PACKED {
-                return self.packs.rows.commit(batch);
-            }
             let mut packed = last_values(batch);
             if packed.iter().any(|(key, value)| key == VERSION_KEY && value.is_some()) {
                 self.compressor.lock().get_or_insert_default();
             }
             let unpacked = packed.extract_if(.., |(key, _)| !old.manifest.is_packed(key)).collect();
-            self.note_lag(&unpacked);
             self.write((old, commits), |writer| writer.write(packed), unpacked, old.manifest.packed_end.clone())
         })
     }
 
     fn needs_migration(&self) -> bool {
         self.version().manifest.packed_end != keys::END
-    }
-
-    fn migrate(&self) -> Result<Migration, StoreError> {
-        if !self.needs_migration() {
-            return Ok(Migration::Complete);
-        }
-        self.exclusively(|old, commits| {
-            let mut rows = Batch::new();
-            let mut bytes = 0;
-            let mut end = old.manifest.packed_end.clone();
-            while *end < *keys::END && bytes < self.sizes.write_bytes && rows.len() < self.sizes.step_rows {
-                let step = self.step(&end, keys::END, self.sizes.scan_bytes);
-                step.error.map_or(Ok(()), Err)?;
-                rows.extend(step.rows.into_iter().map(|(key, value)| (key, Some(value))));
-                bytes += step.bytes;
-                end = step.next;
-            }
-            let lag = self.lag_steps.load(Ordering::Relaxed);
-            self.lag_steps.store(lag.saturating_sub(1), Ordering::Relaxed);
-            let migration = match lag {
-                _ if end == keys::END => Migration::Complete,
-                0 => Migration::Incomplete,
-                _ => Migration::Behind,
-            };
-            // The commits before the first step have not removed the packs of an earlier attempt.
-            let commits = if old.manifest.packed_end == keys::FIRST_PACKED { Commits::None } else { commits };
-            self.write((old, commits), |writer| writer.write(rows), Batch::new(), end)?;
-            Ok(migration)
-        })
     }
 
     fn disk_bytes(&self) -> Result<u64, StoreError> {
@@ -340,7 +308,7 @@ impl StateStore for PackedStore {
 
     fn reclaim(&self, spare_bytes: u64) -> Result<bool, StoreError> {
         self.exclusively(|old, commits| {
-            if commits == Commits::None && old.manifest.packed_end != keys::FIRST_PACKED {
+            if commits == Commits::None {
                 self.packs.rows.remove(old.manifest.leftover_rows())?;
             }
             let Some(position) = old.index.most_deleted(self.sizes) else { return self.packs.rows.reclaim() };

@@ -67,10 +67,12 @@ impl Engine {
         PackedStore { sizes, ..PackedStore::open(RowStore::open(Box::new(self.clone())).unwrap()).unwrap() }
     }
 
-    fn open_packed(&self, sizes: Sizes) -> PackedStore {
-        let store = self.open(sizes);
-        while store.migrate().unwrap() != Migration::Complete {}
-        store
+    /// An engine with these rows in format 1.
+    fn without_packs(rows: &Model) -> Self {
+        let engine = Self::default();
+        let batch = rows.iter().map(|(key, value)| (key.clone(), Some(value.clone()))).collect();
+        RowStore::open(Box::new(engine.clone())).unwrap().commit(batch).unwrap();
+        engine
     }
 }
 
@@ -183,9 +185,11 @@ proptest! {
 
     #[test]
     fn a_crash_keeps_a_whole_commit_or_nothing_of_it(
+        earlier_rows in prop::option::of(prop::collection::vec((0..200_u32, 0..80_usize), 0..100)),
         actions in prop::collection::vec((action(), prop::option::weighted(0.3, any::<prop::sample::Index>())), 1..70),
     ) {
-        let (mut engine, mut model) = (Engine::default(), Model::new());
+        let mut model: Model = earlier_rows.iter().flatten().map(|(n, length)| (key(*n), value(*length, 0xff))).collect();
+        let mut engine = if earlier_rows.is_some() { Engine::without_packs(&model) } else { Engine::default() };
         let mut store = engine.open(SMALL);
         for (seed, (action, crash)) in actions.into_iter().enumerate() {
             let (before, changes) = (model.clone(), engine.changes());
@@ -202,7 +206,7 @@ proptest! {
                 };
             }
             if matches!(action, Action::Migrate) {
-                store.migrate().unwrap();
+                store.migrate_step().unwrap();
             } else if matches!(action, Action::Reclaim) {
                 while store.reclaim(0).unwrap() {}
             } else {
@@ -224,7 +228,9 @@ proptest! {
             let scanned: Model = store.scan(&start, &end).map(Result::unwrap).collect();
             prop_assert!(scanned.iter().eq(model.iter().filter(|(key, _)| (&start..&end).contains(key))));
         }
-        while store.migrate().unwrap() != Migration::Complete {}
+        while store.needs_migration() {
+            store.migrate_step().unwrap();
+        }
         store.commit(Batch::new()).unwrap();
         check_nothing_is_left_over(&store);
         let verified = verify_all(&store, |_| {}).unwrap();
@@ -236,7 +242,7 @@ proptest! {
 #[test]
 fn the_engine_gets_far_fewer_rows_than_there_are_changed_streams() {
     let engine = Engine::default();
-    let store = engine.open_packed(Sizes::DEFAULT);
+    let store = engine.open(Sizes::DEFAULT);
     let (streams, checkpoints) = (2_000_u32, 30_u32);
     for checkpoint in 0..checkpoints {
         // A head, an index row, and a new part of a body for each stream.
@@ -256,7 +262,7 @@ fn the_engine_gets_far_fewer_rows_than_there_are_changed_streams() {
 #[test]
 fn large_values_are_written_once_and_their_space_is_freed() {
     let engine = Engine::default();
-    let store = engine.open_packed(Sizes { partition_packs: 64, ..Sizes::DEFAULT });
+    let store = engine.open(Sizes { partition_packs: 64, ..Sizes::DEFAULT });
     let body = |n: u32| [&[1, 240][..], &n.to_be_bytes()].concat();
     for commit in 0..100 {
         store.commit((0..10).map(|n| (body(10 * commit + n), Some(value(12_000, 1)))).collect()).unwrap();
@@ -272,19 +278,7 @@ fn large_values_are_written_once_and_their_space_is_freed() {
 }
 
 #[test]
-fn a_migration_ends_although_each_commit_appends_more_than_a_step() {
-    let store = Engine::default().open(SMALL);
-    let body = |n: u32| [&[1, 240][..], &n.to_be_bytes()].concat();
-    let is_complete = (0..10).any(|commit| {
-        store.commit((0..20).map(|n| (body(20 * commit + n), Some(value(50, 1)))).collect()).unwrap();
-        let mut steps = std::iter::repeat_with(|| store.migrate().unwrap());
-        steps.find(|migration| *migration != Migration::Behind) == Some(Migration::Complete)
-    });
-    assert!(is_complete);
-}
-
-#[test]
-fn readers_see_each_row_while_it_is_migrated_and_merged() {
+fn readers_see_each_row_while_it_is_merged() {
     let store = Engine::default().open(SMALL);
     let constant: Model = (0..150).map(|n| (key(2 * n), value(n as usize % 50, 1))).collect();
     store.commit(constant.iter().map(|(key, value)| (key.clone(), Some(value.clone()))).collect()).unwrap();
@@ -299,18 +293,16 @@ fn readers_see_each_row_while_it_is_migrated_and_merged() {
             }
         });
         for round in 0..150 {
-            store.migrate().unwrap();
             store.commit((0..20).map(|n| (key((round + n * 7) % 150 * 2 + 1), Some(value(9, 2)))).collect()).unwrap();
         }
         is_done.store(true, Ordering::Release);
     });
-    assert!(!store.needs_migration());
 }
 
 #[test]
 fn a_missing_pack_or_run_is_damage() {
     let engine = Engine::default();
-    let store = engine.open_packed(SMALL);
+    let store = engine.open(SMALL);
     store.commit((1..9).map(|n| (key(n), Some(value(20, 1)))).collect()).unwrap();
     let run = store.version().index.runs().next().unwrap().clone();
     let pack = &run.packs[1];
@@ -327,18 +319,17 @@ fn a_missing_pack_or_run_is_damage() {
 
 #[test]
 fn a_damaged_row_stops_the_migration_and_no_row_is_removed() {
-    let engine = Engine::default();
-    engine.open(SMALL).commit((1..9).map(|n| (key(n), Some(value(20, 1)))).collect()).unwrap();
+    let engine = Engine::without_packs(&(1..9).map(|n| (key(n), value(20, 1))).collect());
     let (damaged, _) = engine.recorded().map.iter().nth(3).map(|(key, value)| (key.clone(), value.clone())).unwrap();
     engine.change(vec![(damaged, Some(value(32, 0xa5)))]);
     let before = engine.recorded().map.clone();
-    assert!(matches!(engine.open(SMALL).migrate(), Err(StoreError::Corrupt { .. })));
+    assert!(matches!(engine.open(SMALL).migrate_step(), Err(StoreError::Corrupt { .. })));
     assert_eq!(engine.recorded().map, before);
 }
 
 #[test]
 fn reserved_keys_are_refused_and_change_nothing() {
-    let store = Engine::default().open_packed(SMALL);
+    let store = Engine::default().open(SMALL);
     for key in [keys::MANIFEST.to_vec(), keys::END.to_vec(), vec![2; 9_000]] {
         assert!(store.commit(vec![(vec![2], Some(value(1, 1))), (key.clone(), Some(value(1, 1)))]).is_err());
         assert_eq!(store.get(&key).unwrap(), None);
@@ -349,7 +340,7 @@ fn reserved_keys_are_refused_and_change_nothing() {
 
 #[test]
 fn reclaiming_frees_rows_that_are_too_few_for_a_merge() {
-    let store = Engine::default().open_packed(Sizes::DEFAULT);
+    let store = Engine::default().open(Sizes::DEFAULT);
     store.commit((0..100).map(|n| (vec![1, 3, n], Some(value(10_000, 0)))).collect()).unwrap();
     store.commit((0..100).step_by(10).map(|n| (vec![1, 3, n], None)).collect()).unwrap();
     assert!(1_000_000 < store.packed_bytes(keys::END).unwrap());
@@ -363,7 +354,7 @@ fn only_new_bodies_are_compressed_and_only_after_the_upgrade() {
     let engine = Engine::default();
     let row = |kind: u8, n: u8| (vec![1, kind, n], Some(value(12_000, 1)));
     let compressed = |store: &PackedStore| compressed_packs(store).iter().map(|pack| pack.first[2]).collect::<Vec<_>>();
-    let store = engine.open_packed(Sizes::DEFAULT);
+    let store = engine.open(Sizes::DEFAULT);
     store.commit(vec![row(3, 0), row(240, 1)]).unwrap();
     assert_eq!(compressed(&store), [0_u8; 0]);
     store.commit(vec![row(3, 2), version_row(), row(240, 3)]).unwrap();
@@ -383,7 +374,7 @@ fn only_new_bodies_are_compressed_and_only_after_the_upgrade() {
 #[test]
 fn small_bodies_are_compressed_together_also_after_merges() {
     let engine = Engine::default();
-    let store = engine.open_packed(Sizes::DEFAULT);
+    let store = engine.open(Sizes::DEFAULT);
     store.commit(vec![version_row()]).unwrap();
     let key = |stream: u8, part: u8| vec![1, 240, stream, part];
     for part in 0..20 {
@@ -398,7 +389,7 @@ fn small_bodies_are_compressed_together_also_after_merges() {
 
 #[test]
 fn a_compressed_pack_that_is_malformed_is_damage() {
-    let store = Engine::default().open_packed(Sizes::DEFAULT);
+    let store = Engine::default().open(Sizes::DEFAULT);
     store.commit(vec![version_row(), (vec![1, 240], Some(value(12_000, 1)))]).unwrap();
     let pack = compressed_packs(&store).remove(0);
     // The checksum of the row is correct.
