@@ -19,7 +19,6 @@ pub use data_dir::{DataDir, DataDirError, Identity, Inspected, Restoring, check_
 pub use scratch::Scratch;
 pub use snapshot_file::{SnapshotFile, SnapshotWriter};
 pub use store::{
-    Batch, NextGeneration, PackSizes, Rebuild, Reusable, Rows, StateDir, StateStore, StoreError, VERSION_KEY, Verified,
-    verify_all,
+    Batch, NextGeneration, PackSizes, Rebuild, Reusable, Rows, StateDir, StateStore, StoreError, Verified, verify_all,
 };
 pub use wal::{LogCounts, LogStore, ScrubCursor, Scrubbed, Wal, WalError, WalOptions};

@@ -270,7 +270,8 @@ fn a_store_that_has_lost_batches_does_not_open() {
     let directory = temporary();
     let (dir, store) = open(directory.path(), Engine::Sled).expect("opens");
     for round in 0..20_u8 {
-        let rows = (0..20_u8).map(|row| put(&[row], pattern(3000, (round ^ row) as usize))).collect();
+        // These keys are not packed, so the file ends with the last batch, and not with the removal of packs.
+        let rows = (0..20_u8).map(|row| put(&[0, row], pattern(3000, (round ^ row) as usize))).collect();
         store.commit(rows).expect("commits");
     }
     drop((dir, store));

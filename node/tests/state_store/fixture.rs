@@ -11,10 +11,10 @@ use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
 use millstream_node::config::Engine;
-use millstream_node::storage::{VERSION_KEY, engine_of, verify_all};
+use millstream_node::storage::{engine_of, verify_all};
 use millstream_node::world::World;
 
-use super::support::{ENGINES, all, files, name_of, open, pattern, put, temporary};
+use super::support::{ENGINES, all, files, name_of, open, put, temporary};
 
 const CHUNK: usize = 32;
 const COMPRESSED: &str = "2-compressed";
@@ -22,6 +22,11 @@ const COMPRESSED: &str = "2-compressed";
 fn fixture(format: &str, engine: Engine) -> PathBuf {
     let name = format!("tests/fixtures/store-{format}/{}.txt", name_of(engine));
     Path::new(env!("CARGO_MANIFEST_DIR")).join(name)
+}
+
+/// A value in which each byte depends on its position.
+fn pattern(length: usize, seed: usize) -> Bytes {
+    (0..length).map(|at| (at / 251 + at + seed) as u8).collect()
 }
 
 /// The rows in the fixtures.
@@ -32,7 +37,7 @@ fn rows(format: &str) -> BTreeMap<Vec<u8>, Bytes> {
     rows.insert(vec![0, 1], "what a checkpoint covers".into());
     rows.insert(b"in two pieces".to_vec(), pattern(25_000, 7));
     if format == COMPRESSED {
-        rows.insert(VERSION_KEY.to_vec(), "finished".into());
+        rows.insert(vec![1, 34], "finished".into());
         // A pack of one body, and one of several.
         rows.insert(vec![1, 0xf0, 0], "a large body ".repeat(1_000).into());
         rows.extend((1..9).map(|row| (vec![1, 0xf0, row], "a small body ".repeat(40).into())));

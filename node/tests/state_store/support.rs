@@ -44,9 +44,10 @@ pub fn put(key: &[u8], value: impl Into<Bytes>) -> (Vec<u8>, Option<Bytes>) {
     (key.to_vec(), Some(value.into()))
 }
 
-/// A value in which each byte depends on its position.
+/// A value that depends on the seed, and takes its full size in a store because it cannot be compressed.
 pub fn pattern(length: usize, seed: usize) -> Bytes {
-    (0..length).map(|at| (at / 251 + at + seed) as u8).collect()
+    let mut random = Random(seed as u64);
+    std::iter::repeat_with(|| random.next().to_le_bytes()).flatten().take(length).collect()
 }
 
 /// The file with most of an engine's rows, in the first generation.

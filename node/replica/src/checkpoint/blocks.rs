@@ -6,7 +6,7 @@ use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
 use millstream_node_config::BLOCK_CACHE_BYTES_MIN;
-use millstream_node_storage::{StateStore, StoreError, VERSION_KEY};
+use millstream_node_storage::{StateStore, StoreError};
 use millstream_streams::rows::NamedBody;
 use millstream_streams::{Block, BlockError, BlockKey, Blocks, FieldNames, FrozenBody, Outline, RowKey};
 use parking_lot::{Mutex, MutexGuard, RwLock};
@@ -148,21 +148,15 @@ pub(crate) fn read_body(store: &dyn StateStore, key: BlockKey, entries: u32) -> 
     walk_body(store, key, entries, |_, _, _, _| Ok(()))
 }
 
-/// Returns true if the copies of this store have [blanks](Block::with_blanks). Versions before 0.7.0 could return one to a reader.
-pub(crate) fn copies_blanks(store: &dyn StateStore) -> Result<bool, StoreError> {
-    Ok(store.get(VERSION_KEY)?.is_some())
-}
-
-/// Verifies a body, and passes the key and the value of each of its rows to `each`. With `blanks`, the deleted entries lose their
-/// fields. An error of `each` ends the copy.
+/// Verifies a body, and passes the key and the value of each of its rows to `each`. Deleted entries become
+/// [blanks](Block::with_blanks). An error of `each` ends the copy.
 pub(crate) fn copy_body(
     store: &dyn StateStore,
     NamedBody { key, entries, deleted }: NamedBody,
-    blanks: bool,
     mut each: impl FnMut(&[u8], &Bytes) -> io::Result<()>,
 ) -> Result<(), StoreError> {
     let copy_row = |stored_key: &[u8], row: &Bytes, position: u32, part: &Block| match deleted.checked_shr(position) {
-        Some(marks @ 1..) if blanks => each(stored_key, &part.with_blanks(marks).encode()),
+        Some(marks @ 1..) => each(stored_key, &part.with_blanks(marks).encode()),
         _ => each(stored_key, row),
     };
     walk_body(store, key, entries, copy_row)?.map(drop).ok_or_else(|| missing_body(key))

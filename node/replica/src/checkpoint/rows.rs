@@ -90,27 +90,3 @@ pub fn engine_in_coverage(row: &[u8]) -> Result<Option<Engine>, String> {
     let origin = wire::decode_snapshot_origin(membership).map_err(|error| error.to_string())?;
     Ok([Engine::Sled, Engine::Redb, Engine::Memory].into_iter().find(|engine| engine_number(*engine) == origin.engine))
 }
-
-#[cfg(test)]
-#[allow(clippy::unwrap_used, reason = "in a test a panic is a failure")]
-mod tests {
-    use millstream_streams::FinishUpgrade;
-    use millstream_streams::levels::Version;
-
-    use crate::testing::StoredState;
-
-    #[test]
-    fn the_store_compresses_blocks_once_the_upgrade_is_finished() {
-        let mut fixture = StoredState::new();
-        let saved_by_checkpoint = |fixture: &mut StoredState| {
-            fixture.append("orders", 10_000);
-            fixture.write(false);
-            let sizes = fixture.store().pack_sizes().unwrap();
-            sizes.uncompressed - sizes.stored
-        };
-        assert_eq!(saved_by_checkpoint(&mut fixture), 0);
-        fixture.run(FinishUpgrade { version: Version::V0_7 });
-        assert!(50_000 < saved_by_checkpoint(&mut fixture));
-        assert_eq!(fixture.restored(), fixture.state.all_rows(&fixture.blocks).unwrap());
-    }
-}

@@ -413,7 +413,6 @@ mod tests {
         assert!(MIB < data_bytes(shared, &*store).unwrap());
         assert!(copied_bytes(shared, &*store).unwrap() < MIB / 16);
 
-        // The first step ends long before the row with the version.
         let next = shared.state_dir.create_next().unwrap();
         let mut successor = Successor::new(store, next.store.clone()).unwrap().unwrap();
         while successor.step(MIB / 4).unwrap() != Progress::Complete {}

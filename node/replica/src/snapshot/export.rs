@@ -30,8 +30,6 @@ pub struct Export {
     store: Arc<dyn StateStore>,
     index: SnapshotFile,
     bodies: std::vec::IntoIter<NamedBody>,
-    /// See [`blocks::copies_blanks`].
-    blanks: bool,
     _spool: Spool,
     _held: HeldBodies,
 }
@@ -56,7 +54,6 @@ impl Export {
             Ok(Self {
                 point,
                 shared: data.clone(),
-                blanks: blocks::copies_blanks(&*store)?,
                 store,
                 index,
                 bodies: bodies.into_iter(),
@@ -84,7 +81,7 @@ impl Export {
             if let Some((key, value)) = self.index.next().transpose()? {
                 push(&key, &value)?;
             } else if let Some(body) = self.bodies.next() {
-                blocks::copy_body(&*self.store, body, self.blanks, |key, value| push(key, value))?;
+                blocks::copy_body(&*self.store, body, |key, value| push(key, value))?;
             } else {
                 return Ok((content, true));
             }

@@ -429,9 +429,8 @@ fn copy_bodies(
     bodies: Vec<NamedBody>,
     copied: &AtomicU64,
 ) -> Result<u64, StoreError> {
-    let blanks = blocks::copies_blanks(store)?;
     for body in bodies {
-        blocks::copy_body(store, body, blanks, |key, value| {
+        blocks::copy_body(store, body, |key, value| {
             copied.fetch_add((key.len() + value.len()) as u64, Ordering::Relaxed);
             writer.row(key, value)
         })?;

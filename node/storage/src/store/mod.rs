@@ -33,6 +33,5 @@ mod state_store;
 
 pub use self::error::StoreError;
 pub use self::generation::{NextGeneration, StateDir};
-pub use self::packed::VERSION_KEY;
 pub use self::rebuild::Rebuild;
 pub use self::state_store::{Batch, DAMAGED_MAX, PackSizes, Reusable, Rows, StateStore, Verified, verify_all};

@@ -7,9 +7,6 @@
 //! ```
 //! Versions without packs take `01 ef` for a kind of row that a newer version wrote, and refuse to start. They get that far only
 //! if they find their checkpoint under a key that begins with `00`, so such keys are never packed.
-//!
-//! Versions without compression refuse a store that has [`VERSION_KEY`]. They find that row while they read the rows before
-//! [`FIRST_COMPRESSED`], so packs with such rows are never compressed.
 
 /// Packing begins at this key.
 pub(super) const FIRST_PACKED: &[u8] = &[0x01];
@@ -17,10 +14,7 @@ pub(super) const FIRST_PACKED: &[u8] = &[0x01];
 pub(super) const RESERVED: &[u8] = &[0x01, 0xef];
 /// The first key after the reserved ones.
 pub(super) const RESERVED_END: &[u8] = &[0x01, 0xf0];
-/// The key of the row that says that an upgrade to version 0.7.0 or later is finished. The store compresses packs from the commit
-/// with this row on.
-pub const VERSION_KEY: &[u8] = &[0x01, 34];
-/// Only packs that begin at this key or later are compressed: those with the bodies of blocks.
+/// Only packs that begin at this key or later are compressed: those with the bodies of blocks. A start reads all others.
 pub(super) const FIRST_COMPRESSED: &[u8] = &[0x01, 0xf0];
 /// Greater than all keys that the store accepts.
 pub(super) const END: &[u8] = &[0xff; 9];

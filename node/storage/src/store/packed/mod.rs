@@ -10,7 +10,7 @@
 //!   written once ([`write`]).
 //! - Only the descriptions of the runs and the [`manifest`] are written atomically. New packs are written before that, and
 //!   obsolete ones are removed after it. The first commit after a start removes what a crash has left.
-//! - New packs with the bodies of blocks are [compressed](compression), once the store has the row [`VERSION_KEY`].
+//! - New packs with the bodies of blocks are [compressed](compression).
 //!
 //! A new store is packed from its first commit on. In a store of format 1, the rows are rows of the engine.
 //! [`PackedStore::migrate_step`] packs them in the order of their keys, before a node uses the store. If the disk is too full for
@@ -35,7 +35,6 @@ use parking_lot::{Mutex, RwLock};
 
 use self::compression::Compressor;
 use self::index::{Index, Sizes};
-pub use self::keys::VERSION_KEY;
 use self::manifest::Manifest;
 use self::read::{MergedRows, Packs, Unreadable, Value};
 use self::write::{Writer, Written};
@@ -50,8 +49,8 @@ pub(super) struct PackedStore {
     version: RwLock<Arc<Version>>,
     /// Held during a commit.
     commits: Mutex<Commits>,
-    /// Set by the first commit that writes or finds the row [`VERSION_KEY`]. Locked only during a commit.
-    compressor: Mutex<Option<Compressor>>,
+    /// Locked only during a commit.
+    compressor: Mutex<Compressor>,
 }
 
 /// The content of the store after one commit.
@@ -93,8 +92,7 @@ impl PackedStore {
         let (manifest, index) = Manifest::read(&rows)?;
         let version = RwLock::new(Arc::new(Version { manifest, index }));
         let commits = Mutex::new(Commits::None);
-        let compressor = Mutex::new(None);
-        Ok(Self { packs: Packs::new(rows), sizes: Sizes::DEFAULT, version, commits, compressor })
+        Ok(Self { packs: Packs::new(rows), sizes: Sizes::DEFAULT, version, commits, compressor: Mutex::default() })
     }
 
     /// The number of the last commit.
@@ -221,11 +219,7 @@ impl PackedStore {
             rows.remove(old.manifest.leftover_rows())?;
         }
         let mut compressor = self.compressor.lock();
-        if compressor.is_none() && self.get(VERSION_KEY)?.is_some() {
-            *compressor = Some(Compressor::default());
-        }
-        let writer =
-            Writer::new(&self.packs, self.sizes, compressor.as_mut(), old.index.clone(), old.manifest.next_number);
+        let writer = Writer::new(&self.packs, self.sizes, &mut compressor, old.index.clone(), old.manifest.next_number);
         let Written { index, next_number, obsolete } = pack(writer)?;
 
         let mut runs: BTreeMap<_, _> = index.runs().map(|run| (run.number, run)).collect();
@@ -281,9 +275,6 @@ impl StateStore for PackedStore {
         }
         self.exclusively(|old, commits| {
             let mut packed = last_values(batch);
-            if packed.iter().any(|(key, value)| key == VERSION_KEY && value.is_some()) {
-                self.compressor.lock().get_or_insert_default();
-            }
             let unpacked = packed.extract_if(.., |(key, _)| !old.manifest.is_packed(key)).collect();
             self.write((old, commits), |writer| writer.write(packed), unpacked, old.manifest.packed_end.clone())
         })

@@ -139,10 +139,6 @@ fn rows(store: &PackedStore) -> Model {
     store.scan(&[], keys::END).collect::<Result<_, _>>().unwrap()
 }
 
-fn version_row() -> (Vec<u8>, Option<Bytes>) {
-    (VERSION_KEY.to_vec(), Some(value(1, 0)))
-}
-
 fn compressed_packs(store: &PackedStore) -> Vec<pack::PackRef> {
     let version = store.version();
     version.index.runs().flat_map(|run| &run.packs).filter(|pack| pack.compressed_bytes.is_some()).cloned().collect()
@@ -166,7 +162,6 @@ enum Action {
     DeleteRange(u32, u32),
     Migrate,
     Reclaim,
-    FinishUpgrade,
 }
 
 fn action() -> impl Strategy<Value = Action> {
@@ -176,7 +171,6 @@ fn action() -> impl Strategy<Value = Action> {
         1 => (0..200_u32, 0..200_u32).prop_map(|(start, count)| Action::DeleteRange(start, count)),
         4 => Just(Action::Migrate),
         2 => Just(Action::Reclaim),
-        1 => Just(Action::FinishUpgrade),
     ]
 }
 
@@ -197,7 +191,6 @@ proptest! {
                 Action::Commit(rows) => rows.iter().map(|(n, length)| (key(*n), length.map(|l| value(l, seed)))).collect(),
                 Action::DeleteRange(start, count) => (*start..start + count).map(|n| (key(n), None)).collect(),
                 Action::Migrate | Action::Reclaim => Batch::new(),
-                Action::FinishUpgrade => vec![version_row()],
             };
             for (key, value) in batch.clone() {
                 match value {
@@ -220,7 +213,6 @@ proptest! {
                 prop_assert!(found == model || found == before);
                 model = found;
             }
-            prop_assert!(compressed_packs(&store).is_empty() || model.contains_key(VERSION_KEY));
             for key in (0..200).step_by(3).map(key) {
                 prop_assert_eq!(store.get(&key).unwrap(), model.get(&key).cloned());
             }
@@ -263,7 +255,8 @@ fn the_engine_gets_far_fewer_rows_than_there_are_changed_streams() {
 fn large_values_are_written_once_and_their_space_is_freed() {
     let engine = Engine::default();
     let store = engine.open(Sizes { partition_packs: 64, ..Sizes::DEFAULT });
-    let body = |n: u32| [&[1, 240][..], &n.to_be_bytes()].concat();
+    // Rows of this kind are not compressed.
+    let body = |n: u32| [&[1, 23][..], &n.to_be_bytes()].concat();
     for commit in 0..100 {
         store.commit((0..10).map(|n| (body(10 * commit + n), Some(value(12_000, 1)))).collect()).unwrap();
     }
@@ -350,14 +343,12 @@ fn reclaiming_frees_rows_that_are_too_few_for_a_merge() {
 }
 
 #[test]
-fn only_new_bodies_are_compressed_and_only_after_the_upgrade() {
+fn only_bodies_are_compressed() {
     let engine = Engine::default();
     let row = |kind: u8, n: u8| (vec![1, kind, n], Some(value(12_000, 1)));
     let compressed = |store: &PackedStore| compressed_packs(store).iter().map(|pack| pack.first[2]).collect::<Vec<_>>();
     let store = engine.open(Sizes::DEFAULT);
-    store.commit(vec![row(3, 0), row(240, 1)]).unwrap();
-    assert_eq!(compressed(&store), [0_u8; 0]);
-    store.commit(vec![row(3, 2), version_row(), row(240, 3)]).unwrap();
+    store.commit(vec![row(3, 2), row(240, 3)]).unwrap();
     assert_eq!(compressed(&store), [3]);
 
     let store = engine.open(Sizes::DEFAULT);
@@ -367,15 +358,14 @@ fn only_new_bodies_are_compressed_and_only_after_the_upgrade() {
     assert_eq!(store.get(&[1, 240, 3]).unwrap(), Some(value(12_000, 1)));
     assert_eq!(store.get(&[1, 240, 5]).unwrap(), Some(random));
     let PackSizes { uncompressed, stored } = store.pack_sizes().unwrap();
-    assert_eq!((uncompressed, store.packed_bytes(keys::END).unwrap()), (72_001, 72_001));
-    assert!((48_001..48_200).contains(&stored), "{stored}");
+    assert_eq!((uncompressed, store.packed_bytes(keys::END).unwrap()), (48_000, 48_000));
+    assert!((24_000..24_200).contains(&stored), "{stored}");
 }
 
 #[test]
 fn small_bodies_are_compressed_together_also_after_merges() {
     let engine = Engine::default();
     let store = engine.open(Sizes::DEFAULT);
-    store.commit(vec![version_row()]).unwrap();
     let key = |stream: u8, part: u8| vec![1, 240, stream, part];
     for part in 0..20 {
         store.commit((0..200).map(|stream| (key(stream, part), Some(value(500, stream.into())))).collect()).unwrap();
@@ -384,13 +374,13 @@ fn small_bodies_are_compressed_together_also_after_merges() {
     store.commit((0..200).map(|stream| (key(stream, 0), None)).collect()).unwrap();
     while store.reclaim(u64::MAX).unwrap() {}
     assert!(store.disk_bytes().unwrap() < 200_000, "the rows have 1,900,000 bytes");
-    assert_eq!((rows(&store).len(), store.get(&key(7, 9)).unwrap()), (1 + 19 * 200, Some(value(500, 7))));
+    assert_eq!((rows(&store).len(), store.get(&key(7, 9)).unwrap()), (19 * 200, Some(value(500, 7))));
 }
 
 #[test]
 fn a_compressed_pack_that_is_malformed_is_damage() {
     let store = Engine::default().open(Sizes::DEFAULT);
-    store.commit(vec![version_row(), (vec![1, 240], Some(value(12_000, 1)))]).unwrap();
+    store.commit(vec![(vec![1, 240], Some(value(12_000, 1)))]).unwrap();
     let pack = compressed_packs(&store).remove(0);
     // The checksum of the row is correct.
     let malformed = value(pack.stored_bytes() as usize, 0xff);

@@ -31,8 +31,7 @@ pub(super) struct Written {
 pub(super) struct Writer<'s> {
     packs: &'s Packs,
     sizes: Sizes,
-    /// `None` while earlier versions must be able to read the store.
-    compressor: Option<&'s mut Compressor>,
+    compressor: &'s mut Compressor,
     index: Index,
     /// The next number for a pack or a run.
     next_number: u64,
@@ -51,7 +50,7 @@ impl<'s> Writer<'s> {
     pub(super) fn new(
         packs: &'s Packs,
         sizes: Sizes,
-        compressor: Option<&'s mut Compressor>,
+        compressor: &'s mut Compressor,
         index: Index,
         next_number: u64,
     ) -> Self {
@@ -208,8 +207,7 @@ impl<'s> Writer<'s> {
         debug_assert_eq!(pack.bytes as usize, bytes.len(), "a pack differs from its description");
         self.pending_bytes += bytes.len();
         if *keys::FIRST_COMPRESSED <= *pack.first
-            && let Some(compressor) = &mut self.compressor
-            && let Some(compressed) = compressor.compress(&bytes)
+            && let Some(compressed) = self.compressor.compress(&bytes)
         {
             pack.compressed_bytes = Some(compressed.len() as u32);
             bytes = compressed;
