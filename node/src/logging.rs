@@ -32,7 +32,7 @@ pub(crate) enum LogFormat {
 
 /// Starts logging. Within a tokio runtime.
 pub(crate) fn start(format: LogFormat) -> Arc<dyn Logging> {
-    let given = std::env::var("MILLSTREAM_LOG").ok().and_then(|text| Some((parse(&text).ok()?, text)));
+    let given = std::env::var("MILLSTREAM_LOG").ok().and_then(|text| Some((EnvFilter::try_new(&text).ok()?, text)));
     let (filter, text) = given.unwrap_or_else(|| (EnvFilter::new(LOG_FILTER), LOG_FILTER.to_owned()));
     let (filter, handle) = reload::Layer::new(filter);
     let repeats = Arc::new(Repeats::default());
@@ -59,14 +59,6 @@ pub(crate) fn start(format: LogFormat) -> Arc<dyn Logging> {
     Arc::new(Program { handle, filter: Mutex::new(text), recent })
 }
 
-/// Parses a filter. Up to version 0.4.0 the node was one crate, so `millstream_node::replica` also means `millstream_node_replica`.
-/// Up to version 0.5.0 the archiver was a module of the replica.
-fn parse(text: &str) -> Result<EnvFilter, String> {
-    let for_crates = text.replace("millstream_node::", "millstream_node_");
-    let for_crates = for_crates.replace("millstream_node_replica::archive", "millstream_node_archiver");
-    EnvFilter::try_new(format!("{text},{for_crates}")).map_err(|error| error.to_string())
-}
-
 struct Program {
     handle: reload::Handle<EnvFilter, Registry>,
     filter: Mutex<String>,
@@ -83,7 +75,7 @@ impl Logging for Program {
     }
 
     fn set_filter(&self, text: &str) -> Result<(), String> {
-        let filter = parse(text)?;
+        let filter = EnvFilter::try_new(text).map_err(|error| error.to_string())?;
         let mut current = self.filter.lock();
         self.handle.reload(filter).map_err(|error| error.to_string())?;
         text.clone_into(&mut current);
@@ -165,17 +157,6 @@ impl Visit for Message<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn filters_with_the_modules_of_version_0_4_apply_to_the_crates() {
-        let text = "error,millstream_node=warn,millstream_node::replica=info,millstream_node::server=off,millstream_node_replica::archive=info";
-        let _default = tracing_subscriber::registry().with(parse(text).expect("valid")).set_default();
-        assert!(tracing::enabled!(target: "millstream_node_replica::leader", Level::INFO));
-        assert!(tracing::enabled!(target: "millstream_node_archiver::upload", Level::INFO));
-        assert!(tracing::enabled!(target: "millstream_node_storage::wal", Level::WARN));
-        assert!(!tracing::enabled!(target: "millstream_node_storage::wal", Level::INFO));
-        assert!(!tracing::enabled!(target: "millstream_node::server", Level::ERROR));
-    }
 
     #[test]
     fn repeated_messages_are_counted() {

@@ -171,7 +171,6 @@ pub(crate) struct Streams {
 #[derive(Clone, Copy, clap::ValueEnum)]
 enum Order {
     Name,
-    #[value(alias = "bytes")]
     Size,
     Length,
 }
