@@ -20,8 +20,9 @@ pub(crate) struct NamedPath {
 
 fn read(path: &Path) -> Result<Table, String> {
     let in_file = |problem: String| format!("{}: {problem}", path.display());
-    let content = std::fs::read_to_string(path).map_err(|error| in_file(error.to_string()))?;
-    content.parse().map_err(|error: toml::de::Error| in_file(error.to_string()))
+    let content = std::fs::read(path).map_err(|error| in_file(error.to_string()))?;
+    let text = millstream_text::encoding::decode(&content).map_err(|error| in_file(error.to_string()))?;
+    text.parse().map_err(|error: toml::de::Error| in_file(error.to_string()))
 }
 
 /// Returns the command with the values of the file as defaults.

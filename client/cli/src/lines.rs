@@ -1,15 +1,21 @@
 //! Lines of text files as saved by editors, spreadsheets and shells.
 //!
-//! The input is UTF-8 or UTF-16, with or without a byte-order mark; lines are returned in UTF-8. Invalid text stays
-//! invalid instead of being replaced, so that the caller can refuse the line.
+//! The input is UTF-8, or UTF-16 with a byte-order mark; lines are returned in UTF-8. Invalid text stays invalid instead of being
+//! replaced, so that the caller can refuse the line.
 
 use std::io::{self, BufRead, BufReader, Cursor, Read};
+
+use encoding_rs::Encoding;
+use encoding_rs_io::DecodeReaderBytesBuilder;
+use millstream_text::encoding;
 
 /// 64 MiB. An entry has at most 32 MiB, and its JSON is rarely more than twice as large.
 const LINE_BYTES_MAX: u64 = 64 << 20;
 const BUFFER_BYTES: usize = 256 << 10;
 /// U+FEFF in UTF-8.
 const BYTE_ORDER_MARK: &[u8] = b"\xef\xbb\xbf";
+/// U+FFFD in UTF-8.
+const REPLACEMENT: &[u8] = b"\xef\xbf\xbd";
 /// Never occurs in UTF-8.
 const INVALID: u8 = 0xff;
 
@@ -25,6 +31,7 @@ impl Line {
     /// The text, or why it is invalid.
     pub(crate) fn text(&self) -> Result<&str, String> {
         match self {
+            Self::Text(bytes) if bytes.contains(&0) => Err(encoding::Error::ZeroByte.to_string()),
             Self::Text(bytes) => str::from_utf8(bytes).map_err(|error| {
                 let column = error.valid_up_to() + 1;
                 format!("not valid UTF-8 or UTF-16 at byte {column}: save the file as UTF-8")
@@ -36,27 +43,23 @@ impl Line {
 
 pub(crate) struct Lines {
     input: BufReader<Box<dyn Read + Send>>,
+    is_utf16: bool,
     bytes_max: u64,
 }
 
 impl Lines {
-    /// Reads the first bytes to detect the encoding, but never beyond the end of the first line.
-    pub(crate) fn new(input: impl Read + Send + 'static) -> io::Result<Self> {
-        let mut input = BufReader::with_capacity(BUFFER_BYTES, input);
+    /// Waits for the first two bytes, which tell the encoding.
+    pub(crate) fn new(mut input: impl Read + Send + 'static) -> io::Result<Self> {
         let mut start = Vec::new();
-        for byte in input.by_ref().bytes().take(4) {
-            start.push(byte?);
-            if start.ends_with(b"\n") {
-                break;
-            }
-        }
-        let order = ByteOrder::of_utf16(&start);
-        let input = Cursor::new(start).chain(input);
-        let input: Box<dyn Read + Send> = match order {
-            Some(order) => Box::new(Utf16::new(input, order)),
-            None => Box::new(input),
-        };
-        Ok(Self { input: BufReader::with_capacity(BUFFER_BYTES, input), bytes_max: LINE_BYTES_MAX })
+        input.by_ref().take(2).read_to_end(&mut start)?;
+        // The mark of UTF-8 has three bytes.
+        let is_utf16 = Encoding::for_bom(&start).is_some();
+        let decoded = DecodeReaderBytesBuilder::new().utf8_passthru(true).build(Cursor::new(start).chain(input));
+        Ok(Self {
+            input: BufReader::with_capacity(BUFFER_BYTES, Box::new(decoded)),
+            is_utf16,
+            bytes_max: LINE_BYTES_MAX,
+        })
     }
 
     /// The next line; `None` after the last.
@@ -75,89 +78,18 @@ impl Lines {
         if line.starts_with(BYTE_ORDER_MARK) {
             line.drain(..BYTE_ORDER_MARK.len());
         }
+        // The decoder replaces invalid UTF-16 without an error.
+        if self.is_utf16
+            && let Some(index) = line.windows(REPLACEMENT.len()).position(|bytes| bytes == REPLACEMENT)
+        {
+            line[index] = INVALID;
+        }
         Ok(Some(Line::Text(line)))
     }
 
     /// Whether the next line has been read. If not, `next` may block.
     pub(crate) fn is_next_ready(&self) -> bool {
         self.input.buffer().contains(&b'\n')
-    }
-}
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum ByteOrder {
-    Little,
-    Big,
-}
-
-impl ByteOrder {
-    /// Detects UTF-16 by its mark or by the zeros in its first two characters; `None` for other encodings.
-    fn of_utf16(start: &[u8]) -> Option<Self> {
-        match start {
-            [0xff, 0xfe, ..] | [1..=0xff, 0, 1..=0xff, 0] => Some(Self::Little),
-            [0xfe, 0xff, ..] | [0, 1..=0xff, 0, 1..=0xff] => Some(Self::Big),
-            _ => None,
-        }
-    }
-}
-
-/// Converts UTF-16 to UTF-8.
-struct Utf16<R> {
-    input: BufReader<R>,
-    order: ByteOrder,
-    /// Bytes of an incomplete character.
-    rest: Vec<u8>,
-    text: Cursor<Vec<u8>>,
-}
-
-impl<R: Read> Utf16<R> {
-    fn new(input: R, order: ByteOrder) -> Self {
-        Self { input: BufReader::new(input), order, rest: Vec::new(), text: Cursor::default() }
-    }
-
-    /// Decodes the complete characters.
-    fn decode(&mut self) -> Vec<u8> {
-        let unit = |pair: &[u8; 2]| match self.order {
-            ByteOrder::Little => u16::from_le_bytes(*pair),
-            ByteOrder::Big => u16::from_be_bytes(*pair),
-        };
-        let mut units: Vec<u16> = self.rest.as_chunks().0.iter().map(unit).collect();
-        // The first half of a surrogate pair needs the second.
-        units.pop_if(|unit| matches!(*unit, 0xd800..0xdc00));
-        self.rest.drain(..2 * units.len());
-        let mut text = Vec::with_capacity(units.len());
-        for character in char::decode_utf16(units) {
-            match character {
-                Ok(character) => text.extend_from_slice(character.encode_utf8(&mut [0; 4]).as_bytes()),
-                Err(_) => text.push(INVALID),
-            }
-        }
-        text
-    }
-}
-
-impl<R: Read> Read for Utf16<R> {
-    fn read(&mut self, target: &mut [u8]) -> io::Result<usize> {
-        loop {
-            let read = self.text.read(target)?;
-            if 0 < read || target.is_empty() {
-                return Ok(read);
-            }
-            let bytes = self.input.fill_buf()?;
-            let length = bytes.len();
-            self.rest.extend_from_slice(bytes);
-            self.input.consume(length);
-            let text = match length {
-                0 if self.rest.is_empty() => return Ok(0),
-                // The input ends within a character.
-                0 => {
-                    self.rest.clear();
-                    vec![INVALID]
-                }
-                _ => self.decode(),
-            };
-            self.text = Cursor::new(text);
-        }
     }
 }
 
@@ -182,8 +114,7 @@ mod tests {
         let little = |text: &str| text.encode_utf16().flat_map(u16::to_le_bytes).collect::<Vec<u8>>();
         let big = |text: &str| text.encode_utf16().flat_map(u16::to_be_bytes).collect::<Vec<u8>>();
         let marked = format!("\u{feff}{text}");
-        for input in [text.into(), marked.clone().into_bytes(), little(text), big(text), little(&marked), big(&marked)]
-        {
+        for input in [text.into(), marked.clone().into_bytes(), little(&marked), big(&marked)] {
             assert_eq!(texts(&input), expected, "{input:?}");
         }
         assert_eq!(texts("\u{feff}a\n\u{feff}b\n".as_bytes()), ["a", "b"], "two files that were joined");
@@ -205,5 +136,6 @@ mod tests {
         // Half a surrogate pair, and half a code unit.
         assert!(problem(b"\xff\xfe\x00\xd8a\x00").contains("at byte 1:"));
         assert!(problem(b"\xff\xfea\x00b").contains("at byte 2:"));
+        assert!(problem(b"{\0}\0").contains("UTF-16 without a byte-order mark"));
     }
 }

@@ -47,10 +47,6 @@ impl Login {
             }
             return Ok(Arc::new(TcpConnector));
         };
-        // For better errors, as for a file in UTF-16. A pipe can be read only once.
-        for path in [ca].into_iter().chain(&self.tls_cert).chain(&self.tls_key).filter(|path| path.is_file()) {
-            read(path)?;
-        }
         let connector = match (&self.tls_cert, &self.tls_key) {
             (Some(certificate), Some(key)) => TlsConnector::from_files(ca, Some((certificate, key))),
             (None, None) => TlsConnector::from_files(ca, None),
@@ -158,13 +154,13 @@ fn in_file(path: &Path, problem: impl Display) -> CliError {
 /// The content of a file with certificates or a key.
 pub(crate) fn read(path: &Path) -> Result<Vec<u8>, CliError> {
     let content = fs::read(path).map_err(|error| in_file(path, error))?;
-    millstream_text::secret_file::bytes(&content).map(<[u8]>::to_vec).map_err(|error| in_file(path, error))
+    Ok(millstream_text::encoding::pem(&content))
 }
 
 /// The password in a file, without a byte-order mark and the end of the line.
 pub(crate) fn password(path: &Path) -> Result<String, CliError> {
     let content = fs::read(path).map_err(|error| in_file(path, error))?;
-    millstream_text::secret_file::password(&content).map(str::to_owned).map_err(|error| in_file(path, error))
+    millstream_text::secret_file::password(&content).map_err(|error| in_file(path, error))
 }
 
 /// The present password in a file that was read before. `None` if it is invalid now, or a pipe, which can be read only once.
@@ -184,7 +180,7 @@ mod tests {
             password(file.path()).map_err(|error| error.to_string())
         };
         assert_eq!(read(b"\xef\xbb\xbfsecret\r\n"), Ok("secret".to_owned()));
-        for (content, expected) in [(&b"secret \n"[..], "trailing spaces"), (b"\xff\xfes\0", "UTF-16")] {
+        for (content, expected) in [(&b"secret \n"[..], "trailing spaces"), (b"gr\xfcn", "not valid UTF-8")] {
             let problem = read(content).expect_err("not a password");
             assert!(problem.contains(expected) && problem.starts_with(&*file.path().to_string_lossy()), "{problem}");
         }

@@ -36,8 +36,9 @@ impl Files {
     fn load(&self) -> Result<TlsConnector, TlsError> {
         let read = |path: &Path| {
             let content = std::fs::read(path).map_err(|error| TlsError(format!("{}: {error}", path.display())))?;
-            // Editors on Windows add a byte order mark.
-            Ok(content.strip_prefix(b"\xef\xbb\xbf").unwrap_or(&content).to_vec())
+            // Editors on Windows add a byte-order mark, or use UTF-16. The parser of PEM refuses invalid text within a block.
+            let (text, _, _) = encoding_rs::UTF_8.decode(&content);
+            Ok(text.into_owned().into_bytes())
         };
         let ca = read(&self.ca)?;
         match &self.own {

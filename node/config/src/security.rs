@@ -117,9 +117,10 @@ impl Secret {
     ///
     /// # Errors
     ///
-    /// If it is in UTF-16, or shorter than [`SECRET_BYTES_MIN`].
+    /// If it is shorter than [`SECRET_BYTES_MIN`].
     pub fn of_cluster(content: &[u8]) -> Result<Self, String> {
-        let secret = millstream_text::secret_file::bytes(content).map_err(|error| error.to_string())?.trim_ascii();
+        let content = millstream_text::secret_file::bytes(content);
+        let secret = content.trim_ascii();
         if secret.len() < SECRET_BYTES_MIN {
             return Err(format!("the secret must have {SECRET_BYTES_MIN} bytes"));
         }

@@ -87,13 +87,17 @@ fn secret_files_exclude_byte_order_mark_and_line_end() {
     let secret = security("--cluster-secret-file", b"\xef\xbb\xbfsixteen letters! \r\n").unwrap().cluster_secret;
     assert_eq!(secret, Some(Secret::new("sixteen letters!")));
     let utf16: Vec<u8> = "\u{feff}admin:sixteen letters!".encode_utf16().flat_map(u16::to_le_bytes).collect();
-    for (flag, content, expected) in [
-        ("--admin-file", &b"admin:secret \n"[..], "trailing spaces"),
-        ("--admin-file", &utf16, "UTF-16"),
-        ("--cluster-secret-file", &utf16, "UTF-16"),
-    ] {
-        let problem = security(flag, content).unwrap_err();
-        assert!(problem.contains(expected), "{flag}: {problem}");
+    assert_eq!(
+        security("--cluster-secret-file", &utf16).unwrap().cluster_secret,
+        Some(Secret::new("admin:sixteen letters!"))
+    );
+    assert_eq!(
+        security("--admin-file", &utf16).unwrap().administrator.unwrap().password,
+        Secret::new("sixteen letters!")
+    );
+    for (content, expected) in [(&b"admin:secret \n"[..], "trailing spaces"), (b"admin:gr\xfcn", "not valid UTF-8")] {
+        let problem = security("--admin-file", content).unwrap_err();
+        assert!(problem.contains(expected), "{problem}");
     }
 }
 

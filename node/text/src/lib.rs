@@ -4,6 +4,7 @@
 //! what a number without a unit means. The commands of the Redis protocol do not use these parsers, because they keep the syntax of Redis.
 
 pub mod duration;
+pub mod encoding;
 mod error;
 pub mod escape;
 pub mod number;

@@ -444,7 +444,7 @@ fn read(fs: &dyn Fs, files: &TlsFiles) -> Result<Content, TlsError> {
     let read = |path: &PathBuf| {
         let failed = |error: &dyn ToString| TlsError::File { path: path.clone(), error: error.to_string() };
         let content = fs.read(path).map_err(|error| failed(&error))?;
-        millstream_text::secret_file::bytes(&content).map(<[u8]>::to_vec).map_err(|error| failed(&error))
+        Ok(millstream_text::encoding::pem(&content))
     };
     [Some(&files.certificate), Some(&files.key), files.ca.as_ref()].into_iter().flatten().map(read).collect()
 }

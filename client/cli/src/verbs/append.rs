@@ -49,9 +49,9 @@ pub(crate) struct Append {
     key_last_id: Option<EntryId>,
     #[command(flatten)]
     trim: TrimArgs,
-    /// Append one entry for each line of FILE (- is stdin), in UTF-8 or UTF-16. A line is a JSON object whose members
-    /// are the fields: a string becomes the value, other JSON its compact text with numbers unchanged. Lines printed by
-    /// `range --output json` become entries with the same fields and, without --keep-ids, new ids
+    /// Append one entry for each line of FILE (- is stdin), in UTF-8 or in UTF-16 with a byte-order mark. A line is a JSON
+    /// object whose members are the fields: a string becomes the value, other JSON its compact text with numbers unchanged.
+    /// Lines printed by `range --output json` become entries with the same fields and, without --keep-ids, new ids
     #[arg(long, value_name = "FILE", conflicts_with_all = ["fields", "id"])]
     jsonl: Option<PathBuf>,
     /// With --jsonl: keep the ids that `range` printed, which must be greater than the stream's last id

@@ -77,14 +77,15 @@ pub fn parse_time(text: &str) -> Result<Duration, String> {
 }
 
 pub(super) fn read(path: &Path, nodes: usize) -> Result<Vec<Step>, Error> {
-    let mut text = String::new();
+    let mut content = Vec::new();
     File::open(path)
-        .and_then(|file| file.take(FILE_BYTES_MAX + 1).read_to_string(&mut text))
+        .and_then(|file| file.take(FILE_BYTES_MAX + 1).read_to_end(&mut content))
         .map_err(Error::file(path))?;
-    let steps = if FILE_BYTES_MAX < text.len() as u64 {
+    let steps = if FILE_BYTES_MAX < content.len() as u64 {
         Err("a scenario has at most 1 MiB".to_owned())
     } else {
-        parse(&text, nodes)
+        let text = millstream_text::encoding::decode(&content).map_err(|error| error.to_string());
+        text.and_then(|text| parse(&text, nodes))
     };
     steps.map_err(|problem| Error::Usage(format!("{}: {problem}", path.display())))
 }

@@ -39,10 +39,9 @@ impl CredentialsFile {
     pub(crate) fn parse(&self, content: std::io::Result<Vec<u8>>) -> Result<AwsCredential, String> {
         let in_file = |problem: String| format!("{}: {problem}", self.path.display());
         let content = content.map_err(|error| in_file(error.to_string()))?;
-        let content = millstream_text::secret_file::bytes(&content).map_err(|error| in_file(error.to_string()))?;
-        let text = String::from_utf8_lossy(content);
+        let text = millstream_text::encoding::decode(&content).map_err(|error| in_file(error.to_string()))?;
         let optional = |name: &str| {
-            let settings = text.trim_start_matches('\u{feff}').lines().filter_map(|line| line.split_once('='));
+            let settings = text.lines().filter_map(|line| line.split_once('='));
             let mut found =
                 settings.filter(|(key, _)| key.trim().trim_start_matches("export ").eq_ignore_ascii_case(name));
             match (found.next(), found.next()) {

@@ -59,6 +59,8 @@ fn credentials_are_read_as_people_save_them() {
     }
     assert_eq!(parse("id:secret").unwrap_err(), "keys: a line `aws_access_key_id = …` is missing");
     assert!(parse("aws_access_key_id=a\naws_access_key_id=b").unwrap_err().contains("only one profile"));
+    let latin = CredentialsFile::new("keys".into()).parse(Ok(b"aws_access_key_id = gr\xfcn".to_vec()));
+    assert_eq!(latin.unwrap_err(), "keys: not valid UTF-8: save the file as UTF-8");
 }
 
 #[test]

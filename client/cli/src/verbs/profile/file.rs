@@ -114,12 +114,11 @@ impl Profiles {
         if BYTES_MAX < content.len() as u64 {
             return Err("larger than 1 MiB".to_owned());
         }
-        let content = millstream_text::secret_file::bytes(content).map_err(|error| error.to_string())?;
-        let text = str::from_utf8(content).map_err(|_| "not UTF-8")?;
+        let text = millstream_text::encoding::decode(content).map_err(|error| error.to_string())?;
         // The full error would quote the line, which may contain a password.
-        let mut profiles: Self = toml::from_str(text).map_err(|error| {
-            let before = content.iter().take(error.span().map_or(0, |span| span.start));
-            format!("line {}: {}", 1 + before.filter(|byte| **byte == b'\n').count(), error.message())
+        let mut profiles: Self = toml::from_str(&text).map_err(|error| {
+            let before = text.bytes().take(error.span().map_or(0, |span| span.start));
+            format!("line {}: {}", 1 + before.filter(|byte| *byte == b'\n').count(), error.message())
         })?;
         for (name, profile) in &mut profiles.profiles {
             profile.check().map_err(|problem| format!("profile {name:?}: {problem}"))?;
@@ -174,8 +173,8 @@ mod tests {
             (b"[profiles.a]\nendpoints = ['ada:secret@n']", "profile \"a\": a profile holds no password"),
             (b"[profiles.a]\nendpoints = []", "profile \"a\": no endpoints"),
             (b"[profiles.a]\nendpoints = ['n']\ntls_ca = 'ca.pem'", "profile \"a\": ca.pem is not an absolute path"),
-            (b"\xff\xfed\0", "the file is encoded as UTF-16"),
-            (b"\xf6", "not UTF-8"),
+            (b"d\0", "contains a zero byte"),
+            (b"\xf6", "not valid UTF-8"),
             (&[b' '; BYTES_MAX as usize + 1], "larger than 1 MiB"),
         ] {
             let problem = Profiles::parse(content).expect_err("not valid");
