@@ -112,8 +112,6 @@ pub(crate) struct Shared {
     pub(crate) random: Random,
     /// A write of a handle [that fails if held](Client::failing_if_held) has succeeded.
     pub(crate) has_written: AtomicBool,
-    /// A node has shown that it runs 0.7.0 or later.
-    pub(crate) knows_0_7: AtomicBool,
 }
 
 impl Client {
@@ -130,7 +128,6 @@ impl Client {
             waiting: Lane::default(),
             random,
             has_written: AtomicBool::new(false),
-            knows_0_7: AtomicBool::new(false),
         };
         Ok(Self {
             shared: Arc::new(shared),
@@ -159,7 +156,7 @@ impl Client {
     /// `client.with_request_key("order-17").append(order)`. A repeated write returns the first result.
     ///
     /// The key has 1 to 1,024 bytes. Another write of the same user with this key fails with IDEMPOTENCY_CONFLICT. A
-    /// [`Producer`](crate::Producer) and a [`Consumer`](crate::Consumer) ignore the key. Needs 0.5.0 on all members.
+    /// [`Producer`](crate::Producer) and a [`Consumer`](crate::Consumer) ignore the key.
     pub fn with_request_key(&self, key: impl Into<String>) -> Self {
         Self { request_key: Some(key.into()), ..self.clone() }
     }
@@ -171,7 +168,7 @@ impl Client {
     }
 
     /// Returns a handle of this client that also tries the other members, if a node that cannot serve names them. Like the leader,
-    /// they are reached through the [connector](ClientOptions::connector), and get the credentials. Nodes up to 0.5.0 name none.
+    /// they are reached through the [connector](ClientOptions::connector), and get the credentials.
     pub fn with_discovery(&self) -> Self {
         Self { discovers: true, ..self.clone() }
     }
@@ -206,10 +203,6 @@ impl Client {
     /// request identity and the read options; it replaces those in `request`, unless sessions are disabled or
     /// the identity has a key.
     pub async fn call<R: Rpc>(&self, request: R) -> Result<R::Response, Error> {
-        let check = self.version_check(&request);
-        if let Some(check) = check {
-            check.await?;
-        }
         R::response(self.call_any(request.boxed()).await?)
     }
 

@@ -259,10 +259,6 @@ impl Batcher {
     }
 
     async fn call<R: Rpc>(&self, request: R) -> Result<R::Response, Error> {
-        let check = self.client.version_check(&request);
-        if let Some(check) = check {
-            check.await?;
-        }
         let deadline = Instant::now() + self.client.deadline;
         R::response(self.client.call_in_session(&self.lane, &mut *request.boxed(), deadline).await?)
     }

@@ -1,11 +1,10 @@
 //! Explanations and reports.
 
 use millstream_client::proto as pb;
-use millstream_client::{EntryId, ErrorReason, Finding, GroupHealth, GroupReport, Report};
-use tonic::Code;
+use millstream_client::{EntryId, Finding, GroupHealth, GroupReport, Report};
 
+use crate::support::Cluster;
 use crate::support::diagnostics::group;
-use crate::support::{Cluster, Step};
 
 fn streams(groups: &[GroupReport]) -> Vec<&str> {
     groups.iter().map(|group| group.stream.as_str()).collect()
@@ -51,21 +50,6 @@ async fn groups_beyond_one_response_are_paged_and_sorted() {
     assert_eq!((streams(&first.groups), first.totals), (vec!["a1", "a2"], None));
     let second = client.report(Report::by_name(first.next).count(1)).await.expect("a page");
     assert_eq!(streams(&second.groups), ["b"]);
-}
-
-#[tokio::test(start_paused = true)]
-async fn an_older_node_is_named_as_the_cause() {
-    let cluster = Cluster::new(&["a:1"]);
-    cluster.script("a:1", "explain", [Step::Foreign(Code::Unimplemented), Step::Foreign(Code::NotFound)]);
-    cluster.script("a:1", "report", [Step::Foreign(Code::Unimplemented)]);
-    let client = cluster.client(&["a:1"]);
-    for error in [client.explain_group("s", "g").await.err(), client.report_all("", None).await.err()] {
-        let error = error.expect("refused");
-        assert!(error.to_string().contains("too old") && !error.is_retryable(), "{error}");
-        assert_eq!(error.reason(), Some(ErrorReason::Unspecified));
-    }
-    let other = client.explain_group("s", "g").await.expect_err("refused");
-    assert!(other.to_string().contains("not by a node"), "{other}");
 }
 
 #[test]

@@ -2,12 +2,9 @@
 
 use std::time::Duration;
 
-use millstream_client::{
-    Append, Batch, EntryId, ErrorReason, FieldCondition, Policy, PolicyOption, Producer, RateLimit, Schedule,
-    proto as pb,
-};
+use millstream_client::{EntryId, ErrorReason, FieldCondition, Policy, PolicyOption, RateLimit, Schedule, proto as pb};
 
-use crate::support::{Cluster, Step};
+use crate::support::Cluster;
 
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -42,10 +39,7 @@ async fn an_update_names_the_options_that_it_sets_and_removes() {
     let cluster = Cluster::new(&["a:1"]);
     let client = cluster.client(&["a:1"]);
     let changes = Policy::new().lease(SECOND);
-    for reason in [ErrorReason::InvalidArgument, ErrorReason::PermissionDenied] {
-        cluster.script("a:1", "run_scheduled", [Step::Refuse(reason, &[])]);
-        client.update_policy("s", "g", changes.clone(), &[PolicyOption::Filter; 2]).await.expect("updated");
-    }
+    client.update_policy("s", "g", changes.clone(), &[PolicyOption::Filter; 2]).await.expect("updated");
     let sent = pb::Policy { lease_ms: Some(1_000), ..Default::default() };
     assert_eq!(cluster.policy_request(), (Some(sent), vec![pb::PolicyOption::Lease, pb::PolicyOption::Filter]));
 
@@ -53,22 +47,7 @@ async fn an_update_names_the_options_that_it_sets_and_removes() {
         let error = client.update_policy("s", "g", changes, remove).await.expect_err("invalid");
         assert_eq!((error.reason(), error.metadata("field")), (Some(ErrorReason::InvalidArgument), Some("update")));
     }
-    assert_eq!(cluster.seen("set_policy").len(), 2);
-}
-
-#[tokio::test(start_paused = true)]
-async fn an_old_node_gets_no_request_that_it_would_misread() {
-    let cluster = Cluster::new(&["a:1"]);
-    let client = cluster.client(&["a:1"]);
-    cluster.script("a:1", "run_scheduled", vec![Step::Foreign(tonic::Code::Unimplemented); 3]);
-    let old_options = Policy::new().lease(SECOND).max_in_flight_per_consumer(1);
-    let update = client.update_policy("s", "g", old_options.clone(), &[]).await;
-    let new_option = client.set_policy("s", "g", old_options.clone().jitter_percent(1)).await;
-    for outcome in [update, new_option] {
-        assert!(outcome.expect_err("refused").to_string().contains("needs version 0.4.0"));
-    }
-    assert!(cluster.seen("set_policy").is_empty());
-    client.set_policy("s", "g", old_options).await.expect("set");
+    assert_eq!(cluster.seen("set_policy").len(), 1);
 }
 
 #[tokio::test(start_paused = true)]
@@ -81,25 +60,4 @@ async fn a_scheduled_entry_has_a_key_and_is_appended_early() {
     assert!(scheduled.duplicate);
     assert!(cluster.delivery_requests()[1].contains(r#"producer_id: b"p", key_choice: Some(Key(b"k"))"#));
     assert_eq!(client.run_scheduled("s", [scheduled.ticket]).await.expect("appended").ids, [EntryId::new(2, 3)]);
-}
-
-#[tokio::test(start_paused = true)]
-async fn an_old_node_gets_no_condition_or_name_that_it_would_ignore() {
-    // The fake nodes lack GetKeyField, like those of 0.6.0.
-    let cluster = Cluster::new(&["a:1"]);
-    let client = cluster.client(&["a:1"]);
-    let append = Append::to("s").field("f", "v").if_key_last_id(EntryId::MIN);
-    let named = Schedule::after("s", SECOND).field("f", "v").name("n");
-    let producer = Producer::new(&client);
-    let errors = [
-        client.append(append.clone()).await.err(),
-        client.batch(Batch::new().add(append.clone())).await.err(),
-        producer.send(append).await.await.err(),
-        client.schedule(named.clone()).await.err(),
-        client.batch(Batch::new().add(named)).await.err(),
-    ];
-    for error in errors {
-        assert!(error.expect("refused").to_string().contains("needs version 0.7.0"));
-    }
-    assert!(cluster.seen("append").is_empty() && cluster.seen("batch").is_empty());
 }

@@ -24,7 +24,7 @@ pub(crate) fn facts(view: &View) -> Vec<HealthFacts> {
     own.chain(passed_on.cloned()).collect()
 }
 
-/// The facts of a node up to version 0.4.0, which reports only its status.
+/// The facts that follow from a status which comes without them.
 fn facts_of(report: &StatusReport) -> HealthFacts {
     let report = report.clone();
     let status = report.status;

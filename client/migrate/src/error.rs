@@ -50,11 +50,6 @@ impl Error {
         }
     }
 
-    /// Whether the server is too old for a command or a subcommand.
-    pub(crate) fn is_unknown_command(&self) -> bool {
-        matches!(self, Error::Rejected(message) if message.contains(": ERR unknown "))
-    }
-
     pub(crate) fn malformed() -> Self {
         Error::Rejected("a reply has an unexpected form".to_owned())
     }
@@ -83,7 +78,6 @@ mod tests {
         assert!(matches!(of("ERR no such key"), Error::Changed(_)));
         assert!(matches!(of("OOM command not allowed"), Error::Refused(_)));
         assert!(matches!(of("FULL stream"), Error::Rejected(message) if message.contains("--off")));
-        assert!(of("ERR unknown subcommand 'CAPACITY'").is_unknown_command() && !of("NOPERM").is_unknown_command());
         assert_eq!(of("NOPERM key '\x1b[2J'"), Error::Rejected("target: NOPERM key '\\u{1b}[2J'".to_owned()));
     }
 }

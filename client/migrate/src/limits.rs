@@ -8,8 +8,6 @@ use crate::error::{Error, Result};
 use crate::net::info::Info;
 use crate::net::reply::Items;
 
-/// Bytes of the arguments of a request that 0.3.0 accepts with any configuration.
-const REQUEST_BYTES_MAX: usize = 4 << 20;
 /// An entry of at most this encoded size cannot exceed the limits on the number of fields and on their names.
 const SMALL_ENTRY_BYTES: usize = 60 << 10;
 
@@ -17,8 +15,8 @@ const SMALL_ENTRY_BYTES: usize = 60 << 10;
 pub(crate) struct Limits {
     is_millstream: bool,
     entry_bytes_max: usize,
-    /// Bytes of a string, and of a request. Version 0.3.0 does not report it.
-    value_bytes_max: Option<usize>,
+    /// Bytes of a string, and of a request.
+    value_bytes_max: usize,
     /// Bytes for values other than streams that are not used yet. `None`: no limit.
     pub(crate) free_value_bytes: Option<u64>,
     /// Whether pending entries can be without a consumer.
@@ -38,7 +36,7 @@ impl Limits {
         Self {
             is_millstream,
             entry_bytes_max,
-            value_bytes_max,
+            value_bytes_max: value_bytes_max.unwrap_or(STRING_BYTES_MAX),
             free_value_bytes,
             has_xnack: has((8, 8)),
             has_xcfgset: has((8, 6)),
@@ -61,16 +59,12 @@ impl Limits {
     }
 
     pub(crate) fn check_string(&self, bytes: usize) -> Result<()> {
-        self.check(|| "the string".to_owned(), bytes, self.value_bytes_max.unwrap_or(STRING_BYTES_MAX))
+        self.check(|| "the string".to_owned(), bytes, self.value_bytes_max)
     }
 
     /// Checks an element of a collection, which must fit into a request with the command and the key.
     pub(crate) fn check_element(&self, bytes: usize) -> Result<()> {
-        self.check(
-            || "an element".to_owned(),
-            bytes,
-            self.value_bytes_max.unwrap_or(REQUEST_BYTES_MAX - 2 * NAME_BYTES_MAX),
-        )
+        self.check(|| "an element".to_owned(), bytes, self.value_bytes_max)
     }
 
     pub(crate) fn check_entry(&self, id: impl std::fmt::Display, fields: &Items<'_>) -> Result<()> {

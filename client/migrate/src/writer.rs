@@ -19,7 +19,7 @@ use crate::net::connection::Connection;
 use crate::net::link::Link;
 use crate::net::reply::Reply;
 
-/// Writes are combined up to these sizes. Version 0.3.0 accepts 10,000 commands and 8 MiB in a transaction.
+/// Writes are combined up to these sizes. They are well below the limits of a transaction in Millstream.
 const WORK_MAX: usize = 8_000;
 const BYTES_MAX: usize = 2 << 20;
 

@@ -371,12 +371,6 @@ pub(crate) fn wait(request: &mut dyn Request) -> Option<Duration> {
     (*request.wait()?).and_then(|wait| Duration::try_from(wait).ok())
 }
 
-/// Whether the server does not have the RPC. [`classify`] keeps the code of such an error only in its message.
-pub(crate) fn is_unimplemented(error: &Error) -> bool {
-    let code = format!("{:?}:", Code::Unimplemented);
-    matches!(error, Error::Refused { reason: ErrorReason::Unspecified, message, .. } if message.starts_with(&code))
-}
-
 fn classify(error: CallError) -> AttemptError {
     let status = match error {
         CallError::NotSent(message) => return AttemptError::NotSent(message),

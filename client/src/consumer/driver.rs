@@ -219,7 +219,10 @@ impl Driver<'_> {
 
     /// When the entries that wait are released, because all handlers are slow or hang.
     fn stall_deadline(&self) -> Option<Instant> {
-        self.leases.waits_since().filter(|_| self.link.can_resize()).map(|since| since.max(self.started) + STALL)
+        if !self.link.is_open() {
+            return None;
+        }
+        Some(self.leases.waits_since()?.max(self.started) + STALL)
     }
 
     /// Collects the results of handlers, and starts handlers for the deliveries that wait.

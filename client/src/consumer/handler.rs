@@ -42,7 +42,7 @@ impl Delivery {
     /// Executes `results` and acknowledges this delivery, atomically. So the results are stored once, however often the entry is
     /// delivered. The acknowledgement is the last operation of the batch. After a success, the result of the handler has no effect.
     ///
-    /// If the lease is lost, nothing is stored, and the error is GUARD_FAILED. Needs 0.5.0 on all members.
+    /// If the lease is lost, nothing is stored, and the error is GUARD_FAILED.
     /// If `results` acknowledges the entry itself, the error is INVALID_ARGUMENT.
     ///
     /// It waits for room in a full stream like [`Client::batch`]. If it finds none, and the handler then times out or returns
@@ -101,7 +101,7 @@ impl Delivery {
     }
 
     /// Returns when the consumer has learned that the entry was deleted together with its pending id, as `millstream cancel` does.
-    /// That takes about a second, and the lease is lost then. It needs a node of 0.7.0.
+    /// That takes about a second, and the lease is lost then.
     ///
     /// In a stream with deletions, it may also return if the handler acknowledges the entry by a call of its own.
     pub async fn cancelled(&self) {
@@ -152,7 +152,7 @@ impl Failure {
     }
 
     /// Like [`retry`](Self::retry), but the entry waits for `delay` instead of its backoff, as with Retry-After in HTTP.
-    /// The delay is shortened to [`SettleAction::DELAY_MAX`]. Nodes before 0.4.0 use the backoff.
+    /// The delay is shortened to [`SettleAction::DELAY_MAX`].
     pub fn retry_after(delay: Duration, reason: impl fmt::Display) -> Self {
         // The delay often comes from another service, and a refused settlement would end the consumer.
         Self(SettleAction::FailWithDelay(cut(&reason), delay.min(SettleAction::DELAY_MAX)))

@@ -22,6 +22,7 @@ const PATH: &str = "/millstream.v1.DeliveryService/Consume";
 const FAILURES_COUNTED: usize = 8;
 /// How long a node has to end a call on which everything is confirmed.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
+const HEARTBEAT_INTERVAL_MIN: Duration = Duration::from_millis(100);
 const HEARTBEAT_INTERVAL_MAX: Duration = Duration::from_secs(3_600);
 
 pub(super) struct Link {
@@ -51,8 +52,8 @@ struct Call {
     partial_bytes: usize,
     /// The window that the node knows.
     max_entries: u32,
-    /// The time between heartbeats, and when the next one is due. `None` at a node before 0.6.0, which also cannot change the window.
-    heartbeats: Option<(Duration, Instant)>,
+    heartbeat_interval: Duration,
+    next_heartbeat: Instant,
 }
 
 impl Link {
@@ -117,14 +118,9 @@ impl Link {
         }
     }
 
-    /// Whether the node of an open call accepts [`Link::resize`].
-    pub(super) fn can_resize(&self) -> bool {
-        self.next_heartbeat().is_some()
-    }
-
     /// Changes the most unsettled entries of an open call.
     pub(super) fn resize(&mut self, max_entries: u32) {
-        if let State::Open(call @ Call { heartbeats: Some(_), .. }) = &mut self.state
+        if let State::Open(call) = &mut self.state
             && std::mem::replace(&mut call.max_entries, max_entries) != max_entries
         {
             call.requests.send(&request(Sent::MaxEntries(max_entries)));
@@ -134,16 +130,16 @@ impl Link {
     /// When [`Link::send_heartbeat`] has work.
     pub(super) fn next_heartbeat(&self) -> Option<Instant> {
         let State::Open(call) = &self.state else { return None };
-        call.heartbeats.map(|(_, due)| due)
+        Some(call.next_heartbeat)
     }
 
     /// Sends a heartbeat if one is due. A proxy would otherwise end the call during a long job.
     pub(super) fn send_heartbeat(&mut self, now: Instant) {
-        if let State::Open(Call { requests, heartbeats: Some((interval, due)), .. }) = &mut self.state
-            && *due <= now
+        if let State::Open(call) = &mut self.state
+            && call.next_heartbeat <= now
         {
-            *due = now + *interval;
-            requests.send(&request(Sent::Heartbeat(true)));
+            call.next_heartbeat = now + call.heartbeat_interval;
+            call.requests.send(&request(Sent::Heartbeat(true)));
         }
     }
 
@@ -199,8 +195,8 @@ async fn open(
         let Received::Started(started) = receive(&mut responses, failed).await? else {
             return Err(protocol_error("the node did not start the call"));
         };
-        let interval = Duration::from_millis(started.heartbeat_ms).min(HEARTBEAT_INTERVAL_MAX);
-        let heartbeats = (!interval.is_zero()).then(|| (interval, Instant::now() + interval));
+        let heartbeat_interval =
+            Duration::from_millis(started.heartbeat_ms).clamp(HEARTBEAT_INTERVAL_MIN, HEARTBEAT_INTERVAL_MAX);
         let connection = connection.number;
         let call = Call {
             requests,
@@ -211,7 +207,8 @@ async fn open(
             is_drained: false,
             partial_bytes: 0,
             max_entries,
-            heartbeats,
+            heartbeat_interval,
+            next_heartbeat: Instant::now() + heartbeat_interval,
         };
         Ok((call, started))
     };

@@ -99,7 +99,7 @@ impl Consumer {
     }
 
     /// Deletes the consumer after a shutdown, if it has no entries. This is for a name that changes with each start, such as that of a
-    /// container. It has no effect while a member is older than 0.6.0.
+    /// container.
     pub fn temporary(mut self) -> Self {
         self.settings.start.delete_consumer = true;
         self

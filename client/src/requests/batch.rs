@@ -51,7 +51,7 @@ impl Batch {
     }
 
     /// Adds a condition: nothing was appended to `stream` after the entry `id`. [`EntryId::MIN`]: it has never had an entry. Otherwise
-    /// the error is GUARD_FAILED, with the metadata `last_id`. The work of groups does not matter. Needs 0.5.0 on all members.
+    /// the error is GUARD_FAILED, with the metadata `last_id`. The work of groups does not matter.
     pub fn last_id(self, stream: impl Into<String>, id: EntryId) -> Self {
         self.guard(stream, pb::guard::Condition::LastId(to_id(id)))
     }
@@ -332,7 +332,7 @@ impl Client {
     }
 
     /// [`Client::batch`] with a [request key](Client::with_request_key). Also returns true if the key was used before, so that this
-    /// call has changed nothing, and has the first results. A node before 0.6.0 does not tell.
+    /// call has changed nothing, and has the first results.
     pub async fn batch_with_key(&self, key: impl Into<String>, batch: Batch) -> Result<(BatchDone, bool), Error> {
         let response = self.with_request_key(key).call_traced(batch.0).await?;
         let is_repeated = response.receipt.is_some_and(|receipt| receipt.repeated);

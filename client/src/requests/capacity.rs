@@ -6,7 +6,7 @@ use crate::types::receipt;
 use crate::{Capacity, CapacityInfo, Client, Error, Receipt};
 
 impl Client {
-    /// Replaces all limits of a stream; [`Capacity::new`] removes them. Deletes no entry. Needs 0.5.0 on all members.
+    /// Replaces all limits of a stream; [`Capacity::new`] removes them. Deletes no entry.
     /// A stream that has reached a limit refuses new entries with [`Error::StreamFull`] (XCAPACITY).
     ///
     /// Errors: STREAM_NOT_FOUND; INVALID_ARGUMENT if a limit is 0, or not greater than that of the retention.

@@ -18,19 +18,18 @@ pub struct StatusReport {
     /// What [`Client::status`] returns.
     pub status: NodeStatus,
     /// The ids of members whose nodes belong to another cluster, as far as this node knows. Either cluster may have the only
-    /// copy of some data, so no data directory may be deleted. Nodes up to version 0.2.0 report none.
+    /// copy of some data, so no data directory may be deleted.
     pub members_of_other_clusters: Vec<u64>,
-    /// The address at which Redis clients reach the node: `host:port`. `None` if it serves none. Nodes up to version 0.2.0
-    /// report none.
+    /// The address at which Redis clients reach the node: `host:port`. `None` if it serves none.
     pub redis_address: Option<String>,
-    /// The node's storage engine: `sled`, `redb` or `memory`. Nodes up to version 0.3.0 report none.
+    /// The node's storage engine: `sled`, `redb` or `memory`.
     pub engine: Option<String>,
     /// The node's wall clock minus the cluster's time, in milliseconds. Positive: the node is ahead. More than 2,000 in either
-    /// direction is a problem. Nodes up to version 0.3.0 report none.
+    /// direction is a problem.
     pub clock_offset_ms: Option<i64>,
     /// The cluster's replicated time minus the time on which the clocks of a majority of the voters agree, in milliseconds.
     /// Positive: the cluster's time is ahead. More than 2,000 in either direction is a problem. It is 0 unless the node
-    /// leads. Nodes up to version 0.3.0 report none.
+    /// leads.
     pub cluster_time_offset_ms: Option<i64>,
     /// For how long an entry that the node has applied has been missing in the archive. On a standby, the time since it last had
     /// all of the archive. `None` without an archive.
@@ -40,9 +39,9 @@ pub struct StatusReport {
     /// Why the node accepts no writes: `held`, `forming`, `stopped`, `switched` or `standby`. `None`: it does.
     pub hold: Option<String>,
     /// The facts from which the problems of the cluster follow: those of this node, and then those that it has recently received
-    /// from other members. Nodes up to version 0.4.0 report none.
+    /// from other members.
     pub health_facts: Vec<admin::HealthFacts>,
-    /// The node was compiled without optimisation, and is several times slower. Nodes up to version 0.4.0 report false.
+    /// The node was compiled without optimisation, and is several times slower.
     pub unoptimised: bool,
 }
 
@@ -123,8 +122,8 @@ impl Client {
     /// Declares that the present cause of a problem is intended, so that health no longer reports it. Returns false if the
     /// cluster does not have the problem.
     ///
-    /// Errors: PERMISSION_DENIED without the permission `cluster|members`; INVALID_ARGUMENT on a standby, while a member has a
-    /// version before 0.6.0, and for the end of the archive while a member still has one.
+    /// Errors: PERMISSION_DENIED without the permission `cluster|members`; INVALID_ARGUMENT on a standby, and for the end of the
+    /// archive while a member still has one.
     pub async fn accept_problem(&self, problem: admin::AcceptableProblem) -> Result<bool, Error> {
         let mut request = admin::AcceptProblemRequest::default();
         request.set_problem(problem);

@@ -26,16 +26,10 @@ fn step(changes: Vec<pb::SettingChange>, cursor: u64) -> (Vec<SettingChange>, Op
 
 impl Client {
     /// Replaces the defaults for a pattern of 1 to 256 bytes, such as `jobs:*`. Existing streams and groups keep their settings.
-    /// All calls for defaults need administrative rights, and 0.5.0 on all members.
+    /// All calls for defaults need administrative rights.
     ///
     /// Errors: INVALID_ARGUMENT without a setting, or with an invalid one; LIMIT_EXCEEDED beyond 2,000 patterns.
     pub async fn set_defaults(&self, pattern: impl Into<Bytes>, defaults: Defaults) -> Result<DefaultsChanged, Error> {
-        if defaults.key_field.is_some() {
-            self.require_version::<pb::GetKeyFieldRequest>("0.7.0", "defaults.key_field").await?;
-        }
-        if defaults.policy.as_ref().is_some_and(|policy| policy.has_expiry()) {
-            self.require_version::<pb::GetKeyFieldRequest>("0.7.0", "defaults.policy").await?;
-        }
         let defaults = Some(defaults.into_message());
         let done = self.call(pb::SetDefaultsRequest { pattern: pattern.into(), defaults, request: None }).await?;
         Ok(DefaultsChanged { existed: done.replaced, receipt: receipt(done.receipt) })

@@ -144,7 +144,7 @@ pub struct EntryWithToken {
     pub entry: Entry,
     /// Identifies this delivery in a [`Settle`](crate::Settle). 0 stands for any delivery that the consumer has.
     pub token: u64,
-    /// Number of deliveries of the entry, including this one. Nodes before 0.5.0 return 0 for both numbers.
+    /// Number of deliveries of the entry, including this one.
     pub delivery_count: u64,
 }
 

@@ -4,9 +4,8 @@ use std::cmp::Reverse;
 
 use millstream_proto::v1 as pb;
 
-use crate::call::retry;
-use crate::types::{Response, to_id};
-use crate::{Client, EntryId, Error, ErrorReason, Explanation, GroupReport, ReportPage};
+use crate::types::to_id;
+use crate::{Client, EntryId, Error, Explanation, GroupReport, ReportPage};
 
 /// The most groups in one response.
 const PAGE_MAX: u32 = 10_000;
@@ -56,8 +55,7 @@ impl ReportCursor {
 impl Client {
     /// Explains why an entry is or is not processed by a group.
     ///
-    /// Errors: STREAM_NOT_FOUND, GROUP_NOT_FOUND; PERMISSION_DENIED without the permission `xpending`; a refusal with
-    /// the reason UNSPECIFIED if the node is too old for this call.
+    /// Errors: STREAM_NOT_FOUND, GROUP_NOT_FOUND; PERMISSION_DENIED without the permission `xpending`.
     pub async fn explain_entry(
         &self,
         stream: impl Into<String>,
@@ -80,15 +78,14 @@ impl Client {
     }
 
     async fn explain(&self, stream: String, group: String, id: Option<EntryId>) -> Result<Explanation, Error> {
-        self.send(pb::ExplainRequest { stream, group, id: id.map(to_id), options: None }).await.map_err(name_old_node)
+        self.send(pb::ExplainRequest { stream, group, id: id.map(to_id), options: None }).await
     }
 
     /// Returns one page of groups.
     ///
-    /// Errors: PERMISSION_DENIED without the permission `xinfo|groups`; a refusal with the reason UNSPECIFIED if the
-    /// node is too old for this call.
+    /// Errors: PERMISSION_DENIED without the permission `xinfo|groups`.
     pub async fn report(&self, report: Report) -> Result<ReportPage, Error> {
-        Ok(self.report_response(report).await?.value())
+        self.send(report.0).await
     }
 
     /// Returns the groups of the streams whose names start with `prefix`, in the order of [`Report::worst_first`]: all
@@ -98,7 +95,7 @@ impl Client {
     pub async fn report_all(&self, prefix: &str, count: Option<usize>) -> Result<Vec<GroupReport>, Error> {
         let count = count.unwrap_or(usize::MAX);
         let first = Report::worst_first().prefix(prefix).count(count.clamp(1, PAGE_MAX as usize) as u32);
-        let pb::ReportResponse { mut groups, totals, .. } = self.report_response(first).await?;
+        let pb::ReportResponse { mut groups, totals, .. } = self.call(first.0).await?;
         if (groups.len() as u64) < totals.map_or(0, |totals| totals.groups).min(count as u64) {
             groups = self.all_by_name(prefix).await?;
             // The number of `health` also orders conditions that this version does not know.
@@ -112,7 +109,7 @@ impl Client {
     async fn all_by_name(&self, prefix: &str) -> Result<Vec<pb::GroupReport>, Error> {
         let (mut groups, mut cursor) = (Vec::new(), None);
         loop {
-            let page = self.report_response(Report::by_name(cursor).prefix(prefix).count(PAGE_MAX)).await?;
+            let page = self.call(Report::by_name(cursor).prefix(prefix).count(PAGE_MAX).0).await?;
             groups.extend(page.groups);
             cursor = page.next.map(ReportCursor);
             if cursor.is_none() {
@@ -120,17 +117,4 @@ impl Client {
             }
         }
     }
-
-    async fn report_response(&self, report: Report) -> Result<pb::ReportResponse, Error> {
-        self.call(report.0).await.map_err(name_old_node)
-    }
-}
-
-/// Replaces the message of UNIMPLEMENTED, which names no cause.
-fn name_old_node(error: Error) -> Error {
-    if !retry::is_unimplemented(&error) {
-        return error;
-    }
-    let message = "the node is too old for explanations and reports: upgrade the cluster".to_owned();
-    Error::Refused { reason: ErrorReason::Unspecified, message, metadata: Default::default() }
 }

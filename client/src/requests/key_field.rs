@@ -1,4 +1,4 @@
-//! The key field of a stream. It needs a finished upgrade to 0.7.0.
+//! The key field of a stream.
 
 use bytes::Bytes;
 use millstream_proto::v1 as pb;

@@ -27,4 +27,3 @@ pub(crate) mod switch;
 pub(crate) mod tail;
 mod users;
 mod values;
-mod version;

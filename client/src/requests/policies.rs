@@ -6,11 +6,10 @@ use std::time::Duration;
 
 use millstream_proto::v1 as pb;
 
-use crate::call::retry;
 use crate::types::{Response, bound, receipt};
 use crate::{
     CircuitBreaker, Client, EntryId, Error, ErrorReason, Policy, PolicyBackoff, PolicyInfo, PolicyOption, Receipt,
-    Redriven, Rpc,
+    Redriven,
 };
 
 impl Policy {
@@ -23,20 +22,6 @@ impl Policy {
     /// `pause`.
     pub fn circuit_breaker(self, failures: u64, pause: Duration) -> Self {
         Self { circuit_breaker: Some(CircuitBreaker::new(failures, pause)), ..self }
-    }
-}
-
-impl PolicyOption {
-    /// Whether nodes before 0.4.0 ignore the option.
-    fn needs_0_4(self) -> bool {
-        pb::PolicyOption::Jitter <= self.message()
-    }
-}
-
-impl Policy {
-    /// Returns true if it has an option that nodes before 0.7.0 would ignore.
-    pub(super) fn has_expiry(&self) -> bool {
-        self.max_wait.is_some() || self.deadline_field.is_some()
     }
 }
 
@@ -113,21 +98,13 @@ impl Redrive {
 
 impl Client {
     /// Replaces the policy of a group. The user needs permission to write to the dead-letter stream. An invalid policy
-    /// is refused with INVALID_ARGUMENT or LIMIT_EXCEEDED, and changes nothing. So is an option that the node does not
-    /// know, because it is too old.
+    /// is refused with INVALID_ARGUMENT or LIMIT_EXCEEDED, and changes nothing.
     pub async fn set_policy(
         &self,
         stream: impl Into<String>,
         group: impl Into<String>,
         policy: Policy,
     ) -> Result<Receipt, Error> {
-        if policy.has_expiry() {
-            self.require_version::<pb::GetKeyFieldRequest>("0.7.0", "policy").await?;
-        } else if policy.max_in_flight_per_tenant.is_some() {
-            self.require_version::<pb::SetCapacityRequest>("0.5.0", "policy.max_in_flight_per_tenant").await?;
-        } else if policy.options().into_iter().any(PolicyOption::needs_0_4) {
-            self.require_version::<pb::RunScheduledRequest>("0.4.0", "policy").await?;
-        }
         let policy = Some(policy.into_message());
         self.send(pb::SetPolicyRequest { stream: stream.into(), group: group.into(), policy, ..Default::default() })
             .await
@@ -136,8 +113,8 @@ impl Client {
     /// Sets the options that `changes` has, removes those in `remove`, and keeps the others. An option is replaced as a
     /// whole, for example the filter with all its conditions.
     ///
-    /// Errors: those of [`set_policy`](Self::set_policy); INVALID_ARGUMENT if no option is named, if one is both set and
-    /// removed, or if the node is older than version 0.4.0.
+    /// Errors: those of [`set_policy`](Self::set_policy); INVALID_ARGUMENT if no option is named, or if one is both set and
+    /// removed.
     pub async fn update_policy(
         &self,
         stream: impl Into<String>,
@@ -160,29 +137,9 @@ impl Client {
         if update.is_empty() {
             return Err(invalid("update", "at least one option is needed"));
         }
-        self.require_version::<pb::RunScheduledRequest>("0.4.0", "update").await?;
         let policy = Some(changes.into_message());
         self.send(pb::SetPolicyRequest { stream: stream.into(), group: group.into(), policy, request: None, update })
             .await
-    }
-
-    /// Refuses `field` if the node is older than `version`: it would ignore what it does not know, and store another policy.
-    ///
-    /// The version in the status needs a permission of its own. An empty request `R` of that version needs none, and
-    /// changes nothing.
-    pub(super) async fn require_version<R: Rpc + Default>(&self, version: &str, field: &str) -> Result<(), Error> {
-        match self.call(R::default()).await {
-            Err(error) if retry::is_unimplemented(&error) => {
-                Err(invalid(field, &format!("needs version {version} or later on all nodes")))
-            }
-            Ok(_)
-            | Err(Error::Refused {
-                reason: ErrorReason::InvalidArgument | ErrorReason::LimitExceeded | ErrorReason::PermissionDenied,
-                ..
-            }) => Ok(()),
-            Err(Error::OutcomeUnknown { message }) => Err(Error::Unavailable { reason: None, message }),
-            Err(error) => Err(error),
-        }
     }
 
     /// Removes the policy of a group. The group then first delivers the entries that wait, and its retries.

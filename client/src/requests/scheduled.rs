@@ -36,7 +36,7 @@ impl Schedule {
     }
 
     /// Schedules the entry only if `producer` has not scheduled one with this key; see [`Scheduled::duplicate`]. The key
-    /// is remembered until the stream's idempotency duration after the entry is due. Nodes before 0.4.0 ignore it.
+    /// is remembered until the stream's idempotency duration after the entry is due.
     pub fn idempotency(self, producer: impl Into<Bytes>, key: impl Into<Bytes>) -> Self {
         self.idempotent(producer.into(), KeyChoice::Key(key.into()))
     }
@@ -46,7 +46,7 @@ impl Schedule {
         self.idempotent(producer.into(), KeyChoice::FromFields(true))
     }
 
-    /// Replaces the entry that waits with this name. Needs a finished upgrade to 0.7.0; in a batch, earlier nodes ignore the name.
+    /// Replaces the entry that waits with this name.
     pub fn name(mut self, name: impl Into<String>) -> Self {
         self.0.name = name.into();
         self

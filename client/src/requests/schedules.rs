@@ -1,4 +1,4 @@
-//! Schedules with names. They need a finished upgrade to 0.7.0.
+//! Schedules with names.
 
 use std::time::Duration;
 

@@ -7,8 +7,7 @@ use millstream_proto::v1 as pb;
 use crate::types::{Response, ms, receipt, to_id};
 use crate::{Client, EntryId, Error, Receipt};
 
-/// What a consumer reports about a delivery. A reason is shortened to [`SettleAction::REASON_BYTES_MAX`] bytes; nodes
-/// before 0.4.0 refuse a longer one.
+/// What a consumer reports about a delivery. A reason is shortened to [`SettleAction::REASON_BYTES_MAX`] bytes.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum SettleAction {
@@ -25,7 +24,7 @@ pub enum SettleAction {
     /// without a dead-letter stream it stays pending.
     Reject(String),
     /// Like `Fail`, but the entry waits for this time instead of its backoff: at most [`SettleAction::DELAY_MAX`]. The
-    /// group must have a policy. Nodes before 0.4.0 use the backoff.
+    /// group must have a policy.
     FailWithDelay(String, Duration),
 }
 

@@ -37,7 +37,7 @@ impl Tail {
         self
     }
 
-    /// Ends with [`Error::Trimmed`] instead of skipping entries that were trimmed before they were read. Needs 0.7.0.
+    /// Ends with [`Error::Trimmed`] instead of skipping entries that were trimmed before they were read.
     pub fn report_trims(mut self) -> Self {
         self.reports_trims = true;
         self
@@ -55,9 +55,6 @@ impl Client {
     }
 
     async fn continue_tail(&self, tail: Tail) -> Result<(Vec<Entry>, Tail), Error> {
-        if tail.reports_trims && !tail.has_begun {
-            self.require_version::<pb::GetKeyFieldRequest>("0.7.0", "report_trims").await?;
-        }
         let position = Some(tail.after.map_or(Position::NewEntries(true), |after| Position::After(to_id(after))));
         let streams = vec![pb::ReadPosition { stream: tail.stream.clone(), position }];
         // The first call does not wait. It turns the end of the stream into an id, so that a retry skips no entry.

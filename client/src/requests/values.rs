@@ -1,4 +1,4 @@
-//! Strings and hashes, for views and snapshots. They need nodes of 0.7.0.
+//! Strings and hashes, for views and snapshots.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

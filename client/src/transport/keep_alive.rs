@@ -26,7 +26,7 @@ const SLOW_LINK_BYTES_PER_MS: u64 = 60;
 const LARGE_REQUEST_BYTES: usize = 32 << 10;
 /// The pause before each health check on a second connection.
 const ASK_PAUSE: Duration = Duration::from_millis(250);
-/// The id of the node, in the first response of a connection and in that of a health check. Nodes before 0.6.0 do not send it.
+/// The id of the node, in the first response of a connection and in that of a health check.
 pub(super) const NODE: HeaderName = HeaderName::from_static("millstream-node");
 
 /// Returns the id of the node that answers on another connection to the same address.

@@ -77,9 +77,13 @@ impl Node {
             match request.message.expect("a message") {
                 Received::Start(start) => {
                     free = start.max_entries as usize;
-                    send(Sent::Started(pb::ConsumeStarted { lease_ms: LEASE_MS, ..Default::default() }));
+                    send(Sent::Started(pb::ConsumeStarted {
+                        lease_ms: LEASE_MS,
+                        heartbeat_ms: 10_000,
+                        ..Default::default()
+                    }));
                 }
-                Received::MaxEntries(_) | Received::Heartbeat(_) => panic!("a node before 0.6.0 refuses these"),
+                Received::MaxEntries(_) | Received::Heartbeat(_) => {}
                 Received::Drain(_) => {
                     is_draining = true;
                     self.cluster.world().deliveries.messages.push("drain".to_owned());

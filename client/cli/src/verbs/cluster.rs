@@ -132,7 +132,7 @@ async fn keep(client: &Client, view: &View, addresses: &[String], yes: bool, out
     let mut facts = view.reports().flat_map(|report| &report.health_facts);
     if addresses.iter().all(is_voter) && facts.any(|it| left.len() < it.expected_voters as usize) {
         match client.accept_problem(AcceptableProblem::FewerVoters).await {
-            // The members are as asked, and a cluster with an earlier version remembers no voters.
+            // The members are as asked, so this refusal is only a warning.
             Err(error) if !error.is_retryable() => {
                 warn(format_args!("the smaller size is not recorded: {}", CliError::from(error)));
             }

@@ -100,7 +100,7 @@ impl Group {
                  retention delete them",
                 info.length
             ))),
-            // The stream may not exist, the node may be older than 0.5.0, or the user may lack the permission.
+            // The stream may not exist, or the user may lack the permission.
             Ok(_) | Err(Error::Refused { .. }) => Ok(()),
             Err(error) => Err(error.into()),
         }

@@ -47,9 +47,6 @@ impl History {
             source: source.clone(),
         };
         let history = call(client, request).await?;
-        if all_keys && !history.all_keys {
-            return Err(CliError::Usage("this node is older than 0.5.0, and needs a key".to_owned()));
-        }
         let has_chosen_time = past(SINCE_DEFAULT) != Ok(self.since);
         for problem in warnings(&history, has_chosen_time) {
             warn(escape::line(problem));

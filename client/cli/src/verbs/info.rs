@@ -58,7 +58,7 @@ impl Info {
                 }
                 json["waits_for_group"] = info.waits_for_group.into();
             }
-            // The node may be older than 0.5.0, or the user may lack the permission.
+            // The user may lack the permission.
             Err(Error::Refused { .. }) => {}
             Err(error) => return Err(error.into()),
         }
@@ -70,7 +70,7 @@ impl Info {
                 json["scheduled_entries"] = entries.into();
                 json["named_schedules"] = named.into();
             }
-            // The node may be older than 0.7.0, or the user may lack the permission.
+            // The user may lack the permission.
             Err(Error::Refused { .. }) => {}
             Err(error) => return Err(error.into()),
         }

@@ -53,7 +53,7 @@ pub(crate) enum Policy {
     /// Changes or removes some options of a policy, and keeps the others
     ///
     /// The filter options replace the whole filter, and --rate-limit replaces the rate limit with its field and burst.
-    /// --min-backoff alone keeps the maximum, unless it exceeds it. The nodes need feature level 10.
+    /// --min-backoff alone keeps the maximum, unless it exceeds it.
     Update {
         /// The stream
         stream: String,

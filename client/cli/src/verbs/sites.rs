@@ -39,7 +39,7 @@ pub(crate) struct Release {
 impl Release {
     pub(super) async fn run(self, client: &Client, out: &mut Output) -> Result<(), CliError> {
         let site = match client.site().await {
-            // Version 0.4.0 lacks this call. The release repeats any other refusal.
+            // The user may lack the permission for this call. The release repeats any other refusal.
             Err(Error::Refused { .. }) => pb::Site::default(),
             site => site?,
         };

@@ -108,7 +108,7 @@ async fn set_prints_the_policy_and_warns_about_what_it_drops() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn update_names_only_its_options_and_refuses_an_old_node() {
+async fn update_names_only_its_options() {
     let cluster = Cluster::default();
     let node = cluster.start_tcp().await;
     stdout(&node, "policy set s g --lease 1m --min-backoff 1s --max-backoff 5m --dead-letter-stream dead");
@@ -125,11 +125,6 @@ async fn update_names_only_its_options_and_refuses_an_old_node() {
 
     stdout(&node, "policy update s g --rate-limit 5/10s --rate-limit-field tenant");
     assert!(warned(&node, "policy update s g --rate-limit 6/10s").1.contains("drops rate limit field (tenant)"));
-
-    cluster.script("tcp", "run_scheduled", [Step::Foreign(tonic::Code::Unimplemented)]);
-    let (code, _, stderr) = millstream(&node, &["policy", "update", "s", "g", "--lease", "1s"]);
-    assert!(code == 1 && stderr.contains("needs version 0.4.0"), "{stderr}");
-    assert_eq!(cluster.seen("set_policy").len(), 4);
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -85,16 +85,6 @@ async fn a_report_warns_of_a_stream_without_a_group() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_older_node_is_a_clear_refusal() {
-    let (cluster, node) = cluster().await;
-    cluster.script("tcp", "report", vec![Step::Foreign(tonic::Code::Unimplemented); 2]);
-    for verb in ["report", "top"] {
-        let (code, stdout, stderr) = millstream(&node, &[verb]);
-        assert_eq!((code, stdout.as_str(), stderr.contains("too old")), (1, "", true), "{stderr}");
-    }
-}
-
-#[tokio::test(flavor = "multi_thread")]
 async fn names_and_sentences_are_shown_as_text() {
     let (cluster, node) = cluster().await;
     cluster.set_groups([group(HOSTILE, HOSTILE, GroupHealth::Ok, 0)]);

@@ -49,13 +49,12 @@ impl Info {
         (numbers.next().unwrap_or(0), numbers.next().unwrap_or(0))
     }
 
-    /// Whether the fields of a hash can expire: since Millstream 0.4.0, Valkey 9.0 and Redis 7.4.
+    /// Whether the fields of a hash can expire: in Millstream, and since Valkey 9.0 and Redis 7.4.
     pub(crate) fn has_field_expiry(&self) -> bool {
-        let first = [("millstream_version", (0, 4)), ("valkey_version", (9, 0)), ("redis_version", (7, 4))];
-        first
-            .into_iter()
-            .find(|(name, _)| self.get(name).is_some())
-            .is_some_and(|(name, first)| first <= self.version_in(name))
+        if self.get("valkey_version").is_some() {
+            return (9, 0) <= self.version_in("valkey_version");
+        }
+        self.is_millstream() || (7, 4) <= self.version_in("redis_version")
     }
 
     /// Whether the server has CLIENT NO-TOUCH.

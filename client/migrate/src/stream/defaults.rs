@@ -44,7 +44,6 @@ impl Defaults {
         }
         match target.call(command!["XDEFAULTS", "LIST"]).await {
             Ok([list]) => *self.settings.borrow_mut() = parse(list.element())?,
-            Err(error) if error.is_unknown_command() => {}
             Err(Error::Rejected(cause)) => {
                 self.is_refused.set(true);
                 let reason = format!(

@@ -34,14 +34,11 @@ pub(super) async fn plan(key: &Key<'_, '_>, source: &StreamInfo) -> Result<()> {
         if policy.field("paused")?.parse::<u64>()? != 0 {
             key.report(Finding::NotCopied, &format!("the pause of the group {shown}"))?;
         }
-        // Nodes before 0.4.0 lack the field.
-        if let Some(deferred) = policy.optional_field("deferred")? {
-            report_deferred(key, name, deferred.parse()?)?;
-        }
-        // Nodes before 0.5.0 lack the field, and keep these entries pending. They remain when a policy is removed.
-        let waiting = match policy.optional_field("waiting")? {
-            Some(count) if 0 < count.parse::<u64>()? => waiting_ids(key, name).await?,
-            _ => BTreeSet::new(),
+        report_deferred(key, name, policy.field("deferred")?.parse()?)?;
+        // These entries remain when a policy is removed.
+        let waiting = match policy.field("waiting")?.parse::<u64>()? {
+            0 => BTreeSet::new(),
+            _ => waiting_ids(key, name).await?,
         };
         let mut pending = BTreeSet::new();
         if policy.field("has-policy")?.parse::<u64>()? != 0 {

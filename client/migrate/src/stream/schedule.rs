@@ -95,8 +95,6 @@ pub(super) async fn report_recurring(key: &Key<'_, '_>) -> Result<()> {
     let mut start = Bytes::new();
     loop {
         let [page] = match key.source.call(command!["XSCHEDULE", "NAMES", key.name, "START", &start[..]]).await {
-            // Nodes before 0.7.0 have no named schedules.
-            Err(error) if error.is_unknown_command() => return Ok(()),
             Err(Error::Rejected(cause)) => {
                 return key.report(Finding::Note, &format!("cannot list its schedules: {cause}"));
             }

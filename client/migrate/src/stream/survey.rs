@@ -80,8 +80,6 @@ pub(crate) async fn report_omissions(key: &Key<'_, '_>, source: &StreamInfo) -> 
 
 async fn report_key_field(key: &Key<'_, '_>) -> Result<()> {
     let [info] = match key.source.call(command!["XINFO", "KEYFIELD", key.name]).await {
-        // Nodes before 0.7.0 have no key fields.
-        Err(error) if error.is_unknown_command() => return Ok(()),
         Err(Error::Rejected(cause)) => {
             return key.report(Finding::Note, &format!("cannot read its key field: {cause}"));
         }
@@ -99,8 +97,6 @@ async fn report_key_field(key: &Key<'_, '_>) -> Result<()> {
 
 async fn report_capacity(key: &Key<'_, '_>) -> Result<()> {
     let [capacity] = match key.source.call(command!["XINFO", "CAPACITY", key.name]).await {
-        // Nodes before 0.5.0 have no capacities.
-        Err(error) if error.is_unknown_command() => return Ok(()),
         Err(Error::Rejected(cause)) => return key.report(Finding::Note, &format!("cannot read its capacity: {cause}")),
         outcome => outcome?,
     };

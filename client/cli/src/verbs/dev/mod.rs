@@ -105,7 +105,7 @@ impl Dev {
         };
         // Most requests need no login, so a user without a password is no error.
         let request = match login.credentials_for(&[], &[]) {
-            // A cluster of 0.6.0 knows no login, and must still be stopped.
+            // A refused login must not keep the cluster from being stopped.
             Ok(Some((user, password))) if !matches!(request, Request::Stop) => Request::WithLogin {
                 user: String::from_utf8_lossy(&user).into_owned(),
                 password: String::from_utf8_lossy(&password).into_owned(),

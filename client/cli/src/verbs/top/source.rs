@@ -75,7 +75,7 @@ impl<'a> Source<'a> {
         answer
     }
 
-    /// `None` without the permission, and from nodes before 0.7.0. The other calls report an outage.
+    /// `None` without the permission. The other calls report an outage.
     pub(super) async fn users(&self) -> Option<Reading> {
         let asked_at = Instant::now();
         Some((asked_at, self.client(POLL_DEADLINE).call(GetUsageRequest {}).await.ok()?.nodes))
