@@ -8,9 +8,7 @@ use bytes::Bytes;
 use millstream_proto::v1 as pb;
 
 use crate::types::{Response, from_seconds, ms, seconds};
-use crate::{
-    ConfigureStream, Entry, EntryId, FieldCondition, References, Removal, ReportCursor, ScheduledEntry, StreamConfig,
-};
+use crate::{ConfigureStream, Entry, EntryId, FieldCondition, References, Removal, ReportCursor, ScheduledEntry};
 
 /// A stream that has reached one of these limits refuses new entries with STREAM_FULL. Each is at least 1.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -546,6 +544,7 @@ impl StreamSettings {
 /// The position of a command in the replicated log. To read your own write on any node, let the read wait for
 /// `log_index`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+#[non_exhaustive]
 pub struct Receipt {
     /// The index of the log entry that contains the command.
     pub log_index: u64,
@@ -553,16 +552,26 @@ pub struct Receipt {
     pub term: u64,
     /// The Raft group of the log. Always 0 in this version.
     pub group_id: u32,
+    /// The request key was used before: this call has changed nothing, and returns the first result. The first attempt
+    /// may have been one that a channel, a library or a node made for the same call. Nodes below feature level 12 do
+    /// not set this field.
+    pub repeated: bool,
 }
 
 impl Receipt {
     pub(crate) fn from_message(message: pb::Receipt) -> Self {
-        Self { log_index: message.log_index, term: message.term, group_id: message.group_id }
+        Self {
+            log_index: message.log_index,
+            term: message.term,
+            group_id: message.group_id,
+            repeated: message.repeated,
+        }
     }
 }
 
 /// The result of [`append`](crate::Client::append).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct Appended {
     /// The id of the entry; with `duplicate`, of the entry that was appended first.
     pub id: EntryId,
@@ -596,6 +605,7 @@ impl Response for pb::AppendResponse {
 
 /// The result of [`range`](crate::Client::range).
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct RangePage {
     /// The entries, in the requested order.
     pub entries: Vec<Entry>,
@@ -620,6 +630,7 @@ impl Response for pb::RangeResponse {
 
 /// The entries of one stream.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct StreamEntries {
     /// The stream's name.
     pub stream: String,
@@ -629,6 +640,10 @@ pub struct StreamEntries {
     pub next_after: EntryId,
     /// There may be more entries after `next_after`.
     pub more: bool,
+    /// Set if a trim or the retention has deleted entries after the requested id: the greatest id among them. For
+    /// deletions before the node's last start, it knows only an upper bound, and so can also set this if the requested
+    /// entry was the last one deleted. `None` in a batch, and from nodes before 0.7.0.
+    pub trimmed_id: Option<EntryId>,
 }
 
 impl StreamEntries {
@@ -638,12 +653,14 @@ impl StreamEntries {
             entries: message.entries.into_iter().map(Entry::from_message).collect(),
             next_after: EntryId::from_message(message.next_after.unwrap_or_default()),
             more: message.more,
+            trimmed_id: message.trimmed_id.map(EntryId::from_message),
         }
     }
 }
 
 /// The result of [`delete_entries`](crate::Client::delete_entries).
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct EntriesDeleted {
     /// Number of deleted entries.
     pub deleted: u64,
@@ -674,6 +691,7 @@ impl Response for pb::DeleteEntriesResponse {
 
 /// The result of [`trim`](crate::Client::trim).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct Trimmed {
     /// Number of deleted entries.
     pub trimmed: u64,
@@ -697,6 +715,7 @@ impl Response for pb::TrimResponse {
 
 /// The result of [`get_stream`](crate::Client::get_stream).
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct StreamInfo {
     /// The stream's name.
     pub stream: String,
@@ -720,7 +739,7 @@ pub struct StreamInfo {
     /// that it has not changed.
     pub last_change_index: u64,
     /// The stream's settings.
-    pub config: StreamConfig,
+    pub config: StreamSettings,
     /// Statistics of idempotent appends.
     pub producers: ProducerInfo,
 }
@@ -738,7 +757,7 @@ impl StreamInfo {
             last_entry: message.last_entry.map(Entry::from_message),
             bytes: message.bytes,
             last_change_index: message.last_change_index,
-            config: StreamConfig::from_message(message.config.unwrap_or_default()),
+            config: StreamSettings::from_message(message.config.unwrap_or_default()),
             producers: ProducerInfo::from_message(message.producers.unwrap_or_default()),
         }
     }
@@ -754,6 +773,7 @@ impl Response for pb::GetStreamResponse {
 
 /// Statistics of idempotent appends to a stream.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+#[non_exhaustive]
 pub struct ProducerInfo {
     /// Number of producers with at least one remembered key (pids-tracked).
     pub producers: u64,
@@ -778,6 +798,7 @@ impl ProducerInfo {
 
 /// A group with its consumers and pending entries.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct GroupDetails {
     /// The group's name.
     pub group: String,
@@ -815,6 +836,7 @@ impl GroupDetails {
 
 /// A consumer with its pending entries.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct ConsumerDetails {
     /// The consumer's name.
     pub consumer: String,
@@ -843,6 +865,7 @@ impl ConsumerDetails {
 
 /// A pending entry, with absolute times.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct PendingDetails {
     /// The entry's id. The entry itself may have been deleted.
     pub id: EntryId,
@@ -866,10 +889,11 @@ impl PendingDetails {
 }
 
 /// The result of [`configure_stream`](crate::Client::configure_stream).
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct StreamConfigured {
     /// All settings after the change.
-    pub config: StreamConfig,
+    pub config: StreamSettings,
     /// The position of the command in the log.
     pub receipt: Receipt,
 }
@@ -877,7 +901,7 @@ pub struct StreamConfigured {
 impl StreamConfigured {
     pub(crate) fn from_message(message: pb::ConfigureStreamResponse) -> Self {
         Self {
-            config: StreamConfig::from_message(message.config.unwrap_or_default()),
+            config: StreamSettings::from_message(message.config.unwrap_or_default()),
             receipt: Receipt::from_message(message.receipt.unwrap_or_default()),
         }
     }
@@ -932,6 +956,7 @@ impl Response for pb::GetCapacityResponse {
 
 /// The result of [`record_idempotency`](crate::Client::record_idempotency).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct IdempotencyRecorded {
     /// False if the key was already recorded for this entry.
     pub added: bool,
@@ -955,6 +980,7 @@ impl Response for pb::RecordIdempotencyResponse {
 
 /// A stream in a list.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct StreamSummary {
     /// The stream's name.
     pub stream: String,
@@ -964,6 +990,8 @@ pub struct StreamSummary {
     pub last_id: EntryId,
     /// Number of consumer groups.
     pub groups: u64,
+    /// Size of the entries in bytes, including offloaded ones. `None` from nodes before 0.7.0.
+    pub bytes: Option<u64>,
 }
 
 impl StreamSummary {
@@ -973,12 +1001,14 @@ impl StreamSummary {
             length: message.length,
             last_id: EntryId::from_message(message.last_id.unwrap_or_default()),
             groups: message.groups,
+            bytes: message.bytes,
         }
     }
 }
 
 /// The result of [`delete_all`](crate::Client::delete_all).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct AllDeleted {
     /// Number of deleted keys, including those that are not streams.
     pub streams: u64,
@@ -1002,6 +1032,7 @@ impl Response for pb::DeleteAllResponse {
 
 /// A group in a list.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct GroupInfo {
     /// The group's name.
     pub group: String,
@@ -1036,6 +1067,7 @@ impl GroupInfo {
 
 /// The result of [`create_consumer`](crate::Client::create_consumer).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct ConsumerCreated {
     /// False if the consumer existed already.
     pub created: bool,
@@ -1059,6 +1091,7 @@ impl Response for pb::CreateConsumerResponse {
 
 /// The result of [`delete_consumer`](crate::Client::delete_consumer).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct ConsumerDeleted {
     /// Number of pending entries that were discarded. 0 if the consumer did not exist.
     pub pending: u64,
@@ -1082,6 +1115,7 @@ impl Response for pb::DeleteConsumerResponse {
 
 /// The result of [`ack`](crate::Client::ack).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct Acked {
     /// Number of acknowledged entries.
     pub acknowledged: u64,
@@ -1105,6 +1139,7 @@ impl Response for pb::AckResponse {
 
 /// The result of [`ack_and_delete`](crate::Client::ack_and_delete).
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct AckedAndDeleted {
     /// The result for each id, in the same order.
     pub results: Vec<Removal>,
@@ -1131,6 +1166,7 @@ impl Response for pb::AckAndDeleteResponse {
 
 /// The result of [`nack`](crate::Client::nack).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct Nacked {
     /// Number of returned entries. An entry that was already returned, or is named twice, is counted each time.
     pub released: u64,
@@ -1154,6 +1190,7 @@ impl Response for pb::NackResponse {
 
 /// The result of [`claim`](crate::Client::claim).
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct Claimed {
     /// The claimed entries, in the requested order; without fields with ids_only.
     pub entries: Vec<Entry>,
@@ -1184,6 +1221,7 @@ impl Response for pb::ClaimResponse {
 
 /// The result of [`auto_claim`](crate::Client::auto_claim).
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct AutoClaimed {
     /// Where to continue: use it as `start`. 0-0: the end of the pending entries was reached.
     pub cursor: EntryId,
@@ -1217,6 +1255,7 @@ impl Response for pb::AutoClaimResponse {
 
 /// A pending entry.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct PendingEntry {
     /// The entry's id. The entry itself may have been deleted.
     pub id: EntryId,
@@ -1241,6 +1280,7 @@ impl PendingEntry {
 
 /// The result of [`list_pending`](crate::Client::list_pending).
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct PendingPage {
     /// The pending entries, in ascending order.
     pub entries: Vec<PendingEntry>,

@@ -1,7 +1,5 @@
 //! A stream's settings: retention and idempotent production.
 
-use std::time::Duration;
-
 use bytes::Bytes;
 use millstream_proto::v1 as pb;
 
@@ -17,32 +15,6 @@ impl From<Retention> for pb::Retention {
 impl From<pb::Retention> for Retention {
     fn from(retention: pb::Retention) -> Self {
         Self::from_message(retention)
-    }
-}
-
-/// The settings of a stream. This struct gets no further fields; [`StreamSettings`] has all settings.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct StreamConfig {
-    /// How long idempotency keys are remembered, from the millisecond part of the entry's id: 1 to 86,400 whole
-    /// seconds, initially 100 (IDMP-DURATION).
-    pub idempotency_duration: Duration,
-    /// Number of idempotency keys remembered for each producer: 1 to 10,000, initially 100 (IDMP-MAXSIZE).
-    pub idempotency_keys_max: u32,
-    /// Initially without limits.
-    pub retention: Retention,
-}
-
-impl From<pb::StreamConfig> for StreamConfig {
-    fn from(config: pb::StreamConfig) -> Self {
-        Self::from_message(config)
-    }
-}
-
-impl StreamConfig {
-    pub(crate) fn from_message(config: pb::StreamConfig) -> Self {
-        let StreamSettings { idempotency_duration, idempotency_keys_max, retention, .. } =
-            StreamSettings::from_message(config);
-        Self { idempotency_duration, idempotency_keys_max, retention }
     }
 }
 
@@ -91,6 +63,8 @@ impl Client {
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use super::*;
     use crate::References;
 
@@ -109,18 +83,13 @@ mod tests {
     }
 
     #[test]
-    fn both_structs_have_the_reported_settings() {
+    fn the_reported_settings_are_converted() {
         let retention = Retention { max_length: Some(3), ..Default::default() };
-        let message = || {
-            let mut message = pb::StreamConfig { retention: Some(retention.into()), ..Default::default() };
-            (message.idempotency_duration_s, message.idempotency_keys_max) = (60, 7);
-            message
-        };
+        let mut message = pb::StreamConfig { retention: Some(retention.into()), ..Default::default() };
+        (message.idempotency_duration_s, message.idempotency_keys_max) = (60, 7);
+        let settings = StreamSettings::from_message(message);
         let expected = (Duration::from_secs(60), 7, retention);
-        let settings = StreamSettings::from_message(message());
         assert_eq!((settings.idempotency_duration, settings.idempotency_keys_max, settings.retention), expected);
-        let config = StreamConfig::from(message());
-        assert_eq!((config.idempotency_duration, config.idempotency_keys_max, config.retention), expected);
     }
 
     #[test]

@@ -44,7 +44,7 @@ impl Append {
     }
 
     /// Appends the entry only if this producer has not appended one with the same key before, as far as the stream
-    /// remembers its keys ([`StreamConfig`](crate::StreamConfig)). Producer and key have 1 to 1,024 bytes. Cannot be
+    /// remembers its keys ([`StreamSettings`](crate::StreamSettings)). Producer and key have 1 to 1,024 bytes. Cannot be
     /// combined with an id or its millisecond part (IDMP).
     pub fn idempotency(self, producer: impl Into<Bytes>, key: impl Into<Bytes>) -> Self {
         self.idempotent(producer, pb::idempotency::KeyChoice::Key(key.into()))

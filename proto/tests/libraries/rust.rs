@@ -61,10 +61,7 @@ impl Member {
                 if presence == Presence::Optional && !row.is_setting && !row.optional.contains(&&field.name[..]) {
                     presence = Presence::Required;
                 }
-                let name = match STRUCTS.iter().find(|row| row.message == message) {
-                    Some(row) if !HANDWRITTEN.contains(&row.message) => row.name,
-                    _ => message,
-                };
+                let name = STRUCTS.iter().find(|row| row.message == message).map_or(&message[..], |row| row.name);
                 (name, Some((format!("{name}::from_message"), format!("{name}::into_message"))))
             }
         };

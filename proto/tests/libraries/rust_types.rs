@@ -1,4 +1,4 @@
-//! Which messages become structs of the Rust library, and what their released form requires.
+//! Which messages become structs of the Rust library.
 
 pub(super) const STRUCTS: &[Struct] = &[
     setting("Capacity", "Capacity").copy().default(),
@@ -10,32 +10,32 @@ pub(super) const STRUCTS: &[Struct] = &[
     setting("CircuitBreaker", "CircuitBreaker").copy(),
     setting("RateLimit", "RateLimit"),
     result("StreamConfig", "StreamSettings").durations(),
-    result("Receipt", "Receipt").copy().default().exhaustive(3),
-    result("AppendResponse", "Appended").copy().exhaustive(5),
-    result("RangeResponse", "RangePage").exhaustive(3),
-    result("StreamEntries", "StreamEntries").exhaustive(4),
-    result("DeleteEntriesResponse", "EntriesDeleted").exhaustive(4),
-    result("TrimResponse", "Trimmed").copy().exhaustive(3),
-    result("GetStreamResponse", "StreamInfo").exhaustive(13).optional(&["first_entry", "last_entry"]),
-    result("ProducerInfo", "ProducerInfo").copy().default().exhaustive(4),
-    result("GroupDetails", "GroupDetails").exhaustive(8),
-    result("ConsumerDetails", "ConsumerDetails").exhaustive(5),
-    result("PendingDetails", "PendingDetails").exhaustive(4),
-    result("ConfigureStreamResponse", "StreamConfigured").copy().exhaustive(3),
+    result("Receipt", "Receipt").copy().default(),
+    result("AppendResponse", "Appended").copy(),
+    result("RangeResponse", "RangePage"),
+    result("StreamEntries", "StreamEntries").optional(&["trimmed_id"]),
+    result("DeleteEntriesResponse", "EntriesDeleted"),
+    result("TrimResponse", "Trimmed").copy(),
+    result("GetStreamResponse", "StreamInfo").optional(&["first_entry", "last_entry"]),
+    result("ProducerInfo", "ProducerInfo").copy().default(),
+    result("GroupDetails", "GroupDetails"),
+    result("ConsumerDetails", "ConsumerDetails"),
+    result("PendingDetails", "PendingDetails"),
+    result("ConfigureStreamResponse", "StreamConfigured"),
     result("GetCapacityResponse", "CapacityInfo").copy(),
-    result("RecordIdempotencyResponse", "IdempotencyRecorded").copy().exhaustive(3),
-    result("StreamSummary", "StreamSummary").exhaustive(4),
-    result("DeleteAllResponse", "AllDeleted").copy().exhaustive(3),
-    result("GroupInfo", "GroupInfo").exhaustive(7),
-    result("CreateConsumerResponse", "ConsumerCreated").copy().exhaustive(3),
-    result("DeleteConsumerResponse", "ConsumerDeleted").copy().exhaustive(3),
-    result("AckResponse", "Acked").copy().exhaustive(3),
-    result("AckAndDeleteResponse", "AckedAndDeleted").exhaustive(3),
-    result("NackResponse", "Nacked").copy().exhaustive(3),
-    result("ClaimResponse", "Claimed").exhaustive(4),
-    result("AutoClaimResponse", "AutoClaimed").exhaustive(5),
-    result("PendingEntry", "PendingEntry").exhaustive(4),
-    result("ListPendingResponse", "PendingPage").exhaustive(4).optional(&["next_start"]),
+    result("RecordIdempotencyResponse", "IdempotencyRecorded").copy(),
+    result("StreamSummary", "StreamSummary"),
+    result("DeleteAllResponse", "AllDeleted").copy(),
+    result("GroupInfo", "GroupInfo"),
+    result("CreateConsumerResponse", "ConsumerCreated").copy(),
+    result("DeleteConsumerResponse", "ConsumerDeleted").copy(),
+    result("AckResponse", "Acked").copy(),
+    result("AckAndDeleteResponse", "AckedAndDeleted"),
+    result("NackResponse", "Nacked").copy(),
+    result("ClaimResponse", "Claimed"),
+    result("AutoClaimResponse", "AutoClaimed"),
+    result("PendingEntry", "PendingEntry"),
+    result("ListPendingResponse", "PendingPage").optional(&["next_start"]),
     result("GetPolicyResponse", "PolicyInfo").optional(&["policy"]),
     result("RedriveResponse", "Redriven").copy().optional(&["next_start"]),
     result("ScheduleResponse", "Scheduled").copy(),
@@ -50,9 +50,7 @@ pub(super) const STRUCTS: &[Struct] = &[
 ];
 
 /// These have the names of their messages, and `from_message`. Any other message in a field gets a struct.
-/// Released results contain `StreamConfig`, which is exhaustive. `StreamSettings` has all fields of that message.
-pub(super) const HANDWRITTEN: [&str; 6] =
-    ["Entry", "EntryId", "FieldCondition", "ReportCursor", "ScheduledEntry", "StreamConfig"];
+pub(super) const HANDWRITTEN: [&str; 5] = ["Entry", "EntryId", "FieldCondition", "ReportCursor", "ScheduledEntry"];
 
 /// The fields whose methods take other arguments than the value of the field.
 pub(super) const HANDWRITTEN_SETTERS: [&str; 4] = [
@@ -72,7 +70,7 @@ pub(super) struct Struct<'a> {
     pub(super) has_durations: bool,
     pub(super) is_copy: bool,
     pub(super) is_default: bool,
-    /// For a struct that was released without `#[non_exhaustive]`: its highest field number. It gets no later fields.
+    /// For a struct that programs write as a literal: its highest field number. It gets no later fields.
     pub(super) last_field: Option<u32>,
     /// The messages in a result that can be absent. Any other absent one is read as empty.
     pub(super) optional: &'a [&'a str],

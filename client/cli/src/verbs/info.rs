@@ -176,14 +176,14 @@ fn group_as_text(group: &GroupDetails) -> String {
         group.pending_count,
         group.released_count
     );
-    for PendingDetails { id, consumer, delivered_ms, delivery_count } in &group.pending {
+    for PendingDetails { id, consumer, delivered_ms, delivery_count, .. } in &group.pending {
         let owner = match consumer {
             Some(consumer) => format!("of {}, delivered at {delivered_ms}", escape::line(consumer)),
             None => "given back".to_owned(),
         };
         text.push_str(&format!("\n  pending       {id} {owner}, {delivery_count} times"));
     }
-    for ConsumerDetails { consumer, seen_ms, active_ms, pending_count, pending: _ } in &group.consumers {
+    for ConsumerDetails { consumer, seen_ms, active_ms, pending_count, .. } in &group.consumers {
         let consumer = escape::line(consumer);
         let active = number(*active_ms);
         text.push_str(&format!(

@@ -3,7 +3,9 @@
 use std::time::Duration;
 
 use clap::Args;
-use millstream_client::{Client, ConfigureStream, EntryId, Error, Operation, OperationResult, Retention, StreamConfig};
+use millstream_client::{
+    Client, ConfigureStream, EntryId, Error, Operation, OperationResult, Retention, StreamSettings,
+};
 use millstream_text::escape;
 use serde_json::{Value, json};
 
@@ -139,7 +141,7 @@ impl Verb for Configure {
     }
 }
 
-pub(crate) fn config_as_json(config: &StreamConfig) -> Value {
+pub(crate) fn config_as_json(config: &StreamSettings) -> Value {
     json!({
         "idempotency_duration_s": config.idempotency_duration.as_secs(),
         "idempotency_keys_max": config.idempotency_keys_max,
@@ -172,7 +174,7 @@ pub(crate) fn retention_as_text(retention: &Retention) -> String {
     format!("{}; references: {}", bounds.join(", "), references_as_text(*references))
 }
 
-pub(crate) fn idempotency_as_text(config: &StreamConfig) -> String {
+pub(crate) fn idempotency_as_text(config: &StreamSettings) -> String {
     format!("{:?}, {} keys of each producer", config.idempotency_duration, config.idempotency_keys_max)
 }
 

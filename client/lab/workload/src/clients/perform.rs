@@ -260,7 +260,11 @@ fn freshness(fresh: Fresh) -> Freshness {
     match fresh {
         Fresh::Linearizable => Freshness::Linearizable,
         Fresh::Local => Freshness::Local,
-        Fresh::AtLeast(log_index) => Freshness::AtLeast(Receipt { log_index, ..Receipt::default() }),
+        Fresh::AtLeast(log_index) => {
+            let mut receipt = Receipt::default();
+            receipt.log_index = log_index;
+            Freshness::AtLeast(receipt)
+        }
     }
 }
 
