@@ -198,8 +198,10 @@ func (c *calls) nextIdentity() (*session, *pb.RequestIdentity) {
 func (c *calls) finish(s *session, sequence uint64, isLost bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for s.finished[sequence] = true; s.finished[s.lowestUnfinished]; s.lowestUnfinished++ {
+	s.finished[sequence] = true
+	for s.finished[s.lowestUnfinished] {
 		delete(s.finished, s.lowestUnfinished)
+		s.lowestUnfinished++
 	}
 	if isLost && c.session == s {
 		c.session = nil

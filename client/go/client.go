@@ -11,15 +11,10 @@ package millstream
 import (
 	"cmp"
 	"context"
-	"errors"
 	"log/slog"
-	"strings"
-	"sync/atomic"
 	"time"
 
 	"google.golang.org/protobuf/proto"
-
-	"millstream/pb"
 )
 
 // Client is a handle to a cluster. A whole program can share it.
@@ -28,8 +23,6 @@ type Client struct {
 	calls     *calls
 	logger    *slog.Logger
 	tracer    Tracer
-	// A node has answered a call of version 0.7.0.
-	knowsVersion07 atomic.Bool
 }
 
 // New checks the options, and returns a client that connects with its first call. The error is an [ErrInvalidArgument].
@@ -66,11 +59,6 @@ func (c *Client) call(ctx context.Context, request, response proto.Message) (err
 		end := c.traceEntries(ctx, "send", request)
 		defer func() { end(err) }()
 	}
-	if needsVersion07(request) {
-		if err := c.requireVersion07(ctx); err != nil {
-			return err
-		}
-	}
 	return c.calls.call(ctx, request, response)
 }
 
@@ -84,44 +72,6 @@ type message[T any] interface {
 func invoke[T any, Response message[T]](ctx context.Context, c *Client, request proto.Message) (Response, error) {
 	response := Response(new(T))
 	return response, c.call(ctx, request, response)
-}
-
-// needsVersion07 reports whether an earlier node would ignore a part of the request, such as its condition.
-func needsVersion07(request proto.Message) bool {
-	hasExpiry := func(policy *pb.Policy) bool { return policy.GetMaxWaitMs() > 0 || len(policy.GetDeadlineField()) > 0 }
-	switch request := request.(type) {
-	case *pb.AppendRequest:
-		return request.GetIfKeyLastId() != nil
-	case *pb.ScheduleRequest:
-		return request.GetName() != ""
-	case *pb.SetPolicyRequest:
-		return hasExpiry(request.Policy)
-	case *pb.SetDefaultsRequest:
-		return hasExpiry(request.Defaults.GetPolicy()) || len(request.Defaults.GetKeyField()) > 0
-	case *pb.BatchRequest:
-		for _, operation := range request.Operations {
-			if needsVersion07(operation.GetAppend()) || needsVersion07(operation.GetSchedule()) {
-				return true
-			}
-		}
-	}
-	return false
-}
-
-// requireVersion07 sends an empty request of that version, which needs no permission and changes nothing.
-func (c *Client) requireVersion07(ctx context.Context) error {
-	if c.knowsVersion07.Load() {
-		return nil
-	}
-	err := c.calls.call(ctx, &pb.GetKeyFieldRequest{}, &pb.GetKeyFieldResponse{})
-	if err != nil && strings.Contains(err.Error(), ": Unimplemented: ") {
-		return invalid("request", "needs version 0.7.0 or later on all nodes")
-	}
-	if err != nil && !errors.Is(err, ErrInvalidArgument) && details(err).Reason != "PERMISSION_DENIED" {
-		return err
-	}
-	c.knowsVersion07.Store(true)
-	return nil
 }
 
 // toMs rounds up. A negative duration counts as 0.

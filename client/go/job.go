@@ -157,12 +157,8 @@ func (w *worker) store(ctx context.Context, job *job, batch *Batch) (err error) 
 		defer func() { end(err) }()
 	}
 	for failures := 0; ; failures++ {
-		if err = nil; needsVersion07(request) {
-			err = w.client.requireVersion07(w.lifetime)
-		}
-		if calls := w.client.calls; err == nil {
-			err = calls.callUnlessFull(w.lifetime, request, &pb.BatchResponse{}, calls.limitOf(w.lifetime, request))
-		}
+		calls := w.client.calls
+		err = calls.callUnlessFull(w.lifetime, request, &pb.BatchResponse{}, calls.limitOf(w.lifetime, request))
 		if !errors.Is(err, ErrUnavailable) && !errors.Is(err, ErrOutcomeUnknown) {
 			return err
 		}
@@ -180,6 +176,5 @@ func (w *worker) store(ctx context.Context, job *job, batch *Batch) (err error) 
 // needsNewerNodes recognises how a node refuses a feature of a later version. It ignores unknown fields, so the request looks incomplete.
 func needsNewerNodes(err error) bool {
 	text := err.Error()
-	return strings.Contains(text, "runs a version without") || strings.Contains(text, "one of its choices must be set") ||
-		strings.Contains(text, "or later on all nodes")
+	return strings.Contains(text, "runs a version without") || strings.Contains(text, "one of its choices must be set")
 }

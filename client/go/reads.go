@@ -132,10 +132,6 @@ func (c *Client) Tail(ctx context.Context, stream string, after ID, options Tail
 			// The first call does not wait. It turns the end into an id, so that a retry skips no entry.
 			if hasBegun {
 				request.Wait = durationpb.New(tailWait)
-			} else if options.ReportTrims {
-				if err := c.requireVersion07(ctx); err != nil {
-					return nil, false, err
-				}
 			}
 			response, err := invoke[pb.ReadResponse](ctx, c, request)
 			if hasBegun && errors.Is(err, ErrUnavailable) && details(err).cause == nil {

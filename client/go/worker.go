@@ -77,7 +77,7 @@ type worker struct {
 	extension, stallCheck *time.Timer
 	// Nil unless a node has accepted a call.
 	call                                        *consumeCall
-	canResize, isDrained                        bool
+	isDrained                                   bool
 	isStopping, isClosing, hasConnectionStopped bool
 	// A node has got the start of a call, and may already lease entries for it.
 	isCalling bool
@@ -262,7 +262,7 @@ func (w *worker) startHandlers() {
 // checkStall gives the entries that wait behind slow handlers to other consumers.
 func (w *worker) checkStall() {
 	w.stallCheck = nil
-	if len(w.waiting) == 0 || !w.canResize {
+	if len(w.waiting) == 0 || w.call == nil {
 		return
 	}
 	if rest := stallTime - time.Since(w.progressAt); rest > 0 {

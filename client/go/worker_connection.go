@@ -114,13 +114,10 @@ func (w *worker) receive(call *consumeCall, response *pb.ConsumeResponse) {
 }
 
 func (w *worker) resume(call *consumeCall, started *pb.ConsumeStarted) {
-	// A node before 0.6.0 refuses heartbeats and changes of the window.
-	w.call, w.lease, w.canResize = call, fromMs(started.LeaseMs), started.HeartbeatMs > 0
-	if w.canResize {
-		w.sendHeartbeats(call, fromMs(started.HeartbeatMs))
-		if w.window != w.start.MaxEntries {
-			w.sendWindow()
-		}
+	w.call, w.lease = call, fromMs(started.LeaseMs)
+	w.sendHeartbeats(call, fromMs(started.HeartbeatMs))
+	if w.window != w.start.MaxEntries {
+		w.sendWindow()
 	}
 	if w.isStopping {
 		w.sendDrain()
@@ -135,7 +132,7 @@ func (w *worker) resume(call *consumeCall, started *pb.ConsumeStarted) {
 // forgetCall reports whether the worker closes.
 func (w *worker) forgetCall() (isClosing bool) {
 	w.update(func() {
-		w.call, w.isCalling, w.isDrained, w.canResize, isClosing = nil, false, false, false, w.isClosing
+		w.call, w.isCalling, w.isDrained, isClosing = nil, false, false, w.isClosing
 		for _, job := range w.held {
 			job.isExtending = false
 		}
@@ -155,7 +152,7 @@ func (w *worker) sendHeartbeats(call *consumeCall, interval time.Duration) {
 }
 
 func (w *worker) sendWindow() {
-	if w.canResize {
+	if w.call != nil {
 		w.call.send(&pb.ConsumeRequest{Message: &pb.ConsumeRequest_MaxEntries{MaxEntries: w.window}})
 	}
 }

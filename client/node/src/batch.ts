@@ -106,13 +106,6 @@ export class Batch {
     return this.toString();
   }
 
-  /** @internal Earlier nodes would ignore one of its options. */
-  get needsVersion07(): boolean {
-    return this.operations.some(({ operation }) => (
-      operation?.case === 'append' ? !!operation.value.ifKeyLastId : operation?.case === 'schedule' && !!operation.value.name
-    ));
-  }
-
   #add(operation: Operation): this {
     this.operations.push(operation);
     return this;

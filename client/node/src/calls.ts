@@ -5,7 +5,6 @@ import * as check from './check.js';
 import { ClosedError, invalid, MillstreamError, OutcomeUnknownError, RefusedError, StreamFullError } from './errors.js';
 import { BACKOFF_MS_MAX, Failure, fullPauseMs } from './failure.js';
 import { SessionService } from './gen/millstream/v1/session_service_pb.js';
-import { StreamService } from './gen/millstream/v1/stream_service_pb.js';
 import { abortable } from './signals.js';
 import type { Tracing } from './tracing.js';
 import type { Overtime, Transport } from './transport.js';
@@ -54,7 +53,6 @@ export class Calls {
   readonly #allowsOvertime: boolean;
   #session?: Session;
   #opening?: Promise<void>;
-  #knowsVersion07 = false;
 
   /** @internal */
   readonly tracing?: Tracing;
@@ -75,19 +73,6 @@ export class Calls {
   write<M extends DescMethodUnary>(method: M, request: Request<M>, options: WriteOptions, waitMs = 0): Promise<Response<M>> {
     if (!this.tracing) return this.#write(method, request, options, waitMs);
     return this.tracing.send(method.name, request, (traced) => this.#write(method, traced, options, waitMs));
-  }
-
-  /** Refuses `field` if the node is older than 0.7.0, because it would ignore it. An empty request of that version needs no permission. */
-  async requireVersion07(field: string, signal: AbortSignal | undefined): Promise<void> {
-    if (this.#knowsVersion07) return;
-    try {
-      await this.read(StreamService.method.getKeyField, {}, { signal });
-    } catch (error) {
-      if (!(error instanceof RefusedError)) throw error;
-      if (error.message.includes(': UNIMPLEMENTED: ')) throw invalid(field, 'needs version 0.7.0 or later on all nodes');
-      if (!['INVALID_ARGUMENT', 'LIMIT_EXCEEDED', 'PERMISSION_DENIED'].includes(error.reason)) throw error;
-    }
-    this.#knowsVersion07 = true;
   }
 
   async #write<M extends DescMethodUnary>(method: M, request: Request<M>, options: WriteOptions, waitMs: number): Promise<Response<M>> {

@@ -70,12 +70,10 @@ export class Client {
     const append = { maxLength, idempotency, ifKeyLastId };
     if (ifLastId === undefined) {
       const request = toAppend(stream, fields, append);
-      if (ifKeyLastId !== undefined) await this.#calls.requireVersion07('ifKeyLastId', write.signal);
       const { id, duplicate } = await this.#calls.write(StreamService.method.append, request, write);
       return { id: fromId(id), duplicate };
     }
     const { operations, guards } = new Batch().ifLastId(stream, ifLastId).append(stream, fields, append);
-    if (ifKeyLastId !== undefined) await this.#calls.requireVersion07('ifKeyLastId', write.signal);
     const result = (await this.#calls.write(BatchService.method.batch, { operations, guards }, write)).results[0]!;
     return { id: fromResult(result) as EntryId, duplicate: result.result.case === 'append' && result.result.value.duplicate };
   }
@@ -101,7 +99,6 @@ export class Client {
   async commit(batch: Batch, options: WriteOptions = {}): Promise<(EntryId | number | boolean)[]> {
     if (!(batch instanceof Batch)) throw invalid('batch', 'must be a Batch');
     const request = { operations: [...batch.operations], guards: [...batch.guards] };
-    if (batch.needsVersion07) await this.#calls.requireVersion07('batch', options.signal);
     return (await this.#calls.write(BatchService.method.batch, request, options)).results.map(fromResult);
   }
 
@@ -156,7 +153,6 @@ export class Client {
    */
   async setDefaults(pattern: string | Uint8Array, defaults: Defaults, options: WriteOptions = {}): Promise<boolean> {
     const request = { pattern: toPattern(pattern), defaults: toDefaults(defaults) };
-    if (defaults.keyField !== undefined || hasExpiry(defaults.policy)) await this.#calls.requireVersion07('defaults', options.signal);
     return (await this.#calls.write(DefaultsService.method.setDefaults, request, options)).replaced;
   }
 
@@ -249,14 +245,12 @@ export class Client {
   /** Replaces the whole policy of a group. null removes it. A probable mistake causes a process warning named MillstreamWarning. */
   async setPolicy(stream: string, group: string, policy: Policy | null, options: WriteOptions = {}): Promise<void> {
     const request = { ...toGroup(stream, group), policy: policy === null ? undefined : toPolicy(policy) };
-    if (hasExpiry(policy)) await this.#calls.requireVersion07('policy', options.signal);
     emitWarnings(request, await this.#calls.write(DeliveryService.method.setPolicy, request, options));
   }
 
   /** Sets the given options of a policy, removes those that are null, and keeps the others. It warns as `setPolicy`. */
   async updatePolicy(stream: string, group: string, changes: PolicyChanges, options: WriteOptions = {}): Promise<void> {
     const request = { ...toGroup(stream, group), ...toUpdate(changes) };
-    if (hasExpiry(changes)) await this.#calls.requireVersion07('changes', options.signal);
     emitWarnings(request, await this.#calls.write(DeliveryService.method.setPolicy, request, options));
   }
 
@@ -310,7 +304,6 @@ export class Client {
     const all: WriteOptions & ScheduleOptions = options;
     const { key, signal } = check.options(all, 'name', 'keepDue', 'idempotency', 'key');
     const request = toSchedule(stream, fields, due, all);
-    if (request.name) await this.#calls.requireVersion07('name', signal);
     return fromId((await this.#calls.write(DeliveryService.method.schedule, request, { key, signal })).ticket);
   }
 
@@ -408,8 +401,4 @@ export class Client {
   call<Response = Record<string, unknown>>(method: string, request: object, options: WriteOptions = {}): Promise<Response> {
     return call(this.#calls, method, request, options) as Promise<Response>;
   }
-}
-
-function hasExpiry(policy: PolicyChanges | null | undefined): boolean {
-  return (policy?.maxWaitMs ?? policy?.deadlineField ?? null) !== null;
 }

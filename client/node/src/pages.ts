@@ -85,7 +85,6 @@ export function tail(calls: Calls, stream: string, options: TailOptions): AsyncG
     const waitMs = position === first ? 0 : TAIL_WAIT_MS;
     const request = { streams: [{ stream, position }], count, wait: waitMs ? durationFromMs(waitMs) : undefined };
     try {
-      if (reportTrims) await calls.requireVersion07('reportTrims', signal);
       const page = (await calls.read(StreamService.method.read, request, { signal }, waitMs)).streams[0]!;
       if (reportTrims && page.trimmedId) throw new TrimmedError(fromId(page.trimmedId));
       return [toEntries(page.entries), { case: 'after', value: page.nextAfter! }];

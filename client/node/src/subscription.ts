@@ -32,7 +32,6 @@ export interface Listener {
 interface Call {
   readonly duplex: Duplex;
   readonly outbox: Outbox;
-  /** 0 from a node before 0.6.0, which refuses heartbeats and changes of the window. */
   readonly heartbeatMs: number;
   heartbeatAt: number;
   maxEntries: number;
@@ -73,9 +72,9 @@ export class Subscription {
     return [...this.#unconfirmed.values()].filter(({ action }) => action !== pb.SettleAction.RELEASE).length;
   }
 
-  /** Whether `resize` has an effect now. */
-  get canResize(): boolean {
-    return !!this.#call?.heartbeatMs;
+  /** Whether a node has accepted the call. */
+  get isConnected(): boolean {
+    return this.#call !== undefined;
   }
 
   /** Returns after `close`. Throws after an abort, after a refusal, or if the first call does not start within `timeoutMs`. */
@@ -130,7 +129,7 @@ export class Subscription {
   resize(maxEntries: number): void {
     this.#maxEntries = maxEntries;
     const call = this.#call;
-    if (!call?.heartbeatMs || call.maxEntries === maxEntries) return;
+    if (!call || call.maxEntries === maxEntries) return;
     call.maxEntries = maxEntries;
     call.outbox.send({ case: 'maxEntries', value: maxEntries });
   }
@@ -261,7 +260,7 @@ export class Subscription {
     this.#leases.noteAwake(now);
     this.#leases.renew(this.#leases.durationMs / 3, now, this.#extend);
     // The node delivers nothing to a worker that has been silent for most of a lease, and batches are not sent on this call.
-    if (!call?.heartbeatMs || now - call.heartbeatAt < Math.min(call.heartbeatMs, this.#leases.durationMs / 3)) return;
+    if (!call || now - call.heartbeatAt < Math.min(call.heartbeatMs, this.#leases.durationMs / 3)) return;
     call.heartbeatAt = now;
     call.outbox.send({ case: 'heartbeat', value: true });
   }

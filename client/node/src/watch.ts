@@ -34,7 +34,7 @@ export class Watch {
   #timer?: NodeJS.Timeout;
   #calls = 0;
   #requestBytes = 0;
-  /** The id of the node. It is empty for a node before 0.6.0. */
+  /** The id of the node. It is empty if the response does not name one. */
   #node?: string;
   #isIdentifying = false;
   #isAsking = false;

@@ -25,8 +25,8 @@ const REASON_LENGTH_MAX = 1024;
 const TURN_MS = 10;
 /** If all handlers are busy for this time, the entries that wait go to other consumers. */
 const STALL_MS = 2000;
-/** How a node of an earlier version refuses a batch that settles an entry. Every other entry would fail in the same way. */
-const OLDER_NODE = /runs a version without|one of its choices must be set|or later on all nodes/;
+/** How a cluster that is not fully upgraded refuses a new operation in a batch. Every other entry would fail in the same way. */
+const OLDER_NODE = /runs a version without|one of its choices must be set/;
 const LEASE_LOST = 'the lease is lost; the entry may be processed again';
 
 export class Worker {
@@ -196,7 +196,7 @@ export class Worker {
     const now = performance.now();
     if (now - this.#movedAt >= STALL_MS) {
       this.#movedAt = now;
-      if (this.#waiting.length > 0 && this.#isBusy && this.#subscription.canResize) {
+      if (this.#waiting.length > 0 && this.#isBusy && this.#subscription.isConnected) {
         // Otherwise the node would deliver the released entries to this worker again.
         this.#subscription.resize(0);
         this.#releaseWaiting();
@@ -276,17 +276,16 @@ export class Worker {
     // It is last, so that an error has the index that the operation has in the handler's batch.
     const settle: Operation = { operation: { case: 'settle', value: { stream, group, consumer, settlements } } };
     const request = { operations: [...batch.operations, settle], guards: [...batch.guards] };
-    const store = (sent: typeof request): Promise<void> => this.#store(entry, delivery, sent, batch.needsVersion07);
+    const store = (sent: typeof request): Promise<void> => this.#store(entry, delivery, sent);
     return this.calls.tracing ? this.calls.tracing.send('Batch', request, store) : store(request);
   }
 
-  async #store(entry: LeasedEntry, delivery: Delivery, request: Pick<Batch, 'operations' | 'guards'>, needsVersion07: boolean): Promise<void> {
+  async #store(entry: LeasedEntry, delivery: Delivery, request: Pick<Batch, 'operations' | 'guards'>): Promise<void> {
     this.#committing.add(entry);
     this.#progressed();
     let [failures, isWaitReported] = [0, false];
     while (this.#subscription.holds(entry)) {
       try {
-        if (needsVersion07) await this.calls.requireVersion07('batch', this.#ended.signal);
         await this.calls.writeUnlessFull(BatchService.method.batch, request, { signal: this.#ended.signal });
         this.#subscription.forget(entry);
       } catch (error) {

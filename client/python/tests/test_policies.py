@@ -4,15 +4,12 @@ import dataclasses
 import pickle
 import sys
 import time
-from concurrent.futures import ThreadPoolExecutor
 
-import grpc
 import millstream as m
 from cluster import PATIENCE, Case, until
 from millstream import _convert as convert
 from millstream.v1 import consumer_group_service_pb2 as groups
 from millstream.v1 import delivery_service_pb2 as delivery
-from millstream.v1 import session_service_pb2 as sessions
 
 CRASHING_WORKER = """
 import os, sys, millstream
@@ -77,27 +74,6 @@ class Policies(Case):
         ]:
             self.assertRaises(m.InvalidArgumentError, self.client.update_policy, self.stream, "g", changes, remove=remove)
         self.assertEqual(self.info().policy, m.Policy(lease=60))
-
-    def test_an_old_node_gets_no_request_that_it_would_misread(self) -> None:
-        received: list[bytes] = []
-        opened = sessions.OpenSessionResponse(session_id=1).SerializeToString()
-        server = grpc.server(ThreadPoolExecutor(1))
-        for service, method, answer in [
-            ("SessionService", "OpenSession", lambda *_: opened),
-            ("DeliveryService", "SetPolicy", lambda request, _: received.append(request) or b""),
-        ]:
-            methods = {method: grpc.unary_unary_rpc_method_handler(answer)}
-            server.add_generic_rpc_handlers([grpc.method_handlers_generic_handler(f"millstream.v1.{service}", methods)])
-        port = server.add_insecure_port("127.0.0.1:0")
-        server.start()
-        self.addCleanup(lambda: server.stop(None).wait())
-        with m.Client(f"127.0.0.1:{port}") as client:
-            self.assertRaisesRegex(m.InvalidArgumentError, "0.4.0", client.update_policy, "s", "g", m.Policy(lease=1))
-            self.assertRaisesRegex(m.InvalidArgumentError, "0.4.0", client.set_policy, "s", "g", m.Policy(jitter_percent=1))
-            for call in (client.set_policy, client.update_policy):
-                self.assertRaisesRegex(m.InvalidArgumentError, "0.5.0", call, "s", "g", m.Policy(max_in_flight_per_tenant=1))
-            client.set_policy("s", "g", m.Policy(lease=1))
-        self.assertEqual(len(received), 1)
 
     def test_a_filter_skips_entries_and_a_priority_orders_the_others(self) -> None:
         self.set_policy(filter=[m.Condition("n", one_of=["1", "2", "4"])], priority_field="n")

@@ -8,23 +8,16 @@ from google.protobuf.message import Message
 
 from . import _convert as convert
 from ._calls import Calls, Response, wait_of
-from ._errors import OutcomeUnknownError, Reason, RefusedError, UnavailableError, invalid
+from ._errors import invalid
 from ._options import Options
 from ._transport import Transport
 from ._types import Entry
-from .v1 import delivery_service_pb2 as delivery
 from .v1 import stream_service_pb2 as streams
 
 if TYPE_CHECKING:
     from ._tracing import Tracing
 
 PAGE_ENTRIES_MAX = 10_000
-# A call that each version has added.
-_CALLS_BY_VERSION: dict[str, tuple[type[Message], type[Message]]] = {
-    "0.4.0": (delivery.RunScheduledRequest, delivery.RunScheduledResponse),
-    "0.5.0": (streams.GetCapacityRequest, streams.GetCapacityResponse),
-    "0.7.0": (streams.GetKeyFieldRequest, streams.GetKeyFieldResponse),
-}
 
 
 def _tracing() -> "Tracing":
@@ -44,7 +37,6 @@ class ClientBase:
         self._transport = Transport(self.options)
         self._calls = Calls(self._transport)
         self._tracing = _tracing() if self.options.tracing else None
-        self._knows_0_7 = False
 
     async def call(self, request: Message, response_type: type[Response], *, timeout: float | None = None) -> Response:
         """Makes any unary call of `millstream.v1`, with retries. The client fills `request` of a write that has no key there.
@@ -73,25 +65,3 @@ class ClientBase:
             if not page.more or not page.entries or len(entries) == limit:
                 return entries
             (request.end if request.reverse else request.start).exclusive.CopyFrom(page.entries[-1].id)
-
-    async def _require(self, field: str, version: str) -> None:
-        """Refuses `field` if the node is older than `version`: it would ignore what it does not know, such as a condition.
-
-        The version in the status needs a permission of its own. An empty request for a call of that version needs none, and
-        changes nothing.
-        """
-        # Conditional appends ask often.
-        if self._knows_0_7:
-            return
-        request_type, response_type = _CALLS_BY_VERSION[version]
-        try:
-            await self.call(request_type(), response_type)
-        except OutcomeUnknownError as error:
-            raise UnavailableError(str(error), error.reason, error.metadata) from None
-        except RefusedError as error:
-            if error.reason is Reason.UNSPECIFIED and ": UNIMPLEMENTED: " in str(error):
-                raise invalid(field, f"needs version {version} or later on all nodes") from None
-            expected = (Reason.INVALID_ARGUMENT, Reason.LIMIT_EXCEEDED, Reason.PERMISSION_DENIED, Reason.STREAM_NOT_FOUND)
-            if error.reason not in expected:
-                raise
-        self._knows_0_7 = version == "0.7.0"

@@ -31,8 +31,6 @@ class Result:
     def __init__(self) -> None:
         self.operations: list[BatchOperation] = []
         self.guards: list[Guard] = []
-        # Earlier nodes would ignore one of its options.
-        self._needs_0_7 = False
 
     def __eq__(self, other: object) -> bool:
         return isinstance(other, Result) and (self.operations, self.guards) == (other.operations, other.guards)
@@ -69,7 +67,6 @@ class Result:
         with encoding():
             append = convert.to_append(stream, fields, max_length, if_key_last_id)
             convert.set_producer(append, producer, idempotency_key)
-        self._needs_0_7 |= if_key_last_id is not None
         return self._add(BatchOperation(append=append))
 
     def schedule(
@@ -85,7 +82,6 @@ class Result:
         """Adds an entry that the server appends later, as `Client.schedule` does. Its result is the ticket."""
         with encoding():
             schedule = convert.to_schedule(stream, fields, delay, at, name, keep_due)
-        self._needs_0_7 |= name is not None
         return self._add(BatchOperation(schedule=schedule))
 
     def ack(self, stream: str, group: str, ids: Ids) -> "Result":

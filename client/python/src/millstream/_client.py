@@ -44,18 +44,6 @@ log = logging.getLogger("millstream")
 CALL_WAIT_SECONDS_MAX = 10.0
 
 
-def _has_expiry(policy: Policy | None) -> bool:
-    return policy is not None and (policy.max_wait is not None or policy.deadline_field is not None)
-
-
-def _waits_ms(wait: float) -> Iterator[int]:
-    """Yields the wait of each call, at least once, until `wait` seconds have passed."""
-    end = time.monotonic() + convert.check_seconds("wait", wait, allow_zero=True)
-    while wait >= 0:
-        yield convert.to_ms("wait", min(wait, CALL_WAIT_SECONDS_MAX))
-        wait = end - time.monotonic()
-
-
 class AsyncClient(ScheduleCalls, DeadLetterCalls, EventSourcingCalls):
     """A client for one event loop. It connects with the first call.
 
@@ -93,7 +81,7 @@ class AsyncClient(ScheduleCalls, DeadLetterCalls, EventSourcingCalls):
         or raises AlreadyExistsError if its arguments differ. A user's keys cover all streams. `append_once` reports repetitions.
 
         With `if_last_id`, it raises ConflictError unless that is the stream's last id; "0-0" means that it never had an entry.
-        The user then also needs the permissions `multi` and `watch`. Both options need version 0.5.0 on all nodes.
+        The user then also needs the permissions `multi` and `watch`.
         `if_key_last_id` is the same condition on the entries with this entry's value in the key field; see `set_key_field`.
         """
         with encoding():
@@ -115,7 +103,7 @@ class AsyncClient(ScheduleCalls, DeadLetterCalls, EventSourcingCalls):
     ) -> Appended:
         """Like `append`, but needs either `request_key` or `producer`, and tells whether the entry was appended before.
 
-        `request_key` is the `key` of `append`. Nodes before 0.6.0 do not report its repetition.
+        `request_key` is the `key` of `append`.
 
         With `producer`, nothing is appended if that producer has used `idempotency_key` within the stream's window. See
         `set_idempotency_window`.
@@ -134,8 +122,6 @@ class AsyncClient(ScheduleCalls, DeadLetterCalls, EventSourcingCalls):
         self, append: streams.AppendRequest, request_key: str | None, if_last_id: EntryId | str | None
     ) -> streams.AppendResponse:
         request: streams.AppendRequest | batches.BatchRequest = append
-        if append.HasField("if_key_last_id"):
-            await self._require("if_key_last_id", "0.7.0")
         if if_last_id is not None:
             with encoding():
                 guard = batches.Guard(stream=append.stream, last_id=convert.to_id(if_last_id))
@@ -216,8 +202,6 @@ class AsyncClient(ScheduleCalls, DeadLetterCalls, EventSourcingCalls):
             position = streams.ReadPosition(stream=stream, new_entries=True)
             if after is not None:
                 position.after.CopyFrom(convert.to_id(after))
-        if report_trims:
-            await self._require("report_trims", "0.7.0")
         return await self._read_for_tail(streams.ReadRequest(streams=[position]), report_trims)
 
     async def _read_for_tail(self, request: streams.ReadRequest, report_trims: bool) -> tuple[list[Entry], EntryId]:
@@ -278,12 +262,10 @@ class AsyncClient(ScheduleCalls, DeadLetterCalls, EventSourcingCalls):
     async def set_defaults(self, pattern: str | bytes, defaults: Defaults) -> bool:
         """Replaces the defaults for a pattern of 1 to 256 bytes, such as "jobs:*". Returns True if it had defaults before.
 
-        Existing streams and groups keep their settings. All calls for defaults need administrative rights, and version 0.5.0.
+        Existing streams and groups keep their settings. All calls for defaults need administrative rights.
         """
         with encoding():
             request = patterns.SetDefaultsRequest(pattern=convert.to_bytes(pattern), defaults=convert.to_defaults(defaults))
-        if defaults.key_field is not None or _has_expiry(defaults.policy):
-            await self._require("defaults", "0.7.0")
         return (await self.call(request, patterns.SetDefaultsResponse)).replaced
 
     async def delete_defaults(self, pattern: str | bytes) -> bool:
@@ -307,7 +289,7 @@ class AsyncClient(ScheduleCalls, DeadLetterCalls, EventSourcingCalls):
     async def set_capacity(self, stream: str, capacity: Capacity | None) -> None:
         """Replaces the limits at which a stream refuses new entries. None removes them.
 
-        Raises NotFoundError for a missing stream. Needs version 0.5.0 on all nodes.
+        Raises NotFoundError for a missing stream.
         """
         with encoding():
             message = None if capacity is None else convert.to_capacity(capacity)
@@ -368,7 +350,7 @@ class AsyncClient(ScheduleCalls, DeadLetterCalls, EventSourcingCalls):
         """Delivers entries of a group, with `count` and `wait` as in `read`. They stay pending until `ack` or `settle`.
 
         With `pending_after`, it returns the consumer's own pending entries after that id, and never waits; deleted ones have no
-        fields. Raises NotFoundError for a missing group. Nodes before 0.5.0 return 0 as the token and the delivery count.
+        fields. Raises NotFoundError for a missing group.
         """
         convert.check_count("count", count, PAGE_ENTRIES_MAX)
         with encoding():
@@ -421,30 +403,21 @@ class AsyncClient(ScheduleCalls, DeadLetterCalls, EventSourcingCalls):
                 request.start.exclusive.CopyFrom(page.entries[-1].id)
 
     async def set_policy(self, stream: str, group: str, policy: Policy | None) -> None:
-        """Replaces the whole policy of a group. None removes it. An option is refused if the node is too old for it."""
+        """Replaces the whole policy of a group. None removes it."""
         with encoding():
             message = None if policy is None else convert.to_policy(policy)
             request = delivery.SetPolicyRequest(stream=stream, group=group, policy=message)
-        if _has_expiry(policy):
-            await self._require("policy", "0.7.0")
-        elif policy is not None and policy.max_in_flight_per_tenant is not None:
-            await self._require("policy", "0.5.0")
-        elif policy is not None and any(option >= delivery.POLICY_OPTION_JITTER for option in convert.options_of(policy)):
-            await self._require("policy", "0.4.0")
         await self._set_policy(request)
 
     async def update_policy(self, stream: str, group: str, changes: Policy | None = None, *, remove: Iterable[str] = ()) -> None:
         """Sets the options that `changes` has, removes those named in `remove`, such as "filter", and keeps the others.
 
-        An option is replaced as a whole. Raises InvalidArgumentError if the node is older than 0.4.0 or than an option.
+        An option is replaced as a whole.
         """
         changes = Policy() if changes is None else changes
         with encoding():
             update = convert.to_update(changes, remove)
             request = delivery.SetPolicyRequest(stream=stream, group=group, policy=convert.to_policy(changes), update=update)
-        if _has_expiry(changes):
-            await self._require("update", "0.7.0")
-        await self._require("update", "0.5.0" if delivery.POLICY_OPTION_MAX_IN_FLIGHT_PER_TENANT in update else "0.4.0")
         await self._set_policy(request)
 
     async def _set_policy(self, request: delivery.SetPolicyRequest) -> None:

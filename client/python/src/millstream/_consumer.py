@@ -131,7 +131,6 @@ class AsyncConsumer:
         self._unsent: list[Settlement] = []
         self._extending: set[int] = set()
         self._drained = False
-        # None at a node before 0.6.0, which refuses heartbeats and changes of the window.
         self._heartbeat: asyncio.TimerHandle | None = None
 
     def _name_in_this_process(self) -> str:
@@ -312,10 +311,9 @@ class AsyncConsumer:
     def _resume(self, call: Stream, started: pb.ConsumeStarted) -> None:
         self._call, self._lease = call, started.lease_ms / 1000
         self._end_reports()
-        if started.heartbeat_ms:
-            self._send_heartbeats(started.heartbeat_ms / 1000)
-            if self._window != self._full_window:
-                self._send(pb.ConsumeRequest(max_entries=self._window))
+        self._send_heartbeats(started.heartbeat_ms / 1000)
+        if self._window != self._full_window:
+            self._send(pb.ConsumeRequest(max_entries=self._window))
         if self._stopping.is_set():
             self._send(pb.ConsumeRequest(drain=True))
         # The token makes a repeated settlement harmless.
@@ -393,7 +391,7 @@ class AsyncConsumer:
     def _check_stall(self) -> None:
         """Gives the entries that wait behind slow handlers to other consumers."""
         self._stall_check = None
-        if not self._waiting or self._heartbeat is None:
+        if not self._waiting or self._call is None:
             return
         rest = self._progress_at + STALL_SECONDS - time.monotonic()
         if rest > 0:
@@ -406,7 +404,7 @@ class AsyncConsumer:
     def _resize(self, window: int) -> None:
         if window != self._window:
             self._window = window
-            if self._heartbeat is not None:
+            if self._call is not None:
                 self._send(pb.ConsumeRequest(max_entries=window))
 
     def _handler_ended(self, started_at: float, task: asyncio.Task[None]) -> None:

@@ -1,4 +1,4 @@
-"""The calls for event sourcing: the key field of a stream, batches, and the values of views. They need version 0.7.0."""
+"""The calls for event sourcing: the key field of a stream, batches, and the values of views."""
 
 from collections.abc import Iterable
 
@@ -63,8 +63,6 @@ class EventSourcingCalls(ClientBase):
         if key is not None:
             with encoding():
                 request.request.key = convert.check_key(key)
-        if batch._needs_0_7:
-            await self._require("batch", "0.7.0")
         return [from_result(result) for result in (await self.call(request, batches.BatchResponse)).results]
 
     async def get_string(self, key: str) -> str | None:

@@ -34,7 +34,7 @@ _INCONCLUSIVE = {
     Reason.PERMISSION_DENIED,
 }
 # How nodes refuse a feature of a later version. A node ignores unknown fields, so the request looks incomplete to it.
-_TOO_OLD = ("runs a version without", "one of its choices must be set", "sequences start at 1", "or later on all nodes")
+_TOO_OLD = ("runs a version without", "one of its choices must be set", "sequences start at 1")
 # gRPC reports the HTTP status of a proxy only in its text.
 _TOO_LARGE = re.compile(r"header with status: 413\b")
 

@@ -20,7 +20,7 @@ class Reject(Exception):
 class Retry(Exception):
     """A handler raises or returns this to fail a delivery, and to have the entry wait `after` seconds instead of its backoff.
 
-    The delay is limited to the range from 0 to 30 days. Nodes before 0.4.0 use the backoff.
+    The delay is limited to the range from 0 to 30 days.
     """
 
     def __init__(self, after: float, reason: str = "") -> None:

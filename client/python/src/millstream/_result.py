@@ -45,17 +45,13 @@ async def store(client: AsyncClient, start: ConsumeStart, delivery: Delivery, re
     # The settlement is last, so that an error has the index that the operation has in the result.
     request = BatchRequest(operations=[*result.operations, BatchOperation(settle=settle)], guards=result.guards)
     with nullcontext() if client._tracing is None else client._tracing.produce("send", request):
-        await _repeat(client, request, result._needs_0_7, delivery, stopping)
+        await _repeat(client, request, delivery, stopping)
 
 
-async def _repeat(
-    client: AsyncClient, request: BatchRequest, needs_0_7: bool, delivery: Delivery, stopping: asyncio.Event
-) -> None:
+async def _repeat(client: AsyncClient, request: BatchRequest, delivery: Delivery, stopping: asyncio.Event) -> None:
     has_warned = False
     for pause in pauses():
         try:
-            if needs_0_7:
-                await client._require("result", "0.7.0")
             await client._calls.call_unless_full(request, BatchResponse, client.options.timeout)
             return
         except ConflictError as conflict:

@@ -45,8 +45,6 @@ class ScheduleCalls(ClientBase):
         """
         with encoding():
             request = convert.to_schedule(stream, fields, delay, at, name, keep_due)
-        if name is not None:
-            await self._require("name", "0.7.0")
         return convert.from_id((await self.call(request, delivery.ScheduleResponse)).ticket)
 
     async def schedule_once(
@@ -61,7 +59,7 @@ class ScheduleCalls(ClientBase):
     ) -> Scheduled:
         """Like `schedule`, unless `producer` has scheduled an entry with this key, or without a key one with these fields.
 
-        This idempotency key is remembered for the stream's window after the entry is due. Nodes before 0.4.0 ignore it.
+        This idempotency key is remembered for the stream's window after the entry is due.
         """
         with encoding():
             request = convert.to_schedule(stream, fields, delay, at)
@@ -106,7 +104,7 @@ class ScheduleCalls(ClientBase):
         time_zone: str | None = None,
         no_overlap_group: str | None = None,
     ) -> bool:
-        """Appends an entry each `every` seconds, or as a cron expression says, by default in UTC. Needs version 0.7.0.
+        """Appends an entry each `every` seconds, or as a cron expression says, by default in UTC.
 
         A tick is skipped while `no_overlap_group` has not finished the last entry. Returns False if the schedule was like this
         already, so each instance of a program can call this at its start.

@@ -14,7 +14,7 @@ from typing import Any
 import grpc
 
 CHECK_PATH = "/grpc.health.v1.Health/Check"
-# The id of the node, in the first response of a connection and in that of a health check. Nodes before 0.6.0 do not send it.
+# The id of the node, in the first response of a connection and in that of a health check.
 NODE_KEY = "millstream-node"
 
 # Silence is counted in ticks, so that the time in which this process or its loop stood still is not blamed on the node.
