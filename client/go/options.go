@@ -107,13 +107,9 @@ func (o *Options) authorization() (string, error) {
 	}
 	password := o.Password
 	if o.PasswordFile != "" {
-		content, err := os.ReadFile(o.PasswordFile)
-		if err != nil {
+		var err error
+		if password, err = readPassword(o.PasswordFile); err != nil {
 			return "", invalid("PasswordFile", err.Error())
-		}
-		password = strings.TrimRight(string(content), "\r\n")
-		if password == "" || strings.ContainsAny(password, "\r\n") {
-			return "", invalid("PasswordFile", "must have one line")
 		}
 	}
 	return "Basic " + base64.StdEncoding.EncodeToString([]byte(o.User+":"+password)), nil
@@ -127,7 +123,7 @@ func (o *Options) tlsConfig() (*tls.Config, error) {
 	config := cmp.Or(o.TLS, &tls.Config{}).Clone()
 	if o.CAFile != "" {
 		config.RootCAs = x509.NewCertPool()
-		content, err := os.ReadFile(o.CAFile)
+		content, err := readText(o.CAFile)
 		if err == nil && !config.RootCAs.AppendCertsFromPEM(content) {
 			err = errors.New("has no certificate in PEM format")
 		}
@@ -139,7 +135,7 @@ func (o *Options) tlsConfig() (*tls.Config, error) {
 		return nil, invalid("CertFile", "must be given together with KeyFile")
 	}
 	if o.CertFile != "" {
-		certificate, err := tls.LoadX509KeyPair(o.CertFile, o.KeyFile)
+		certificate, err := readKeyPair(o.CertFile, o.KeyFile)
 		if err != nil {
 			return nil, invalid("CertFile", err.Error())
 		}

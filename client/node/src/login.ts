@@ -1,9 +1,10 @@
 // The user of a client, whose password may be replaced in its file.
 
-import { readFileSync, statSync } from 'node:fs';
+import { statSync } from 'node:fs';
 import { resolve } from 'node:path';
 import * as check from './check.js';
 import { invalid } from './errors.js';
+import { readText } from './files.js';
 
 const VARIABLE = 'MILLSTREAM_PASSWORD_FILE';
 
@@ -50,11 +51,13 @@ export class Login {
 function read(path: string): string {
   let line: string;
   try {
-    line = readFileSync(path, 'utf8').replace(/[\r\n]+$/, '');
+    line = readText(path, { fatal: true }).replace(/[\r\n]+$/, '');
   } catch (error) {
     throw invalid(VARIABLE, (error as Error).message);
   }
   if (/[\r\n]/.test(line)) throw invalid(VARIABLE, 'the file has more than one line');
+  if (line.includes('\0')) throw invalid(VARIABLE, 'contains a zero byte: save the file as UTF-8');
+  if (line !== line.trimEnd()) throw invalid(VARIABLE, 'the password has trailing spaces or tabs: remove them from the file');
   return line;
 }
 

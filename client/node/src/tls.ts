@@ -1,9 +1,9 @@
 // The certificates of a client, which may be renewed in their files.
 
-import { readFileSync } from 'node:fs';
 import { createSecureContext, type SecureContext } from 'node:tls';
 import * as check from './check.js';
 import { invalid } from './errors.js';
+import { readText } from './files.js';
 import type { TlsOptions } from './options.js';
 
 const PARTS = ['ca', 'cert', 'key'] as const;
@@ -53,7 +53,8 @@ function read(options: TlsOptions, fieldOf = (part: string): string => `tls.${pa
     if (path !== undefined && options[part] !== undefined) throw invalid('tls', `${part} and ${part}File exclude each other`);
     if (path !== undefined) check.text(fieldOf(part), path);
     try {
-      contents[part] = path === undefined ? options[part] : readFileSync(path, 'utf8');
+      // Tools write comments in any encoding between the blocks.
+      contents[part] = path === undefined ? options[part] : readText(path, { fatal: false });
     } catch (error) {
       throw invalid(fieldOf(part), (error as Error).message);
     }

@@ -13,8 +13,14 @@ scenario('a user needs its password and permissions', async ({ connect, stream, 
   const env = { ...process.env, MILLSTREAM_USER: 'shop', MILLSTREAM_PASSWORD_FILE: 'password' };
   const append = () => run('node', ['-e', `new (require('millstream-client').Client)().append('${stream}', { n: 0 })`], { env });
   await append();
-  writeFileSync('password', 'one\ntwo\n');
-  await assert.rejects(append(), /more than one line/);
+  for (const encoding of ['utf8', 'utf16le']) {
+    writeFileSync('password', '\ufeffpass:wörd\r\n', encoding);
+    await append();
+  }
+  for (const [text, cause] of [['one\ntwo\n', /more than one line/], ['wörd', /not valid/], ['a\0', /zero byte/], ['a \n', /trailing/]]) {
+    writeFileSync('password', text, 'latin1');
+    await assert.rejects(append(), cause);
+  }
   const shop = connect({ user: 'shop', password: 'pass:wörd' });
   const name = 'AccessDeniedError';
   await assert.rejects(shop.append(other, { n: 1 }), { name, reason: 'PERMISSION_DENIED' });
@@ -22,7 +28,7 @@ scenario('a user needs its password and permissions', async ({ connect, stream, 
   for (const login of [{ user: 'shop', password: 'wrong' }, { user: undefined, password: undefined }]) {
     await assert.rejects(connect(login).append(stream, { n: 1 }), { name, reason: 'UNAUTHENTICATED' });
   }
-  assert.deepEqual(await numbers(), [0]);
+  assert.deepEqual(await numbers(), [0, 0, 0]);
 });
 
 scenario('a password file is read again after a refusal', async ({ connect, stream, policy, fill, consume, finished }) => {
@@ -87,7 +93,7 @@ scenario('certificate files are read again for a new connection', async ({ conne
   writeFileSync('ca.pem', cert);
   const worker = consume(() => {}, {}, connect({ tls: { caFile: 'ca.pem', cert, key } }));
   await until(() => worker.errors.length > 0);
-  writeFileSync('ca.pem', ca);
+  writeFileSync('ca.pem', `\ufeff${ca}`, 'utf16le');
   await finished();
 });
 

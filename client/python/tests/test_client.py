@@ -196,6 +196,19 @@ class Calls(Case):
 
 
 class Security(Case):
+    def test_a_password_file_is_decoded_or_refused_with_the_cause(self) -> None:
+        file = tempfile.NamedTemporaryFile()  # noqa: SIM115
+        self.addCleanup(file.close)
+        variables = mock.patch.dict("os.environ", {"MILLSTREAM_USER": "ada", "MILLSTREAM_PASSWORD_FILE": file.name})
+        variables.start()
+        self.addCleanup(variables.stop)
+        for encoding in ("utf-8", "utf-16-le", "utf-16-be"):
+            Path(file.name).write_bytes("\ufeffgrün\r\n".encode(encoding))
+            self.assertEqual(m.Options.from_env().password, "grün")
+        for content, cause in [(b"gr\xfcn", "UTF-8"), (b"\xff\xfea", "UTF-16"), (b"a\0b\0", "zero byte"), (b"a \n", "trailing")]:
+            Path(file.name).write_bytes(content)
+            self.assertRaisesRegex(m.InvalidArgumentError, cause, m.Options.from_env)
+
     def test_tls_with_a_user(self):
         temporary = tempfile.TemporaryDirectory()
         self.addCleanup(temporary.cleanup)
@@ -206,7 +219,7 @@ class Security(Case):
             )
         (folder / "admin").touch(0o600)
         (folder / "admin").write_text(f"admin:{password}\n", encoding="utf-8")
-        (folder / "password").write_text(f"{password}\n", encoding="utf-8")
+        (folder / "password").write_text(f"{password}\n", encoding="utf-8-sig")
         ca = folder / "certs/ca.pem"
         self.start(
             *(PROGRAMS / "millstream-node", "--data-dir", folder / "data", "--listen", address, "--admin-file", folder / "admin"),
@@ -223,7 +236,8 @@ class Security(Case):
             with m.Producer(client, "s") as producer:
                 sent = producer.send({"n": "0"})
 
-        variables = {"ENDPOINTS": address, "USER": "admin", "PASSWORD_FILE": folder / "password", "TLS_CA": ca}
+        (folder / "ca").write_text(ca.read_text(), encoding="utf-16")
+        variables = {"ENDPOINTS": address, "USER": "admin", "PASSWORD_FILE": folder / "password", "TLS_CA": folder / "ca"}
         with (
             mock.patch.dict("os.environ", {f"MILLSTREAM_{key}": str(value) for key, value in variables.items()}),
             m.Client() as client,

@@ -1,5 +1,6 @@
 """How a client connects to a cluster."""
 
+import codecs
 import ipaddress
 import os
 import re
@@ -24,9 +25,13 @@ class PasswordFromFile(str):
     @staticmethod
     def read(path: str) -> "PasswordFromFile":
         """Raises InvalidArgumentError."""
-        password = PasswordFromFile(read_file("MILLSTREAM_PASSWORD_FILE", path).decode(errors="surrogateescape").rstrip("\r\n"))
+        password = PasswordFromFile(read_text("MILLSTREAM_PASSWORD_FILE", path).rstrip("\r\n"))
         if "\n" in password or "\r" in password:
             raise invalid("MILLSTREAM_PASSWORD_FILE", "the file has more than one line")
+        if "\0" in password:
+            raise invalid("MILLSTREAM_PASSWORD_FILE", "contains a zero byte: save the file as UTF-8")
+        if password != password.rstrip():
+            raise invalid("MILLSTREAM_PASSWORD_FILE", "the password has trailing spaces or tabs: remove them from the file")
         password.path = os.path.abspath(path)
         return password
 
@@ -130,8 +135,14 @@ def _is_local(address: str) -> bool:
     return host == "localhost"
 
 
-def read_file(setting: str, path: str | os.PathLike[str]) -> bytes:
+def read_text(setting: str, path: str | os.PathLike[str], errors: str = "strict") -> str:
+    """Reads a file in UTF-8, or in UTF-16 with a byte-order mark. `errors` is that of `bytes.decode`."""
     try:
-        return Path(path).read_bytes()
+        content = Path(path).read_bytes()
+        is_utf16 = content.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
+        return content.decode("utf-16" if is_utf16 else "utf-8-sig", errors)
+    except UnicodeDecodeError as error:
+        # That error contains the content, which may be secret.
+        raise invalid(setting, f"not valid {error.encoding.upper()}: save the file as UTF-8") from None
     except (OSError, TypeError, ValueError) as error:
         raise invalid(setting, str(error)) from error

@@ -18,7 +18,7 @@ import grpc
 
 from ._errors import ClosedError, InvalidArgumentError, Reason, invalid
 from ._failure import Failure
-from ._options import DEFAULT_TIMEOUT, Options, PasswordFromFile, Tls, read_file
+from ._options import DEFAULT_TIMEOUT, Options, PasswordFromFile, Tls, read_text
 from ._process import current_process, keep
 from ._proxy import is_loopback, proxy_for
 from ._watch import TICK_SECONDS, Watch
@@ -56,7 +56,8 @@ def _notify(loop: asyncio.AbstractEventLoop, callback: Callable[..., object], *a
 def _credentials(tls: Tls) -> grpc.ChannelCredentials:
     def pem(name: str) -> bytes | None:
         path = getattr(tls, name)
-        content = None if path is None else read_file(f"tls.{name}", path)
+        # Tools write comments in any encoding between the blocks.
+        content = None if path is None else read_text(f"tls.{name}", path, errors="replace").encode()
         if content is not None and b"-----BEGIN " not in content:
             raise invalid(f"tls.{name}", "is not a PEM file")
         return content

@@ -1,0 +1,11 @@
+// The text in files with passwords and certificates.
+
+import { readFileSync } from 'node:fs';
+
+/** Reads a file in UTF-8, or in UTF-16 with a byte-order mark. With `fatal`, invalid text throws instead of being replaced. */
+export function readText(path: string, { fatal }: { fatal: boolean }): string {
+  const content = readFileSync(path);
+  const mark = content.toString('hex', 0, 2);
+  const encoding = { fffe: 'utf-16le', feff: 'utf-16be' }[mark] ?? 'utf-8';
+  return new TextDecoder(encoding, { fatal }).decode(content);
+}
