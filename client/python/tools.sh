@@ -30,14 +30,14 @@ build_python_wheel() {
     "$python_package"
 }
 
-# Writes the modules of the public API below the folder $1, which is an absolute path. The code of an old protoc works with later
-# versions of protobuf and grpcio, but not the reverse. This protoc needs Python 3.12 or older.
+# Writes the modules of the public API below the folder $1, which is an absolute path. Further arguments are for protoc. The code of an
+# old protoc works with later versions of protobuf and grpcio, but not the reverse. This protoc needs Python 3.12 or older.
 generate_python_stubs() {
   local python
   use_python requirements-oldest.txt
   rm -rf "$1"/millstream/{v1,admin}
   (cd "$python_package/../../proto" && "$python" -W ignore -m grpc_tools.protoc --proto_path=. --python_out="$1" \
-    --pyi_out="$1" --grpc_python_out="$1" millstream/v1/*.proto millstream/admin/v1/*.proto)
+    --pyi_out="$1" "${@:2}" millstream/v1/*.proto millstream/admin/v1/*.proto)
   # mypy reports the errors of an imported .pyi file, and these do not pass --strict.
   sed -i '1i # mypy: ignore-errors' "$1"/millstream/{v1,admin/v1}/*.pyi
   touch "$1"/millstream/{v1,admin,admin/v1}/__init__.py

@@ -13,7 +13,7 @@ from pathlib import Path
 
 import grpc
 from millstream import AsyncClient, Client, Options, Policy
-from millstream.admin.v1 import cluster_service_pb2, cluster_service_pb2_grpc
+from millstream.admin.v1 import cluster_service_pb2
 
 ENDPOINTS = os.environ["MILLSTREAM_ENDPOINTS"].split(",")
 PROGRAMS = Path(os.environ["PROGRAMS"])
@@ -46,8 +46,8 @@ def unused_address():
 def leader_known_to(node):
     with grpc.insecure_channel(ENDPOINTS[node - 1], [("grpc.use_local_subchannel_pool", 1)]) as channel:
         try:
-            status = cluster_service_pb2_grpc.ClusterServiceStub(channel).GetStatus
-            return status(cluster_service_pb2.GetStatusRequest(), timeout=2).leader_id
+            status = channel.unary_unary("/millstream.admin.v1.ClusterService/GetStatus")(b"", timeout=2)
+            return cluster_service_pb2.GetStatusResponse.FromString(status).leader_id
         except grpc.RpcError:
             return 0
 

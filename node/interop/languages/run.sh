@@ -49,6 +49,8 @@ source "$CLUSTER_ROOT/.ci/checks/tools.sh"
 source "$here/install.sh"
 # shellcheck source=SCRIPTDIR/../../../client/node/tools.sh
 source "$CLUSTER_ROOT/client/node/tools.sh"
+# shellcheck source=SCRIPTDIR/../../../client/python/tools.sh
+source "$CLUSTER_ROOT/client/python/tools.sh"
 # shellcheck source=SCRIPTDIR/install.sh
 source "$suite/install.sh"
 # shellcheck source=SCRIPTDIR/../../../client/go/tools.sh
@@ -164,7 +166,7 @@ prepare_contract() {
 # Runs Python with these arguments. After a failure, the script goes on, and ends with 1.
 run_tests() {
   GORACE=halt_on_error=1 LANGUAGES_WORK=$work MILLSTREAM_NODE=$(cluster_binary millstream-node) PYTHONDONTWRITEBYTECODE=1 PATH=$(cluster_binary ''):$PATH \
-    PYTHONPATH=$suite:$suite/../common:$suite/../failover:$CLUSTER_ROOT/client/python/src \
+    PYTHONPATH=$suite:$suite/../common:$suite/../failover:$work/python-package \
     timeout 900 "$python" -W ignore::ResourceWarning "$@" </dev/null &
   tests_pid=$!
   wait "$tests_pid" || result=1
@@ -178,6 +180,9 @@ cat "$CLUSTER_ROOT/client/python/requirements.txt" "$suite/requirements-abilitie
   <(grep '^redis=' "$suite/../failover/requirements.txt") >"$work/requirements.txt"
 python_install "$work/requirements.txt"
 python=$python_folder/bin/python
+# The library has only the messages. Some tests also need the stubs that a user would generate.
+cp -r "$python_package/src" "$work/python-package"
+generate_python_stubs "$work/python-package" --grpc_python_out="$work/python-package"
 # The copies of the examples find the .proto files three folders above their own.
 ln -s "$CLUSTER_ROOT/proto" "$work/proto"
 
