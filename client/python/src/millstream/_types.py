@@ -23,11 +23,8 @@ class _PydanticModel(Protocol):
     def model_dump(self) -> dict[str, Any]: ...
 
 
-# Released in 0.4.0. The compatibility check compares the members of a union by their names.
-_TextFields = Mapping[str, str | bytes] | Mapping[bytes, str | bytes] | Iterable[tuple[str | bytes, str | bytes]]
-
 # With Value instead of Any, mypy refuses a literal that has both text and numbers: for a union, it infers dict[str, object].
-Fields = Mapping[str, Any] | Mapping[bytes, Any] | Iterable[tuple[str | bytes, Value]] | _TextFields | _Dataclass | _PydanticModel
+Fields = Mapping[str, Any] | Mapping[bytes, Any] | Iterable[tuple[str | bytes, Value]] | _Dataclass | _PydanticModel
 """The fields of a new entry: a mapping, pairs if a name occurs twice, or an object for `Entry.decode`.
 
 A value is bytes, text, which is stored as UTF-8, or an int, finite float, Decimal, UUID, date or time, which is stored as text.
