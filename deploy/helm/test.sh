@@ -16,7 +16,7 @@ source "$here/test_release.sh"
 source "$here/test_templates.sh"
 
 usual=(templates way_back rollout cut_off stop resize lost_volume lost_majority)
-all=(templates failed_installation earlier_charts addresses "${usual[@]:1}" one_node cluster_secret larger_volumes lost_password
+all=(templates failed_installation addresses "${usual[@]:1}" one_node cluster_secret larger_volumes lost_password
   backup_file archive)
 
 # A wrong image leaves pods that no rollout replaces.
@@ -25,33 +25,6 @@ case_failed_installation() {
   if upgrade --set image.tag=wrong --wait --timeout 5s 2>/dev/null; then cluster_fail "the installation should fail"; fi
   wait_for kubectl get pods "$name"-{0,1,2}
   manual operations/kubernetes.md "A failed installation"
-}
-
-case_earlier_charts() {
-  local before values contexts='jsonpath={..securityContext}' earlier=(kubectl --namespace earlier get statefulset -o)
-  # The values of 0.2.0 lack most keys. Its pods do not start, because their image is missing.
-  helm --namespace earlier install earlier "$here/fixtures/millstream-0.2.0.tgz" --create-namespace \
-    --set replicas=4,image.pullPolicy=Never,nodeSelector.machine=none >/dev/null
-  before=$("${earlier[@]}" "$contexts")
-  for values in --reuse-values --set=replicas=4,image.pullPolicy=Never,nodeSelector.machine=none; do
-    helm --namespace earlier upgrade earlier "$chart" "$values" >/dev/null
-    [[ $("${earlier[@]}" "$contexts") == "$before" &&
-      $("${earlier[@]}" 'jsonpath={..spec.replicas} {..readinessProbe.initialDelaySeconds}') == "4 10" ]] ||
-      cluster_fail "an upgrade with $values should keep the settings and add the delay"
-    [[ $("${earlier[@]}" yaml) != *MILLSTREAM_CONSOLE* ]] || cluster_fail "an upgrade with $values should leave the console off"
-  done
-  helm --namespace earlier uninstall earlier >/dev/null
-
-  # 0.5.0 deletes the volumes of pods that disappear. The same upgrade that stops them must end that.
-  uninstall
-  chart=$here/fixtures/millstream-0.5.0.tgz upgrade
-  serve
-  before=$(claims)
-  upgrade --reuse-values --set replicas=0
-  wait_for has_no_pods
-  upgrade
-  wait_for has_nodes 3
-  [[ $(claims) == "$before" ]] || cluster_fail "the volumes should remain"
 }
 
 # From the chart and the node of the last release to the present ones, back, and forward again.

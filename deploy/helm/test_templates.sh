@@ -70,6 +70,8 @@ case_templates() {
   check_as_dependency
 
   refuses image.digest=latest "does not match pattern"
+  # Without its fsGroup, a node could not open its volume.
+  refuses podSecurityContext=null "reset-then-reuse-values"
   refuses replicas=-1 "minimum: got -1"
   refuses redis.mode=sentinel "must be one of"
   refuses 'console.hosts={https://streams.example.net}' "does not match pattern"

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Runs the image and compose.yaml on Podman, with the commands of the manual. While an application works, it tests a rollout from the
-# compose.yaml of 0.5.0 with the last release, the way back, a killed leader, a lost volume and a lost majority. Then it tests the
+# compose.yaml and the node of the last release, the way back, a killed leader, a lost volume and a lost majority. Then it tests the
 # additions to compose.yaml, a restore from the archive, and image.sh.
 # See common.sh for the variables. Exits with code 77 (skipped) without root or namespaces.
 set -euo pipefail
@@ -215,8 +215,9 @@ load_packaged_image $image
 build_previous_image $image
 docker tag $image $image:new
 docker tag $image:previous $image
-step "starting with the compose.yaml of 0.5.0"
-file=$here/compose-0.5.0.yaml compose up --detach --wait
+step "starting with the compose.yaml of the last release"
+git -C "$CLUSTER_ROOT" show 88f81133:deploy/compose.yaml >"$work/previous.yaml"
+file=$work/previous.yaml compose up --detach --wait
 log_in
 application_start --grpc "$MILLSTREAM_ENDPOINTS" --redis "$(cluster_join "${redis[@]}")" --tls-ca "$work/ca.pem" --user admin \
   --password-file "$work/password"

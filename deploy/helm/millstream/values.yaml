@@ -63,7 +63,7 @@ extraEnv: []
 extraVolumes: []
 extraVolumeMounts: []
 
-# How Redis clients find a node; see docs/guide/failover.md. An image of 0.2.0 ignores these values.
+# How Redis clients find a node; see docs/guide/failover.md.
 redis:
   # standalone, one-primary or cluster. Sentinel works in each mode.
   mode: standalone
@@ -84,7 +84,7 @@ service:
   annotations: {}
 
 # The console for browsers, on port 7424 of each node and of the Service RELEASE-millstream-console. It has the users and the
-# certificate of the other client ports. An image of 0.2.0 has no console.
+# certificate of the other client ports.
 console:
   enabled: false
   # Further host names under which browsers reach it, such as that of an Ingress. It always accepts localhost, IP addresses, and

@@ -15,7 +15,6 @@
 {{- end }}
 {{- end }}
 
-{{- /* The values of a chart before 0.7.0 lack this key, and keep their host. */}}
 {{- define "millstream.listenHost" -}}
 {{ eq (.Values.listenHost | default "") "::" | ternary "[::]" "0.0.0.0" }}
 {{- end }}
@@ -54,26 +53,6 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" }}
 {{ (.Values.metrics).existingSecret | default (printf "%s-metrics" (include "millstream.fullname" .)) }}
 {{- end }}
 
-{{- /*
-`helm upgrade --reuse-values` ignores values.yaml, so the templates must work without the keys that an earlier chart lacked. These
-are the values that it had in its templates.
-*/}}
-{{- define "millstream.earlierDefaults" -}}
-podSecurityContext:
-  runAsNonRoot: true
-  runAsUser: 65532
-  runAsGroup: 65532
-  fsGroup: 65532
-  fsGroupChangePolicy: OnRootMismatch
-  seccompProfile:
-    type: RuntimeDefault
-securityContext:
-  allowPrivilegeEscalation: false
-  readOnlyRootFilesystem: true
-  capabilities:
-    drop: [ALL]
-{{- end }}
-
 {{- /* The specification of the pods of nodes and jobs, without their containers. It ends with the list of volumes. */}}
 {{- define "millstream.podSpec" -}}
 {{ pick .Values "imagePullSecrets" "nodeSelector" "tolerations" "priorityClassName" | toYaml }}
@@ -81,7 +60,7 @@ automountServiceAccountToken: false
 # Kubernetes would set variables such as MILLSTREAM_PORT, which look like settings.
 enableServiceLinks: false
 securityContext:
-  {{- .Values.podSecurityContext | default (include "millstream.earlierDefaults" . | fromYaml).podSecurityContext | toYaml | nindent 2 }}
+  {{- required "podSecurityContext is missing: set it, or upgrade with --reset-then-reuse-values" .Values.podSecurityContext | toYaml | nindent 2 }}
 volumes:
   # The root is read-only.
   - name: tmp
@@ -120,7 +99,7 @@ name: millstream
 image: {{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}{{ with .Values.image.digest }}@{{ . }}{{ end }}
 imagePullPolicy: {{ .Values.image.pullPolicy }}
 securityContext:
-  {{- .Values.securityContext | default (include "millstream.earlierDefaults" . | fromYaml).securityContext | toYaml | nindent 2 }}
+  {{- required "securityContext is missing: set it, or upgrade with --reset-then-reuse-values" .Values.securityContext | toYaml | nindent 2 }}
 {{- end }}
 
 {{- /* For `millstream`, also in the nodes' pods. A node uses the same certificate. */}}
