@@ -11,7 +11,7 @@ MANUAL = {
     ".ci/checks/released-links.txt": "docs/task.md#first-step\n",
     "README.md": "# Start\n\n[task](docs/task.md#first-step) [folder](src) [file](src/main.rs) `[code](missing.md)`\n",
     "docs/SUMMARY.md": "- [Start](../README.md)\n- [Task](task.md)\n",
-    "docs/site/book.toml": '[output.html]\ninput-404 = ""\nadditional-js = ["copy.js"]\nredirect = {}\n',
+    "docs/site/book.toml": '[output.html]\ninput-404 = ""\nadditional-js = ["copy.js"]\n',
     "docs/site/searches.json": '{"step": "docs/task.html"}',
     "docs/task.md": "# Task\n\n## First step\n\n[start](../README.md#start)\n",
     "src/main.rs": r'"see \"First step\" in docs/task.md"',

@@ -13,7 +13,6 @@ import re
 import shutil
 import subprocess
 import sys
-import tomllib
 from pathlib import Path
 from urllib.parse import quote
 
@@ -96,11 +95,10 @@ class Site:
 
     def add_pages(self) -> None:
         self.add_page(SUMMARY, Path("SUMMARY.md"))
-        moved = tomllib.loads(Path(__file__).with_name("book.toml").read_text())["output"]["html"]["redirect"]
         for page in sorted(file for file in self.files if file.suffix == ".md" and file != SUMMARY):
             if page in self.pages:
                 self.add_page(page, staged_page(page))
-            elif f"/{page.with_suffix('.html')}" not in moved and page.parts[0] == "docs":
+            elif page.parts[0] == "docs":
                 self.errors.append(f"{page}: error: the page is not in {SUMMARY}")
 
 
