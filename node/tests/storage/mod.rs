@@ -3,6 +3,7 @@
 mod backup;
 mod corruption;
 mod disk_full;
+mod earlier_clusters;
 mod earlier_data;
 mod restored_clients;
 mod slow_checkpoints;
