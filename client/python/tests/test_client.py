@@ -236,7 +236,7 @@ class Security(Case):
             with m.Producer(client, "s") as producer:
                 sent = producer.send({"n": "0"})
 
-        (folder / "ca").write_text(ca.read_text(), encoding="utf-16")
+        (folder / "ca").write_text(ca.read_text(), encoding="utf-8-sig")
         variables = {"ENDPOINTS": address, "USER": "admin", "PASSWORD_FILE": folder / "password", "TLS_CA": folder / "ca"}
         with (
             mock.patch.dict("os.environ", {f"MILLSTREAM_{key}": str(value) for key, value in variables.items()}),
