@@ -44,6 +44,14 @@ log = logging.getLogger("millstream")
 CALL_WAIT_SECONDS_MAX = 10.0
 
 
+def _waits_ms(wait: float) -> Iterator[int]:
+    """Yields the wait of each call, at least once, until `wait` seconds have passed."""
+    end = time.monotonic() + convert.check_seconds("wait", wait, allow_zero=True)
+    while wait >= 0:
+        yield convert.to_ms("wait", min(wait, CALL_WAIT_SECONDS_MAX))
+        wait = end - time.monotonic()
+
+
 class AsyncClient(ScheduleCalls, DeadLetterCalls, EventSourcingCalls):
     """A client for one event loop. It connects with the first call.
 
