@@ -70,13 +70,11 @@ type Policy struct {
 	Lookahead int64 `pb:"lookahead"`
 
 	// Maximum number of entries of one tenant that the consumers have together. A tenant is a value of FairnessField or of
-	// the field of RateLimit, one of which is required. Needs 0.5.0 on all members: nodes below feature level 11 ignore
-	// this field.
+	// the field of RateLimit, one of which is required.
 	MaxInFlightPerTenant int64 `pb:"max_in_flight_per_tenant"`
 
 	// An entry that has had no delivery this long after the time in its id becomes a dead letter with the reason
-	// "expired": at most 30 days. Requires DeadLetterStream. Nodes below feature level 13 ignore this field and the next
-	// one.
+	// "expired": at most 30 days. Requires DeadLetterStream.
 	MaxWait time.Duration `pb:"max_wait_ms"`
 
 	// The name of a field, 1 to 1,024 bytes, with such a deadline in milliseconds since the Unix epoch. An entry without a
@@ -279,6 +277,6 @@ type Defaults struct {
 	// For new groups. The first * in DeadLetterStream stands for the name of the group's stream.
 	Policy *Policy `pb:"policy"`
 
-	// The field by which the stream indexes its entries, at most 1,024 bytes. Empty: none. Nodes before 0.7.0 ignore it.
+	// The field by which the stream indexes its entries, at most 1,024 bytes. Empty: none.
 	KeyField string `pb:"key_field"`
 }

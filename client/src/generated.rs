@@ -146,8 +146,7 @@ pub struct Defaults {
     pub offload: Option<OffloadLimits>,
     /// For new groups. The first `*` in `dead_letter_stream` stands for the name of the group's stream.
     pub policy: Option<Policy>,
-    /// The field by which the stream indexes its entries, at most 1,024 bytes. Empty: none. Nodes before 0.7.0 ignore
-    /// it.
+    /// The field by which the stream indexes its entries, at most 1,024 bytes. Empty: none.
     pub key_field: Option<Bytes>,
 }
 
@@ -248,12 +247,10 @@ pub struct Policy {
     /// Further ones are deferred: they stay in the stream until there is room. `None`: 1,000.
     pub lookahead: Option<u64>,
     /// Maximum number of entries of one tenant that the consumers have together. A tenant is a value of
-    /// `fairness_field` or of the field of `rate_limit`, one of which is required. Needs 0.5.0 on all members: nodes
-    /// below feature level 11 ignore this field.
+    /// `fairness_field` or of the field of `rate_limit`, one of which is required.
     pub max_in_flight_per_tenant: Option<u64>,
     /// An entry that has had no delivery this long after the time in its id becomes a dead letter with the reason
-    /// "expired": at most 30 days. Requires `dead_letter_stream`. Nodes below feature level 13 ignore this field and
-    /// the next one.
+    /// "expired": at most 30 days. Requires `dead_letter_stream`.
     pub max_wait: Option<Duration>,
     /// The name of a field, 1 to 1,024 bytes, with such a deadline in milliseconds since the Unix epoch. An entry
     /// without a value has none. Requires `dead_letter_stream`.
@@ -553,8 +550,7 @@ pub struct Receipt {
     /// The Raft group of the log. Always 0 in this version.
     pub group_id: u32,
     /// The request key was used before: this call has changed nothing, and returns the first result. The first attempt
-    /// may have been one that a channel, a library or a node made for the same call. Nodes below feature level 12 do
-    /// not set this field.
+    /// may have been one that a channel, a library or a node made for the same call.
     pub repeated: bool,
 }
 
@@ -642,7 +638,7 @@ pub struct StreamEntries {
     pub more: bool,
     /// Set if a trim or the retention has deleted entries after the requested id: the greatest id among them. For
     /// deletions before the node's last start, it knows only an upper bound, and so can also set this if the requested
-    /// entry was the last one deleted. `None` in a batch, and from nodes before 0.7.0.
+    /// entry was the last one deleted. `None` in a batch.
     pub trimmed_id: Option<EntryId>,
 }
 
@@ -990,7 +986,7 @@ pub struct StreamSummary {
     pub last_id: EntryId,
     /// Number of consumer groups.
     pub groups: u64,
-    /// Size of the entries in bytes, including offloaded ones. `None` from nodes before 0.7.0.
+    /// Size of the entries in bytes, including offloaded ones.
     pub bytes: Option<u64>,
 }
 

@@ -179,8 +179,8 @@ type Guard_Absent struct {
 }
 
 type Guard_LastId struct {
-	// The stream has this last id, so nothing was appended after that entry. 0-0: the stream is missing, or has never
-	// had an entry. Groups, trims and deletions of entries do not change the last id. Needs feature level 11.
+	// The stream has this last id, so nothing was appended after that entry. 0-0: the stream is missing, or has never had an
+	// entry. Groups, trims and deletions of entries do not change the last id.
 	LastId *EntryId `protobuf:"bytes,4,opt,name=last_id,json=lastId,proto3,oneof"`
 }
 
@@ -709,9 +709,9 @@ type BatchOperation_ListConsumers struct {
 }
 
 type BatchOperation_Settle struct {
-	// See DeliveryService.Settle. If the consumer no longer has one of the deliveries, the whole batch fails with
-	// GUARD_FAILED. So the appends of a batch that acknowledges an entry happen once, however often the entry is
-	// delivered. Only in mode ALL_OR_NOTHING. Needs feature level 11.
+	// See DeliveryService.Settle. If the consumer no longer has one of the deliveries, the whole batch fails with GUARD_FAILED.
+	// So the appends of a batch that acknowledges an entry happen once, however often the entry is delivered. Only in mode
+	// ALL_OR_NOTHING.
 	Settle *SettleRequest `protobuf:"bytes,29,opt,name=settle,proto3,oneof"`
 }
 

@@ -708,8 +708,8 @@ type Receipt struct {
 	Term uint64 `protobuf:"varint,2,opt,name=term,proto3" json:"term,omitempty"`
 	// The Raft group of the log. Always 0 in this version.
 	GroupId uint32 `protobuf:"varint,3,opt,name=group_id,json=groupId,proto3" json:"group_id,omitempty"`
-	// The request key was used before: this call has changed nothing, and returns the first result. The first attempt may
-	// have been one that a channel, a library or a node made for the same call. Nodes below feature level 12 do not set this field.
+	// The request key was used before: this call has changed nothing, and returns the first result. The first attempt may have been
+	// one that a channel, a library or a node made for the same call.
 	Repeated      bool `protobuf:"varint,4,opt,name=repeated,proto3" json:"repeated,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -785,13 +785,12 @@ type RequestIdentity struct {
 	// All commands of the session with smaller numbers are finished and will not be retried: the server discards their
 	// responses.
 	CompletedBelow uint64 `protobuf:"varint,3,opt,name=completed_below,json=completedBelow,proto3" json:"completed_below,omitempty"`
-	// A request key: 1 to 1,024 bytes that the client chooses, such as a UUID or "order-17". It needs no session. The
-	// server keeps the first result for at least 5 minutes, also if that was a refusal such as GUARD_FAILED. Each user
-	// has separate keys, which cover all streams and calls. The same key with another request is refused with
-	// IDEMPOTENCY_CONFLICT. While the kept results have reached `request-keys-max-bytes`, or the user's share of it, new
-	// keys are refused with OVERLOADED. Below feature level 11, keys are refused with INVALID_ARGUMENT. STREAM_FULL
-	// is not kept as a result, and neither is a batch that has changed nothing because of it. From feature level 13 on,
-	// requests count as the same if their entries differ only in the fields `traceparent` and `tracestate`.
+	// A request key: 1 to 1,024 bytes that the client chooses, such as a UUID or "order-17". It needs no session. The server keeps
+	// the first result for at least 5 minutes, also if that was a refusal such as GUARD_FAILED. Each user has separate keys, which
+	// cover all streams and calls. The same key with another request is refused with IDEMPOTENCY_CONFLICT. While the kept results
+	// have reached `request-keys-max-bytes`, or the user's share of it, new keys are refused with OVERLOADED. STREAM_FULL is not
+	// kept as a result, and neither is a batch that has changed nothing because of it. Requests count as the same if their entries
+	// differ only in the fields `traceparent` and `tracestate`.
 	Key           string `protobuf:"bytes,4,opt,name=key,proto3" json:"key,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -35,7 +35,7 @@ type Defaults struct {
 	Offload *OffloadLimits `protobuf:"bytes,3,opt,name=offload,proto3" json:"offload,omitempty"`
 	// For new groups. The first `*` in `dead_letter_stream` stands for the name of the group's stream.
 	Policy *Policy `protobuf:"bytes,4,opt,name=policy,proto3" json:"policy,omitempty"`
-	// The field by which the stream indexes its entries, at most 1,024 bytes. Empty: none. Nodes before 0.7.0 ignore it.
+	// The field by which the stream indexes its entries, at most 1,024 bytes. Empty: none.
 	KeyField      []byte `protobuf:"bytes,5,opt,name=key_field,json=keyField,proto3,oneof" json:"key_field,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

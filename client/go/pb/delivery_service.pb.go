@@ -239,13 +239,11 @@ type Policy struct {
 	// How many entries of one ordering key, or with one value and priority, may wait for their delivery: 1 to 1,000.
 	// Further ones are deferred: they stay in the stream until there is room. Absent: 1,000.
 	Lookahead *uint64 `protobuf:"varint,14,opt,name=lookahead,proto3,oneof" json:"lookahead,omitempty"`
-	// Maximum number of entries of one tenant that the consumers have together. A tenant is a value of `fairness_field` or
-	// of the field of `rate_limit`, one of which is required. Needs 0.5.0 on all members: nodes below feature level 11
-	// ignore this field.
+	// Maximum number of entries of one tenant that the consumers have together. A tenant is a value of `fairness_field` or of the
+	// field of `rate_limit`, one of which is required.
 	MaxInFlightPerTenant *uint64 `protobuf:"varint,15,opt,name=max_in_flight_per_tenant,json=maxInFlightPerTenant,proto3,oneof" json:"max_in_flight_per_tenant,omitempty"`
-	// An entry that has had no delivery this long after the time in its id becomes a dead letter with the reason
-	// "expired": at most 30 days. Requires `dead_letter_stream`. Nodes below feature level 13 ignore this field and the
-	// next one.
+	// An entry that has had no delivery this long after the time in its id becomes a dead letter with the reason "expired": at most
+	// 30 days. Requires `dead_letter_stream`.
 	MaxWaitMs *uint64 `protobuf:"varint,16,opt,name=max_wait_ms,json=maxWaitMs,proto3,oneof" json:"max_wait_ms,omitempty"`
 	// The name of a field, 1 to 1,024 bytes, with such a deadline in milliseconds since the Unix epoch. An entry without a
 	// value has none. Requires `dead_letter_stream`.
@@ -776,8 +774,8 @@ type SetPolicyRequest struct {
 	Policy *Policy `protobuf:"bytes,3,opt,name=policy,proto3" json:"policy,omitempty"`
 	// Makes the call safe to retry. Absent: a repeated call is applied again.
 	Request *RequestIdentity `protobuf:"bytes,4,opt,name=request,proto3" json:"request,omitempty"`
-	// If not empty, only these options are taken from `policy`, which must be present, and the others keep their values.
-	// A named option that `policy` lacks is removed. Nodes below feature level 10 ignore this field, and replace the whole policy.
+	// If not empty, only these options are taken from `policy`, which must be present, and the others keep their values. A named
+	// option that `policy` lacks is removed.
 	Update        []PolicyOption `protobuf:"varint,5,rep,packed,name=update,proto3,enum=millstream.v1.PolicyOption" json:"update,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -855,7 +853,7 @@ type SetPolicyResponse struct {
 	Header *ResponseHeader `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
 	// The position of the command in the log.
 	Receipt *Receipt `protobuf:"bytes,2,opt,name=receipt,proto3" json:"receipt,omitempty"`
-	// What is probably a mistake in the new policy, as sentences for people. Empty while a member is below feature level 12.
+	// What is probably a mistake in the new policy, as sentences for people.
 	Warnings      []string `protobuf:"bytes,3,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1939,8 +1937,7 @@ type ScheduleRequest struct {
 	// Schedule the entry only if the producer has not scheduled one with this key. The key is remembered from now until the
 	// stream's idempotency duration after the entry is due. Absent: always schedule it.
 	Idempotency *ScheduleIdempotency `protobuf:"bytes,6,opt,name=idempotency,proto3" json:"idempotency,omitempty"`
-	// Up to 1,024 bytes. The entry replaces the one that waits with this name, and gets a new ticket. Empty: no name. Nodes
-	// below feature level 13 ignore this field.
+	// Up to 1,024 bytes. The entry replaces the one that waits with this name, and gets a new ticket. Empty: no name.
 	Name string `protobuf:"bytes,7,opt,name=name,proto3" json:"name,omitempty"`
 	// With `name`: the entry is due when the replaced one was, so that constant updates cannot postpone it forever.
 	KeepDue       bool `protobuf:"varint,8,opt,name=keep_due,json=keepDue,proto3" json:"keep_due,omitempty"`
@@ -3913,12 +3910,11 @@ type ConsumeStart struct {
 	// The server adds the time that the unsettled entries need on a link of 1 Mbit/s: 10 ms for each kilobyte.
 	// The server ends the call of a client that answers no ping for 20 s. 0: the server extends no leases.
 	MaxProcessingMs uint64 `protobuf:"varint,6,opt,name=max_processing_ms,json=maxProcessingMs,proto3" json:"max_processing_ms,omitempty"`
-	// The client extends leases and fails deliveries itself. The call is refused at once if the user lacks the permission
-	// for that. While large entries may still be on their way over a link of 1 Mbit/s, the server extends the leases too.
-	// Nodes below feature level 12 ignore this field.
+	// The client extends leases and fails deliveries itself. The call is refused at once if the user lacks the permission for that.
+	// While large entries may still be on their way over a link of 1 Mbit/s, the server extends the leases too.
 	ExtendsLeases bool `protobuf:"varint,7,opt,name=extends_leases,json=extendsLeases,proto3" json:"extends_leases,omitempty"`
-	// Deletes the consumer if it has no entries when the client closes its side after `drain`. This is for a generated
-	// name, and needs no further permission. It has no effect while a member is below feature level 12.
+	// Deletes the consumer if it has no entries when the client closes its side after `drain`. This is for a generated name, and
+	// needs no further permission.
 	DeleteConsumer bool `protobuf:"varint,8,opt,name=delete_consumer,json=deleteConsumer,proto3" json:"delete_consumer,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
@@ -4195,7 +4191,7 @@ type ConsumeResponse_Heartbeat struct {
 }
 
 type ConsumeResponse_Cancelled struct {
-	// Entries that the consumer should stop working on. Nodes before 0.7.0 do not send it.
+	// Entries that the consumer should stop working on.
 	Cancelled *CancelledEntries `protobuf:"bytes,6,opt,name=cancelled,proto3,oneof"`
 }
 
@@ -4266,10 +4262,9 @@ type ConsumeStarted struct {
 	Header *ResponseHeader `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
 	// The lease of the group, in milliseconds.
 	LeaseMs uint64 `protobuf:"varint,2,opt,name=lease_ms,json=leaseMs,proto3" json:"lease_ms,omitempty"`
-	// ConsumeStart.max_processing_ms. A node below feature level 11 returns 0, and extends no leases.
+	// ConsumeStart.max_processing_ms.
 	MaxProcessingMs uint64 `protobuf:"varint,3,opt,name=max_processing_ms,json=maxProcessingMs,proto3" json:"max_processing_ms,omitempty"`
-	// The time between two heartbeats of the server, in milliseconds. A client behind a proxy should send its own as
-	// often. 0 from a node below feature level 12, which refuses `heartbeat` and `max_entries` in a ConsumeRequest.
+	// The time between two heartbeats of the server, in milliseconds. A client behind a proxy should send its own as often.
 	HeartbeatMs   uint64 `protobuf:"varint,4,opt,name=heartbeat_ms,json=heartbeatMs,proto3" json:"heartbeat_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -73,8 +73,8 @@ type DeliveryServiceClient interface {
 	CancelScheduled(ctx context.Context, in *CancelScheduledRequest, opts ...grpc.CallOption) (*CancelScheduledResponse, error)
 	// Appends scheduled entries now, before they are due (XSCHEDULE RUN).
 	RunScheduled(ctx context.Context, in *RunScheduledRequest, opts ...grpc.CallOption) (*RunScheduledResponse, error)
-	// Creates or changes a schedule that appends an entry at each of its ticks (XSCHEDULE REPEAT). Declaring it again
-	// without a change has no effect. This call and the next five need a finished upgrade to 0.7.0.
+	// Creates or changes a schedule that appends an entry at each of its ticks (XSCHEDULE REPEAT). Declaring it again without a
+	// change has no effect.
 	// Errors: GROUP_NOT_FOUND.
 	SetRecurringSchedule(ctx context.Context, in *SetRecurringScheduleRequest, opts ...grpc.CallOption) (*SetRecurringScheduleResponse, error)
 	// Lists the named schedules of a stream in byte order of their names (XSCHEDULE NAMES).
@@ -344,8 +344,8 @@ type DeliveryServiceServer interface {
 	CancelScheduled(context.Context, *CancelScheduledRequest) (*CancelScheduledResponse, error)
 	// Appends scheduled entries now, before they are due (XSCHEDULE RUN).
 	RunScheduled(context.Context, *RunScheduledRequest) (*RunScheduledResponse, error)
-	// Creates or changes a schedule that appends an entry at each of its ticks (XSCHEDULE REPEAT). Declaring it again
-	// without a change has no effect. This call and the next five need a finished upgrade to 0.7.0.
+	// Creates or changes a schedule that appends an entry at each of its ticks (XSCHEDULE REPEAT). Declaring it again without a
+	// change has no effect.
 	// Errors: GROUP_NOT_FOUND.
 	SetRecurringSchedule(context.Context, *SetRecurringScheduleRequest) (*SetRecurringScheduleResponse, error)
 	// Lists the named schedules of a stream in byte order of their names (XSCHEDULE NAMES).

@@ -227,9 +227,8 @@ type AppendRequest struct {
 	Request *RequestIdentity `protobuf:"bytes,6,opt,name=request,proto3" json:"request,omitempty"`
 	// Append only if the producer has not used this key before. Cannot be combined with `id`. Absent: always append.
 	Idempotency *Idempotency `protobuf:"bytes,7,opt,name=idempotency,proto3" json:"idempotency,omitempty"`
-	// Append only if this is the id of the last entry with the same value in the stream's key field; 0-0: only if there
-	// is no such entry (IFKEYLAST). A repeated idempotency key or request key returns the first result instead. Nodes
-	// before 0.7.0 ignore this field, but no such node is in a cluster whose streams have key fields. Absent: no condition.
+	// Append only if this is the id of the last entry with the same value in the stream's key field; 0-0: only if there is no such
+	// entry (IFKEYLAST). A repeated idempotency key or request key returns the first result instead. Absent: no condition.
 	IfKeyLastId   *EntryId `protobuf:"bytes,8,opt,name=if_key_last_id,json=ifKeyLastId,proto3" json:"if_key_last_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1080,9 +1079,9 @@ type StreamEntries struct {
 	NextAfter *EntryId `protobuf:"bytes,3,opt,name=next_after,json=nextAfter,proto3" json:"next_after,omitempty"`
 	// There may be more entries after `next_after`.
 	More bool `protobuf:"varint,4,opt,name=more,proto3" json:"more,omitempty"`
-	// Set if a trim or the retention has deleted entries after the requested id: the greatest id among them. For deletions
-	// before the node's last start, it knows only an upper bound, and so can also set this if the requested entry was the
-	// last one deleted. Absent in a batch, and from nodes before 0.7.0.
+	// Set if a trim or the retention has deleted entries after the requested id: the greatest id among them. For deletions before
+	// the node's last start, it knows only an upper bound, and so can also set this if the requested entry was the last one
+	// deleted. Absent in a batch.
 	TrimmedId     *EntryId `protobuf:"bytes,5,opt,name=trimmed_id,json=trimmedId,proto3" json:"trimmed_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3446,7 +3445,7 @@ type StreamSummary struct {
 	LastId *EntryId `protobuf:"bytes,3,opt,name=last_id,json=lastId,proto3" json:"last_id,omitempty"`
 	// Number of consumer groups.
 	Groups uint64 `protobuf:"varint,4,opt,name=groups,proto3" json:"groups,omitempty"`
-	// Size of the entries in bytes, including offloaded ones. Absent from nodes before 0.7.0.
+	// Size of the entries in bytes, including offloaded ones.
 	Bytes         *uint64 `protobuf:"varint,5,opt,name=bytes,proto3,oneof" json:"bytes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

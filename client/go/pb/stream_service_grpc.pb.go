@@ -81,14 +81,14 @@ type StreamServiceClient interface {
 	// Changes a stream's settings for retention and idempotency keys (XCFGSET).
 	// Errors: STREAM_NOT_FOUND (only without create_stream).
 	ConfigureStream(ctx context.Context, in *ConfigureStreamRequest, opts ...grpc.CallOption) (*ConfigureStreamResponse, error)
-	// Replaces the limits at which a stream refuses new entries (XCAPACITY). Deletes no entry. Needs feature level 11.
+	// Replaces the limits at which a stream refuses new entries (XCAPACITY). Deletes no entry.
 	// Errors: STREAM_NOT_FOUND.
 	SetCapacity(ctx context.Context, in *SetCapacityRequest, opts ...grpc.CallOption) (*SetCapacityResponse, error)
 	// Returns the capacity of a stream, and how full it is (XINFO CAPACITY).
 	// Errors: STREAM_NOT_FOUND.
 	GetCapacity(ctx context.Context, in *GetCapacityRequest, opts ...grpc.CallOption) (*GetCapacityResponse, error)
-	// Sets, changes or removes the field by which a stream indexes its entries (XKEYFIELD). Existing entries are indexed
-	// after the call. Needs feature level 13.
+	// Sets, changes or removes the field by which a stream indexes its entries (XKEYFIELD). Existing entries are indexed after the
+	// call.
 	// Errors: STREAM_NOT_FOUND (only without create_stream); INVALID_ARGUMENT if the stream has offloaded entries.
 	SetKeyField(ctx context.Context, in *SetKeyFieldRequest, opts ...grpc.CallOption) (*SetKeyFieldResponse, error)
 	// Returns the key field of a stream, and how far it is indexed (XINFO KEYFIELD).
@@ -342,14 +342,14 @@ type StreamServiceServer interface {
 	// Changes a stream's settings for retention and idempotency keys (XCFGSET).
 	// Errors: STREAM_NOT_FOUND (only without create_stream).
 	ConfigureStream(context.Context, *ConfigureStreamRequest) (*ConfigureStreamResponse, error)
-	// Replaces the limits at which a stream refuses new entries (XCAPACITY). Deletes no entry. Needs feature level 11.
+	// Replaces the limits at which a stream refuses new entries (XCAPACITY). Deletes no entry.
 	// Errors: STREAM_NOT_FOUND.
 	SetCapacity(context.Context, *SetCapacityRequest) (*SetCapacityResponse, error)
 	// Returns the capacity of a stream, and how full it is (XINFO CAPACITY).
 	// Errors: STREAM_NOT_FOUND.
 	GetCapacity(context.Context, *GetCapacityRequest) (*GetCapacityResponse, error)
-	// Sets, changes or removes the field by which a stream indexes its entries (XKEYFIELD). Existing entries are indexed
-	// after the call. Needs feature level 13.
+	// Sets, changes or removes the field by which a stream indexes its entries (XKEYFIELD). Existing entries are indexed after the
+	// call.
 	// Errors: STREAM_NOT_FOUND (only without create_stream); INVALID_ARGUMENT if the stream has offloaded entries.
 	SetKeyField(context.Context, *SetKeyFieldRequest) (*SetKeyFieldResponse, error)
 	// Returns the key field of a stream, and how far it is indexed (XINFO KEYFIELD).

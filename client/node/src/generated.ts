@@ -108,14 +108,12 @@ export interface Policy {
   lookahead?: number;
   /**
    * Maximum number of entries of one tenant that the consumers have together. A tenant is a value of `fairnessField` or
-   * of the field of `rateLimit`, one of which is required. Needs 0.5.0 on all members: nodes below feature level 11
-   * ignore this field.
+   * of the field of `rateLimit`, one of which is required.
    */
   maxInFlightPerTenant?: number;
   /**
    * An entry that has had no delivery this long after the time in its id becomes a dead letter with the reason
-   * "expired": at most 30 days. Requires `deadLetterStream`. Nodes below feature level 13 ignore this field and the
-   * next one.
+   * "expired": at most 30 days. Requires `deadLetterStream`.
    */
   maxWaitMs?: number;
   /**
@@ -231,8 +229,6 @@ export interface Defaults {
   offload?: OffloadLimits;
   /** For new groups. The first `*` in `deadLetterStream` stands for the name of the group's stream. */
   policy?: Policy;
-  /**
-   * The field by which the stream indexes its entries, at most 1,024 bytes. Empty: none. Nodes before 0.7.0 ignore it.
-   */
+  /** The field by which the stream indexes its entries, at most 1,024 bytes. Empty: none. */
   keyField?: string;
 }

@@ -163,13 +163,13 @@ pub struct HealthFacts {
         ::prost::alloc::string::String,
         ::prost::alloc::string::String,
     >,
-    /// Fewer voters than these are a problem. 0 on a standby, and up to feature level 11.
+    /// Fewer voters than these are a problem. 0 on a standby.
     #[prost(uint32, tag = "19")]
     pub expected_voters: u32,
     /// Why a restore has held the cluster without being asked to. Only the node that has restored the data knows it.
     #[prost(string, tag = "20")]
     pub hold_reason: ::prost::alloc::string::String,
-    /// The number of nodes of this standby, by the node's --initial-members. 0 if it is no standby, and up to feature level 11.
+    /// The number of nodes of this standby, by the node's --initial-members. 0 if it is no standby.
     #[prost(uint32, tag = "21")]
     pub standby_nodes: u32,
     /// The peer addresses of those that could not take part in a promotion, each with the reason.
@@ -187,11 +187,10 @@ pub struct HealthFacts {
     /// The memory of the kept results of request keys, in bytes.
     #[prost(uint64, tag = "25")]
     pub request_key_bytes: u64,
-    /// The limit on that memory. 0 up to feature level 11.
+    /// The limit on that memory.
     #[prost(uint64, tag = "26")]
     pub request_key_bytes_max: u64,
-    /// The bytes of disk space that must be added or freed until this node has room for new data.
-    /// 0 if it has room, and up to feature level 12.
+    /// The bytes of disk space that must be added or freed until this node has room for new data. 0 if it has room.
     #[prost(uint64, tag = "27")]
     pub disk_missing_bytes: u64,
     /// While a voter has a nearly full disk: the largest streams that the caller may read, the largest first. Only the
@@ -466,34 +465,31 @@ pub struct StatusExtension {
     /// The address at which Redis clients reach this node: `host:port`. Empty if it serves none.
     #[prost(string, tag = "36")]
     pub redis_address: ::prost::alloc::string::String,
-    /// The storage engine of this node: `sled`, `redb` or `memory`. Empty up to feature level 9.
+    /// The storage engine of this node: `sled`, `redb` or `memory`.
     #[prost(string, tag = "37")]
     pub engine: ::prost::alloc::string::String,
-    /// This node's wall clock minus the cluster's time, in milliseconds. Positive: this node is ahead. More than 2,000 in
-    /// either direction is a problem. Absent up to feature level 9.
+    /// This node's wall clock minus the cluster's time, in milliseconds. Positive: this node is ahead. More than 2,000 in either
+    /// direction is a problem.
     #[prost(sint64, optional, tag = "38")]
     pub clock_offset_ms: ::core::option::Option<i64>,
-    /// The cluster's replicated time minus the time on which the clocks of a majority of the voters agree, in
-    /// milliseconds. Positive: the cluster's time is ahead. More than 2,000 in either direction is a problem. It is 0
-    /// unless this node leads, and absent up to feature level 9.
+    /// The cluster's replicated time minus the time on which the clocks of a majority of the voters agree, in milliseconds.
+    /// Positive: the cluster's time is ahead. More than 2,000 in either direction is a problem. It is 0 unless this node leads.
     #[prost(sint64, optional, tag = "39")]
     pub cluster_time_offset_ms: ::core::option::Option<i64>,
     /// For how many milliseconds an entry that this node has applied has been missing in the archive. On a standby, the time
     /// since it last had all of the archive. Absent without an archive.
     #[prost(uint64, optional, tag = "40")]
     pub archive_lag_ms: ::core::option::Option<u64>,
-    /// What needs attention in the archive, as sentences for people, whichever member has found it. Up to feature level 10,
-    /// only what this node has found.
+    /// What needs attention in the archive, as sentences for people, whichever member has found it.
     #[prost(string, repeated, tag = "41")]
     pub archive_problems: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     /// Why this node accepts no writes: `held`, `forming`, `stopped`, `switched` or `standby`. Empty: it does.
     #[prost(string, tag = "42")]
     pub hold: ::prost::alloc::string::String,
-    /// The facts of this node, followed by those that it has recently received from other members. Empty up to feature
-    /// level 10.
+    /// The facts of this node, followed by those that it has recently received from other members.
     #[prost(message, repeated, tag = "43")]
     pub health_facts: ::prost::alloc::vec::Vec<HealthFacts>,
-    /// The node was compiled without optimisation, and is several times slower. False up to feature level 10.
+    /// The node was compiled without optimisation, and is several times slower.
     #[prost(bool, tag = "44")]
     pub unoptimised: bool,
 }
@@ -593,8 +589,8 @@ pub mod cluster_service_client {
     )]
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
-    /// Describes the cluster and changes its members. All changes describe the desired result, so they are safe to repeat.
-    /// A follower passes them on to the leader; while a node below feature level 9 leads, it answers NOT_LEADER.
+    /// Describes the cluster and changes its members. All changes describe the desired result, so they are safe to repeat. A follower
+    /// passes them on to the leader.
     #[derive(Debug, Clone)]
     pub struct ClusterServiceClient<T> {
         inner: tonic::client::Grpc<T>,
@@ -786,8 +782,7 @@ pub mod cluster_service_client {
         }
         /// Declares that the present cause of a problem is intended, so that health no longer reports it. A later problem of the
         /// same kind is reported again. The call changes nothing if the cluster does not have the problem.
-        /// Errors: INVALID_ARGUMENT on a standby, while a member is below feature level 12, and for NO_ARCHIVE while a member
-        /// still has an archive.
+        /// Errors: INVALID_ARGUMENT on a standby, and for NO_ARCHIVE while a member still has an archive.
         pub async fn accept_problem(
             &mut self,
             request: impl tonic::IntoRequest<super::AcceptProblemRequest>,
@@ -851,7 +846,7 @@ pub mod cluster_service_client {
         }
         /// Makes each member remove all data that was deleted so far from its files. That continues after the call, and
         /// GetDeletions reports its end. Each member copies its whole store once.
-        /// Errors: INVALID_ARGUMENT on a standby, and below feature level 13.
+        /// Errors: INVALID_ARGUMENT on a standby.
         pub async fn finalize_deletions(
             &mut self,
             request: impl tonic::IntoRequest<super::FinalizeDeletionsRequest>,
@@ -1023,8 +1018,7 @@ pub mod cluster_service_server {
         >;
         /// Declares that the present cause of a problem is intended, so that health no longer reports it. A later problem of the
         /// same kind is reported again. The call changes nothing if the cluster does not have the problem.
-        /// Errors: INVALID_ARGUMENT on a standby, while a member is below feature level 12, and for NO_ARCHIVE while a member
-        /// still has an archive.
+        /// Errors: INVALID_ARGUMENT on a standby, and for NO_ARCHIVE while a member still has an archive.
         async fn accept_problem(
             &self,
             request: tonic::Request<super::AcceptProblemRequest>,
@@ -1044,7 +1038,7 @@ pub mod cluster_service_server {
         >;
         /// Makes each member remove all data that was deleted so far from its files. That continues after the call, and
         /// GetDeletions reports its end. Each member copies its whole store once.
-        /// Errors: INVALID_ARGUMENT on a standby, and below feature level 13.
+        /// Errors: INVALID_ARGUMENT on a standby.
         async fn finalize_deletions(
             &self,
             request: tonic::Request<super::FinalizeDeletionsRequest>,
@@ -1083,8 +1077,8 @@ pub mod cluster_service_server {
             request: tonic::Request<super::BackupRequest>,
         ) -> std::result::Result<tonic::Response<Self::BackupStream>, tonic::Status>;
     }
-    /// Describes the cluster and changes its members. All changes describe the desired result, so they are safe to repeat.
-    /// A follower passes them on to the leader; while a node below feature level 9 leads, it answers NOT_LEADER.
+    /// Describes the cluster and changes its members. All changes describe the desired result, so they are safe to repeat. A follower
+    /// passes them on to the leader.
     #[derive(Debug)]
     pub struct ClusterServiceServer<T> {
         inner: Arc<T>,
@@ -1743,7 +1737,7 @@ pub struct NodeUsage {
     /// The id of the node.
     #[prost(uint64, tag = "1")]
     pub node_id: u64,
-    /// The users that have used the node since its start, ordered by name. Empty for nodes before 0.7.0.
+    /// The users that have used the node since its start, ordered by name.
     #[prost(message, repeated, tag = "2")]
     pub users: ::prost::alloc::vec::Vec<UserUsage>,
 }
@@ -2464,7 +2458,7 @@ pub struct History {
     /// The key exists at the end of the archive.
     #[prost(bool, tag = "5")]
     pub exists: bool,
-    /// The node has searched all keys. That needs feature level 11.
+    /// The node has searched all keys.
     #[prost(bool, tag = "6")]
     pub all_keys: bool,
 }

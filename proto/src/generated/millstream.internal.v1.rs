@@ -24,21 +24,19 @@ pub struct Envelope {
     /// The sender was elected but has lost its majority: it cannot serve calls.
     #[prost(bool, tag = "7")]
     pub lost_quorum: bool,
-    /// The feature level that the sender supports. 0: the first release, which ignores command fields that it does not
-    /// know.
+    /// The feature level that the sender supports. A level before that of the previous release is refused.
     #[prost(uint32, tag = "8")]
     pub feature_level: u32,
     /// No client reads from the sender, so the leader may delay entries for it that a commit does not need.
     #[prost(bool, tag = "9")]
     pub no_readers: bool,
-    /// The highest feature level that all members have supported, as far as the sender knows. It may be lower than the
-    /// current one.
+    /// The feature level of the sender's state. A node of 0.7.0 waits for it before it stores packs.
     #[prost(uint32, tag = "10")]
     pub cluster_feature_level: u32,
     /// The members that have not answered the sender within the lease. Only a leader sends any.
     #[prost(uint64, repeated, tag = "11")]
     pub silent_members: ::prost::alloc::vec::Vec<u64>,
-    /// The sender's clocks. Versions before 0.4.0 do not send them.
+    /// The sender's clocks.
     #[prost(message, optional, tag = "20")]
     pub clocks: ::core::option::Option<Clocks>,
     /// The sender leads, and commands wait there for a long script or a large command.
@@ -587,8 +585,8 @@ pub struct JoinResponse {
     /// The cluster of the receiver; empty if it belongs to none yet, or does not know the members.
     #[prost(string, tag = "1")]
     pub cluster_id: ::prost::alloc::string::String,
-    /// Whether a node of this id and another incarnation has registered in this cluster. From 0.6.0 on, also whether the sender was
-    /// removed, and the cluster has a majority without it.
+    /// Whether a node of this id and another incarnation has registered in this cluster. Also whether the sender was removed, and
+    /// the cluster has a majority without it.
     #[prost(bool, tag = "2")]
     pub is_used: bool,
     /// Whether the sender has a vote now.
@@ -657,7 +655,7 @@ pub struct ExecuteRequest {
     /// leader decides.
     #[prost(uint64, tag = "3")]
     pub queue_timeout_ms: u64,
-    /// No earlier attempt of this request can have an effect. Versions before 0.4.0 never set it.
+    /// No earlier attempt of this request can have an effect.
     #[prost(bool, tag = "4")]
     pub is_first_attempt: bool,
 }
@@ -948,13 +946,13 @@ pub struct DescribeRequest {
     /// Sender and receiver.
     #[prost(message, optional, tag = "1")]
     pub envelope: ::core::option::Option<Envelope>,
-    /// Asks for `health_facts` in place of the other fields. Nodes up to version 0.4.0 ignore it.
+    /// Asks for `health_facts` in place of the other fields.
     #[prost(bool, tag = "2")]
     pub health: bool,
-    /// Asks for `named_clients` in place of the other fields. Nodes up to version 0.6.0 ignore it.
+    /// Asks for `named_clients` in place of the other fields.
     #[prost(bool, tag = "3")]
     pub named_clients: bool,
-    /// Asks for `usage` in place of the other fields. Nodes up to version 0.6.0 ignore it.
+    /// Asks for `usage` in place of the other fields.
     #[prost(bool, tag = "4")]
     pub usage: bool,
 }
@@ -1307,8 +1305,7 @@ pub mod raft_service_client {
                 );
             self.inner.unary(req, path, codec).await
         }
-        /// Sent by the leader to confirm a read: asks for the receiver's last vote. Each request has one response. Nodes below
-        /// feature level 4 lack it.
+        /// Sent by the leader to confirm a read: asks for the receiver's last vote. Each request has one response.
         pub async fn confirm(
             &mut self,
             request: impl tonic::IntoStreamingRequest<Message = super::ConfirmRequest>,
@@ -1451,7 +1448,7 @@ pub mod raft_service_client {
                 );
             self.inner.server_streaming(req, path, codec).await
         }
-        /// Asks the leader to change the membership on behalf of a client of the sender. Nodes up to version 0.2.0 lack it.
+        /// Asks the leader to change the membership on behalf of a client of the sender.
         pub async fn change_members(
             &mut self,
             request: impl tonic::IntoRequest<super::ChangeMembersRequest>,
@@ -1503,8 +1500,7 @@ pub mod raft_service_client {
                 .insert(GrpcMethod::new("millstream.internal.v1.RaftService", "Stored"));
             self.inner.unary(req, path, codec).await
         }
-        /// Asks any node for the facts that the console shows about it, or for those about health. Nodes up to version 0.2.0
-        /// lack it.
+        /// Asks any node for the facts that the console shows about it, or for those about health.
         pub async fn describe(
             &mut self,
             request: impl tonic::IntoRequest<super::DescribeRequest>,
@@ -1682,8 +1678,7 @@ pub mod raft_service_server {
             >
             + std::marker::Send
             + 'static;
-        /// Sent by the leader to confirm a read: asks for the receiver's last vote. Each request has one response. Nodes below
-        /// feature level 4 lack it.
+        /// Sent by the leader to confirm a read: asks for the receiver's last vote. Each request has one response.
         async fn confirm(
             &self,
             request: tonic::Request<tonic::Streaming<super::ConfirmRequest>>,
@@ -1725,7 +1720,7 @@ pub mod raft_service_server {
             tonic::Response<Self::ExecuteWaitingStream>,
             tonic::Status,
         >;
-        /// Asks the leader to change the membership on behalf of a client of the sender. Nodes up to version 0.2.0 lack it.
+        /// Asks the leader to change the membership on behalf of a client of the sender.
         async fn change_members(
             &self,
             request: tonic::Request<super::ChangeMembersRequest>,
@@ -1738,8 +1733,7 @@ pub mod raft_service_server {
             &self,
             request: tonic::Request<super::StoredRequest>,
         ) -> std::result::Result<tonic::Response<super::StoredResponse>, tonic::Status>;
-        /// Asks any node for the facts that the console shows about it, or for those about health. Nodes up to version 0.2.0
-        /// lack it.
+        /// Asks any node for the facts that the console shows about it, or for those about health.
         async fn describe(
             &self,
             request: tonic::Request<super::DescribeRequest>,

@@ -285,8 +285,8 @@ pub struct Receipt {
     /// The Raft group of the log. Always 0 in this version.
     #[prost(uint32, tag = "3")]
     pub group_id: u32,
-    /// The request key was used before: this call has changed nothing, and returns the first result. The first attempt may
-    /// have been one that a channel, a library or a node made for the same call. Nodes below feature level 12 do not set this field.
+    /// The request key was used before: this call has changed nothing, and returns the first result. The first attempt may have been
+    /// one that a channel, a library or a node made for the same call.
     #[prost(bool, tag = "4")]
     pub repeated: bool,
 }
@@ -305,13 +305,12 @@ pub struct RequestIdentity {
     /// responses.
     #[prost(uint64, tag = "3")]
     pub completed_below: u64,
-    /// A request key: 1 to 1,024 bytes that the client chooses, such as a UUID or "order-17". It needs no session. The
-    /// server keeps the first result for at least 5 minutes, also if that was a refusal such as GUARD_FAILED. Each user
-    /// has separate keys, which cover all streams and calls. The same key with another request is refused with
-    /// IDEMPOTENCY_CONFLICT. While the kept results have reached `request-keys-max-bytes`, or the user's share of it, new
-    /// keys are refused with OVERLOADED. Below feature level 11, keys are refused with INVALID_ARGUMENT. STREAM_FULL
-    /// is not kept as a result, and neither is a batch that has changed nothing because of it. From feature level 13 on,
-    /// requests count as the same if their entries differ only in the fields `traceparent` and `tracestate`.
+    /// A request key: 1 to 1,024 bytes that the client chooses, such as a UUID or "order-17". It needs no session. The server keeps
+    /// the first result for at least 5 minutes, also if that was a refusal such as GUARD_FAILED. Each user has separate keys, which
+    /// cover all streams and calls. The same key with another request is refused with IDEMPOTENCY_CONFLICT. While the kept results
+    /// have reached `request-keys-max-bytes`, or the user's share of it, new keys are refused with OVERLOADED. STREAM_FULL is not
+    /// kept as a result, and neither is a batch that has changed nothing because of it. Requests count as the same if their entries
+    /// differ only in the fields `traceparent` and `tracestate`.
     #[prost(string, tag = "4")]
     pub key: ::prost::alloc::string::String,
 }
@@ -952,9 +951,8 @@ pub struct AppendRequest {
     /// Append only if the producer has not used this key before. Cannot be combined with `id`. Absent: always append.
     #[prost(message, optional, tag = "7")]
     pub idempotency: ::core::option::Option<Idempotency>,
-    /// Append only if this is the id of the last entry with the same value in the stream's key field; 0-0: only if there
-    /// is no such entry (IFKEYLAST). A repeated idempotency key or request key returns the first result instead. Nodes
-    /// before 0.7.0 ignore this field, but no such node is in a cluster whose streams have key fields. Absent: no condition.
+    /// Append only if this is the id of the last entry with the same value in the stream's key field; 0-0: only if there is no such
+    /// entry (IFKEYLAST). A repeated idempotency key or request key returns the first result instead. Absent: no condition.
     #[prost(message, optional, tag = "8")]
     pub if_key_last_id: ::core::option::Option<EntryId>,
 }
@@ -1148,9 +1146,9 @@ pub struct StreamEntries {
     /// There may be more entries after `next_after`.
     #[prost(bool, tag = "4")]
     pub more: bool,
-    /// Set if a trim or the retention has deleted entries after the requested id: the greatest id among them. For deletions
-    /// before the node's last start, it knows only an upper bound, and so can also set this if the requested entry was the
-    /// last one deleted. Absent in a batch, and from nodes before 0.7.0.
+    /// Set if a trim or the retention has deleted entries after the requested id: the greatest id among them. For deletions before
+    /// the node's last start, it knows only an upper bound, and so can also set this if the requested entry was the last one
+    /// deleted. Absent in a batch.
     #[prost(message, optional, tag = "5")]
     pub trimmed_id: ::core::option::Option<EntryId>,
 }
@@ -1678,7 +1676,7 @@ pub struct StreamSummary {
     /// Number of consumer groups.
     #[prost(uint64, tag = "4")]
     pub groups: u64,
-    /// Size of the entries in bytes, including offloaded ones. Absent from nodes before 0.7.0.
+    /// Size of the entries in bytes, including offloaded ones.
     #[prost(uint64, optional, tag = "5")]
     pub bytes: ::core::option::Option<u64>,
 }
@@ -2107,7 +2105,7 @@ pub mod stream_service_client {
                 );
             self.inner.unary(req, path, codec).await
         }
-        /// Replaces the limits at which a stream refuses new entries (XCAPACITY). Deletes no entry. Needs feature level 11.
+        /// Replaces the limits at which a stream refuses new entries (XCAPACITY). Deletes no entry.
         /// Errors: STREAM_NOT_FOUND.
         pub async fn set_capacity(
             &mut self,
@@ -2159,8 +2157,8 @@ pub mod stream_service_client {
                 .insert(GrpcMethod::new("millstream.v1.StreamService", "GetCapacity"));
             self.inner.unary(req, path, codec).await
         }
-        /// Sets, changes or removes the field by which a stream indexes its entries (XKEYFIELD). Existing entries are indexed
-        /// after the call. Needs feature level 13.
+        /// Sets, changes or removes the field by which a stream indexes its entries (XKEYFIELD). Existing entries are indexed after the
+        /// call.
         /// Errors: STREAM_NOT_FOUND (only without create_stream); INVALID_ARGUMENT if the stream has offloaded entries.
         pub async fn set_key_field(
             &mut self,
@@ -2418,7 +2416,7 @@ pub mod stream_service_server {
             tonic::Response<super::ConfigureStreamResponse>,
             tonic::Status,
         >;
-        /// Replaces the limits at which a stream refuses new entries (XCAPACITY). Deletes no entry. Needs feature level 11.
+        /// Replaces the limits at which a stream refuses new entries (XCAPACITY). Deletes no entry.
         /// Errors: STREAM_NOT_FOUND.
         async fn set_capacity(
             &self,
@@ -2436,8 +2434,8 @@ pub mod stream_service_server {
             tonic::Response<super::GetCapacityResponse>,
             tonic::Status,
         >;
-        /// Sets, changes or removes the field by which a stream indexes its entries (XKEYFIELD). Existing entries are indexed
-        /// after the call. Needs feature level 13.
+        /// Sets, changes or removes the field by which a stream indexes its entries (XKEYFIELD). Existing entries are indexed after the
+        /// call.
         /// Errors: STREAM_NOT_FOUND (only without create_stream); INVALID_ARGUMENT if the stream has offloaded entries.
         async fn set_key_field(
             &self,
@@ -5756,14 +5754,12 @@ pub struct Policy {
     /// Further ones are deferred: they stay in the stream until there is room. Absent: 1,000.
     #[prost(uint64, optional, tag = "14")]
     pub lookahead: ::core::option::Option<u64>,
-    /// Maximum number of entries of one tenant that the consumers have together. A tenant is a value of `fairness_field` or
-    /// of the field of `rate_limit`, one of which is required. Needs 0.5.0 on all members: nodes below feature level 11
-    /// ignore this field.
+    /// Maximum number of entries of one tenant that the consumers have together. A tenant is a value of `fairness_field` or of the
+    /// field of `rate_limit`, one of which is required.
     #[prost(uint64, optional, tag = "15")]
     pub max_in_flight_per_tenant: ::core::option::Option<u64>,
-    /// An entry that has had no delivery this long after the time in its id becomes a dead letter with the reason
-    /// "expired": at most 30 days. Requires `dead_letter_stream`. Nodes below feature level 13 ignore this field and the
-    /// next one.
+    /// An entry that has had no delivery this long after the time in its id becomes a dead letter with the reason "expired": at most
+    /// 30 days. Requires `dead_letter_stream`.
     #[prost(uint64, optional, tag = "16")]
     pub max_wait_ms: ::core::option::Option<u64>,
     /// The name of a field, 1 to 1,024 bytes, with such a deadline in milliseconds since the Unix epoch. An entry without a
@@ -5861,8 +5857,8 @@ pub struct SetPolicyRequest {
     /// Makes the call safe to retry. Absent: a repeated call is applied again.
     #[prost(message, optional, tag = "4")]
     pub request: ::core::option::Option<RequestIdentity>,
-    /// If not empty, only these options are taken from `policy`, which must be present, and the others keep their values.
-    /// A named option that `policy` lacks is removed. Nodes below feature level 10 ignore this field, and replace the whole policy.
+    /// If not empty, only these options are taken from `policy`, which must be present, and the others keep their values. A named
+    /// option that `policy` lacks is removed.
     #[prost(enumeration = "PolicyOption", repeated, tag = "5")]
     pub update: ::prost::alloc::vec::Vec<i32>,
 }
@@ -5875,7 +5871,7 @@ pub struct SetPolicyResponse {
     /// The position of the command in the log.
     #[prost(message, optional, tag = "2")]
     pub receipt: ::core::option::Option<Receipt>,
-    /// What is probably a mistake in the new policy, as sentences for people. Empty while a member is below feature level 12.
+    /// What is probably a mistake in the new policy, as sentences for people.
     #[prost(string, repeated, tag = "3")]
     pub warnings: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
@@ -6135,8 +6131,7 @@ pub struct ScheduleRequest {
     /// stream's idempotency duration after the entry is due. Absent: always schedule it.
     #[prost(message, optional, tag = "6")]
     pub idempotency: ::core::option::Option<ScheduleIdempotency>,
-    /// Up to 1,024 bytes. The entry replaces the one that waits with this name, and gets a new ticket. Empty: no name. Nodes
-    /// below feature level 13 ignore this field.
+    /// Up to 1,024 bytes. The entry replaces the one that waits with this name, and gets a new ticket. Empty: no name.
     #[prost(string, tag = "7")]
     pub name: ::prost::alloc::string::String,
     /// With `name`: the entry is due when the replaced one was, so that constant updates cannot postpone it forever.
@@ -6587,13 +6582,12 @@ pub struct ConsumeStart {
     /// The server ends the call of a client that answers no ping for 20 s. 0: the server extends no leases.
     #[prost(uint64, tag = "6")]
     pub max_processing_ms: u64,
-    /// The client extends leases and fails deliveries itself. The call is refused at once if the user lacks the permission
-    /// for that. While large entries may still be on their way over a link of 1 Mbit/s, the server extends the leases too.
-    /// Nodes below feature level 12 ignore this field.
+    /// The client extends leases and fails deliveries itself. The call is refused at once if the user lacks the permission for that.
+    /// While large entries may still be on their way over a link of 1 Mbit/s, the server extends the leases too.
     #[prost(bool, tag = "7")]
     pub extends_leases: bool,
-    /// Deletes the consumer if it has no entries when the client closes its side after `drain`. This is for a generated
-    /// name, and needs no further permission. It has no effect while a member is below feature level 12.
+    /// Deletes the consumer if it has no entries when the client closes its side after `drain`. This is for a generated name, and
+    /// needs no further permission.
     #[prost(bool, tag = "8")]
     pub delete_consumer: bool,
 }
@@ -6631,7 +6625,7 @@ pub mod consume_response {
         /// Keeps a proxy from ending the call. It also follows a change of the lease within a second.
         #[prost(message, tag = "5")]
         Heartbeat(super::ConsumeHeartbeat),
-        /// Entries that the consumer should stop working on. Nodes before 0.7.0 do not send it.
+        /// Entries that the consumer should stop working on.
         #[prost(message, tag = "6")]
         Cancelled(super::CancelledEntries),
     }
@@ -6654,11 +6648,10 @@ pub struct ConsumeStarted {
     /// The lease of the group, in milliseconds.
     #[prost(uint64, tag = "2")]
     pub lease_ms: u64,
-    /// ConsumeStart.max_processing_ms. A node below feature level 11 returns 0, and extends no leases.
+    /// ConsumeStart.max_processing_ms.
     #[prost(uint64, tag = "3")]
     pub max_processing_ms: u64,
-    /// The time between two heartbeats of the server, in milliseconds. A client behind a proxy should send its own as
-    /// often. 0 from a node below feature level 12, which refuses `heartbeat` and `max_entries` in a ConsumeRequest.
+    /// The time between two heartbeats of the server, in milliseconds. A client behind a proxy should send its own as often.
     #[prost(uint64, tag = "4")]
     pub heartbeat_ms: u64,
 }
@@ -7188,8 +7181,8 @@ pub mod delivery_service_client {
                 );
             self.inner.unary(req, path, codec).await
         }
-        /// Creates or changes a schedule that appends an entry at each of its ticks (XSCHEDULE REPEAT). Declaring it again
-        /// without a change has no effect. This call and the next five need a finished upgrade to 0.7.0.
+        /// Creates or changes a schedule that appends an entry at each of its ticks (XSCHEDULE REPEAT). Declaring it again without a
+        /// change has no effect.
         /// Errors: GROUP_NOT_FOUND.
         pub async fn set_recurring_schedule(
             &mut self,
@@ -7500,8 +7493,8 @@ pub mod delivery_service_server {
             tonic::Response<super::RunScheduledResponse>,
             tonic::Status,
         >;
-        /// Creates or changes a schedule that appends an entry at each of its ticks (XSCHEDULE REPEAT). Declaring it again
-        /// without a change has no effect. This call and the next five need a finished upgrade to 0.7.0.
+        /// Creates or changes a schedule that appends an entry at each of its ticks (XSCHEDULE REPEAT). Declaring it again without a
+        /// change has no effect.
         /// Errors: GROUP_NOT_FOUND.
         async fn set_recurring_schedule(
             &self,
@@ -8625,9 +8618,8 @@ pub mod value_service_client {
     /// writes are also operations of a batch, so a worker can update a view together with its acknowledgement.
     /// StreamService.DeleteStream deletes a key of any type.
     ///
-    /// The errors of all calls are those of StreamService. A key of another type is refused with INVALID_ARGUMENT. While the
-    /// values have reached `maxmemory` or a quota, a write that adds to them is refused with STREAM_FULL. Nodes before 0.7.0
-    /// lack these calls.
+    /// The errors of all calls are those of StreamService. A key of another type is refused with INVALID_ARGUMENT. While the values
+    /// have reached `maxmemory` or a quota, a write that adds to them is refused with STREAM_FULL.
     #[derive(Debug, Clone)]
     pub struct ValueServiceClient<T> {
         inner: tonic::client::Grpc<T>,
@@ -8888,9 +8880,8 @@ pub mod value_service_server {
     /// writes are also operations of a batch, so a worker can update a view together with its acknowledgement.
     /// StreamService.DeleteStream deletes a key of any type.
     ///
-    /// The errors of all calls are those of StreamService. A key of another type is refused with INVALID_ARGUMENT. While the
-    /// values have reached `maxmemory` or a quota, a write that adds to them is refused with STREAM_FULL. Nodes before 0.7.0
-    /// lack these calls.
+    /// The errors of all calls are those of StreamService. A key of another type is refused with INVALID_ARGUMENT. While the values
+    /// have reached `maxmemory` or a quota, a write that adds to them is refused with STREAM_FULL.
     #[derive(Debug)]
     pub struct ValueServiceServer<T> {
         inner: Arc<T>,
@@ -9254,8 +9245,8 @@ pub mod guard {
         /// The stream does not exist. Must be true.
         #[prost(bool, tag = "3")]
         Absent(bool),
-        /// The stream has this last id, so nothing was appended after that entry. 0-0: the stream is missing, or has never
-        /// had an entry. Groups, trims and deletions of entries do not change the last id. Needs feature level 11.
+        /// The stream has this last id, so nothing was appended after that entry. 0-0: the stream is missing, or has never had an
+        /// entry. Groups, trims and deletions of entries do not change the last id.
         #[prost(message, tag = "4")]
         LastId(super::EntryId),
     }
@@ -9356,9 +9347,9 @@ pub mod batch_operation {
         /// See ConsumerGroupService.ListConsumers.
         #[prost(message, tag = "27")]
         ListConsumers(super::ListConsumersRequest),
-        /// See DeliveryService.Settle. If the consumer no longer has one of the deliveries, the whole batch fails with
-        /// GUARD_FAILED. So the appends of a batch that acknowledges an entry happen once, however often the entry is
-        /// delivered. Only in mode ALL_OR_NOTHING. Needs feature level 11.
+        /// See DeliveryService.Settle. If the consumer no longer has one of the deliveries, the whole batch fails with GUARD_FAILED.
+        /// So the appends of a batch that acknowledges an entry happen once, however often the entry is delivered. Only in mode
+        /// ALL_OR_NOTHING.
         #[prost(message, tag = "29")]
         Settle(super::SettleRequest),
         /// See DeliveryService.Schedule.
@@ -9900,7 +9891,7 @@ pub struct Defaults {
     /// For new groups. The first `*` in `dead_letter_stream` stands for the name of the group's stream.
     #[prost(message, optional, tag = "4")]
     pub policy: ::core::option::Option<Policy>,
-    /// The field by which the stream indexes its entries, at most 1,024 bytes. Empty: none. Nodes before 0.7.0 ignore it.
+    /// The field by which the stream indexes its entries, at most 1,024 bytes. Empty: none.
     #[prost(bytes = "bytes", optional, tag = "5")]
     pub key_field: ::core::option::Option<::prost::bytes::Bytes>,
 }
@@ -10091,8 +10082,7 @@ pub mod defaults_service_client {
     use tonic::codegen::http::Uri;
     /// Defaults by name pattern. docs/guide/defaults.md explains the rules. Every call needs administrative rights.
     ///
-    /// The errors of all calls are those of StreamService. Below feature level 11, the commands among them are refused
-    /// with INVALID_ARGUMENT.
+    /// The errors of all calls are those of StreamService.
     #[derive(Debug, Clone)]
     pub struct DefaultsServiceClient<T> {
         inner: tonic::client::Grpc<T>,
@@ -10359,8 +10349,7 @@ pub mod defaults_service_server {
     }
     /// Defaults by name pattern. docs/guide/defaults.md explains the rules. Every call needs administrative rights.
     ///
-    /// The errors of all calls are those of StreamService. Below feature level 11, the commands among them are refused
-    /// with INVALID_ARGUMENT.
+    /// The errors of all calls are those of StreamService.
     #[derive(Debug)]
     pub struct DefaultsServiceServer<T> {
         inner: Arc<T>,
@@ -11541,8 +11530,7 @@ pub mod quota_service_client {
     ///
     /// At a quota, a call that would add data is refused with STREAM_FULL. The metadata `quota` then has the prefix.
     ///
-    /// The errors of all calls are those of StreamService. Below feature level 13, the commands among them are refused
-    /// with INVALID_ARGUMENT.
+    /// The errors of all calls are those of StreamService.
     #[derive(Debug, Clone)]
     pub struct QuotaServiceClient<T> {
         inner: tonic::client::Grpc<T>,
@@ -11733,8 +11721,7 @@ pub mod quota_service_server {
     ///
     /// At a quota, a call that would add data is refused with STREAM_FULL. The metadata `quota` then has the prefix.
     ///
-    /// The errors of all calls are those of StreamService. Below feature level 13, the commands among them are refused
-    /// with INVALID_ARGUMENT.
+    /// The errors of all calls are those of StreamService.
     #[derive(Debug)]
     pub struct QuotaServiceServer<T> {
         inner: Arc<T>,

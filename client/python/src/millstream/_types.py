@@ -376,12 +376,10 @@ class Policy:
     Further ones are deferred: they stay in the stream until there is room. None: 1,000."""
     max_in_flight_per_tenant: int | None = None
     """Maximum number of entries of one tenant that the consumers have together. A tenant is a value of `fairness_field`
-    or of the field of `rate_limit`, one of which is required. Needs 0.5.0 on all members: nodes below feature level 11
-    ignore this field."""
+    or of the field of `rate_limit`, one of which is required."""
     max_wait: float | None = None
     """An entry that has had no delivery this long after the time in its id becomes a dead letter with the reason
-    "expired": at most 30 days. Requires `dead_letter_stream`. Nodes below feature level 13 ignore this field and the
-    next one. In seconds."""
+    "expired": at most 30 days. Requires `dead_letter_stream`. In seconds."""
     deadline_field: str | bytes | None = None
     """The name of a field, 1 to 1,024 bytes, with such a deadline in milliseconds since the Unix epoch. An entry
     without a value has none. Requires `dead_letter_stream`. Returned as text if it is UTF-8."""
@@ -497,5 +495,5 @@ class Defaults:
     policy: Policy | None = None
     """For new groups. The first `*` in `dead_letter_stream` stands for the name of the group's stream."""
     key_field: str | bytes | None = None
-    """The field by which the stream indexes its entries, at most 1,024 bytes. Empty: none. Nodes before 0.7.0 ignore
-    it. Returned as text if it is UTF-8."""
+    """The field by which the stream indexes its entries, at most 1,024 bytes. Empty: none. Returned as text if it is
+    UTF-8."""
