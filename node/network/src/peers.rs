@@ -258,7 +258,10 @@ impl Peers {
         // The host name may belong to another machine by now.
         self.discard(target, lane, link);
         self.warn(target, &error.to_string());
-        Err(PeerError::Unreachable(format!("node {} is not at {}: {error}", target.id, target.address)))
+        Err(PeerError::Unreachable(format!(
+            "the answer for node {} from {} is refused: {error}",
+            target.id, target.address
+        )))
     }
 
     /// Handles the status of a failed call: returns the error for the caller, and drops the channel if that is the cause.

@@ -12,6 +12,7 @@ use millstream_text::{number, size};
 use super::handle::Health;
 use super::hold::HoldKind;
 use super::leader::contact::LOST_ENTRIES;
+use super::membership::feature_levels::TOO_OLD;
 use super::snapshot::room;
 use super::status::{MemberStatus, Status};
 use super::subsystems::AddFacts;
@@ -140,6 +141,8 @@ impl Health<'_> {
         facts.node_problems.extend(shared.ignored_certificates.lock().iter().map(|(port, reason)| {
             format!("it keeps its old certificate for {port}; correct the files before a restart: {reason}")
         }));
+        let too_old = ids().filter(|id| shared.feature_levels.is_too_old(*id));
+        facts.node_problems.extend(too_old.map(|id| format!("its peer {id} {TOO_OLD}")));
         if let Some(add) = shared.rotation_facts.get() {
             add(&self.replica.reads().users(), &mut facts);
         }

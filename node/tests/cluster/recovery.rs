@@ -48,15 +48,20 @@ fn empty_nodes_form_no_cluster_beside_the_survivor() {
 }
 
 #[test]
-fn a_cluster_starts_without_one_member_and_reports_if_that_one_has_another_cluster() {
+fn a_member_that_returns_with_the_disk_of_another_cluster_is_reported() {
     let mut cluster = Cluster::start(3, |_| ());
     cluster.kill(3);
+    let unmounted = cluster.directory.path().join("unmounted");
+    std::fs::rename(cluster.data_dir(3), &unmounted).expect("moved");
     lose_disks(&mut cluster, [1, 2]);
-    (1..=2).for_each(|id| cluster.boot(id).expect("it starts"));
+    (1..=3).for_each(|id| cluster.boot(id).expect("it starts"));
     let health = |cluster: &Cluster, id| cluster.server(id).replica().health().check();
     let is_formed = |id| health(&cluster, id).is_ok() && !cluster.status(id).cluster_id.is_empty();
-    cluster.eventually("a second cluster", || (1..=2).all(is_formed).then_some(()));
+    cluster.eventually("a second cluster", || (1..=3).all(is_formed).then_some(()));
 
+    cluster.kill(3);
+    std::fs::remove_dir_all(cluster.data_dir(3)).expect("removed");
+    std::fs::rename(&unmounted, cluster.data_dir(3)).expect("moved");
     cluster.boot(3).expect("it starts");
     for (id, others) in [(1, vec![3]), (2, vec![3]), (3, vec![1, 2])] {
         let expected = Err(Unhealthy::OtherClusters(others.clone()));

@@ -8,7 +8,7 @@ use millstream_node_types::{LeaderId, NodeId};
 use millstream_proto::internal::v1 as pb;
 use millstream_streams::levels::{FEATURE_LEVEL, Version};
 
-use super::feature_levels::Support;
+use super::feature_levels::{Support, TOO_OLD};
 use crate::leader::contact::LOST_ENTRIES;
 use crate::subsystems::Subsystems;
 
@@ -79,14 +79,6 @@ impl PeerContext for Identity {
                 envelope.to
             )));
         }
-        // An unwelcome node may stop, but the older ones may be the majority that still serves.
-        if envelope.feature_level < Version::PREVIOUS.feature_level() {
-            return Err(IdentityError::misdirected(format!(
-                "node {} runs a version before 0.7.0, which cannot work beside the version of node {me}: stop all nodes, and \
-                 start them with the new program",
-                envelope.from
-            )));
-        }
         // The nodes of a site change their role one after another.
         if self.0.hold.is_standby() {
             return Err(IdentityError::misdirected(format!("node {me} is a standby")));
@@ -123,6 +115,13 @@ impl PeerContext for Identity {
                 )))
             }
             _ => {
+                // This precedes the contact, so that no member counts as running while its version is unknown.
+                let support = Support { level: envelope.feature_level, is_manual: envelope.manual_upgrade };
+                self.0.feature_levels.note(envelope.from, support);
+                if support.is_too_old() {
+                    // An unwelcome node may stop, but the older ones may be the majority that still serves.
+                    return Err(IdentityError::misdirected(format!("node {} {TOO_OLD}", envelope.from)));
+                }
                 self.0.free_space.note(envelope.from, envelope.no_room);
                 self.0.contact.note(envelope.from, envelope.lost_quorum);
                 self.0.contact.note_silent_members(envelope.from, &envelope.silent_members);
@@ -131,8 +130,6 @@ impl PeerContext for Identity {
                 if envelope.busy && is_leader {
                     self.0.busy.note_leader();
                 }
-                let support = Support { level: envelope.feature_level, is_manual: envelope.manual_upgrade };
-                self.0.feature_levels.note(envelope.from, support);
                 if let Some(clocks) = &envelope.clocks {
                     self.0.clock.note(envelope.from, clocks, is_leader);
                 }

@@ -41,9 +41,9 @@ impl Members<'_> {
         self.has_upgrade_to_finish() && self.check_upgraded().is_ok() && !self.is_upgrade_manual()
     }
 
-    /// Why the log of this leader has no first command yet. `None` if it has one.
+    /// Why the log of this leader has no first command yet. `None` if it has one, and on a standby.
     pub(crate) fn unfinished_creation(self) -> Option<String> {
-        if self.has_cluster() {
+        if self.has_cluster() || self.replica.hold().is_some() {
             return None;
         }
         Some(match self.check_none_is_earlier() {
