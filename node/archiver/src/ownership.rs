@@ -15,7 +15,6 @@ use std::time::Duration;
 
 use millstream_node_archive::{Archive, ArchiveError, Folder, Heartbeat, LogName, Uptime, Writer};
 use millstream_node_config::ArchiveOptions;
-use millstream_streams::levels::VERSION_0_5;
 use millstream_streams::mutant;
 use tokio::sync::Mutex;
 use tokio::time::Instant;
@@ -76,7 +75,7 @@ struct Known {
     uploaded: Option<Instant>,
     /// The leader of a copy, and when its object was seen to change.
     conflict: Option<(Writer, Instant)>,
-    /// The last other sign of a copy, and when it was found. Version 0.4.0 leaves only such signs.
+    /// The last leader of a copy that has replaced the heartbeat, and when that was found.
     evidence: Option<(String, Instant)>,
 }
 
@@ -197,9 +196,7 @@ impl<'a> Ownership<'a> {
     async fn write_if_due(&self, known: &mut Known, is_waiting: bool) -> Result<(), ArchiveError> {
         let (options, progress) = (self.options(), &self.archiver.progress);
         let is_idle = known.uploaded.is_none_or(|at| IDLE_INTERVALS * options.interval <= at.elapsed());
-        // A leader of version 0.4.0 would not keep the promise of `newest`.
-        let announces = (is_idle || self.archive.reads_whole_folder())
-            && VERSION_0_5 <= self.archiver.replica.members().feature_level();
+        let announces = is_idle || self.archive.reads_whole_folder();
         let counts = known.sign_of_copy().is_none();
         // Without an earlier heartbeat, nothing proves that time has passed.
         let uptime = known.uptime.get_or_insert(Uptime::until(0));
@@ -259,7 +256,7 @@ impl<'a> Ownership<'a> {
             }
             (writer, _) => known.conflict = writer.map(|writer| (writer, Instant::now())),
         }
-        // It must outlast the next check of the segments, which finds new signs if the copy still runs.
+        // The copy needs time to notice the conflict, and to write its object.
         let lasts = options.silence_max() + 2 * options.maintenance_interval();
         known.evidence.take_if(|(_, since)| known.conflict.is_some() || lasts <= since.elapsed());
         let sign = known.sign_of_copy();
@@ -273,11 +270,6 @@ impl<'a> Ownership<'a> {
         });
         progress.report(Subject::Copy, problem);
         Ok(())
-    }
-
-    /// Stops the deletions for some time, because of an object that only a copy can have written.
-    pub(crate) async fn note_copy(&self, evidence: String) {
-        self.known.lock().await.evidence = Some((evidence, Instant::now()));
     }
 
     /// Returns true if the archive shows, at this moment, that this leader writes to it and that no copy needs it.

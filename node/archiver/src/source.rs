@@ -129,11 +129,10 @@ impl<'a> Source<'a> {
         let alive = (!has_ended).then_some(self.alive);
         *self.archiver.source_seen.lock() = alive.or(self.successor_alive);
         let problem = match (self.silence(), &self.heartbeat) {
-            (Some(silence), heartbeat) => Some(format!(
+            (Some(silence), _) => Some(format!(
                 "the cluster that this standby follows has given no sign of life at {location} for {}: it is down, was restored, or \
-                 has another --archive{}",
+                 has another --archive",
                 duration::spaced(silence.as_millis() as u64),
-                if heartbeat.is_none() { "; or it is idle and still runs version 0.4.0" } else { "" }
             )),
             (None, Some(Heartbeat { is_behind: true, .. })) => {
                 Some("the cluster that this standby follows cannot archive its newest entries".to_owned())

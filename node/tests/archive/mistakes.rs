@@ -65,21 +65,14 @@ fn a_cluster_and_its_copy_report_each_other_and_keep_what_the_other_needs() {
     assert_same(&live, &["XRANGE @ - +"]);
 }
 
-/// Such a copy writes no heartbeat.
+/// Only a copy of the cluster writes such a tombstone.
 #[test]
-fn the_objects_of_a_copy_with_version_0_4_are_noticed() {
+fn the_tombstone_of_a_segment_in_use_is_deleted() {
     let (cluster, store) = start_with(1, |_| {});
     let segment = paths(&store, "segments").remove(0);
     store.objects().insert(segment.replace("/segments/", "/tombstones/") + "-5-5", "".into());
-    wait_for_problem(&cluster, &format!("it intends to delete {segment}"));
     cluster.eventually("the end of the tombstone", || paths(&store, "tombstones").is_empty().then_some(()));
-
-    let (folder, name) = segment.rsplit_once('/').expect("a path");
-    let numbers: Vec<u64> = name.split('-').map(|number| number.parse().expect("a number")).collect();
-    let foreign = format!("{folder}/{:020}-{}", numbers[0] + 3_600_000, !numbers[1]);
-    store.objects().insert(foreign.clone(), "".into());
-    wait_for_problem(&cluster, &format!("it has uploaded {foreign}"));
-    wait_for_no_problem(&cluster);
+    assert!(store.objects().contains_key(&segment));
 }
 
 #[test]

@@ -16,9 +16,7 @@ const CONCURRENT_TASKS: usize = 4;
 /// A loaded segment stays local for this long.
 const LOADED_MS: u64 = 5_000;
 /// The time for an upload and the commit of its record.
-pub(super) const UPLOAD_TIME: Duration = Duration::from_secs(600);
-/// The bits of the random number in the name of a segment that are those of the id of its writer.
-pub(super) const WRITER_BITS: u64 = u64::MAX << 48;
+const UPLOAD_TIME: Duration = Duration::from_secs(600);
 /// The longest pause after failures, in intervals of the archive.
 const BACKOFF_MAX: u32 = 16;
 
@@ -112,9 +110,11 @@ async fn propose(archiver: &Archiver, command: Offload) -> Result<bool, ArchiveE
 
 async fn upload(archiver: &Archiver, plan: SegmentPlan) -> Result<bool, ArchiveError> {
     let archive = archive(archiver)?;
-    let Some(writer) = archiver.progress.writer() else { return Ok(false) };
+    if archiver.progress.writer().is_none() {
+        return Ok(false);
+    }
     let time = UPLOAD_TIME.min(archiver.config().archive.window);
-    let random = writer & WRITER_BITS | archiver.random() & !WRITER_BITS;
+    let random = archiver.random();
     let id =
         SegmentId { deadline_ms: archiver.replica.time().stamp_ms().saturating_add(time.as_millis() as u64), random };
     let record = Offload::Record(plan.stream, plan.range, id);

@@ -14,7 +14,6 @@ use millstream_node_archive::{Archive, ArchiveError, Folder, Tombstone, seal};
 use millstream_streams::{FireTimers, SegmentId, SegmentRef, Timer, mutant};
 
 use super::copies::delete_unused;
-use super::offload::{UPLOAD_TIME, WRITER_BITS};
 use super::records::{LOST_MAX, Records};
 use super::repair::find_copy;
 use crate::handle::Archiver;
@@ -24,33 +23,14 @@ use crate::progress::Subject;
 /// Objects that are written at the same time.
 const CONCURRENT_WRITES: usize = 8;
 
-/// The segments that were uploaded during the term of this leader, but not by it.
-struct ForeignUploads {
-    /// Their earliest deadline, by the state's clock.
-    from_ms: u64,
-    /// The id of this leader.
-    writer: u64,
-    /// The last one that was reported.
-    newest: Option<SegmentId>,
-}
-
-impl ForeignUploads {
-    fn contains(&self, id: SegmentId) -> bool {
-        self.from_ms <= id.deadline_ms && (id.random ^ self.writer) & WRITER_BITS != 0
-    }
-}
-
 /// Runs on the leader until the future is dropped.
 pub(crate) async fn sweep_segments(ownership: &Ownership<'_>) -> Infallible {
     let archiver = ownership.archiver;
     let options = &archiver.config().archive;
-    // The uploads of earlier leaders have earlier deadlines.
-    let from_ms = ownership.archiver.replica.time().stamp_ms().saturating_add(2 * UPLOAD_TIME.as_millis() as u64);
-    let mut uploads = ForeignUploads { from_ms, writer: archiver.progress.writer().unwrap_or(0), newest: None };
     let mut backoff = options.interval;
     loop {
         let asked = archiver.progress.checks_asked();
-        let result = round(ownership, &mut uploads).await;
+        let result = round(ownership).await;
         archiver.progress.report_result(Subject::Segments, "the check of the segments has failed", &result);
         backoff = if result.is_err() { options.maintenance_interval().min(2 * backoff) } else { options.interval };
         let _ =
@@ -58,7 +38,7 @@ pub(crate) async fn sweep_segments(ownership: &Ownership<'_>) -> Infallible {
     }
 }
 
-async fn round(ownership: &Ownership<'_>, uploads: &mut ForeignUploads) -> Result<(), ArchiveError> {
+async fn round(ownership: &Ownership<'_>) -> Result<(), ArchiveError> {
     let Ownership { archiver, archive, .. } = *ownership;
     // In this order, so that each tombstone is older than the records, and the segment of each record is older than the listing.
     let listed = archive.list::<Tombstone>(Folder::Tombstones, 0, usize::MAX).await?;
@@ -68,9 +48,9 @@ async fn round(ownership: &Ownership<'_>, uploads: &mut ForeignUploads) -> Resul
     let (foreign, tombstones): (Vec<_>, _) =
         listed.into_iter().map(|(tombstone, _)| tombstone).partition(|it| records.segments.contains_key(&it.segment));
     let collect = async {
-        notice_copy(ownership, uploads, &foreign, &stored).await?;
-        let own = stored.iter().copied().filter(|id| !uploads.contains(*id)).collect();
-        collect_garbage(ownership, &records, &own, tombstones).await
+        // A copy of the cluster has written these. They would later permit a deletion within the window.
+        archive.delete(Folder::Tombstones, &foreign).await?;
+        collect_garbage(ownership, &records, &stored, tombstones).await
     };
     let collected = collect.await;
     let missing = records.segments.values().copied().filter(|segment| !stored.contains(&segment.id));
@@ -83,26 +63,6 @@ async fn round(ownership: &Ownership<'_>, uploads: &mut ForeignUploads) -> Resul
         Ok(oldest_base.zip(ownership.window_start_ms().await?))
     };
     delete_unused(archiver, archive.cluster_id(), &records, archiver.replica.time().stamp_ms(), oldest).await
-}
-
-/// Looks for the objects of a copy that runs version 0.4.0, which writes no heartbeat. `foreign` are tombstones of recorded segments.
-async fn notice_copy(
-    ownership: &Ownership<'_>,
-    uploads: &mut ForeignUploads,
-    foreign: &[Tombstone],
-    stored: &BTreeSet<SegmentId>,
-) -> Result<(), ArchiveError> {
-    let archive = ownership.archive;
-    if let Some(&id) = stored.iter().rfind(|id| uploads.contains(**id))
-        && uploads.newest.replace(id) != Some(id)
-    {
-        ownership.note_copy(format!("it has uploaded {}", archive.path(Folder::Segments, id))).await;
-    }
-    if let Some(Tombstone { segment, .. }) = foreign.first() {
-        ownership.note_copy(format!("it intends to delete {}", archive.path(Folder::Segments, segment))).await;
-    }
-    // The copy then writes new tombstones, and waits for another window.
-    archive.delete(Folder::Tombstones, foreign).await
 }
 
 async fn collect_garbage(
