@@ -73,7 +73,7 @@ fn initial_channels(name: &str) -> Vec<String> {
     if name == DEFAULT_USER { vec![ALL_CHANNELS.to_owned()] } else { Vec::new() }
 }
 
-/// The value of [`User::channels`]. It is `None` if possible, because members of earlier versions can store only that.
+/// The value of [`User::channels`]. It is `None` for the initial channels.
 fn stored_channels(name: &str, channels: Vec<String>) -> Option<Vec<String>> {
     (channels != initial_channels(name)).then_some(channels)
 }

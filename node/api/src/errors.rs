@@ -11,7 +11,7 @@ use millstream_node_service::{BackupError, Error, HoldKind, LeaderHint, Membersh
 use millstream_proto::reasons;
 use millstream_proto::v1::{ErrorReason, OperationError};
 use millstream_streams::limits::{PRODUCER_BYTES_MAX, REQUEST_KEYS_BYTES_MAX};
-use millstream_streams::{BlockError, DeliveryLost, LastIdBound, NameError, Refusal, RequestId, levels};
+use millstream_streams::{BlockError, DeliveryLost, LastIdBound, NameError, Refusal};
 use prost::Message;
 use tonic::metadata::AsciiMetadataValue;
 use tonic::{Code, Status};
@@ -215,9 +215,6 @@ impl From<Refusal> for ApiError {
             }
             Refusal::GroupExists { stream, group } => {
                 Self::new(ErrorReason::GroupExists, message).with("stream", stream).with("group", group)
-            }
-            Refusal::SessionNotFound { session } if RequestId::is_key_session(session) => {
-                Refusal::unsupported(levels::VERSION_0_5).into()
             }
             Refusal::SessionNotFound { session } => Self::session_not_found(session),
             Refusal::SequenceReused { sequence: 0 } => {

@@ -1,6 +1,6 @@
 //! Problems that last until they are repaired, or until an operator accepts them.
 //!
-//! The leader records in the [`Expectations`] of the cluster what it observes. While a member has an earlier version, it cannot, so each
+//! The leader records in the [`Expectations`] of the cluster what it observes. While the cluster is held, it cannot, so each
 //! node judges by the record together with its own observations.
 
 use std::cmp::Reverse;
@@ -9,9 +9,8 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use millstream_node_types::NodeId;
-use millstream_streams::levels::VERSION_0_6;
 use millstream_streams::limits::DATABASES;
-use millstream_streams::{Expectations, OtherCluster, Refusal, SetExpectations};
+use millstream_streams::{Expectations, OtherCluster, SetExpectations};
 use millstream_text::time::{self, Zone};
 
 use super::handle::{Health, Replica};
@@ -79,10 +78,7 @@ impl Health<'_> {
 
     /// Brings the record up to date if this node leads and can. The next call repeats what fails.
     pub(crate) async fn record_observations(self) {
-        if self.replica.leader().leads_for().is_none()
-            || self.replica.hold().is_some()
-            || self.replica.members().feature_level() < VERSION_0_6
-        {
+        if self.replica.leader().leads_for().is_none() || self.replica.hold().is_some() {
             return;
         }
         let (from, to) = self.expectations();
@@ -159,9 +155,6 @@ impl Health<'_> {
     ///
     /// The reason why the problem cannot be accepted, for the operator.
     pub fn acceptance(self, problem: AcceptableProblem) -> Result<Option<SetExpectations>, String> {
-        if self.replica.members().feature_level() < VERSION_0_6 {
-            return Err(Refusal::unsupported(VERSION_0_6).to_string());
-        }
         let (from, observed) = self.expectations();
         let mut to = observed.clone();
         match problem {

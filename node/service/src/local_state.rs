@@ -5,7 +5,7 @@
 
 use millstream_streams::{
     ClusterLimits, ConsumerName, EntryId, GroupName, Guard, Key, KeyspaceEvents, ReadGroup, Refusal, RequestKeyMemory,
-    Rules, State, StreamName,
+    State, StreamName,
 };
 
 use crate::LocalNode;
@@ -47,10 +47,6 @@ impl LocalNode<'_> {
     /// The index of the last log entry in the state.
     pub fn applied_index(self) -> u64 {
         self.with_state(State::applied_index)
-    }
-
-    pub fn rules(self) -> Rules {
-        self.with_state(State::rules)
     }
 
     /// The address that a node has registered for Redis clients.

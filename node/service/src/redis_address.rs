@@ -7,7 +7,7 @@ use millstream_streams::RegisterRedisAddress;
 
 use crate::{Result, Service};
 
-/// The first pause between two attempts, and the longest. The leader refuses the command until all members support it.
+/// The first pause between two attempts, and the longest.
 const PAUSE_MIN: Duration = Duration::from_millis(50);
 const PAUSE_MAX: Duration = Duration::from_secs(2);
 
@@ -35,21 +35,15 @@ impl Service {
         self.barrier(Freshness::Linearizable).await?;
         let Some(registered) = self.registered_addresses() else { return Ok(false) };
         let options = &self.replica.config().resp;
-        // Members of 0.3.0 know no address of a Sentinel, so the other one is registered first.
-        if registered.address != options.advertise {
-            self.register(RegisterRedisAddress { address: options.advertise.clone(), ..registered.clone() }).await?;
-        }
-        if registered.sentinel_address != options.sentinel_advertise {
-            let sentinel_address = options.sentinel_advertise.clone();
-            self.register(RegisterRedisAddress { address: options.advertise.clone(), sentinel_address, ..registered })
-                .await?;
+        let command = RegisterRedisAddress {
+            node_id: registered.node_id,
+            address: options.advertise.clone(),
+            sentinel_address: options.sentinel_advertise.clone(),
+        };
+        if command != registered {
+            self.internal().execute_for_node(&command.into()).await?.outcome?;
         }
         Ok(true)
-    }
-
-    async fn register(&self, command: RegisterRedisAddress) -> Result<()> {
-        self.internal().execute_for_node(&command.into()).await?.outcome?;
-        Ok(())
     }
 
     /// The addresses in the state, as the command that sets them; `None` if this node has not registered itself yet.

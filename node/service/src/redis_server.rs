@@ -32,8 +32,7 @@ pub(crate) struct RedisState {
 }
 
 impl RedisState {
-    /// The lines of CLIENT LIST for the named connections of the other members. A member is left out if it does not answer in time,
-    /// or has a version before 0.7.0.
+    /// The lines of CLIENT LIST for the named connections of the other members. A member is left out if it does not answer in time.
     pub(crate) async fn named_clients_of_others(&self, replica: &Replica) -> Arc<str> {
         let mut cached = self.of_others.lock().await;
         if let Some((at, lines)) = &*cached

@@ -57,7 +57,7 @@ impl Permits {
     }
 
     /// Returns a permit for a call that a follower has sent. The leader limits only the memory, because one client may need
-    /// several calls, and because followers up to version 0.3.0 do not limit their keys.
+    /// several calls.
     pub fn acquire_for<'a>(
         self: &Arc<Self>,
         follower: u64,

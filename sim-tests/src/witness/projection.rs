@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use millstream_streams::{Command, Delivered, EntryId, Fields, GroupReadFrom, Outcome, ReadGroup, Reply, Rules, State};
+use millstream_streams::{Command, Delivered, EntryId, Fields, GroupReadFrom, Outcome, ReadGroup, Reply};
 
 use super::queues::operations;
 use crate::workload::projection::{EVENTS, RISKY};
@@ -17,23 +17,16 @@ pub(super) struct Projection {
     finished: BTreeSet<EntryId>,
     in_flight: BTreeSet<EntryId>,
     is_paused: bool,
-    /// The earlier rules of a new cluster have made a difference.
-    is_exempt: bool,
 }
 
 impl Projection {
     /// The error describes the broken rule.
-    pub(super) fn step(&mut self, command: &Command, outcome: &Outcome, state: &State) -> Result<(), String> {
+    pub(super) fn step(&mut self, command: &Command, outcome: &Outcome) -> Result<(), String> {
         for (operation, outcome) in operations(command, outcome) {
             if let Ok(reply) = outcome
                 && operation.keys().iter().any(|key| key.as_str() == EVENTS)
             {
-                let followed = self.follow(operation, reply);
-                let is_move = matches!(operation, Command::SetGroupPosition(_));
-                self.is_exempt |= state.rules() < Rules::V0_7 && (is_move || followed.is_err());
-                if !self.is_exempt {
-                    followed?;
-                }
+                self.follow(operation, reply)?;
             }
         }
         Ok(())

@@ -111,7 +111,7 @@ pub(super) fn replay(log: &Committed, states: &States, mut audit: Option<&mut Au
             if let (Some(outcome), None, false) = (&applied.outcome, &replay.queues, applied.repeated)
                 && let Ok(proposal) = Proposal::decode(&applied.proposal)
             {
-                let checked = projection.step(&proposal.command, outcome, &fresh);
+                let checked = projection.step(&proposal.command, outcome);
                 replay.queues = checked.err().map(|problem| here(format!("entry {index}: {problem}")));
             }
             match stepped {

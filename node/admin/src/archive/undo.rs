@@ -9,7 +9,7 @@ use millstream_node_archiver::{OnProgress, Replay, Replayer};
 use millstream_node_replica::Freshness;
 use millstream_streams::redis::table;
 use millstream_streams::undo::{KeyCopy, Loss, Losses, Plan, Planner, Selection, describe_retention, key_named_by};
-use millstream_streams::{ConfigureStream, Key, Refusal, Reply, Retention, Rules, State, ValueType, levels};
+use millstream_streams::{ConfigureStream, Key, Refusal, Reply, Retention, State, ValueType};
 use parking_lot::Mutex;
 
 use super::import::{Importer, refused};
@@ -264,10 +264,7 @@ impl Admin {
             _ => {}
         }
         self.service.barrier(Freshness::Linearizable).await?;
-        self.service.internal().request_rules(Rules::supported_at(self.replica.members().feature_level())).await;
-        let is_supported = Rules::V0_5 <= self.replica.with_state(State::rules)
-            || levels::VERSION_0_5 <= self.replica.members().feature_level();
-        is_supported.then_some(()).ok_or_else(|| refused("selection", "this needs version 0.5.0 on all members"))
+        Ok(())
     }
 
     /// A merge was planned from the state at the end of the replay. Clients may have finished entries since then.

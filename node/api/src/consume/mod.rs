@@ -25,7 +25,7 @@ use millstream_proto::v1::consume_response::Message as Sent;
 use millstream_streams::limits::{IDS_MAX, POLICY_MS_MAX};
 use millstream_streams::{
     Command, ConsumerName, CreateConsumer, DeleteConsumer, EntryId, GroupName, GroupRead, GroupReadFrom, QuotaPart,
-    ReadGroup, Refusal, Reply, Rules, Settle, SettleAction, Settlement, StreamName,
+    ReadGroup, Refusal, Reply, Settle, SettleAction, Settlement, StreamName,
 };
 use parking_lot::Mutex;
 use prost::Message;
@@ -461,14 +461,9 @@ impl<'a> Consumer<'a> {
     /// A user who may read can create consumers, and so needs no permission to delete an empty one.
     async fn delete_if_empty(&self) -> Result<()> {
         let (stream, group, consumer) = (self.stream.clone(), self.group.clone(), self.name.clone());
-        let service = &self.api.service;
-        // A member of an earlier version would ignore the condition.
-        if Rules::V0_6 <= service.node().rules() {
-            let caller = self.permit(&self.read(1, 0).into()).await?;
-            service
-                .execute(None, &caller, &DeleteConsumer { stream, group, consumer, if_empty: Some(true) }.into())
-                .await?;
-        }
+        let caller = self.permit(&self.read(1, 0).into()).await?;
+        let delete = DeleteConsumer { stream, group, consumer, if_empty: Some(true) };
+        self.api.service.execute(None, &caller, &delete.into()).await?;
         Ok(())
     }
 

@@ -69,7 +69,7 @@ impl Cluster<'_> {
     }
 }
 
-/// A member of an earlier version answers the leader, but does not describe itself.
+/// A member may answer the leader, although it does not describe itself to this node.
 fn is_reachable(node: &NodeView) -> bool {
     node.is_connected || node.description.is_some()
 }

@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use millstream_node_world::spawn;
-use millstream_streams::levels::VERSION_0_4;
 use millstream_streams::{Command, Reply, SetTimeOffset, State, TimeOffsetSet};
 use openraft::async_runtime::WatchReceiver;
 
@@ -123,9 +122,6 @@ impl<'a> Time<'a> {
         // This node's continuation of the clock may be behind the state.
         clock.stamp_ms(state_ms);
         let Some(corrected) = self.majority().and_then(|majority| clock.corrected(offset, majority)) else { return };
-        if self.replica.members().feature_level() < VERSION_0_4 {
-            return;
-        }
         // It cannot wait in the queue, because commands in progress and scripts wait for it. It changes no key.
         let command = Command::from(SetTimeOffset { offset_ms: corrected.0 });
         if let Ok(Committed { outcome: Ok(Reply::TimeOffsetSet(TimeOffsetSet { step_ms })), .. }) =

@@ -6,9 +6,8 @@ use std::io;
 use std::time::Duration;
 
 use millstream_node_world::spawn;
-use millstream_streams::levels::WITH_TIMERS;
 use millstream_streams::limits::TIMERS_MAX;
-use millstream_streams::{Command, EnforceRetention, FireTimers, State, Timer};
+use millstream_streams::{Command, FireTimers, State, Timer};
 use tokio::time::Instant;
 
 use crate::handle::Replica;
@@ -59,9 +58,8 @@ async fn fire_due(replica: &Replica, appends_wait_until: &mut Instant) -> Option
     });
     let Ok(fire) = plan(replica, due, now_ms).await else { return Some(SLEEP_MAX) };
     let appends = fire.timers.iter().any(Timer::appends);
-    let command =
-        if WITH_TIMERS <= replica.members().feature_level() { fire.into() } else { retention_only(&fire.timers) };
-    // The list is empty if the timers are gone meanwhile, or if none of them is that of a stream.
+    let command = Command::from(fire);
+    // The list is empty if the timers are gone meanwhile.
     if command.check().is_err() {
         return Some(SLEEP_MAX);
     }
@@ -90,19 +88,4 @@ async fn plan(replica: &Replica, due: Vec<Timer>, now_ms: u64) -> io::Result<Fir
     }
     let state = replica.with_state(State::clone_keys);
     replica.world().blocking(move || Ok(state.plan_timers(due, now_ms))).await
-}
-
-/// The command that every version can apply. Sessions then expire when the next one is opened.
-fn retention_only(timers: &[Timer]) -> Command {
-    let stream = |timer: &Timer| match timer {
-        Timer::Key(key) => Some(key.clone()),
-        Timer::Sessions
-        | Timer::Values
-        | Timer::Quotas
-        | Timer::Retries { .. }
-        | Timer::DeadLetters { .. }
-        | Timer::Schedule(_)
-        | Timer::KeyIndex(_) => None,
-    };
-    EnforceRetention { streams: timers.iter().filter_map(stream).collect() }.into()
 }

@@ -26,7 +26,7 @@ use millstream_streams::redis::keys;
 use millstream_streams::redis::local::Local;
 use millstream_streams::redis::{Flag, Version, dispatch, scripts};
 use millstream_streams::{
-    ClusterLimit, Command, DEFAULT_DB, Guard, Key, Query, Refusal, Reply, Rules, SubscriptionKind, WriteValues,
+    ClusterLimit, Command, DEFAULT_DB, Guard, Key, Query, Refusal, Reply, SubscriptionKind, WriteValues,
 };
 
 use super::{Connection, Multi};
@@ -227,7 +227,6 @@ impl Connection {
             return Resp::Error(format!("ERR at most {BATCH_GUARDS_MAX} keys can be watched in Millstream"));
         }
         let names = keys::names(names);
-        Box::pin(self.server.service.internal().request_rules(Rules::V0_5)).await;
         if let Err(error) = self.barrier_with_expiry(names.clone()).await {
             return self.failed(&error);
         }
@@ -303,7 +302,6 @@ impl Connection {
         if matches!(&executed.0, Err(Refusal::OperationRefused { refusal, .. }) if refusal.is_incomplete()) {
             self.replace_by_calls(&mut transaction);
             match Box::pin(self.write(&transaction.to_command())).await {
-                Ok((Err(refusal), _)) if refusal.is_unsupported() => {}
                 Ok(again) => executed = again,
                 Err(error) => return self.failed(&error),
             }

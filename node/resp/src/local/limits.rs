@@ -30,16 +30,12 @@ pub(super) fn values(service: &Service) -> Vec<(&'static str, String)> {
     numbers.chain([(EVENTS, events.to_string())]).collect()
 }
 
-/// Logs that CONFIG SET accepts a value of `notify-keyspace-events` that does not have its whole effect.
-pub(super) fn warn_of_events(reason: &str) {
-    tracing::warn!(parameter = EVENTS, reason, "CONFIG SET has no effect on this parameter");
-}
-
 fn events(letters: &[u8]) -> Parsed<KeyspaceEvents> {
     let invalid = || failed(EVENTS, "Invalid event class character. Use 'Ag$lshzxeKEtmdnocaSTIV'.");
     let events = KeyspaceEvents::parse(letters).ok_or_else(invalid)?;
     if events != events.without_key_misses() {
-        warn_of_events("the class m is left out, because reads publish no events");
+        let reason = "the class m is left out, because reads publish no events";
+        tracing::warn!(parameter = EVENTS, reason, "CONFIG SET has no effect on this parameter");
     }
     Ok(events.without_key_misses())
 }

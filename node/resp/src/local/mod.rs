@@ -14,7 +14,6 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use millstream_node_service::audit::{Action, Effect};
-use millstream_streams::commands::values::KeyWrite;
 use millstream_streams::redis::CommandSpec;
 use millstream_streams::redis::arguments::{Arguments, ErrorReply, Parsed, check_pattern};
 use millstream_streams::redis::describe;
@@ -246,13 +245,8 @@ impl Connection {
         let (writes, others) = limits::parse(pairs.iter().map(|[name, value]| (&**name, &**value)))?;
         self.server.settings.set(&others).map_err(ErrorReply::err)?;
         for write in writes {
-            let sets_events = matches!(write, KeyWrite::SetEvents(_));
             let set = WriteValues { name: found.name.into(), ..WriteValues::internal(Vec::new(), write) };
             match self.write(&set.into()).await {
-                // Programs set this at their start, and did so without effect before 0.4.0.
-                Ok((Err(refusal), _)) if sets_events && refusal.is_unsupported() => {
-                    limits::warn_of_events("keyspace notifications need version 0.4.0 on all nodes");
-                }
                 Ok((Err(refusal), _)) => return Ok(encode::refused(&refusal)),
                 // CONFIG GET reads the state of this node. The change is done even if this fails.
                 Ok(_) => drop(self.barrier().await),

@@ -63,12 +63,7 @@ impl Service {
 
     /// Executes one command without a request id, and without counting the call.
     async fn execute_alone(&self, caller: &Caller, command: &Command) -> Result<Committed> {
-        match (self.internal().execute_permitted(None, caller, command).await, command) {
-            (Err(Error::Refused(refusal)), Command::Batch(batch)) if refusal.is_unsupported() => {
-                Box::pin(self.internal().execute_permitted(None, caller, &batch.clone().without_lengths())).await
-            }
-            (result, _) => result,
-        }
+        self.internal().execute_permitted(None, caller, command).await
     }
 
     /// Executes a pipeline or a batch, and returns the outcome of each of its commands with their entries.

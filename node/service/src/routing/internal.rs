@@ -5,9 +5,8 @@ use std::pin::Pin;
 
 use millstream_node_access::Caller;
 use millstream_node_network::Committed;
-use millstream_streams::commands::values::KeyWrite;
 use millstream_streams::levels::VERSION_0_8;
-use millstream_streams::{Command, Delivered, Delivery, Reply, RequestId, Rules, State, WriteValues};
+use millstream_streams::{Command, Delivered, Delivery, Reply, RequestId};
 use tokio::time::Instant;
 
 use super::retries::Routed;
@@ -58,15 +57,5 @@ impl InternalCommands<'_> {
     pub async fn execute_for_node(self, command: &Command) -> Result<Committed> {
         command.check()?;
         self.0.send_with_retries(&mut Routed::new(None, command, 0), Instant::now()).await?.ok_or(NO_OUTCOME)
-    }
-
-    /// Makes the leader switch the state to these rules if all members support them. The caller must work with earlier rules too.
-    pub async fn request_rules(self, rules: Rules) {
-        if self.0.replica.with_state(State::rules) < rules
-            && rules.feature_level() <= self.0.replica.members().feature_level()
-        {
-            // The leader switches before any write of a value.
-            let _ = self.execute_for_node(&WriteValues::internal(Vec::new(), KeyWrite::Nothing).into()).await;
-        }
     }
 }

@@ -259,7 +259,7 @@ impl<'a> Routed<'a> {
     /// unknown outcome takes precedence, unless `error` is a refusal that proves that the attempt had no effect.
     fn final_error(&mut self, error: Error) -> Error {
         match &error {
-            Error::Refused(refusal) if !leaves_outcome_open(refusal, self.execute.command) => error,
+            Error::Refused(refusal) if !leaves_outcome_open(refusal) => error,
             _ => self.outcome_unknown.take().map_or(error, unknown),
         }
     }
@@ -282,33 +282,15 @@ fn unknown(problem: impl Into<String>) -> Error {
 }
 
 /// Whether an earlier attempt of a command may have been applied although a repeat of it was refused.
-fn leaves_outcome_open(refusal: &Refusal, command: &Command) -> bool {
+fn leaves_outcome_open(refusal: &Refusal) -> bool {
     match refusal {
         // The session may have expired together with the recorded outcome.
         Refusal::SessionNotFound { .. } | Refusal::SequenceOutOfWindow { .. } => true,
         // An earlier attempt may still arrive, when other keys have expired.
         Refusal::TooManyRequestKeys => true,
-        // Leaders that know different feature levels encode the command differently, so it looks like another one.
-        Refusal::SequenceReused { .. } => command.is_newer_than_first_release(),
-        // An earlier leader may have known that all members support the command.
+        // A leader of 0.7.0 removes fields until its own upgrade is finished, so the repeat can look like another command.
+        Refusal::SequenceReused { .. } => true,
+        // An earlier leader may have known that the upgrade is finished.
         refusal => refusal.is_unsupported(),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use millstream_streams::OpenSession;
-
-    use super::*;
-
-    #[test]
-    fn a_repeat_that_looks_like_another_command_leaves_the_outcome_open() {
-        let old = OpenSession::default().into();
-        let new = OpenSession { owner: Some("ada".into()) }.into();
-        let reused = Refusal::SequenceReused { sequence: 1 };
-        assert!(leaves_outcome_open(&reused, &new));
-        assert!(!leaves_outcome_open(&reused, &old), "all leaders encode it alike");
-        assert!(leaves_outcome_open(&Refusal::SessionNotFound { session: 1 }, &old));
-        assert!(!leaves_outcome_open(&Refusal::LimitExceeded { field: "ids".into(), limit: 1 }, &new));
     }
 }

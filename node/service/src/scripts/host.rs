@@ -13,7 +13,7 @@ use millstream_streams::redis::complete::{Progress, Recipient};
 use millstream_streams::redis::local::{self, Local};
 use millstream_streams::redis::{CommandSpec, Flag, Resp, describe, dispatch, encode, listings, pages};
 use millstream_streams::{
-    Blob, BlockError, Calls, ClusterLimit, Command, Query, Refusal, Reply, Rules, RunScript, SCRIPTS_DB, StreamSettings,
+    Blob, BlockError, Calls, ClusterLimit, Command, Query, Refusal, Reply, RunScript, SCRIPTS_DB, StreamSettings,
 };
 
 use super::code_quota::code_quota;
@@ -23,8 +23,6 @@ use crate::Service;
 use crate::audit::log::Action;
 use crate::audit::rules::{Overwrite, join_losses};
 
-/// The bytes of a reply under the rules of 0.3.0, when it must fit into one log entry beside the effects.
-const LOGGED_REPLY_BYTES_MAX: u64 = 8 << 20;
 /// The memory of a write besides its arguments, in bytes.
 const WRITE_BYTES: usize = 192;
 
@@ -309,9 +307,7 @@ impl Host for ScriptHost<'_, '_, '_, '_> {
     }
 
     fn check_reply(&self, bytes: usize) -> Result<(), Abort> {
-        let state = self.calls.state();
-        let value =
-            if Rules::V0_4 <= state.rules() { state.limits().get(ClusterLimit::Reply) } else { LOGGED_REPLY_BYTES_MAX };
+        let value = self.calls.state().limits().get(ClusterLimit::Reply);
         if bytes as u64 <= value.min(self.calls.reply_bytes_max()) {
             return Ok(());
         }

@@ -66,7 +66,6 @@ impl Service {
         self.replica.members().check_supported(command)?;
         let (result, done) = oneshot::channel();
         let command = clone_in_steps(command).await;
-        // Without scripts, a retry may go into the log, where it must look like the same command.
         if self.limits.proposals_max <= self.scripts.queue.lock().waiting.len() {
             return Err(Unavailable::Overloaded { limit: self.limits.proposals_max as u64 }.into());
         }
