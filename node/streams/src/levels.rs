@@ -1,40 +1,14 @@
 //! Feature levels, for upgrades of one node at a time.
 //!
-//! A level is a set of formats. The leader uses a format only when all members support its level. The command table names the
-//! level of each command.
+//! A level is a set of formats. A node replays the logs of all levels, and proposes only the formats of its own version and of the
+//! previous one. [`Command::needs_newest_level`](crate::Command::needs_newest_level) tells them apart.
 //!
-//! From [`VERSION_0_7`] on, support is not enough: the cluster reaches a level only with the command
-//! [`FinishUpgrade`](crate::FinishUpgrade). Until then, each node must be able to go back to the previous version. So a new format
-//! in a node's own files, in a backup or in the archive must wait for [`State::feature_level`](crate::State::feature_level) too.
+//! The cluster reaches a level only with the command [`FinishUpgrade`](crate::FinishUpgrade). Until then, each node must be able to
+//! go back to the previous version. So a new format in a node's own files, in a backup or in the archive must wait for
+//! [`State::feature_level`](crate::State::feature_level) too.
 
 use minicbor::{Decode, Encode};
 
-/// The first release, which did not send its level.
-pub const FIRST_RELEASE: u32 = 0;
-/// Owners of sessions, and releases that skip released entries.
-pub const WITH_ALL_FIELDS: u32 = 1;
-/// Users.
-pub const WITH_USERS: u32 = 2;
-/// Commands with settings of the node that received them.
-pub const WITH_NODE_SETTINGS: u32 = 3;
-/// Pipelines and queries for a length in the log, and the call Confirm.
-pub const WITH_PIPELINES: u32 = 4;
-/// State stores with packs.
-pub const WITH_PACKS: u32 = 5;
-/// The command that fires timers.
-pub const WITH_TIMERS: u32 = 6;
-/// Policies of consumer groups, and scheduled entries.
-pub const WITH_POLICIES: u32 = 7;
-/// Values of other types than streams, expiry, databases, binary names, scripts and pub/sub.
-pub const WITH_VALUES: u32 = 8;
-/// The addresses of the nodes for Redis clients.
-pub const WITH_REDIS_ADDRESSES: u32 = 9;
-/// All formats that version 0.4.0 adds.
-pub const VERSION_0_4: u32 = 10;
-/// All formats that version 0.5.0 adds.
-pub const VERSION_0_5: u32 = 11;
-/// All formats that version 0.6.0 adds.
-pub const VERSION_0_6: u32 = 12;
 /// All formats that version 0.7.0 adds.
 pub const VERSION_0_7: u32 = 13;
 /// All formats that version 0.8.0 adds.

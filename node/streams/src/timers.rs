@@ -14,7 +14,6 @@ use std::collections::BTreeSet;
 
 use minicbor::{Decode, Encode};
 
-use crate::levels;
 use crate::types::names::{GroupName, Key, StreamName};
 
 /// Something in the state that has a deadline.
@@ -64,16 +63,6 @@ impl Timer {
     /// Returns true if the timer appends entries, or pages of an index. Such a timer waits while disks are nearly full.
     pub fn appends(&self) -> bool {
         matches!(self, Timer::DeadLetters { .. } | Timer::Schedule(_) | Timer::KeyIndex(_))
-    }
-
-    /// The feature level that a node needs to decode the timer.
-    pub fn feature_level(&self) -> u32 {
-        match self {
-            Timer::Key(_) | Timer::Sessions => levels::WITH_TIMERS,
-            Timer::Retries { .. } | Timer::DeadLetters { .. } | Timer::Schedule(_) => levels::WITH_POLICIES,
-            Timer::Values => levels::WITH_VALUES,
-            Timer::KeyIndex(_) | Timer::Quotas => levels::VERSION_0_7,
-        }
     }
 }
 

@@ -263,7 +263,7 @@ fn transactions_of_version_10_stay_readable() {
     assert_eq!(outcome(3), Err(Refusal::incomplete().of_operation(1)));
     let state = fixture.store().restore();
     let length = state.stream_info(&stream("s")).unwrap().length;
-    assert_eq!((length, state.key_count(0), state.feature_level()), (2, 3, levels::VERSION_0_4));
+    assert_eq!((length, state.key_count(0), state.feature_level()), (2, 3, 10));
 }
 
 /// A batch of earlier versions, which continues after a limit; a transaction with an error of Redis; two that reach limits.
@@ -417,12 +417,9 @@ fn rules_of_version_11_stay_readable() {
     let fixture = fixture("version-11-rules", || Fixture::of(&story));
     check(&fixture, &story);
     let state = fixture.store().restore();
-    assert_eq!((state.rules(), state.feature_level()), (Rules::V0_5, levels::VERSION_0_5));
+    assert_eq!((state.rules(), state.feature_level()), (Rules::V0_5, 11));
     assert_eq!(state.limits().get(ClusterLimit::Reply), 1 << 20);
     assert_eq!([9, 10, 11, 12, 13, 14].map(Rules::supported_at), Rules::ALL);
-    for rules in [Rules::V0_4, Rules::V0_5, Rules::V0_6] {
-        assert_eq!(Command::from(WriteValues::switch_to(rules)).feature_level(), rules.feature_level());
-    }
 }
 
 #[test]
@@ -455,7 +452,6 @@ fn request_keys_and_guards_of_version_11_stay_readable() {
     let outcome = |n: usize| decode_outcome(&fixture.outcomes[n]).unwrap();
     assert_eq!(outcome(5), Err(Refusal::LastIdDiffers { guard: 0, last_id: id(2, 0) }));
     assert_eq!(outcome(6), Err(Refusal::LeaseLost { id: id(1, 0) }.of_operation(0)));
-    assert!(story[4..].iter().all(|proposal| proposal.command.feature_level() == levels::VERSION_0_5));
 }
 
 #[test]
@@ -477,7 +473,6 @@ fn merges_of_version_11_stay_readable() {
     let story: Vec<_> =
         fixture.proposals.iter().map(|bytes| Proposal::decode(&bytes.clone().into()).unwrap()).collect();
     check(&fixture, &story);
-    assert_eq!(story.last().unwrap().command.feature_level(), levels::VERSION_0_5);
     // The row of the group has the range with the entry 4.
     let (store, command) = (fixture.store(), redis_command(0, "XREADGROUP GROUP g c STREAMS s >"));
     let read = Proposal { at_ms: 0, request: None, command, bytes_max: 0, users_at: 0 };
@@ -493,7 +488,7 @@ fn rewinds_of_version_12_stay_readable() {
     check(&fixture, &story);
     let (store, command) = (fixture.store(), redis_command(0, "XREADGROUP GROUP g c STREAMS s >"));
     let mut state = store.restore();
-    assert_eq!((state.rules(), state.feature_level()), (Rules::V0_6, levels::VERSION_0_6));
+    assert_eq!((state.rules(), state.feature_level()), (Rules::V0_6, 12));
     let read = Proposal { at_ms: 0, request: None, command, bytes_max: 0, users_at: 0 }.encode();
     let reads = (1_000..1_009).flat_map(|index| state.apply(index, &read, &store, true).unwrap().entries);
     assert_eq!(reads.flatten().map(|entry| entry.id.ms).collect::<Vec<_>>(), [2, 3, 5, 6]);

@@ -101,7 +101,6 @@ fn one_user_leaves_memory_for_the_others() {
     let mut replica = Replica::default();
     replica.apply(None, WriteValues::switch_to(Rules::V0_6).into());
     let limit = WriteValues::internal(Vec::new(), KeyWrite::SetLimits(vec![(ClusterLimit::RequestKeys, 10_000_000)]));
-    assert_eq!(Command::from(limit.clone()).feature_level(), levels::VERSION_0_6);
     replica.apply(None, limit.into());
     replica.apply(None, redis_command(0, "SETRANGE large 99999 x"));
     let (passwords, commands, patterns) = Default::default();

@@ -5,7 +5,7 @@ use bytes::Bytes;
 use millstream_streams::rows::NewCluster;
 use millstream_streams::{
     ClusterHold, Command, EntryId, Proposal, Refusal, Reply, RowKey, SetHold, Settle, SettleAction, Settlement, State,
-    Switch, describe, levels,
+    Switch, describe,
 };
 
 use crate::support::{Store, redis_command};
@@ -114,7 +114,7 @@ fn tickets_count_from_the_index_of_the_restore() {
 #[test]
 fn the_row_with_the_origin_stays_readable() {
     let new = Replica::default().restored(RESTORED_AT);
-    assert_eq!((new.state.cluster_id(), new.state.feature_level()), (Some("new"), levels::VERSION_0_4));
+    assert_eq!(new.state.cluster_id(), Some("new"));
     let (key, value) = (RowKey::from_bytes([20]), Bytes::from_static(b"\x01\x81\x1b\x00\x06\x65\x17\x28\x98\x80\x00"));
     assert_eq!(new.store.rows[&key], value);
     assert_eq!(describe(&key, &value).unwrap(), "Origin = [restored_at: 1800000000000000]");

@@ -21,7 +21,7 @@ impl Members<'_> {
             // All initial members have answered the node that formed the cluster, so none is waited for again.
             Command::CreateCluster(_) => self.check_none_is_earlier(),
             Command::FinishUpgrade(FinishUpgrade { version: Version::NEWEST }) => self.check_upgraded(),
-            _ if !self.is_upgrade_finished() && needs_newest_level(command) => {
+            _ if !self.is_upgrade_finished() && command.needs_newest_level() => {
                 return Err(Refusal::unsupported(FEATURE_LEVEL));
             }
             _ => Ok(()),
@@ -31,7 +31,7 @@ impl Members<'_> {
 
     /// Refuses to send a command to a leader that could not decode it.
     pub fn check_leader_can_read(self, leader: NodeId, command: &Command) -> Result<(), Refusal> {
-        if self.replica.inner.shared.feature_levels.is_earlier(leader) && needs_newest_level(command) {
+        if self.replica.inner.shared.feature_levels.is_earlier(leader) && command.needs_newest_level() {
             return Err(Refusal::unsupported(FEATURE_LEVEL));
         }
         Ok(())
@@ -64,8 +64,4 @@ impl Members<'_> {
         let metrics = receiver.borrow_watched();
         metrics.membership_config.nodes().map(|(id, _)| *id).filter(|id| *id != metrics.id).collect()
     }
-}
-
-fn needs_newest_level(command: &Command) -> bool {
-    command.feature_level() == FEATURE_LEVEL
 }

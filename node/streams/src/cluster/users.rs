@@ -38,11 +38,10 @@ pub struct User {
     /// The streams that the user may access.
     #[n(5)]
     pub patterns: Vec<StreamPattern>,
-    /// The patterns of the channels that the user may access. `None`: all for the default user, and none for other users. Anything
-    /// else needs [`WITH_VALUES`](crate::levels::WITH_VALUES).
+    /// The patterns of the channels that the user may access. `None`: all for the default user, and none for other users.
     #[n(6)]
     pub channels: Option<Vec<String>>,
-    /// `None` if it has no limit. Anything else needs [`VERSION_0_7`](crate::levels::VERSION_0_7).
+    /// `None` if it has no limit.
     #[n(7)]
     pub limits: Option<UserLimits>,
 }

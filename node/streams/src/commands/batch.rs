@@ -8,7 +8,6 @@ use super::common::transaction_memory::TransactionMemory;
 use super::{Command, Outcome, Reply};
 use crate::encoding::block::BlockError;
 use crate::encoding::digest::Summary;
-use crate::levels;
 use crate::limits::{BATCH_GUARDS_MAX, BATCH_IDS_MAX, BATCH_OPERATIONS_MAX};
 use crate::types::entry_id::EntryId;
 use crate::types::names::StreamName;
@@ -227,9 +226,6 @@ impl Batch {
         context.transaction = None;
         context.budget.spend_work(1);
         context.ignores_memory_limit = ignored_before;
-        if batched.is_ok() {
-            context.state.require_level(levels::VERSION_0_4);
-        }
         batched
     }
 

@@ -5,7 +5,6 @@ use minicbor::{Decode, Encode};
 use super::common::apply::{Apply, Context, Stop};
 use crate::cluster::users::{DEFAULT_USER, User};
 use crate::encoding::digest::Summary;
-use crate::levels;
 use crate::limits::USERS_MAX;
 use crate::types::names::StreamName;
 use crate::types::refusal::Refusal;
@@ -64,9 +63,6 @@ impl Apply for ChangeUsers {
         Refusal::check_limit("users", (users.len() + created - deleted) as u64, USERS_MAX as u64)?;
         self.delete.iter().for_each(|name| users.delete(name, index));
         self.set.iter().for_each(|user| users.set(user.clone(), index));
-        if self.set.iter().any(|user| user.channels.is_some()) {
-            context.state.require_level(levels::WITH_VALUES);
-        }
         Ok(UsersChanged { deleted: deleted as u64 })
     }
 }

@@ -85,7 +85,6 @@ impl ConfigureStream {
             let by_default =
                 || keyspace.defaults.for_stream(&self.stream, None).capacity.filter(|_| self.create_stream);
             own.or_else(by_default).unwrap_or_default().check(retention)?;
-            context.state.streams_depend_on_rules = true;
         }
         let mut stream = match is_missing && self.create_stream {
             true => keyspace.stream_or_create_with_defaults(&self.stream, None, None),

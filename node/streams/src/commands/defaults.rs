@@ -8,7 +8,6 @@ use super::set_policy::SetPolicy;
 use crate::encoding::block::BlockError;
 use crate::encoding::digest::Summary;
 use crate::keyspace::defaults::Defaults;
-use crate::levels;
 use crate::limits::{DEFAULTS_MAX, DEFAULTS_PATTERN_BYTES_MAX};
 use crate::stream::dead_letter;
 use crate::stream::group::Group;
@@ -85,7 +84,6 @@ impl Apply for SetDefaults {
             DEFAULTS_MAX,
         )?;
         patterns.set(&self.pattern, self.defaults.as_deref().cloned());
-        context.state.require_level(levels::VERSION_0_5);
         Ok(DefaultsSet { existed })
     }
 }

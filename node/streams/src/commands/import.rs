@@ -10,7 +10,6 @@ use super::merge::Merge;
 use super::values::{KeyWrite, ValueWrite, WriteValues};
 use crate::encoding::block::BlockError;
 use crate::encoding::codec;
-use crate::levels;
 use crate::limits::IMPORT_EXPIRY_MS;
 use crate::stream::Stream;
 use crate::stream::config::{Extensions, StreamConfig};
@@ -113,17 +112,6 @@ impl ImportStep {
         decoder.array().and_then(|_| decoder.array()).and_then(|_| decoder.u32()).ok()
     }
 
-    /// Returns true if 0.6.0 cannot decode it, or would ignore a part of it.
-    pub(crate) fn is_of_0_7(&self) -> bool {
-        match (self.variant(), self.part()) {
-            (Some(4), _) | (_, Some(7)) => true,
-            (_, Some(3)) => {
-                matches!(codec::decode(&self.0), Ok(Step::Stream(StreamPart::Group(_, group))) if group.has_expiry())
-            }
-            _ => false,
-        }
-    }
-
     /// Returns true if 0.4.0 cannot decode it. It decodes no entries.
     pub(crate) fn is_of_0_5(&self) -> bool {
         let is_new = |member: &Member| matches!(member, Member::Waiting(..) | Member::Deferred(..));
@@ -176,7 +164,6 @@ impl Apply for Import {
         }
         let is_merge = matches!(step, Step::Merge(_));
         context.undone_if_refused(|context| self.apply_step(step, context))?;
-        context.state.require_level(if self.step.is_of_0_5() { levels::VERSION_0_5 } else { levels::VERSION_0_4 });
         Ok(Imported { must_repeat: (is_merge && context.state.value_type(&self.key).is_some()).then_some(true) })
     }
 }
@@ -226,7 +213,6 @@ impl Import {
             policy.check_options(&target)?;
             let (_, group) = context.state.keyspace.find_group_mut(&self.key, name)?;
             (rules.set_policy)(group, Some(policy), context.now_ms)?;
-            context.state.streams_depend_on_rules = true;
         }
         context.state.keyspace.set_expiry(&self.key, None, context.index);
         let rename = WriteValues::internal(vec![self.key.clone(), target], KeyWrite::Rename { replace: false });

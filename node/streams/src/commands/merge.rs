@@ -18,7 +18,6 @@ use crate::types::entry_id::EntryId;
 use crate::types::id_ranges::IdRanges;
 use crate::types::names::{GroupName, Key};
 use crate::types::refusal::Refusal;
-use crate::types::rules::Rules;
 use crate::types::segment::{LocalLimits, SegmentRef};
 
 /// One step copies live entries until they have this size, with a constant for each.
@@ -206,7 +205,7 @@ impl StreamMerge {
 
     /// Gives the temporary stream all other parts of the live one, and its name.
     fn replace(&self, temporary: &Key, target: &Key, context: &mut Context<'_>) -> Result<(), Refusal> {
-        let rules = context.state.rules();
+        let rules = context.state.rule_set();
         let keyspace = &mut context.state.keyspace;
         let mut live = keyspace.find_stream_mut(target)?;
         let names: Vec<_> = live.groups.keys().cloned().collect();
@@ -235,7 +234,7 @@ impl StreamMerge {
         }
         merged.change_extensions(|it| it.has_own_retention = current.has_own_retention.or(restored.has_own_retention));
         // The retention would otherwise delete the backlog that has waited for a group in one of the two streams.
-        if Rules::V0_6 <= rules && (restored.waits_for_group || current.waits_for_group) {
+        if rules.tracks_wait_for_group && (restored.waits_for_group || current.waits_for_group) {
             let has_lost_group = restored.has_lost_group.or(current.has_lost_group);
             merged.change_extensions(|it| (it.waits_for_group, it.has_lost_group) = (true, has_lost_group));
         }
@@ -299,7 +298,7 @@ fn require_pending_local(stream: &Stream, incarnation: u64) -> Result<(), BlockE
 impl GroupMerge {
     /// Moves the group of the temporary stream to the live stream, or adds its pending entries to the live group.
     fn apply(&self, temporary: &Key, target: &Key, context: &mut Context<'_>) -> Result<(), Refusal> {
-        let may_rewind = Rules::V0_6 <= context.state.rules();
+        let may_rewind = context.state.rule_set().merge_rewinds;
         let (name, keyspace) = (&self.name, &mut context.state.keyspace);
         let changed = || changed(format_args!("the group {name}"));
         if keyspace.find_stream(target)?.groups.get(name).map(|group| group.incarnation()) != self.incarnation {
@@ -341,7 +340,6 @@ impl GroupMerge {
             return Err(changed());
         }
         group.mark(&self.read, &unread);
-        context.state.streams_depend_on_rules |= self.policy.is_some();
         context.changes.push(Change::GroupMovedBack { stream: target.clone(), group: name.clone() });
         Ok(())
     }

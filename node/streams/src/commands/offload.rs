@@ -5,7 +5,6 @@ use minicbor::{Decode, Encode};
 use super::common::apply::{Apply, Context, Stop};
 use super::read_group::scan::Scan;
 use crate::encoding::block::Block;
-use crate::levels;
 use crate::stream::Stream;
 use crate::stream::entries::segments::BlockRange;
 use crate::types::blob::Blob;
@@ -116,7 +115,6 @@ impl Apply for Offload {
         // WATCH and guards must not take this for a change.
         stream.touch(last_change_index);
         keyspace.offloading.insert(incarnation);
-        context.state.require_level(levels::VERSION_0_4);
         Ok(Offloaded {})
     }
 }

@@ -5,7 +5,6 @@ use minicbor::{Decode, Encode};
 use super::common::apply::{Apply, Context, Stop};
 use super::subscribers;
 use crate::encoding::digest::Summary;
-use crate::levels;
 use crate::limits::NAME_BYTES_MAX;
 use crate::types::blob::Blob;
 use crate::types::change::Change;
@@ -72,7 +71,6 @@ impl Publish {
         // Also without receivers: a node may have subscribers that it has not reported yet.
         let message = Message { index: context.index, channel, is_sharded, payload, key: None };
         context.changes.push(Change::Published(Arc::new(message)));
-        context.state.require_level(levels::WITH_VALUES);
         Published { receivers }
     }
 }

@@ -5,11 +5,10 @@
 
 use minicbor::{Decode, Encode};
 
-use super::command_table;
 use super::common::apply::{Apply, Context, Stop};
+use super::table::command_table;
 use super::values::{KeyRead, ReadValues, ValuePlan, ValueRead, encoded_len};
 use crate::encoding::block::{BlockError, Blocks, EntryRef};
-use crate::levels;
 use crate::limits::{
     COUNT_MAX, ENTRY_REPLY_BYTES_MAX, HISTORY_WORK, PIPELINE_ELEMENTS_MAX, PIPELINE_LARGE_WORK, READ_STREAMS_MAX,
     REPLY_ELEMENT_BYTES,
@@ -32,8 +31,7 @@ use crate::types::refusal::{Refusal, ValueError};
 macro_rules! queries {
     (
         commands $commands:tt
-        queries {$($(#[$doc:meta])* $number:literal $label:literal $name:ident $body:tt, $permission:literal, $level:ident $redis:tt)*}
-        others $others:tt
+        queries {$($(#[$doc:meta])* $number:literal $label:literal $name:ident $body:tt, permission: $permission:literal $redis:tt)*}
     ) => {
         #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
         pub enum Query {
@@ -47,11 +45,6 @@ macro_rules! queries {
             /// The query's name in metrics, in snake case.
             pub fn name(&self) -> &'static str {
                 match self { $(Query::$name { .. } => $label,)* }
-            }
-
-            /// The feature level that a node needs to decode the query.
-            pub fn feature_level(&self) -> u32 {
-                match self { $(Query::$name { .. } => levels::$level,)* }
             }
         }
     };
@@ -252,7 +245,7 @@ impl Apply for Query {
     fn delivered<'a>(&'a self, answer: &'a Answer) -> Vec<(&'a StreamName, &'a [EntryId])> {
         match (self, answer) {
             (Query::Range(RangeQuery { stream, .. }), Answer::Entries { ids, .. })
-            | (Query::Stream(stream) | Query::Length(stream), Answer::Stream { ids, .. })
+            | (Query::Stream(stream), Answer::Stream { ids, .. })
             | (Query::Details { stream, .. }, Answer::Details { ids, .. }) => vec![(stream, ids)],
             (Query::Read(read), Answer::Read(found)) => read
                 .streams

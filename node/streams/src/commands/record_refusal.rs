@@ -16,7 +16,6 @@ use crate::state::State;
 use crate::types::blob::Blob;
 use crate::types::names::Key;
 use crate::types::refusal::Refusal;
-use crate::types::rules::Rules;
 
 /// Records the outcome of a request that has changed nothing, and is not in the log.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
@@ -92,9 +91,6 @@ impl State {
     /// Returns true if a command adds to a full stream or quota. It reads at most a few blocks, and is false if one is missing. It is
     /// also false if the append would visit many groups: a clone would do that again at each attempt, and the log only once.
     pub fn appends_to_full_stream(&self, command: &Command, blocks: &dyn Blocks) -> bool {
-        if self.rules() < Rules::V0_6 {
-            return false;
-        }
         let is_at_quota = |operation| (self.rule_set().reached_quota)(operation, &self.keyspace).is_some();
         if !self.keyspace.quotas().is_empty() && command.operations().any(is_at_quota) {
             return true;

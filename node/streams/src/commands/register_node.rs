@@ -2,7 +2,6 @@ use minicbor::{Decode, Encode};
 
 use super::common::apply::{Apply, Context, Stop};
 use crate::cluster::nodes::NodeRecord;
-use crate::levels;
 use crate::limits::ADDRESS_BYTES_MAX;
 use crate::types::names::StreamName;
 use crate::types::refusal::Refusal;
@@ -76,12 +75,6 @@ pub struct RegisterRedisAddress {
     pub sentinel_address: Option<String>,
 }
 
-impl RegisterRedisAddress {
-    pub(super) fn feature_level(&self) -> u32 {
-        if self.sentinel_address.is_some() { levels::VERSION_0_4 } else { levels::WITH_REDIS_ADDRESSES }
-    }
-}
-
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct RedisAddressRegistered {
     /// False if the node has not registered itself yet. Nothing has changed then.
@@ -112,7 +105,6 @@ impl Apply for RegisterRedisAddress {
         };
         let RegisterRedisAddress { address: redis_address, sentinel_address, .. } = self.clone();
         context.state.nodes.set(NodeRecord { redis_address, sentinel_address, ..known });
-        context.state.require_level(self.feature_level());
         Ok(RedisAddressRegistered { is_recorded: true })
     }
 }

@@ -7,7 +7,6 @@ use minicbor::{Decode, Encode};
 use super::append::NewId;
 use super::common::apply::{Apply, Context, Stop, check_ids};
 use crate::encoding::digest::Summary;
-use crate::levels;
 use crate::limits::{APPEND_EXPIRES_MAX, RUN_SCHEDULED_BYTES_MAX, SCHEDULE_MS_MAX};
 use crate::stream::append::FieldsFrom;
 use crate::stream::idempotency::Idempotency;
@@ -148,7 +147,6 @@ impl Apply for ScheduleEntry {
             stream.producers_mut().record(producer, key, ticket, keys_max);
         }
         stream.touch(context.index);
-        context.state.require_level(levels::WITH_POLICIES);
         Ok(EntryScheduled { ticket, duplicate: None })
     }
 }

@@ -7,14 +7,13 @@
 use minicbor::{Decode, Encode};
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::Command;
 use super::common::apply::{Apply, Calls, Context, Stop, Stopped};
 use super::common::nesting::decode_operations;
 use super::values::{KeyWrite, SetWrite, ValueWrite, WriteValues, encoded_len};
+use super::{BatchMode, Command};
 use crate::cluster::sessions::{Admission, RequestId};
 use crate::encoding::codec;
 use crate::encoding::digest::Summary;
-use crate::levels;
 use crate::state::State;
 use crate::stream::settings::StreamSettings;
 use crate::types::blob::Blob;
@@ -203,7 +202,6 @@ impl Apply for CommitScripts {
                 state.sessions.record(*request, *fingerprint, outcome.into());
             }
         }
-        state.require_level(levels::WITH_VALUES);
         Ok(ScriptsCommitted { hash: summary.hash() })
     }
 }
@@ -227,5 +225,31 @@ impl Command {
             return sent.fingerprint();
         }
         xxh3_64(&codec::encode_body(Vec::new(), self))
+    }
+
+    /// The [fingerprint](Self::fingerprint) that a trial records. Sessions store it, so all versions must compute the same one. For
+    /// scripts, it leaves out the settings of the node and the mode `Transaction`.
+    pub fn fingerprint_in_trial(&self) -> u64 {
+        let has_settings = |it: &Command| matches!(it, Command::RunScript(run) if run.settings.is_some());
+        if !self.has_scripts() || !self.has_transaction_mode() && !self.operations().any(has_settings) {
+            return self.fingerprint();
+        }
+        let mut plain = self.clone();
+        plain.remove_settings_and_mode();
+        plain.fingerprint()
+    }
+
+    fn remove_settings_and_mode(&mut self) {
+        match self {
+            Command::RunScript(run) => run.settings = None,
+            Command::Batch(batch) => {
+                if let BatchMode::Transaction { .. } = batch.mode {
+                    batch.mode = BatchMode::ContinueOnError;
+                }
+                batch.operations.iter_mut().for_each(Command::remove_settings_and_mode);
+            }
+            Command::Pipeline(pipeline) => pipeline.requests.iter_mut().for_each(Command::remove_settings_and_mode),
+            _ => {}
+        }
     }
 }

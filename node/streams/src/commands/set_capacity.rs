@@ -1,7 +1,6 @@
 use minicbor::{Decode, Encode};
 
 use super::common::apply::{Apply, Context, Stop};
-use crate::levels;
 use crate::stream::config::Retention;
 use crate::types::capacity::Capacity;
 use crate::types::names::StreamName;
@@ -43,7 +42,6 @@ impl Apply for SetCapacity {
             stream.change_extensions(|extensions| extensions.capacity = self.capacity);
             stream.touch(context.index);
         }
-        context.state.require_level(levels::VERSION_0_5);
         Ok(CapacitySet {})
     }
 }

@@ -4,7 +4,6 @@ use minicbor::{Decode, Encode};
 
 use super::common::apply::{Apply, Context, Stop};
 use crate::cluster::expectations::Expectations;
-use crate::levels;
 use crate::limits::CLUSTER_ID_BYTES_MAX;
 use crate::types::names::Key;
 use crate::types::refusal::Refusal;
@@ -50,7 +49,6 @@ impl Apply for SetExpectations {
             return Ok(ExpectationsSet { is_set: false });
         }
         state.expectations = Some(Arc::from(self.to.clone()));
-        state.require_level(levels::VERSION_0_6);
         Ok(ExpectationsSet { is_set: true })
     }
 }

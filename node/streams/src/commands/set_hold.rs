@@ -2,7 +2,6 @@ use minicbor::{Decode, Encode};
 
 use super::common::apply::{Apply, Context, Stop};
 use crate::cluster::hold::ClusterHold;
-use crate::levels;
 use crate::limits::CLUSTER_ID_BYTES_MAX;
 use crate::types::names::Key;
 use crate::types::refusal::Refusal;
@@ -54,7 +53,6 @@ impl Apply for SetHold {
             switch.stopped_at = context.index;
         }
         state.meta.hold = hold.map(Box::new);
-        state.require_level(levels::VERSION_0_5);
         Ok(HoldSet { is_set: true })
     }
 }

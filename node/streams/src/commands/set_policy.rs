@@ -3,7 +3,6 @@
 use minicbor::{Decode, Encode};
 
 use super::common::apply::{Apply, Context, Stop};
-use crate::levels;
 use crate::stream::group::policy::{Policy, PolicyOption};
 use crate::types::change::Change;
 use crate::types::names::{GroupName, StreamName};
@@ -32,24 +31,6 @@ pub struct SetPolicy {
 }
 
 impl SetPolicy {
-    /// Returns true if it has fields that versions before 0.4.0 would ignore.
-    pub(crate) fn has_newer_fields(&self) -> bool {
-        self.update.is_some() || self.policy.as_deref().is_some_and(Policy::has_newer_options)
-    }
-
-    /// Returns true if it names the limit of each tenant, which versions before 0.5.0 lack.
-    pub(crate) fn has_tenant_limit(&self) -> bool {
-        self.policy.as_ref().is_some_and(|policy| policy.max_in_flight_per_tenant.is_some())
-            || self.update.as_ref().is_some_and(|options| options.contains(&PolicyOption::MaxInFlightPerTenant))
-    }
-
-    /// Returns true if it names an option for expiry, which versions before 0.7.0 lack.
-    pub(crate) fn has_expiry(&self) -> bool {
-        let mut updated = self.update.iter().flatten();
-        self.policy.as_deref().is_some_and(Policy::has_expiry)
-            || updated.any(|option| matches!(option, PolicyOption::MaxWait | PolicyOption::DeadlineField))
-    }
-
     /// Returns true if it changes only the options for expiry. After a restore, they would make dead letters of the whole backlog as
     /// soon as the hold ends. Only 0.7.0 knows them, so all replicas let such a command pass.
     pub(super) fn changes_only_expiry(&self) -> bool {
@@ -111,8 +92,6 @@ impl Apply for SetPolicy {
             stream.touch(context.index);
             context.changes.push(wake_all(&self.stream, &self.group));
         }
-        context.state.streams_depend_on_rules = true;
-        context.state.require_level(levels::WITH_POLICIES);
         let lacks_backoff = policy.is_some_and(|policy| policy.lacks_backoff());
         Ok(PolicySet { lacks_backoff: lacks_backoff.then_some(true) })
     }
@@ -163,7 +142,6 @@ impl Apply for PauseGroup {
                 context.changes.push(wake_all(&self.stream, &self.group));
             }
         }
-        context.state.require_level(levels::WITH_POLICIES);
         Ok(GroupPaused { changed })
     }
 }

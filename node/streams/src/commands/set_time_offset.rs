@@ -1,7 +1,6 @@
 use minicbor::{Decode, Encode};
 
 use super::common::apply::{Apply, Context, Stop};
-use crate::levels;
 use crate::types::names::Key;
 
 /// Moves the cluster's Unix time, but not the state's clock: see [`TimeOffset`](crate::TimeOffset). The leader proposes it when
@@ -37,7 +36,6 @@ impl Apply for SetTimeOffset {
         state.meta.set_back_ms = Some(state.set_back_ms().saturating_sub_signed(step_ms));
         state.meta.time_offset_ms = Some(self.offset_ms);
         state.keyspace.reschedule_all();
-        state.require_level(levels::VERSION_0_4);
         Ok(TimeOffsetSet { step_ms })
     }
 }

@@ -78,7 +78,7 @@ fn beginning(text: &str, bytes_max: usize) -> &str {
 }
 
 impl Settle {
-    pub(crate) fn has_delay(&self) -> bool {
+    fn has_delay(&self) -> bool {
         self.settlements.iter().any(|settlement| settlement.delay_ms.is_some())
     }
 }

@@ -11,7 +11,6 @@ use std::num::NonZeroU64;
 use minicbor::{Decode, Encode};
 
 use super::common::apply::{Apply, Context, Stop};
-use crate::levels;
 use crate::limits::{NAME_BYTES_MAX, SUBSCRIBER_COUNTS_MAX, SUBSCRIBER_LEASE_MS};
 use crate::state::State;
 use crate::types::blob::Blob;
@@ -117,7 +116,6 @@ impl Apply for ReportSubscribers {
         let value = Value::String(self.version.to_be_bytes()[..].into());
         let expires_at_ms = NonZeroU64::new(expires_at_ms);
         values.set(&version_key, Some(Record { value, expires_at_ms, last_change_index: index }));
-        context.state.require_level(levels::WITH_VALUES);
         Ok(SubscribersReported {})
     }
 }

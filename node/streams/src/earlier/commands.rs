@@ -1,6 +1,6 @@
 //! The commands that an earlier release has applied in another way.
 
-use super::{claims, read_group};
+use super::{claims, levels, read_group};
 use crate::commands::common::apply::{Context, Stop};
 use crate::commands::{
     Command, DeleteGroup, GroupDeleted, GroupPosition, GroupPositionSet, Offload, PolicySet, Reply, SetGroupPosition,
@@ -12,7 +12,7 @@ use crate::types::rules::Rules;
 
 pub(super) fn apply(command: &Command, context: &mut Context<'_>) -> Result<Reply, Stop> {
     let rules = context.state.rules();
-    Ok(match command {
+    let reply = match command {
         Command::ReadGroup(read) => read_group::apply(read, context)?.into(),
         Command::Claim(claim) => claims::claim(claim, context)?.into(),
         Command::AutoClaim(claim) => claims::auto_claim(claim, context)?.into(),
@@ -33,7 +33,11 @@ pub(super) fn apply(command: &Command, context: &mut Context<'_>) -> Result<Repl
             publish.publish(context).into()
         }
         _ => command.apply(context)?,
-    })
+    };
+    if let Some(level) = levels::recorded_level(command, &reply) {
+        context.state.require_level(level);
+    }
+    Ok(reply)
 }
 
 /// A retention with ACKED did not wait for the next group.
@@ -49,14 +53,14 @@ fn delete_group(command: &DeleteGroup, context: &mut Context<'_>) -> Result<Grou
 
 /// Pending entries stayed as they were, and `0-0` could count as the present position.
 fn set_group_position(command: &SetGroupPosition, context: &mut Context<'_>) -> Result<GroupPositionSet, Stop> {
-    let rules = context.state.rules();
+    let (rules, reported_id) = (context.state.rules(), context.state.rule_set().reported_id);
     let mut stream = context.state.keyspace.find_stream_mut(&command.stream)?;
     let (entries, group) =
         stream.with_group(&command.group).ok_or_else(|| Refusal::group_not_found(&command.stream, &command.group))?;
     let counters = entries.counters();
     let position = (command.position.resolve(counters), counters.cap_entries_read(command.entries_read));
     // The id from XINFO GROUPS must neither skip the entries that wait, nor repeat those that have overtaken them.
-    let is_unchanged = group.unread().is_some() && command.position == GroupPosition::After(group.reported_id(rules));
+    let is_unchanged = group.unread().is_some() && command.position == GroupPosition::After(reported_id(group));
     if is_unchanged && Rules::V0_6 <= rules {
         group.set_position(group.last_id(), position.1);
         stream.touch(context.index);

@@ -3,13 +3,14 @@
 //! Each constant below lists how a release differs from the next one. To change the outcome of a command, add a variant to [`Rules`],
 //! move the present code here, and name it in the constant of the last release. `tests/earlier_logs` checks the result.
 //!
-//! No other module imports this one. They call only [`State::rule_set`], and [`Group::convert_rows_of_0_4`].
+//! No other module imports this one. They call only [`State::rule_set`], [`Group::convert_rows_of_0_4`], and the methods in `levels`.
 
 mod acked_trim;
 mod claims;
 mod commands;
 mod groups;
 mod history;
+mod levels;
 mod look_ahead_0_4;
 mod look_ahead_0_5;
 mod quotas;
@@ -77,6 +78,9 @@ const V0_5: RuleSet = RuleSet {
     extend_lease: Group::restart_lease,
     fail_by_report: Group::fail,
     retry_of_lost: groups::retry_with_batch,
+    reported_id: Group::last_id,
+    tracks_wait_for_group: false,
+    merge_rewinds: false,
     ..V0_6
 };
 

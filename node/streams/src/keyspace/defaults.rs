@@ -41,11 +41,6 @@ pub struct Defaults {
 }
 
 impl Defaults {
-    /// Returns true if it has a setting that versions before 0.7.0 would ignore.
-    pub(crate) fn is_of_0_7(&self) -> bool {
-        self.key_field.is_some() || self.policy.iter().any(Policy::has_expiry)
-    }
-
     fn dead_letter_name(&self) -> Option<&[u8]> {
         Some(self.policy.as_ref()?.dead_letter_stream.as_ref()?.as_bytes())
     }

@@ -12,7 +12,6 @@ use crate::stream::group::{Consumer, Group};
 use crate::types::entry_id::EntryId;
 use crate::types::names::{ConsumerName, GroupName, StreamName};
 use crate::types::refusal::Refusal;
-use crate::types::rules::Rules;
 
 /// An estimate of a lag counts at most this many entries.
 pub const COUNTED_MAX: u64 = 1_000_000;
@@ -25,7 +24,7 @@ pub struct GroupInfo {
     pub consumers: u64,
     #[n(2)]
     pub pending: u64,
-    /// The id of the last entry delivered as new. From the rules of 0.6.0 on, it is before all entries that wait or are deferred.
+    /// The id of the last entry delivered as new. It is before all entries that wait or are deferred.
     #[n(3)]
     pub last_delivered_id: EntryId,
     /// Number of entries that the group has read. `None`: unknown.
@@ -55,13 +54,13 @@ pub struct ConsumerInfo {
 }
 
 impl GroupInfo {
-    pub(super) fn of(stream: &Stream, name: &GroupName, group: &Group, rules: Rules) -> GroupInfo {
+    pub(super) fn of(stream: &Stream, name: &GroupName, group: &Group, state: &State) -> GroupInfo {
         let (position, entries_read) = group.lag_position();
         GroupInfo {
             group: name.clone(),
             consumers: group.consumer_count() as u64,
             pending: group.pending().len(),
-            last_delivered_id: group.reported_id(rules),
+            last_delivered_id: (state.rule_set().reported_id)(group),
             entries_read: group.entries_read(),
             lag: stream.entries.counters().lag(entries_read, position).map(|lag| lag + group.unread_count()),
             released: group.pending().released(),
@@ -201,7 +200,7 @@ impl State {
         let stream = self.keyspace.find_stream(stream)?;
         let from = after.map_or(Unbounded, Excluded);
         let those = stream.groups.range((from, Unbounded)).take(count as usize);
-        Ok(those.map(|(name, group)| GroupInfo::of(stream, name, group, self.rules())).collect())
+        Ok(those.map(|(name, group)| GroupInfo::of(stream, name, group, self)).collect())
     }
 
     /// At most `count` consumers after `after`, in byte order of their names (XINFO CONSUMERS). Refuses with

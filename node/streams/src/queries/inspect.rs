@@ -96,7 +96,7 @@ impl State {
             if !has_room(budget, name.as_str()) {
                 break;
             }
-            let info = GroupInfo::of(stream, name, group, self.rules());
+            let info = GroupInfo::of(stream, name, group, self);
             let pending = pending(budget, group, group.pending().iter_from(EntryId::MIN), count, offset);
             groups.push(GroupDetails { info, pending, consumers: consumers(budget, group, count, offset) });
         }

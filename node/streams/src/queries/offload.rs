@@ -14,7 +14,6 @@ use crate::stream::references::References;
 use crate::types::entry_id::EntryId;
 use crate::types::names::{GroupName, StreamName};
 use crate::types::quota::QuotaPart;
-use crate::types::rules::Rules;
 use crate::types::segment::{LocalLimits, SegmentId, SegmentRef};
 
 /// The tasks for one stream in one plan, so that the other streams get their turn.
@@ -174,8 +173,7 @@ impl State {
             };
             tasks.extend(planner.tasks_for_records());
             let mut uploads = planner.uploads();
-            let may_look_ahead =
-                Rules::V0_6 <= self.rules() && !self.keyspace.lacks_room_for(QuotaPart::Deliveries, &object.info.key);
+            let may_look_ahead = !self.keyspace.lacks_room_for(QuotaPart::Deliveries, &object.info.key);
             for (name, group) in object.stream.groups.iter().filter(|_| may_look_ahead) {
                 let count = uploads.len();
                 uploads.retain(|plan| !planner.must_look_ahead(group, plan.range));

@@ -71,7 +71,7 @@ impl State {
             in_flight: group.in_flight(),
             deferred: Some(group.deferred_entries()).filter(|entries| 0 < *entries),
             waiting: Some(group.waiting_count()).filter(|entries| 0 < *entries),
-            last_passed_id: Some(group.last_id()).filter(|id| *id != group.reported_id(self.rules())),
+            last_passed_id: Some(group.last_id()).filter(|id| *id != (self.rule_set().reported_id)(group)),
             ..PolicyInfo::default()
         };
         let Some((index, row)) = group.queue().and_then(|queue| Some((&queue.index, queue.row()?))) else {

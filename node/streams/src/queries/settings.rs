@@ -13,7 +13,6 @@ use crate::types::budget::Budget;
 use crate::types::capacity::{Capacity, CapacityLimit};
 use crate::types::names::StreamName;
 use crate::types::refusal::Refusal;
-use crate::types::rules::Rules;
 
 /// The approximate size of the numbers in [`Defaults`].
 const DEFAULTS_BYTES: usize = 256;
@@ -36,7 +35,7 @@ pub struct CapacityInfo {
 }
 
 impl CapacityInfo {
-    pub(super) fn of(stream: &Stream, rules: Rules) -> CapacityInfo {
+    pub(super) fn of(stream: &Stream, state: &State) -> CapacityInfo {
         let counters = stream.entries.counters();
         let unfinished = stream.groups.values().map(|group| {
             let Ok(count) =
@@ -44,7 +43,7 @@ impl CapacityInfo {
             count
         });
         let (capacity, unfinished) = (stream.extensions().capacity, unfinished.max().unwrap_or(0));
-        let waits_for_group = (Rules::V0_6 <= rules && stream.waits_for_group()).then_some(true);
+        let waits_for_group = (state.rule_set().tracks_wait_for_group && stream.waits_for_group()).then_some(true);
         CapacityInfo { capacity, length: counters.length, bytes: counters.bytes, unfinished, waits_for_group }
     }
 
@@ -83,14 +82,14 @@ pub struct DefaultsPage {
 impl State {
     /// Visits each group. Refuses with `StreamNotFound`.
     pub fn capacity_info(&self, stream: &StreamName) -> Result<CapacityInfo, Refusal> {
-        self.keyspace.find_stream(stream).map(|stream| CapacityInfo::of(stream, self.rules()))
+        self.keyspace.find_stream(stream).map(|stream| CapacityInfo::of(stream, self))
     }
 
     /// The limit by which the stream would refuse an append, with its value. After a deletion, that may need a block for each group that
     /// is near the limit. If `blocks` lacks one, the estimate of [`CapacityInfo`] decides.
     pub fn reached_capacity(&self, stream: &StreamName, blocks: &dyn Blocks) -> Option<(CapacityLimit, u64)> {
         let stream = self.keyspace.stream(stream)?;
-        stream.full(blocks).unwrap_or_else(|_| CapacityInfo::of(stream, self.rules()).reached())
+        stream.full(blocks).unwrap_or_else(|_| CapacityInfo::of(stream, self).reached())
     }
 
     /// `None` if the stream does not exist or has no capacity.

@@ -6,7 +6,8 @@
 //!
 //! - [`table`]: the Redis commands of the command table, and their lookup.
 //! - [`streams`], [`keys`], `values`, `scripts`, [`pubsub`]: the parsers and encoders. They share [`arguments`], [`encode`] and [`pages`].
-//! - [`local`]: the commands that a node executes itself. [`topology`] has the rows of those with which clients find the nodes.
+//! - [`local`]: the commands that a node executes itself. `others` has their rows, and [`topology`] the rows of
+//!   those with which clients find the nodes.
 //! - [`permissions`]: which Redis commands a user must be allowed for a typed command.
 //! - [`listings`]: which names of keys and channels a user gets.
 //! - [`describe`]: COMMAND, which describes the table.
@@ -20,6 +21,7 @@ pub mod encode;
 pub mod keys;
 pub mod listings;
 pub mod local;
+mod others;
 pub mod pages;
 pub mod permissions;
 pub mod pubsub;

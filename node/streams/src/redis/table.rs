@@ -2,31 +2,31 @@
 //!
 //! The compiler builds the table and its hash index. So it refuses a name that occurs twice, and a permission that does not exist.
 
-use super::local::{AclCommand, ClientCommand, ConfigCommand, Introspection, LatencyCommand, Local, SlowLogCommand};
-use super::spec::Execution::{Container, GrpcOnly, Help, Node, Parse};
+use super::local::{AclCommand, Local};
+use super::spec::Execution::{Container, GrpcOnly, Node, Parse};
 use super::spec::KeyPositions::{Parsed, Streams};
 use super::spec::{ALL, ANY, CommandSpec, FIRST, FIRST_TWO, READ, READ_WRITE, SECOND, WRITE, spec, split_once};
 use super::streams::{
     append, capacity, defaults, groups, info, key_field, named_schedules, pending, policy, policy_options, quotas,
     reads, removal, schedule,
 };
-use super::{encode, keys, pubsub, scripts, topology, values};
-use crate::commands::{Command, Query, Scope, command_table};
+use super::{encode, keys, others, pubsub, scripts, topology, values};
+use crate::commands::table::command_table;
+use crate::commands::{Command, Query, Scope};
 
 macro_rules! specs {
     (
         commands {$(
             $(#[$doc:meta])* $number:literal $label:literal $module:ident::$name:ident => $reply:ident,
-            $scope:ident $(($permission:literal))?, $growth:ident, $held:ident $(($condition:ident))?, $audit:ident,
-            $level:ident [$($write:expr,)*]
+            scope: $scope:ident $(($permission:literal))?, growth: $growth:ident,
+            while_held: $held:ident $(($condition:ident))?, audit: $audit:ident [$($write:expr,)*]
         )*}
         queries {$(
             $(#[$query_doc:meta])* $query_number:literal $query_label:literal $query:ident $body:tt,
-            $query_permission:literal, $query_level:ident [$($read:expr,)*]
+            permission: $query_permission:literal [$($read:expr,)*]
         )*}
-        others [$($other:expr,)*]
     ) => {
-        const LISTED: &[CommandSpec] = &[$($($write,)*)* $($($read,)*)* $($other,)*];
+        const LISTED: &[CommandSpec] = &[$($($write,)*)* $($($read,)*)*];
 
         /// The Redis command that the row of a command with [`Scope::Keys`] names.
         pub(super) fn permission_of(command: &Command) -> Option<&'static CommandSpec> {
@@ -50,6 +50,7 @@ command_table!(specs);
 /// The rows in the command table itself, and those that stand beside their parsers.
 const PARTS: &[&[CommandSpec]] = &[
     LISTED,
+    others::ROWS,
     pubsub::ROWS,
     scripts::ROWS,
     topology::ROWS,

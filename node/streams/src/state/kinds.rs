@@ -90,10 +90,7 @@ kinds! {
     DeletedKey => |builder, key, _| builder.keyspace.add_deleted(key);
     ObsoleteBlocksKey => |_, _, _| Ok(());
     UserKey => |builder, key, row| within("user", key.name.clone(), builder.state.users.restore(key, &row));
-    PolicyKey => |builder, key, row| {
-        builder.state.streams_depend_on_rules = true;
-        builder.keyspace.add_policy(key, &row)
-    };
+    PolicyKey => |builder, key, row| builder.keyspace.add_policy(key, &row);
     NoteKey => |builder, key, row| builder.keyspace.add_note(key, &row);
     ScheduledKey => |builder, key, row| builder.keyspace.add_scheduled(key, &row);
     ValueKey => |builder, key, row| Ok(builder.keyspace.values.add_value(key, &row)?);

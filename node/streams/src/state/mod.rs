@@ -58,8 +58,6 @@ pub struct State {
     pub(crate) uncounted_bytes: u64,
     /// See [`State::peak_value_memory`]. It is not stored.
     pub(crate) peak_value_bytes: u64,
-    /// See [`State::streams_depend_on_rules`]. It is not stored.
-    pub(crate) streams_depend_on_rules: bool,
 }
 
 impl Default for State {
@@ -96,7 +94,6 @@ impl State {
             command_bytes: 0,
             uncounted_bytes: 0,
             peak_value_bytes: 0,
-            streams_depend_on_rules: false,
         }
     }
 
@@ -107,7 +104,6 @@ impl State {
             keyspace: self.keyspace.clone(),
             origin: self.origin,
             stored_rules: self.stored_rules,
-            streams_depend_on_rules: self.streams_depend_on_rules,
             ..State::before_first_entry()
         }
     }
@@ -141,14 +137,9 @@ impl State {
         self.meta.set_back_ms.unwrap_or(0)
     }
 
-    /// A feature level that all members support, because a node below it could not have applied the log. So a cluster keeps using
-    /// its policies when a member does not answer after a restart.
+    /// The feature level of the log: a node below it could not have applied the log.
     pub fn feature_level(&self) -> u32 {
-        self.meta.feature_level.unwrap_or(if self.users.changed_at() == 0 {
-            levels::FIRST_RELEASE
-        } else {
-            levels::WITH_USERS
-        })
+        self.meta.feature_level.unwrap_or(0)
     }
 
     /// The version whose formats and rules the cluster uses. `None` before its creation, and for a release before 0.7.0.
@@ -188,11 +179,6 @@ impl State {
         self.version = self.version.max(Some(version));
         self.require_level(version.feature_level());
         self.raise_rules(Rules::supported_at(version.feature_level()));
-    }
-
-    /// Returns true if a group may have a policy, or a stream a retention. Commands on streams then depend on the [rules](State::rules), too.
-    pub fn streams_depend_on_rules(&self) -> bool {
-        self.streams_depend_on_rules
     }
 
     /// The limits that an operator has set, and the defaults of the others.

@@ -78,8 +78,6 @@ impl Builder {
         let offset = state.time_offset();
         state.keyspace = keyspace.finish(&mut state.timers, state.meta.clock_ms, offset)?;
         state.keyspace.values.configured_bytes_max = state.meta.value_memory_bytes_max;
-        state.streams_depend_on_rules |=
-            state.keyspace.objects_from(0).any(|it| it.stream.config().retention.has_limit());
         state.sessions.schedule(&mut state.timers, state.meta.clock_ms);
         Ok(state)
     }

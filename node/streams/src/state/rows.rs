@@ -14,7 +14,6 @@ use crate::cluster::users::UserKey;
 use crate::encoding::block::{Block, BlockKey, BodyKey};
 use crate::encoding::codec::{self, DecodeError};
 use crate::encoding::row::{RowKey, RowKind};
-use crate::levels;
 use crate::stream::entries::BlockIndexKey;
 use crate::stream::group::GroupKey;
 
@@ -100,12 +99,9 @@ impl NewCluster {
     /// The rows that describe the new cluster. Must be called after all rows were converted.
     pub fn finish(self) -> [(RowKey, Bytes); 2] {
         let NewCluster { cluster_id, restored_at, with_users, hold, meta } = self;
-        // The level of the hold, or of the row with the origin.
-        let level = if hold.is_some() { levels::VERSION_0_5 } else { levels::VERSION_0_4 };
         let meta = Meta {
             cluster_id: Some(cluster_id),
             users_changed_at: meta.users_changed_at.filter(|_| with_users),
-            feature_level: meta.feature_level.max(Some(level)),
             hold: hold.map(Box::new),
             // It concerns the files of the earlier cluster.
             finalization: None,

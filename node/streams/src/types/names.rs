@@ -112,7 +112,7 @@ impl Name {
         }
     }
 
-    /// The name as versions before [`WITH_VALUES`](crate::levels::WITH_VALUES) have it, if they can.
+    /// The name if it has the plain encoding: text in the default database.
     #[inline]
     fn as_utf8(&self) -> Option<&str> {
         match self {
@@ -183,13 +183,6 @@ macro_rules! name {
             #[inline]
             pub fn as_bytes(&self) -> &[u8] {
                 self.0.parts().1
-            }
-
-            /// Returns true if only nodes with [`WITH_VALUES`](crate::levels::WITH_VALUES) can decode the name.
-            #[inline]
-            #[allow(dead_code, reason = "the names of schedules are newer than that level")]
-            pub(crate) fn is_extended(&self) -> bool {
-                self.0.as_utf8().is_none()
             }
         }
 
@@ -276,6 +269,12 @@ name! {
 }
 
 impl Key {
+    /// Returns true if the name is empty, not text, or not in the default database. Rows store such a name in another form.
+    #[inline]
+    pub(crate) fn is_extended(&self) -> bool {
+        self.0.as_utf8().is_none()
+    }
+
     pub fn from_bytes(db: u8, name: &[u8]) -> Result<Key, NameError> {
         Name::from_bytes(db, name, true).map(Key)
     }

@@ -10,6 +10,9 @@ use super::quota::QuotaReached;
 use super::segment::SegmentRef;
 use super::value_type::ValueType;
 
+/// Nodes of other versions and the libraries recognise the refusal by this text, so it must not change.
+const UNSUPPORTED: &str = "a member did not answer yet, or runs a version without";
+
 /// Why a command was refused. A refused command changes nothing but the state's clock and the record of its session.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error, Encode, Decode)]
 pub enum Refusal {
@@ -404,6 +407,27 @@ impl Refusal {
         let mut d = Decoder::new(&encoded);
         // An enum is encoded as an array that starts with the number of the variant.
         d.array().and_then(|_| d.u32()).unwrap_or(u32::MAX)
+    }
+
+    /// The refusal of a command that needs this feature level, before the cluster has it. It is no variant of its own, because
+    /// every member must be able to decode it.
+    pub fn unsupported(level: u32) -> Refusal {
+        Refusal::invalid("command", format!("{UNSUPPORTED} this command (feature level {level})"))
+    }
+
+    /// Returns true for a refusal from [`Refusal::unsupported`].
+    pub fn is_unsupported(&self) -> bool {
+        matches!(self, Refusal::InvalidArgument { problem, .. } if problem.starts_with(UNSUPPORTED))
+    }
+
+    /// Describes an operation that could not return or examine all that it should. Sessions store it, so its form must not change.
+    pub fn incomplete() -> Refusal {
+        Refusal::invalid("transaction", "it returns or examines too many entries for Millstream; use a smaller COUNT")
+    }
+
+    /// Returns true for [`Refusal::incomplete`].
+    pub fn is_incomplete(&self) -> bool {
+        matches!(self, Refusal::InvalidArgument { field, .. } if field == "transaction")
     }
 
     /// Returns true for a full stream or a quota. Clients repeat such a request until there is room.

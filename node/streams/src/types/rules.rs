@@ -2,12 +2,10 @@
 
 use minicbor::{Decode, Encode};
 
-use crate::levels;
-
 /// The release whose behavior the state follows. Later rules compare as greater.
 ///
-/// A log must replay as it was applied, so a release that changes the outcome of an existing command adds a variant here. The leader
-/// switches to it with a command in the log, once all members support it. A state never returns to earlier rules.
+/// A log must replay as it was applied, so a release that changes the outcome of an existing command adds a variant here. A
+/// finished upgrade switches to it. A state never returns to earlier rules.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
 #[cbor(index_only)]
 pub enum Rules {
@@ -45,21 +43,4 @@ impl Rules {
     pub const ALL: [Rules; 6] = [Rules::V0_3, Rules::V0_4, Rules::V0_5, Rules::V0_6, Rules::V0_7, Rules::V0_8];
     /// The rules of this version.
     pub const NEWEST: Rules = Rules::V0_8;
-
-    /// The feature level that all members need for these rules.
-    pub fn feature_level(self) -> u32 {
-        match self {
-            Rules::V0_3 => levels::FIRST_RELEASE,
-            Rules::V0_4 => levels::VERSION_0_4,
-            Rules::V0_5 => levels::VERSION_0_5,
-            Rules::V0_6 => levels::VERSION_0_6,
-            Rules::V0_7 => levels::VERSION_0_7,
-            Rules::V0_8 => levels::VERSION_0_8,
-        }
-    }
-
-    /// The newest rules that members of this feature level can follow.
-    pub fn supported_at(level: u32) -> Rules {
-        Rules::ALL.into_iter().rfind(|rules| rules.feature_level() <= level).unwrap_or_default()
-    }
 }

@@ -13,7 +13,6 @@ use crate::types::entry::Entry;
 use crate::types::entry_id::EntryId;
 use crate::types::id_ranges::IdRanges;
 use crate::types::names::GroupName;
-use crate::types::rules::Rules;
 
 /// The ordering keys of returning entries that a plan remembers. Beyond that, it assumes that each key has such an entry.
 const KEYS_MAX: usize = 1_000_000;
@@ -164,7 +163,7 @@ impl GroupPlanner {
     }
 
     /// The error is a conflict.
-    pub(super) fn finish(self, since: &GroupSince, reader: &EntryReader, rules: Rules) -> Result<GroupPlan, String> {
+    pub(super) fn finish(self, since: &GroupSince, reader: &EntryReader) -> Result<GroupPlan, String> {
         let Self {
             name,
             lost,
@@ -204,13 +203,7 @@ impl GroupPlanner {
             // A claim can drop these until the last step, if the live stream lacks their entries. So can the end of a replayed delivery.
             let endangered = returning.iter().filter(|id| live.copy_of(**id).is_none() || !live.stays_pending(**id));
             endangered.filter_map(|id| live.pending().get(*id)).for_each(|it| restored.copy_pending(live, it));
-            let has_unread = live.unread().is_some();
-            if has_unread && rules < Rules::V0_6 && (0 < unread.len() || 0 < pending) {
-                return Err(format!(
-                    "the group {name} has waiting entries; repeat the command when it has read them, or when all members run 0.6.0"
-                ));
-            }
-            if !has_unread && !live.can_deliver(&unread) {
+            if live.unread().is_none() && !live.can_deliver(&unread) {
                 return Err(format!("the group {name} has deferred entries; repeat the command when it has read them"));
             }
             let fields = Policy::partition_fields;

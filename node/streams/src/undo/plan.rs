@@ -204,7 +204,7 @@ impl Planner {
         }
         let (mut plan, mut groups) = (Plan { restored: self.restored, ..Plan::default() }, Vec::new());
         for (group, since) in self.groups.drain(..).zip(loss.since.groups.values()) {
-            let group = group.finish(since, &reader, self.state.rules())?;
+            let group = group.finish(since, &reader)?;
             plan.problems.extend(group.problem);
             if copies_entries || group.note.is_some() {
                 parts.groups.insert(group.merge.name.clone(), Arc::new(group.restored));

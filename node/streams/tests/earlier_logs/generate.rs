@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::num::NonZeroU32;
 
 use bytes::BufMut;
-use millstream_streams::commands::values::KeyWrite;
+use millstream_streams::commands::values::{KeyWrite, ValueWrite};
 use millstream_streams::*;
 
 use crate::merges::node::Node;
@@ -30,10 +30,12 @@ const OPTIONS: [&[&str]; 6] = [
     &["", "", "CONSUMERINFLIGHT 4"],
 ];
 
+const LEVEL_OF_0_3: u32 = 9;
+
 pub(super) struct Log {
     node: Node,
-    /// Commands of a higher feature level are left out.
-    level: u32,
+    /// The release that must be able to decode the log. Newer commands are left out.
+    release: Rules,
     random: Random,
     objects: BTreeMap<SegmentId, Vec<Block>>,
 }
@@ -88,10 +90,36 @@ fn stream() -> StreamName {
     "s".parse().unwrap()
 }
 
+/// The first release that knows a command, of those that the logs of all releases try.
+fn first_release(command: &Command) -> Rules {
+    let has_options_of_0_4 = |policy: &Policy| {
+        policy.circuit_breaker.is_some()
+            || policy.filter.is_some()
+            || policy.rate_limit.is_some()
+            || policy.lookahead.is_some()
+            || policy.fairness_field.is_some()
+    };
+    match command {
+        Command::Offload(Offload::LookAhead(..)) => Rules::V0_6,
+        Command::SetCapacity(_) | Command::Query(Query::Capacity(_)) => Rules::V0_5,
+        Command::SetPolicy(set) if set.update.is_some() || set.policy.as_deref().is_some_and(has_options_of_0_4) => {
+            Rules::V0_4
+        }
+        Command::WriteValues(WriteValues { operation: ValueWrite::Key(KeyWrite::SetEvents(_)), .. })
+        | Command::Offload(_) => Rules::V0_4,
+        _ => Rules::V0_3,
+    }
+}
+
 impl Log {
     fn new(rules: Rules, seed: u64) -> Log {
-        let level = rules.feature_level().max(levels::WITH_REDIS_ADDRESSES);
-        Log { node: Node::empty(), level, random: Random::new(100 * seed + u64::from(level)), objects: BTreeMap::new() }
+        let level = rules.feature_level().max(LEVEL_OF_0_3);
+        Log {
+            node: Node::empty(),
+            release: rules,
+            random: Random::new(100 * seed + u64::from(level)),
+            objects: BTreeMap::new(),
+        }
     }
 
     pub(super) fn rules(&self) -> Rules {
@@ -110,7 +138,7 @@ impl Log {
     }
 
     fn apply(&mut self, command: Command) {
-        if command.feature_level() <= self.level
+        if first_release(&command) <= self.release
             && let Err(Refusal::Offloaded(segment)) = self.node.apply(command).outcome
         {
             self.apply(Offload::load(segment, &self.objects[&segment.id]).into());

@@ -29,7 +29,7 @@ fn expectations_of_version_12_stay_readable() {
     let outcomes: Vec<_> = fixture.outcomes.iter().map(|bytes| decode_outcome(bytes).unwrap()).collect();
     assert_eq!(outcomes, [true, true, false].map(|is_set| Ok(Reply::from(ExpectationsSet { is_set }))));
     let state = fixture.store().restore();
-    assert_eq!((state.expectations(), state.feature_level()), (&lowered(), levels::VERSION_0_6));
+    assert_eq!((state.expectations(), state.feature_level()), (&lowered(), 12));
 }
 
 #[test]

@@ -16,7 +16,7 @@ fn declare(node: &mut Node, user: &str, requests: &str) -> bool {
     };
     let requests = requests.replace('#', &format!("f {}", "x".repeat(898)));
     let command = command(0, &requests).declared_by(&user);
-    assert_eq!(command.feature_level(), levels::VERSION_0_8);
+    assert!(command.needs_newest_level());
     let refusal = match node.apply(command).outcome {
         Ok(Reply::Batched(batched)) => batched.results.into_iter().find_map(Result::err),
         outcome => outcome.err(),

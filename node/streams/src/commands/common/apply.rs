@@ -7,6 +7,7 @@ use crate::commands::{Command, Outcome, Reply, RunScript, Scope};
 use crate::encoding::block::{BlockError, Blocks};
 use crate::encoding::digest::Summary;
 use crate::keyspace::Keyspace;
+use crate::levels::FEATURE_LEVEL;
 use crate::limits::IDS_MAX;
 use crate::state::State;
 use crate::stream::entries::StoredEntry;
@@ -19,7 +20,6 @@ use crate::types::entry::Entry;
 use crate::types::entry_id::EntryId;
 use crate::types::names::StreamName;
 use crate::types::refusal::Refusal;
-use crate::types::rules::Rules;
 
 /// The implementation of a command.
 pub(crate) trait Apply {
@@ -352,12 +352,11 @@ impl<'a, 'c> Calls<'a, 'c> {
             effects: effects.as_deref_mut(),
             ..Context::new(state, *index, *now_ms, *blocks, changes, bytes_max).of_script()
         };
-        let rules = context.state.rules();
         let outcome = if !operation.is_operation() {
             Err(Refusal::invalid("command", format!("{} cannot run in a script", operation.name())))
-        } else if rules < Rules::NEWEST && rules < Rules::supported_at(operation.feature_level()) {
+        } else if operation.needs_newest_level() && context.state.feature_level() < FEATURE_LEVEL {
             // A member may be unable to decode the effect.
-            Err(Refusal::unsupported(operation.feature_level()))
+            Err(Refusal::unsupported(FEATURE_LEVEL))
         } else {
             operation.run(&mut context)?
         };

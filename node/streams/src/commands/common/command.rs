@@ -3,11 +3,12 @@
 use minicbor::{Decode, Encode};
 
 use super::apply::{Apply, Context, Stop};
-use crate::commands::command_table;
+use crate::commands::batch::BatchMode;
+use crate::commands::table::command_table;
 use crate::commands::values::{KeyWrite, ReadValues};
 use crate::encoding::block::{BlockError, Blocks};
 use crate::encoding::digest::Summary;
-use crate::levels;
+use crate::levels::Version;
 use crate::limits::IDS_MAX;
 use crate::state::State;
 use crate::stream::entries::StoredEntry;
@@ -76,10 +77,10 @@ macro_rules! commands {
     (
         commands {$(
             $(#[$doc:meta])* $number:literal $label:literal $module:ident::$name:ident => $reply:ident,
-            $scope:ident $(($permission:literal))?, $growth:ident, $held:ident $(($condition:ident))?, $audit:ident,
-            $level:ident $redis:tt
+            scope: $scope:ident $(($permission:literal))?, growth: $growth:ident,
+            while_held: $held:ident $(($condition:ident))?, audit: $audit:ident $redis:tt
         )*}
-        $($rest:tt)*
+        queries $queries:tt
     ) => {
         $(pub use crate::commands::$module::{$name, $reply};)*
 
@@ -117,10 +118,6 @@ macro_rules! commands {
 
             fn growth_in_table(&self) -> Growth {
                 match self { $(Command::$name(_) => Growth::$growth,)* }
-            }
-
-            fn level_in_table(&self) -> u32 {
-                match self { $(Command::$name(_) => levels::$level,)* }
             }
 
             /// The keys that the command names itself, without those of its operations.
@@ -412,73 +409,47 @@ impl Command {
         }
     }
 
-    /// The feature level that a node needs to decode the command, including its operations.
-    pub fn feature_level(&self) -> u32 {
-        let of_operation = |operation: &Command| match operation {
-            Command::Query(Query::Values(read)) => read.operation.feature_level(),
-            Command::Query(Query::Range(range)) if range.key.is_some() => levels::VERSION_0_7,
-            Command::Query(query) => query.feature_level(),
-            Command::Append(append) if append.if_key_last_id.is_some() => levels::VERSION_0_7,
-            Command::SetDefaults(set) if set.defaults.as_ref().is_some_and(|it| it.is_of_0_7()) => levels::VERSION_0_7,
-            Command::SetPolicy(set) if set.has_expiry() => levels::VERSION_0_7,
-            Command::ScheduleEntry(schedule) if schedule.debounce.is_some() => levels::VERSION_0_7,
-            Command::SetRecurring(set) if set.declarer.is_some() => levels::VERSION_0_8,
-            Command::FireTimers(fire) => fire.timers.iter().map(Timer::feature_level).max().unwrap_or_default(),
-            Command::ChangeUsers(change) if change.set.iter().any(|it| it.limits.is_some()) => levels::VERSION_0_7,
-            Command::ChangeUsers(change) if change.set.iter().any(|it| it.channels.is_some()) => levels::WITH_VALUES,
-            Command::WriteValues(write) => write.operation.feature_level(),
-            Command::RegisterRedisAddress(register) => register.feature_level(),
-            Command::FinishUpgrade(finish) => finish.version.feature_level(),
-            Command::RunScript(run) if run.is_call() => levels::VERSION_0_4,
-            Command::SetPolicy(set) if set.has_tenant_limit() => levels::VERSION_0_5,
-            Command::SetPolicy(set) if set.has_newer_fields() => levels::VERSION_0_4,
-            Command::Settle(settle) if settle.has_delay() => levels::VERSION_0_4,
-            Command::ScheduleEntry(schedule) if schedule.idempotency.is_some() => levels::VERSION_0_4,
-            Command::Offload(Offload::LookAhead(..)) => levels::VERSION_0_6,
-            Command::Import(import) if import.step.is_of_0_7() => levels::VERSION_0_7,
-            Command::Import(import) if import.step.is_of_0_5() => levels::VERSION_0_5,
-            operation => operation.level_in_table(),
-        };
-        if let Command::Pipeline(Pipeline { request_ids: Some(_), .. }) = self {
-            return levels::VERSION_0_7;
-        }
-        let level = self.operations().map(of_operation).fold(self.level_in_table(), u32::max);
-        if self.has_batch_of_0_5() {
-            return level.max(levels::VERSION_0_5);
-        }
-        if matches!(self, Command::Batch(batch) if Batch::exceeds_counts(&batch.operations)) {
-            return level.max(levels::VERSION_0_4);
-        }
-        if self.has_extended_names() { level.max(levels::WITH_VALUES) } else { level }
+    /// Returns true if a node of the previous version could not decode the command, or would ignore a part of it. Such a command
+    /// is refused until the upgrade is finished.
+    pub fn needs_newest_level(&self) -> bool {
+        self.operations().any(|operation| match operation {
+            Command::SetRecurring(set) => set.declarer.is_some(),
+            Command::CreateCluster(_) => true,
+            Command::FinishUpgrade(finish) => finish.version == Version::NEWEST,
+            _ => false,
+        })
     }
 
-    /// Returns true if the switch to the rules of 0.4.0 changes what the command does, or how large it may be.
-    pub fn depends_on_rules_of_0_4(&self) -> bool {
+    /// Returns true if a large proposal with the command may be written in [parts](crate::Part).
+    pub fn may_have_parts(&self) -> bool {
         let is_transaction = self.has_transaction_mode();
         let is_large = |bytes| !ClusterLimit::String.always_allows(bytes);
-        let depends = |operation: &Command| match operation {
-            Command::WriteValues(_) | Command::RunScript(_) | Command::ScheduleEntry(_) => true,
-            Command::SetPolicy(_) | Command::Import(_) => true,
+        let may_be_large = |operation: &Command| match operation {
+            Command::WriteValues(_) | Command::RunScript(_) | Command::CommitScripts(_) => true,
+            Command::ScheduleEntry(_) | Command::SetPolicy(_) | Command::Import(_) => true,
             Command::Query(Query::Values(_)) => is_transaction,
             Command::Publish(publish) => is_large(publish.payload.len()),
             _ => false,
         };
-        self.operations().any(depends) || is_transaction && is_large(self.byte_len())
+        self.operations().any(may_be_large) || is_transaction && is_large(self.byte_len())
     }
 
-    /// Returns true if the command needs the rules of 0.5.0 also in a cluster that has only plain streams.
-    pub fn depends_on_rules_of_0_5(&self) -> bool {
-        let depends = |operation: &Command| match operation {
-            Command::Append(append) => append.trim.is_some(),
-            Command::ConfigureStream(configure) => configure.retention.is_some(),
-            operation => matches!(operation, Command::Trim(_) | Command::SetCapacity(_) | Command::SetDefaults(_)),
-        };
-        self.has_batch_of_0_5() || self.operations().any(depends)
+    /// Returns true if the command is or contains a batch in the mode `Transaction`.
+    pub(crate) fn has_transaction_mode(&self) -> bool {
+        match self {
+            Command::Batch(batch) => matches!(batch.mode, BatchMode::Transaction { .. }),
+            Command::Pipeline(pipeline) => pipeline.requests.iter().any(Command::has_transaction_mode),
+            _ => false,
+        }
     }
 
-    /// Returns true if a large proposal with the command may be written in [parts](crate::Part), from the rules of 0.4.0 on.
-    pub fn may_have_parts(&self) -> bool {
-        matches!(self, Command::CommitScripts(_)) || self.depends_on_rules_of_0_4()
+    /// Returns true for a read or a claim that continues a large reply.
+    pub fn is_continuation(&self) -> bool {
+        matches!(
+            self,
+            Command::ReadGroup(ReadGroup { is_continuation: Some(_), .. })
+                | Command::Claim(Claim { is_continuation: Some(_), .. })
+        )
     }
 
     /// Returns true if a user needs a permission for the command.

@@ -8,7 +8,6 @@ use crate::state::State;
 use crate::types::entry_id::EntryId;
 use crate::types::names::StreamName;
 use crate::types::refusal::Refusal;
-use crate::types::rules::Rules;
 
 /// A condition for a batch (WATCH).
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
@@ -57,16 +56,15 @@ impl Guard {
 }
 
 impl State {
-    /// The guard with which WATCH notices changes of a key after `now_ms`. From the rules of 0.5.0 on, it
-    /// ignores the work of groups, as Redis does.
+    /// The guard with which WATCH notices changes of a key after `now_ms`. It ignores the work of groups, as Redis does.
     pub fn watch(&self, stream: StreamName, now_ms: u64) -> Guard {
         let last_change_index = match self.last_change_index(&stream) {
             Some(index) if !self.has_expired(&stream, now_ms) => index,
             _ => return Guard::Absent { stream },
         };
         match self.content_hash(&stream) {
-            Some(hash) if Rules::V0_5 <= self.rules() => Guard::SameContent { stream, hash },
-            _ => Guard::Unchanged { stream, last_change_index },
+            Some(hash) => Guard::SameContent { stream, hash },
+            None => Guard::Unchanged { stream, last_change_index },
         }
     }
 

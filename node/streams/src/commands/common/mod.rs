@@ -1,7 +1,7 @@
 //! What all commands have in common: their encoding, and how the state applies them.
 //!
 //! - [`apply`]: the trait that a command implements. [`command`]: the enums of all commands and replies.
-//! - [`proposal`], [`parts`], [`nesting`] and [`earlier_versions`]: the encoding of commands in the log.
+//! - [`proposal`], [`parts`] and [`nesting`]: the encoding of commands in the log.
 //! - [`applied`]: the results of a log entry. [`read_ahead`] finds the blocks that an entry will need.
 //! - [`requests`] applies each request once. [`rule_set`] lists the steps and limits that earlier releases replace.
 //! - [`effects`]: the writes of scripts.
@@ -14,7 +14,6 @@ pub(super) mod applied;
 pub(crate) mod apply;
 pub(super) mod command;
 mod declarers;
-mod earlier_versions;
 pub(super) mod effects;
 mod expiry;
 pub(super) mod full_streams;

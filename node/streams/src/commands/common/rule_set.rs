@@ -63,6 +63,12 @@ pub(crate) struct RuleSet {
     pub(crate) retry_of_lost: RetryOfLost,
     /// The deliveries that the deletion of a consumer fails at once.
     pub(crate) failed_at_once_max: u64,
+    /// The last delivered id in the answer to a query, which can be a part of the log.
+    pub(crate) reported_id: fn(&Group) -> EntryId,
+    /// Queries report that a retention waits for a group, and a merge keeps that mark.
+    pub(crate) tracks_wait_for_group: bool,
+    /// A merge gives a group the lost entries before those that wait or are deferred.
+    pub(crate) merge_rewinds: bool,
 
     /// Quotas also count the groups and the indexes of a stream.
     pub(crate) quotas_count_everything: bool,
@@ -111,6 +117,9 @@ impl RuleSet {
         is_kept: Stream::is_kept,
         retry_of_lost: |_, _| Retry::Lost,
         failed_at_once_max: FIRED_ENTRIES_MAX,
+        reported_id: Group::last_delivered_id,
+        tracks_wait_for_group: true,
+        merge_rewinds: true,
 
         quotas_count_everything: true,
         checked_by_quota: Command::checked_by_quota,

@@ -138,6 +138,7 @@ impl KeyWrite {
                 return Ok(Datum::Ok);
             }
             KeyWrite::SetRules(rules) => {
+                writer.context.state.require_level(rules.feature_level());
                 writer.context.state.raise_rules(rules);
                 return Ok(Datum::Ok);
             }

@@ -39,15 +39,12 @@ use super::common::apply::{Apply, Context, Stop};
 use super::subscribers::{self, Counts};
 use crate::commands::common::rule_set::RuleSet;
 use crate::encoding::digest::Summary;
-use crate::levels;
 use crate::state::State;
 use crate::types::blob::Blob;
 use crate::types::budget::Budget;
-use crate::types::cluster_limits::ClusterLimit;
 use crate::types::datum::{Datum, Measured};
 use crate::types::names::Key;
 use crate::types::refusal::Refusal;
-use crate::types::rules::Rules;
 use crate::types::value_type::ValueType;
 
 /// Changes values or keys.
@@ -131,53 +128,12 @@ impl ValueWrite {
             _ => &[],
         }
     }
-
-    /// The feature level that a node needs to decode the operation.
-    pub(super) fn feature_level(&self) -> u32 {
-        match self {
-            ValueWrite::Key(KeyWrite::SetRules(rules)) => rules.feature_level().max(levels::VERSION_0_5),
-            ValueWrite::Key(KeyWrite::SetLimits(limits))
-                if limits.iter().any(|(it, _)| *it == ClusterLimit::RequestKeys) =>
-            {
-                levels::VERSION_0_6
-            }
-            ValueWrite::Key(KeyWrite::SetLimits(_) | KeyWrite::SetEvents(_))
-            | ValueWrite::String(
-                StringWrite::CompareAndSet { .. } | StringWrite::DeleteIf(_) | StringWrite::SetManyAndExpire { .. },
-            )
-            | ValueWrite::Bit(_)
-            | ValueWrite::Field(_) => levels::VERSION_0_4,
-            _ => levels::WITH_VALUES,
-        }
-    }
-}
-
-impl ValueRead {
-    /// The feature level that a node needs to decode the operation.
-    pub(super) fn feature_level(&self) -> u32 {
-        match self {
-            ValueRead::Key(KeyRead::FieldExpiries { .. })
-            | ValueRead::String(StringRead::Digest)
-            | ValueRead::Bit(_) => levels::VERSION_0_4,
-            _ => levels::WITH_VALUES,
-        }
-    }
 }
 
 impl WriteValues {
     /// A command that needs no permission and is never refused for a lack of memory, for a node's own use.
     pub fn internal(keys: Vec<Key>, operation: impl Into<ValueWrite>) -> WriteValues {
         WriteValues { name: "".into(), keys, operation: operation.into(), may_grow: false, waits: false }
-    }
-
-    /// The command that switches to these rules, in the form that their release can decode.
-    pub fn switch_to(rules: Rules) -> WriteValues {
-        let operation = match rules {
-            Rules::V0_3 => KeyWrite::Nothing,
-            Rules::V0_4 => KeyWrite::SetLimits(Vec::new()),
-            later => KeyWrite::SetRules(later),
-        };
-        WriteValues::internal(Vec::new(), operation)
     }
 
     /// For a command that [waits](Self::waits): the type that it takes elements from, and the keys that may have them.
@@ -241,9 +197,7 @@ impl Apply for WriteValues {
             ValueWrite::Bit(operation) => operation.apply(writer)?,
             ValueWrite::Field(operation) => operation.apply(writer)?,
         };
-        let result = spend_on(result, &mut context.budget);
-        context.state.require_level(self.operation.feature_level());
-        Ok(ValuesWritten(result))
+        Ok(ValuesWritten(spend_on(result, &mut context.budget)))
     }
 }
 

@@ -21,8 +21,6 @@ pub(crate) fn xlen(arguments: &mut Arguments<'_>, encode: Encoder) -> Parsed<Cal
 pub(crate) fn xlen_reply(_: &Command, outcome: &Outcome, _: &mut Payloads) -> Resp {
     match outcome {
         Ok(Reply::Answer(Answer::Length(length))) => integer(*length),
-        // Within MULTI, while a member runs a version without the query for the length.
-        Ok(Reply::Answer(Answer::Stream { info, .. })) => integer(info.length),
         Ok(_) => encode::mismatched(),
         Err(Refusal::StreamNotFound { .. }) => Resp::Integer(0),
         Err(refusal) => encode::refused(refusal),

@@ -50,13 +50,6 @@ pub(crate) enum Member {
     Deferred(#[n(0)] Partition, #[n(1)] DeferredRange),
 }
 
-impl ExportedGroup {
-    /// Returns true if it has an option or a counter for expiry, which versions before 0.7.0 lack.
-    pub(crate) fn has_expiry(&self) -> bool {
-        self.policy.as_ref().is_some_and(|row| row.policy.has_expiry() || row.counters.expired.is_some())
-    }
-}
-
 impl Member {
     /// The approximate size of its names and fields.
     pub(crate) fn byte_len(&self) -> usize {

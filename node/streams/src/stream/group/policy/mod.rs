@@ -293,16 +293,6 @@ impl Policy {
         }
     }
 
-    /// Returns true if it has an option that versions before 0.4.0 would ignore.
-    pub(crate) fn has_newer_options(&self) -> bool {
-        self.jitter_percent.is_some()
-            || self.circuit_breaker.is_some()
-            || self.filter.is_some()
-            || self.rate_limit.is_some()
-            || self.lookahead.is_some()
-            || self.looks_ahead()
-    }
-
     /// The bytes of its names and values.
     pub(crate) fn byte_len(&self) -> usize {
         let fields = self.partition_fields();

@@ -7,7 +7,6 @@ use crate::stream::group::Group;
 use crate::stream::group::policy::{Class, Policy};
 use crate::stream::group::queue::Replay;
 use crate::types::entry_id::EntryId;
-use crate::types::rules::Rules;
 
 impl Group {
     /// `None` if there are none. They outlast the removal of the policy.
@@ -52,11 +51,6 @@ impl Group {
             EntryId { ms, seq: u64::MAX } => EntryId::new(ms, 0),
             id => id,
         }
-    }
-
-    /// The same in the answer to a query, which can be a part of the log.
-    pub(crate) fn reported_id(&self, rules: Rules) -> EntryId {
-        if rules < Rules::V0_6 { self.last_id() } else { self.last_delivered_id() }
     }
 
     /// The smallest id after which the group should read deferred entries.
