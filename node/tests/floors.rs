@@ -52,6 +52,10 @@ const WRAPPERS: [(&str, &[&str]); 6] = [
     ("tonic", &["transport", "network", "api"]),
 ];
 
+/// The libraries that are not directly below `node`.
+const OTHER_CRATES: [&str; 6] =
+    ["streams/model", "../sim-tests", "../client/lab/workload", "../client/lab/timeline", "../client", "../client/lab"];
+
 /// What the core must not depend on.
 const NOT_IN_THE_CORE: [&str; 9] =
     ["tokio", "sled", "redb", "tonic", "openraft", "rand", "turmoil", "prost", "futures"];
@@ -480,53 +484,76 @@ fn assert_imports_only_from_lower_layers(src: &str, layers: &[&[&str]]) {
     }
 }
 
-/// Today's code takes what differs between releases from a `RuleSet`.
-#[test]
-fn few_files_name_the_rules_of_a_release() {
-    const ALLOWED: [(&str, usize); 15] = [
-        // The switch of the rules.
-        ("replica/src/write/upgrade.rs", 1),
-        ("resp/src/connection/transactions.rs", 1),
-        ("streams/src/commands/values/mod.rs", 2),
-        ("streams/src/state/mod.rs", 3),
-        // A node must not propose what a member cannot apply.
-        ("api/src/consume/mod.rs", 1),
-        ("replica/src/shared.rs", 1),
-        ("admin/src/archive/undo.rs", 1),
-        ("service/src/scripts/host.rs", 1),
-        ("streams/src/commands/common/guard.rs", 1),
-        ("streams/src/commands/record_refusal.rs", 1),
-        ("streams/src/queries/offload.rs", 1),
-        ("streams/src/undo/groups.rs", 1),
-        // The answers of two queries, and two steps of a merge.
-        ("streams/src/queries/settings.rs", 1),
-        ("streams/src/stream/group/unread/moves.rs", 1),
-        ("streams/src/commands/merge.rs", 2),
-    ];
-    let mut found = BTreeMap::new();
-    for folder in crates() {
-        for file in Crate::read(&format!("{folder}/src")).0.values() {
-            let is_release =
-                |path: &&Vec<String>| matches!(&path[..], [.., of, name] if of == "Rules" && name.starts_with("V0_"));
-            let (name, count) = (file.name(), paths(file).filter(is_release).count());
-            if 0 < count && !name.starts_with("streams/src/earlier/") && name != "streams/src/types/rules.rs" {
-                found.insert(name, count);
+/// The names of levels and rules before 0.7.0 in some code, and the small numbers in an expression about a feature level.
+fn earlier_levels(code: &str) -> Vec<String> {
+    let tokens = without_tests(&tokens(code));
+    let mut found = Vec::new();
+    for expression in tokens.split(|token| matches!(token.as_str(), ";" | "," | "{" | "}" | "]" | "&" | "|")) {
+        let has_level = expression.iter().any(|token| token.to_lowercase().ends_with("feature_level"));
+        for token in expression {
+            let minor = token.strip_prefix("V0_").or(token.strip_prefix("VERSION_0_"));
+            let is_release = minor.is_some_and(|minor| minor.parse().is_ok_and(|minor: u32| minor < 7));
+            // 0 is also the default for a level that is unknown.
+            let is_level = has_level && token.parse().is_ok_and(|level: u32| (1..13).contains(&level));
+            if is_release || is_level {
+                found.push(token.clone());
             }
         }
     }
-    assert_eq!(found, ALLOWED.map(|(name, count)| (name.to_owned(), count)).into());
+    found
+}
+
+/// Code that proposes commands assumes level 13. Code that applies them takes what differs between releases from a `RuleSet`.
+#[test]
+fn only_the_replay_names_an_earlier_level() {
+    const DECODERS: [&str; 2] = [
+        // The row with the rules.
+        "streams/src/types/rules.rs",
+        // The rules of a state that lacks this row.
+        "streams/src/state/mod.rs",
+    ];
+    let mut files = Vec::new();
+    for folder in crates().iter().map(String::as_str).chain(OTHER_CRATES).chain(["../client/cli", "../client/migrate"])
+    {
+        sources(&root().join(folder).join("src"), &mut files);
+    }
+    let mut found = BTreeMap::new();
+    for path in &files {
+        let name = path.strip_prefix(root()).expect("below the root").to_string_lossy().into_owned();
+        let levels = earlier_levels(&fs::read_to_string(path).expect("UTF-8"));
+        if !levels.is_empty() && !name.starts_with("streams/src/earlier/") && !path.ends_with("tests.rs") {
+            found.insert(name, levels);
+        }
+    }
+    assert_eq!(found.keys().map(String::as_str).collect::<BTreeSet<_>>(), DECODERS.into(), "{found:#?}");
+}
+
+#[test]
+fn the_scanner_sees_earlier_levels() {
+    assert_eq!(earlier_levels("Rules::V0_6 <= rules && level < levels::VERSION_0_4"), ["V0_6", "VERSION_0_4"]);
+    assert_eq!(earlier_levels("if 12 <= state.feature_level() && 1 < len { 2 }"), ["12"]);
+    assert_eq!(earlier_levels("Rules::V0_7; 13 <= it.feature_level; #[cfg(test)] use Rules::V0_3;"), [""; 0]);
 }
 
 /// The layers forbid imports from that folder, but a method needs no import.
 #[test]
-fn earlier_rules_offer_only_their_choice_and_a_conversion() {
+fn earlier_rules_offer_only_a_few_methods() {
     let mut files = Vec::new();
     sources(&root().join("streams/src/earlier"), &mut files);
     let code: String = files.iter().map(|path| fs::read_to_string(path).expect("UTF-8")).collect();
     let public =
         code.lines().filter_map(|line| line.trim().strip_prefix("pub(crate) ").or(line.trim().strip_prefix("pub ")));
     let names: BTreeSet<_> = public.filter_map(|item| item.split('(').next()).collect();
-    assert_eq!(names, BTreeSet::from(["fn convert_rows_of_0_4", "fn rule_set"]));
+    assert_eq!(
+        names,
+        BTreeSet::from([
+            "fn convert_rows_of_0_4",
+            "fn feature_level",
+            "fn rule_set",
+            "fn supported_at",
+            "fn switch_to"
+        ])
+    );
 }
 
 #[test]
@@ -542,17 +569,7 @@ fn the_simulation_imports_only_from_lower_layers() {
 
 #[test]
 fn no_two_files_import_each_other() {
-    let folders = crates().into_iter().chain(
-        [
-            "streams/model",
-            "../sim-tests",
-            "../client/lab/workload",
-            "../client/lab/timeline",
-            "../client",
-            "../client/lab",
-        ]
-        .map(str::to_owned),
-    );
+    let folders = crates().into_iter().chain(OTHER_CRATES.map(str::to_owned));
     let cycles: Vec<_> = folders.flat_map(|folder| Crate::read(&format!("{folder}/src")).cycles()).collect();
     assert!(cycles.is_empty(), "these files import each other; move what they share to a file of its own: {cycles:#?}");
 }
