@@ -79,6 +79,31 @@ fn a_request_with_a_large_reply_is_completed_before_the_next_one() {
 }
 
 #[test]
+fn a_refusal_at_a_quota_affects_no_other_request() {
+    let cluster = Cluster::start(3, with_resp);
+    let follower = cluster.leader() % 3 + 1;
+    let lines = ["XADD q:s * f v", "XADD q:s IDMP shop order * f v", "XADD q:s MAXLEN 1 * f v"];
+    let has_own_outcome = |line: &str, reply: &str| reply.starts_with(if line == lines[0] { "-FULL" } else { "\"" });
+    run(async {
+        let mut clients: Vec<Redis> = (0..30).map(|_| Redis::connect(&cluster, follower)).collect();
+        clients[0].ask(lines[1]).await;
+        assert_eq!(clients[0].ask("XQUOTA SET q: MAXBYTES 100").await, "OK");
+        // The quota applies when it has counted the stream.
+        while !clients[0].ask(lines[0]).await.starts_with("-FULL") {}
+        for (line, reply) in lines.iter().zip(clients[0].ask_all(&lines).await) {
+            assert!(has_own_outcome(line, &reply), "in a pipeline, {line}: {reply}");
+        }
+        let work = clients.iter_mut().zip(lines.iter().cycle()).map(async |(client, line)| {
+            for _ in 0..20 {
+                let reply = client.ask(line).await;
+                assert!(has_own_outcome(line, &reply), "beside other connections, {line}: {reply}");
+            }
+        });
+        join_all(work).await;
+    });
+}
+
+#[test]
 fn a_refused_request_does_not_affect_the_others() {
     let cluster = Cluster::start(1, with_resp);
     run(async {

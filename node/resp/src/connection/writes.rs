@@ -6,7 +6,7 @@ use millstream_node_service::{self as service, Committed, Error};
 use millstream_streams::redis::Resp;
 use millstream_streams::redis::call::{Executed, Operation};
 use millstream_streams::redis::complete::{Progress, Recipient};
-use millstream_streams::{BatchMode, ClusterLimit, Command};
+use millstream_streams::{ClusterLimit, Command};
 use tokio::time::Instant;
 
 use super::large_replies::is_large_read;
@@ -117,8 +117,9 @@ impl Connection {
         let began = self.begin_write().await?;
         let arrivals = self.wire.arrivals();
         let caller = self.caller.as_ref().map_err(|why| Error::Denied(why.clone()))?;
-        let mode = if self.debezium.is_some() { BatchMode::AllOrNothing } else { BatchMode::ContinueOnError };
-        let result = Box::pin(self.server.service.execute_pipeline(caller, commands, mode)).await;
+        // No change of Debezium may overtake a refused one.
+        let is_atomic = self.debezium.is_some() && commands.iter().all(|it| matches!(it, Command::Append(_)));
+        let result = Box::pin(self.server.service.execute_pipeline(caller, commands, is_atomic)).await;
         self.deadline.note(&result, began, self.server.options.wait);
         // The others are executed again.
         if let Some(others @ [_, ..]) = sizes.get(result.as_ref().map_or(0, Vec::len)..) {

@@ -11,7 +11,7 @@ use futures::future::join_all;
 use millstream_node_access::Caller;
 use millstream_node_replica::{Committed, Leadership, SMALL_BYTES_MAX, Unavailable};
 use millstream_node_world::spawn;
-use millstream_streams::{Availability, BatchMode, Command, GroupRead, GroupReadFrom, ReadGroup, Reply};
+use millstream_streams::{Availability, Command, GroupRead, GroupReadFrom, ReadGroup, Reply};
 use tokio::sync::oneshot;
 
 use crate::pipeline::coalesce_queue::Queued;
@@ -63,11 +63,11 @@ impl Service {
     /// Executes a command without a request id, perhaps in one log entry with the commands of other callers.
     pub(crate) async fn coalesce(&self, caller: &Caller, command: &Command) -> Result<Committed> {
         // Boxed, so that the future of a command that shares an entry stays small.
-        let alone = || self.execute_alone(caller, command).boxed();
+        let alone = || self.internal().execute_permitted(None, caller, command).boxed();
         let Some(bytes) = bytes_in_shared_entry(command) else { return alone().await };
-        // The leader may have to remove the mark of a continuation, and keeps the claims of a paused group out of the log.
+        // The leader keeps the claims of a paused group out of the log.
         let is_paused = || self.replica.with_state(|state| state.refusal_by_pause(command, u64::MAX).is_some());
-        if command.is_continuation() || matches!(command, Command::Claim(_)) && is_paused() {
+        if matches!(command, Command::Claim(_)) && is_paused() {
             return alone().await;
         }
         // Beside a command that succeeds, its refused fields would enter the log.
@@ -113,7 +113,7 @@ impl Service {
         }
         let caller = &caller;
         let execute = |(command, sender): (_, oneshot::Sender<_>)| {
-            self.execute_alone(caller, command).map(|result| drop(sender.send(result))).boxed()
+            self.internal().execute_permitted(None, caller, command).map(|result| drop(sender.send(result))).boxed()
         };
         join_all(rest.zip(senders).map(execute)).await;
     }
@@ -124,7 +124,7 @@ impl Service {
             return Vec::new();
         }
         self.replica.mark("commands_batched");
-        match self.execute_together(caller, commands, BatchMode::ContinueOnError).await {
+        match self.execute_together(caller, commands, false).await {
             Ok(applied) => applied.into_iter().map(|it| Ok(Committed { outcome: Ok(it.outcome?), ..it })).collect(),
             // The cause may concern only some of the commands.
             Err(Error::Denied(_) | Error::Refused(_) | Error::Unavailable(Unavailable::DiskFull { .. })) => Vec::new(),
