@@ -73,7 +73,7 @@ use redis_server::RedisState;
 pub use routing::internal::InternalCommands;
 pub use routing::segments::NO_ARCHIVE;
 use routing::sessions::Sessions;
-pub use routing::waiting::Blocking;
+pub use routing::waiting::{Blocking, nothing_delivered};
 use scripts::queue::Scripts;
 pub use scripts::{SCRIPTS_DISABLED, USER_SCRIPT_LIMIT};
 use tokio::sync::{Semaphore, watch};

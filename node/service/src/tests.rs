@@ -127,43 +127,6 @@ async fn an_append_to_a_full_stream_shares_no_entry() {
 }
 
 #[tokio::test]
-async fn reads_under_a_policy_share_an_entry() {
-    use millstream_streams::{CreateGroup, GroupPosition, GroupRead, GroupReadFrom, Policy, ReadGroup, SetPolicy};
-
-    let (node, service, caller) = start().await;
-    let (stream, group, position) = (stream("s"), GroupName::new("g").unwrap(), GroupPosition::After(EntryId::MIN));
-    let create = CreateGroup {
-        stream: stream.clone(),
-        group: group.clone(),
-        position,
-        create_stream: true,
-        entries_read: None,
-        defaults: None,
-    };
-    let policy = Some(Policy { fairness_field: Some(b"tenant".into()), ..Policy::default() });
-    let set_policy =
-        SetPolicy { stream: stream.clone(), group: group.clone(), policy: policy.map(Box::new), update: None };
-    for command in [create.into(), set_policy.into(), append("s", 1, 1), append("s", 2, 1)] {
-        service.execute(None, &caller, &command).await.unwrap();
-    }
-    let read = |consumer: &str| ReadGroup {
-        group: group.clone(),
-        consumer: consumer.parse().unwrap(),
-        streams: vec![GroupRead { stream: stream.clone(), from: GroupReadFrom::New }],
-        count: 1,
-        no_ack: false,
-        bytes_max: 0,
-        total_max: 0,
-        claim_min_idle_ms: None,
-        is_continuation: None,
-    };
-    let results = together(&service, &["ada", "bob"].map(|consumer| (&caller, read(consumer).into()))).await;
-    let ids: Vec<_> = results.iter().flatten().flat_map(|it| it.entries.iter().flatten()).map(|it| it.id.ms).collect();
-    assert_eq!((ids, log_entries(&results)), (vec![1, 2], 1));
-    node.stop().await;
-}
-
-#[tokio::test]
 async fn a_shared_entry_is_small_and_has_one_user_and_one_kind_of_command() {
     let (node, service, _) = start().await;
     let ada = set_user(&service, "ada", "on nopass ~* +@all").await;

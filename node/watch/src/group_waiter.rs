@@ -37,19 +37,9 @@ impl Watch {
         !self.waiting().queues.waiters.is_empty()
     }
 
-    /// Returns true if a client waits for the entries of this group.
-    pub fn awaits_entries(&self, stream: &StreamName, group: &GroupName) -> bool {
-        self.waiting().queues.queues.get(stream).is_some_and(|queues| queues.contains_key(group))
-    }
-
     /// Returns true if a client waits for the elements of a list or sorted set with this name.
     pub fn awaits_elements(&self, key: &Key) -> bool {
         self.waiting().queues.queues.get(key).is_some_and(|queues| queues.keys().any(GroupName::is_of_type))
-    }
-
-    /// Returns true if a waiter was woken, and has neither asked for a delivery nor found nothing.
-    pub fn has_woken(&self) -> bool {
-        self.has_queues() && !self.waiting().queues.undecided.is_empty()
     }
 
     /// Resolves when the waiters of these keys that were woken before the call have asked for a delivery or found nothing. `None`: the

@@ -19,11 +19,18 @@ use millstream_node_world::{ComputePool, spawn};
 use millstream_streams::limits::SHARED_READS_MAX;
 use millstream_streams::{Command, Key, RequestId, Takes};
 use tokio::sync::{mpsc, oneshot};
+use tokio::time::{Instant, sleep_until};
 
 use super::clone::clone_in_steps;
 use super::queues::{Job, Receivers, Request, Submitted, Turn};
 use crate::handle::{Replica, Writes};
 use crate::outcome::{Committed, Unavailable};
+
+/// With more log entries in progress, group reads gather until one of those is applied. They would wait for that commit anyway, so the
+/// size of their entry does not depend on how soon a thread is free.
+const FEW_ENTRIES: usize = 4;
+/// They wait at most this long.
+const READ_DELAY_MAX: Duration = Duration::from_millis(1);
 
 impl Writes<'_> {
     /// Proposes a command of this node, as [`submit`](Self::submit) does. It is refused if it needs a permission and the cluster has
@@ -83,7 +90,13 @@ pub(crate) fn order_proposals(replica: &Replica, Receivers { mut requests, pops 
     spawn(compute_pool.run(Box::pin(async move {
         let mut ready = replica.inner.ready.subscribe();
         let mut stopping = pin!(async { drop(ready.wait_for(|ready| !ready).await) });
-        let mut order = Order { replica: &replica, pops, reads: Vec::new(), in_progress: FuturesUnordered::new() };
+        let mut order = Order {
+            replica: &replica,
+            pops,
+            reads: Vec::new(),
+            reads_due: Instant::now(),
+            in_progress: FuturesUnordered::new(),
+        };
         loop {
             let next = async {
                 tokio::select! {
@@ -94,12 +107,10 @@ pub(crate) fn order_proposals(replica: &Replica, Receivers { mut requests, pops 
             };
             let Some(request) = order.wait(next, Pops::Pass).await else { break };
             order.serve(request).await;
-            if !order.reads.is_empty() {
-                if requests.is_empty() && replica.watch().has_woken() {
-                    // Lets the other woken readers submit their commands.
-                    tokio::task::yield_now().await;
-                }
-                if requests.is_empty() {
+            if !order.reads.is_empty() && requests.is_empty() {
+                // Lets the other readers submit their commands.
+                tokio::task::yield_now().await;
+                if requests.is_empty() && order.in_progress.len() <= FEW_ENTRIES {
                     order.start_reads();
                 }
             }
@@ -129,6 +140,8 @@ struct Order<'a> {
     pops: mpsc::UnboundedReceiver<Job>,
     /// The last commands, if they are group reads that may [share an entry](super::shared_reads) with the next one.
     reads: Vec<Job>,
+    /// When those reads start at the latest.
+    reads_due: Instant,
     /// They are first polled in the order of their arrival, and end when they are applied or their callers give up.
     in_progress: FuturesUnordered<BoxFuture<'a, ()>>,
 }
@@ -176,6 +189,9 @@ impl Order<'_> {
         if differs || self.reads.len() == SHARED_READS_MAX {
             self.start_reads();
         }
+        if self.reads.is_empty() {
+            self.reads_due = Instant::now() + READ_DELAY_MAX;
+        }
         self.reads.push(job);
     }
 
@@ -208,11 +224,14 @@ impl Order<'_> {
     async fn wait<T>(&mut self, event: impl Future<Output = T>, pops: Pops) -> T {
         let mut event = pin!(event);
         loop {
+            let reads_due = self.reads_due;
             tokio::select! {
                 biased;
-                Some(()) = self.in_progress.next() => {}
+                Some(()) = self.in_progress.next() => self.start_reads(),
                 Some(pop) = self.pops.recv(), if pops != Pops::Wait => self.start_pop(pop, pops),
                 result = &mut event => return result,
+                // The block creates the timer only if it is polled.
+                () = async { sleep_until(reads_due).await }, if !self.reads.is_empty() => self.start_reads(),
             }
         }
     }

@@ -1,9 +1,9 @@
-//! Group reads that follow each other in the queue share a log entry, such as those that one append has woken.
+//! Group reads that follow each other in the queue share a log entry: those of many workers, or those that one append has woken.
 //!
 //! Each keeps its request id, its limits and its place in the order. See [`Pipeline::request_ids`].
 
 use futures::future::join_all;
-use millstream_streams::{Command, Pipeline, Pipelined, Refusal, Reply, levels};
+use millstream_streams::{Command, Pipeline, Pipelined, Refusal, Reply};
 
 use super::propose::ADMISSION_TIME;
 use super::queues::{Job, Submitted};
@@ -23,11 +23,9 @@ impl Writes<'_> {
     pub(super) fn may_share_entry(self, first: &Submitted, next: &Submitted) -> bool {
         next.is_small_read()
             && first.users_at == next.users_at
-            && self.replica.with_state(|state| {
-                levels::VERSION_0_7 <= state.feature_level()
-                    && !first.command.may_need_segments(state)
-                    && !next.command.may_need_segments(state)
-            })
+            && self
+                .replica
+                .with_state(|state| !first.command.may_need_segments(state) && !next.command.may_need_segments(state))
     }
 
     /// Proposes reads as one entry, and sends each caller its result. Ends early if all callers give up.

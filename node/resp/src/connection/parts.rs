@@ -1,15 +1,15 @@
-//! Divides a group read that names more streams than one command may have.
+//! Divides a group read that names more streams than one command may have. The parts together have the result of one command, which
+//! [`write_completely`](super::Connection::write_completely) continues like any other.
 
 use std::future::Future;
 use std::time::Duration;
 
 use millstream_node_access::Caller;
 use millstream_node_network::Committed;
-use millstream_node_service::{self as service, Blocking, Error, Freshness, Unavailable};
+use millstream_node_service::{self as service, Blocking, Error, Freshness, Unavailable, nothing_delivered};
 use millstream_streams::limits::{ENTRY_REPLY_BYTES_MAX, GROUP_READ_STREAMS_MAX};
-use millstream_streams::redis::call::Executed;
 use millstream_streams::redis::encode;
-use millstream_streams::{ClusterLimit, Delivered, Delivery, Entry, GroupRead, GroupReadFrom, ReadGroup, Reply};
+use millstream_streams::{ClusterLimit, Delivered, GroupRead, GroupReadFrom, ReadGroup, Reply};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
@@ -17,89 +17,42 @@ use crate::server::Server;
 
 type PartResult = service::Result<Option<Committed>>;
 
-/// The results of the parts so far.
-#[derive(Debug, Default)]
-pub(crate) struct Gathered {
-    streams: Vec<Delivery>,
-    entries: Vec<Option<Entry>>,
-    /// A command reached its limit of bytes, and left entries out.
-    more: bool,
-    /// That of the last command; 0 if none has entered the log.
-    pub(super) log_index: u64,
-    /// See [`Committed::work_time`].
-    pub(super) work_time: Duration,
-}
-
-impl Gathered {
-    /// Adds the result of a command for the next `streams` streams.
-    fn add(&mut self, streams: usize, committed: Option<Committed>) -> service::Result<()> {
-        let Some(Committed { outcome, entries, log_index, work_time, .. }) = committed else {
-            self.streams.extend((0..streams).map(|_| Delivery::default()));
-            return Ok(());
+/// Joins the results of the parts.
+fn join(parts: &[ReadGroup], results: Vec<PartResult>) -> service::Result<Committed> {
+    let mut all = Delivered { streams: Vec::new(), more: false };
+    let (mut entries, mut log_index, mut work_time) = (Vec::new(), 0, Duration::ZERO);
+    let mut failure = None;
+    for (part, result) in parts.iter().zip(results) {
+        let committed = match result {
+            Ok(committed) => committed.unwrap_or_else(|| nothing_delivered(part)),
+            Err(error) if must_fail(part, &error) => return Err(error),
+            Err(error) => {
+                failure.get_or_insert(error);
+                nothing_delivered(part)
+            }
         };
-        let Reply::Delivered(delivered) = outcome? else {
+        let Reply::Delivered(delivered) = committed.outcome? else {
             return Err(Error::Internal("the reply does not fit the command"));
         };
-        self.log_index = self.log_index.max(log_index);
-        self.work_time += work_time;
-        self.more |= delivered.more;
-        self.streams.extend(delivered.streams);
-        self.entries.extend(entries);
-        Ok(())
+        all.more |= delivered.more;
+        all.streams.extend(delivered.streams);
+        entries.extend(committed.entries);
+        log_index = committed.log_index.max(log_index);
+        work_time += committed.work_time;
     }
-
-    fn of(parts: &[ReadGroup], results: Vec<PartResult>) -> service::Result<Gathered> {
-        let mut gathered = Gathered::default();
-        let mut failure = None;
-        for (part, result) in parts.iter().zip(results) {
-            let committed = match result {
-                Ok(committed) => committed,
-                Err(error) if must_fail(part, &error) => return Err(error),
-                Err(error) => {
-                    failure.get_or_insert(error);
-                    None
-                }
-            };
-            gathered.add(part.streams.len(), committed)?;
-        }
-        match failure {
-            Some(error) if gathered.is_empty() => Err(error),
-            _ => Ok(gathered),
-        }
-    }
-
-    pub(crate) fn is_empty(&self) -> bool {
-        self.streams.iter().all(|delivery| delivery.ids.is_empty())
-    }
-
-    /// The result that one command for all streams would have.
-    pub(super) fn into_executed(self) -> Executed {
-        (Ok(Delivered { streams: self.streams, more: self.more }.into()), self.entries)
+    match failure {
+        Some(error) if entries.is_empty() => Err(error),
+        _ => Ok(Committed { log_index, work_time, ..Committed::without_entry(Ok(all.into()), entries) }),
     }
 }
 
-/// Delivers entries of a group, from any number of streams. See [`execute_waiting`](service::Service::execute_waiting).
-pub(crate) async fn read_group(
-    server: &Server,
-    caller: &Caller,
-    read: &ReadGroup,
-    blocking: Blocking<'_, impl Future<Output = ()>>,
-) -> service::Result<Gathered> {
-    if GROUP_READ_STREAMS_MAX < read.streams.len() {
-        return Box::pin(read_in_parts(server, caller, read, blocking)).await;
-    }
-    let mut gathered = Gathered::default();
-    gathered
-        .add(read.streams.len(), server.service.execute_waiting(None, caller, &read.clone().into(), blocking).await?)?;
-    Ok(gathered)
-}
-
-async fn read_in_parts(
+/// Executes a group read like [`execute_waiting`](service::Service::execute_waiting).
+pub(super) async fn read_in_parts(
     server: &Server,
     caller: &Caller,
     read: &ReadGroup,
     Blocking { deadline, cancel, on_blocked, .. }: Blocking<'_, impl Future<Output = ()>>,
-) -> service::Result<Gathered> {
+) -> service::Result<Committed> {
     let service = &server.service;
     let part = |streams: &[GroupRead]| ReadGroup { streams: streams.to_vec(), ..read.clone() };
     let parts: Vec<ReadGroup> = read.streams.chunks(GROUP_READ_STREAMS_MAX).map(part).collect();
@@ -108,9 +61,9 @@ async fn read_in_parts(
         // A missing group is an error for the whole read.
         service.barrier(Freshness::Linearizable).await?;
         service.node().check_groups(read)?;
-        let gathered = Gathered::of(&parts, read_at_once(server, caller, &parts).await)?;
-        if !gathered.is_empty() || has_history(read) || deadline <= Instant::now() {
-            return Ok(gathered);
+        let joined = join(&parts, read_at_once(server, caller, &parts).await)?;
+        if !joined.entries.is_empty() || has_history(read) || deadline <= Instant::now() {
+            return Ok(joined);
         }
 
         let permit = &service.node().watch().permits().acquire(read.streams.iter().map(|read| &read.stream))?;
@@ -133,16 +86,16 @@ async fn read_in_parts(
             }
         });
         let mut waiting = std::pin::pin!(futures::future::join_all(waiting));
-        let gathered = tokio::select! {
+        let joined = tokio::select! {
             biased;
             () = &mut cancel => {
                 over.send_replace(true);
-                return Gathered::of(&parts, waiting.await);
+                return join(&parts, waiting.await);
             }
-            all = &mut waiting => Gathered::of(&parts, all)?,
+            all = &mut waiting => join(&parts, all)?,
         };
-        if !gathered.is_empty() || deadline <= Instant::now() {
-            return Ok(gathered);
+        if !joined.entries.is_empty() || deadline <= Instant::now() {
+            return Ok(joined);
         }
     }
 }

@@ -8,7 +8,8 @@ use std::sync::OnceLock;
 use std::task::Poll;
 use std::time::Duration;
 
-use millstream_node_service::{Blocking, Committed, Error, Freshness, Unavailable};
+use millstream_node_service::{Blocking, Committed, Error, Freshness, Unavailable, nothing_delivered};
+use millstream_streams::limits::GROUP_READ_STREAMS_MAX;
 use millstream_streams::redis::call::Wait;
 use millstream_streams::redis::streams::reads;
 use millstream_streams::redis::{Resp, encode, to_resp};
@@ -111,23 +112,31 @@ impl Connection {
             Err(why) => return Some(self.failed(&Error::Denied(why.clone()))),
         };
         let blocking = Blocking { on_blocked: &on_blocked, ..Blocking::until(deadline, cancel) };
-        let reading = parts::read_group(&server, &caller, &read, blocking);
+        let reading = async {
+            if GROUP_READ_STREAMS_MAX < read.streams.len() {
+                return Box::pin(parts::read_in_parts(&server, &caller, &read, blocking)).await;
+            }
+            let committed = server.service.execute_waiting(None, &caller, &read.clone().into(), blocking).await?;
+            Ok(committed.unwrap_or_else(|| nothing_delivered(&read)))
+        };
         let done = self.while_there(reading).await?;
-        if let Ok(gathered) = &done
-            && 0 < gathered.log_index
+        if let Ok(committed) = &done
+            && 0 < committed.log_index
         {
-            self.end_write(arrivals, gathered.log_index, gathered.work_time);
+            self.end_write(arrivals, committed.log_index, committed.work_time);
         }
         self.deadline.note(&done, began, server.options.wait);
         let ended = blocked.get().and_then(Blocked::ended);
         // It no longer waits.
         drop(blocked);
         Some(match done {
-            Ok(gathered) if gathered.is_empty() && ended == Some(Unblock::Error) => unblocked(),
-            Ok(gathered) if gathered.is_empty() && ended == Some(Unblock::Close) => return self.close_without_reply(),
-            Ok(gathered) => {
+            Ok(committed) if committed.entries.is_empty() && ended == Some(Unblock::Error) => unblocked(),
+            Ok(committed) if committed.entries.is_empty() && ended == Some(Unblock::Close) => {
+                return self.close_without_reply();
+            }
+            Ok(committed) => {
                 let operation = reads::xreadgroup_operation(read, count);
-                Box::pin(self.write_completely(operation, Some(gathered.into_executed()))).await
+                Box::pin(self.write_completely(operation, Some((committed.outcome, committed.entries)))).await
             }
             Err(error) if wait.is_some() && self.disconnects_after(&error) => return None,
             Err(Error::Refused(refusal)) => {

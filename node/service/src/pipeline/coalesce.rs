@@ -9,57 +9,15 @@
 use futures::FutureExt;
 use futures::future::join_all;
 use millstream_node_access::Caller;
-use millstream_node_replica::{Committed, Leadership, SMALL_BYTES_MAX, Unavailable};
+use millstream_node_replica::{Committed, SMALL_BYTES_MAX, Unavailable};
 use millstream_node_world::spawn;
-use millstream_streams::{Availability, Command, GroupRead, GroupReadFrom, ReadGroup, Reply};
+use millstream_streams::Command;
 use tokio::sync::oneshot;
 
 use crate::pipeline::coalesce_queue::Queued;
 use crate::{Error, Result, Service};
 
-/// A group read of more entries gains nothing from a shared log entry.
-const READ_COUNT_MAX: u32 = 100;
-
 impl Service {
-    /// Executes a group read without a request id like a write, if that is likely to pay off. `None`: it has delivered nothing, and must
-    /// go to the leader alone.
-    pub(crate) async fn try_coalesced_read(
-        &self,
-        caller: &Caller,
-        command: &Command,
-        may_wait: bool,
-    ) -> Option<Result<Committed>> {
-        if !matches!(command, Command::ReadGroup(read) if self.coalesces_read(read, may_wait)) {
-            return None;
-        }
-        match self.coalesce(caller, command).await {
-            // Another consumer was faster, or entries may follow those that a policy has skipped.
-            Ok(Committed { outcome: Ok(Reply::Delivered(it)), .. }) if it.is_empty() && (may_wait || it.more) => None,
-            result => Some(result),
-        }
-    }
-
-    /// Returns true if a group read should be coalesced like a write, because it is small and will
-    /// probably deliver entries. Other reads avoid the log if they find nothing. `may_wait`: it must not overtake waiting clients,
-    /// which only the leader knows.
-    fn coalesces_read(&self, read: &ReadGroup, may_wait: bool) -> bool {
-        let [GroupRead { stream, from: GroupReadFrom::New }] = &read.streams[..] else { return false };
-        if READ_COUNT_MAX < read.count || !self.coalesces {
-            return false;
-        }
-        let is_leader = || matches!(self.replica.leader().current(), Leadership::Leader { .. });
-        if may_wait && (!is_leader() || self.replica.watch().awaits_entries(stream, &read.group)) {
-            return false;
-        }
-        self.replica.with_state(|state| match state.availability(stream, &read.group, &read.consumer) {
-            // A filter may pass more segments than a write can wait for.
-            Ok(Availability::Entries { has_policy: true }) => {
-                state.offload_info(stream).is_some_and(|info| info.offloaded_entries == 0)
-            }
-            availability => matches!(availability, Ok(Availability::Entries { .. })),
-        })
-    }
-
     /// Executes a command without a request id, perhaps in one log entry with the commands of other callers.
     pub(crate) async fn coalesce(&self, caller: &Caller, command: &Command) -> Result<Committed> {
         // Boxed, so that the future of a command that shares an entry stays small.
@@ -135,6 +93,9 @@ impl Service {
 
 /// `None` if the command must have an entry of its own.
 fn bytes_in_shared_entry(command: &Command) -> Option<usize> {
-    let bytes = command.check().is_ok().then(|| command.byte_len_in_batch());
-    bytes.filter(|bytes| *bytes <= SMALL_BYTES_MAX / 2)
+    // Only the leader knows whether a group read finds entries and whose turn it is, so the leader merges those.
+    if matches!(command, Command::ReadGroup(_) | Command::ChangeUsers(_)) || command.check().is_err() {
+        return None;
+    }
+    Some(command.byte_len_in_batch()).filter(|bytes| *bytes <= SMALL_BYTES_MAX / 2)
 }

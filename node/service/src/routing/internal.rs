@@ -6,11 +6,11 @@ use std::pin::Pin;
 use millstream_node_access::Caller;
 use millstream_node_network::Committed;
 use millstream_streams::levels::VERSION_0_8;
-use millstream_streams::{Command, Delivered, Delivery, Reply, RequestId};
+use millstream_streams::{Command, RequestId};
 use tokio::time::Instant;
 
 use super::retries::Routed;
-use super::waiting::Wait;
+use super::waiting::{Wait, nothing_delivered};
 use crate::{Error, Result, Service};
 
 const NO_OUTCOME: Error = Error::Internal("a command without an outcome");
@@ -43,11 +43,7 @@ impl InternalCommands<'_> {
         };
         match (self.0.route(request, caller, command, wait).await?, command) {
             (Some(committed), _) => Ok(committed),
-            // A group read that finds nothing has no log entry.
-            (None, Command::ReadGroup(read)) => {
-                let nothing = Delivered { streams: vec![Delivery::default(); read.streams.len()], more: false };
-                Ok(Committed::without_entry(Ok(Reply::Delivered(nothing)), Vec::new()))
-            }
+            (None, Command::ReadGroup(read)) => Ok(nothing_delivered(read)),
             (None, _) => Err(NO_OUTCOME),
         }
     }

@@ -40,7 +40,7 @@ impl Service {
         }
         let measured = self.records().measure(command.name());
         let audited = self.begin_audit(caller, std::slice::from_ref(command));
-        let result = if self.coalesces && request.is_none() && !matches!(command, Command::ChangeUsers(_)) {
+        let result = if self.coalesces && request.is_none() {
             self.coalesce(caller, command).await
         } else {
             // Boxed, so that the future of a command that shares an entry stays small.

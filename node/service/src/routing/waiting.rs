@@ -1,8 +1,7 @@
 //! Routes the commands that can wait: group reads and blocking pops.
 //!
-//! XREADGROUP, `ReadGroup` and `Consume` all begin at [`Service::execute_waiting`]. A read that is likely to find entries joins the
-//! [writes of other Redis clients](crate::pipeline::coalesce). Any other goes to the [leader](crate::leader), which lets it wait, and whose
-//! queue puts concurrent reads into one log entry.
+//! XREADGROUP, `ReadGroup` and `Consume` all begin at [`Service::execute_waiting`], and go to the [leader](crate::leader). The leader lets
+//! a read wait, and its queue puts concurrent reads into one log entry.
 
 use std::ops::ControlFlow;
 use std::pin::{Pin, pin};
@@ -11,7 +10,9 @@ use millstream_node_access::Caller;
 use millstream_node_network::Committed;
 use millstream_node_watch::Permit;
 use millstream_streams::commands::values::KeyWrite;
-use millstream_streams::{Command, CreateConsumer, ReadGroup, Refusal, Reply, RequestId, WriteValues};
+use millstream_streams::{
+    Command, CreateConsumer, Delivered, Delivery, ReadGroup, Refusal, Reply, RequestId, WriteValues,
+};
 use tokio::time::Instant;
 
 use super::retries::Routed;
@@ -68,11 +69,6 @@ impl Service {
             on_blocked();
         };
         let now = Instant::now();
-        if request.is_none()
-            && let Some(result) = self.try_coalesced_read(caller, command, now < deadline).await
-        {
-            return measured.end(result.map(Some));
-        }
         let needs_permit = now < deadline && permit.is_none();
         let permit = needs_permit.then(|| self.replica.watch().permits().acquire(command.keys())).transpose();
         let cancel = pin!(cancel);
@@ -173,6 +169,12 @@ impl Service {
             Err(error) => Err(error),
         }
     }
+}
+
+/// The result of a group read that has found nothing, and so has no log entry.
+pub fn nothing_delivered(read: &ReadGroup) -> Committed {
+    let nothing = Delivered { streams: vec![Delivery::default(); read.streams.len()], more: false };
+    Committed::without_entry(Ok(nothing.into()), Vec::new())
 }
 
 fn delivers_nothing(committed: &Option<Committed>) -> bool {
