@@ -144,6 +144,10 @@ impl LocalNode<'_> {
         Ok(info.policy.and_then(|policy| policy.lease_ms))
     }
 
+    pub fn has_quotas(self) -> bool {
+        self.with_state(|state| state.quotas().next().is_some())
+    }
+
     /// Returns true if a quota would refuse a group read of this consumer.
     pub fn lacks_room_for_read(self, stream: &StreamName, group: &GroupName, consumer: &ConsumerName) -> bool {
         self.with_state(|state| state.lacks_room_for_read(stream, group, consumer))

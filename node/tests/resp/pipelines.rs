@@ -104,6 +104,21 @@ fn a_refusal_at_a_quota_affects_no_other_request() {
 }
 
 #[test]
+fn a_quota_judges_a_transaction_as_a_whole_with_or_without_a_script_beside_it() {
+    let cluster = Cluster::start(1, with_resp);
+    run(async {
+        let mut client = Redis::connect(&cluster, 1);
+        assert_eq!(client.ask_all(&["SET q:a 0", "XQUOTA SET q: MAXKEYS 1"]).await, ["OK", "OK"]);
+        // The quota applies when it has counted the key.
+        while client.ask_all(&["SET q:b 0", "DEL q:b"]).await[0] == "OK" {}
+        for neighbour in ["PING", "EVAL return(1) 0"] {
+            let replies = client.ask_all(&["MULTI", "SET q:a 1", "SET q:b 1", "EXEC", neighbour, "GET q:a"]).await;
+            assert!(replies[3].starts_with("-EXECABORT") && replies[5] == "\"0\"", "{replies:?}");
+        }
+    });
+}
+
+#[test]
 fn a_refused_request_does_not_affect_the_others() {
     let cluster = Cluster::start(1, with_resp);
     run(async {

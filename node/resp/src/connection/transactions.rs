@@ -26,7 +26,8 @@ use millstream_streams::redis::keys;
 use millstream_streams::redis::local::Local;
 use millstream_streams::redis::{Flag, Version, dispatch, scripts};
 use millstream_streams::{
-    ClusterLimit, Command, DEFAULT_DB, Guard, Key, Query, Refusal, Reply, SubscriptionKind, WriteValues,
+    Batch, BatchMode, ClusterLimit, Command, DEFAULT_DB, Guard, Key, Query, Refusal, Reply, SubscriptionKind,
+    WriteValues,
 };
 
 use super::{Connection, Multi};
@@ -56,6 +57,8 @@ pub(super) struct Transaction {
     guards: Vec<Guard>,
     /// Approximate memory of the commands.
     pub(super) bytes: usize,
+    /// The cluster had a quota at EXEC.
+    has_quotas: bool,
 }
 
 /// The reply to an EXEC that has had no effect because of this error.
@@ -146,7 +149,14 @@ impl Transaction {
     }
 
     pub(super) fn to_command(&self) -> Command {
-        call::transaction(self.operations(), self.guards.clone())
+        let mut command = call::transaction(self.operations(), self.guards.clone());
+        // A quota must judge the transaction as a whole. The faster mode would let it refuse single operations.
+        if self.has_quotas
+            && let Command::Batch(Batch { mode: mode @ BatchMode::ContinueOnError, .. }) = &mut command
+        {
+            *mode = BatchMode::Transaction { wants_more: Vec::new() };
+        }
+        command
     }
 }
 
@@ -262,7 +272,8 @@ impl Connection {
         let specs = multi.queued.iter().map(|(found, _)| *found).collect();
         let slots = multi.queued.into_iter().map(|(found, request)| self.slot(found, request, &mut db));
         let slots = slots.collect::<Parsed<_>>().map_err(|limit| Resp::Error(discarded(&limit.text)))?;
-        let mut transaction = Transaction { slots, specs, guards, bytes: multi.bytes };
+        let has_quotas = self.server.service.node().has_quotas();
+        let mut transaction = Transaction { slots, specs, guards, bytes: multi.bytes, has_quotas };
         transaction.set_versions_of_scripts(self.version);
         Ok(transaction)
     }
