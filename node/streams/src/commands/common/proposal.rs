@@ -14,7 +14,7 @@ use xxhash_rust::xxh3::xxh3_64;
 use super::parts::Part;
 use crate::cluster::sessions::RequestId;
 use crate::commands::values::encoded_len;
-use crate::commands::{Command, Outcome, Reply};
+use crate::commands::{Batched, Command, Outcome, Pipelined, Reply};
 use crate::encoding::codec::{self, DecodeError, at_end, body, decode, definite_array, encode_into};
 use crate::types::entry::{Entry, Fields};
 use crate::types::entry_id::EntryId;
@@ -137,7 +137,10 @@ impl Reply {
 
 /// Encodes an outcome as sessions record it.
 pub fn encode_outcome(outcome: &Outcome) -> Bytes {
-    let results = if let Ok(Reply::Batched(batched)) = outcome { batched.results.len() } else { 0 };
+    let results = match outcome {
+        Ok(Reply::Batched(Batched { results }) | Reply::Pipelined(Pipelined { results })) => results.len(),
+        _ => 0,
+    };
     // The copy is one allocation of the exact size.
     Bytes::copy_from_slice(&encode_into(Vec::with_capacity(OUTCOME_BYTES * (2 + results)), outcome))
 }
