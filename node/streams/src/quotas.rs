@@ -4,7 +4,7 @@
 //! steps, and ignores the changes of those that it has not reached yet. The sums are not stored: a restart counts the same keys again.
 //!
 //! A team must be able to work off its backlog at a limit. So each [part](QuotaPart) of the usage has a *reserve*, which is measured from
-//! the *base*: the size of that part at the end of the log entry that reached the limit.
+//! the *base*: the size of that part at the end of the request that reached the limit.
 
 use std::sync::Arc;
 
@@ -43,7 +43,7 @@ pub(crate) struct QuotaRow {
     bases: Option<Bases>,
 }
 
-/// The bases of the limits that were reached at the end of the last log entry.
+/// The bases of the limits that were reached at the end of the last request.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode)]
 struct Bases {
     #[n(0)]
@@ -102,7 +102,7 @@ impl QuotaRow {
             _ if reserve == Reserve::None => false,
             // A quota is often set when the backlog is already much larger than its limit.
             Some(base) => usage.parts(limit).of(part) < base.of(part).saturating_add(size(base.sum().max(max))),
-            // The current log entry has reached the limit.
+            // The current request has reached the limit.
             None => usage.total.of(limit) < max.saturating_add(size(max)),
         }
     }
@@ -156,7 +156,7 @@ pub(crate) struct Quotas {
     counting: CowSet<Blob>,
     /// Changed or deleted since the last freeze.
     dirty: CowSet<Blob>,
-    /// The quotas whose usage has crossed a limit in the current log entry.
+    /// The quotas whose usage has crossed a limit in the current request.
     crossed: CowSet<Blob>,
     timer_ms: Option<u64>,
     /// False under the rules of 0.7.0, which count only the entries and the schedule of a stream, and have no bases.
@@ -244,7 +244,7 @@ impl Quotas {
         self.crossed = CowSet::default();
     }
 
-    /// Must be called at the end of each log entry. Within one, the usage may fall below a limit only for a moment, as in a RENAME.
+    /// Must be called at the end of each request. Within one, the usage may fall below a limit only for a moment, as in a RENAME.
     pub(crate) fn update_bases(&mut self) {
         while let Some(prefix) = self.crossed.pop_first() {
             if let Some(state) = self.all.get_mut(&prefix).map(Arc::make_mut) {

@@ -66,11 +66,16 @@ impl Apply for Pipeline {
                 return Err(Refusal::invalid("request_ids", "each needs one group read"));
             }
         }
-        let is_allowed = |request: &Command| matches!(request, Command::Batch(_)) || request.is_operation();
-        if let Some(request) = self.requests.iter().find(|request| !is_allowed(request)) {
-            return Err(Refusal::invalid("requests", format!("{} cannot stand in a pipeline", request.name())));
+        let mut operations = 0;
+        for request in &self.requests {
+            operations += match request {
+                Command::Batch(batch) => batch.operations.len(),
+                request if request.is_operation() => 1,
+                _ => {
+                    return Err(Refusal::invalid("requests", format!("{} cannot stand in a pipeline", request.name())));
+                }
+            };
         }
-        let operations: usize = self.requests.iter().map(|request| request.operations().count()).sum();
         Refusal::check_limit("requests", operations.max(self.requests.len()) as u64, BATCH_OPERATIONS_MAX as u64)?;
         Refusal::check_limit("requests.ids", self.ids(), BATCH_IDS_MAX)
     }
@@ -99,6 +104,11 @@ impl Apply for Pipeline {
             let payloads = context.payloads.as_ref().map_or(0, |payloads| payloads.len());
             context.budget = full_budget;
             let outcome = request.run(context)?;
+            // The next request gets the reserves that it would have alone. Not in a trial, which must agree with the log entry of its
+            // effects, and that entry does not show where a request ends.
+            if context.effects.is_none() {
+                context.state.keyspace.settle_quotas();
+            }
             let used = context.budget.used_of(&full_budget);
             let is_large = used.has_reached_bytes_max || PIPELINE_LARGE_WORK <= used.work;
             if is_large && matches!(request, Command::Query(_)) && !results.is_empty() {
@@ -155,6 +165,7 @@ impl Pipeline {
             }
             context.budget = full_budget;
             let outcome = read.run(context)?;
+            context.state.keyspace.settle_quotas();
             work += context.budget.used_of(&full_budget).work;
             if let Some((id, hash)) = request {
                 context.state.record_request(id, hash, read, &outcome, context.index);

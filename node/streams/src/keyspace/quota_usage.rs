@@ -143,8 +143,8 @@ impl Keyspace {
         }
     }
 
-    /// Must be called at the end of each log entry. It also counts the changes after which no command has touched the stream, because a
-    /// replica that restarts would count them.
+    /// Must be called at the end of each log entry, and of each request in a pipeline. It also counts the changes after which no command
+    /// has touched the stream, because a replica that restarts would count them.
     #[inline]
     pub(crate) fn settle_quotas(&mut self) {
         if self.quotas().is_empty() && self.changes.opened_with_quota.is_empty() {

@@ -33,6 +33,17 @@ fn acknowledgement(ids: &[EntryId]) -> String {
 }
 
 #[test]
+fn a_read_has_its_reserve_after_a_large_write_of_the_same_pipeline() {
+    let mut node = Node::new();
+    node.run("XQUOTA SET a: MAXBYTES 10000; XGROUP CREATE a:s g 0 MKSTREAM");
+    let append = command(0, &format!("XADD a:s 1 f {}", "x".repeat(200_000)));
+    let requests = vec![append, command(0, "XREADGROUP GROUP g ada STREAMS a:s >")];
+    let applied = node.apply(Pipeline { requests, request_ids: None }.into());
+    let Ok(Reply::Pipelined(Pipelined { results })) = applied.outcome else { panic!() };
+    assert!(matches!(results[..], [Ok(_), Ok(Reply::Delivered(_))]), "{results:?}");
+}
+
+#[test]
 fn each_part_of_a_stream_counts() {
     let mut node = Node::new();
     node.run("XQUOTA SET a: MAXKEYS 9");
