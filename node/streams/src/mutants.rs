@@ -122,6 +122,7 @@ table! {
     AnyVoteConfirms: "The leader counts every answer as a confirmation, even if the follower has voted for another node.";
     PermissionNotRenewed: "After a change of the users, a command is repeated without another look at the permissions.";
     BatchedAnswersExchanged: "Clients whose commands share a log entry get each other's outcomes.";
+    MergedRequestsShareRefusals: "A node merges requests into a batch, in which a refused append also refuses the later ones.";
     RespSharesTurns: "Two concurrent commands use the same sequence.";
     RecordedDeliveryForgotten: "A repeated group read whose delivery is recorded returns nothing.";
     LateDeliveryNotRuledOut: "After a group read has returned nothing, a late attempt of it can still deliver entries.";

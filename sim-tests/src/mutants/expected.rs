@@ -108,6 +108,7 @@ table! {
     AnyVoteConfirms: RealTimeIsKept, ["confirmations_after_an_election"];
     PermissionNotRenewed: CommandsWerePermitted, ["permissions_change_under_load"];
     BatchedAnswersExchanged: AnswersWithoutIndexMatchLog, ["resp_leader_killed_under_producers"];
+    MergedRequestsShareRefusals: MergedRequestsAreIndependent, ["resp_appends_to_full_streams"];
     RespSharesTurns: RequestsTakeEffectOnce, ["resp_leader_killed_under_producers"];
     RecordedDeliveryForgotten: OwnersTakeTurns, ["pops_and_scripts_without_answer", "resp_late_reads_while_little_happens"];
     LateDeliveryNotRuledOut: OwnersTakeTurns, ["resp_late_reads_while_little_happens"];

@@ -12,6 +12,7 @@ use crate::cluster::{Cluster, Failure, Life, Setup};
 use crate::history::{Action, Call, Outcome};
 use crate::net::Links;
 use crate::rpc::{RpcEffect, RpcFault};
+use crate::workload::Order;
 
 pub(super) const LEADER_KILLED_UNDER_PRODUCERS: Scenario =
     Scenario { name: "resp_leader_killed_under_producers", setup: resp_clients, run: leader_killed_under_producers };
@@ -35,6 +36,9 @@ pub(super) const LATE_READS_WITHOUT_TRAFFIC: Scenario =
 pub(super) const PIPELINES_UNDER_FAULTS: Scenario =
     Scenario { name: "resp_pipelines_under_faults", setup: pipelining, run: pipelines_under_faults };
 
+pub(super) const APPENDS_TO_FULL_STREAMS: Scenario =
+    Scenario { name: "resp_appends_to_full_streams", setup: full_streams, run: appends_to_full_streams };
+
 /// Clients abandon no calls and have no short deadlines, so that unknown outcomes are caused by nodes.
 fn resp_clients(setup: &mut Setup) {
     coarse(setup);
@@ -53,6 +57,11 @@ fn patient(setup: &mut Setup) {
 fn pipelining(setup: &mut Setup) {
     resp_clients(setup);
     (setup.load.producers, setup.load.pipeliners) = (1, 5);
+}
+
+fn full_streams(setup: &mut Setup) {
+    resp_clients(setup);
+    (setup.load.producers, setup.load.full_stream_clients) = (1, Some(8));
 }
 
 /// Few appends and many consumers, so that group reads block.
@@ -369,5 +378,17 @@ fn pipelines_under_faults(cluster: &mut Cluster) -> Result<(), Failure> {
     }
     require("pipelines in the log", 50 < marks(cluster, "pipeline_applied"), cluster)?;
     require("requests answered from the session's record", 5 < repeats(cluster), cluster)?;
+    repair_and_verify(cluster)
+}
+
+/// Appends that a quota or a capacity refuses share log entries with those that need no room, before and after a change of leaders.
+fn appends_to_full_streams(cluster: &mut Cluster) -> Result<(), Failure> {
+    let leader = boot(cluster)?;
+    done(cluster, Order::SetSmallestQuota("full:quota"))?;
+    cluster.run_for(secs(2))?;
+    cycle(cluster, &[leader], Life::Dead, secs(2))?;
+    cluster.run_for(secs(3))?;
+    require("refused appends", 20 < noted(cluster, "quota_full").min(noted(cluster, "capacity_full")), cluster)?;
+    require("commands of several clients in one entry", 0 < marks(cluster, "commands_batched"), cluster)?;
     repair_and_verify(cluster)
 }

@@ -7,7 +7,8 @@
 //! sent by a client and took effect at most once, and calls reported to have had no effect had none ([`responses`]);
 //! the log keeps the order in real time ([`order`]); queries were answered as by the model ([`queries`]); the state's
 //! clock advances ([`time`]); groups with policies keep their guarantees ([`jobs`], [`queues`]); blocking pops have returned
-//! the elements that they took ([`pops`]); subscribers have received the messages of the log ([`messages`]).
+//! the elements that they took ([`pops`]); subscribers have received the messages of the log ([`messages`]); requests that
+//! share an entry have their own outcomes ([`merged`]).
 //!
 //! Entries that no node has applied are not checked here. The [`invariants`](crate::invariants) check logs on disks.
 
@@ -17,6 +18,7 @@ mod examined;
 mod finding;
 mod jobs;
 mod log;
+mod merged;
 mod messages;
 mod order;
 mod permissions;
@@ -329,6 +331,7 @@ fn hold(log: &Committed, states: &States, evidence: &Evidence) -> (Replay, Vec<(
     found(Check::QueriesMatchModel, replay.responses.take().or(queries.finish().err().map(Finding::from)));
     found(Check::AnswersMatchLog, responses::fit(calls, &replay.commands).err());
     found(Check::CommandsWerePermitted, replay.permissions.take());
+    found(Check::MergedRequestsAreIndependent, replay.merged.take());
     found(Check::NoEntryIsAppendedTwice, responses::once(&replay.commands).err());
     found(
         Check::JobsAreAsConfirmed,

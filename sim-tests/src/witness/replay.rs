@@ -9,11 +9,11 @@ use millstream_streams_model::{Audit, Cluster, Done};
 
 use super::finding::{Finding, Place};
 use super::log::Committed;
-use super::permissions;
 use super::projection::Projection;
 use super::queues::Ledgers;
 use super::replayed::Replayed;
 use super::states::States;
+use super::{merged, permissions};
 use crate::checks::Check;
 
 /// The commands of a log, by index.
@@ -33,6 +33,8 @@ pub(super) struct Replay {
     pub states: Option<Finding>,
     /// The first command that was applied without a permission.
     pub permissions: Option<Finding>,
+    /// The first request whose outcome depended on the others in its entry.
+    pub merged: Option<Finding>,
     /// The first broken guarantee of the group with a policy.
     pub policy: Option<Finding>,
     /// The same of the queues.
@@ -100,6 +102,11 @@ pub(super) fn replay(log: &Committed, states: &States, mut audit: Option<&mut Au
     for (index, applied) in log.entries() {
         let here = |problem| Place::Entry(index).finding(problem);
         if !applied.proposal.is_empty() {
+            if let (Some(outcome), None, false) = (&applied.outcome, &replay.merged, applied.repeated)
+                && let Ok(proposal) = Proposal::decode(&applied.proposal)
+            {
+                replay.merged = merged::check(index, &fresh, &proposal, outcome).err().map(here);
+            }
             let stepped = step(&mut fresh, &mut cluster, index, applied);
             // Also if the model disagrees, because a broken guarantee is the better explanation.
             if let (Some(audit), Some(Ok(reply)), None) = (&mut audit, &applied.outcome, &replay.policy)

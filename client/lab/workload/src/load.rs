@@ -66,6 +66,9 @@ pub struct Load {
     /// RESP clients that race with conditional appends. They need `resp_one_in`. No seed draws them.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub aggregate_clients: Option<u64>,
+    /// RESP clients that append to streams at a quota and at a capacity. They need `resp_one_in`. No seed draws them.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub full_stream_clients: Option<u64>,
     /// RESP clients of each kind that uses values and scripts. They need `resp_one_in`.
     pub value_clients: u64,
     /// Of those kinds, only the clients with scripts run, so that rounds of scripts follow each other directly.
@@ -120,6 +123,7 @@ impl Default for Load {
             job_pause_max_ms: 500,
             queues: None,
             aggregate_clients: None,
+            full_stream_clients: None,
             value_clients: 0,
             only_transfers: false,
             has_plain_stubs: false,
@@ -178,6 +182,7 @@ impl Load {
             job_pause_max_ms: 500,
             queues: None,
             aggregate_clients: None,
+            full_stream_clients: None,
             value_clients: 0,
             only_transfers: false,
             has_plain_stubs: false,

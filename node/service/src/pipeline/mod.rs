@@ -66,6 +66,9 @@ fn merge(requests: Vec<Command>, is_atomic: bool) -> Command {
     if is_atomic {
         return Batch { operations: requests, guards: Vec::new(), mode: BatchMode::AllOrNothing }.into();
     }
+    if millstream_streams::mutant!(MergedRequestsShareRefusals) {
+        return Batch { operations: requests, guards: Vec::new(), mode: BatchMode::ContinueOnError }.into();
+    }
     Pipeline { requests, request_ids: None }.into()
 }
 

@@ -92,6 +92,7 @@ checks! {
     AnswersMatchLog: "answers are the log's",
     AnswersWithoutIndexMatchLog: "answers are the log's, where only one can be meant",
     CommandsWerePermitted: "commands were permitted",
+    MergedRequestsAreIndependent: "merged requests have their own outcomes",
     NoEntryIsAppendedTwice: "no entry is appended twice",
     JobsAreAsConfirmed: "jobs are as confirmed",
     PopsMatchLog: "pops are the log's",

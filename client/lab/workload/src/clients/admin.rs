@@ -52,6 +52,8 @@ pub enum Order {
     CheckDeletions,
     /// Deletes the quota for a prefix and sets [a new one](Order::large_quota), which counts the keys again.
     RenewQuota(&'static str),
+    /// Sets a quota that any key with this prefix reaches.
+    SetSmallestQuota(&'static str),
     /// Sends a Redis request in database 1. Its keys must be unknown to the clients of values.
     Redis(&'static str),
     /// Changes a user by rules of ACL SETUSER.
@@ -189,6 +191,11 @@ impl Admin {
             Order::RenewQuota(prefix) => {
                 client.call(DeleteQuotaRequest { prefix: prefix.into(), request: None }).await?;
                 client.call(Order::large_quota(prefix)).await?;
+                OrderResult::Done
+            }
+            Order::SetSmallestQuota(prefix) => {
+                let quota = Quota { max_bytes: Some(1), ..Quota::default() };
+                client.call(SetQuotaRequest { prefix: prefix.into(), quota: Some(quota), request: None }).await?;
                 OrderResult::Done
             }
             Order::Redis(line) => {

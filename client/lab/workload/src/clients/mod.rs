@@ -9,6 +9,7 @@ mod changers;
 mod consumers;
 mod deleters;
 mod drain;
+mod full_streams;
 mod guarded;
 mod impatient;
 mod jobs;

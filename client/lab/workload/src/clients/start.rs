@@ -6,8 +6,8 @@ use tokio::task::JoinSet;
 
 use super::worker::Worker;
 use super::{
-    Stage, Workload, aggregates, changers, consumers, deleters, drain, guarded, impatient, jobs, keyed, pipeliners,
-    producers, projection, queues, readers, tailers, trimmers, values,
+    Stage, Workload, aggregates, changers, consumers, deleters, drain, full_streams, guarded, impatient, jobs, keyed,
+    pipeliners, producers, projection, queues, readers, tailers, trimmers, values,
 };
 
 /// Smallest number of initial nodes.
@@ -67,6 +67,9 @@ impl Workload {
         }
         for number in 1..=self.load.aggregate_clients.unwrap_or(0) {
             workers.spawn(aggregates::run(self.clone(), number).map(Ok));
+        }
+        for number in 1..=self.load.full_stream_clients.unwrap_or(0) {
+            workers.spawn(full_streams::run(self.clone(), number).map(Ok));
         }
         if 0 < self.load.value_clients {
             workers.spawn(values::run(self.clone()).map(Ok));
