@@ -47,7 +47,7 @@ impl Call for pb::GetCapacityRequest {
             bytes: info.bytes,
             unfinished: info.unfinished,
             full: info.reached().is_some(),
-            waits_for_group: info.waits_for_group.is_some(),
+            waits_for_group: info.waits_for_group,
         })
     }
 }

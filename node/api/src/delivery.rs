@@ -52,7 +52,7 @@ impl Call for pb::SetPolicyRequest {
     fn response(_: &Command, reply: Reply, _: &mut Payloads) -> Result<pb::SetPolicyResponse> {
         let Reply::PolicySet(set) = reply else { return Err(ApiError::mismatched()) };
         let warnings =
-            Vec::from_iter(set.lacks_backoff.map(|_| millstream_streams::Policy::BACKOFF_WARNING.to_owned()));
+            if set.lacks_backoff { vec![millstream_streams::Policy::BACKOFF_WARNING.to_owned()] } else { Vec::new() };
         Ok(pb::SetPolicyResponse { warnings, ..Default::default() })
     }
 }
@@ -83,8 +83,8 @@ impl Call for pb::GetPolicyRequest {
             expired: info.counters.expired.unwrap_or(0),
             deferred: info.deferred.unwrap_or(0),
             waiting: info.waiting.unwrap_or(0),
-            circuit_open: info.is_circuit_open.is_some(),
-            rate_limited: info.is_rate_limited.is_some(),
+            circuit_open: info.is_circuit_open,
+            rate_limited: info.is_rate_limited,
         })
     }
 }

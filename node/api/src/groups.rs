@@ -123,7 +123,7 @@ impl Call for pb::DeleteConsumerRequest {
     fn command(self, _: &Limits) -> Result<Command> {
         let stream = stream(&self.stream)?;
         let group = group(&self.group)?;
-        Ok(DeleteConsumer { stream, group, consumer: consumer(&self.consumer)?, if_empty: None }.into())
+        Ok(DeleteConsumer { stream, group, consumer: consumer(&self.consumer)?, if_empty: false }.into())
     }
 
     fn response(_: &Command, reply: Reply, _: &mut Payloads) -> Result<pb::DeleteConsumerResponse> {
@@ -146,7 +146,7 @@ impl Call for pb::ReadGroupRequest {
             bytes_max: self.max_bytes,
             total_max,
             claim_min_idle_ms: self.claim_min_idle_ms,
-            is_continuation: None,
+            is_continuation: false,
         };
         Ok(read.into())
     }
@@ -250,7 +250,7 @@ impl Call for pb::NackRequest {
             },
             delivery_count: self.delivery_count,
             force: self.force,
-            skip_released: None,
+            skip_released: false,
             consumer: self.consumer.as_deref().map(consumer).transpose()?,
         };
         Ok(nack.into())
@@ -277,7 +277,7 @@ impl Call for pb::ClaimRequest {
             force: self.force,
             ids_only: self.ids_only,
             last_id: self.last_id.map(id),
-            is_continuation: None,
+            is_continuation: false,
         };
         Ok(claim.into())
     }

@@ -48,7 +48,7 @@ pub(super) fn receipt(committed: &mut Committed, request: Option<RequestId>) -> 
 fn mark_duplicates(reply: &mut Reply) {
     match reply {
         Reply::Appended(appended) => appended.duplicate = true,
-        Reply::EntryScheduled(scheduled) => scheduled.duplicate = Some(true),
+        Reply::EntryScheduled(scheduled) => scheduled.duplicate = true,
         Reply::Batched(batched) => batched.results.iter_mut().flatten().for_each(mark_duplicates),
         _ => {}
     }

@@ -42,7 +42,7 @@ impl Call for pb::ScheduleRequest {
     fn response(_: &Command, reply: Reply, _: &mut Payloads) -> Result<pb::ScheduleResponse> {
         let Reply::EntryScheduled(scheduled) = reply else { return Err(ApiError::mismatched()) };
         let ticket = Some(response::id(scheduled.ticket));
-        Ok(pb::ScheduleResponse { ticket, duplicate: scheduled.duplicate.is_some(), ..Default::default() })
+        Ok(pb::ScheduleResponse { ticket, duplicate: scheduled.duplicate, ..Default::default() })
     }
 }
 

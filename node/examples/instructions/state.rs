@@ -104,7 +104,7 @@ pub(crate) fn read_command(count: u64, claim_min_idle_ms: Option<u64>) -> ReadGr
         bytes_max: 0,
         total_max: 0,
         claim_min_idle_ms,
-        is_continuation: None,
+        is_continuation: false,
     }
 }
 
@@ -148,7 +148,7 @@ pub(crate) fn nack() {
         mode: NackMode::Fail,
         delivery_count: None,
         force: false,
-        skip_released: None,
+        skip_released: false,
         consumer: None,
     });
 }

@@ -417,9 +417,7 @@ fn policy_families(groups: &[([(&'static str, String); 2], PolicyInfo)]) -> Vec<
     });
     vec![
         gauge("group_paused", "Whether a group is paused", |it| it.paused.into()),
-        gauge("group_circuit_open", "Whether the circuit breaker of a group is open", |it| {
-            it.is_circuit_open.unwrap_or(false).into()
-        }),
+        gauge("group_circuit_open", "Whether the circuit breaker of a group is open", |it| it.is_circuit_open.into()),
         gauge("group_deferred_entries", "Entries that a group has passed and will read later", |it| {
             it.deferred.unwrap_or(0) as f64
         }),

@@ -48,7 +48,7 @@ impl Log {
             bytes_max: 0,
             total_max: 0,
             claim_min_idle_ms: None,
-            is_continuation: None,
+            is_continuation: false,
         };
         let Reply::Delivered(mut delivered) = self.run(read) else { panic!("not delivered") };
         (delivered.streams.remove(0).ids, delivered.more)
@@ -78,7 +78,7 @@ impl Log {
             bytes_max: 0,
             total_max: 0,
             claim_min_idle_ms: None,
-            is_continuation: None,
+            is_continuation: false,
         });
         let (stream, group) = (orders(), billing());
         self.run(SetGroupPosition { stream, group, position: GroupPosition::End, entries_read: None });

@@ -336,7 +336,7 @@ fn policies_of_version_10_stay_readable() {
     let state = fixture.store().restore();
     let info = state.policy_info(&StreamName::new("s").unwrap(), &GroupName::new("g").unwrap()).unwrap();
     assert_eq!((info.deferred, info.counters.filtered), (Some(2), Some(1)));
-    assert_eq!((info.is_circuit_open, info.is_rate_limited), (Some(true), Some(true)));
+    assert_eq!((info.is_circuit_open, info.is_rate_limited), (true, true));
 }
 
 /// Every option of a policy that is new in 0.4.0, a kept entry, and the new commands on scheduled entries.
@@ -507,7 +507,7 @@ fn workers_and_key_shares_of_version_12_stay_readable() {
     let timer = Timer::Retries { stream: stream.clone(), group: "g".parse().unwrap() };
     commands.push(FireTimers::new(vec![timer]).into());
     commands.extend(["XCLAIM s g bob 0 2", "XEXTEND s g bob 2"].map(|request| redis_command(0, request)));
-    commands.push(DeleteConsumer { stream, group, consumer, if_empty: Some(true) }.into());
+    commands.push(DeleteConsumer { stream, group, consumer, if_empty: true }.into());
     let story = Vec::from_iter(commands.into_iter().zip(1..).map(|(command, n)| {
         let request = (n == 5).then(|| RequestId::for_key(1).of_user(7.try_into().unwrap()));
         Proposal { at_ms: 1_000 * n, request, command, bytes_max: 0, users_at: 0 }
@@ -793,7 +793,7 @@ fn story_of_policies() -> Vec<Proposal> {
         bytes_max: 0,
         total_max: 0,
         claim_min_idle_ms: None,
-        is_continuation: None,
+        is_continuation: false,
     };
     let settle = |settlements: &[(u64, Option<u64>, SettleAction)]| {
         let settlement = |(ms, token, action)| Settlement { id: id(ms, 0), token, action, delay_ms: None };
@@ -930,7 +930,7 @@ fn story_of_settings() -> Vec<Proposal> {
         vec![create.into(), Append { defaults, trim: Some(policy), ..append("returns", NewId::Auto) }.into()];
     commands.extend((1..=6).map(|ms| append("orders", NewId::Ms(ms)).into()));
     commands.push(Trim { stream: orders.clone(), policy }.into());
-    for skip_released in [Some(true), None] {
+    for skip_released in [true, false] {
         let (stream, group, ids) = (orders.clone(), billing.clone(), vec![id(5, 0), id(5, 0)]);
         commands.push(
             Nack {
@@ -1167,7 +1167,7 @@ fn story() -> Vec<Proposal> {
         bytes_max: 0,
         total_max: 0,
         claim_min_idle_ms: None,
-        is_continuation: None,
+        is_continuation: false,
     };
     say(request(4, 2), read.clone().into());
     let ids: Vec<EntryId> = (11..14).map(|seq| id(2_000, seq)).collect();
@@ -1178,7 +1178,7 @@ fn story() -> Vec<Proposal> {
         mode,
         delivery_count,
         force: true,
-        skip_released: None,
+        skip_released: false,
         consumer: None,
     };
     say(None, nack(NackMode::Silent, None, &ids[0..1]).into());
@@ -1201,7 +1201,7 @@ fn story() -> Vec<Proposal> {
             force: true,
             ids_only: false,
             last_id,
-            is_continuation: None,
+            is_continuation: false,
         };
         say(None, claim.into());
     }
@@ -1238,7 +1238,7 @@ fn story() -> Vec<Proposal> {
     say(None, CreateConsumer { stream: stream("short"), group: billing.clone(), consumer: bob.clone() }.into());
     say(
         None,
-        DeleteConsumer { stream: stream("short"), group: billing.clone(), consumer: bob.clone(), if_empty: None }
+        DeleteConsumer { stream: stream("short"), group: billing.clone(), consumer: bob.clone(), if_empty: false }
             .into(),
     );
     say(None, DeleteGroup { stream: stream("short"), group: billing.clone() }.into());
@@ -1321,7 +1321,7 @@ fn rest(say: &mut impl FnMut(Option<RequestId>, Command)) {
         bytes_max: 0,
         total_max: 0,
         claim_min_idle_ms: None,
-        is_continuation: None,
+        is_continuation: false,
     };
     say(None, read.into());
     let ids = vec![id(1_204, 0), id(1_206, 0)];
@@ -1332,7 +1332,7 @@ fn rest(say: &mut impl FnMut(Option<RequestId>, Command)) {
         mode: NackMode::Fail,
         delivery_count: None,
         force: false,
-        skip_released: None,
+        skip_released: false,
         consumer: None,
     };
     say(None, nack.into());

@@ -118,7 +118,7 @@ fn read_group() -> impl Strategy<Value = Command> {
                 bytes_max,
                 total_max,
                 claim_min_idle_ms,
-                is_continuation: None,
+                is_continuation: false,
             }
             .into()
         },
@@ -146,7 +146,7 @@ fn claim() -> impl Strategy<Value = Command> {
                 force,
                 ids_only,
                 last_id,
-                is_continuation: None,
+                is_continuation: false,
             }
             .into()
         },
@@ -163,8 +163,7 @@ fn auto_claim() -> impl Strategy<Value = Command> {
 
 fn nack() -> impl Strategy<Value = Command> {
     let mode = select(vec![NackMode::Silent, NackMode::Fail, NackMode::Fatal]);
-    let skip_released = select(vec![None, Some(true)]);
-    (stream(), group(), ids(), mode, prop::option::of(0u64..9), any::<bool>(), skip_released).prop_map(
+    (stream(), group(), ids(), mode, prop::option::of(0u64..9), any::<bool>(), any::<bool>()).prop_map(
         |(stream, group, ids, mode, delivery_count, force, skip_released)| {
             Nack { stream, group, ids, mode, delivery_count, force, skip_released, consumer: None }.into()
         },
@@ -257,7 +256,7 @@ fn job_command(state: &State, (kind, number, consumer, action): (u8, u64, Consum
                 bytes_max: 0,
                 total_max: 0,
                 claim_min_idle_ms,
-                is_continuation: None,
+                is_continuation: false,
             }
             .into()
         }
@@ -276,12 +275,12 @@ fn job_command(state: &State, (kind, number, consumer, action): (u8, u64, Consum
             mode: NackMode::Fail,
             delivery_count: None,
             force: false,
-            skip_released: None,
+            skip_released: false,
             consumer: None,
         }
         .into(),
         19 => AutoClaim { stream, group, consumer, min_idle_ms: 3, start: EntryId::MIN, count, ids_only }.into(),
-        20 => DeleteConsumer { stream, group, consumer, if_empty: None }.into(),
+        20 => DeleteConsumer { stream, group, consumer, if_empty: false }.into(),
         21 => PauseGroup { stream, group, paused: ids_only }.into(),
         22 => redrive(stream, group, count),
         23 => ScheduleEntry { stream, due: Due::AfterMs(number), fields, idempotency: None, debounce: None }.into(),
@@ -351,7 +350,7 @@ fn operation() -> impl Strategy<Value = Command> {
         1 => (stream(), group(), consumer())
             .prop_map(|(stream, group, consumer)| CreateConsumer { stream, group, consumer }.into()),
         1 => (stream(), group(), consumer())
-            .prop_map(|(stream, group, consumer)| DeleteConsumer { stream, group, consumer, if_empty: None }.into()),
+            .prop_map(|(stream, group, consumer)| DeleteConsumer { stream, group, consumer, if_empty: false }.into()),
         15 => read_group(),
         6 => (stream(), group(), ids()).prop_map(|(stream, group, ids)| Ack { stream, group, ids }.into()),
         3 => (stream(), group(), ids(), references())

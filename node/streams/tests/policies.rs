@@ -138,7 +138,7 @@ fn an_outage_opens_the_circuit_breaker_and_causes_no_dead_letter() {
         }
         jobs.wait(100);
     }
-    assert_eq!((attempts, jobs.info().is_circuit_open), (10 + 59, Some(true)));
+    assert_eq!((attempts, jobs.info().is_circuit_open), (10 + 59, true));
     jobs.restart();
     let mut done = BTreeSet::new();
     for _ in 0..30 {
@@ -147,7 +147,7 @@ fn an_outage_opens_the_circuit_breaker_and_causes_no_dead_letter() {
         done.extend(ids);
         jobs.wait(100);
     }
-    assert_eq!((done.len(), jobs.info().is_circuit_open, jobs.dead_letters().len()), (100, None, 0));
+    assert_eq!((done.len(), jobs.info().is_circuit_open, jobs.dead_letters().len()), (100, false, 0));
 }
 
 #[test]
@@ -292,10 +292,10 @@ fn an_update_keeps_the_other_options_and_refuses_a_combination_without_meaning()
 fn a_scheduled_entry_has_an_idempotency_key_and_can_be_appended_early() {
     let mut jobs = Jobs::new("LEASE 10");
     let request = "XSCHEDULE ADD s IDMP shop order-1 DELAY 3600000 n 1";
-    let Reply::EntryScheduled(EntryScheduled { ticket, duplicate: None }) = jobs.run(request) else { panic!() };
+    let Reply::EntryScheduled(EntryScheduled { ticket, duplicate: false }) = jobs.run(request) else { panic!() };
     // Longer than the stream remembers the key of an append.
     jobs.wait(1_800_000);
-    assert_eq!(jobs.run(request), EntryScheduled { ticket, duplicate: Some(true) }.into());
+    assert_eq!(jobs.run(request), EntryScheduled { ticket, duplicate: true }.into());
     let ids = vec![EntryId::new(jobs.now_ms, 0)];
     assert_eq!(jobs.run(&format!("XSCHEDULE RUN s {ticket} {ticket} 1-1")), ScheduledRun { ids }.into());
     assert_eq!(jobs.state.scheduled_count(&names().0), 0);

@@ -59,7 +59,7 @@ fn apply_all(state: &mut State, every: u64) -> Store {
                 bytes_max: 0,
                 total_max: 0,
                 claim_min_idle_ms: None,
-                is_continuation: None,
+                is_continuation: false,
             }
             .into());
         }

@@ -167,8 +167,7 @@ impl Importer<'_> {
                 Err(Error::Unavailable(Unavailable::Overloaded { .. } | Unavailable::NoLeader)) => {
                     tokio::time::sleep(PAUSE).await
                 }
-                Ok(committed)
-                    if matches!(committed.outcome, Ok(Reply::Imported(Imported { must_repeat: Some(_) }))) => {}
+                Ok(committed) if matches!(committed.outcome, Ok(Reply::Imported(Imported { must_repeat: true }))) => {}
                 committed => break committed?.log_index,
             }
         };

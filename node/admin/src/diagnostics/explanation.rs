@@ -150,7 +150,7 @@ impl GroupFacts {
     /// Describes the circuit breaker if it is open.
     pub(super) fn open_circuit(&self) -> Option<String> {
         let breaker = self.info.policy.as_ref()?.circuit_breaker.as_ref()?;
-        if self.info.is_circuit_open != Some(true) {
+        if !self.info.is_circuit_open {
             return None;
         }
         Some(format!(

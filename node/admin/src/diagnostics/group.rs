@@ -124,7 +124,7 @@ fn is_on_time(report: &GroupReport) -> bool {
 /// A limit that is used up is no reason to wait if no entry needs a delivery.
 fn is_rate_limited(facts: &GroupFacts) -> bool {
     let has_entries = 0 < facts.report.lag || facts.info.in_flight < facts.report.pending;
-    facts.info.is_rate_limited == Some(true) && has_entries
+    facts.info.is_rate_limited && has_entries
 }
 
 fn waiting(facts: &GroupFacts) -> String {

@@ -311,7 +311,7 @@ impl<'a> Consumer<'a> {
             bytes_max,
             total_max: 0,
             claim_min_idle_ms: None,
-            is_continuation: None,
+            is_continuation: false,
         }
     }
 
@@ -462,7 +462,7 @@ impl<'a> Consumer<'a> {
     async fn delete_if_empty(&self) -> Result<()> {
         let (stream, group, consumer) = (self.stream.clone(), self.group.clone(), self.name.clone());
         let caller = self.permit(&self.read(1, 0).into()).await?;
-        let delete = DeleteConsumer { stream, group, consumer, if_empty: Some(true) };
+        let delete = DeleteConsumer { stream, group, consumer, if_empty: true };
         self.api.service.execute(None, &caller, &delete.into()).await?;
         Ok(())
     }
@@ -501,16 +501,14 @@ impl<'a> Consumer<'a> {
                     deadline,
                 };
                 window.insert(token, unsettled);
-                if read.is_suspect.is_some() {
+                if read.is_suspect {
                     window.close_until_settled(token);
                 }
                 entries.push(pb::LeasedEntry { entry: Some(response::entry(entry)), token, delivery_count });
             }
         }
         let may_send = match entries.first() {
-            Some(suspect) if read.is_suspect.is_some() => {
-                self.hold_back(suspect.token, Duration::from_millis(lease_ms)).await
-            }
+            Some(suspect) if read.is_suspect => self.hold_back(suspect.token, Duration::from_millis(lease_ms)).await,
             _ => true,
         };
         let is_sent = entries.is_empty()

@@ -121,7 +121,7 @@ pub(super) async fn plan(visit: &Visit, action: Action, values: &Parameters) -> 
 fn release(parameters: &Parameters, ids: Vec<EntryId>, owner: Option<ConsumerName>) -> Result<Command> {
     let (stream, group) = parameters.stream_and_group()?;
     let mode = NackMode::Silent;
-    let skip_released = Some(true);
+    let skip_released = true;
     Ok(Nack { stream, group, ids, mode, delivery_count: None, force: false, skip_released, consumer: owner }.into())
 }
 

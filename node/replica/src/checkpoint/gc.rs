@@ -235,7 +235,7 @@ mod tests {
                 bytes_max: 0,
                 total_max: 0,
                 claim_min_idle_ms: None,
-                is_continuation: None,
+                is_continuation: false,
             });
             fixture.write(false);
         }

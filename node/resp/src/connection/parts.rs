@@ -79,7 +79,7 @@ pub(super) async fn read_in_parts(
             };
             async move {
                 let blocking = Blocking { deadline, cancel, on_blocked, permit: Some(permit) };
-                let part = ReadGroup { is_continuation: Some(true), ..part.clone() };
+                let part = ReadGroup { is_continuation: true, ..part.clone() };
                 let done = service.execute_waiting(None, caller, &part.into(), blocking).await;
                 over.send_replace(true);
                 done
@@ -112,7 +112,7 @@ async fn read_at_once(server: &Server, caller: &Caller, parts: &[ReadGroup]) -> 
         if has_suspect && !has_history(part) {
             break;
         }
-        let is_continuation = if has_entries && part.wants_new_entries() { Some(true) } else { None };
+        let is_continuation = has_entries && part.wants_new_entries();
         let part = ReadGroup { is_continuation, ..part.clone() };
         let at_once = Blocking::until(Instant::now(), std::future::pending());
         *result = server.service.execute_waiting(None, caller, &part.into(), at_once).await;

@@ -132,8 +132,7 @@ impl Service {
                     Err(_) => false,
                 };
                 // A continuation that has met a suspect would meet it again.
-                let is_blocked =
-                    call.is_continuation.is_some() && self.replica.with_state(|state| state.has_suspect_for(call));
+                let is_blocked = call.is_continuation && self.replica.with_state(|state| state.has_suspect_for(call));
                 if !is_empty || !may_wait || is_blocked {
                     if let Some(attempt) = &attempt {
                         attempt.record();

@@ -133,7 +133,7 @@ impl Model {
         let stream = self.named_stream(name)?;
         let group = stream.groups.get_mut(group).ok_or_else(|| group_not_found(name, group))?;
         let own: Vec<Pending> = group.of_consumer(consumer).into_iter().cloned().collect();
-        if if_empty.is_some() && !own.is_empty() {
+        if *if_empty && !own.is_empty() {
             return Ok(ConsumerDeleted { pending: 0 });
         }
         let failure = Failure {
@@ -196,8 +196,7 @@ impl Model {
         order.sort_by_key(|(_, read)| !is_first(read));
         let (unix_ms, mut is_unfinished) = (now_ms.saturating_add_signed(self.offset_ms), false);
         for (position, GroupRead { stream, from }) in order {
-            let has_others =
-                has_history || command.is_continuation.is_some() || deliveries.iter().any(|it| !it.ids.is_empty());
+            let has_others = has_history || command.is_continuation || deliveries.iter().any(|it| !it.ids.is_empty());
             let stream = self.streams.get_mut(stream).unwrap();
             stream.last_change_index = index;
             // The group is removed from the stream during the read, so that both can be borrowed.
@@ -219,8 +218,7 @@ impl Model {
                     Delivery::default()
                 }
                 GroupReadFrom::New
-                    if (is_current || reader.group.policy.is_some())
-                        && deliveries.iter().any(|it| it.is_suspect.is_some()) =>
+                    if (is_current || reader.group.policy.is_some()) && deliveries.iter().any(|it| it.is_suspect) =>
                 {
                     Delivery::default()
                 }
@@ -229,7 +227,7 @@ impl Model {
                 }
                 GroupReadFrom::PendingAfter(after) => {
                     let has_new = streams.iter().any(|it| it.from == GroupReadFrom::New);
-                    reader.repeat(*after, count, command.is_continuation.is_some() && !has_new)
+                    reader.repeat(*after, count, command.is_continuation && !has_new)
                 }
                 GroupReadFrom::New => {
                     let mut delivery = Delivery::default();
@@ -309,7 +307,7 @@ impl Model {
         let mut released = 0;
         for id in ids {
             let is_released = group.pending.iter().any(|pending| pending.id == *id && pending.consumer.is_none());
-            if is_released && *skip_released == Some(true) {
+            if is_released && *skip_released {
                 self.corners.reach("4.14 passed over what was given back");
                 continue;
             }
@@ -357,7 +355,7 @@ impl Model {
             last_id,
             is_continuation,
         } = command;
-        let is_continuation = is_continuation.is_some() && Rules::V0_7 <= self.rules;
+        let is_continuation = *is_continuation && Rules::V0_7 <= self.rules;
         if let Ok(group) = self.group(name, group_name)
             && !is_continuation
             && group.refuses_claim(
@@ -448,8 +446,7 @@ impl Model {
             claimed.push(*id);
         }
         stream.groups.insert(group_name.clone(), group);
-        let is_suspect =
-            if Rules::V0_7 <= self.rules && !ids_only && suspects.contains(&true) { Some(true) } else { None };
+        let is_suspect = Rules::V0_7 <= self.rules && !ids_only && suspects.contains(&true);
         Ok(Claimed { ids: claimed, more: budget.cut, is_suspect })
     }
 
@@ -560,7 +557,7 @@ impl Reader<'_, '_> {
         let counted: Vec<_> =
             own.iter().map(|pending| !self.group.paused && self.group.counts_repetition(pending)).collect();
         for (pending, counts) in own.into_iter().zip(counted) {
-            if delivery.ids.len() == count || self.budget.cut || delivery.is_suspect.is_some() {
+            if delivery.ids.len() == count || self.budget.cut || delivery.is_suspect {
                 break;
             }
             self.corners.reach_if(!counts, "policy: a repeated read did not count");
@@ -579,7 +576,7 @@ impl Reader<'_, '_> {
             }
             delivery.ids.push(pending.id);
             if is_suspect {
-                delivery.is_suspect = Some(true);
+                delivery.is_suspect = true;
             }
             self.corners.reach_if(fields.is_none(), "4.11 history of a dangling one");
             if fields.is_none() && counts && self.group.policy.is_some() && Rules::V0_7 <= self.group.rules {

@@ -337,7 +337,7 @@ impl Model {
         }
         let retries_at_once = |it: &Policy| it.backoff.is_none() && Some(1) < it.max_deliveries;
         let lacks_backoff = Rules::V0_6 <= self.rules && policy.as_ref().is_some_and(retries_at_once);
-        let reply = PolicySet { lacks_backoff: lacks_backoff.then_some(true) };
+        let reply = PolicySet { lacks_backoff };
         if group.policy == *policy {
             return Ok(reply);
         }
@@ -437,8 +437,8 @@ impl Model {
             deferred: Some(group.deferred_entries()).filter(|entries| *entries != 0),
             waiting: Some(group.waiting.len() as u64).filter(|entries| *entries != 0),
             last_passed_id: Some(group.last_id).filter(|id| *id != group.last_delivered_id()),
-            is_circuit_open: group.is_circuit_open().then_some(true),
-            is_rate_limited: group.flow.is_rate_limited().then_some(true),
+            is_circuit_open: group.is_circuit_open(),
+            is_rate_limited: group.flow.is_rate_limited(),
         })
     }
 

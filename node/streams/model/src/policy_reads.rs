@@ -104,7 +104,7 @@ impl Reader<'_, '_> {
             |it: &Pending| Redelivery { idle_ms: self.now_ms - it.delivered_ms, delivery_count: it.delivery_count };
         delivery.claimed = again.entries.iter().map(previous).collect();
         again.entries.iter().for_each(|it| self.group.lose_to_claim(it.id, Some(self.consumer)));
-        delivery.is_suspect = again.entries.iter().any(|it| self.group.is_suspect(it.id)).then_some(true);
+        delivery.is_suspect = again.entries.iter().any(|it| self.group.is_suspect(it.id));
         for Pending { id, delivery_count, key, .. } in again.entries.into_iter().chain(new) {
             let pending = self.group.put(id, Some(self.consumer), self.now_ms, one_more(delivery_count));
             pending.key = key;

@@ -28,7 +28,7 @@ impl Model {
             self.corners.reach("schedule: a duplicate");
             stream.producers.duplicates += 1;
             stream.last_change_index = index;
-            return Ok(EntryScheduled { ticket, duplicate: Some(true) });
+            return Ok(EntryScheduled { ticket, duplicate: true });
         }
         if command.debounce.as_ref().is_some_and(|it| stream.recurring.contains_key(&it.name)) {
             return Err(invalid().into());
@@ -55,7 +55,7 @@ impl Model {
             expire(stream, now_ms);
             stream.producers.add(producer, key, ticket, stream.config.idempotency_keys_max, &mut self.corners);
         }
-        Ok(EntryScheduled { ticket, duplicate: None })
+        Ok(EntryScheduled { ticket, duplicate: false })
     }
 
     /// XSCHEDULE RUN.

@@ -1,6 +1,7 @@
 use minicbor::{Decode, Encode};
 
 use super::common::apply::{Apply, Context, Stop, check_ids};
+use crate::encoding::codec;
 use crate::encoding::digest::Summary;
 use crate::limits::DELIVERY_COUNT_MAX;
 use crate::types::entry_id::EntryId;
@@ -40,7 +41,8 @@ pub struct Claim {
     pub last_id: Option<EntryId>,
     /// See [`ReadGroup::is_continuation`](crate::ReadGroup::is_continuation).
     #[n(10)]
-    pub is_continuation: Option<bool>,
+    #[cbor(with = "codec::flag", has_nil)]
+    pub is_continuation: bool,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
@@ -53,7 +55,8 @@ pub struct Claimed {
     pub more: bool,
     /// See [`Delivery::is_suspect`](crate::Delivery::is_suspect).
     #[n(2)]
-    pub is_suspect: Option<bool>,
+    #[cbor(with = "codec::flag", has_nil)]
+    pub is_suspect: bool,
 }
 
 /// The new delivery time of a claimed entry. A time in the future is replaced by now.
@@ -145,7 +148,7 @@ impl Apply for Claim {
             } else {
                 group.is_suspect_if_repeated(id)
             };
-            let is_alone = ids.is_empty() && self.is_continuation.is_none();
+            let is_alone = ids.is_empty() && !self.is_continuation;
             if has_suspect || is_suspect && !is_alone {
                 if is_renewal {
                     // The consumer may still work on it.
@@ -176,7 +179,7 @@ impl Apply for Claim {
         }
         context.budget.settle(&budget);
         context.state.keyspace.touch(&self.stream, context.index);
-        Ok(Claimed { ids, more: budget.is_cut(), is_suspect: if has_suspect { Some(true) } else { None } })
+        Ok(Claimed { ids, more: budget.is_cut(), is_suspect: has_suspect })
     }
 
     fn delivered<'a>(&'a self, reply: &'a Claimed) -> Vec<(&'a StreamName, &'a [EntryId])> {

@@ -105,7 +105,7 @@ impl ConfigureStream {
         }
         let old_extensions = stream.extensions();
         if let Some(is_own) = is_own {
-            stream.change_extensions(|it| it.has_own_retention = if is_own { Some(true) } else { None });
+            stream.change_extensions(|it| it.has_own_retention = is_own);
         }
         if is_missing || config != old || stream.extensions() != old_extensions {
             stream.touch(context.index);

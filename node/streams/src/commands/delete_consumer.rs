@@ -1,6 +1,7 @@
 use minicbor::{Decode, Encode};
 
 use super::common::apply::{Apply, Context, Stop};
+use crate::encoding::codec;
 use crate::encoding::digest::Summary;
 use crate::types::names::{ConsumerName, GroupName, StreamName};
 use crate::types::refusal::Refusal;
@@ -15,9 +16,10 @@ pub struct DeleteConsumer {
     pub group: GroupName,
     #[n(2)]
     pub consumer: ConsumerName,
-    /// `Some(true)`: a consumer with pending entries stays. Only for a state that follows the rules of 0.6.0 or later.
+    /// A consumer with pending entries stays. Only for a state that follows the rules of 0.6.0 or later.
     #[n(3)]
-    pub if_empty: Option<bool>,
+    #[cbor(with = "codec::flag", has_nil)]
+    pub if_empty: bool,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
@@ -48,9 +50,7 @@ impl Apply for DeleteConsumer {
         let (_, group) =
             stream.with_group(&self.group).ok_or_else(|| Refusal::group_not_found(&self.stream, &self.group))?;
         let number = group.number(&self.consumer);
-        if self.if_empty.is_some()
-            && number.and_then(|it| group.consumer(it)).is_some_and(|it| !it.pending().is_empty())
-        {
+        if self.if_empty && number.and_then(|it| group.consumer(it)).is_some_and(|it| !it.pending().is_empty()) {
             return Ok(ConsumerDeleted { pending: 0 });
         }
         let deleted = match number.filter(|_| group.policy().is_some()) {

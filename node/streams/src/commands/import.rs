@@ -40,9 +40,10 @@ pub struct Import {
 
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct Imported {
-    /// `Some(true)`: a merge has more live entries to copy, so the same step must be sent again.
+    /// A merge has more live entries to copy, so the same step must be sent again.
     #[n(0)]
-    pub must_repeat: Option<bool>,
+    #[cbor(with = "codec::flag", has_nil)]
+    pub must_repeat: bool,
 }
 
 /// A part of a key. It is encoded, because it consists of private types.
@@ -164,7 +165,7 @@ impl Apply for Import {
         }
         let is_merge = matches!(step, Step::Merge(_));
         context.undone_if_refused(|context| self.apply_step(step, context))?;
-        Ok(Imported { must_repeat: (is_merge && context.state.value_type(&self.key).is_some()).then_some(true) })
+        Ok(Imported { must_repeat: is_merge && context.state.value_type(&self.key).is_some() })
     }
 }
 

@@ -225,17 +225,17 @@ impl StreamMerge {
         merged.set_config(self.config.unwrap_or(*live.config()));
         let (restored, current) = (merged.extensions(), live.extensions());
         // This mark belongs to the retention, so it must not decide between the two capacities.
-        merged.change_extensions(|it| it.has_own_retention = None);
-        live.change_extensions(|it| it.has_own_retention = None);
+        merged.change_extensions(|it| it.has_own_retention = false);
+        live.change_extensions(|it| it.has_own_retention = false);
         if let Some(settings) =
             live.extended_settings().filter(|it| !merged.has_extensions() || it.capacity != by_default)
         {
             merged.change_extensions(|extensions| *extensions = settings);
         }
-        merged.change_extensions(|it| it.has_own_retention = current.has_own_retention.or(restored.has_own_retention));
+        merged.change_extensions(|it| it.has_own_retention = current.has_own_retention || restored.has_own_retention);
         // The retention would otherwise delete the backlog that has waited for a group in one of the two streams.
         if rules.tracks_wait_for_group && (restored.waits_for_group || current.waits_for_group) {
-            let has_lost_group = restored.has_lost_group.or(current.has_lost_group);
+            let has_lost_group = restored.has_lost_group || current.has_lost_group;
             merged.change_extensions(|it| (it.waits_for_group, it.has_lost_group) = (true, has_lost_group));
         }
         merged.add_keys_and_schedule(&live);

@@ -1,6 +1,7 @@
 use minicbor::{Decode, Encode};
 
 use super::common::apply::{Apply, Context, Stop, check_ids};
+use crate::encoding::codec;
 use crate::encoding::digest::Summary;
 use crate::limits::DELIVERY_COUNT_MAX;
 use crate::stream::group::pending::retries::{RELEASED, Retry};
@@ -36,7 +37,8 @@ pub struct Nack {
     /// Without it, as in Redis, such an entry is counted again, gets the delivery count of
     /// this command, and becomes the last of the released entries.
     #[n(6)]
-    pub skip_released: Option<bool>,
+    #[cbor(with = "codec::flag", has_nil)]
+    pub skip_released: bool,
     /// The consumer that sends the command, if it is known.
     #[n(7)]
     pub consumer: Option<ConsumerName>,
@@ -101,7 +103,7 @@ impl Apply for Nack {
         let mut released = 0;
         for &id in &self.ids {
             let count_before = match group.pending().get(id) {
-                Some(pending) if pending.consumer.is_none() && self.skip_released == Some(true) => continue,
+                Some(pending) if pending.consumer.is_none() && self.skip_released => continue,
                 Some(pending) if pending.consumer.is_none() && self.mode == NackMode::Fatal => pending.delivery_count,
                 Some(pending) if ignores_late && (rules.may_be_late)(group, pending, self.consumer.as_ref()) => {
                     continue;

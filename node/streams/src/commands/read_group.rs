@@ -23,6 +23,7 @@ use minicbor::{Decode, Encode};
 
 use super::common::apply::Stop;
 use crate::encoding::block::{BlockError, Blocks};
+use crate::encoding::codec;
 use crate::limits::{COUNT_MAX, DELIVERY_COUNT_MAX};
 use crate::stream::entries::Entries;
 use crate::stream::group::Group;
@@ -64,10 +65,11 @@ pub struct ReadGroup {
     /// [`GroupReadFrom::New`].
     #[n(7)]
     pub claim_min_idle_ms: Option<u64>,
-    /// `Some(true)`: the client gets these entries together with those of other commands, so none may be a suspect. For the consumer's
+    /// The client gets these entries together with those of other commands, so none may be a suspect. For the consumer's
     /// own entries, that applies only if the read wants no new ones: it then continues the list of their stream.
     #[n(8)]
-    pub is_continuation: Option<bool>,
+    #[cbor(with = "codec::flag", has_nil)]
+    pub is_continuation: bool,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
@@ -92,9 +94,10 @@ pub struct Delivery {
     /// [`Settlement::token`](crate::Settlement::token).
     #[n(2)]
     pub first_token: Option<u64>,
-    /// `Some(true)`: the only entry may have crashed its last consumer, so it should not be processed together with others.
+    /// The only entry may have crashed its last consumer, so it should not be processed together with others.
     #[n(3)]
-    pub is_suspect: Option<bool>,
+    #[cbor(with = "codec::flag", has_nil)]
+    pub is_suspect: bool,
 }
 
 /// The state of a pending entry before it was delivered again.
@@ -111,7 +114,7 @@ pub struct Redelivery {
 impl Delivered {
     /// Returns true if the only entry is a suspect. Nothing may be added to such a reply.
     pub fn has_suspect(&self) -> bool {
-        self.streams.iter().any(|delivery| delivery.is_suspect.is_some())
+        self.streams.iter().any(|delivery| delivery.is_suspect)
     }
 
     /// Whether no stream had an entry to deliver.

@@ -6,6 +6,7 @@ use minicbor::{Decode, Encode};
 
 use super::append::NewId;
 use super::common::apply::{Apply, Context, Stop, check_ids};
+use crate::encoding::codec;
 use crate::encoding::digest::Summary;
 use crate::limits::{APPEND_EXPIRES_MAX, RUN_SCHEDULED_BYTES_MAX, SCHEDULE_MS_MAX};
 use crate::stream::append::FieldsFrom;
@@ -68,9 +69,10 @@ pub struct EntryScheduled {
     /// Identifies the entry until it is appended. Its first part is the time at which the entry is due.
     #[n(0)]
     pub ticket: EntryId,
-    /// `Some(true)`: the idempotency key was used before, and `ticket` is that of the first command.
+    /// The idempotency key was used before, and `ticket` is that of the first command.
     #[n(1)]
-    pub duplicate: Option<bool>,
+    #[cbor(with = "codec::flag", has_nil)]
+    pub duplicate: bool,
 }
 
 impl Apply for ScheduleEntry {
@@ -108,7 +110,7 @@ impl Apply for ScheduleEntry {
         {
             stream.producers_mut().count_duplicate();
             stream.touch(context.index);
-            return Ok(EntryScheduled { ticket, duplicate: Some(true) });
+            return Ok(EntryScheduled { ticket, duplicate: true });
         }
         let (mut added_bytes, mut removed_bytes) = (schedule::size(&self.fields), 0);
         if let Some(Debounce { name, keeps_due }) = &self.debounce {
@@ -147,7 +149,7 @@ impl Apply for ScheduleEntry {
             stream.producers_mut().record(producer, key, ticket, keys_max);
         }
         stream.touch(context.index);
-        Ok(EntryScheduled { ticket, duplicate: None })
+        Ok(EntryScheduled { ticket, duplicate: false })
     }
 }
 

@@ -3,6 +3,7 @@
 use minicbor::{Decode, Encode};
 
 use super::common::apply::{Apply, Context, Stop};
+use crate::encoding::codec;
 use crate::stream::group::policy::{Policy, PolicyOption};
 use crate::types::change::Change;
 use crate::types::names::{GroupName, StreamName};
@@ -52,9 +53,10 @@ impl SetPolicy {
 
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct PolicySet {
-    /// `Some(true)`: the new policy [lacks a backoff](Policy::lacks_backoff). `None` before the rules of 0.6.0.
+    /// The new policy [lacks a backoff](Policy::lacks_backoff). False before the rules of 0.6.0.
     #[n(0)]
-    pub lacks_backoff: Option<bool>,
+    #[cbor(with = "codec::flag", has_nil)]
+    pub lacks_backoff: bool,
 }
 
 impl Apply for SetPolicy {
@@ -93,7 +95,7 @@ impl Apply for SetPolicy {
             context.changes.push(wake_all(&self.stream, &self.group));
         }
         let lacks_backoff = policy.is_some_and(|policy| policy.lacks_backoff());
-        Ok(PolicySet { lacks_backoff: lacks_backoff.then_some(true) })
+        Ok(PolicySet { lacks_backoff })
     }
 }
 

@@ -63,7 +63,7 @@ pub(super) fn claim(command: &Claim, context: &mut Context<'_>) -> Result<Claime
     }
     context.budget.settle(&budget);
     context.state.keyspace.touch(&command.stream, context.index);
-    Ok(Claimed { ids, more: budget.is_cut(), is_suspect: None })
+    Ok(Claimed { ids, more: budget.is_cut(), is_suspect: false })
 }
 
 pub(super) fn auto_claim(command: &AutoClaim, context: &mut Context<'_>) -> Result<AutoClaimed, Stop> {

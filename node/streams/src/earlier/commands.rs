@@ -26,7 +26,7 @@ pub(super) fn apply(command: &Command, context: &mut Context<'_>) -> Result<Repl
         Command::Offload(Offload::LookAhead(..)) if rules < Rules::V0_6 => return Err(Refusal::Outdated.into()),
         Command::SetPolicy(_) if rules < Rules::V0_6 => {
             command.apply(context)?;
-            PolicySet { lacks_backoff: None }.into()
+            PolicySet { lacks_backoff: false }.into()
         }
         Command::Publish(publish) if rules < Rules::V0_4 => {
             Refusal::check_limit("message", publish.payload.len() as u64, MESSAGE_BYTES_MAX as u64)?;

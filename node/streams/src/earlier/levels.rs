@@ -22,7 +22,7 @@ const VERSION_0_6: u32 = 12;
 /// The level that the state records for a command that has succeeded. Operations and effects record their own.
 pub(super) fn recorded_level(command: &Command, reply: &Reply) -> Option<u32> {
     Some(match (command, reply) {
-        (_, Reply::EntryScheduled(scheduled)) if scheduled.duplicate.is_none() => WITH_POLICIES,
+        (_, Reply::EntryScheduled(scheduled)) if !scheduled.duplicate => WITH_POLICIES,
         (Command::SetPolicy(_) | Command::PauseGroup(_), _) => WITH_POLICIES,
         (Command::CommitScripts(_) | Command::Publish(_) | Command::ReportSubscribers(_), _) => WITH_VALUES,
         (Command::ChangeUsers(change), _) if change.set.iter().any(|user| user.channels.is_some()) => WITH_VALUES,

@@ -38,7 +38,7 @@ pub(super) fn apply(command: &ReadGroup, context: &mut Context<'_>) -> Result<De
             GroupReadFrom::New if reader.group.policy().is_some() && has_suspect => Delivery::default(),
             GroupReadFrom::New if reader.group.policy().is_some() => {
                 let delivery = reader.earlier_by_policy(command, rules, &mut budget, &mut obstacles)?;
-                has_suspect = delivery.is_suspect.is_some();
+                has_suspect = delivery.is_suspect;
                 delivery
             }
             GroupReadFrom::New => reader.earlier_without_policy(command, &mut budget, &mut obstacles)?,
@@ -215,6 +215,6 @@ impl Reader<'_> {
             }
         }
         group.active(consumer, now_ms);
-        Ok(Delivery { ids, claimed: claimed.collect(), first_token, is_suspect: has_suspect.then_some(true) })
+        Ok(Delivery { ids, claimed: claimed.collect(), first_token, is_suspect: has_suspect })
     }
 }

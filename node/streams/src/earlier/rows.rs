@@ -21,7 +21,7 @@ impl Group {
             deferred_by: self.policy().cloned().unwrap_or_default(),
             deferred: self.deferred().map(|(hash, it)| (Partition::of_hash(hash), it.after, last)).collect(),
             is_needed: None,
-            has_hashes: Some(true),
+            has_hashes: true,
         };
         self.forget_deferred();
         self.convert_to_unread();

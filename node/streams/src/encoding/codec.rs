@@ -98,6 +98,31 @@ pub(crate) fn at_end(d: &Decoder<'_>) -> Result<(), DecodeError> {
     Err(DecodeError::Malformed { problem: "unexpected bytes at the end".to_owned() })
 }
 
+/// A `bool` that was added to an existing type. False is encoded as an absent field, so that the values of earlier versions keep their
+/// bytes, and with them their digests and fingerprints.
+pub(crate) mod flag {
+    use minicbor::decode::{Decoder, Error as DecodeError};
+    use minicbor::encode::{Encoder, Error as EncodeError, Write};
+
+    pub(crate) fn encode<C, W: Write>(flag: &bool, e: &mut Encoder<W>, _: &mut C) -> Result<(), EncodeError<W::Error>> {
+        if *flag { e.bool(true)?.ok() } else { e.null()?.ok() }
+    }
+
+    pub(crate) fn decode<C>(d: &mut Decoder<'_>, context: &mut C) -> Result<bool, DecodeError> {
+        Ok(d.decode_with::<C, Option<bool>>(context)? == Some(true))
+    }
+
+    /// The value of an absent field.
+    pub(crate) fn nil() -> Option<bool> {
+        Some(false)
+    }
+
+    /// Whether the field can be omitted at the end.
+    pub(crate) fn is_nil(flag: &bool) -> bool {
+        !flag
+    }
+}
+
 /// 128-bit numbers as 16 bytes, big-endian: CBOR has no such integers.
 pub(crate) mod wide {
     use minicbor::decode::{Decoder, Error as DecodeError};

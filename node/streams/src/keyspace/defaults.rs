@@ -51,7 +51,7 @@ impl Defaults {
             stream.set_config(StreamConfig { retention, ..*stream.config() });
             stream.change_extensions(|it| {
                 it.waits_for_group = retention.references == References::Acked;
-                it.has_own_retention = None;
+                it.has_own_retention = false;
             });
         }
         if let Some(capacity) = self.capacity {

@@ -112,7 +112,7 @@ impl Keyspace {
     /// have the default retention that was meant for its source. It then loses that retention.
     pub(crate) fn protect_dead_letters(&mut self, name: &StreamName, source: &StreamName) {
         if let Some(stream) = self.stream(name).filter(|stream| stream.entries.counters().length == 0)
-            && stream.extensions().has_own_retention.is_none()
+            && !stream.extensions().has_own_retention
             && self.defaults.for_stream(name, None).retention == Some(stream.config().retention)
         {
             let retention = Some(self.defaults.for_stream(name, Some(source)).retention.unwrap_or_default());

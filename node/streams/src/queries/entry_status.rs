@@ -136,8 +136,8 @@ impl State {
             stage,
             delivery_count,
             failure: failure.map(|failure| (failure.consumer.clone(), failure.reason.clone())),
-            is_redriven: note.is_some_and(|note| note.copy.is_some() && note.is_kept.is_none()),
-            is_kept: note.is_some_and(|note| note.is_kept.is_some()),
+            is_redriven: note.is_some_and(|note| note.copy.is_some() && !note.is_kept),
+            is_kept: note.is_some_and(|note| note.is_kept),
             is_suspect: group.is_suspect(pending.id),
             is_unread: group.waiting(pending.id).is_some(),
             is_tenant_at_limit: group

@@ -173,13 +173,14 @@ impl State {
             };
             tasks.extend(planner.tasks_for_records());
             let mut uploads = planner.uploads();
-            let may_look_ahead = !self.keyspace.lacks_room_for(QuotaPart::Deliveries, &object.info.key);
-            for (name, group) in object.stream.groups.iter().filter(|_| may_look_ahead) {
-                let count = uploads.len();
-                uploads.retain(|plan| !planner.must_look_ahead(group, plan.range));
-                tasks.extend(
-                    (uploads.len() < count).then(|| OffloadTask::LookAhead(object.info.key.clone(), name.clone())),
-                );
+            if !self.keyspace.lacks_room_for(QuotaPart::Deliveries, &object.info.key) {
+                for (name, group) in &object.stream.groups {
+                    let count = uploads.len();
+                    uploads.retain(|plan| !planner.must_look_ahead(group, plan.range));
+                    if uploads.len() < count {
+                        tasks.push(OffloadTask::LookAhead(object.info.key.clone(), name.clone()));
+                    }
+                }
             }
             tasks.extend(uploads.into_iter().map(OffloadTask::Upload));
         }

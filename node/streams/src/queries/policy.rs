@@ -2,6 +2,7 @@
 
 use minicbor::{Decode, Encode};
 
+use crate::encoding::codec;
 use crate::state::State;
 use crate::stream::group::policy::{Policy, PolicyCounters};
 use crate::types::entry::Entry;
@@ -35,12 +36,14 @@ pub struct PolicyInfo {
     /// Entries that the group has passed and will read later. They are not pending. `None`: none.
     #[n(8)]
     pub deferred: Option<u64>,
-    /// `Some(true)`: the circuit breaker is open.
+    /// The circuit breaker is open.
     #[n(9)]
-    pub is_circuit_open: Option<bool>,
-    /// `Some(true)`: entries of the group or of a value wait for the rate limit.
+    #[cbor(with = "codec::flag", has_nil)]
+    pub is_circuit_open: bool,
+    /// Entries of the group or of a value wait for the rate limit.
     #[n(10)]
-    pub is_rate_limited: Option<bool>,
+    #[cbor(with = "codec::flag", has_nil)]
+    pub is_rate_limited: bool,
     /// The ready and held entries that no consumer has received yet. They count in the lag, and are not pending. `None`: none.
     #[n(11)]
     pub waiting: Option<u64>,
@@ -84,8 +87,8 @@ impl State {
             held: index.held,
             dead: index.dead.len() as u64,
             counters: row.counters,
-            is_circuit_open: group.is_circuit_open().then_some(true),
-            is_rate_limited: group.is_rate_limited().then_some(true),
+            is_circuit_open: group.is_circuit_open(),
+            is_rate_limited: group.is_rate_limited(),
             ..info
         })
     }

@@ -5,6 +5,7 @@ use std::convert::Infallible;
 use minicbor::{Decode, Encode};
 
 use crate::encoding::block::Blocks;
+use crate::encoding::codec;
 use crate::keyspace::defaults::Defaults;
 use crate::state::State;
 use crate::stream::Stream;
@@ -29,9 +30,10 @@ pub struct CapacityInfo {
     /// merge some more.
     #[n(3)]
     pub unfinished: u64,
-    /// `Some(true)`: the retention deletes nothing until the stream has a group. Only from the rules of 0.6.0 on.
+    /// The retention deletes nothing until the stream has a group. Only from the rules of 0.6.0 on.
     #[n(4)]
-    pub waits_for_group: Option<bool>,
+    #[cbor(with = "codec::flag", has_nil)]
+    pub waits_for_group: bool,
 }
 
 impl CapacityInfo {
@@ -43,7 +45,7 @@ impl CapacityInfo {
             count
         });
         let (capacity, unfinished) = (stream.extensions().capacity, unfinished.max().unwrap_or(0));
-        let waits_for_group = (state.rule_set().tracks_wait_for_group && stream.waits_for_group()).then_some(true);
+        let waits_for_group = state.rule_set().tracks_wait_for_group && stream.waits_for_group();
         CapacityInfo { capacity, length: counters.length, bytes: counters.bytes, unfinished, waits_for_group }
     }
 

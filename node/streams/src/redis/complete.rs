@@ -120,9 +120,7 @@ impl Progress {
                 return Some(erase.clone());
             }
             (Command::ReadGroup(_), _) => return self.rest_of_group_read(false),
-            (Command::Claim(_), Reply::Claimed(claimed))
-                if claimed.is_suspect.is_some() || self.has_enough_entries() =>
-            {
+            (Command::Claim(_), Reply::Claimed(claimed)) if claimed.is_suspect || self.has_enough_entries() => {
                 self.operation.commands.truncate(position + 1);
             }
             (Command::Claim(claim), Reply::Claimed(claimed)) if !claimed.ids.is_empty() => {
@@ -131,7 +129,7 @@ impl Progress {
                 }
                 for later in self.operation.commands.iter_mut().skip(position + 1) {
                     if let Command::Claim(claim) = later {
-                        claim.is_continuation = Some(true);
+                        claim.is_continuation = true;
                     }
                 }
             }
@@ -194,7 +192,7 @@ impl Progress {
         for (GroupRead { stream, from }, delivery) in read.streams.iter().zip(&all.streams).skip(self.stream) {
             let count = wanted.saturating_sub(delivery.ids.len() as u64).min(total_left).min(COUNT_MAX.into()) as u32;
             let is_new = *from == GroupReadFrom::New;
-            let is_complete = if is_new { all.has_suspect() } else { delivery.is_suspect.is_some() };
+            let is_complete = if is_new { all.has_suspect() } else { delivery.is_suspect };
             if 0 < count && !is_complete && (has_more || all.more || delivery.ids.len() == read.count as usize) {
                 let from = match (from, delivery.ids.last()) {
                     (GroupReadFrom::PendingAfter(_), Some(last)) => GroupReadFrom::PendingAfter(*last),
@@ -207,7 +205,7 @@ impl Progress {
                         count,
                         group: read.group.clone(),
                         consumer: read.consumer.clone(),
-                        is_continuation: if is_new || !delivery.ids.is_empty() { Some(true) } else { None },
+                        is_continuation: is_new || !delivery.ids.is_empty(),
                         ..*read
                     }
                     .into(),

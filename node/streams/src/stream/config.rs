@@ -3,6 +3,7 @@
 use minicbor::{Decode, Encode};
 
 use super::references::References;
+use crate::encoding::codec;
 use crate::limits::{
     IDEMPOTENCY_DURATION_S_DEFAULT, IDEMPOTENCY_DURATION_S_MAX, IDEMPOTENCY_KEYS_DEFAULT, IDEMPOTENCY_KEYS_MAX,
 };
@@ -67,13 +68,14 @@ pub(crate) struct Extensions {
     /// Where the last trim of acknowledged entries has stopped. Only the rules of 0.5.0 use it.
     #[n(2)]
     pub(crate) trim_after: Option<EntryId>,
-    /// The last group was deleted under a retention of acknowledged entries. This and the next field are never `Some(false)`, so that
-    /// the rows of earlier rules keep their bytes.
+    /// The last group was deleted under a retention of acknowledged entries.
     #[n(3)]
-    pub(crate) has_lost_group: Option<bool>,
+    #[cbor(with = "codec::flag", has_nil)]
+    pub(crate) has_lost_group: bool,
     /// A client has set the retention. Under the rules of 0.6.0, it is set only if the retention equals that of the defaults.
     #[n(4)]
-    pub(crate) has_own_retention: Option<bool>,
+    #[cbor(with = "codec::flag", has_nil)]
+    pub(crate) has_own_retention: bool,
 }
 
 impl Capacity {

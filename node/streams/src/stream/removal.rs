@@ -381,7 +381,7 @@ mod tests {
                         bytes_max: 0,
                         total_max: 0,
                         claim_min_idle_ms: None,
-                        is_continuation: None,
+                        is_continuation: false,
                     });
                 }
                 if !acked.is_empty() {

@@ -125,7 +125,7 @@ impl Stream {
         let &Counters { length, bytes, first_id, .. } = self.entries.counters();
         0 < length
             && self.waits_for_group()
-            && self.extensions().has_lost_group.is_some()
+            && self.extensions().has_lost_group
             && !self.config.retention.bounds(now_ms).all(|bound| bound.holds(length, bytes, first_id))
     }
 

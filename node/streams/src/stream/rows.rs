@@ -15,6 +15,7 @@ use super::producers::{ProducerCounters, Producers};
 use super::schedule::Schedule;
 use super::{Stream, Tracking};
 use crate::encoding::block::{BlockError, Blocks};
+use crate::encoding::codec;
 use crate::encoding::freeze::{Deleted, Piece, Rows};
 use crate::encoding::row::{DeletedKey, DeletedRow, RowKind, row_kind};
 use crate::types::cow_map::CowMap;
@@ -58,9 +59,10 @@ pub(crate) struct StreamHead {
     local_limits: Option<LocalLimits>,
     #[n(8)]
     extensions: Option<Box<Extensions>>,
-    /// `Some(true)`: see [`Stream::finished`].
+    /// See [`Stream::finished`].
     #[n(9)]
-    tracks_finished: Option<bool>,
+    #[cbor(with = "codec::flag", has_nil)]
+    tracks_finished: bool,
     #[n(10)]
     key_index: Option<Box<KeyIndexHead>>,
 }
@@ -105,7 +107,7 @@ impl Stream {
             schedule: scheduled.map(|added| Box::new(Schedule::new(added))),
             extensions,
             tracking: tracks_finished
-                .map(|_| Box::new(Tracking { finished: Some(Finished::default()), ..Tracking::default() })),
+                .then(|| Box::new(Tracking { finished: Some(Finished::default()), ..Tracking::default() })),
             dirty_head: false,
             stored: true,
             ..Stream::new(incarnation, config)
@@ -128,7 +130,7 @@ impl Stream {
             scheduled: self.schedule.as_ref().map(|schedule| schedule.added()).filter(|added| 0 < *added),
             local_limits: self.entries.segments().map(|segments| segments.limits),
             extensions: self.extensions.clone(),
-            tracks_finished: self.finished().map(|_| true),
+            tracks_finished: self.finished().is_some(),
             key_index: self.entries.key_index().map(|index| Box::new(index.head())),
         };
         frozen.put(StreamKey { name: info.key.clone() }, head);

@@ -131,7 +131,7 @@ impl GroupPlanner {
         self.upcoming.extend(is_upcoming.then_some(id));
         self.returning.extend((stays_pending && !is_finished && (!is_live || is_replayed)).then_some(id));
         let is_redriven =
-            || live.and_then(|it| it.queue()?.note(id)).is_some_and(|it| it.copy.is_some() && it.is_kept.is_none());
+            || live.and_then(|it| it.queue()?.note(id)).is_some_and(|it| it.copy.is_some() && !it.is_kept);
         if is_finished && since.was_moved && (is_pending || has_read == Some(false)) && !is_redriven() {
             self.spared += u64::from(has_read != Some(false));
             self.finished.push(previous, id);

@@ -357,7 +357,7 @@ impl Replayed<'_> {
 
 /// The merge that this operation has completed.
 fn completed_merge(operation: &Command, outcome: Option<&Outcome>) -> Option<Merge> {
-    let (Command::Import(import), Ok(Reply::Imported(Imported { must_repeat: None }))) = (operation, outcome?) else {
+    let (Command::Import(import), Ok(Reply::Imported(Imported { must_repeat: false }))) = (operation, outcome?) else {
         return None;
     };
     import.step.merge()

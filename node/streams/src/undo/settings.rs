@@ -45,8 +45,7 @@ pub(super) fn choose(
     let mut config = *live.unwrap_or(lost).config();
     if loss.damage.effect.is_deletion() {
         let by_default = state.keyspace.defaults.for_stream(&loss.damage.key, None).retention.unwrap_or_default();
-        let is_own =
-            config.retention != by_default || live.is_some_and(|it| it.extensions().has_own_retention.is_some());
+        let is_own = config.retention != by_default || live.is_some_and(|it| it.extensions().has_own_retention);
         let retention = if is_own { config.retention } else { lost.config().retention };
         let is_default = StreamConfig { retention: Retention::default(), ..config } == StreamConfig::default();
         config = StreamConfig { retention, ..if is_default { *lost.config() } else { config } };

@@ -23,7 +23,7 @@ pub(super) fn story() -> Vec<Proposal> {
     node.run("XGROUP POLICY s rewound UPDATE FAIRBY t; XGROUP POLICY s rebuilt UPDATE FILTER t EXISTS");
     for group in ["rewound", "rebuilt"] {
         let Command::ReadGroup(read) = read(group) else { panic!() };
-        node.apply(ReadGroup { is_continuation: Some(true), ..read }.into());
+        node.apply(ReadGroup { is_continuation: true, ..read }.into());
     }
     node.log
 }

@@ -176,7 +176,7 @@ fn of_group(
         .into(),
         "delete_group" => DeleteGroup { stream, group }.into(),
         "create_consumer" => CreateConsumer { stream, group, consumer }.into(),
-        "delete_consumer" => DeleteConsumer { stream, group, consumer, if_empty: None }.into(),
+        "delete_consumer" => DeleteConsumer { stream, group, consumer, if_empty: false }.into(),
         "ack" => Ack { stream, group, ids: ids(args)? }.into(),
         "ack_and_delete" => AckAndDelete { stream, group, ids: ids(args)?, references: references(flag) }.into(),
         "nack" => Nack {
@@ -189,7 +189,7 @@ fn of_group(
             },
             delivery_count: key(args, "retry_count")?,
             force: flag("force"),
-            skip_released: flag("skip_released").then_some(true),
+            skip_released: flag("skip_released"),
             ids: ids(args)?,
             consumer: None,
         }
@@ -209,7 +209,7 @@ fn of_group(
             ids_only: flag("ids_only"),
             last_id: key(args, "last_id")?,
             ids: ids(args)?,
-            is_continuation: None,
+            is_continuation: false,
         }
         .into(),
         _ => AutoClaim {
@@ -296,7 +296,7 @@ fn read_group(
         bytes_max,
         total_max,
         claim_min_idle_ms,
-        is_continuation: None,
+        is_continuation: false,
     })
 }
 

@@ -223,7 +223,7 @@ impl Undo {
     /// Returns false if the step must be repeated. The error is a conflict.
     pub(crate) fn step(&mut self, node: &mut Node) -> Result<bool, String> {
         let reply = node.apply(self.steps[0].clone().into()).outcome.map_err(|refusal| refusal.to_string())?;
-        Ok(reply == Reply::Imported(Imported { must_repeat: None }) && self.steps.pop_front().is_some())
+        Ok(reply == Reply::Imported(Imported { must_repeat: false }) && self.steps.pop_front().is_some())
     }
 
     /// Repeats the acknowledgements and deletions that the plan has not seen.

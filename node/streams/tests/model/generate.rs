@@ -285,7 +285,7 @@ impl Generator {
             }
             Kind::DeleteGroup => DeleteGroup { stream: name, group }.into(),
             Kind::CreateConsumer => CreateConsumer { stream: name, group, consumer }.into(),
-            Kind::DeleteConsumer => DeleteConsumer { stream: name, group, consumer, if_empty: None }.into(),
+            Kind::DeleteConsumer => DeleteConsumer { stream: name, group, consumer, if_empty: false }.into(),
             Kind::ReadGroup => self.read_group(group, consumer, model).into(),
             Kind::Ack => Ack { stream: name, group, ids: self.ids(stream) }.into(),
             Kind::AckAndDelete => {
@@ -299,7 +299,7 @@ impl Generator {
                 mode: self.random.pick(&[NackMode::Silent, NackMode::Fail, NackMode::Fail, NackMode::Fatal]),
                 delivery_count: self.delivery_count(),
                 force: self.random.once_in(3),
-                skip_released: self.random.pick(&[None, None, Some(true)]),
+                skip_released: self.random.pick(&[false, false, true]),
                 consumer: self.random.once_in(2).then_some(consumer),
             }
             .into(),
@@ -320,7 +320,7 @@ impl Generator {
                 force: self.random.once_in(3),
                 ids_only: self.random.once_in(3),
                 last_id: self.random.once_in(5).then(|| self.id(stream)),
-                is_continuation: None,
+                is_continuation: false,
             }
             .into(),
             Kind::AutoClaim => AutoClaim {
@@ -720,7 +720,7 @@ impl Generator {
             bytes_max: self.bytes_max(),
             total_max: self.total_max(count),
             claim_min_idle_ms,
-            is_continuation: None,
+            is_continuation: false,
         }
     }
 

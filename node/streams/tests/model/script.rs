@@ -242,7 +242,7 @@ fn tell(text: &mut String, command: &Command) {
                 .tag(*mode == NackMode::Silent, "silent")
                 .tag(*mode == NackMode::Fatal, "fatal")
                 .tag(*force, "force")
-                .tag(*skip_released == Some(true), "skip_released")
+                .tag(*skip_released, "skip_released")
         }
         Command::Claim(Claim {
             stream,

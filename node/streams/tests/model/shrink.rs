@@ -173,7 +173,7 @@ fn simpler_commands(command: &Command) -> Vec<Command> {
                 |nack: &mut Nack| nack.delivery_count = None,
                 |nack: &mut Nack| nack.force = false,
                 |nack: &mut Nack| nack.mode = NackMode::Fail,
-                |nack: &mut Nack| nack.skip_released = None,
+                |nack: &mut Nack| nack.skip_released = false,
             );
         }
         Command::Claim(claim) => {

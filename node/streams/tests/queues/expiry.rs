@@ -54,7 +54,7 @@ fn expiry_neither_opens_the_breaker_nor_uses_up_a_rate() {
         jobs.add(20, "tenant a until 1");
         jobs.add(1, "tenant a");
         assert_eq!(jobs.read("ada", 9), [21]);
-        assert_eq!((reasons(&mut jobs).len(), jobs.info().is_circuit_open), (20, None));
+        assert_eq!((reasons(&mut jobs).len(), jobs.info().is_circuit_open), (20, false));
     }
 }
 

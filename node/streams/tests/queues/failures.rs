@@ -10,7 +10,7 @@ fn one_lost_batch_counts_once_for_the_circuit_breaker() {
     jobs.add(150, "n 1");
     jobs.read("ada", 50);
     jobs.run("XGROUP DELCONSUMER s g ada");
-    for is_open in [None, Some(true)] {
+    for is_open in [false, true] {
         assert_eq!(jobs.read("bob", 50).len(), 50);
         jobs.wait(100);
         assert_eq!(jobs.info().is_circuit_open, is_open);
@@ -233,7 +233,7 @@ fn a_consumer_with_many_entries_is_deleted_in_steps() {
         jobs.restart();
         jobs.wait(50);
         let found = (jobs.info().in_flight, jobs.report().consumers, jobs.info().is_circuit_open, jobs.next_timer());
-        assert_eq!(found, (returns, returns, None, None));
+        assert_eq!(found, (returns, returns, false, None));
     }
 }
 

@@ -203,9 +203,9 @@ fn the_backlog_of_a_deleted_last_group_waits_for_the_next_one() {
     jobs.restart();
     jobs.retain(WORK_QUEUE).unwrap();
     jobs.wait(60_000);
-    assert_eq!((jobs.length("s"), waits(&jobs)), (8, Some(true)));
+    assert_eq!((jobs.length("s"), waits(&jobs)), (8, true));
     jobs.run("XGROUP CREATE s g 0");
-    assert_eq!((finish(&mut jobs, 10).0.len(), jobs.length("s"), waits(&jobs)), (8, 0, None));
+    assert_eq!((finish(&mut jobs, 10).0.len(), jobs.length("s"), waits(&jobs)), (8, 0, false));
 }
 
 #[test]

@@ -66,10 +66,10 @@ fn crashes_with_single_reads_count_once_each_for_the_circuit_breaker() {
     jobs.wait(980);
     jobs.restart();
     jobs.wait(100);
-    assert_eq!((jobs.info().counters.leases_expired, jobs.info().is_circuit_open), (40, None));
+    assert_eq!((jobs.info().counters.leases_expired, jobs.info().is_circuit_open), (40, false));
     jobs.read("ada", 1);
     jobs.wait(1_000);
-    assert_eq!(jobs.info().is_circuit_open, Some(true));
+    assert!(jobs.info().is_circuit_open);
 }
 
 #[test]
@@ -126,9 +126,9 @@ fn a_group_that_is_created_again_repeats_no_token() {
 fn a_policy_that_retries_without_a_pause_is_reported() {
     let mut jobs = Jobs::newest("LEASE 100");
     for (options, expected) in [
-        ("MAXDELIVERIES 1 DEADLETTER dead", None),
-        ("UPDATE MAXDELIVERIES 5", Some(true)),
-        ("UPDATE BACKOFF 1000 60000", None),
+        ("MAXDELIVERIES 1 DEADLETTER dead", false),
+        ("UPDATE MAXDELIVERIES 5", true),
+        ("UPDATE BACKOFF 1000 60000", false),
     ] {
         let outcome = jobs.apply(redis_command(0, &format!("XGROUP POLICY s g {options}"))).outcome;
         assert_eq!(outcome, Ok(PolicySet { lacks_backoff: expected }.into()), "{options}");

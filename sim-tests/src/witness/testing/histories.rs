@@ -144,7 +144,7 @@ impl Generator {
                     bytes_max: 0,
                     total_max: 0,
                     claim_min_idle_ms: None,
-                    is_continuation: None,
+                    is_continuation: false,
                 };
                 let action = Action::ReadGroup { group: group_name(), consumer: client.into(), count: 3, wait_ms: 0 };
                 (action, Some(command.into()))
@@ -153,7 +153,7 @@ impl Generator {
                 (Action::Ack { group: group_name(), ids: seen }, Some(Ack { stream, group, ids: few }.into()))
             }
             4 if !few.is_empty() => {
-                let (mode, delivery_count, force, skip_released) = (NackMode::Silent, None, false, None);
+                let (mode, delivery_count, force, skip_released) = (NackMode::Silent, None, false, false);
                 let command =
                     Nack { stream, group, ids: few, mode, delivery_count, force, skip_released, consumer: None };
                 (Action::Nack { group: group_name(), ids: seen }, Some(command.into()))

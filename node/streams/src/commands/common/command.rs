@@ -447,8 +447,8 @@ impl Command {
     pub fn is_continuation(&self) -> bool {
         matches!(
             self,
-            Command::ReadGroup(ReadGroup { is_continuation: Some(_), .. })
-                | Command::Claim(Claim { is_continuation: Some(_), .. })
+            Command::ReadGroup(ReadGroup { is_continuation: true, .. })
+                | Command::Claim(Claim { is_continuation: true, .. })
         )
     }
 

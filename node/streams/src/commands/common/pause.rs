@@ -12,7 +12,7 @@ impl Claim {
     #[inline]
     pub(in crate::commands) fn check_pause(&self, group: &Group, now_ms: u64) -> Result<(), Refusal> {
         // A client must get the entries of the commands before a continuation.
-        if !group.is_paused() || self.is_continuation.is_some() {
+        if !group.is_paused() || self.is_continuation {
             return Ok(());
         }
         let named = self.ids.iter().filter_map(|id| group.pending().get(*id));

@@ -122,7 +122,7 @@ fn a_timer_without_effect_waits_longer_each_time_until_the_stream_changes() {
         bytes_max: 0,
         total_max: 0,
         claim_min_idle_ms: None,
-        is_continuation: None,
+        is_continuation: false,
     };
     run(&mut state, 1, read);
     assert_eq!([(); 8].map(|()| fire(&mut state).0 / 1_000), [1, 2, 4, 8, 16, 32, 64, 96]);

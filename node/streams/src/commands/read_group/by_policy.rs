@@ -77,7 +77,7 @@ impl Reader<'_> {
         if delivery.ids.is_empty() {
             obstacles.add(is_unfinished, missing);
         }
-        Ok(Delivery { is_suspect: if selection.has_suspect { Some(true) } else { None }, ..delivery })
+        Ok(Delivery { is_suspect: selection.has_suspect, ..delivery })
     }
 
     /// Takes only idle entries. Without a lease, nothing else would free the places of a consumer that has crashed.
@@ -110,7 +110,7 @@ impl Reader<'_> {
             return Ok(Delivery::default());
         }
         let delivery = self.give(&selection.taken, Vec::new(), read.no_ack);
-        Ok(Delivery { is_suspect: if selection.has_suspect { Some(true) } else { None }, ..delivery })
+        Ok(Delivery { is_suspect: selection.has_suspect, ..delivery })
     }
 
     fn give(self, selected: &[Pending], new: Vec<EntryId>, no_ack: bool) -> Delivery {
@@ -141,6 +141,6 @@ impl Reader<'_> {
             }
         }
         group.active(consumer, now_ms);
-        Delivery { ids, claimed, first_token, is_suspect: None }
+        Delivery { ids, claimed, first_token, is_suspect: false }
     }
 }

@@ -22,12 +22,12 @@ impl Reader<'_> {
         let mut delivery = Delivery::default();
         let Some(owner) = group.consumer(consumer) else { return Ok(delivery) };
         let mut cursor = entries.cursor(blocks);
-        let mut has_others = read.is_continuation.is_some() && !read.wants_new_entries();
+        let mut has_others = read.is_continuation && !read.wants_new_entries();
         let mut counted = Vec::new();
         let mut deleted = Vec::new();
         let mut exhausted = Vec::new();
         for pending in owner.pending().range((Excluded(after), Unbounded)).filter_map(|id| group.pending().get(*id)) {
-            if delivery.ids.len() == read.count() || delivery.is_suspect.is_some() {
+            if delivery.ids.len() == read.count() || delivery.is_suspect {
                 break;
             }
             let counts = group.counts_repetition(pending, now_ms) || crate::mutant!(RepetitionCounts);
@@ -52,7 +52,7 @@ impl Reader<'_> {
                 deleted.push(pending.id);
             }
             if is_suspect {
-                delivery.is_suspect = Some(true);
+                delivery.is_suspect = true;
             }
         }
         // No lease ends these, and each further reply would begin with them.

@@ -21,8 +21,7 @@ impl Suspects {
     /// Refuses a read of several streams if one lacks the group.
     #[inline]
     pub(super) fn before(read: &ReadGroup, keyspace: &Keyspace, now_ms: u64) -> Result<Suspects, Refusal> {
-        let mut suspects =
-            Suspects { next_in: Vec::new(), is_allowed: read.is_continuation.is_none(), is_delivered: false };
+        let mut suspects = Suspects { next_in: Vec::new(), is_allowed: !read.is_continuation, is_delivered: false };
         if read.streams.len() == 1 {
             return Ok(suspects);
         }
@@ -53,7 +52,7 @@ impl Suspects {
 
     pub(super) fn note(&mut self, delivery: &Delivery) {
         self.is_allowed &= delivery.ids.is_empty() || crate::mutant!(SuspectJoinsOtherStream);
-        self.is_delivered |= delivery.is_suspect.is_some() && !crate::mutant!(SuspectJoinsOtherStream);
+        self.is_delivered |= delivery.is_suspect && !crate::mutant!(SuspectJoinsOtherStream);
     }
 }
 

@@ -87,7 +87,7 @@ impl Shop {
             bytes_max: 0,
             total_max: 0,
             claim_min_idle_ms: None,
-            is_continuation: None,
+            is_continuation: false,
         };
         change(&mut read);
         let Ok(Reply::Delivered(mut delivered)) = self.run(read) else { panic!("not delivered") };
@@ -102,7 +102,7 @@ impl Shop {
             mode,
             delivery_count,
             force,
-            skip_released: None,
+            skip_released: false,
             consumer: None,
         };
         let applied = self.run_at(nack);
@@ -125,7 +125,7 @@ impl Shop {
             force: false,
             ids_only: false,
             last_id: None,
-            is_continuation: None,
+            is_continuation: false,
         };
         change(&mut claim);
         let Ok(Reply::Claimed(Claimed { ids, .. })) = self.run(claim) else { panic!("not claimed") };
@@ -264,7 +264,7 @@ fn a_total_below_the_count_is_refused() {
             bytes_max,
             total_max,
             claim_min_idle_ms,
-            is_continuation: None,
+            is_continuation: false,
         }
     };
     assert!(matches!(shop.run(read(3, 2)), Err(Refusal::InvalidArgument { field, .. }) if field == "total_max"));
@@ -303,7 +303,7 @@ fn giving_back_counts_as_the_mode_says_and_queues_anew() {
         mode,
         delivery_count: too_many,
         force: false,
-        skip_released: None,
+        skip_released: false,
         consumer: None,
     };
     assert!(matches!(shop.run(nack), Err(Refusal::LimitExceeded { .. })));
@@ -321,7 +321,7 @@ fn what_was_given_back_is_claimed_whatever_its_idle_time() {
     // A released entry is not deleted with a consumer.
     shop.nack(&[2], NackMode::Fail, None, false);
     let (stream, group, consumer) = (orders(), billing(), name("bob"));
-    let deleted = shop.run(DeleteConsumer { stream, group, consumer, if_empty: None });
+    let deleted = shop.run(DeleteConsumer { stream, group, consumer, if_empty: false });
     assert_eq!(deleted, Ok(ConsumerDeleted { pending: 1 }.into()));
     assert_eq!(shop.pending(), ["1 alice 0 1", "2 - - 2", "4 alice 0 1"]);
     let info = &shop.state.groups(&orders(), None, 10).unwrap()[0];
@@ -379,7 +379,8 @@ fn nothing_done_is_no_change() {
     let before = shop.last_change();
     let nothing: Vec<Command> = vec![
         Ack { stream: stream.clone(), group: group.clone(), ids: ids(&[1]) }.into(),
-        DeleteConsumer { stream: stream.clone(), group: group.clone(), consumer: name("alice"), if_empty: None }.into(),
+        DeleteConsumer { stream: stream.clone(), group: group.clone(), consumer: name("alice"), if_empty: false }
+            .into(),
         SetGroupPosition {
             stream: stream.clone(),
             group: group.clone(),

@@ -88,7 +88,7 @@ pub(crate) fn create_consumer(arguments: &mut Arguments<'_>, encode: Encoder) ->
 pub(crate) fn delete_consumer(arguments: &mut Arguments<'_>, encode: Encoder) -> Parsed<Call> {
     let stream = arguments.stream()?;
     let group = arguments.group()?;
-    Ok(Call::command(DeleteConsumer { stream, group, consumer: arguments.consumer()?, if_empty: None }, encode))
+    Ok(Call::command(DeleteConsumer { stream, group, consumer: arguments.consumer()?, if_empty: false }, encode))
 }
 
 /// The reply to CREATE and SETID.

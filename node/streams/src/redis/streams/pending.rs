@@ -122,7 +122,7 @@ fn claim(arguments: &mut Arguments<'_>, stream: &StreamName, group: &GroupName) 
         force: false,
         ids_only: false,
         last_id: None,
-        is_continuation: None,
+        is_continuation: false,
     };
     while let Some(word) = arguments.peek() {
         if arguments.take_word("FORCE") {
@@ -249,7 +249,7 @@ fn nack(arguments: &mut Arguments<'_>, stream: &StreamName, group: &GroupName) -
         mode,
         delivery_count,
         force,
-        skip_released: None,
+        skip_released: false,
         consumer: None,
     })
 }

@@ -60,8 +60,8 @@ pub(crate) fn info_reply(_: &Command, outcome: &Outcome, _: &mut Payloads) -> Re
     fields.extend([
         ("filtered", integer(info.counters.filtered.unwrap_or(0))),
         ("deferred", integer(info.deferred.unwrap_or(0))),
-        ("circuit-open", integer(info.is_circuit_open.is_some().into())),
-        ("rate-limited", integer(info.is_rate_limited.is_some().into())),
+        ("circuit-open", integer(info.is_circuit_open.into())),
+        ("rate-limited", integer(info.is_rate_limited.into())),
     ]);
     fields.extend(newest);
     fields.push(("waiting", integer(info.waiting.unwrap_or(0))));

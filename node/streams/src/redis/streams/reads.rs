@@ -150,7 +150,7 @@ pub(crate) fn xreadgroup(arguments: &mut Arguments<'_>, _: Encoder) -> Parsed<Ca
         bytes_max,
         total_max,
         claim_min_idle_ms,
-        is_continuation: None,
+        is_continuation: false,
     };
     Ok(Call::ReadGroup { read, count: wanted, wait })
 }

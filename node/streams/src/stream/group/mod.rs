@@ -49,6 +49,7 @@ use self::policy::Policy;
 use self::queue::{Note, Queue, Stage};
 use self::unread::deferred_ids::{DeferredIds, DeferredIdsHead};
 use self::unread::rewind_state::{Rewinds, RewoundLag};
+use crate::encoding::codec;
 use crate::encoding::row::row_kind;
 use crate::types::cow_map::{CowMap, CowSet};
 use crate::types::entry_id::EntryId;
@@ -110,9 +111,10 @@ pub(crate) struct GroupHead {
     /// The number of the next change of a pending entry.
     #[n(4)]
     next_put: u64,
-    /// `Some(true)`: the group gives no consumer another entry.
+    /// The group gives no consumer another entry.
     #[n(5)]
-    paused: Option<bool>,
+    #[cbor(with = "codec::flag", has_nil)]
+    paused: bool,
     /// See `unread::read_ranges`.
     #[n(6)]
     read_ranges: Option<IdRanges>,
@@ -148,7 +150,7 @@ impl Group {
                 entries_read,
                 next_consumer: 0,
                 next_put: 0,
-                paused: None,
+                paused: false,
                 read_ranges: None,
                 deferred_by: None,
                 trimmed_unread: None,

@@ -10,6 +10,7 @@ use super::flow::state::Flow;
 use super::flow::turns::{Place, Turns};
 use super::policy::{Class, Policy, PolicyCounters};
 use super::unread::{Partition, Unread, Waiting};
+use crate::encoding::codec;
 use crate::encoding::freeze::Piece;
 use crate::encoding::row::row_kind;
 use crate::encoding::tracked::{RowValue, TrackedMap};
@@ -74,9 +75,10 @@ pub(crate) struct Note {
     /// With a place, the entry waits for its turn whenever it is ready.
     #[n(4)]
     pub(crate) place: Option<Place>,
-    /// `Some(true)`: the copy was made by a trim.
+    /// The copy was made by a trim.
     #[n(5)]
-    pub(crate) is_kept: Option<bool>,
+    #[cbor(with = "codec::flag", has_nil)]
+    pub(crate) is_kept: bool,
     /// When the present delivery began, in milliseconds of the state's clock, if its lease was extended.
     #[n(6)]
     pub(crate) began_ms: Option<u64>,
@@ -127,12 +129,14 @@ pub(crate) struct Failure {
     /// The delivery count before the failure. XNACK can overwrite that of the pending entry.
     #[n(2)]
     pub(crate) deliveries: u64,
-    /// `Some(true)`: neither this failure nor the one before it was reported by its consumer.
+    /// Neither this failure nor the one before it was reported by its consumer.
     #[n(3)]
-    pub(crate) is_repeated_loss: Option<bool>,
-    /// `Some(true)`: a claim has ended the delivery. A consumer could give the same reason.
+    #[cbor(with = "codec::flag", has_nil)]
+    pub(crate) is_repeated_loss: bool,
+    /// A claim has ended the delivery. A consumer could give the same reason.
     #[n(4)]
-    pub(crate) is_claim: Option<bool>,
+    #[cbor(with = "codec::flag", has_nil)]
+    pub(crate) is_claim: bool,
 }
 
 #[derive(Debug, Clone, Default)]

@@ -7,11 +7,11 @@ use crate::stream::group::pending::Pending;
 
 impl Group {
     pub(crate) fn is_paused(&self) -> bool {
-        self.head.paused == Some(true)
+        self.head.paused
     }
 
     pub(crate) fn set_paused(&mut self, is_paused: bool) {
-        self.head.paused = if is_paused { Some(true) } else { None };
+        self.head.paused = is_paused;
         self.dirty_head = true;
     }
 

@@ -63,13 +63,13 @@ impl Queue {
     /// Passes the turn on from a value.
     fn end_turn(&mut self, value: u64) {
         let Some(flow) = self.flow_mut() else { return };
-        let could_be_extra = flow.had_extra_turn.take().is_none();
+        let could_be_extra = !std::mem::take(&mut flow.had_extra_turn);
         if let Some(values) = &mut flow.new_values {
             // A limit stops the values that were passed over, so they would gain nothing from an extra turn.
             match (could_be_extra, values.iter().position(|new| *new == value)) {
                 (true, Some(position)) => {
                     values.drain(..=position);
-                    flow.had_extra_turn = Some(true);
+                    flow.had_extra_turn = true;
                     return;
                 }
                 (true, None) => flow.new_values = None,
@@ -210,7 +210,7 @@ impl Group {
     pub(crate) fn next_in_turn(&self) -> Option<(EntryId, u64)> {
         let queue = self.queue()?;
         let (turns, flow) = (&queue.index.turns, queue.flow());
-        let new_values = flow.filter(|flow| flow.had_extra_turn.is_none()).and_then(|flow| flow.new_values.as_ref());
+        let new_values = flow.filter(|flow| !flow.had_extra_turn).and_then(|flow| flow.new_values.as_ref());
         let new_value = new_values.and_then(|values| values.iter().copied().find(|value| turns.is_open(*value)));
         let value = new_value.or_else(|| turns.next_after(flow.map_or(0, |flow| flow.last_value)))?;
         Some((turns.first_of(value)?, value))

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use minicbor::{Decode, Encode};
 
+use crate::encoding::codec;
 use crate::stream::group::policy::rate::Bucket;
 use crate::types::entry_id::EntryId;
 
@@ -24,9 +25,10 @@ pub(crate) struct Flow {
     /// Values that have recently got their first entry, the oldest first. They share every second turn until each has had one.
     #[n(4)]
     pub(crate) new_values: Option<Vec<u64>>,
-    /// `Some(true)`: one of those had the last turn.
+    /// One of those had the last turn.
     #[n(5)]
-    pub(crate) had_extra_turn: Option<bool>,
+    #[cbor(with = "codec::flag", has_nil)]
+    pub(crate) had_extra_turn: bool,
     /// The numbers of deleted consumers whose deliveries a timer still has to fail, each with the first token after its deletion.
     #[n(6)]
     pub(crate) deleted_consumers: Option<BTreeMap<u64, u64>>,

@@ -115,7 +115,7 @@ impl Group {
             return true;
         }
         if fits {
-            queue.set_note(id, Some(Note { copy: Some(entry.to_entry().fields), is_kept: Some(true), ..note }));
+            queue.set_note(id, Some(Note { copy: Some(entry.to_entry().fields), is_kept: true, ..note }));
         }
         fits
     }
@@ -216,8 +216,7 @@ impl Group {
             }
         };
         let is_for_breaker = retry != Retry::Lost || before.is_some_and(|pending| self.is_new_loss(&pending));
-        let is_repeated_loss =
-            if retry == Retry::Lost && self.silent_failure(id).is_some() { Some(true) } else { None };
+        let is_repeated_loss = retry == Retry::Lost && self.silent_failure(id).is_some();
         self.release(id, delivery_count);
         let Some(queue) = self.queue_mut() else { return };
         let mut note = queue.note(id).cloned().unwrap_or_default();
@@ -237,7 +236,7 @@ impl Group {
             reason: reason.to_owned(),
             deliveries,
             is_repeated_loss,
-            is_claim: None,
+            is_claim: false,
         }));
         queue.set_note(id, Some(Note { stage, failure, began_ms: None, ..note }));
     }

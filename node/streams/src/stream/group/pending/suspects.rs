@@ -13,14 +13,13 @@ impl Group {
     /// The last failure of an entry, if that was a lost delivery.
     pub(crate) fn silent_failure(&self, id: EntryId) -> Option<&Failure> {
         let failure = self.queue()?.note(id)?.failure.as_deref();
-        failure.filter(|it| it.is_claim.is_some() || [LEASE_EXPIRED, CONSUMER_DELETED].contains(&it.reason.as_str()))
+        failure.filter(|it| it.is_claim || [LEASE_EXPIRED, CONSUMER_DELETED].contains(&it.reason.as_str()))
     }
 
     /// Returns true after two lost deliveries in a row. Single deliveries are slow, and most crashes have other causes. So one loss
     /// suffices only if another one would make the entry a dead letter.
     pub(crate) fn is_suspect(&self, id: EntryId) -> bool {
-        self.silent_failure(id)
-            .is_some_and(|failure| failure.is_repeated_loss.is_some() || self.is_last_delivery_next(id))
+        self.silent_failure(id).is_some_and(|failure| failure.is_repeated_loss || self.is_last_delivery_next(id))
     }
 
     /// Returns true if an entry is a suspect, or is in flight and would become one by [`Group::note_claim`].
@@ -66,8 +65,8 @@ impl Group {
             },
             reason: CLAIMED.to_owned(),
             deliveries: pending.delivery_count,
-            is_repeated_loss: if earlier.is_some() { Some(true) } else { None },
-            is_claim: Some(true),
+            is_repeated_loss: earlier.is_some(),
+            is_claim: true,
         };
         if let Some(queue) = self.queue_mut() {
             let note = queue.note(pending.id).cloned().unwrap_or_default();

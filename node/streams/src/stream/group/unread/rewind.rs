@@ -140,7 +140,7 @@ impl Group {
             deferred_by: self.head.deferred_by.as_deref().or(self.policy()).cloned().unwrap_or_default(),
             deferred: unread.deferred().iter().map(|(key, range)| (*key, range.after, range.last)).collect(),
             is_needed: None,
-            has_hashes: None,
+            has_hashes: false,
         });
     }
 

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use minicbor::{Decode, Decoder, Encode, Encoder, decode, encode};
 
 use super::Partition;
+use crate::encoding::codec;
 use crate::stream::group::policy::Policy;
 use crate::types::entry_id::EntryId;
 use crate::types::id_ranges::IdRanges;
@@ -27,9 +28,10 @@ pub(crate) struct Rewind {
     /// `Some(false)`: since the group has last started again, a newer rewind has known each entry that this one knows as read.
     #[n(3)]
     pub(crate) is_needed: Option<bool>,
-    /// `Some(true)`: the partitions come from [`Partition::of_hash`].
+    /// The partitions come from [`Partition::of_hash`].
     #[n(4)]
-    pub(crate) has_hashes: Option<bool>,
+    #[cbor(with = "codec::flag", has_nil)]
+    pub(crate) has_hashes: bool,
 }
 
 /// Keeps the lag of a group known until it has returned to the position that it had before a rewind.
@@ -52,11 +54,7 @@ impl Rewind {
         };
         let partition = || {
             let class = self.deferred_by.admit(packed)?;
-            if self.has_hashes.is_some() {
-                class.partition().map(Partition::of_hash)
-            } else {
-                Some(Partition::of(class))
-            }
+            if self.has_hashes { class.partition().map(Partition::of_hash) } else { Some(Partition::of(class)) }
         };
         self.passed.contains(id) && !partition().is_some_and(|it| is_deferred(it) || is_deferred(it.whole_tenant()))
     }
